@@ -2,12 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"os/user"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,12 +26,10 @@ const (
 )
 
 // autostart implements daemon.Autostart with the service that `pinfold service install` installs.
-// It does not start the service, because the program runs already.
 type autostart struct {
-	platform string // as in service.Platform
-	program  string // path of this program, or "" if it is unknown
-	dir      datadir.Dir
-	config   *service.Config
+	program string // path of this program, or "" if it is unknown
+	dir     datadir.Dir
+	config  *service.Config
 
 	mu    sync.Mutex
 	state api.Autostart
@@ -41,7 +39,7 @@ type autostart struct {
 func newAutostart(dir datadir.Dir) *autostart {
 	home, _ := filepath.Abs(string(dir.Home())) // without a working directory, the peer does not start either
 	program, _ := os.Executable()
-	return &autostart{program: program, dir: datadir.Dir(home), platform: service.Platform(), config: serviceConfig(datadir.Dir(home), os.Geteuid() == 0)}
+	return &autostart{program: program, dir: datadir.Dir(home), config: serviceConfig(datadir.Dir(home), os.Geteuid() == 0)}
 }
 
 func (a *autostart) State(ctx context.Context) api.Autostart {
@@ -56,24 +54,22 @@ func (a *autostart) State(ctx context.Context) api.Autostart {
 }
 
 func (a *autostart) findState(ctx context.Context) api.Autostart {
-	switch a.platform {
-	case "linux-systemd":
-		if unit := a.unit(ctx); unit.state(ctx) == "enabled" {
-			if unit.ofUser && !lingers(ctx) {
-				return api.Autostart{Enabled: true, Text: startsAtLogin + " It stops when you log out, unless an administrator types: loginctl enable-linger " + userName()}
-			}
-			return api.Autostart{Enabled: true, Text: startsAtBoot}
-		}
-	case "darwin-launchd", "windows-service":
-		if s, err := service.New(nil, a.config); err == nil {
-			if _, err := s.Status(); err == nil && a.platform == "darwin-launchd" && os.Geteuid() != 0 {
-				return api.Autostart{Enabled: true, Text: startsAtLogin}
-			} else if err == nil {
-				return api.Autostart{Enabled: true, Text: startsAtBoot}
-			}
-		}
-	default:
+	if !slices.Contains([]string{systemd, launchd, windowsService}, platform) {
 		return api.Autostart{Text: "This system has no systemd, so pinfold cannot arrange that. Let its service manager run: pinfold up"}
+	}
+
+	s := a.service(ctx)
+	u, isUnit := s.(unit)
+	switch {
+	case s == nil:
+	case isUnit && !u.isEnabled(ctx), !s.isThisProcess() && s.state(ctx) != serviceActive:
+		return api.Autostart{Possible: true}
+	case u.ofUser && !lingers(ctx):
+		return api.Autostart{Enabled: true, Text: startsAtLogin + " It stops when you log out, unless an administrator types: loginctl enable-linger " + userName()}
+	case platform == launchd && os.Geteuid() != 0:
+		return api.Autostart{Enabled: true, Text: startsAtLogin}
+	default:
+		return api.Autostart{Enabled: true, Text: startsAtBoot}
 	}
 
 	if a.program == "" || checkPermanent(a.program) != nil {
@@ -82,6 +78,7 @@ func (a *autostart) findState(ctx context.Context) api.Autostart {
 	return api.Autostart{Possible: true}
 }
 
+// Enable installs and starts the service, which then replaces this process.
 func (a *autostart) Enable(ctx context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,74 +91,81 @@ func (a *autostart) Enable(ctx context.Context) error {
 	} else if !state.Possible {
 		return pinset.Errorf(pinset.KindConflict, "%s", state.Text)
 	}
-	if a.platform != "linux-systemd" {
-		return a.install()
+
+	s, err := a.install(ctx)
+	if err != nil {
+		return err
+	}
+	if u, ok := s.(unit); ok && !u.isEnabled(ctx) {
+		if err := u.run(ctx, "enable", u.name); err != nil {
+			return err
+		}
 	}
 
-	unit := a.unit(ctx)
-	err := unit.run(ctx, "daemon-reload") // see installService
-	if err == nil && unit.state(ctx) == "disabled" {
-		err = unit.run(ctx, "enable", unit.name)
-	} else if err == nil {
-		err = a.install()
+	whenStarted(ctx) // enables lingering; State tells whether that has worked
+	if s.isThisProcess() {
+		return nil
 	}
-	if err == nil {
-		whenStarted(ctx) // enables lingering; State tells whether that has worked
+	if err := a.saveEnvironment(); err != nil {
+		return err
 	}
-	return err
+	return s.start(ctx)
 }
 
-func (a *autostart) install() error {
+// install returns the service, and first installs it if there is none.
+func (a *autostart) install(ctx context.Context) (installedService, error) {
+	if s := a.service(ctx); s != nil {
+		return s, nil
+	}
+	if platform == systemd {
+		manager := unit{ofUser: os.Geteuid() != 0}
+		if err := manager.run(ctx, "daemon-reload"); err != nil { // see installService
+			return nil, err
+		}
+	}
+
 	s, err := service.New(nil, a.config)
 	if err == nil {
 		err = s.Install()
 	}
-	if err != nil && a.platform == "windows-service" {
-		return pinset.Errorf(pinset.KindUnavailable, "install the service: %w", err).
+	if err != nil && platform == windowsService {
+		return nil, pinset.Errorf(pinset.KindUnavailable, "install the service: %w", err).
 			WithHint("in a terminal with administrator rights, type `pinfold down`, and then: pinfold service install")
 	}
-	return pinset.Wrap(pinset.KindUnavailable, err, "install the service")
+	if err != nil {
+		return nil, serviceError("install", err)
+	}
+
+	if installed := a.service(ctx); installed != nil {
+		return installed, nil
+	}
+	return nil, serviceError("find", service.ErrNotInstalled)
 }
 
-// unit is a service of systemd.
-type unit struct {
-	name   string
-	ofUser bool
+// saveEnvironment saves the settings in environment variables, which the service does not see.
+func (a *autostart) saveEnvironment() error {
+	settings := a.dir.Environment()
+	if len(settings) == 0 {
+		return nil
+	}
+
+	saved, err := a.dir.SavedConfig(settings)
+	if err != nil {
+		return err
+	}
+	return a.dir.SaveConfig(saved)
 }
 
-// unit returns the unit that has started this process, or that of the packages if it is in use, or
-// else the one that Enable installs.
-func (a *autostart) unit(ctx context.Context) unit {
+// service returns the unit that has started this process, which the user can have written, or
+// else the service of the directory. It returns nil if there is neither.
+func (a *autostart) service(ctx context.Context) installedService {
 	if os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()) {
 		raw, _ := os.ReadFile("/proc/self/cgroup")
 		if group := strings.TrimSpace(string(raw)); strings.HasSuffix(group, ".service") {
 			return unit{path.Base(group), strings.Contains(group, "/user@")}
 		}
 	}
-	if name := packagedUnit(ctx, a.dir); name != "" {
-		return unit{name + ".service", false}
-	}
-	return unit{a.config.Name + ".service", os.Geteuid() != 0}
-}
-
-func (u unit) systemctl(ctx context.Context, args ...string) *exec.Cmd {
-	if u.ofUser {
-		args = append([]string{"--user"}, args...)
-	}
-	return exec.CommandContext(ctx, "systemctl", args...)
-}
-
-// state returns "enabled", "disabled", or something else if there is no such unit.
-func (u unit) state(ctx context.Context) string {
-	out, _ := u.systemctl(ctx, "is-enabled", u.name).Output() // the exit code says the same
-	return strings.TrimSpace(string(out))
-}
-
-func (u unit) run(ctx context.Context, args ...string) error {
-	if out, err := u.systemctl(ctx, args...).CombinedOutput(); err != nil {
-		return pinset.Wrap(pinset.KindUnavailable, errors.Join(errors.New(strings.TrimSpace(string(out))), err), "systemctl %s", strings.Join(args, " "))
-	}
-	return nil
+	return findService(ctx, a.dir)
 }
 
 // lingers reports whether systemd runs the services of this user while the user is not logged in.

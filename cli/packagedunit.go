@@ -43,25 +43,3 @@ func unlessPackaged(act cli.ActionFunc) cli.ActionFunc {
 		return act(c)
 	}
 }
-
-// orPackagedStatus shows the status of the packaged unit if that runs this peer, and otherwise calls act.
-func orPackagedStatus(act cli.ActionFunc) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		dir, err := givenDirectory(c)
-		if err != nil {
-			return err
-		}
-
-		dir = dir.Home()
-		unit := packagedUnit(c.Context, dir)
-		if unit == "" {
-			return act(c)
-		}
-
-		now, text := serviceStatus{Installed: true, Running: anyPeer(dir) != nil, Log: dir.Log()}, "not running"
-		if now.Running {
-			text = "running"
-		}
-		return printResult(c, now, text+"\nlog: "+now.Log+"\nmore: systemctl status "+unit)
-	}
-}

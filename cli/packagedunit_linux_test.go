@@ -17,6 +17,7 @@ func TestServiceCommandsKnowThePackagedUnit(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	usePlatform(t, systemd)
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("PATH", bin)
 	t.Setenv("PINFOLD_PATH", "")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -37,7 +36,7 @@ func serviceCommand() *cli.Command {
 			Action: unlessPackaged(installService),
 		}, {
 			Name: "status", Usage: "show whether the service runs, and where its log is",
-			Action: orPackagedStatus(printServiceStatus),
+			Action: printServiceStatus,
 		}, {
 			Name: "uninstall", Usage: "stop the service and remove it; your data stays",
 			Action: unlessPackaged(uninstallService),
@@ -47,42 +46,6 @@ func serviceCommand() *cli.Command {
 		}},
 	}
 }
-
-func serviceConfig(dir datadir.Dir, root bool) *service.Config {
-	name := "pinfold"
-	if def, err := datadir.DefaultDir(); err != nil || string(dir) != def { // the peer in the default directory can also have a service, so use another name
-		name = fmt.Sprintf("pinfold-%08x", crc32.ChecksumIEEE([]byte(dir)))
-	}
-
-	c := &service.Config{
-		Name: name, DisplayName: name, Description: "pinfold peer in " + string(dir),
-		Arguments: []string{"--dir", string(dir), "service", "run"},
-		Option: service.KeyValue{
-			"UserService": !root, "SystemdScript": systemdUnit,
-			"RunAtLoad": true, "LogDirectory": string(dir), // for launchd
-			"OnFailure": "restart", "OnFailureDelayDuration": "10s", // for Windows
-		},
-	}
-	if root {
-		c.UserName = "root" // systemd sets HOME only if there is a user name, and pinfold needs HOME to find Kubo
-	}
-	return c
-}
-
-// systemdUnit replaces the library's template, which never starts the service of a user.
-const systemdUnit = `[Unit]
-Description={{Description}}
-StartLimitIntervalSec=0
-
-[Service]
-ExecStart={{Path | cmdEscape}}{{range Arguments}} {{. | cmd}}{{end}}
-{{if UserName}}User={{UserName}}
-{{end}}Restart=on-failure
-RestartSec=10
-
-[Install]
-WantedBy={{if UserName}}multi-user.target{{else}}default.target{{end}}
-`
 
 // serviceOf returns the directory of all clusters and its system service. The program can
 // be nil, except to run the service.
@@ -96,7 +59,7 @@ func serviceOf(c *cli.Context, program service.Interface) (datadir.Dir, service.
 	if err != nil {
 		return "", nil, err
 	}
-	if !slices.Contains([]string{"darwin-launchd", "windows-service", "linux-systemd"}, service.Platform()) && program == nil {
+	if !slices.Contains([]string{launchd, windowsService, systemd}, platform) && program == nil {
 		return "", nil, pinset.Errorf(pinset.KindUnavailable, "this system has no systemd").WithHint("let your service manager run: pinfold up")
 	}
 
@@ -122,7 +85,7 @@ func installService(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if service.Platform() == "linux-systemd" && os.Geteuid() != 0 {
+	if platform == systemd && os.Geteuid() != 0 {
 		// Check now whether systemctl works. During the installation, the library would hide the
 		// error message of systemctl, and leave a file behind.
 		if out, err := exec.Command("systemctl", "--user", "daemon-reload").CombinedOutput(); err != nil {
@@ -130,7 +93,7 @@ func installService(c *cli.Context) error {
 				WithHint("log in as this user directly, not with su or sudo")
 		}
 	}
-	if _, err := s.Status(); !errors.Is(err, service.ErrNotInstalled) {
+	if findService(c.Context, dir) != nil {
 		return pinset.Errorf(pinset.KindConflict, "the service for %s is already installed", dir).
 			WithHint("to install it again, first type: %s service uninstall", dir.Program())
 	}
@@ -140,13 +103,19 @@ func installService(c *cli.Context) error {
 	if err := s.Install(); err != nil {
 		return serviceError("install", err)
 	}
-	if err := s.Start(); err != nil {
-		return serviceError("start", err)
+
+	when := whenStarted(c.Context)
+	installed := findService(c.Context, dir)
+	if installed == nil {
+		return serviceError("find", service.ErrNotInstalled)
+	}
+	if err := startService(c.Context, installed, dir); err != nil {
+		return err
 	}
 
 	return printResult(c, map[string]string{"directory": string(dir), "log": dir.Log()},
 		fmt.Sprintf("The peer in %s now runs in the background. %s\n\n  log     %s\n  status  %s service status\n  stop    %s service uninstall",
-			dir, whenStarted(c.Context), dir.Log(), dir.Program(), dir.Program()))
+			dir, when, dir.Log(), dir.Program(), dir.Program()))
 }
 
 // checkPermanent refuses a program in a temporary folder, which the system can empty.
@@ -167,9 +136,9 @@ func checkPermanent(program string) error {
 // also runs while the user is not logged in.
 func whenStarted(ctx context.Context) string {
 	switch {
-	case os.Geteuid() == 0 || service.Platform() == "windows-service":
+	case os.Geteuid() == 0 || platform == windowsService:
 		return startsAtBoot
-	case service.Platform() == "darwin-launchd":
+	case platform == launchd:
 		return startsAtLogin
 	case exec.CommandContext(ctx, "loginctl", "enable-linger").Run() == nil:
 		return startsAtBoot
@@ -177,24 +146,18 @@ func whenStarted(ctx context.Context) string {
 	return "It starts when you log in, and stops when you log out.\nTo keep it running, type: sudo loginctl enable-linger $USER"
 }
 
-func serviceError(verb string, err error) error {
-	e := pinset.Errorf(pinset.KindUnavailable, "%s the service: %w", verb, err)
-	if service.Platform() == "windows-service" {
-		return e.WithHint("use a terminal with administrator rights")
-	}
-	return e
-}
-
 func uninstallService(c *cli.Context) error {
 	dir, s, err := serviceOf(c, nil)
 	if err != nil {
 		return err
 	}
-	if _, err := s.Status(); errors.Is(err, service.ErrNotInstalled) {
+
+	installed := findService(c.Context, dir)
+	if installed == nil {
 		return pinset.Errorf(pinset.KindNotFound, "no service is installed for %s", dir)
 	}
-	if err := s.Stop(); err != nil {
-		return serviceError("stop", err)
+	if err := installed.stop(c.Context); err != nil {
+		return err
 	}
 	if err := s.Uninstall(); err != nil {
 		return serviceError("uninstall", err)
@@ -209,25 +172,36 @@ type serviceStatus struct {
 }
 
 func printServiceStatus(c *cli.Context) error {
-	dir, s, err := serviceOf(c, nil)
+	dir, _, err := serviceOf(c, nil)
 	if err != nil {
 		return err
 	}
 
-	state, err := s.Status()
-	if errors.Is(err, service.ErrNotInstalled) {
+	s := findService(c.Context, dir)
+	if s == nil {
 		return printResult(c, serviceStatus{}, fmt.Sprintf("not installed\nto install it: %s service install", dir.Program()))
 	}
 
-	now := serviceStatus{Installed: true, Log: dir.Log()}
-	text := "not running"
-	if state == service.StatusRunning {
+	now := serviceStatus{Installed: true, Running: serviceAnswers(dir), Log: dir.Log()}
+	var text string
+	switch state := s.state(c.Context); {
+	case now.Running:
+		text = "running"
+	case state == serviceActive:
 		text = "starting"
-		if anyPeer(dir) != nil {
-			now.Running, text = true, "running"
-		}
+	case state == serviceFailed:
+		text = "failed; the log says why"
+	case dir.IsUp():
+		text = "not running, but pinfold runs outside the service\nto replace it with the service: " + dir.Program() + " up"
+	default:
+		text = "not running\nto start it: " + dir.Program() + " up"
 	}
-	return printResult(c, now, text+"\nlog: "+now.Log)
+
+	text += "\nlog: " + now.Log
+	if u, ok := s.(unit); ok && !u.ofUser {
+		text += "\nmore: systemctl status " + u.name
+	}
+	return printResult(c, now, text)
 }
 
 func runService(c *cli.Context) error {
@@ -245,12 +219,27 @@ func runService(c *cli.Context) error {
 		return err
 	}
 
+	installed := findService(c.Context, dir)
+	isService := installed != nil && installed.isThisProcess()
+	if installed != nil && !isService {
+		return upAsService(c, installed, daemon.Options{Dir: dir})
+	}
+
 	file := &lumberjack.Logger{Filename: dir.Log(), MaxSize: 10, MaxBackups: 1} // MaxSize is in megabytes
 	defer file.Close()
 	c.App.ErrWriter = file
 	events := slog.New(slog.NewTextHandler(file, nil))
 	options := daemon.Options{Dir: dir, Version: Version, Log: logger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
 	run.run = func(ctx context.Context) error {
+		if isService {
+			unlock, err := becomeService(ctx, dir)
+			if err != nil {
+				events.Error("the service cannot start", "err", err, "do", pinset.HintOf(err))
+				return err
+			}
+			defer unlock()
+		}
+
 		err := program.Up(ctx, options, func(info daemon.StartInfo) {
 			events.Info("the peer is online", "name", info.Name, "cluster", info.ClusterName, "version", options.Version)
 		})
@@ -262,6 +251,9 @@ func runService(c *cli.Context) error {
 	return s.Run()
 }
 
+// isWindowsService reports whether Windows has started this process as a service.
+func isWindowsService() bool { return platform == windowsService && !service.Interactive() }
+
 // serviceRun is the service for the service manager, which calls Start and Stop.
 type serviceRun struct {
 	ctx  context.Context
@@ -270,14 +262,24 @@ type serviceRun struct {
 	done chan error
 }
 
-func (p *serviceRun) Start(service.Service) error {
+func (p *serviceRun) Start(s service.Service) error {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.stop, p.done = stop, make(chan error, 1)
 	go func() {
 		err := p.run(ctx)
+		if errors.Is(err, context.Canceled) { // a stop while a peer starts is no failure
+			err = nil
+		}
+
 		switch {
 		case ctx.Err() != nil: // the service manager or the user has stopped the service
-		case err == nil: // the peer has left its cluster
+		case err == nil && isWindowsService(): // Windows takes every exit for a failure, unless it has asked for it
+			p.done <- nil
+			if s.Stop() != nil {
+				os.Exit(0)
+			}
+			return
+		case err == nil: // the user has typed `pinfold down`, or the peer has left its cluster
 			os.Exit(0)
 		default: // end the process, so that the service manager starts it again
 			os.Exit(pinset.KindOf(err).Info().Exit)

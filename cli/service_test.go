@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"encoding/xml"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pinfold/pinfold/daemon/datadir"
@@ -28,11 +31,60 @@ func TestServiceNeedsPermanentProgram(t *testing.T) {
 }
 
 func TestEachDirectoryHasItsOwnService(t *testing.T) {
+	usePlatform(t, systemd)
 	home := disktest.TempHome(t)
 	t.Setenv("PINFOLD_PATH", "")
 	def := serviceConfig(datadir.Dir(filepath.Join(home, ".pinfold")), false).Name
 	second, third := serviceConfig("/a", false).Name, serviceConfig("/b", false).Name
 	if def != "pinfold" || second == def || second == third {
 		t.Errorf("names of the services: %s, %s, %s", def, second, third)
+	}
+}
+
+func usePlatform(t *testing.T, name string) {
+	actual := platform
+	platform = name
+	t.Cleanup(func() { platform = actual })
+}
+
+func TestLaunchdRestartsOnlyAfterAFailure(t *testing.T) {
+	const dir = "/Users/a & b/{{peer}}"
+	config := serviceConfig(dir, false)
+	text := config.Option["LaunchdConfig"].(string)
+	var plist struct {
+		Command []string `xml:"dict>array>string"`
+	}
+	if err := xml.Unmarshal([]byte(text), &plist); err != nil {
+		t.Fatal(err)
+	}
+
+	if want := []string{config.Executable, "--dir", dir, "service", "run"}; !slices.Equal(plist.Command, want) {
+		t.Errorf("launchd runs %q, want %q", plist.Command, want)
+	}
+	for _, want := range []string{"<key>RunAtLoad</key><true/>", "<key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the plist lacks %s:\n%s", want, text)
+		}
+	}
+	if strings.Contains(text, "{{") {
+		t.Errorf("the library would take a part of the plist for a template:\n%s", text)
+	}
+}
+
+// The service runs under another account than the user who has installed it.
+func TestWindowsServiceKnowsItsOwnName(t *testing.T) {
+	usePlatform(t, windowsService)
+	dir := datadir.Dir(filepath.Join(disktest.TempHome(t), ".pinfold"))
+	installed := serviceConfig(dir, false)
+	disktest.TempHome(t)
+	if seen := serviceConfig(dir, false); seen.Name != installed.Name {
+		t.Errorf("the service %s takes itself for %s", installed.Name, seen.Name)
+	}
+
+	if want := []string{"--dir", string(dir), "service", "run"}; !slices.Equal(installed.Arguments, want) {
+		t.Errorf("Windows passes %q, want %q", installed.Arguments, want)
+	}
+	if action := installed.Option["OnFailure"]; action != "restart" {
+		t.Errorf("after a failure: %v", action)
 	}
 }

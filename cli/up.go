@@ -33,6 +33,7 @@ func upCommand() *cli.Command {
 			"to the default cluster, or to the one in --cluster.\n\n" +
 			"If the variable PINFOLD_INVITE contains an invite, the peer first joins that\n" +
 			"cluster, unless it is a member already.\n\n" +
+			"If you have installed the service, this starts the service and returns.\n\n" +
 			"With --verbose, it also prints the addresses of the peer, its APIs and gateway.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
 		Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
@@ -51,6 +52,18 @@ func upCommand() *cli.Command {
 			}
 			if err := joinFromEnvironment(c, options); err != nil {
 				return err
+			}
+
+			if s := findService(c.Context, options.Dir); s != nil {
+				if !s.isThisProcess() {
+					return upAsService(c, s, options)
+				}
+
+				unlock, err := becomeService(c.Context, options.Dir) // an administrator has changed the service's command
+				if err != nil {
+					return err
+				}
+				defer unlock()
 			}
 
 			return program.Up(c.Context, options, func(info daemon.StartInfo) {

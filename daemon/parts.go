@@ -326,6 +326,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.parts = append(d.parts, []part{
 		{name: "shared disk", run: d.disk.run, health: d.disk.health},
 		{name: "other clusters", health: d.otherClusters},
+		{name: "program", health: thisProgram.health},
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"os/user"
 	"runtime"
 	"slices"
 	"strings"
@@ -148,6 +149,9 @@ func runCommand(ctx context.Context, cfg Notify, e health.Event) error {
 	}
 	shell := []string{"sh", "-c"}
 	if runtime.GOOS == "windows" {
+		if err := checkWindowsAccount(user.Current()); err != nil {
+			return err
+		}
 		shell = []string{"cmd", "/C"}
 	}
 
@@ -156,6 +160,21 @@ func runCommand(ctx context.Context, cfg Notify, e health.Event) error {
 	cmd.Env = append(os.Environ(), eventEnv(e)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("notify.command: %w: %s", err, bytes.TrimSpace(out[max(0, len(out)-500):]))
+	}
+	return nil
+}
+
+// localSystem is the ID of the account under which Windows runs the service.
+const localSystem = "S-1-5-18"
+
+// checkWindowsAccount refuses to run a command as LocalSystem, or under an unknown account. A user
+// without administrator rights can change the command, and would gain all rights with it.
+func checkWindowsAccount(account *user.User, err error) error {
+	if err != nil {
+		return fmt.Errorf("notify.command: find the account of this program: %w", err)
+	}
+	if account.Uid == localSystem {
+		return errors.New("notify.command: the Windows service runs no commands, because they would have all rights on this computer. Use notify.webhook")
 	}
 	return nil
 }

@@ -39,6 +39,7 @@ import (
 //	more/NAME/        the data directories of further peers, one for each further cluster
 //	default           the ID of the cluster that commands use without --cluster
 //	up.lock           locked while `pinfold up` runs the peers
+//	service.lock      locked while the system's service is the program that runs them
 type Dir string
 
 // Path returns the path of a file in the directory.

@@ -251,8 +251,22 @@ func (d Dir) VacantFor(id identity.ClusterID) Dir {
 }
 
 // IsUp reports whether a program runs the peers in d's home directory, or is starting them.
-func (d Dir) IsUp() bool {
-	l := flock.New(d.Home().Path("up.lock"), flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
+func (d Dir) IsUp() bool { return isLocked(d.Home().Path("up.lock")) }
+
+// IsServiceUp reports whether the system's service is the program that runs the peers, or is starting them.
+func (d Dir) IsServiceUp() bool { return isLocked(d.Home().Path("service.lock")) }
+
+// LockService makes IsServiceUp report true, until unlock is called or the process ends.
+func (d Dir) LockService() (unlock func(), err error) {
+	l := flock.New(d.Home().Path("service.lock"))
+	if err := l.Lock(); err != nil {
+		return nil, d.Home().WriteError("lock", err)
+	}
+	return func() { _ = l.Unlock() }, nil
+}
+
+func isLocked(path string) bool {
+	l := flock.New(path, flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
 	ok, err := l.TryRLock()
 	_ = l.Unlock()
 	return err == nil && !ok

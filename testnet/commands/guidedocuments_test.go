@@ -15,7 +15,6 @@ var notRun = map[string]string{
 	"go install ":                         "it only builds the program, as go test does",
 	"pinfold service ":                    "it changes the services of this computer; the tests of package cli check the unit",
 	"sudo ":                               "it changes the users and services of this computer",
-	"systemctl ":                          "it changes the services of this computer",
 	"sha256sum ":                          "it needs the files of a release",
 	"docker ":                             "it needs Docker; a script in testdata/scripts runs what the container runs",
 	"git pull":                            "it needs the Internet",
