@@ -27,11 +27,11 @@ func (v *View) CheckCode(it Item) error {
 	members, n := v.eligible(&q), it.Raid.Shards()
 	if len(members) < n {
 		return pinset.Errorf(pinset.KindRefused, "the code %s needs %d members, but %s", it.Raid, n, v.reason(&q)).
-			WithHint("choose a code with fewer shards, keep whole copies, or invite somebody: pinfold invite")
+			WithHint("choose a code with fewer shards, keep whole copies, or invite somebody: %s", pinset.DoInvite)
 	}
 	if homes := len(v.homes(members)); homes < n {
 		return pinset.Errorf(pinset.KindRefused, "the code %s needs members in %d different households, but the %d members are in only %d", it.Raid, n, len(members), homes).
-			WithHint("choose a code with fewer shards, keep whole copies, or invite somebody: pinfold invite")
+			WithHint("choose a code with fewer shards, keep whole copies, or invite somebody: %s", pinset.DoInvite)
 	}
 	return nil
 }

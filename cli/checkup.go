@@ -88,11 +88,11 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 			Title: "the copies cannot be counted", Detail: pinset.Message(uncounted)})
 	case o.Reading:
 		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
-			Title: "the peer has just started, and has not counted the copies yet", Advice: "try again in half a minute"})
+			Title: "the peer has just started, and has not counted the copies yet", Todo: pinset.Todo{Advice: "try again in half a minute"}})
 	case o.State == overview.SafetySafe && o.Items > 0 && o.Fewest == 1:
 		result.findings = append(result.findings, health.Finding{Code: codeOneCopy, Severity: health.Info,
-			Title:  "some pins are set to one copy, so one broken disk destroys them",
-			Advice: "to keep more copies: pinfold pin add --replication 2 CID"})
+			Title: "some pins are set to one copy, so one broken disk destroys them",
+			Todo:  pinset.Todo{Advice: "to keep more copies: pinfold pin add --replication 2 CID"}})
 	}
 	return result, nil
 }
@@ -106,7 +106,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	result, err := checkCluster(ctx, client.New(dir.Socket(), ""))
 	if err != nil {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Warning,
-			Title: fmt.Sprintf("cluster %q does not answer", k.Name), Advice: "to see why: " + dir.Program() + " cluster ls"}}
+			Title: fmt.Sprintf("cluster %q does not answer", k.Name), Todo: pinset.Advise("to see why: %s cluster ls", dir.Program())}}
 	}
 
 	for _, f := range result.findings {
@@ -117,12 +117,12 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 			f.Severity = health.Warning
 		}
 		return []health.Finding{{Code: codeOtherCluster, Severity: f.Severity, Since: f.Since,
-			Title: fmt.Sprintf("cluster %q: %s", k.Name, f.Title), Advice: "to see more: " + dir.Program() + " health"}}
+			Title: fmt.Sprintf("cluster %q: %s", k.Name, f.Title), Todo: pinset.Advise("to see more: %s health", dir.Program())}}
 	}
 
 	if lack := lackOfCopies(result.overview); lack != "" {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Info,
-			Title: fmt.Sprintf("cluster %q: %s", k.Name, lack), Advice: "to see more: " + dir.Program() + " status"}}
+			Title: fmt.Sprintf("cluster %q: %s", k.Name, lack), Todo: pinset.Advise("to see more: %s status", dir.Program())}}
 	}
 	return nil
 }

@@ -229,6 +229,26 @@ func noteCluster(c *cli.Context) {
 	}
 }
 
+// adviceInCluster is like inCluster, but leaves the commands for other computers as they are.
+func adviceInCluster(a *cli.App, todo pinset.Todo) string {
+	var out strings.Builder
+	rest := todo.Advice
+	for _, action := range todo.Actions {
+		before, after, found := strings.Cut(rest, action.String())
+		if !found {
+			break
+		}
+
+		command := action.String()
+		if !action.Remote {
+			command = inCluster(a, command)
+		}
+		out.WriteString(inCluster(a, before) + command)
+		rest = after
+	}
+	return out.String() + inCluster(a, rest)
+}
+
 var commandInHint = regexp.MustCompile(`\bpinfold (cluster secret|[a-z]+)`)
 
 // inCluster adds the user's --cluster to the commands in a hint or in advice. Without it, they

@@ -119,7 +119,7 @@ func join(c *cli.Context, invite string) error {
 func joinAgain(c *cli.Context, text string) error {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
-		return pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
+		return pinset.Invalid("%v", err).WithHint("copy the whole long line from your friend’s message")
 	}
 
 	options, err := namingOptions(c)

@@ -21,7 +21,7 @@ func TestNetwork(t *testing.T) {
 	}{
 		"behind a router": {pinset.Connectivity{Online: true, PublicNetwork: true, HolePunching: "works", Relays: []peer.ID{"relay"}, Members: []pinset.Peer{me, bob, dave}},
 			[]string{"from anywhere", "relay on the Internet, because your router blocks direct connections.\n", "possible  yes\n", "bob     direct                 24 ms\n", "dave    none, last seen 11:00\n", "To do: nothing, all is well\n"}},
-		"through a member": {pinset.Connectivity{Online: true, PublicNetwork: true, HolePunching: "works", Relays: []peer.ID{"bob"}, Members: []pinset.Peer{me, bob, carol}, Advice: "open a port"},
+		"through a member": {pinset.Connectivity{Online: true, PublicNetwork: true, HolePunching: "works", Relays: []peer.ID{"bob"}, Members: []pinset.Peer{me, bob, carol}, Todo: pinset.Todo{Advice: "open a port"}},
 			[]string{"first connect through bob,\n", "possible  not to carol\n", "carol   through bob  < 1 ms\n", "To do: open a port\n"}},
 		"open port":         {pinset.Connectivity{Online: true, Reachable: true, PortMapping: true, Members: []pinset.Peer{me}}, []string{"Your router has opened a port", "(UPnP)  yes\n"}},
 		"no Internet":       {pinset.Connectivity{PublicNetwork: true}, []string{"cannot reach the Internet", "Internet connection          no\n"}},

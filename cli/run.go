@@ -70,8 +70,8 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	}
 
 	printProblem(s.Err, "error", text)
-	if hint := pinset.HintOf(err); hint != "" {
-		printProblem(s.Err, "hint", inCluster(a, hint))
+	if hint := pinset.TodoOf(err); hint.Advice != "" {
+		printProblem(s.Err, "hint", adviceInCluster(a, hint))
 	}
 	return pinset.KindOf(err).Info().Exit
 }

@@ -130,7 +130,7 @@ func (s *saver) result(to string) (saveResult, error) {
 	slices.SortFunc(s.renamed, func(a, b renamed) int { return cmp.Compare(a.Path, b.Path) })
 	if err := context.Cause(s.ctx); err != nil {
 		return s.saveResult, (&pinset.Error{Kind: pinset.KindOf(err), Msg: to + " is incomplete", Err: err}).
-			WithHint("%s", cmp.Or(pinset.HintOf(err), "run the same command again, which continues where it stopped"))
+			WithHint("%s", pinset.TodoOf(err).Or("run the same command again, which continues where it stopped"))
 	}
 	return s.saveResult, nil
 }

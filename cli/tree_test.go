@@ -118,7 +118,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"--dir NONE add help", 3, []string{statHelp}}, // "help" is the name of a file here, not the help command of urfave/cli
 		{"--dir NONE drain h", 7, []string{"pinfold --dir NONE up"}},
 		{"add .", 2, []string{"is a directory", "pinfold add -r ."}},
-		{"--dir NONE join hello", 2, []string{"invite", "pinfold invite"}},
+		{"--dir NONE join hello", 2, []string{"invite", "whole long line"}},
 		{"--dir NONE join hello --give 5XB", 2, []string{`setting give: size "5XB"`, "500GB"}},
 		{"testnet --peers 0", 2, []string{"0 peers", "1 to 50"}},
 		{"testnet bogus", 2, []string{"testnet bogus"}},

@@ -84,11 +84,12 @@ func (c *Cluster) addError(err error) error {
 	case !errors.As(err, &e):
 	case e.Kind == pinset.KindRefused && c.tracker.Usage().Trash > 0 && !errors.Is(err, pinset.ErrDiskFull):
 		return pinset.Errorf(e.Kind, "cannot store this, because %s are in the trash: %w", pinset.FormatSize(c.tracker.Usage().Trash), e).
-			WithHint("try again in a moment, because fresh trash gives way. An admin can delete the rest for good: pinfold trash empty. Or lend more disk space: pinfold config set give SIZE")
+			WithHint("try again in a moment, because fresh trash gives way. An admin can delete the rest for good: %s. Or lend more disk space: %s",
+				pinset.DoTrashEmpty, pinset.DoConfigSetGive.With("SIZE"))
 	case e.Kind == pinset.KindRefused:
 		return e
 	case errors.Is(err, pinset.ErrDiskFull):
-		return pinset.Errorf(e.Kind, "the IPFS node cannot save the data, because %w", pinset.ErrDiskFull).WithHint("%s", pinset.HintOf(err))
+		return pinset.Errorf(e.Kind, "the IPFS node cannot save the data, because %w", pinset.ErrDiskFull).WithHint("%s", pinset.TodoOf(err))
 	}
 	return err
 }
@@ -128,7 +129,7 @@ func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Add
 			return err
 		case !opts.NoPin:
 			return pinset.Invalid("the CAR file does not contain all blocks of %s: %v", r.CID, err).
-				WithHint("to fetch the rest from the network: pinfold pin add %s", r.CID)
+				WithHint("to fetch the rest from the network: %s", pinset.DoPinAdd.With(r.CID))
 		}
 	}
 

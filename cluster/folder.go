@@ -62,20 +62,20 @@ func (f *Folders) Preview(ctx context.Context, path string) (files.Node, error) 
 // CheckChangeable returns an error of KindRefused if the files of a pin cannot be changed in the
 // name of an owner. The error says what to do instead.
 func CheckChangeable(p pinset.Pin, owner string) error {
-	refuse := func(hint, format string, a ...any) error {
+	refuse := func(hint pinset.Todo, format string, a ...any) error {
 		return pinset.Errorf(pinset.KindRefused, format, a...).WithHint("%s", hint)
 	}
 	switch source, isFollowed := strings.CutPrefix(p.Owner, pinset.FollowOwner); {
 	case isFollowed:
-		return refuse("add or remove the files at the source", "this folder follows the source %q, whose next version would undo a change", source)
+		return refuse(pinset.Advise("add or remove the files at the source"), "this folder follows the source %q, whose next version would undo a change", source)
 	case pinset.UserOf(p.Owner) != pinset.UserOf(owner) || p.Metadata[pinset.FilesMetadata] != "":
-		return refuse("change it there, or download it and add it as a new item", "this folder belongs to another program or cluster")
+		return refuse(pinset.Advise("change it there, or download it and add it as a new item"), "this folder belongs to another program or cluster")
 	case p.Split:
-		return refuse("change the folder on your disk, and add it again", "this folder is kept in parts, so its files cannot be changed one by one")
+		return refuse(pinset.Advise("change the folder on your disk, and add it again"), "this folder is kept in parts, so its files cannot be changed one by one")
 	case p.Mode != pinset.Recursive:
-		return refuse("pin all of it: pinfold pin add "+p.CID.String(), "only the first block of this folder is pinned")
+		return refuse(pinset.Advise("pin all of it: %s", pinset.DoPinAdd.With(p.CID)), "only the first block of this folder is pinned")
 	case p.Name == "":
-		return refuse("give it a name first", "an item without a name cannot have versions")
+		return refuse(pinset.Advise("give it a name first"), "an item without a name cannot have versions")
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 		return api.NewVersion{}, err
 	}
 	if path == "" {
-		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: pinfold pin rm %s", at.CID)
+		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(at.CID))
 	}
 
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
@@ -176,7 +176,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 	}
 	if len(item.Conflicts) > 0 {
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "two members have changed %q at the same time", last.Name).
-			WithHint("first keep the files of both: pinfold pin merge %s", last.CID)
+			WithHint("first keep the files of both: %s", pinset.DoPinMerge.With(last.CID))
 	}
 
 	owner := by.Owner
@@ -219,7 +219,7 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item 
 	pins = by.VisiblePins(pins)
 	p, own := pinBy(pins, by.Owner)
 	if len(pins) == 0 || !own && pinset.IsFurtherOwner(by.Owner) {
-		return item, nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+		return item, nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	}
 	if !own {
 		p = append(pinset.DefaultPins(pins), pins...)[0]
@@ -412,7 +412,7 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, item pinset.It
 	last.Size = cmp.Or(published, last.Size)
 	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left of the space that it lends",
 		last.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
-		WithHint("make the change on a member that has the item, or lend more disk space: pinfold config set give SIZE")
+		WithHint("make the change on a member that has the item, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))
 	isHere := func(v pinset.Pin) bool { return f.cluster.holds(ctx, v.CID) }
 	if last.Size > room && !slices.ContainsFunc(item.Versions, isHere) {
 		return noRoom

@@ -188,6 +188,6 @@ func (c *Cluster) Connectivity(ctx context.Context) (pinset.Connectivity, error)
 		}
 		out.Members = append(out.Members, p)
 	}
-	out.Advice = members.NetworkAdvice(out)
+	out.Todo = members.NetworkAdvice(out)
 	return out, nil
 }

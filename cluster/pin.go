@@ -141,7 +141,7 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	old, exists := pinBy(existing, p.Owner)
 	if exists && old.Mode == pinset.Recursive && p.Mode == pinset.Direct && !old.Expired(now) {
 		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already pinned recursively", p.CID).
-			WithHint("to keep only its root block, unpin it first: pinfold pin rm %s", p.CID)
+			WithHint("to keep only its root block, unpin it first: %s", pinset.DoPinRm.With(p.CID))
 	}
 	if exists && old.Split && p.Raid != 0 && p.Raid != old.Raid && p.Manifest == "" {
 		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already kept in parts, and their erasure code cannot change", p.CID).
@@ -267,7 +267,7 @@ func (c *Cluster) checkPin(p pinset.Pin, alreadyIncluded []peer.ID, now time.Tim
 
 	for _, id := range p.Include {
 		if !c.members.IsMember(id) && !slices.Contains(alreadyIncluded, id) {
-			return pinset.Invalid("pin %s: %s is not a member", p.CID, id).WithHint("pinfold peers")
+			return pinset.Invalid("pin %s: %s is not a member", p.CID, id).WithHint("%s", pinset.DoPeers)
 		}
 	}
 

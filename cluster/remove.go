@@ -90,7 +90,7 @@ func (c *Cluster) checkNoConflict(ctx context.Context, p pinset.Pin) error {
 	}
 	return pinset.Errorf(pinset.KindConflict, "version %d of %q stays, because it was made at the same time as another one, and no other version has its changes",
 		item.Index(p)+1, cmp.Or(item.Name, p.CID.String())).
-		WithHint("to keep the files of both: pinfold pin merge %s. To remove it anyway: pinfold pin rm --force %[1]s", p.CID)
+		WithHint("to keep the files of both: %s. To remove it anyway: %s", pinset.DoPinMerge.With(p.CID), pinset.DoPinRm.With("--force", p.CID))
 }
 
 // removalOps returns the changes that remove a pin; see pinset.Op for before. The pins of rules
@@ -113,7 +113,7 @@ func removalOps(ctx context.Context, state State, p pinset.Pin, before cid.Cid) 
 // keptError says why `pinfold pin update` has not removed the old pin.
 func keptError(r pinset.Removal, why string, args ...any) error {
 	return pinset.Errorf(pinset.KindConflict, "%s stays pinned, because "+why, append([]any{r.CID}, args...)...).
-		WithHint("to unpin it: pinfold pin rm %s", r.CID)
+		WithHint("to unpin it: %s", pinset.DoPinRm.With(r.CID))
 }
 
 // checkRemoval returns an error if removing a pin would exceed the policy's limit on mass
@@ -142,7 +142,7 @@ func (c *Cluster) checkRemoval(ctx context.Context, p pinset.Pin, batch uint64) 
 	limit := c.state.Authority().Policy().MassRemoval
 	if err := c.removals.allow(now, c.state.Summary().Count, batch, limit); err != nil {
 		return pinset.Errorf(pinset.KindRefused, "unpin %s: %w", p.CID, err).
-			WithHint("to remove them anyway, use `pinfold pin rm --force`, or force=true in the API. To see the limit (mass_removal): pinfold policy show")
+			WithHint("to remove them anyway, use %q, or force=true in the API. To see the limit (mass_removal): %s", pinset.DoPinRm.With("--force"), pinset.DoPolicyShow)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (c *Cluster) itemOfCID(ctx context.Context, k cid.Cid, owner *string) (item
 
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return owner == nil || p.Owner == *owner })
 	if i < 0 {
-		return item, p, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+		return item, p, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	}
 
 	item, err = c.itemOf(ctx, pins[i])

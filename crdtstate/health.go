@@ -31,17 +31,18 @@ const (
 // kinds describes the findings. A finding without a maxAge remains until the problem is
 // solved. All others concern the author of a delta, whose ID replaces %s in the title.
 var kinds = []struct {
-	code          string
-	severity      health.Severity
-	maxAge        time.Duration
-	title, advice string
+	code     string
+	severity health.Severity
+	maxAge   time.Duration
+	title    string
+	advice   pinset.Todo
 }{
-	{codeDiskFull, health.Error, 0, "the disk is full, so no changes are possible", "free some disk space; pinfold then continues by itself"},
-	{codeWritesFail, health.Error, 0, "pinfold cannot write its state, so no changes are possible", "check the disk of the state directory (mount, dmesg); if the problem stays, restart pinfold"},
-	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", "update pinfold"},
-	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", "the changes have no effect; if the author is a member, ask its owner to check the peer, or ask an admin to remove the member (if all admins are gone: pinfold steward)"},
-	{codeSendsTooMuch, health.Warning, time.Hour, "%s sends too many changes, so this peer accepts them slowly", "if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: pinfold steward)"},
-	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", "the member was restored from an old backup, or two peers use the same key: ask its owner to check this, and to join again with a new key"},
+	{codeDiskFull, health.Error, 0, "the disk is full, so no changes are possible", pinset.Advise("free some disk space; pinfold then continues by itself")},
+	{codeWritesFail, health.Error, 0, "pinfold cannot write its state, so no changes are possible", pinset.Advise("check the disk of the state directory (mount, dmesg); if the problem stays, restart pinfold")},
+	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", pinset.Advise("update pinfold")},
+	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", pinset.Advise("the changes have no effect; if the author is a member, ask its owner to check the peer, or ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
+	{codeSendsTooMuch, health.Warning, time.Hour, "%s sends too many changes, so this peer accepts them slowly", pinset.Advise("if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
+	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask its owner to check this, and to join again with a new key")},
 }
 
 // problems stores the current and recent problems of the state.
@@ -100,7 +101,7 @@ func (p *problems) findings() (out []health.Finding) {
 				author = "unknown authors"
 			}
 			out = append(out, health.Finding{
-				Code: kind.code, Severity: kind.severity, Title: strings.ReplaceAll(kind.title, "%s", author), Detail: x.detail, Advice: kind.advice, Since: x.since,
+				Code: kind.code, Severity: kind.severity, Title: strings.ReplaceAll(kind.title, "%s", author), Detail: x.detail, Todo: kind.advice, Since: x.since,
 			})
 		}
 		slices.SortFunc(out[first:], func(a, b health.Finding) int { return strings.Compare(a.Title, b.Title) })
@@ -134,14 +135,14 @@ func (s *State) rollbackFindings() []health.Finding {
 	if s.cfg.PauseSigning && time.Since(r.since) < joinTime {
 		return []health.Finding{{
 			Code: "state-incomplete", Severity: health.Info, Title: "changes are possible as soon as this peer reaches another member",
-			Detail: r.reason, Advice: "wait a few seconds: this is normal for the first start after joining", Since: r.since,
+			Detail: r.reason, Todo: pinset.Advise("wait a few seconds: this is normal for the first start after joining"), Since: r.since,
 		}}
 	}
 
 	return []health.Finding{{
 		Code: "state-incomplete", Severity: health.Error, Title: "no changes are possible until this peer reaches another member",
 		Detail: r.reason + "; the other members have the missing changes",
-		Advice: "connect this peer to another member. " + s.lastMemberHint(), Since: r.since,
+		Todo:   pinset.Advise("connect this peer to another member. %s", s.lastMemberHint()), Since: r.since,
 	}}
 }
 
@@ -154,7 +155,8 @@ func (s *State) compactionFindings() (out []health.Finding) {
 			Code: "state-conflict", Severity: health.Warning,
 			Title:  fmt.Sprintf("the history cannot be compacted, because %s has signed contradictory messages about the compaction", id),
 			Detail: "the member has signed " + conflicts[id] + "; everything else works",
-			Advice: "the member was restored from an old backup, or two peers use the same key: ask its owner to check this, or ask an admin to remove the member (if all admins are gone: pinfold steward)",
+			Todo: pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask its owner to check this, or ask an admin to remove the member (if all admins are gone: %s)",
+				pinset.DoSteward),
 		})
 	}
 	return out

@@ -103,7 +103,7 @@ func (s *State) SigningPaused() error {
 }
 
 func (s *State) lastMemberHint() string {
-	return fmt.Sprintf("If there is none left, stop this peer, delete the file %s, and start the peer again. It then continues without the missing changes", filepath.Join(s.cfg.Dir, "mark"))
+	return fmt.Sprintf("If there is none left, stop pinfold, delete the file %s, and start the peer again. It then continues without the missing changes", filepath.Join(s.cfg.Dir, "mark"))
 }
 
 // ResumeSigning lets this peer sign changes again if it has received the given heads of

@@ -29,7 +29,7 @@ func (s *State) prepareWrite() error {
 	// Test the disk first, because opening an epoch can block forever on a broken disk. If
 	// the test fails, readers keep the old epoch.
 	if err := s.cfg.Disk.CheckWritable(); err != nil {
-		return pinset.Errorf(pinset.KindUnavailable, "write state: the disk accepts no writes: %w", err).WithHint("pinfold health")
+		return pinset.Errorf(pinset.KindUnavailable, "write state: the disk accepts no writes: %w", err).WithHint("%s", pinset.DoHealth)
 	}
 	return s.reopen()
 }
@@ -83,7 +83,7 @@ func (s *State) writeFailed(err error) error {
 	s.syncer.due.Store(true) // makes the next call of Sync open the store again
 	s.health.add(codeWritesFail, "", err.Error())
 	s.log.Error("cannot write the state", "err", err)
-	return pinset.Errorf(pinset.KindUnavailable, "write state: %w", err).WithHint("pinfold health")
+	return pinset.Errorf(pinset.KindUnavailable, "write state: %w", err).WithHint("%s", pinset.DoHealth)
 }
 
 func (s *State) publish(r epoch.Result) error {

@@ -50,7 +50,7 @@ func (a apiDaemon) JoinAgain(ctx context.Context, invite string) (api.Joined, er
 func (o Options) joinAgain(ctx context.Context, c datadir.Cluster, text string) (api.Joined, error) {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
-		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
+		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole long line from your friend’s message")
 	}
 	if invite.Cluster != c.ID {
 		return api.Joined{}, pinset.NotFound("the invite is for cluster %q, but this peer is in %q", invite.Name, c.LocalName()).

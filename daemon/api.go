@@ -36,7 +36,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	tokens := d.opts.Dir.Path("tokens")
 	if d.tokens, err = identity.OpenTokens(tokens); err != nil {
 		return pinset.Invalid("%w", err).
-			WithHint("restore the file from a backup, or move %s away and create new tokens: pinfold token add", tokens)
+			WithHint("restore the file from a backup, or move %s away and create new tokens: %s", tokens, pinset.DoTokenAdd)
 	}
 
 	admin := identity.Token{Note: "administrator", Scopes: []string{string(pinset.ScopeAdmin)}}
@@ -181,7 +181,7 @@ func checkAPISettings(changes map[string]string) error {
 	for _, s := range config.Settings() {
 		if _, ok := changes[s.Key]; ok && !s.Has("live") {
 			return pinset.Forbidden("%s cannot be changed through the API", s.Key).
-				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.Key)
+				WithHint("on the computer of that peer, type: %s", pinset.DoConfigSet.With(s.Key, "VALUE"))
 		}
 	}
 	return nil
@@ -235,8 +235,8 @@ func (a apiDaemon) AddToken(_ context.Context, t api.Token, secret string) (text
 
 	switch {
 	case errors.Is(err, identity.ErrTokenExists):
-		return "", api.Token{}, &pinset.Error{
-			Kind: pinset.KindConflict, Msg: "create token", Err: err, Hint: "to find the ID of the token, run `pinfold token ls`. To delete it: pinfold token rm ID"}
+		return "", api.Token{}, pinset.Errorf(pinset.KindConflict, "create token: %w", err).
+			WithHint("to find the ID of the token, run %q. To delete it: %s", pinset.DoTokenLs, pinset.DoTokenRm.With("ID"))
 	case errors.Is(err, identity.ErrInvalidTokenSecret):
 		return "", api.Token{}, pinset.Wrap(pinset.KindInvalid, err, "create token")
 	}
@@ -248,7 +248,7 @@ func (a apiDaemon) AddToken(_ context.Context, t api.Token, secret string) (text
 func (a apiDaemon) RevokeToken(_ context.Context, id string) error {
 	err := a.d.tokens.Revoke(id)
 	if errors.Is(err, identity.ErrTokenUnknown) {
-		return pinset.NotFound("no token has the ID %q", id).WithHint("pinfold token ls")
+		return pinset.NotFound("no token has the ID %q", id).WithHint("%s", pinset.DoTokenLs)
 	}
 	return err
 }

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"net"
@@ -92,7 +91,7 @@ func checkLoopback(allow string, addrs ...string) error {
 	for _, addr := range addrs {
 		if at, err := net.ResolveTCPAddr("tcp", addr); addr != "" && err == nil && !at.IP.IsLoopback() {
 			return pinset.Errorf(pinset.KindConflict, "address %s: without TLS, everybody on the network could read the tokens", addr).
-				WithHint("use 127.0.0.1, or allow it: pinfold config set %s true", allow)
+				WithHint("use 127.0.0.1, or allow it: %s", pinset.DoConfigSet.With(allow, "true"))
 		}
 	}
 	return nil
@@ -115,7 +114,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 	for _, s := range config.Touched(change) {
 		if !s.Has("live") && !s.Has("token") && !api.CallerOf(ctx).Local {
 			return api.ConfigChanged{}, pinset.Forbidden("a token may not change %s", s.Key).
-				WithHint("on the computer of that peer, type: pinfold config set %s VALUE", s.Key)
+				WithHint("on the computer of that peer, type: %s", pinset.DoConfigSet.With(s.Key, "VALUE"))
 		}
 	}
 
@@ -178,8 +177,8 @@ func (a apiDaemon) LastChange(context.Context) (api.ConfigChanged, error) {
 		return api.ConfigChanged{Restarts: true}, nil
 	}
 	if err := a.d.opts.undone; err != nil {
-		return api.ConfigChanged{}, &pinset.Error{Kind: pinset.KindConflict, Hint: pinset.HintOf(err),
-			Msg: fmt.Sprintf("nothing has changed, because the peer cannot start with the new settings: %v", err)}
+		return api.ConfigChanged{}, pinset.Errorf(pinset.KindConflict, "nothing has changed, because the peer cannot start with the new settings: %v", err).
+			WithHint("%s", pinset.TodoOf(err))
 	}
 	return api.ConfigChanged{Warnings: a.d.node.notes}, nil
 }

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -47,7 +46,7 @@ func (d *Daemon) otherClusters() (out []health.Finding) {
 	for _, dir := range d.opts.Dir.PeerDirs() {
 		if r := d.opts.peer(dir); r.Err != nil || r.Daemon == nil && r.HasFailed {
 			return []health.Finding{{Code: "other-cluster", Severity: health.Warning, Title: "another cluster of this computer does not run",
-				Advice: "to see which one, and why: pinfold cluster ls"}}
+				Todo: pinset.Advise("to see which one, and why: %s", pinset.DoClusterLs)}}
 		}
 	}
 	return nil
@@ -70,7 +69,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
 			c.Volunteer = d.sources.IsVolunteer()
 		case r.Err != nil:
-			c.State, c.Error, c.Advice = "failed", pinset.Message(r.Err), pinset.HintOf(r.Err)
+			c.State, c.Error, c.Todo = "failed", pinset.Message(r.Err), pinset.TodoOf(r.Err)
 		case r.Known:
 			c.State = "starting"
 		}
@@ -103,7 +102,7 @@ func (a apiDaemon) ClusterLogin(_ context.Context, in api.ByCluster) ([]string, 
 	}
 	r := a.d.opts.peer(c.Dir)
 	if r.Daemon == nil {
-		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.Name).WithHint("%s", cmp.Or(pinset.HintOf(r.Err), "try again in a few seconds"))
+		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.Name).WithHint("%s", pinset.TodoOf(r.Err).Or("try again in a few seconds"))
 	}
 	return r.Daemon.web.LoginLinks(), nil
 }

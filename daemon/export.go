@@ -27,7 +27,7 @@ func Export(ctx context.Context, d datadir.Dir) iter.Seq2[[]byte, error] {
 		}
 		if len(clusters) != 1 || !clusters[0].Has("state") || !disk.Exists(d.KeyFile()) {
 			return e, nil, pinset.NotFound("there is no peer with a list of pins in %s", d).
-				WithHint("name its data directory with --dir. To save the files from its disk: pinfold get --all --disk DIR -o OUT")
+				WithHint("name its data directory with --dir. To save the files from its disk: %s", pinset.DoGet.With("--all", "--disk", "DIR", "-o", "OUT"))
 		}
 
 		lock, err := d.Lock()

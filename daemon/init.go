@@ -151,7 +151,7 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, err
 	}
 	if free+stored == 0 {
 		return 0, pinset.Invalid("the disk of %s is full", o.Dir).
-			WithHint("free some space, or say how much you lend: pinfold config set give 500GB")
+			WithHint("free some space, or say how much you lend: %s", pinset.DoConfigSetGive.With("500GB"))
 	}
 	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {
 		if err := shared.check(config.MinGive); err != nil {

@@ -72,7 +72,7 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, checkEmpty func(datadir.Cluster) error) (api.Joined, error) {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
-		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole line that pinfold invite printed")
+		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole long line from your friend’s message")
 	}
 
 	joined := api.Joined{Cluster: string(invite.Cluster), Name: invite.Name}
@@ -196,12 +196,12 @@ func idEnd(id peer.ID) string {
 func joinError(err error, name string) error {
 	if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), identity.ErrEvicted.Error()) { // the other member sends its error only as text
 		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrEvicted).
-			WithHint("join as a new member: pinfold --dir OTHER join")
+			WithHint("join as a new member: %s", pinset.DoWithDir.With("OTHER", "join"))
 	}
 
 	for _, ended := range []error{identity.ErrInviteClosed, identity.ErrInviteUsedUp, identity.ErrInviteExpired} {
 		if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), ended.Error()) {
-			return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, ended).WithHint("ask a member for a new one: pinfold invite")
+			return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, ended).WithHint("ask a member for a new one")
 		}
 	}
 
@@ -284,7 +284,7 @@ func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	w, err := a.d.tracker.PreviewLeave(ctx)
 	if w.Needed.Copies > 0 {
-		w.Advice = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
+		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
 	}
 	return w, err
 }
@@ -304,7 +304,7 @@ func (d *Daemon) unpinAfterLeave() error {
 	w, err := d.tracker.Leave(ctx, d.dir.Has(datadir.EvictedFile))
 	if err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
-			WithHint("%s. When you start pinfold again, it continues to leave the cluster", cmp.Or(pinset.HintOf(err), "make sure that the IPFS node runs"))
+			WithHint("%s. When you start pinfold again, it continues to leave the cluster", pinset.TodoOf(err).Or("make sure that the IPFS node runs"))
 	}
 	if err := disk.WriteFile(d.dir.Path("left"), nil); err != nil {
 		return err
@@ -313,7 +313,7 @@ func (d *Daemon) unpinAfterLeave() error {
 	d.log.Info("removed pins from the IPFS node, because enough other members have the data", "items", w.Unpinned.Copies)
 	if w.Needed.Copies > 0 {
 		d.log.Warn("some pins stay on the IPFS node, because too few other members hold them", "items", w.Needed.Copies,
-			"bytes", pinset.FormatSize(w.Needed.Bytes), "do", d.node.cleanupAdvice(d.opts.Dir, d.cfg))
+			"bytes", pinset.FormatSize(w.Needed.Bytes), "do", d.node.cleanupAdvice(d.opts.Dir, d.cfg).Advice)
 	}
 	return nil
 }

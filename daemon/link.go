@@ -274,7 +274,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 				return nil, err
 			}
 			return nil, pinset.Errorf(pinset.KindConflict, "another peer already uses this invite").
-				WithHint("ask an admin of cluster %s for an invite of your own: pinfold link invite NAME", invite.Name)
+				WithHint("ask an admin of cluster %s for an invite of your own: %s", invite.Name, pinset.DoLinkInvite.With("NAME").Elsewhere())
 		}
 	}
 

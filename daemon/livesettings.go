@@ -83,7 +83,7 @@ func checkLive(values map[string]string) error {
 	for _, s := range config.Touched(api.ConfigChange{Set: values}) {
 		if !s.Has("live") {
 			return pinset.Errorf(pinset.KindConflict, "%s cannot be changed without a restart", s.Key).
-				WithHint("pinfold config set %s VALUE", s.Key)
+				WithHint("%s", pinset.DoConfigSet.With(s.Key, "VALUE"))
 		}
 	}
 	return nil
@@ -178,7 +178,7 @@ func (o *liveSettings) Health() []health.Finding {
 	if end.Before(forGood) {
 		title += " until " + end.Local().Format("2006-01-02 15:04")
 	}
-	return []health.Finding{{Code: "paused", Severity: health.Info, Title: title, Advice: "to continue: pinfold queue resume"}}
+	return []health.Finding{{Code: "paused", Severity: health.Info, Title: title, Todo: pinset.Advise("to continue: %s", pinset.DoQueueResume)}}
 }
 
 func (a apiDaemon) Queue(ctx context.Context, most int) (pinset.Queue, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -95,7 +96,7 @@ func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 
 		own := p.Dir.Clusters()[0]
 		added := func(when string, joined api.Joined, err error, clusters int) {
-			if all := p.Dir.Clusters(); err != nil || !joined.Added || len(all) != clusters || all[0] != own {
+			if all := p.Dir.Clusters(); err != nil || !joined.Added || len(all) != clusters || !reflect.DeepEqual(all[0], own) {
 				t.Errorf("%s: %+v, %v, and the clusters are %+v; want a further one", when, joined, err, all)
 			}
 		}

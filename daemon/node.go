@@ -86,15 +86,15 @@ func (n *ipfsNode) readers(cfg config.Config, p identity.Policy) string {
 }
 
 // cleanupAdvice says how to delete the data of a cluster that this peer has left.
-func (n *ipfsNode) cleanupAdvice(dir datadir.Dir, cfg config.Config) string {
+func (n *ipfsNode) cleanupAdvice(dir datadir.Dir, cfg config.Config) pinset.Todo {
 	if n.BuiltIn {
 		remove := dir.IPFS()
 		if cfg.IPFS.Path != "" {
 			remove += " and " + dir.Blocks(cfg)
 		}
-		return "to delete the data, remove " + remove + "; to keep it for a cluster, join again"
+		return pinset.Advise("to delete the data, remove %s; to keep it for a cluster, join again", remove)
 	}
-	return "list the pins with ipfs pin ls --names, and remove those that you do not need with ipfs pin rm"
+	return pinset.Advise("list the pins with ipfs pin ls --names, and remove those that you do not need with ipfs pin rm")
 }
 
 func (n *ipfsNode) Health() []health.Finding {
@@ -221,21 +221,21 @@ func openKubo(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode,
 		return n, client, nil
 	}
 
-	warn := func(code, title, advice string) {
-		n.findings = append(n.findings, health.Finding{Code: code, Severity: health.Warning, Title: title, Advice: advice, Since: time.Now()})
-		n.notes = append(n.notes, title+"\n  what to do: "+advice)
+	warn := func(code, title string, advice pinset.Todo) {
+		n.findings = append(n.findings, health.Finding{Code: code, Severity: health.Warning, Title: title, Todo: advice, Since: time.Now()})
+		n.notes = append(n.notes, title+"\n  what to do: "+advice.Advice)
 	}
 	if client.IsIPFSCluster(ctx) {
 		warn("ipfs-cluster", "the IPFS node is an ipfs-cluster, where pinfold cannot remove data or limit its size",
-			"use one of the cluster's Kubo nodes as the IPFS node. To do this, type: pinfold config set ipfs.api /ip4/…/tcp/5001")
+			pinset.Advise("use one of the cluster's Kubo nodes as the IPFS node. To do this, type: %s", pinset.DoConfigSet.With("ipfs.api", "/ip4/…/tcp/5001")))
 	}
 	if client.LosesDataInPowerCut(ctx) {
 		warn("ipfs-sync", "a power cut on the IPFS node's computer can destroy new files",
-			`run ipfs config edit on that computer, set "sync" to true in Datastore.Spec, and restart Kubo`)
+			pinset.Advise(`run ipfs config edit on that computer, set "sync" to true in Datastore.Spec, and restart Kubo`))
 	}
 	if client.ReturnsDamagedData(ctx) {
 		n.findings = append(n.findings, health.Finding{Code: "ipfs-hash-on-read", Severity: health.Info, Title: "Kubo does not notice if data on its disk is damaged",
-			Advice: "run ipfs config --bool Datastore.HashOnRead true, and restart Kubo"})
+			Todo: pinset.Advise("run ipfs config --bool Datastore.HashOnRead true, and restart Kubo")})
 	}
 	return n, client, nil
 }

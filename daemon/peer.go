@@ -28,7 +28,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	switch len(have) {
 	case 0:
 		if disk.Exists(d.opts.Dir.JoinFailedFile()) {
-			return pinset.Errorf(pinset.KindConflict, "this peer has no cluster yet, because the last `pinfold join` failed").
+			return pinset.Errorf(pinset.KindConflict, "this peer has no cluster yet, because the last attempt to join failed").
 				WithHint("try again: %s join; or create your own cluster: %s init", d.opts.Dir.Program(), d.opts.Dir.Program())
 		}
 		files := map[string][]byte{}
@@ -42,7 +42,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 		d.dir = have[0]
 	default:
 		return pinset.Errorf(pinset.KindConflict, "%s contains %d clusters, but pinfold runs one at a time", d.opts.Dir.Path("clusters"), len(have)).
-			WithHint("keep one of these directories, and add .old to the names of the others. If `pinfold status` then shows the wrong cluster, choose another one")
+			WithHint("keep one of these directories, and add .old to the names of the others. If %q then shows the wrong cluster, choose another one", pinset.DoStatus)
 	}
 
 	if d.founding, d.secrets, err = d.dir.Load(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // thisProgram is the file from which this process has started.
@@ -36,5 +37,5 @@ func (p programFile) health() []health.Finding {
 	return []health.Finding{{Code: "restart-needed", Severity: health.Warning,
 		Title:  "the running peer is older than the installed program",
 		Detail: "the program was replaced after this peer had started",
-		Advice: "restart pinfold: type `pinfold down`, and then `pinfold web`"}}
+		Todo:   pinset.Advise("restart pinfold: type %q, and then %q", pinset.DoDown, pinset.DoWeb)}}
 }

@@ -82,7 +82,7 @@ func (d *Daemon) checkSteward() (found []health.Finding) {
 			Code: "key-not-saved", Severity: health.Info,
 			Title:  "only you can appoint admins, and your key has no copy",
 			Detail: "whoever has it can hand over your role. Without it, somebody must accept a new steward on every computer",
-			Advice: "save your key on another disk: pinfold key save FILE",
+			Todo:   pinset.Advise("save your key on another disk: %s", pinset.DoKeySave.With("FILE")),
 		})
 	}
 	if len(a.AllAdmins()) == 1 {
@@ -90,7 +90,7 @@ func (d *Daemon) checkSteward() (found []health.Finding) {
 			Code: "only-admin", Severity: health.Info,
 			Title:  "you are the only admin",
 			Detail: "while this computer is off, nobody can confirm or evict a member",
-			Advice: "appoint a second admin: pinfold peers role NAME admin",
+			Todo:   pinset.Advise("appoint a second admin: %s", pinset.DoPeersRole.With("NAME", "admin")),
 		})
 	}
 	return found

@@ -32,9 +32,9 @@ func (s sharedDisk) check(give uint64) error {
 	if s.others == 0 || s.room == 0 || give <= s.left() {
 		return nil
 	}
-	hint := "lend less to another cluster first: pinfold --cluster NAME config set give SIZE"
+	hint := pinset.Advise("lend less to another cluster first: %s", pinset.DoWithCluster.With("NAME", "config", "set", "give", "SIZE"))
 	if s.left() >= 2*config.MinGive {
-		hint = "lend less, such as " + sizeArgument(s.left()/2) + ", or " + hint
+		hint = pinset.Advise("lend less, such as %s, or %s", sizeArgument(s.left()/2), hint)
 	}
 	return pinset.Invalid("cannot lend %s: the disk has space for %s, and you lend %s of it to other clusters",
 		pinset.FormatSize(give), pinset.FormatSize(s.room), pinset.FormatSize(s.others)).WithHint("%s", hint)
@@ -154,7 +154,7 @@ func (w *diskWatch) health() []health.Finding {
 	return []health.Finding{{Code: "lent-too-much", Severity: health.Warning,
 		Title: fmt.Sprintf("the clusters of this computer are lent %s together, but their disk has space for %s",
 			pinset.FormatSize(give+s.others), pinset.FormatSize(s.room)),
-		Advice: "free some disk space, or lend less: pinfold config set give SIZE"}}
+		Todo: pinset.Advise("free some disk space, or lend less: %s", pinset.DoConfigSetGive.With("SIZE"))}}
 }
 
 // measureDisks updates the warnings of all running peers.

@@ -27,10 +27,11 @@ import (
 const Path = "/dav"
 
 const (
-	methods   = "OPTIONS, GET, HEAD, PROPFIND"
-	maxQuery  = 16 << 10 // maximum size of the body of a PROPFIND, in bytes
-	tokenHint = "enter a token as the password. To create one: pinfold token add --dav NAME"
+	methods  = "OPTIONS, GET, HEAD, PROPFIND"
+	maxQuery = 16 << 10 // maximum size of the body of a PROPFIND, in bytes
 )
+
+var tokenHint = pinset.Advise("enter a token as the password. To create one: %s", pinset.DoTokenAdd.With("--dav", "NAME"))
 
 // State is the replicated state.
 type State interface {
@@ -99,7 +100,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	w.Header().Set("Allow", methods)
-	return withStatus(http.StatusMethodNotAllowed, pinset.Invalid("WebDAV can only read").WithHint("to add files, use the web page or: pinfold add FILE"))
+	return withStatus(http.StatusMethodNotAllowed, pinset.Invalid("WebDAV can only read").WithHint("to add files, use the web page or: %s", pinset.DoAdd.With("FILE")))
 }
 
 // authorise returns the owner whose pins the client may see, or "" if it may see all.
@@ -116,13 +117,13 @@ func (s *Server) authorise(r *http.Request) (owner string, err error) {
 
 	switch {
 	case err != nil:
-		return "", withStatus(http.StatusUnauthorized, pinset.Errorf(pinset.KindUnauthorised, "%w", err).WithHint(tokenHint))
+		return "", withStatus(http.StatusUnauthorized, pinset.Errorf(pinset.KindUnauthorised, "%w", err).WithHint("%s", tokenHint))
 	case g.Has(pinset.ScopeAdmin):
 		return "", nil
 	case g.Has(pinset.ScopeDAV), g.Has(pinset.ScopeRead):
 		return g.Owner, nil
 	}
-	return "", withStatus(http.StatusForbidden, pinset.Forbidden("%s needs scope dav or read, but has only %s", g.Name(), g.ScopeList()).WithHint(tokenHint))
+	return "", withStatus(http.StatusForbidden, pinset.Forbidden("%s needs scope dav or read, but has only %s", g.Name(), g.ScopeList()).WithHint("%s", tokenHint))
 }
 
 // pathOf returns the path of a request below Path, which begins with a slash.

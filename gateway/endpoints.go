@@ -53,14 +53,14 @@ type Share struct {
 
 // Reach says who can open links to this peer's gateway.
 type Reach struct {
-	Audience Audience `json:"audience"`
-	URL      string   `json:"url,omitempty"`     // address of the gateway, without a slash at the end
-	Who      string   `json:"who"`               // the audience, for people
-	Missing  string   `json:"missing,omitempty"` // why nobody on the Internet can open the links
-	Advice   string   `json:"advice,omitempty"`  // how to change that
-	Public   bool     `json:"public,omitempty"`  // whether the gateway serves all pins to everybody, so that links do not end
-	Open     bool     `json:"open,omitempty"`    // whether the user has opened the share port
-	Note     string   `json:"note,omitempty"`    // what to know before sending a link
+	Audience    Audience `json:"audience"`
+	URL         string   `json:"url,omitempty"`     // address of the gateway, without a slash at the end
+	Who         string   `json:"who"`               // the audience, for people
+	Missing     string   `json:"missing,omitempty"` // why nobody on the Internet can open the links
+	pinset.Todo          // how to change that
+	Public      bool     `json:"public,omitempty"` // whether the gateway serves all pins to everybody, so that links do not end
+	Open        bool     `json:"open,omitempty"`   // whether the user has opened the share port
+	Note        string   `json:"note,omitempty"`   // what to know before sending a link
 }
 
 // Audience says in a word who can connect to a gateway.

@@ -225,19 +225,19 @@ func (n *Node) Info() NodeInfo {
 // Health reports why the node does not run although node.listen is set, or lacks data.
 func (n *Node) Health() []health.Finding {
 	const off = "the cluster is not offered as an IPFS node"
-	warn := func(code, title, detail, advice string) []health.Finding {
-		return []health.Finding{{Code: code, Severity: health.Warning, Title: title, Detail: detail, Advice: advice}}
+	warn := func(code, title, detail string, advice pinset.Todo) []health.Finding {
+		return []health.Finding{{Code: code, Severity: health.Warning, Title: title, Detail: detail, Todo: advice}}
 	}
 	switch _, err := n.state(); {
 	case len(n.cfg.Listen) == 0:
 		return nil
 	case n.members.Authority().Policy().Isolated:
-		return warn("node-not-public", off, "node.listen is set, but the cluster is isolated", "pinfold config unset node.listen")
+		return warn("node-not-public", off, "node.listen is set, but the cluster is isolated", pinset.Advise("%s", pinset.DoConfigUnset.With("node.listen")))
 	case !n.isPublic():
 		return warn("node-not-public", off, "node.listen is set, but only members may fetch the files",
-			"to let everybody fetch them, an admin runs: pinfold policy set public=true")
+			pinset.Advise("to let everybody fetch them, an admin runs: %s", pinset.DoPolicySet.With("public=true").Elsewhere()))
 	case err != nil:
-		return warn("node-port", off, err.Error(), "choose another port: pinfold config set node.listen /ip4/0.0.0.0/tcp/4022")
+		return warn("node-port", off, err.Error(), pinset.Advise("choose another port: %s", pinset.DoConfigSet.With("node.listen", "/ip4/0.0.0.0/tcp/4022")))
 	}
 
 	var names []string
@@ -250,5 +250,5 @@ func (n *Node) Health() []health.Finding {
 	}
 	return warn("node-incomplete", "the cluster's IPFS node cannot serve the copies of "+strings.Join(names, ", "),
 		"their IPFS nodes give nothing to strangers, so the cluster does not do it for them",
-		"to allow it, these members set ipfs.public=true, and node.private_kubo=true if their Kubo is not in the public IPFS network")
+		pinset.Advise("to allow it, these members set ipfs.public=true, and node.private_kubo=true if their Kubo is not in the public IPFS network"))
 }

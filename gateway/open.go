@@ -214,6 +214,6 @@ func (g *Gateway) SharePortHealth() []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "share-port", Severity: health.Warning, Title: "others cannot open your share links", Detail: (*err).Error(),
-		Advice: "pinfold tries again every minute. To use another port, which changes the share links: pinfold share open",
+		Todo: pinset.Advise("pinfold tries again every minute. To use another port, which changes the share links: %s", pinset.DoShareOpen),
 	}}
 }

@@ -6,11 +6,16 @@ import (
 	"strconv"
 
 	"github.com/pinfold/pinfold/internal/portmap"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+var (
+	adviceToOpen = pinset.Advise("%s", pinset.DoShareOpen)
+	adviceToMove = pinset.Advise("ask a member who can be reached to run %q. %q there shows your share links with that address",
+		pinset.DoShareOpen.Elsewhere(), pinset.DoShareLs.Elsewhere())
 )
 
 const (
-	adviceToOpen  = "pinfold share open"
-	adviceToMove  = "ask a member who can be reached to run `pinfold share open`. `pinfold share ls` there shows your share links with that address"
 	unencrypted   = "Share links and files travel unencrypted."
 	onlyInNetwork = "only people in your local network can open the share link"
 )
@@ -36,28 +41,28 @@ func (g *Gateway) reach() Reach {
 func sharePortReach(host string, port uint16, router *portmap.Forwarding, mayAsk bool) Reach {
 	out := Reach{Audience: Network, URL: "http://" + net.JoinHostPort(host, strconv.Itoa(int(port))), Who: onlyInNetwork}
 	const unknown = "people in your local network can open the share link; pinfold does not know of an address for others"
-	byHand := fmt.Sprintf("forward port %d (TCP) to this computer on your router, and put the router's public address into the share link", port)
+	byHand := pinset.Advise("forward port %d (TCP) to this computer on your router, and put the router's public address into the share link", port)
 	switch {
 	case audienceOf(host) == Computer:
 		out.Audience, out.Who, out.Missing = Computer, "only this computer can open the share link", "this computer has no address in a network"
-		out.Advice = "connect it to a network, and then: " + adviceToOpen
+		out.Todo = pinset.Advise("connect it to a network, and then: %s", adviceToOpen)
 	case audienceOf(host) == Internet:
 		out.Audience, out.Note = Internet, unencrypted
 		out.Who = fmt.Sprintf("everybody who has the share link can open it, if no firewall blocks port %d; pinfold has not checked that", port)
 	case !mayAsk:
-		out.Who, out.Missing, out.Advice = unknown, "this peer is set up not to ask the router to forward ports", byHand
+		out.Who, out.Missing, out.Todo = unknown, "this peer is set up not to ask the router to forward ports", byHand
 	case router == nil:
-		out.Who, out.Missing, out.Advice = unknown, "the router has not answered yet", "look again in a minute: pinfold share ls"
+		out.Who, out.Missing, out.Todo = unknown, "the router has not answered yet", pinset.Advise("look again in a minute: %s", pinset.DoShareLs)
 	case !router.HasRouter:
 		// Some routers answer nothing while their own address is not public.
 		out.Who, out.Missing = unknown, "your router does not forward ports on request. It may have UPnP turned off, be offline, or be behind another router, as with carrier-grade NAT"
-		out.Advice = "turn on UPnP in the router and try again, or " + byHand + ". Behind another router, " + adviceToMove
+		out.Todo = pinset.Advise("turn on UPnP in the router and try again, or %s. Behind another router, %s", byHand, adviceToMove)
 	case !router.Outside.IsValid():
-		out.Who, out.Missing, out.Advice = unknown, "your router has refused to forward the port", byHand
+		out.Who, out.Missing, out.Todo = unknown, "your router has refused to forward the port", byHand
 	case audienceOf(router.Outside.Addr().String()) != Internet:
 		out.Who = "people in your local network can open the share link, but probably nobody on the Internet"
 		out.Missing = fmt.Sprintf("your router forwards the port, but its address %s is not public. It is behind another router, as with carrier-grade NAT", router.Outside.Addr())
-		out.Advice = adviceToMove
+		out.Todo = adviceToMove
 	default:
 		out.Note = "Try the share link on a phone without Wi-Fi. In your own network, some routers need " + out.URL + " instead. " +
 			"If your provider changes your address, you must send the share link again. " + unencrypted

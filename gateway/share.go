@@ -130,7 +130,7 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 	}
 	if !found || pin.Mode != pinset.Recursive {
 		return cid.Undef, record{}, pinset.NotFound("the cluster has no recursive pin of %s", root).
-			WithHint("to share a file in a folder, name the folder too: pinfold share FOLDER/FILE")
+			WithHint("to share a file in a folder, name the folder too: %s", pinset.DoShare.With("FOLDER/FILE"))
 	}
 
 	r := record{Root: recordID(root), Name: strings.Join(append([]string{cmp.Or(pin.Name, root.String())}, below...), "/")}
@@ -195,7 +195,7 @@ func (g *Gateway) RemoveShare(ctx context.Context, c cid.Cid) error {
 		return err
 	}
 	if len(ops) == 0 {
-		return pinset.NotFound("%s is not shared", c).WithHint("pinfold share ls")
+		return pinset.NotFound("%s is not shared", c).WithHint("%s", pinset.DoShareLs)
 	}
 	return g.commit(ctx, ops...)
 }
@@ -241,7 +241,7 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	switch {
 	case addr == "":
 		return Reach{Audience: Nobody, Who: "nobody can open the share link on this computer's gateway", Missing: "this computer's gateway is off",
-			Advice: adviceToOpen}
+			Todo: adviceToOpen}
 	case configured != "":
 		u, _ := url.Parse(configured) // the daemon has validated it
 		if audienceOf(u.Hostname()) == Internet {
@@ -260,10 +260,10 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	switch out.Audience {
 	case Computer:
 		out.Who, out.Missing = "only this computer can open the share link", "the gateway has no address that other computers can reach"
-		out.Advice = adviceToOpen
+		out.Todo = adviceToOpen
 	case Network:
 		out.Who, out.Missing = "only people in your local network can open the share link", "the gateway has no address on the Internet"
-		out.Advice = adviceToOpen
+		out.Todo = adviceToOpen
 	default:
 		out.Who = "everybody who has the share link can open it, if no firewall blocks port " + port + "; pinfold has not checked that"
 	}

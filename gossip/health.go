@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const blameTime = 10 * time.Minute // how long Health reports a member that has sent invalid data
@@ -25,7 +26,7 @@ func (n *Network) blame(p peer.ID, err error) {
 	defer n.mu.Unlock()
 	n.offenders[p] = health.Finding{
 		Code: "invalid-message", Severity: health.Warning, Since: time.Now(),
-		Title: "a member sends invalid messages", Detail: p.String() + ": " + err.Error(), Advice: "update pinfold on both peers",
+		Title: "a member sends invalid messages", Detail: p.String() + ": " + err.Error(), Todo: pinset.Advise("update pinfold on both peers"),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const offerTime = time.Hour // how long Health reports a snapshot after a member has last offered it
@@ -82,7 +83,7 @@ func lacksRightsFinding(steward string, since time.Time) health.Finding {
 		Code: "snapshot-lacks-rights", Severity: health.Error, Since: since,
 		Title:  steward + "'s list of pins lacks changes to members or roles that this peer has",
 		Detail: "this peer keeps its own list, and gets no changes from the members that have taken the other one",
-		Advice: "ask " + steward + " why. To take it anyway: pinfold join --again",
+		Todo:   pinset.Advise("ask %s why. To take it anyway: %s", steward, pinset.DoJoinAgain),
 	}
 }
 
@@ -91,6 +92,6 @@ func unsignedFinding(member, steward string, since time.Time) health.Finding {
 		Code: "snapshot-not-signed", Severity: health.Warning, Since: since,
 		Title:  member + " offers a list of pins that the steward has not signed",
 		Detail: "this peer ignores it, and gets no changes from " + member,
-		Advice: "ask " + member + " why. The computer whose list differs from that of " + steward + ", the steward, must join again",
+		Todo:   pinset.Advise("ask %s why. The computer whose list differs from that of %s, the steward, must join again", member, steward),
 	}
 }

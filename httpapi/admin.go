@@ -120,11 +120,11 @@ func checkToken(t api.Token) error {
 	case len(t.Scopes) == 0:
 		return pinset.Invalid("the request contains no scope").WithHint("for example: {\"note\": \"cron\", \"scopes\": [\"read\", \"pin\"]}")
 	case t.Quota > 0 && !slices.Equal(t.Scopes, []string{string(pinset.ScopePSA)}): // the other APIs would ignore it
-		return pinset.Invalid("quota: only a token with the scope psa, and no other, can have one").WithHint("pinfold token add --psa NAME --quota 10GB")
+		return pinset.Invalid("quota: only a token with the scope psa, and no other, can have one").WithHint("%s", pinset.DoTokenAdd.With("--psa", "NAME", "--quota", "10GB"))
 	case slices.Contains(t.Scopes, string(pinset.ScopePSA)) && t.Owner == "":
-		return pinset.Invalid("owner: a token with the scope psa needs one").WithHint("pinfold token add --psa NAME")
+		return pinset.Invalid("owner: a token with the scope psa needs one").WithHint("%s", pinset.DoTokenAdd.With("--psa", "NAME"))
 	case t.NamePrefix != "" && slices.Equal(t.Scopes, []string{string(pinset.ScopeDAV)}):
-		return pinset.Invalid("prefix: it limits only changes, so the token would still read all pins").WithHint("pinfold token add --dav NAME --owner OWNER")
+		return pinset.Invalid("prefix: it limits only changes, so the token would still read all pins").WithHint("%s", pinset.DoTokenAdd.With("--dav", "NAME", "--owner", "OWNER"))
 	case !t.Expires.IsZero() && !t.Expires.After(time.Now()):
 		return pinset.Invalid("expires %s: want a time in the future", t.Expires.Format(time.RFC3339))
 	}
@@ -137,7 +137,7 @@ func checkToken(t api.Token) error {
 
 	if t.Peer != "" {
 		if id, err := peer.Decode(t.Peer); err != nil || id.String() != t.Peer {
-			return pinset.Invalid("peer %q: want a peer ID", t.Peer).WithHint("to list the peer IDs: pinfold peers")
+			return pinset.Invalid("peer %q: want a peer ID", t.Peer).WithHint("to list the peer IDs: %s", pinset.DoPeers)
 		}
 	}
 	return pinset.ValidateUserOwner(t.Owner)

@@ -240,7 +240,7 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	}
 
 	removed := pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1, Bytes: 2}, Needed: pinset.Amount{Copies: 3, Bytes: 4}, Claimed: pinset.Amount{Copies: 5, Bytes: 6}, Owned: 7,
-		Examples: []string{"bafy"}, Advice: "this", NodeError: "why"}
+		Examples: []string{"bafy"}, Todo: pinset.Todo{Advice: "this"}, NodeError: "why"}
 	s.fake.previewLeave = func(context.Context) (pinset.LeaveResult, error) { return removed, nil }
 	s.fake.err = errors.New("left")
 	w, err := c.PreviewLeave(ctx)
@@ -287,7 +287,7 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("set: %v, %v", warned, err)
 	}
 
-	s.entries = []health.Finding{{Code: "ipfs-offline", Severity: health.Error, Title: "t", Detail: "d", Advice: "do", Since: time.Unix(1e9, 0).UTC()}}
+	s.entries = []health.Finding{{Code: "ipfs-offline", Severity: health.Error, Title: "t", Detail: "d", Todo: pinset.Todo{Advice: "do"}, Since: time.Unix(1e9, 0).UTC()}}
 	defer func() { s.entries = nil }()
 	ok, entries, err := c.Health(ctx)
 	if ok || err != nil || cmp.Diff(s.entries, entries, same) != "" {

@@ -162,7 +162,7 @@ func (s *Server) alerts(c *call) error {
 			continue
 		}
 		out = append(out, api.Alert{Metric: api.Metric{Name: e.Code, Peer: self.ID.String(), Value: e.Detail, ReceivedAt: unixNano(e.Since)},
-			Triggered: e.Since.UTC(), Severity: string(e.Severity), Title: e.Title, Advice: e.Advice})
+			Triggered: e.Since.UTC(), Severity: string(e.Severity), Title: e.Title, Todo: e.Todo})
 	}
 	return c.json(out, nil)
 }

@@ -67,7 +67,7 @@ func (s *Server) pin(c *call) error {
 		}
 		if to.isAmbiguous && len(api.ChangedOptions(current, p)) > 0 {
 			return p, pinset.Errorf(pinset.KindConflict, "nothing was changed: several items have the CID %s", id).
-				WithHint("use the name of the one you mean. To see the names: pinfold pin ls %s", id)
+				WithHint("use the name of the one you mean. To see the names: %s", pinset.DoPinLs.With(id))
 		}
 		if exists {
 			if err := c.grant.CheckName(current.Name); err != nil {
@@ -231,7 +231,7 @@ func (c *call) waitFor(ctx context.Context, id cid.Cid, r pinset.ChangeID, w wai
 	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		return pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
-			WithHint("pinfold status %s", id)
+			WithHint("%s", pinset.DoStatus.With(id))
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func (f *fakePlanner) Outlook(_ context.Context, changes []string) (plan.Plan, e
 
 func (f *fakePlanner) Balance(context.Context) (plan.Balance, error) {
 	return plan.Balance{Members: []plan.Fill{{Peer: testPeer("bob"), Lent: 10, Fill: 0.5}}, Spread: plan.Spread{Mean: 0.5, Points: 3},
-		Limits: []plan.Limit{{Code: "tags", Title: "some", Advice: "this"}}}, nil
+		Limits: []plan.Limit{{Code: "tags", Title: "some", Todo: pinset.Todo{Advice: "this"}}}}, nil
 }
 
 func TestPlannerThroughTheClient(t *testing.T) {

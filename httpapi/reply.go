@@ -49,7 +49,7 @@ func (c *call) explainShutdown(err error) error {
 		return err
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "the peer was stopped before it had finished").
-		WithHint("check that it runs again (pinfold health), then repeat the command")
+		WithHint("check that it runs again (%s), then repeat the command", pinset.DoHealth)
 }
 
 // raw writes a complete response. Write errors only mean that the client has disconnected.

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"path"
@@ -244,10 +243,13 @@ func (c *call) authorise(known bool) error {
 	switch {
 	case err != nil:
 		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).
-			WithHint("%s", cmp.Or(pinset.HintOf(err), "on that computer, list the tokens with `pinfold token ls`, or create one: pinfold token add NOTE --scope read"))
+			WithHint("%s",
+				pinset.TodoOf(err).Or("on that computer, list the tokens with %q, or create one: %s",
+					pinset.DoTokenLs.Elsewhere(), pinset.DoTokenAdd.With("NOTE", "--scope", "read").Elsewhere()))
 	case !given && !public:
 		return pinset.Errorf(pinset.KindUnauthorised, "%s %s needs a token", c.r.Method, c.r.URL.Path).
-			WithHint("pass a token with `pinfold --token TOKEN`, or in the header Authorization: Bearer TOKEN. There is one in ~/.pinfold/admin.token. To create another: pinfold token add NOTE --scope read")
+			WithHint("pass a token with %q, or in the header Authorization: Bearer TOKEN. There is one in ~/.pinfold/admin.token. To create another: %s",
+				pinset.DoWithToken.With("TOKEN"), pinset.DoTokenAdd.With("NOTE", "--scope", "read"))
 	case known && !public && !c.grant.Has(scope):
 		return pinset.Forbidden("%s may not %s %s: it needs scope %s, but has only %s", c.grant.Name(), c.route.method, c.route.path, scope, c.grant.ScopeList()).
 			WithHint("use a token with scope %s", scope)
@@ -301,7 +303,7 @@ func (c *call) requestOwner() string {
 func (c *call) peerID() peer.ID {
 	id, err := peer.Decode(c.arg)
 	if err != nil {
-		c.params.fail(pinset.Invalid("peer ID %q: %v", c.arg, err).WithHint("to list the peer IDs: pinfold peers"))
+		c.params.fail(pinset.Invalid("peer ID %q: %v", c.arg, err).WithHint("to list the peer IDs: %s", pinset.DoPeers))
 	}
 	return id
 }

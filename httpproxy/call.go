@@ -214,7 +214,7 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	case err != nil && c.grant.Link:
 		return err
 	case err != nil:
-		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).WithHint("%s", cmp.Or(pinset.HintOf(err), "create a token on that peer: "+newTokenCommand(c.cmd.scope)))
+		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).WithHint("%s", pinset.TodoOf(err).Or("create a token on that peer: %s", newTokenCommand(c.cmd.scope)))
 	case c.grant.Has(c.cmd.scope):
 		return nil
 	case c.grant.Link:
@@ -228,16 +228,18 @@ func (c *call) authorise(rules httpserver.Rules) error {
 		return c.needsKubo()
 	}
 
-	hint := newTokenCommand(c.cmd.scope)
+	hint := pinset.Advise("%s", newTokenCommand(c.cmd.scope))
 	if c.cmd.scope == pinset.ScopeAdmin {
-		hint = adminTokenHint
+		hint = pinset.Advise(adminTokenHint)
 	}
 	return pinset.Forbidden("%s needs scope %s, but %s has %s", c.cmd.name, c.cmd.scope, c.grant.Name(), c.grant.ScopeList()).WithHint("%s", hint)
 }
 
 const adminTokenHint = "the user who runs the peer can use: ipfs --api-auth bearer:$(cat ~/.pinfold/admin.token) …"
 
-func newTokenCommand(s pinset.Scope) string { return "pinfold token add NOTE --scope " + string(s) }
+func newTokenCommand(s pinset.Scope) pinset.Action {
+	return pinset.DoTokenAdd.With("NOTE", "--scope", s).Elsewhere()
+}
 
 func (c *call) authorisePeer() (httpserver.Grant, error) {
 	id, err := peer.Decode(c.request.RemoteAddr)
@@ -247,7 +249,7 @@ func (c *call) authorisePeer() (httpserver.Grant, error) {
 	g, err := c.s.deps.AuthorisePeer(c.ctx, id)
 	if err != nil && !g.Link {
 		return g, pinset.Errorf(pinset.KindUnauthorised, "peer %s may not use this API: %v", id, err).
-			WithHint("on the member that offers the API: pinfold token add NOTE --peer NAME --scope read")
+			WithHint("on the member that offers the API: %s", pinset.DoTokenAdd.With("NOTE", "--peer", "NAME", "--scope", "read").Elsewhere())
 	}
 	return g, err
 }

@@ -191,7 +191,7 @@ func (c *call) needsKubo() error {
 	if c.cmd.unknown {
 		return errNotFound
 	}
-	return pinset.Forbidden("%s: not available with pinfold's embedded IPFS node", c.cmd.name).WithHint("run Kubo next to pinfold. To use it, type: pinfold config set ipfs.node kubo")
+	return pinset.Forbidden("%s: not available with pinfold's embedded IPFS node", c.cmd.name).WithHint("run Kubo next to pinfold. To use it, type: %s", pinset.DoConfigSet.With("ipfs.node", "kubo"))
 }
 
 type commandInfo struct {

@@ -362,5 +362,5 @@ func (q *linkQuotas) end(r *quotaRequest, pinned, refused bool) {
 
 func (c *call) errQuota() error {
 	return &httpserver.StatusError{Status: http.StatusTooManyRequests, Err: pinset.Errorf(pinset.KindRefused, "the quota of %s for %s is used up", pinset.FormatSize(c.grant.Quota), c.grant.User).
-		WithHint("unpin something, or ask an admin of cluster %s for a link with a larger quota", c.s.cfg.ClusterName)}
+		WithHint("remove something, or ask an admin of cluster %s for a link with a larger quota", c.s.cfg.ClusterName)}
 }

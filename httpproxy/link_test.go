@@ -236,7 +236,7 @@ func TestErrorsForLinkedCluster(t *testing.T) {
 		{"removed link", northCluster{refused: pinset.Errorf(pinset.KindUnauthorised, "an admin has removed the link")}, "version?arg=", 401, "an admin has removed the link"},
 		{"forbidden command", northCluster{}, "shutdown?arg=", 403, "peers of other clusters may not use this command"},
 		{"the IPFS node is off", northCluster{nodeErr: pinset.Errorf(pinset.KindUnavailable, "connection refused")}, "version?arg=", 503, "the IPFS node of alice does not work: connection refused"},
-		{"the quota is used up", northCluster{quota: 1000}, "pin/add?arg=", 429, "the quota of 1 kB for south is used up (unpin something"},
+		{"the quota is used up", northCluster{quota: 1000}, "pin/add?arg=", 429, "the quota of 1 kB for south is used up (remove something"},
 	} {
 		w := tc.cluster.ask(tc.request+below(held).String(), nil, "")
 		if w.Code != tc.status || !strings.Contains(w.Body.String(), tc.text) {

@@ -211,7 +211,8 @@ func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string, base p
 	_, err := c.pinAdded(ctx, root, pinset.PinOptions{Name: name, Base: base})
 	if isNotFound(err) {
 		return pinset.Invalid("the uploaded data is incomplete: %w", err).
-			WithHint("upload all blocks, for example a complete CAR file from `ipfs dag export`. To fetch the rest from the network: ipfs pin add %s", root)
+			WithHint("upload all blocks, for example a complete CAR file from %q. To fetch the rest from the network: ipfs pin add %s",
+				pinset.DoOtherProgram.With("ipfs dag export"), root)
 	}
 	return err
 }
@@ -232,7 +233,7 @@ func (c *Client) pinAdded(ctx context.Context, root cid.Cid, opts pinset.PinOpti
 		return size, nil // the tracker pins a wrapper
 	case err == nil && pin.Mode == pinset.Direct && pin.Name != opts.Name:
 		return size, pinset.Errorf(pinset.KindConflict, "%s was not pinned, because its root block is already pinned on the IPFS node, with the name %q", root, pin.Name).
-			WithHint("to let pinfold pin it, first run: ipfs pin rm %s", root)
+			WithHint("before pinfold can pin it, run: ipfs pin rm %s", root)
 	case err != nil && !isNotFound(err):
 		return size, onCID("look up pin", root, err)
 	}

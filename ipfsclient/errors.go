@@ -91,18 +91,20 @@ func (c *Client) unusable(reason error, detail string) *pinset.Error {
 
 	e := pinset.Errorf(kind, "%s: %w: %s", c.name(), reason, detail)
 	if c.isCluster() && reason == ErrUnauthorized {
-		return e.WithHint("ask an admin of that cluster for a new link, and use it with: pinfold link join")
+		return e.WithHint("ask an admin of that cluster for a new link, and use it with: %s", pinset.DoLinkJoin)
 	}
 
 	switch reason {
 	case ErrNoMember:
-		return e.WithHint("check your connection to the Internet. If the members have new addresses, ask an admin of that cluster for a new link, and use it with: pinfold link join")
+		return e.WithHint("check your connection to the Internet. If the members have new addresses, ask an admin of that cluster for a new link, and use it with: %s",
+			pinset.DoLinkJoin)
 	case ErrNotRunning:
-		return e.WithHint("start it with: ipfs daemon\nif it listens at another address, type: pinfold config set ipfs.api /ip4/…/tcp/5001")
+		return e.WithHint("start it with: ipfs daemon\nif it listens at another address, type: %s", pinset.DoConfigSet.With("ipfs.api", "/ip4/…/tcp/5001"))
 	case ErrNotIPFS:
-		return e.WithHint("set the address of the RPC API (Addresses.API in Kubo's configuration, not the gateway): pinfold config set ipfs.api /ip4/…/tcp/5001")
+		return e.WithHint("set the address of the RPC API (Addresses.API in Kubo's configuration, not the gateway): %s", pinset.DoConfigSet.With("ipfs.api", "/ip4/…/tcp/5001"))
 	case ErrUnauthorized:
-		return e.WithHint("Kubo's API needs a secret. Choose one in Kubo's configuration, under API.Authorizations, that has access to /api/v0. Then type: pinfold config set ipfs.auth bearer:TOKEN")
+		return e.WithHint("Kubo's API needs a secret. Choose one in Kubo's configuration, under API.Authorizations, that has access to /api/v0. Then type: %s",
+			pinset.DoConfigSet.With("ipfs.auth", "bearer:TOKEN"))
 	case ErrCertificate:
 		return e.WithHint("set the environment variable SSL_CERT_FILE to a file with the server's certificate. In ipfs.api, use a host name for which the certificate is valid")
 	case ErrTooOld:

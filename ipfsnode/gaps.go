@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsnode/store"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // If a block with links is lost, the intact blocks below it look like garbage. So can the blocks
@@ -65,7 +66,8 @@ func (n *Node) blockageFindings() []health.Finding {
 		Code: "garbage-kept", Severity: health.Warning, Since: b.since,
 		Title:  "removed data stays on the disk, because a damaged copy may still need it",
 		Detail: fmt.Sprintf("%s has lost a block that lists other blocks", b.pin),
-		Advice: "this ends when pinfold has fetched the block from another member. If nobody has it, stop this peer, save the files with `pinfold get --all --disk DIR -o OUT`, and then remove the damaged item",
+		Todo: pinset.Advise("this ends when pinfold has fetched the block from another member. If nobody has it, stop pinfold, save the files with %q, and then remove the damaged item",
+			pinset.DoGet.With("--all", "--disk", "DIR", "-o", "OUT")),
 	}}
 }
 

@@ -258,7 +258,7 @@ func (n *Node) CheckDisk() error {
 		return err
 	}
 	if err := n.CheckMark(); err != nil {
-		return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).WithHint("%s", pinset.HintOf(err))
+		return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).WithHint("%s", pinset.TodoOf(err))
 	}
 	return nil
 }

@@ -146,6 +146,6 @@ func (n *Node) damageFindings() []health.Finding {
 		Code: "damaged-blocks", Severity: health.Warning, Since: n.damage.since,
 		Title:  "damaged data was found on the disk of the IPFS node; pinfold fetches it again",
 		Detail: fmt.Sprintf("number of damaged blocks: %d", n.damage.blocks),
-		Advice: "check the disk, for example with smartctl. Then check all blocks: pinfold verify",
+		Todo:   pinset.Advise("check the disk, for example with smartctl. Then check all blocks: %s", pinset.DoVerify),
 	}}
 }

@@ -78,20 +78,20 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request) (status int, bo
 	return 0, nil, &httpserver.StatusError{Status: http.StatusMethodNotAllowed, Err: pinset.Invalid("%s %s: this path supports only %s", r.Method, r.URL.Path, allowed)}
 }
 
-const tokenHint = "the user who runs the peer can create a token: pinfold token add --psa NAME"
+var tokenHint = pinset.Advise("the user who runs the peer can create a token: %s", pinset.DoTokenAdd.With("--psa", "NAME").Elsewhere())
 
 // authorise returns what the client's token allows, or an error if that is not enough.
 func (s *Service) authorise(r *http.Request) (g httpserver.Grant, err error) {
 	g, err = s.grantOf(r)
 	if err != nil {
-		return g, pinset.Errorf(pinset.KindUnauthorised, "%w", err).WithHint(tokenHint)
+		return g, pinset.Errorf(pinset.KindUnauthorised, "%w", err).WithHint("%s", tokenHint)
 	}
 	scope := pinset.ScopePin
 	if r.Method == http.MethodGet {
 		scope = pinset.ScopeRead
 	}
 	if !g.Has(pinset.ScopePSA) && !g.Has(scope) {
-		return g, pinset.Forbidden("%s needs scope %s or %s, but has only %s", g.Name(), pinset.ScopePSA, scope, g.ScopeList()).WithHint(tokenHint)
+		return g, pinset.Forbidden("%s needs scope %s or %s, but has only %s", g.Name(), pinset.ScopePSA, scope, g.ScopeList()).WithHint("%s", tokenHint)
 	}
 	return g, nil
 }

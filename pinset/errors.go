@@ -53,10 +53,11 @@ func KindNamed(name string) Kind {
 type Error struct {
 	Kind Kind
 	Msg  string
-	Hint string
-	Err  error // cause of the error, or nil; Error() appends the text of the cause to Msg
+	Hint string // set it with WithHint
+	Err  error  // cause of the error, or nil; Error() appends the text of the cause to Msg
 
-	cause error // cause of the error, if its text is already part of Msg
+	actions []Action // the commands in Hint
+	cause   error    // cause of the error, if its text is already part of Msg
 }
 
 func (e *Error) Error() string {
@@ -73,10 +74,12 @@ func (e *Error) Unwrap() error {
 	return e.cause
 }
 
-// WithHint returns a copy of the error that tells the user what to do next.
+// WithHint returns a copy of the error that tells the user what to do next. The arguments
+// are those of Advise.
 func (e *Error) WithHint(format string, args ...any) *Error {
 	c := *e
-	c.Hint = fmt.Sprintf(format, args...)
+	todo := Advise(format, args...)
+	c.Hint, c.actions = todo.Advice, todo.Actions
 	return &c
 }
 
@@ -139,19 +142,22 @@ func HTTPStatus(err error) int {
 	return KindOf(err).Info().HTTP
 }
 
-// HintOf returns the hint of the outermost error in err's chain that has one, or "".
-func HintOf(err error) string {
+// HintOf returns the text of TodoOf.
+func HintOf(err error) string { return TodoOf(err).Advice }
+
+// TodoOf returns the hint of the outermost error in err's chain that has one, with its actions.
+func TodoOf(err error) Todo {
 	for err != nil {
 		var e *Error
 		if !errors.As(err, &e) {
-			return ""
+			return Todo{}
 		}
 		if e.Hint != "" {
-			return e.Hint
+			return Todo{e.Hint, e.actions}
 		}
 		err = e.Unwrap()
 	}
-	return ""
+	return Todo{}
 }
 
 // Reasons why an IPFS node cannot write to its disk.
@@ -167,5 +173,5 @@ var ErrDiskAway = errors.New("the disk with the data is not mounted, or has fail
 // sentence "an isolated cluster cannot".
 func Isolated(action string) error {
 	return Errorf(KindConflict, "an isolated cluster cannot %s, because it keeps its CIDs and data among its members", action).
-		WithHint("use another cluster for this: pinfold cluster new NAME")
+		WithHint("use another cluster for this: %s", DoClusterNew.With("NAME"))
 }

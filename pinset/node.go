@@ -236,7 +236,7 @@ type Connectivity struct {
 	Relays        []peer.ID `json:"relays"`         // relays through which others can connect to the peer
 	Port          int       `json:"port"`           // TCP and UDP port of the peer; the user can forward it on the router
 	Members       []Peer    `json:"members"`
-	Advice        string    `json:"advice,omitempty"` // what the user can do to improve the connection, or ""
+	Todo                    // what the user can do to improve the connection
 }
 
 // PinOptions are the options for pinning on an IPFS node.
@@ -490,14 +490,14 @@ const MaxLeaveExamples = 20
 
 // LeaveResult describes what happens to a cluster's pins when a peer leaves the cluster.
 type LeaveResult struct {
-	Unpinned  Amount    `json:"unpinned"`             // copies that the peer unpins, because enough other members hold the data or the cluster no longer needs it
-	Needed    Amount    `json:"needed"`               // copies that stay pinned, because too few other members hold them
-	Claimed   Amount    `json:"claimed"`              // copies that stay pinned, because another cluster that this peer has left still needs them
-	Owned     uint64    `json:"owned"`                // number of CIDs that stay pinned, because the owner of the IPFS node has pinned them
-	Examples  []string  `json:"examples"`             // CIDs of the copies that Needed counts, at most MaxLeaveExamples
-	WaitsFor  []peer.ID `json:"waits_for,omitempty"`  // members that should hold the copies that Needed counts, and have not confirmed that they do
-	Guests    []string  `json:"guests,omitempty"`     // names of the guests whose copies would count if an admin confirmed them
-	Advice    string    `json:"advice,omitempty"`     // how the user can also unpin the copies that the cluster still needs
+	Unpinned  Amount    `json:"unpinned"`            // copies that the peer unpins, because enough other members hold the data or the cluster no longer needs it
+	Needed    Amount    `json:"needed"`              // copies that stay pinned, because too few other members hold them
+	Claimed   Amount    `json:"claimed"`             // copies that stay pinned, because another cluster that this peer has left still needs them
+	Owned     uint64    `json:"owned"`               // number of CIDs that stay pinned, because the owner of the IPFS node has pinned them
+	Examples  []string  `json:"examples"`            // CIDs of the copies that Needed counts, at most MaxLeaveExamples
+	WaitsFor  []peer.ID `json:"waits_for,omitempty"` // members that should hold the copies that Needed counts, and have not confirmed that they do
+	Guests    []string  `json:"guests,omitempty"`    // names of the guests whose copies would count if an admin confirmed them
+	Todo                // how the user can also unpin the copies that the cluster still needs
 	NodeError string    `json:"node_error,omitempty"` // error of the IPFS node, or ""; after an error, the daemon unpins the copies at its next start
 }
 

@@ -342,7 +342,7 @@ func recordMissing(now time.Time, f *facts, target extent, ours bool) {
 	}
 }
 
-const externalPinInTheWay = "the owner of the IPFS node has pinned only the first block of this data. To let pinfold pin all of it, remove that pin: ipfs pin rm CID"
+const externalPinInTheWay = "the owner of the IPFS node has pinned only the first block of this data. Before pinfold can pin all of it, remove that pin: ipfs pin rm CID"
 
 func refuse(now time.Time, f *facts, why string) action {
 	f.entry.SetState(pinset.StatusRefused, now)

@@ -7,6 +7,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Any writer can bring in guests that lend a lot of space, and so attract most pins. If their word
@@ -55,7 +56,7 @@ func (t *Tracker) checkGuests(lacksSpace bool) []health.Finding {
 		Code: "kept-for-guests", Severity: health.Info,
 		Title:  "this peer keeps copies that have moved to guests: " + strings.Join(names, ", "),
 		Detail: "it deletes a copy only when enough members that an admin has confirmed have the data",
-		Advice: "an admin who knows them can run: pinfold peers confirm " + names[0],
+		Todo:   pinset.Advise("an admin who knows them can run: %s", pinset.DoPeersConfirm.With(names[0]).Elsewhere()),
 	}
 	if lacksSpace {
 		f.Severity = health.Warning

@@ -59,29 +59,29 @@ func (t *Tracker) Health() (out []health.Finding) {
 	addProblem := func(p problem, f health.Finding) {
 		if p.Present() {
 			f.Since, f.Detail = p.Since, p.Err.Error()
-			if hint := pinset.HintOf(p.Err); hint != "" {
-				f.Advice = hint
+			if hint := pinset.TodoOf(p.Err); hint.Advice != "" {
+				f.Todo = hint
 			}
 			out = append(out, f)
 		}
 	}
 
-	offline := "the IPFS node does not work; pinning is paused"
+	offline := "the IPFS node does not work; nothing new is stored"
 	if p.Outage.Present() {
 		offline += ", and the copies on this peer do not count"
 	}
 
 	addProblem(p.Node, health.Finding{Code: "ipfs-offline", Severity: health.Error,
-		Title: offline, Advice: "start the IPFS node; pinfold continues by itself"})
+		Title: offline, Todo: pinset.Advise("start the IPFS node; pinfold continues by itself")})
 	if errors.Is(p.Identity.Err, pinset.ErrDiskAway) {
 		addProblem(p.Identity, health.Finding{Code: "disk-away", Severity: health.Error,
 			Title: "the disk of the IPFS node is not mounted or has failed; the copies on this peer do not count"})
 	} else if !p.Node.Present() {
 		addProblem(p.Identity, health.Finding{Code: "wrong-ipfs-node", Severity: health.Error,
 			Title: "this IPFS node does not have your pins, perhaps because its disk is not mounted; nothing is fetched"})
-		f := health.Finding{Code: "ipfs-disk-full", Severity: health.Error, Title: "the disk of the IPFS node is full; nothing new is pinned"}
+		f := health.Finding{Code: "ipfs-disk-full", Severity: health.Error, Title: "the disk of the IPFS node is full; nothing new is stored"}
 		if errors.Is(p.Storage.Err, pinset.ErrReadOnly) {
-			f.Code, f.Title = "ipfs-read-only", "the IPFS node cannot write to its repository; nothing new is pinned"
+			f.Code, f.Title = "ipfs-read-only", "the IPFS node cannot write to its repository; nothing new is stored"
 		}
 		addProblem(p.Storage, f)
 		addProblem(p.Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
@@ -95,15 +95,15 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(belowReserve && !p.Storage.Present(), health.Finding{Code: "disk-reserve", Severity: health.Error,
 		Title:  "the disk of the IPFS node is nearly full; nothing new is fetched",
 		Detail: space,
-		Advice: "free some disk space; pinfold continues by itself"})
-	addProblem(p.Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is pinned",
-		Advice: "check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold"})
+		Todo:   pinset.Advise("free some disk space; pinfold continues by itself")})
+	addProblem(p.Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
+		Todo: pinset.Advise("check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold")})
 	addProblem(p.Pinset, health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
 	addProblem(p.Item, health.Finding{Code: "item", Severity: health.Warning, Title: "a pin could not be checked; pinfold tries again"})
 	lost, refused := s.Items[pinset.StatusUnexpected], s.Items[pinset.StatusRefused]
 	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Warning,
-		Title:  fmt.Sprintf("another program has removed pins from the IPFS node (%d); pinfold fetches them again", lost),
-		Advice: "list them: pinfold status --filter unexpectedly_unpinned"})
+		Title: fmt.Sprintf("another program has removed pins from the IPFS node (%d); pinfold fetches them again", lost),
+		Todo:  pinset.Advise("list them: %s", pinset.DoStatus.With("--filter", "unexpectedly_unpinned"))})
 	if refused > 0 && t.lacksOnlyExtraCopies() {
 		add(true, health.Finding{Code: "extra-refused", Severity: health.Info,
 			Title: fmt.Sprintf("this peer has no space for %d extra copies; other members make the minimum", refused)})
@@ -111,13 +111,13 @@ func (t *Tracker) Health() (out []health.Finding) {
 	}
 
 	add(refused > 0, health.Finding{Code: "refused", Severity: health.Warning,
-		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Advice: "see the reasons: pinfold status --filter refused"})
+		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Todo: pinset.Advise("see the reasons: %s", pinset.DoStatus.With("--filter", "refused"))})
 	add(s.Used > s.Lent+s.Lent/100, health.Finding{Code: "quota-exceeded", Severity: health.Warning,
-		Title:  fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
-		Advice: "wait until other members have copies, or lend more disk space: pinfold config set give SIZE"})
+		Title: fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
+		Todo:  pinset.Advise("wait until other members have copies, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))})
 	add(s.Trash.Bytes > t.usage.Totals().Fresh.Bytes && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
-		Title:  fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
-		Advice: "see what is in it: pinfold trash\nAn admin can delete that data for good: pinfold trash empty"})
+		Title: fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
+		Todo:  pinset.Advise("see what is in it: %s\nAn admin can delete that data for good: %s", pinset.DoTrash, pinset.DoTrashEmpty)})
 	request := fmt.Sprintf("an admin asks you to delete %s in the trash for good", pinset.FormatSize(s.Requested.Bytes))
 	if s.RequestedCut > 0 {
 		request += ", including copies of data that will then have only one"
@@ -126,13 +126,13 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(s.Requested.Copies > 0, health.Finding{Code: pinset.TrashRequestCode, Severity: health.Warning,
 		Title:  request,
 		Detail: fmt.Sprintf("if you do nothing, your peer keeps this data until it has run for %s since the removal (tracker.keep)", pinset.FormatDuration(t.cfg.Keep)),
-		Advice: "see what is in it: pinfold trash\nTo delete it: pinfold trash accept"})
+		Todo:   pinset.Advise("see what is in it: %s\nTo delete it: %s", pinset.DoTrash, pinset.DoTrashAccept)})
 	add(s.Garbage > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
 		Title: fmt.Sprintf("%s of removed pins are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Garbage)),
-		Advice: "run `ipfs repo gc`, which also deletes everything that you have not pinned yourself. " +
-			"To let pinfold do this when it needs space, type: pinfold config set ipfs.gc true"})
+		Todo: pinset.Advise("run %q, which also deletes everything that you have not pinned yourself. To let pinfold do this when it needs space, type: %s",
+			pinset.DoOtherProgram.With("ipfs repo gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))})
 	f := health.Finding{Code: "traffic-used-up", Severity: health.Info, Title: "the traffic limit is reached; nothing new is fetched",
-		Detail: use.String(), Advice: "wait, or allow more: pinfold config set traffic.day 50GB traffic.month 800GB"}
+		Detail: use.String(), Todo: pinset.Advise("wait, or allow more: %s", pinset.DoConfigSetTrafficDay.With("50GB", "traffic.month", "800GB"))}
 	if !use.Until.IsZero() {
 		f.Title += " until " + use.Until.Local().Format("2006-01-02 15:04")
 	}

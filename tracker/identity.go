@@ -49,8 +49,8 @@ func (t *Tracker) checkIdentity(ctx context.Context) error {
 	switch {
 	case wrong:
 		t.setProblem(&t.problems.Identity, pinset.Errorf(pinset.KindConflict, "the pins are on the IPFS node %s, but %s is running", known, now).
-			WithHint("mount the disk of your IPFS node, and restart the node. If you have changed the setting ipfs.node, change it back. "+
-				"If the node is new and other members have the data, type: pinfold config set ipfs.id %s", now))
+			WithHint("mount the disk of your IPFS node, and restart the node. If you have changed the setting ipfs.node, change it back. If the node is new and other members have the data, type: %s",
+				pinset.DoConfigSet.With("ipfs.id", now)))
 		return nil
 	case string(known) != now:
 		if err := t.deps.Ledger.Put(ctx, nodeKey, []byte(now)); err != nil {

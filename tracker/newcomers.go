@@ -78,7 +78,7 @@ func (t *Tracker) checkNewcomers(lacksSpace bool) []health.Finding {
 		Code: "kept-for-newcomers", Severity: health.Info,
 		Title:  "this peer keeps some copies that have moved to new members: " + strings.Join(names, ", "),
 		Detail: "that protects the files if an admin's key is stolen, and ends on " + latest.Add(t.cfg.Keep).Local().Format("2006-01-02 15:04"),
-		Advice: "no action is needed. If you know these members and need the space now, lower the setting tracker.keep",
+		Todo:   pinset.Advise("no action is needed. If you know these members and need the space now, lower the setting tracker.keep"),
 	}
 	if lacksSpace {
 		f.Severity = health.Warning

@@ -165,7 +165,7 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x extent, size uint6
 		}
 		if g.stored.Placed < x && !t.reserveImport(ctx, &reservation, g.stored, size) {
 			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
-				WithHint("lend more disk space with `pinfold config set give SIZE`, or unpin something")
+				WithHint("lend more disk space with %q, or remove something", pinset.DoConfigSetGive.With("SIZE"))
 		}
 		if pin {
 			// Write the pin's name to the ledger first. After a crash, the tracker then knows that

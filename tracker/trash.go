@@ -2,7 +2,6 @@ package tracker
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -237,10 +236,10 @@ func (t *Tracker) hasRoot(ctx context.Context, c cid.Cid) bool {
 	return !t.nodeOffline() && t.findData(ctx, c) == nil
 }
 
-// trashHint begins a hint for a user whose data does not fit. It is "" if the trash is empty.
-func (t *Tracker) trashHint() string {
+// trashHint begins a hint for a user whose data does not fit. It is empty if the trash is.
+func (t *Tracker) trashHint() pinset.Todo {
 	if bytes := t.space().Trash; bytes > 0 {
-		return fmt.Sprintf("%s are in the trash, which an admin can empty with `pinfold trash empty`. Or ", pinset.FormatSize(bytes))
+		return pinset.Advise("%s are in the trash, which an admin can empty with %q. Or ", pinset.FormatSize(bytes), pinset.DoTrashEmpty)
 	}
-	return ""
+	return pinset.Todo{}
 }

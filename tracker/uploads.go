@@ -149,11 +149,11 @@ func (u *Upload) belowReserve(free, reserve uint64) error {
 }
 
 // refusedAddHint tells the user how to make space for an upload.
-func (t *Tracker) refusedAddHint() string {
-	hint := t.trashHint() + "lend more disk space with `pinfold config set give SIZE`, or unpin something"
+func (t *Tracker) refusedAddHint() pinset.Todo {
+	hint := pinset.Advise("%slend more disk space with %q, or remove something", t.trashHint(), pinset.DoConfigSetGive.With("SIZE"))
 	if t.cfg.KeepsUnpinned && t.cfg.CollectGarbage == nil {
-		hint += ". Kubo keeps what it has already received until you run `ipfs repo gc`, which also deletes everything that you have not pinned yourself. " +
-			"To let pinfold do this when it needs space, type: pinfold config set ipfs.gc true"
+		hint = pinset.Advise("%s. Kubo keeps what it has already received until you run %q, which also deletes everything that you have not pinned yourself. To let pinfold do this when it needs space, type: %s",
+			hint, pinset.DoOtherProgram.With("ipfs repo gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))
 	}
 	return hint
 }

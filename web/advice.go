@@ -1,137 +1,205 @@
 package web
 
 import (
+	"cmp"
 	"html/template"
-	"maps"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Advice and hints are written for the command line. The page shows a link in place of a command
-// that it has a button for, and makes the other commands select this cluster.
-
-// commandLinks contains the commands that the page can do. Those with the names of members stay,
-// because the name is part of the advice.
-var commandLinks = []struct {
-	command   *regexp.Regexp
-	url, text string
-}{
-	{command(`config set give SIZE`), "/web/computer#disk", "Change what you lend"},
-	{command(`config set traffic.day \w+ traffic.month \w+`), "/web/computer#traffic", "Change the limits"},
-	{command(`key save FILE`), "/web/computer#key", "Save my key"},
-	{command(`queue resume`), "/web/computer", "Fetch again"},
-	{command(`invite rm \w+`), "/web/members", "Close the invite"},
-	{command(`invite`), "/web/members?invite", "Invite someone"},
-	{command(`(?:peers|peers evict NAME|peers role NAME admin|steward give NAME|steward)`), "/web/members", "Show the members"},
-	{command(`peers replace \w+ \w+(?:; then pinfold peers evict \w+)?`), "/web/members#successors", "Confirm the new computer"},
-	{command(`steward claim`), "/web/members?steward=claim", "Become the steward"},
-	{command(`join --again`), "/web/members?steward=again", "Join again"},
-	{command(`(?:leave|drain --stop)`), "/web/computer#leave", "Leave the archive, or stay"},
-	{command(`cluster ls`), "/web/clusters", "Show your archives"},
-	{command(`join NEW-INVITE`), "/web/clusters#join", "Join an archive"},
-	{command(`status --filter short`), "/web/items?state=short,lost,failed", "Show items"},
-	{command(`pin restore --by \w+ --since [\w:+-]+`), "/", "Undo on the overview"},
-	{command(`policy set replication=[\w.-]*\w`), "/", "Undo on the overview"},
-	{command(`trash accept`), "/", "Accept on the overview"},
-	{command(`trash(?: empty)?`), "/web/items?state=removed", "Show removed items"},
-	{command(`unlisted(?: pin| delete)?`), "/", "Open the overview"},
-	{command(`rule ls`), "/web/rules", "Show the rules"},
-	{command(`pin ls`), "/web/items", "Show items"},
-	{command(`invite ls`), "/web/members", "Show the invites"},
-	{command(`follow ls`), "/web/sources", "Show sources"},
-	{command(`follow sync &#34;[^&]*&#34;`), "/web/sources", "Choose “Look now” under Sources"},
-	{command(`follow rm &#34;[^&]*&#34;`), "/web/sources", "Choose “Stop following” under Sources"},
-	{command(`events`), "/web/computer?events", "Show all events"},
+// pageAction is how the page shows a kind of action: as a link, as plain words, or as a command.
+type pageAction struct {
+	url, text   string
+	unlessNamed bool // whether the command is shown if it names a member or an item, which the link does not
+	choosesPeer bool // whether the command must not get the options that select this cluster
 }
 
-// unlistedChoices matches three lines of advice whose links would all be the same.
-var unlistedChoices = regexp.MustCompile(`To see it: pinfold unlisted\n.*\n.*pinfold unlisted delete`)
+// The page has no button for these actions.
+var (
+	inTerminal = pageAction{}
+	asItIs     = pageAction{choosesPeer: true}
+)
 
-// command matches a whole command, and not the beginning of a longer one. The first group is the
-// punctuation after it.
-func command(pattern string) *regexp.Regexp {
-	return regexp.MustCompile("(?:(?:run|type): )?`?pinfold " + pattern + "(?:`|([.;,)\n]|$))")
+// pageActions has a row for each kind of action.
+var pageActions = map[pinset.ActionKind]pageAction{
+	pinset.DoClusterLs:            {url: "/web/clusters", text: "Show your archives"},
+	pinset.DoConfigSetGive:        {url: "/web/computer#disk", text: "Change what you lend"},
+	pinset.DoConfigSetTrafficDay:  {url: "/web/computer#traffic", text: "Change the limits"},
+	pinset.DoConfirmRole:          {text: "choose “Change role” in the menu of that member"},
+	pinset.DoDrainStop:            {url: "/web/computer#leave", text: "Leave the archive, or stay"},
+	pinset.DoEvents:               {url: "/web/computer?events", text: "Show all events"},
+	pinset.DoFollowLs:             {url: "/web/sources", text: "Show sources"},
+	pinset.DoFollowRm:             {url: "/web/sources", text: "Choose “Stop following” under Sources"},
+	pinset.DoFollowSync:           {url: "/web/sources", text: "Choose “Look now” under Sources"},
+	pinset.DoInvite:               {url: "/web/members?invite", text: "Invite someone"},
+	pinset.DoInviteLs:             {url: "/web/members", text: "Show the invites"},
+	pinset.DoInviteRm:             {url: "/web/members", text: "Close the invite"},
+	pinset.DoJoin:                 {url: "/web/clusters#join", text: "Join an archive"},
+	pinset.DoJoinAgain:            {url: "/web/members?steward=again", text: "Join again"},
+	pinset.DoKeySave:              {url: "/web/computer#key", text: "Save my key"},
+	pinset.DoLeave:                {url: "/web/computer#leave", text: "Leave the archive, or stay"},
+	pinset.DoPeers:                {url: "/web/members", text: "Show the members"},
+	pinset.DoPeersEvict:           {url: "/web/members", text: "Show the members", unlessNamed: true},
+	pinset.DoPeersReplace:         {url: "/web/members#successors", text: "Confirm the new computer"},
+	pinset.DoPeersRole:            {url: "/web/members", text: "Show the members", unlessNamed: true},
+	pinset.DoPinLs:                {url: "/web/items", text: "Show items", unlessNamed: true},
+	pinset.DoPinRestore:           {url: "/", text: "Undo on the overview"},
+	pinset.DoPolicySetReplication: {url: "/", text: "Undo on the overview"},
+	pinset.DoQueueResume:          {url: "/web/computer", text: "Fetch again"},
+	pinset.DoRuleLs:               {url: "/web/rules", text: "Show the rules"},
+	pinset.DoStatusFilterShort:    {url: "/web/items?state=short,lost,failed", text: "Show items"},
+	pinset.DoSteward:              {url: "/web/members", text: "Show the members"},
+	pinset.DoStewardClaim:         {url: "/web/members?steward=claim", text: "Become the steward"},
+	pinset.DoStewardGive:          {url: "/web/members", text: "Choose “Hand over to it” in the menu of that member"},
+	pinset.DoTrash:                {url: "/web/items?state=removed", text: "Show removed items"},
+	pinset.DoTrashAccept:          {url: "/", text: "Accept on the overview"},
+	pinset.DoTrashEmpty:           {url: "/web/items?state=removed", text: "Show removed items"},
+	pinset.DoUnlisted:             {url: "/", text: "Open the overview"},
+	pinset.DoUnlistedDelete:       {url: "/", text: "Delete it on the overview"},
+	pinset.DoUnlistedPin:          {url: "/", text: "Add it again on the overview"},
+
+	pinset.DoAdd:             inTerminal,
+	pinset.DoAuditReport:     inTerminal,
+	pinset.DoClusterNew:      inTerminal,
+	pinset.DoConfigSet:       inTerminal,
+	pinset.DoConfigShow:      inTerminal,
+	pinset.DoConfigUnset:     inTerminal,
+	pinset.DoDown:            inTerminal,
+	pinset.DoDrain:           inTerminal,
+	pinset.DoFollowAdd:       inTerminal,
+	pinset.DoFollowRmUnpin:   inTerminal,
+	pinset.DoFollowSyncForce: inTerminal,
+	pinset.DoGC:              inTerminal,
+	pinset.DoGet:             inTerminal,
+	pinset.DoHealth:          inTerminal,
+	pinset.DoLeaveForce:      inTerminal,
+	pinset.DoLinkInvite:      inTerminal,
+	pinset.DoLinkJoin:        inTerminal,
+	pinset.DoLinkLs:          inTerminal,
+	pinset.DoLinkRm:          inTerminal,
+	pinset.DoMirrorAdd:       inTerminal,
+	pinset.DoMirrorLs:        inTerminal,
+	pinset.DoOtherProgram:    asItIs,
+	pinset.DoPeersConfirm:    inTerminal,
+	pinset.DoPeersWide:       inTerminal,
+	pinset.DoPinAdd:          inTerminal,
+	pinset.DoPinDeleted:      inTerminal,
+	pinset.DoPinMerge:        inTerminal,
+	pinset.DoPinRm:           inTerminal,
+	pinset.DoPinVersions:     inTerminal,
+	pinset.DoPlan:            inTerminal,
+	pinset.DoPolicySet:       inTerminal,
+	pinset.DoPolicyShow:      inTerminal,
+	pinset.DoQueue:           inTerminal,
+	pinset.DoRelay:           inTerminal,
+	pinset.DoShare:           inTerminal,
+	pinset.DoShareLs:         inTerminal,
+	pinset.DoShareOpen:       inTerminal,
+	pinset.DoStateExport:     inTerminal,
+	pinset.DoStateImport:     inTerminal,
+	pinset.DoStatePublish:    inTerminal,
+	pinset.DoStateTakeOver:   inTerminal,
+	pinset.DoStatus:          inTerminal,
+	pinset.DoStewardAccept:   inTerminal,
+	pinset.DoTokenAdd:        inTerminal,
+	pinset.DoTokenLs:         inTerminal,
+	pinset.DoTokenRm:         inTerminal,
+	pinset.DoUp:              inTerminal,
+	pinset.DoVerify:          inTerminal,
+	pinset.DoWeb:             inTerminal,
+	pinset.DoWithAPI:         asItIs,
+	pinset.DoWithCluster:     asItIs,
+	pinset.DoWithDir:         asItIs,
+	pinset.DoWithToken:       asItIs,
 }
 
-// clusterCommand matches the commands that act on one cluster, and not "pinfold tries again".
-var clusterCommand = regexp.MustCompile(`\bpinfold (add|audit|cluster secret|config|drain|follow|gc|get|health|invite|key|leave|link|` +
-	`mirror|network|peers|pin|plan|policy|queue|rule|share|state|status|steward|token|trash|unlisted|up|verify)\b`)
+// Command returns a command of pinfold, with the options that it needs to reach this cluster.
+func (v *view) Command(words string) string { return cmp.Or(v.Program, "pinfold") + " " + words }
 
-// Commands returns the text with the options that its commands need to reach this cluster.
-func (v *view) Commands(text string) string { return withProgram(v.Program, text) }
-
-func withProgram(program, text string) string {
-	if program == "" {
-		return text
-	}
-	return clusterCommand.ReplaceAllStringFunc(text, func(found string) string { return program + strings.TrimPrefix(found, "pinfold") })
-}
-
-// Advice returns advice as sentences, with links in place of the commands that the page can do.
-func (v *view) Advice(text string) template.HTML {
-	text = unlistedChoices.ReplaceAllString(text, "To add it again or delete it: pinfold unlisted")
-	text = strings.ReplaceAll(pageWords(text), " with `pinfold ", ": `pinfold ")
-	var lines []string
-	for line := range strings.Lines(text) {
-		line = template.HTMLEscapeString(strings.TrimSpace(line))
-		for _, l := range commandLinks {
-			line = l.command.ReplaceAllString(line, `<a href="`+l.url+`">`+l.text+`</a>$1`)
+// Advice returns advice as sentences, with links for the actions that the page can do.
+func (v *view) Advice(todo pinset.Todo) template.HTML {
+	return template.HTML(v.advice(todo, template.HTMLEscapeString, func(url, text string) string {
+		text = template.HTMLEscapeString(text)
+		if url == "" {
+			return "<code>" + text + "</code>"
 		}
-		line = strings.ReplaceAll(line, "`", "")
-		if strings.HasPrefix(line, "pinfold ") { // keeps its small letter
-			line = strings.TrimSuffix(line, ".") + "."
-		} else {
-			line = sentence(line)
-		}
-		lines = append(lines, line)
+		return `<a href="` + url + `">` + text + `</a>`
+	}))
+}
+
+// plainAdvice is like Advice, for places that cannot have links.
+func (v *view) plainAdvice(todo pinset.Todo) string {
+	return v.advice(todo, func(text string) string { return text }, func(_, text string) string { return text })
+}
+
+// advice turns each line of advice into a sentence. It formats words with escape, and links and
+// commands with mark. A command has no URL.
+func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(url, text string) string) string {
+	const slot = "\uFFFC" // stands for an action while the words around it become sentences
+	var shown []string
+	texts := todo.Split()
+	for i := range texts {
+		texts[i] = pageWords(strings.NewReplacer(slot, "", "`", "").Replace(texts[i]))
 	}
-	return template.HTML(withProgram(template.HTMLEscapeString(v.Program), strings.Join(lines, " ")))
-}
 
-// pageHint returns the hint of an error for somebody who has never typed a command.
-func pageHint(err error) string {
-	return strings.NewReplacer("copy the whole line that pinfold invite printed", "copy the whole long line from your friend’s message",
-		"a new one: pinfold invite", "a new one",
-		"repeat the command with --yes", "choose “Change role” in the menu of that member",
-		"pinfold steward give NAME", "choose “Hand over to it” in the menu of that member").Replace(pageWords(pinset.HintOf(err)))
-}
-
-// pageTerms has the page's words for those of the terminal; see docs/glossary.md. No term is a single
-// "pin" or "cluster", so that commands stay as they are.
-var pageTerms = map[string]string{
-	"restart your peer": "restart pinfold", "stop your peer": "stop pinfold", "stop this peer": "stop pinfold",
-	"this peer": "this computer", "your peer": "this computer", "the peer": "the computer", "its peer": "its computer", "admin's peer": "admin's computer",
-	"both peers": "both computers", "two peers": "two computers", "the peers": "the computers",
-	"a cluster": "an archive", "the cluster": "the archive", "this cluster": "this archive", "that cluster": "that archive",
-	"another cluster": "another archive", "other cluster": "other archive", "public cluster": "public archive", "the clusters": "the archives",
-	"pinset": "list of items", "pinsets": "lists of items", "pins": "items",
-	"a pin": "an item", "1 pin": "1 item", "the pin": "the item", "this pin": "this item", "every pin": "every item", "each pin": "each item",
-	"pinning is paused": "nothing is stored", "nothing new is pinned": "nothing new is stored", "unpin something": "remove something",
-	"evicted it": "removed it", "an evicted member": "a removed member", "been evicted": "been removed", "is evicted": "is removed",
-	"is draining": "moves its copies to others", "to stop draining": "to stay",
-	"evict a member": "remove a member", "evict members": "remove members",
-}
-
-// terminalTerm matches a term of pageTerms. Before that it matches what must not change: names in
-// quotes, paths, "pins" as a verb, and "peer ID".
-var terminalTerm = regexp.MustCompile(`"[^"]*"|“[^”]*”|\S*(?:/|\.\w)\S*|pinfold pins|[Tt]he peer ID|(?i)\b(?:` + strings.Join(slices.Sorted(maps.Keys(pageTerms)), "|") + `)\b`)
-
-// pageWords returns a message of the peer in the words of the page.
-func pageWords(text string) string {
-	return terminalTerm.ReplaceAllStringFunc(text, func(found string) string {
-		term, known := pageTerms[strings.ToLower(found)]
+	for i, a := range todo.Actions {
+		page := pageActions[a.Kind]
 		switch {
-		case !known:
-			return found
-		case found != strings.ToLower(found):
-			return strings.ToUpper(term[:1]) + term[1:]
+		case a.Remote || page.choosesPeer:
+			shown = append(shown, mark("", a.String()))
+		case page.text == "" || page.unlessNamed && isNamed(a):
+			shown = append(shown, mark("", v.Command(strings.TrimPrefix(a.String(), "pinfold ")))+" (in a terminal)")
+		case page.url == "":
+			shown = append(shown, escape(page.text))
+		default:
+			shown = append(shown, mark(page.url, page.text))
+			texts[i] = strings.TrimSuffix(strings.TrimSuffix(texts[i], "run: "), "type: ") // nobody types a link
 		}
-		return term
-	})
+	}
+
+	var lines []string
+	for line := range strings.Lines(strings.Join(texts, slot)) {
+		lines = append(lines, escape(v.Sentence(line)))
+	}
+
+	out := strings.Join(lines, " ")
+	for _, action := range shown {
+		out = strings.Replace(out, slot, action, 1)
+	}
+	return out
 }
 
-// message is sentence for a message of the peer, which is written for the terminal.
-func message(text string) string { return sentence(pageWords(text)) }
+// isNamed reports whether an action is about something particular, and not about a word in capitals
+// that the user has to fill in.
+func isNamed(a pinset.Action) bool { return len(a.Args) > 0 && a.Args[0] != strings.ToUpper(a.Args[0]) }
+
+// Sentence is like sentence, but a name at the beginning keeps its small letter.
+func (v *view) Sentence(text string) string {
+	text = strings.TrimSpace(text)
+	beginsWith := func(name string) bool {
+		rest, found := strings.CutPrefix(text, name)
+		next, _ := utf8.DecodeRuneInString(rest)
+		return found && name != "" && !unicode.IsLetter(next) && !unicode.IsDigit(next)
+	}
+	if beginsWith("pinfold") || slices.ContainsFunc(v.Members, func(m memberBar) bool { return beginsWith(m.Name) }) {
+		return withPeriod(text)
+	}
+	return sentence(text)
+}
+
+// Say returns a message of the peer as a sentence, in the words of the page.
+func (v *view) Say(text string) string { return v.Sentence(pageWords(text)) }
+
+// problem returns what the page says about an error.
+func (v *view) problem(form string, err error) *problem {
+	return &problem{Form: form, Text: v.Say(err.Error()), Hint: v.Advice(pinset.TodoOf(err))}
+}
+
+// errorText returns an error with its hint as plain text.
+func (v *view) errorText(err error) string {
+	return v.Say(err.Error()) + " " + v.plainAdvice(pinset.TodoOf(err))
+}

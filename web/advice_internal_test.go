@@ -1,28 +1,49 @@
 package web
 
 import (
-	"strings"
+	"encoding/json"
+	"fmt"
 	"testing"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestAdviceOnUnlistedDataHasOneLink(t *testing.T) {
-	got := new(view).Advice("To see it: pinfold unlisted\nTo pin it again: pinfold unlisted pin\nTo delete it: pinfold unlisted delete")
-	if strings.Count(string(got), "Open the overview") != 1 {
-		t.Error(got)
+func TestAdviceShowsEachActionInTheWayOfThePage(t *testing.T) {
+	v := &view{Program: "pinfold --dir /x", Members: []memberBar{{Name: "bob"}}}
+	for want, todo := range map[string]pinset.Todo{
+		"Wait until the lists of items are in sync. This computer has 1 item.": pinset.Advise("wait until the pinsets are in sync. This peer has 1 pin"),
+
+		`Any words at all <a href="/web/items">Show items</a> and more.`:       pinset.Advise("any words at all %q and more", pinset.DoPinLs),
+		`Ask, and <a href="/web/members?steward=again">Join again</a>.`:        pinset.Advise("ask, and run: %s", pinset.DoJoinAgain),
+		`Reworded<a href="/web/rules">Show the rules</a>.`:                     {Advice: "reworded", Actions: []pinset.Action{{Kind: pinset.DoRuleLs}}},
+		"If so, choose “Change role” in the menu of that member.":              pinset.Advise("if so, %s", pinset.DoConfirmRole),
+		"Or: <code>pinfold --dir /x peers evict &lt;b</code> (in a terminal).": pinset.Advise("or: %s", pinset.DoPeersEvict.With("<b")),
+		"Ask each of them to run: <code>pinfold steward accept bob</code>.":    pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With("bob").Elsewhere()),
+		"Run <code>ipfs repo gc</code> there.":                                 pinset.Advise("run %q there", pinset.DoOtherProgram.With("ipfs repo gc")),
+
+		"bob refuses it. Bobsleighs do not. pinfold waits.": pinset.Advise("bob refuses it\nbobsleighs do not\npinfold waits"),
+	} {
+		if got := string(v.Advice(todo)); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
 	}
 }
 
-func TestAdviceUsesTheWordsAndButtonsOfThePage(t *testing.T) {
-	for advice, want := range map[string]string{
-		"wait until the pinsets are in sync. This peer has 1 pin":                   "Wait until the lists of items are in sync. This computer has 1 item.",
-		"an admin's peer can evict a member; nothing new is pinned":                 "An admin&#39;s computer can remove a member; nothing new is stored.",
-		"use another cluster for your pins: pinfold cluster new NAME":               "Use another archive for your items: pinfold cluster new NAME.",
-		"save the pins of “my pins” in /the/pins: pinfold state export > pins.json": "Save the items of “my pins” in /the/pins: pinfold state export &gt; pins.json.",
-		"list them with `pinfold pin ls`, or unpin something":                       `List them: <a href="/web/items">Show items</a>, or remove something.`,
-		`to try again now: pinfold follow sync "scans"`:                             `To try again now: <a href="/web/sources">Choose “Look now” under Sources</a>.`,
-	} {
-		if got := string(new(view).Advice(advice)); got != want {
-			t.Errorf("got  %s\nwant %s", got, want)
-		}
+func TestHintKeepsItsActionsOnTheWayThroughTheAPI(t *testing.T) {
+	inner := pinset.Advise("see %q", pinset.DoEvents)
+	failed := fmt.Errorf("list: %w", pinset.Invalid("no").WithHint("%s, then: %s", inner, pinset.DoRuleLs))
+	body, err := json.Marshal(api.NewProblem(failed, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	todo := pinset.TodoOf(api.DecodeProblem(400, body))
+	if want := "see `pinfold events`, then: pinfold rule ls"; todo.Advice != want {
+		t.Errorf("the terminal gets %q, want %q", todo.Advice, want)
+	}
+	want := `See <a href="/web/computer?events">Show all events</a>, then: <a href="/web/rules">Show the rules</a>.`
+	if got := string(new(view).Advice(todo)); got != want {
+		t.Errorf("the page gets %q, want %q", got, want)
 	}
 }

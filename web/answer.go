@@ -52,14 +52,14 @@ func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, di
 }
 
 // withRemoval replaces the answer of a peer that was removed, and so knows nothing of the copies.
-func (a answer) withRemoval(findings []health.Finding) answer {
-	i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Title == members.RemovedTitle })
+func (a answer) withRemoval(v *view) answer {
+	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return f.Title == members.RemovedTitle })
 	if i < 0 {
 		return a
 	}
 	return answer{
 		State: overview.SafetyUnknown, Icon: "triangle-alert", Title: "This computer was removed from the archive", Short: "Removed",
-		Text: message(findings[i].Detail) + " " + message(strings.ReplaceAll(findings[i].Advice, "`", "")),
+		Text: v.Say(v.Findings[i].Detail) + " " + v.plainAdvice(v.Findings[i].Todo),
 	}
 }
 

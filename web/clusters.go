@@ -64,7 +64,7 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 	}
 
 	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that archive is off, because its setting %s is empty", setting).
-		WithHint("type: pinfold --cluster NAME config set %s ADDRESS", setting))
+		WithHint("type: %s", pinset.DoWithCluster.With("NAME", "config", "set", setting, "ADDRESS")))
 }
 
 func (s *Server) changeCluster(r *http.Request) (*notice, error) {

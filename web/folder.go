@@ -123,7 +123,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 		f.Next = l.pageAddress(f.Last)
 	}
 	if err := cluster.CheckChangeable(*p, ""); err != nil {
-		f.Fixed = message(err.Error()) + " " + sentence(pageHint(err))
+		f.Fixed = new(view).errorText(err)
 	}
 
 	for _, e := range page.Entries {

@@ -341,7 +341,7 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 		for _, p := range status.Pins {
 			if pinset.UserOf(p.Owner) != "" && ref.Owner == "" {
 				return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(&p), p.Owner).
-					WithHint("to remove that item, too, type: pinfold pin rm --owner %s %s", p.Owner, ref.CID)
+					WithHint("to remove that item, too, type: %s", pinset.DoPinRm.With("--owner", p.Owner, ref.CID))
 			}
 			if p.Owner == ref.Owner {
 				out = append(out, p)

@@ -39,7 +39,7 @@ func (s *Server) checkLeave(r *http.Request) error {
 	if self.State == "left" {
 		_, findings, err := s.API.Health(r.Context())
 		if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "unshared-pins" }); i >= 0 {
-			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --force", findings[i].Advice)
+			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: %s", findings[i].Todo, pinset.DoLeaveForce)
 		}
 		return err
 	}

@@ -40,7 +40,7 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 		return client.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
 	})
 	if err != nil {
-		v.Problem = &problem{"plan", message(err.Error()), ""}
+		v.Problem = v.problem("plan", err)
 		return "plan", nil
 	}
 

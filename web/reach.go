@@ -19,7 +19,7 @@ type reachData struct {
 func (s *Server) newReachData(r *http.Request, reach gateway.Reach) reachData {
 	var v view
 	s.addClusters(&v)
-	d := reachData{Who: sentence(reach.Who), Missing: sentence(reach.Missing), Advice: v.Commands(sentence(reach.Advice)), Note: reach.Note, Public: reach.Public}
+	d := reachData{Who: sentence(reach.Who), Missing: sentence(reach.Missing), Advice: v.plainAdvice(reach.Todo), Note: reach.Note, Public: reach.Public}
 	d.CanOpen = !isRemote(r) && reach.Audience != gateway.Internet
 	d.CanClose = !isRemote(r) && reach.Open
 	switch {
@@ -27,7 +27,7 @@ func (s *Server) newReachData(r *http.Request, reach gateway.Reach) reachData {
 	case d.CanOpen:
 		d.Advice = "pinfold can open a port for others, and ask your router to forward it."
 	default:
-		d.Advice = v.Commands("To let others open share links, run this on the computer itself: pinfold share open")
+		d.Advice = "To let others open share links, run this on the computer itself: " + v.Command("share open")
 	}
 	return d
 }

@@ -137,7 +137,7 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 		plan, err = s.planRights(r, change)
 	}
 	if err != nil {
-		d.Problem = &problem{Text: message(err.Error()), Hint: v.Advice(pageHint(err))}
+		d.Problem = v.problem("", err)
 	} else {
 		d.Plan = &plan
 	}

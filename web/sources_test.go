@@ -18,7 +18,7 @@ func (a *archive) addSourcesAndRules() {
 	a.sources = []follow.Source{
 		{Name: "Newsletter", Kind: "name", Source: "/ipns/" + testKey, State: follow.StateSafe, RecordEnds: now.Add(week), Pins: 2, Versions: []follow.SourceVersion{
 			{CID: a.items[0].Pin.CID, Created: now, Size: gb}, {CID: a.items[1].Pin.CID, Created: now.Add(-week), Size: gb, Expires: now.Add(week)}}},
-		{Name: "Photos", Kind: "folder", Source: "a folder on study-pc", Peer: a.members[0].ID, State: follow.StateFailed, Detail: "the folder is empty", Advice: "check that its disk is mounted"},
+		{Name: "Photos", Kind: "folder", Source: "a folder on study-pc", Peer: a.members[0].ID, State: follow.StateFailed, Detail: "the folder is empty", Todo: pinset.Todo{Advice: "check that its disk is mounted"}},
 		{Name: "attic", Kind: "node", Source: "the IPFS node of attic", Peer: a.members[2].ID, State: follow.StateFollowed, Pins: 10000},
 	}
 	a.rules = []rules.Listed{{ID: "small", Rule: rules.Rule{Smaller: gb, Min: -1, Max: -1}, Pins: 1204, Bytes: 3 * gb}}
@@ -28,7 +28,7 @@ func TestSourceNamesWhatItLeavesOut(t *testing.T) {
 	a := harbourStreet()
 	const unread = `could not read 1 entry: "Disk/lost+found" (permission denied)`
 	a.sources = []follow.Source{{Name: "Disk", Kind: follow.KindFolder, State: follow.StateIncomplete, Detail: unread, Omitted: []localfolder.Omission{
-		{Reason: localfolder.Unreadable, Text: unread}, {Reason: localfolder.Hidden, Text: `left out 1 hidden entry: "Disk/.env"`, Advice: "add again with --hidden"}}}}
+		{Reason: localfolder.Unreadable, Text: unread}, {Reason: localfolder.Hidden, Text: `left out 1 hidden entry: "Disk/.env"`, Todo: pinset.Todo{Advice: "add again with --hidden"}}}}}
 	b := open(t, a, "/web/sources", desktop)
 	b.sees(`Could not read 1 entry: "Disk/lost+found" (permission denied).`)
 	b.sees(`Left out 1 hidden entry: "Disk/.env". Add again with --hidden`)

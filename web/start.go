@@ -49,7 +49,7 @@ func (s *Server) start(w http.ResponseWriter, r *http.Request) {
 	made, err := s.firstCluster(r)
 	if err != nil {
 		w.WriteHeader(http.StatusUnprocessableEntity)
-		_, _ = io.WriteString(w, message(err.Error())+" "+sentence(pageHint(err)))
+		_, _ = io.WriteString(w, new(view).errorText(err))
 		return
 	}
 	query := url.Values{}

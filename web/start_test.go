@@ -43,7 +43,7 @@ func (a *archive) setup(r *http.Request) any {
 			a.clusters[0].FirstStart = false
 			return api.Joined{Cluster: "fictional", Restarts: true}
 		}
-		return api.NewProblem(pinset.Invalid("this is not an invite").WithHint("copy the whole line that pinfold invite printed"), 0)
+		return api.NewProblem(pinset.Invalid("this is not an invite").WithHint("copy the whole long line from your friend’s message"), 0)
 	case "POST /cluster/leave":
 		return pinset.LeaveResult{Needed: a.needed}
 	case "GET /computer/phone":
@@ -198,12 +198,12 @@ func TestAdviceAndLeaving(t *testing.T) {
 	a := twoClusters()
 	a.needed = pinset.Amount{Copies: 2, Bytes: gb}
 	a.findings = []health.Finding{
-		{Severity: health.Warning, Title: "too much is lent", Advice: "free some disk space, or lend less: pinfold config set give SIZE"},
-		{Severity: health.Warning, Title: "a block is <b>damaged</b>", Advice: "pinfold tries <b>again</b>. Check all blocks: pinfold verify"},
+		{Severity: health.Warning, Title: "too much is lent", Todo: pinset.Advise("free some disk space, or lend less: %s", pinset.DoConfigSetGive.With("SIZE"))},
+		{Severity: health.Warning, Title: "a block is <b>damaged</b>", Todo: pinset.Advise("pinfold tries <b>again</b>. Check all blocks: %s", pinset.DoVerify)},
 	}
 	b := open(t, a, "/web/computer", desktop)
 	b.sees("Free some disk space, or lend less: Change what you lend.")
-	b.sees("pinfold tries <b>again</b>. Check all blocks: pinfold --cluster harbour verify.")
+	b.sees("pinfold tries <b>again</b>. Check all blocks: pinfold --cluster harbour verify (in a terminal).")
 	b.picture("advice")
 	b.press("Leave the archive")
 	b.views("leave")

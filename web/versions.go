@@ -110,7 +110,7 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 	owner := r.PostForm.Get("owner")
 	if pinset.UserOf(owner) != "" && !strings.HasPrefix(owner, pinset.FollowOwner) {
 		return nil, pinset.Errorf(pinset.KindRefused, "this version stays, because %s keeps it", owner).
-			WithHint("to remove it all the same, type: pinfold pin rm --owner %s %s", owner, id)
+			WithHint("to remove it all the same, type: %s", pinset.DoPinRm.With("--owner", owner, id))
 	}
 
 	if !r.PostForm.Has("anyway") {

@@ -87,7 +87,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 var functions = template.FuncMap{
 	"static": func(name string) string { return "/web/static/" + name + "?" + staticVersion },
 	"size":   size, "plural": plural, "left": left, "when": when, "since": since, "percent": percent, "name": func(p pinset.Pin) string { return nameOf(&p) },
-	"join": strings.Join, "dict": dict, "items": items, "sentence": sentence, "message": message, "pageWords": pageWords, "upper": strings.ToUpper, "qr": qrCode,
+	"join": strings.Join, "dict": dict, "items": items, "sentence": sentence, "pageWords": pageWords, "upper": strings.ToUpper, "qr": qrCode,
 }
 
 // dict lets a template pass several values to another template.
@@ -155,13 +155,9 @@ func returnPath(r *http.Request) string {
 
 func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f pageFunc, failed error) {
 	v := &view{Remote: isRemote(r), Notice: s.takeNotice(w, r), Form: r.PostForm}
-	if failed != nil {
-		v.Problem = &problem{r.PostForm.Get("form"), message(failed.Error()), ""}
-	}
-
 	err := s.load(r, v)
 	if failed != nil {
-		v.Problem.Hint = v.Advice(pageHint(failed))
+		v.Problem = v.problem(r.PostForm.Get("form"), failed)
 	}
 	if err == nil {
 		var name string
@@ -193,8 +189,7 @@ func (s *Server) load(r *http.Request, v *view) error {
 		return err
 	}
 
-	v.Answer = v.Answer.withSources(v.Findings).withRemoval(v.Findings)
-	v.Answer.Text = v.Commands(v.Answer.Text)
+	v.Answer = v.Answer.withSources(v.Findings).withRemoval(v)
 	if v.Overview.Items == 0 && v.unlistedData() != nil {
 		v.Answer = onlyUnlisted
 	}
@@ -221,7 +216,7 @@ func (v *view) DiskIsFull() bool {
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var v view
 	s.addClusters(&v)
-	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: problem{Text: message(err.Error()), Hint: v.Advice(pageHint(err))}})
+	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: v.problem("", err)})
 }
 
 // noticeCookie returns the name of the cookie that carries a notice to the next page. The

@@ -86,7 +86,10 @@ func sentence(text string) string {
 		return ""
 	}
 	first, n := utf8.DecodeRuneInString(text)
-	text = string(unicode.ToUpper(first)) + text[n:]
+	return withPeriod(string(unicode.ToUpper(first)) + text[n:])
+}
+
+func withPeriod(text string) string {
 	if !strings.HasSuffix(text, ".") && !strings.HasSuffix(text, "?") {
 		text += "."
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -56,7 +57,7 @@ func (au *Auditor) Health() (out []health.Finding) {
 				Code: "failed-challenge", Severity: health.Warning, Since: f.at,
 				Title:  fmt.Sprintf("%s could not send data that it had reported as held", f.Name),
 				Detail: f.Subject() + ": " + f.Error,
-				Advice: "its peer repairs the copy by itself. Ask its owner to check all other data: pinfold verify",
+				Todo:   pinset.Advise("its peer repairs the copy by itself. Ask its owner to check all other data: %s", pinset.DoVerify.Elsewhere()),
 			})
 		}
 	}

@@ -164,7 +164,7 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 
 	if len(r.Holders) == 0 {
 		return SignedReceipt{}, pinset.Errorf(pinset.KindUnavailable, "no member has reported yet that it holds %s", k).
-			WithHint("to see why: pinfold status %s", k)
+			WithHint("to see why: %s", pinset.DoStatus.With(k))
 	}
 
 	signed, err := r.Seal(i.Key, i.Founding.ID())

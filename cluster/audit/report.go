@@ -139,7 +139,7 @@ func (r signedReport) seal(k identity.Key, c identity.ClusterID) ([]byte, error)
 
 func tooLarge(limit string) error {
 	return pinset.Errorf(pinset.KindRefused, "the audit report would have more than %s", limit).
-		WithHint("make an audit report for each item that matters: pinfold audit report NAME")
+		WithHint("make an audit report for each item that matters: %s", pinset.DoAuditReport.With("NAME"))
 }
 
 // itemList collects the items and the entries of a report. Versions share the entries of their parts.

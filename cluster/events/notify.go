@@ -22,6 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -89,7 +90,7 @@ func (n *notifier) Health() []health.Finding {
 		return nil
 	}
 	return []health.Finding{{Code: "notifications", Severity: health.Warning, Since: n.since, Title: "notifications cannot be sent", Detail: n.failure.Error(),
-		Advice: "check notify.webhook and notify.command: pinfold config show"}}
+		Todo: pinset.Advise("check notify.webhook and notify.command: %s", pinset.DoConfigShow)}}
 }
 
 // webhookTransport keeps a webhook away from the APIs that trust every program on this computer.

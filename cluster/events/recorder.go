@@ -192,7 +192,7 @@ func (c Change) event(author string) health.Event {
 		e.Text = author + " restored " + list
 	case health.EventRepaired:
 		e.Text = repairText(author, c)
-		e.Advice = "to see what was damaged, and when: pinfold audit report --html > report.html"
+		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", ">", "report.html"))
 	default:
 		e.Text, e.Peer, e.Name = expiredText(list, c), "", ""
 	}

@@ -44,7 +44,7 @@ func rightsOf(ms *members.Members) *Rights {
 	return r
 }
 
-const askAdmins = "no action is needed if you expected this. Otherwise ask the admins; a key may have been stolen. To see who they are: pinfold steward"
+var askAdmins = pinset.Advise("no action is needed if you expected this. Otherwise ask the admins; a key may have been stolen. To see who they are: %s", pinset.DoSteward)
 
 func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 	before := l.Rights
@@ -59,7 +59,7 @@ func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 
 	warn := func(code health.EventCode, id, text string) {
 		about, _ := peer.Decode(id) // "" for a change of the policy
-		out = append(out, health.Event{Code: code, Severity: health.Warning, Text: text, Advice: askAdmins, Peer: about, Name: now.Admins[id]})
+		out = append(out, health.Event{Code: code, Severity: health.Warning, Text: text, Todo: askAdmins, Peer: about, Name: now.Admins[id]})
 	}
 	for _, id := range slices.Sorted(maps.Keys(now.Admins)) {
 		_, wasAdmin := before.Admins[id]

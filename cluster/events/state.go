@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -51,7 +52,7 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 			e.Code, e.Text = health.EventJoined, m.Name+" joined the cluster"
 		case m.Away && !was.Away:
 			e.Code, e.Text = health.EventOffline, m.Name+" is offline"
-			e.Advice = "no action is needed if it will be back. Otherwise: pinfold peers evict " + m.Name
+			e.Todo = pinset.Advise("no action is needed if it will be back. Otherwise: %s", pinset.DoPeersEvict.With(m.Name))
 		case was.Away && !m.Away:
 			e.Code, e.Text = health.EventOnline, m.Name+" is online again"
 		default:
@@ -89,7 +90,7 @@ func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out [
 		p.seen = now
 		if p.Title == "" && now.Sub(p.began) >= delay {
 			p.Title = f.Title
-			out = append(out, health.Event{Code: health.EventProblem, Severity: f.Severity, Text: f.Title, Detail: f.Detail, Advice: f.Advice, Problem: f.Code})
+			out = append(out, health.Event{Code: health.EventProblem, Severity: f.Severity, Text: f.Title, Detail: f.Detail, Todo: f.Todo, Problem: f.Code})
 		}
 	}
 

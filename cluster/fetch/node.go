@@ -119,7 +119,7 @@ func (ft *Fetcher) Health() (out []health.Finding) {
 			Code: "shared-ipfs-node", Severity: health.Warning,
 			Title:  fmt.Sprintf("%d members use the same IPFS node", len(g.Members)),
 			Detail: detail,
-			Advice: "run a separate IPFS node for each member, or evict members that no longer exist: pinfold peers evict NAME",
+			Todo:   pinset.Advise("run a separate IPFS node for each member, or evict members that no longer exist: %s", pinset.DoPeersEvict.With("NAME")),
 		})
 	}
 	return out

@@ -193,5 +193,5 @@ func (r *reading) patience(k cid.Cid) <-chan time.Time {
 
 func errMissing(k cid.Cid) error {
 	return pinset.NotFound("%w: no member that is online has block %s", pinset.ErrMissing, k).
-		WithHint("try again when more members are online; to see who is: pinfold peers")
+		WithHint("try again when more members are online; to see who is: %s", pinset.DoPeers)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strconv"
 
 	"golang.org/x/sync/errgroup"
 
@@ -119,7 +120,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	other := s.source(s.name, def)
 	switch isSame := def.Peer == s.def.Peer && other.at.Path == s.at.Path; {
 	case exists && (def.Source != s.def.Source || !isSame && other.abandoned() == ""):
-		return taken.WithHint("choose another name with --name, or first run: pinfold follow rm %q", s.name)
+		return taken.WithHint("choose another name with --name, or first run: %s", pinset.DoFollowRm.With(strconv.Quote(s.name)))
 	case !exists && len(defs) >= maxSources:
 		return pinset.Errorf(pinset.KindRefused, "a cluster can follow at most %d sources", maxSources)
 	}
@@ -128,7 +129,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	// versions, and versions are not the pins of a node.
 	pins, err := s.pins(ctx)
 	if len(pins) > 0 && (pins[0].Place == 0) == s.def.hasVersions() {
-		return taken.WithHint("choose another name with --name, or remove its pins: pinfold follow rm --unpin %q", s.name)
+		return taken.WithHint("choose another name with --name, or remove its pins: %s", pinset.DoFollowRmUnpin.With(strconv.Quote(s.name)))
 	}
 	return err
 }
@@ -153,7 +154,7 @@ func (s source) define(ctx context.Context) error {
 }
 
 func errUnknown(name string) error {
-	return pinset.NotFound("no source has the name %q", name).WithHint("pinfold follow ls")
+	return pinset.NotFound("no source has the name %q", name).WithHint("%s", pinset.DoFollowLs)
 }
 
 // SyncSource makes a pass now.

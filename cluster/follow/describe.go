@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -79,7 +80,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		}
 	}
 	if problems := s.problems(ctx); len(problems) > 0 {
-		d.State, d.Detail, d.Advice = problems[0].state, problems[0].Detail, problems[0].Advice
+		d.State, d.Detail, d.Todo = problems[0].state, problems[0].Detail, problems[0].Todo
 		return d, nil
 	}
 
@@ -110,7 +111,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 	case len(pins) == 0:
 		return StateCopying, "it has no version yet", nil
 	case s.isOthers() && s.members.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:
-		return StateOverdue, s.members.NameOf(s.def.Peer) + " has not saved it for days; `pinfold health` on that computer says why", nil
+		return StateOverdue, s.members.NameOf(s.def.Peer) + " has not saved it for days; the list of problems on that computer says why", nil
 	}
 
 	switch c, err := s.copiesOf(ctx, pins[len(pins)-1]); {
@@ -131,45 +132,47 @@ type problem struct {
 	state SourceState
 }
 
-func (s source) reviveAdvice() string {
+func (s source) reviveAdvice() pinset.Todo {
+	remove := pinset.DoFollowRm.With(strconv.Quote(s.name))
 	if s.def.kind() == KindName {
-		return fmt.Sprintf("pinfold follow rm %q", s.name)
+		return pinset.Advise("%s", remove)
 	}
 	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
-	advice := fmt.Sprintf("run `pinfold follow add %s --name %q%s` on the computer that has the source", what, s.name, s.def.keepOptions())
+	advice := pinset.Advise("run %q on the computer that has the source", pinset.DoFollowAdd.With(what, "--name", fmt.Sprintf("%q%s", s.name, s.def.keepOptions())))
 	if s.def.kind() == KindNode {
-		advice += " (for another Kubo than the peer's own, write node:ADDRESS)"
+		advice = pinset.Advise("%s (for another Kubo than the peer's own, write node:ADDRESS)", advice)
 	}
-	return advice + fmt.Sprintf(", or remove it: pinfold follow rm %q", s.name)
+	return pinset.Advise("%s, or remove it: %s", advice, remove)
 }
 
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) (out []problem) {
-	add := func(state SourceState, severity health.Severity, title, detail, advice string, since time.Time) {
+	add := func(state SourceState, severity health.Severity, title, detail string, advice pinset.Todo, since time.Time) {
 		f := health.Finding{Code: codePrefix + string(state), Severity: severity,
-			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Advice: advice, Since: since}
+			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Todo: advice, Since: since}
 		if s.isOthers() {
 			f.Peer = s.def.Peer
 		}
 		out = append(out, problem{f, state})
 	}
 
+	quoted := strconv.Quote(s.name)
 	seen := s.observed()
 	why := s.abandoned()
 	if s.def.StoppedBy != "" && s.isOthers() {
-		add(StateStopped, health.Info, "is no longer saved", why, "", time.Time{})
+		add(StateStopped, health.Info, "is no longer saved", why, pinset.Todo{}, time.Time{})
 	} else if s.def.StoppedBy != "" {
 		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
 	} else if why != "" {
 		add(StateInactive, health.Warning, "is inactive", why, s.reviveAdvice(), time.Time{})
 	} else if stalled := s.work.Findings(); len(stalled) > 0 {
-		add(StateOverdue, health.Warning, "is not saved now, because the look at it has stopped", stalled[0].Detail, stalled[0].Advice, stalled[0].Since)
+		add(StateOverdue, health.Warning, "is not saved now, because the look at it has stopped", stalled[0].Detail, stalled[0].Todo, stalled[0].Since)
 	} else if seen.err != nil && s.isWatchedHere() {
-		advice := cmp.Or(pinset.HintOf(seen.err), fmt.Sprintf("to try again now: pinfold follow sync %q", s.name))
+		advice := pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(quoted))
 		add(StateFailed, health.Error, "cannot be followed, and its pins stay as they are", pinset.Message(seen.err), advice, seen.failing)
 	} else if s.wasRemoved(ctx, seen.savedAs) {
 		add(StateOverdue, health.Warning, "is not saved now", "somebody has removed its newest version. The next look at the source saves it again",
-			fmt.Sprintf("to save it now: pinfold follow sync %q\nTo stop following it: pinfold follow rm %[1]q", s.name), time.Time{})
+			pinset.Advise("to save it now: %s\nTo stop following it: %s", pinset.DoFollowSync.With(quoted), pinset.DoFollowRm.With(quoted)), time.Time{})
 	}
 
 	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
@@ -177,48 +180,50 @@ func (s source) problems(ctx context.Context) (out []problem) {
 	}
 
 	if faults := slices.DeleteFunc(s.omitted(), func(o folder.Omission) bool { return !o.IsFault() }); len(faults) > 0 {
-		add(StateIncomplete, health.Warning, "is not saved completely", faults[0].Text, faults[0].Advice, time.Time{})
+		add(StateIncomplete, health.Warning, "is not saved completely", faults[0].Text, faults[0].Todo, time.Time{})
 	}
 	return out
 }
 
 // describeLoss says what a source has lost, and what to do. held contains the pins that were held
 // at the last count. The texts are empty if somebody has dealt with all of them since then.
-func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail, advice string) {
-	accept := fmt.Sprintf("run on %s: pinfold follow sync --force %q", s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), s.name)
+func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string, advice pinset.Todo) {
+	sync := pinset.DoFollowSyncForce.With(strconv.Quote(s.name))
+	sync.Remote = s.isOthers()
+	accept := pinset.Advise("run on %s: %s", s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), sync)
 	for _, k := range held {
 		p, err := s.cfg.State.Pin(ctx, k, s.owner())
 		if err != nil || !isHeld(p) {
 			continue
 		}
 		if !s.def.hasVersions() {
-			return p.Metadata[heldKey] + "; the cluster keeps them", "if that was intended, " + accept
+			return p.Metadata[heldKey] + "; the cluster keeps them", pinset.Advise("if that was intended, %s", accept)
 		}
 
 		versions, _ := s.pins(ctx) // after an error, p stands for the held versions
 		detail, advice = describeHeld(p, versions)
-		return detail, advice + "\nIf you have all that you need, or the change was intended, " + accept
+		return detail, pinset.Advise("%s\nIf you have all that you need, or the change was intended, %s", advice, accept)
 	}
-	return "", ""
+	return "", pinset.Todo{}
 }
 
 // describeHeld names the last good version, and says how to get its files. If none of the versions
 // is held as such, it describes the held version p, and does not advise restoring it.
-func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail, advice string) {
+func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pinset.Todo) {
 	const minute = "2 Jan 15:04"
-	advice = fmt.Sprintf("to list the removed files: pinfold pin deleted %q", p.Name)
-	listAll := fmt.Sprintf("pinfold pin versions %q", p.Name)
+	advice = pinset.Advise("to list the removed files: %s", pinset.DoPinDeleted.With(strconv.Quote(p.Name)))
+	listAll := pinset.DoPinVersions.With(strconv.Quote(p.Name))
 	good := slices.IndexFunc(versions, isLastGood)
 	if good < 0 {
 		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Metadata[heldKey], p.Created.Local().Format(minute))
-		return detail, advice + "\nTo list the versions: " + listAll
+		return detail, pinset.Advise("%s\nTo list the versions: %s", advice, listAll)
 	}
 
 	p = versions[good]
 	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Metadata[heldKey], p.Created.Local().Format(minute))
-	advice += fmt.Sprintf("\nTo get the files back: pinfold get %s", p.CID)
+	advice = pinset.Advise("%s\nTo get the files back: %s", advice, pinset.DoGet.With(p.CID))
 	if slices.ContainsFunc(versions[good+1:], isHeld) {
-		advice += "\nLater versions stay, too. They have newer files, but can be damaged: " + listAll
+		advice = pinset.Advise("%s\nLater versions stay, too. They have newer files, but can be damaged: %s", advice, listAll)
 	}
 	return detail, advice
 }
@@ -237,7 +242,7 @@ func (s source) leftOut() (out []health.Finding) {
 	for _, o := range s.omitted() {
 		if !o.IsFault() && o.Reason != folder.Ignored {
 			out = append(out, health.Finding{Code: "source-omits-" + string(o.Reason), Severity: health.Info,
-				Title: fmt.Sprintf("source %q leaves something out", s.name), Detail: o.Text, Advice: o.Advice})
+				Title: fmt.Sprintf("source %q leaves something out", s.name), Detail: o.Text, Todo: o.Todo})
 		}
 	}
 	return out

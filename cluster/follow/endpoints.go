@@ -82,7 +82,7 @@ type Source struct {
 
 	State  SourceState `json:"state"`
 	Detail string      `json:"detail,omitempty"` // explains the state
-	Advice string      `json:"advice,omitempty"`
+	pinset.Todo
 }
 
 // Share is what a volunteer has chosen to keep of a published archive. Each part of a split pin
@@ -137,7 +137,7 @@ func Routes(s service) []api.Route {
 		api.Handle(Add, func(ctx context.Context, in api.Body[SourceRequest]) (Source, error) {
 			if (Definition{Source: in.Value.Source}).kind() != KindName && !api.CallerOf(ctx).Local {
 				return Source{}, pinset.Forbidden("%s may follow only names that begin with /ipns/", api.CallerOf(ctx).Name).
-					WithHint("to follow a folder or a node, run `pinfold follow add` on the peer's own computer, without --api")
+					WithHint("to follow a folder or a node, run %q on the peer's own computer, without --api", pinset.DoFollowAdd)
 			}
 			return s.AddSource(ctx, in.Value)
 		}),

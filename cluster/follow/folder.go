@@ -146,11 +146,11 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 
 func (p *folderPass) emptyError() error {
 	text := "the folder " + p.at.Path + " is empty"
-	hint := mountHint
+	hint := pinset.Advise(mountHint)
 	for _, o := range p.report() {
 		text += "; " + o.Text
 		if o.Advice != "" {
-			hint += ", or " + o.Advice
+			hint = pinset.Advise("%s, or %s", hint, o.Todo)
 		}
 	}
 	return pinset.NotFound("%s", text).WithHint("%s", hint)

@@ -119,7 +119,7 @@ func TestVersionWaitsForTheMirror(t *testing.T) {
 
 func TestAdviceForAnInactiveSourceNamesTheSource(t *testing.T) {
 	for kind, want := range map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"} {
-		got := source{name: "old", def: Definition{Source: kind}}.reviveAdvice()
+		got := source{name: "old", def: Definition{Source: kind}}.reviveAdvice().Advice
 		if !strings.Contains(got, "`pinfold follow add "+want+` --name "old"`) {
 			t.Errorf("%s: %s", kind, got)
 		}

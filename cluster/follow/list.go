@@ -43,7 +43,7 @@ const (
 func ListName(address string) (string, error) {
 	if !strings.HasPrefix(address, "/ipns/") {
 		return "", pinset.Invalid("%q is not the name of a published list", address).
-			WithHint("use the name that `pinfold state publish` has printed there. It begins with /ipns/")
+			WithHint("use the name that %q has printed there. It begins with /ipns/", pinset.DoStatePublish.Elsewhere())
 	}
 	_, _, name, err := parseSource(address, "")
 	return shorten(name, maxName), err

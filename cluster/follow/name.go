@@ -6,6 +6,7 @@ import (
 	"errors"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -49,8 +50,8 @@ func (s source) readName(ctx context.Context, versions []pinset.Pin) (content, e
 	}
 	if r := resolved.Record; r != nil && isOutdated(*r, versions) {
 		return content{}, pinset.Errorf(pinset.KindConflict, "the newest record of /ipns/%s has ended, and %w", r.Name, errOlderRecord).
-			WithHint("ask its owner to publish it with a higher number: ipfs name publish --sequence %d --lifetime 8760h CID. "+
-				"If the numbers have begun again, and you trust the record for %s: pinfold follow sync --force %q", highestSeq(r.Name, versions)+1, resolved.Path, s.name)
+			WithHint("ask its owner to publish it with a higher number: ipfs name publish --sequence %d --lifetime 8760h CID. If the numbers have begun again, and you trust the record for %s: %s",
+				highestSeq(r.Name, versions)+1, resolved.Path, pinset.DoFollowSyncForce.With(strconv.Quote(s.name)))
 	}
 
 	root, err := s.resolvePath(lookup, resolved.Path)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -87,11 +88,11 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 		s := source{name: name, def: at.definition(f.members.ID())}
 		advice := s.reviveAdvice()
 		if exists {
-			advice = fmt.Sprintf("add it again under another name: pinfold follow add. Then forget this one: pinfold follow rm %q", name)
+			advice = pinset.Advise("add it again under another name: %s. Then forget this one: %s", pinset.DoFollowAdd, pinset.DoFollowRm.With(strconv.Quote(name)))
 		}
 
 		out = append(out, health.Finding{Code: codePrefix + string(StateStopped), Severity: health.Warning,
-			Title: fmt.Sprintf("source %q is no longer saved", name), Detail: why, Advice: advice})
+			Title: fmt.Sprintf("source %q is no longer saved", name), Detail: why, Todo: advice})
 	}
 	return out
 }

@@ -82,7 +82,7 @@ const (
 // beginWork watches a look at the source.
 func (s source) beginWork(ctx context.Context) (_ context.Context, end func()) {
 	return s.work.Begin(ctx, stallTime, health.Finding{
-		Advice: "check that the source can be read, that the IPFS node works, and that the members are online: pinfold peers",
+		Todo: pinset.Advise("check that the source can be read, that the IPFS node works, and that the members are online: %s", pinset.DoPeers),
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -88,7 +89,7 @@ func (old oldVersions) finding(name string) health.Finding {
 		Title: fmt.Sprintf("space is short, and old versions of %q take up to %s", name, pinset.FormatSize(old.bytes)),
 		Detail: fmt.Sprintf("it has %s, from %s to %s. pinfold removes none of them to make room",
 			counted(old.count, "old version"), old.first.Local().Format(day), old.last.Local().Format(day)),
-		Advice: fmt.Sprintf("lend more: pinfold config set give SIZE\nOr list the versions: pinfold pin versions %q\n"+
-			"To remove the oldest: pinfold pin rm %[1]q --version 1\nAn admin then frees the space: pinfold trash empty", name),
+		Todo: pinset.Advise("lend more: %s\nOr list the versions: %s\nTo remove the oldest: %s\nAn admin then frees the space: %s",
+			pinset.DoConfigSetGive.With("SIZE"), pinset.DoPinVersions.With(strconv.Quote(name)), pinset.DoPinRm.With(strconv.Quote(name), "--version", "1"), pinset.DoTrashEmpty),
 	}
 }

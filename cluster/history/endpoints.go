@@ -114,7 +114,7 @@ func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
 
 func (h handlers) accept(ctx context.Context) (pinset.Amount, error) {
 	if !api.CallerOf(ctx).Local {
-		return pinset.Amount{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer of that peer, type: pinfold trash accept")
+		return pinset.Amount{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer of that peer, type: %s", pinset.DoTrashAccept)
 	}
 	return h.AcceptEmptying(ctx)
 }

@@ -343,6 +343,6 @@ func (h *History) checkUnsharedChanges() []health.Finding {
 		Code: "unshared-pins", Severity: health.Warning,
 		Title:  "the pins that you added last may exist only here",
 		Detail: "the other members no longer accept changes from this peer",
-		Advice: "before you leave, save the list of pins with `pinfold state export FILE`, and files that nobody else has with `pinfold get CID`",
+		Todo:   pinset.Advise("before you leave, save the list of pins with %q, and files that nobody else has with %q", pinset.DoStateExport.With("FILE"), pinset.DoGet.With("CID")),
 	}}
 }

@@ -317,10 +317,11 @@ func (h *History) lateFinding(id peer.ID, a lateAuthor) health.Finding {
 		Code: LateChangeCode, Severity: health.Warning, Since: since,
 		Title:  "changes by " + name + " have arrived, although it is no longer a writer",
 		Detail: "the peers of writers restore what it has removed or changed. What it has added stays",
-		Advice: fmt.Sprintf("see what it has done: pinfold events\nIf pins stay removed, a writer can run: pinfold pin restore --by %s --since %s", id, since.Format(time.RFC3339)),
+		Todo: pinset.Advise("see what it has done: %s\nIf pins stay removed, a writer can run: %s",
+			pinset.DoEvents, pinset.DoPinRestore.With("--by", id, "--since", since.Format(time.RFC3339))),
 	}
 	if a.Records {
-		f.Advice += "\nAlso check the share links, sources and rules. A share link that it has ended works again"
+		f.Todo = pinset.Advise("%s\nAlso check the share links, sources and rules. A share link that it has ended works again", f.Todo)
 	}
 	return f
 }

@@ -317,7 +317,8 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
 			Title:  fmt.Sprintf("%s has %s %d of %d pins", m.Name, m.Done, m.Pins, m.Of),
 			Detail: detail,
-			Advice: fmt.Sprintf("to undo this: pinfold pin restore --by %s --since %s\nIf it was intended, an admin can free the space: pinfold trash empty", m.By, m.Since.Format(time.RFC3339)),
+			Todo: pinset.Advise("to undo this: %s\nIf it was intended, an admin can free the space: %s",
+				pinset.DoPinRestore.With("--by", m.By, "--since", m.Since.Format(time.RFC3339)), pinset.DoTrashEmpty),
 		})
 	}
 	return out

@@ -160,7 +160,7 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 	}
 
 	if len(cids) == 0 {
-		return nil, pinset.NotFound("this peer knows no removed pin that matches").WithHint("list them with: pinfold trash")
+		return nil, pinset.NotFound("this peer knows no removed pin that matches").WithHint("list them with: %s", pinset.DoTrash)
 	}
 	for part := range slices.Chunk(cids, ask.BatchStatuses) {
 		out = append(out, emptyArgs{Items: ask.Items{CIDs: part}})

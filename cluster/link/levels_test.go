@@ -192,7 +192,7 @@ func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 		top.PinAt(above, 2, above.ID(t))
 		kubotest.Eventually(t, daemontest.Patience, "the second pin exceeds the quota", func() error {
 			s, err := above.Status(t.Context(), daemontest.SimulatedCID(2), false)
-			if err == nil && (s.Holdings[0].Status != pinset.StatusRefused || !strings.Contains(s.Holdings[0].Error, "cluster base: the quota of 1 GB for top is used up (unpin something")) {
+			if err == nil && (s.Holdings[0].Status != pinset.StatusRefused || !strings.Contains(s.Holdings[0].Error, "cluster base: the quota of 1 GB for top is used up (remove something")) {
 				err = fmt.Errorf("%+v", s.Holdings)
 			}
 			return err

@@ -28,7 +28,7 @@ func (lk *Linker) InviteLink(ctx context.Context, l ClusterLink) (pinset.Invite,
 	}
 	if slices.ContainsFunc(lk.state.Authority().Links(), func(o identity.Link) bool { return o.Name == l.Name }) {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindConflict, "there is already a link with the name %q", l.Name).
-			WithHint("choose another name, or remove the old link: pinfold link rm %s", l.Name)
+			WithHint("choose another name, or remove the old link: %s", pinset.DoLinkRm.With(l.Name))
 	}
 	if err := lk.checkLinkName(ctx, l.Name); err != nil {
 		return pinset.Invite{}, err
@@ -92,7 +92,7 @@ func (lk *Linker) RemoveLink(ctx context.Context, name string) error {
 	}
 
 	if !found {
-		return pinset.NotFound("no link has the name %q", name).WithHint("pinfold link ls")
+		return pinset.NotFound("no link has the name %q", name).WithHint("%s", pinset.DoLinkLs)
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func (ms *Members) changeMember(ctx context.Context, id peer.ID, r recordChange)
 	}
 	if !ms.Connected()[id] {
 		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and only it can change its record", ms.NameOf(id)).
-			WithHint("if it is gone for good: pinfold peers evict %s", ms.NameOf(id))
+			WithHint("if it is gone for good: %s", pinset.DoPeersEvict.With(ms.NameOf(id)))
 	}
 	_, err := Ask(ctx, ms, id, changeRequest, r)
 	return err
@@ -88,7 +88,7 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	case old == by:
 		return pinset.Invalid("cannot replace %s with itself", ms.NameOf(old))
 	case !a.EverMember(old):
-		return pinset.NotFound("%s was never a member", old).WithHint("pinfold peers")
+		return pinset.NotFound("%s was never a member", old).WithHint("%s", pinset.DoPeers)
 	}
 
 	original := old
@@ -106,7 +106,7 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	}
 	if err := ms.Drain(ctx, old); err != nil {
 		return pinset.Errorf(pinset.KindOf(err), "%s now gets the pins of %s, but the old member does not hand over its data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
-			WithHint("try again: pinfold drain %s", ms.NameOf(old))
+			WithHint("try again: %s", pinset.DoDrain.With(ms.NameOf(old)))
 	}
 	return nil
 }

@@ -192,7 +192,7 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 
 	for _, v := range p.now.Void() {
 		if v.Author == p.promoted {
-			out.Revived = append(out.Revived, commandFor(p.now, v))
+			out.Revived = append(out.Revived, commandFor(p.now, v).String())
 		}
 	}
 
@@ -232,11 +232,11 @@ func checkAnswers(c Change, out Outcome) error {
 			names = append(names, g.Name)
 		}
 		return pinset.Errorf(pinset.KindConflict, "no admin has confirmed these guests, so they would lose their place: %s", strings.Join(names, ", ")).
-			WithHint("repeat the command with --guests keep or --guests drop. To keep only some of them, first run: pinfold peers confirm NAME")
+			WithHint("repeat the command with --guests keep or --guests drop. To keep only some of them, first run: %s", pinset.DoPeersConfirm.With("NAME"))
 	}
 	if len(out.Revived) > 0 && !c.Revive {
 		return pinset.Errorf(pinset.KindConflict, "changes that this member made as an admin would count again: %s", strings.Join(out.Revived, "; ")).
-			WithHint("if you want that, repeat the command with --yes")
+			WithHint("if you want that, %s", pinset.DoConfirmRole)
 	}
 	return nil
 }
@@ -413,8 +413,8 @@ func changedRules(before, after identity.Policy) []pinset.Rule {
 	return slices.DeleteFunc(membership.ListPolicy(after), func(r pinset.Rule) bool { return slices.Contains(old, r) })
 }
 
-// commandFor returns the command that repeats a change.
-func commandFor(a *identity.Authority, v identity.VoidChange) string {
+// commandFor returns the action that repeats a change.
+func commandFor(a *identity.Authority, v identity.VoidChange) pinset.Action {
 	name := cmp.Or(v.Evicts, v.Confirms, v.RoleOf).String()
 	if id := cmp.Or(v.Evicts, v.Confirms, v.RoleOf); a.IsMember(id) {
 		name = membership.Ref(a, id)
@@ -422,22 +422,22 @@ func commandFor(a *identity.Authority, v identity.VoidChange) string {
 
 	switch {
 	case v.Evicts != "":
-		return "pinfold peers evict " + name
+		return pinset.DoPeersEvict.With(name)
 	case v.Confirms != "":
-		return "pinfold peers confirm " + name
+		return pinset.DoPeersConfirm.With(name)
 	case v.RoleOf != "":
-		return "pinfold peers role " + name + " " + v.Role.String()
+		return pinset.DoPeersRole.With(name, v.Role)
 	case v.Closes != "":
-		return "pinfold invite rm " + identity.InviteID(v.Closes)
+		return pinset.DoInviteRm.With(identity.InviteID(v.Closes))
 	case v.Link != nil && v.Link.Removed:
-		return "pinfold link rm " + v.Link.Name
+		return pinset.DoLinkRm.With(v.Link.Name)
 	case v.Link != nil:
-		return "pinfold link invite " + v.Link.Name
+		return pinset.DoLinkInvite.With(v.Link.Name)
 	}
 
-	command := "pinfold policy set"
+	command := pinset.DoPolicySet.With()
 	for _, r := range changedRules(a.Policy(), *v.Policy) {
-		command += " " + r.Key + "=" + r.Value
+		command.Args = append(command.Args, r.Key+"="+r.Value)
 	}
 	return command
 }

@@ -60,7 +60,7 @@ func (ms *Members) checkOffline() []health.Finding {
 		}
 	}
 
-	names, advice := membership.Names(ms.state.Authority(), a.Offline), "no action is needed if it will be back"
+	names, advice := membership.Names(ms.state.Authority(), a.Offline), pinset.Advise("no action is needed if it will be back")
 	if a.Online == 1 {
 		advice = freshInviteAdvice
 	}
@@ -69,20 +69,20 @@ func (ms *Members) checkOffline() []health.Finding {
 	case a.Online == 1 && !ms.network.Connectivity().Online:
 		return []health.Finding{{
 			Code: "no-internet", Severity: health.Warning, Since: last,
-			Title:  "pinfold cannot reach the Internet from this computer",
-			Advice: noInternetAdvice,
+			Title: "pinfold cannot reach the Internet from this computer",
+			Todo:  noInternetAdvice,
 		}}
 	case a.Online == 1 && len(a.Offline) > 1:
 		return []health.Finding{{
 			Code: "alone", Severity: health.Warning, Since: last,
-			Title:  "this peer cannot find any other member",
-			Advice: advice,
+			Title: "this peer cannot find any other member",
+			Todo:  advice,
 		}}
 	case len(a.Offline) == 1:
 		return []health.Finding{{
 			Code: "members-offline", Severity: health.Info, Since: last,
-			Title:  names + " is offline",
-			Advice: advice,
+			Title: names + " is offline",
+			Todo:  advice,
 		}}
 	}
 
@@ -90,7 +90,7 @@ func (ms *Members) checkOffline() []health.Finding {
 		Code: "members-offline", Severity: health.Info,
 		Title:  fmt.Sprintf("%d of %d members are offline", len(a.Offline), a.Members),
 		Detail: "offline: " + names,
-		Advice: "no action is needed if they will be back. To see all members: pinfold peers",
+		Todo:   pinset.Advise("no action is needed if they will be back. To see all members: %s", pinset.DoPeers),
 	}}
 }
 
@@ -104,14 +104,14 @@ func (ms *Members) checkNamesakes() (out []health.Finding) {
 			if by.Peer == old || by.Name != m.Name || slices.Contains(offline, by.Peer) {
 				continue
 			}
-			advice := fmt.Sprintf("pinfold peers evict %s", membership.Ref(a, old))
+			advice := pinset.Advise("%s", pinset.DoPeersEvict.With(membership.Ref(a, old)))
 			if by.Replaces != old || lacksRole(a, old, by.Peer) {
-				advice = fmt.Sprintf("pinfold peers replace %s %s; then %s", membership.Ref(a, old), membership.Ref(a, by.Peer), advice)
+				advice = pinset.Advise("%s; then %s", pinset.DoPeersReplace.With(membership.Ref(a, old), membership.Ref(a, by.Peer)), advice)
 			}
 			out = append(out, health.Finding{
 				Code: "same-name", Severity: health.Warning, Since: ms.LastSeen(old),
-				Title:  fmt.Sprintf("there are two members called %s, and one of them is offline", m.Name),
-				Advice: "if the online member has replaced the offline one, run this as an admin: " + advice,
+				Title: fmt.Sprintf("there are two members called %s, and one of them is offline", m.Name),
+				Todo:  pinset.Advise("if the online member has replaced the offline one, run this as an admin: %s", advice),
 			})
 		}
 	}
@@ -135,16 +135,16 @@ func (ms *Members) checkDivergence() []health.Finding {
 	if len(differ) == 0 {
 		return nil
 	}
-	advice, states := "wait until the pinsets are in sync. If that takes long, run this on the other computer: pinfold health", ms.States()
+	advice, states := pinset.Advise("wait until the pinsets are in sync. If that takes long, run this on the other computer: %s", pinset.DoHealth.Elsewhere()), ms.States()
 	if slices.ContainsFunc(differ, func(id peer.ID) bool { return states[id].Epoch != ms.state.Epoch() }) {
-		advice = "one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. " +
-			"If that lasts, each member that differs from " + lastName(ms.state.Authority(), ms.state.Authority().Steward()) + " asks it for an invite, and runs: pinfold join --again"
+		advice = pinset.Advise("one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. If that lasts, each member that differs from %s asks it for an invite, and runs: %s",
+			lastName(ms.state.Authority(), ms.state.Authority().Steward()), pinset.DoJoinAgain.Elsewhere())
 	}
 
 	return []health.Finding{{
 		Code: "disagreement", Severity: health.Warning, Since: since,
-		Title:  "this peer has a different pinset than " + membership.Names(ms.state.Authority(), differ),
-		Advice: advice,
+		Title: "this peer has a different pinset than " + membership.Names(ms.state.Authority(), differ),
+		Todo:  advice,
 	}}
 }
 
@@ -173,20 +173,20 @@ func (ms *Members) checkMembership() []health.Finding {
 			Code: "not-a-member", Severity: health.Warning,
 			Title:  RemovedTitle,
 			Detail: ms.whyRemoved(a) + "; it can read the pinset, but not change it. The members no longer talk to it, so they only seem to be offline",
-			Advice: pinset.HintOf(ms.removedError()),
+			Todo:   pinset.TodoOf(ms.removedError()),
 		}}
 	case !ok:
 		return []health.Finding{{
 			Code: "not-a-member", Severity: health.Warning,
 			Title:  "this peer is not a member of the cluster yet",
 			Detail: "it can read the pinset, but not change it",
-			Advice: "wait until the first sync is complete",
+			Todo:   pinset.Advise("wait until the first sync is complete"),
 		}}
 	case m.Lent == 0:
 		return []health.Finding{{
 			Code: "nothing-lent", Severity: health.Info,
-			Title:  "this peer lends no disk space",
-			Advice: "pinfold config set give SIZE",
+			Title: "this peer lends no disk space",
+			Todo:  pinset.Advise("%s", pinset.DoConfigSetGive.With("SIZE")),
 		}}
 	}
 	return nil
@@ -207,7 +207,7 @@ func (ms *Members) checkClock() []health.Finding {
 		Code: "clock", Severity: health.Warning,
 		Title:  fmt.Sprintf("this computer's clock is %s %s the other members' clocks", pinset.FormatRoughly(ahead.Abs()), direction),
 		Detail: "the other members see wrong times in the status reports of this peer, and pins may expire late",
-		Advice: "synchronise the clock with a time server (NTP)",
+		Todo:   pinset.Advise("synchronise the clock with a time server (NTP)"),
 	}}
 }
 
@@ -222,7 +222,7 @@ func (ms *Members) checkAbsence() (out []health.Finding) {
 			Code: "member-absent", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s has been offline for a long time", m.Name),
 			Detail: fmt.Sprintf("%d of %d members have voted to remove it; if more than half do, the member is removed, and others replace its copies", votes, active),
-			Advice: "start pinfold on this member's computer if it should stay a member",
+			Todo:   pinset.Advise("start pinfold on this member's computer if it should stay a member"),
 		})
 	}
 	return out
@@ -234,7 +234,7 @@ func (ms *Members) checkDraining() []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "draining", Severity: health.Info,
-		Title:  "this peer is draining: it takes no new pins",
-		Advice: "`pinfold leave` works as soon as other members have its data. To stop draining: pinfold drain --stop",
+		Title: "this peer is draining: it takes no new pins",
+		Todo:  pinset.Advise("%q works as soon as other members have its data. To stop draining: %s", pinset.DoLeave, pinset.DoDrainStop),
 	}}
 }

@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -69,7 +68,7 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 // NoAddressError returns the error for an invite without an address.
 func NoAddressError() error {
 	return pinset.Errorf(pinset.KindUnavailable, "invite: others cannot reach this peer, because it has no address").
-		WithHint("check the setting network.listen: pinfold config show")
+		WithHint("check the setting network.listen: %s", pinset.DoConfigShow)
 }
 
 // ReachablePeers returns the addresses of this peer and some connected members. The
@@ -98,7 +97,7 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 	case !n.Online:
 		out.LocalOnly = "this computer cannot reach the Internet at the moment. When you are online again, create a new invite"
 	case !n.PublicNetwork && !public:
-		out.LocalOnly = "this computer has no public address, and does not use the public IPFS network, which could help. To change this, " + localOnlyAdvice(n.Port)
+		out.LocalOnly = "this computer has no public address, and does not use the public IPFS network, which could help. To change this, " + localOnlyAdvice(n.Port).Advice
 	}
 	return reachable, out
 }
@@ -143,19 +142,19 @@ func isPublic(a ma.Multiaddr) bool {
 	return manet.IsPublicAddr(a) || first != nil && strings.HasPrefix(first.Protocol().Name, "dns")
 }
 
-const (
-	noInternetAdvice = "check the cable or Wi-Fi of this computer, and your router; pinfold then connects by itself. " +
-		"If your browser works, check your firewall, DNS, and network.bootstrap in the configuration"
-	freshInviteAdvice = "wait until your friends are online; if they are, ask one of them for a new invite, and run: pinfold join NEW-INVITE"
+var (
+	noInternetAdvice  = pinset.Advise("check the cable or Wi-Fi of this computer, and your router; pinfold then connects by itself. If your browser works, check your firewall, DNS, and network.bootstrap in the configuration")
+	freshInviteAdvice = pinset.Advise("wait until your friends are online; if they are, ask one of them for a new invite, and run: %s", pinset.DoJoin.With("NEW-INVITE"))
 )
 
-func localOnlyAdvice(port int) string {
-	return fmt.Sprintf("forward port %d (TCP and UDP) on your router to this computer, or use the public network: pinfold config unset network.bootstrap", port)
+func localOnlyAdvice(port int) pinset.Todo {
+	return pinset.Advise("forward port %d (TCP and UDP) on your router to this computer, or use the public network: %s",
+		port, pinset.DoConfigUnset.With("network.bootstrap"))
 }
 
-// NetworkAdvice returns what the user can do to improve the peer's connections, or "" if
+// NetworkAdvice returns what the user can do to improve the peer's connections, or nothing if
 // they are good.
-func NetworkAdvice(n pinset.Connectivity) string {
+func NetworkAdvice(n pinset.Connectivity) pinset.Todo {
 	var notDirect []string
 	connected, others := false, len(n.Members) > 1
 	for _, p := range n.Members {
@@ -170,15 +169,15 @@ func NetworkAdvice(n pinset.Connectivity) string {
 	case !n.Online:
 		return noInternetAdvice
 	case others && !connected && n.HolePunching == "fails" && !n.Reachable:
-		return "turn on UPnP in your router, or ask a friend to do that; it is enough if one router opens a port. " +
-			"If no router can do that, see: pinfold relay --help"
+		return pinset.Advise("turn on UPnP in your router, or ask a friend to do that; it is enough if one router opens a port. "+
+			"If no router can do that, see: %s", pinset.DoRelay.With("--help"))
 	case others && !connected:
 		return freshInviteAdvice
 	case len(notDirect) > 0 && !n.Reachable:
-		return fmt.Sprintf("for a direct connection to %s, turn on UPnP in your router, or forward port %d (TCP and UDP) to this computer",
+		return pinset.Advise("for a direct connection to %s, turn on UPnP in your router, or forward port %d (TCP and UDP) to this computer",
 			strings.Join(notDirect, ", "), n.Port)
 	case !n.PublicNetwork && !n.Reachable:
 		return localOnlyAdvice(n.Port)
 	}
-	return ""
+	return pinset.Todo{}
 }

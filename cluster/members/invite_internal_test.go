@@ -46,7 +46,7 @@ func TestNetworkAdvice(t *testing.T) {
 		{"relayed because of the other router", pinset.Connectivity{Online: true, Reachable: true, Members: []pinset.Peer{me, relayed}}, ""},
 		{"local network only", pinset.Connectivity{Online: true, Members: []pinset.Peer{me}}, "network.bootstrap"},
 	} {
-		if got := NetworkAdvice(tc.network); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
+		if got := NetworkAdvice(tc.network).Advice; (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}

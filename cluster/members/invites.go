@@ -27,7 +27,7 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 	t = identity.Terms{Uses: uint64(o.Uses), Note: o.Note}
 	if t.Role, err = identity.ParseRole(cmp.Or(o.Role, "default")); err != nil || t.Role == identity.RoleAdmin {
 		return t, e, pinset.Invalid("an invite cannot give the role %q", o.Role).
-			WithHint("choose writer, keeper or observer. To make a member an admin after it has joined: pinfold peers role NAME admin")
+			WithHint("choose writer, keeper or observer. To make a member an admin after it has joined: %s", pinset.DoPeersRole.With("NAME", "admin"))
 	}
 	if o.Uses < 0 || o.ExpireIn < 0 {
 		return t, e, pinset.Invalid("the limits of an invite cannot be negative").WithHint("0 means no limit")
@@ -36,9 +36,9 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 		t.Expire = ms.Now().Add(o.ExpireIn).Add(time.Second - 1).Truncate(time.Second).UTC()
 	}
 	if err := ms.state.Authority().CheckInviter(ms.self, t.Role); errors.Is(err, identity.ErrGuest) {
-		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin to run: pinfold peers confirm %s", ms.NameOf(ms.self))
+		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin to run: %s", pinset.DoPeersConfirm.With(ms.NameOf(ms.self)).Elsewhere())
 	} else if err != nil {
-		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: pinfold peers")
+		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: %s", pinset.DoPeers)
 	}
 
 	e, err = t.Element(key)
@@ -163,7 +163,7 @@ func (ms *Members) CloseInvite(ctx context.Context, id string) error {
 	}
 
 	var ops []pinset.Op
-	refusal := pinset.NotFound("there is no invite with the ID %q", id).WithHint("pinfold invite ls")
+	refusal := pinset.NotFound("there is no invite with the ID %q", id).WithHint("%s", pinset.DoInviteLs)
 	for _, s := range a.Invites() { // IDs are short, so two invites can have the same one
 		switch {
 		case identity.InviteID(s.Key) != id:
@@ -196,7 +196,7 @@ func (ms *Members) checkInvites() (out []health.Finding) {
 			Code: "invite-overused", Severity: health.Warning,
 			Title:  fmt.Sprintf("%d members have joined with an invite for %d: %s", len(joined), s.Uses, membership.Names(a, joined)),
 			Detail: fmt.Sprintf("%s made invite %s, and members who could not reach each other have accepted it", lastName(a, s.Maker), id),
-			Advice: "if one of them should not be a member: pinfold peers evict NAME. If all are welcome: pinfold invite rm " + id,
+			Todo:   pinset.Advise("if one of them should not be a member: %s. If all are welcome: %s", pinset.DoPeersEvict.With("NAME"), pinset.DoInviteRm.With(id)),
 		})
 	}
 	return out

@@ -22,7 +22,7 @@ func (ms *Members) Leave(ctx context.Context) error {
 	a := ms.state.Authority()
 	if founder := a.Founding().Founder(); len(a.Members()) < 2 && founder != ms.self && !a.EverMember(founder) {
 		return pinset.Errorf(pinset.KindUnavailable, "this peer has not received the list of members yet").
-			WithHint("wait until `pinfold peers` lists the other members. To leave without them, stop pinfold and delete the folder \"clusters\" in this peer's directory")
+			WithHint("wait until %q lists the other members. To leave without them, stop pinfold and delete the folder \"clusters\" in this peer's directory", pinset.DoPeers)
 	}
 	if a.IsMember(ms.self) && !ms.IsEvicted() {
 		if len(a.Members()) < 2 && a.CanWrite(ms.self) { // a keeper that is left alone can only take its data to a new cluster

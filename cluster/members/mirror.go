@@ -19,13 +19,13 @@ func (ms *Members) AddMirror(ctx context.Context, of string) error {
 			return err
 		}
 		if m.Peer == ms.self {
-			return pinset.Invalid("mirror %q: that is this peer", of).WithHint("pinfold peers")
+			return pinset.Invalid("mirror %q: that is this peer", of).WithHint("%s", pinset.DoPeers)
 		}
 		setting = m.Peer.String()
 	}
 	if a.Role(ms.self) == identity.RoleObserver {
 		return pinset.Errorf(pinset.KindForbidden, "mirror %q: this peer is an observer, which stores nothing", of).
-			WithHint("ask an admin of the cluster for the role keeper. If all admins are gone, a member can become the steward: pinfold steward claim")
+			WithHint("ask an admin of the cluster for the role keeper. If all admins are gone, a member can become the steward: %s", pinset.DoStewardClaim)
 	}
 
 	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {

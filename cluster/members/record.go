@@ -75,7 +75,7 @@ func (rc *Record) change(ctx context.Context, change func(*identity.Record) erro
 	a := rc.cfg.State.Authority()
 	old, ok := a.Member(rc.cfg.Key.ID())
 	if !ok {
-		return pinset.Errorf(pinset.KindConflict, "this peer is not a member of the cluster").WithHint("to see why: pinfold health")
+		return pinset.Errorf(pinset.KindConflict, "this peer is not a member of the cluster").WithHint("to see why: %s", pinset.DoHealth)
 	}
 
 	r := old

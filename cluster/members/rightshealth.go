@@ -31,17 +31,17 @@ func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 			Code: "steward-claim", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s wants to replace %s as the steward, who appoints the admins", c.Name, s.Name),
 			Detail: "this peer gets no changes from those who follow " + c.Name,
-			Advice: fmt.Sprintf("ask %s in person. If the claim is right: pinfold steward accept %[1]s. If not, do not accept it", c.Name),
+			Todo:   pinset.Advise("ask %s in person. If the claim is right: %s. If not, do not accept it", c.Name, pinset.DoStewardAccept.With(c.Name)),
 		}
 		if len(c.Accepted) > 0 {
 			f.Detail += ": " + strings.Join(c.Accepted, ", ")
 		}
 		if c.Rival {
 			f.Code, f.Title = "steward-rival", fmt.Sprintf("some members obey %s as the steward, but this peer obeys %s", c.Name, s.Name)
-			f.Advice = "agree on one steward. The other side then gets an invite from it, and runs: pinfold join --again"
+			f.Todo = pinset.Advise("agree on one steward. The other side then gets an invite from it, and runs: %s", pinset.DoJoinAgain.Elsewhere())
 		} else if ms.state.Stewards().BeginsWith(c.line) {
 			f.Code, f.Title = "steward-awaited", "this peer has accepted "+c.Name+" as the steward, but has not got its changes yet"
-			f.Advice = fmt.Sprintf("wait until %s is online. If that does not help, ask it for an invite, and run: pinfold join --again", c.Name)
+			f.Todo = pinset.Advise("wait until %s is online. If that does not help, ask it for an invite, and run: %s", c.Name, pinset.DoJoinAgain)
 		}
 		out = append(out, f)
 	}
@@ -77,7 +77,7 @@ func (ms *Members) checkBehind() []health.Finding {
 		Code: "steward-not-accepted", Severity: health.Warning,
 		Title:  fmt.Sprintf("these members have not accepted %s as the steward: %s", name, membership.Names(a, slices.Collect(maps.Keys(behind)))),
 		Detail: "they get no new changes, so the others make temporary copies of their share",
-		Advice: "ask each of them to run: pinfold steward accept " + name,
+		Todo:   pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With(name).Elsewhere()),
 	}}
 }
 
@@ -88,9 +88,9 @@ func (ms *Members) checkRefusals() (out []health.Finding) {
 		return nil
 	}
 
-	advice := "ask " + lastName(a, a.Steward()) + ", the steward, whether that is true"
+	advice := pinset.Advise("ask %s, the steward, whether that is true", lastName(a, a.Steward()))
 	if a.Steward() == ms.self {
-		advice = "ask that member why. To see whether somebody claims your role: pinfold steward"
+		advice = pinset.Advise("ask that member why. To see whether somebody claims your role: %s", pinset.DoSteward)
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(refusals)) {
@@ -102,7 +102,7 @@ func (ms *Members) checkRefusals() (out []health.Finding) {
 			Code: "refused-by-member", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s refuses this peer and says that %s. No admin has confirmed that", lastName(a, id), reason),
 			Detail: "this peer goes on working, but that member takes no changes from it",
-			Advice: advice,
+			Todo:   advice,
 		})
 	}
 	return out
@@ -116,7 +116,7 @@ func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 		Code: "steward-away", Severity: health.Warning, Since: s.LastSeen,
 		Title:  s.Name + ", who appoints the admins, has not been seen for a long time",
 		Detail: "without this steward, nobody can change who is an admin",
-		Advice: "no action is needed if it will be back; " + claimAdvice,
+		Todo:   pinset.Advise("no action is needed if it will be back; %s", claimAdvice),
 	}
 	if len(s.Admins) == 0 {
 		f.Detail = "without an admin, nobody can change roles or the policy, or evict a member"
@@ -132,7 +132,7 @@ const (
 
 // checkVoid reports recent changes of former admins that do not count.
 func (ms *Members) checkVoid() (out []health.Finding) {
-	a, commands := ms.state.Authority(), map[peer.ID][]string{}
+	a, commands := ms.state.Authority(), map[peer.ID][]pinset.Action{}
 	hasNew := map[peer.ID]bool{}
 	for _, v := range a.Void() {
 		if ms.arrivals.isSince(v.ID, ms.Now().Add(-voidTime)) {
@@ -148,7 +148,7 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 			Code: "change-void", Severity: health.Warning,
 			Title:  fmt.Sprintf("changes by %s do not count, because it is no longer an admin", lastName(a, author)),
 			Detail: "they came too late, or were undone. A thief may have made them with the member's key",
-			Advice: "no action is needed",
+			Todo:   pinset.Advise("no action is needed"),
 		}
 		if a.IsEvicted(author) && !hasNew[author] {
 			f.Severity = health.Info
@@ -156,7 +156,10 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 
 		all := commands[author]
 		if a.IsAdmin(ms.self) {
-			f.Advice += ". Only if the member itself has made them, and you want them, you can repeat them:\n" + strings.Join(all[:min(len(all), maxVoidShown)], "\n")
+			f.Todo = pinset.Advise("%s. Only if the member itself has made them, and you want them, you can repeat them:", f.Todo)
+			for _, command := range all[:min(len(all), maxVoidShown)] {
+				f.Todo = pinset.Advise("%s\n%s", f.Todo, command)
+			}
 		}
 		out = append(out, f)
 	}
@@ -182,20 +185,20 @@ func (ms *Members) checkGuests() []health.Finding {
 			Code: "guest", Severity: health.Info,
 			Title:  "this peer is a guest until an admin confirms it",
 			Detail: "it cannot invite others, and loses its place if " + lastName(a, a.InvitedBy(ms.self)) + " does",
-			Advice: "ask an admin to run: pinfold peers confirm " + ms.NameOf(ms.self),
+			Todo:   pinset.Advise("ask an admin to run: %s", pinset.DoPeersConfirm.With(ms.NameOf(ms.self)).Elsewhere()),
 		}}
 	}
 
-	advice := "if you know them: pinfold peers confirm " + ms.NameOf(guests[0])
+	advice := pinset.Advise("if you know them: %s", pinset.DoPeersConfirm.With(ms.NameOf(guests[0])))
 	if len(guests) > 1 {
-		advice = "for each one that you know: pinfold peers confirm NAME"
+		advice = pinset.Advise("for each one that you know: %s", pinset.DoPeersConfirm.With("NAME"))
 	}
 
 	return []health.Finding{{
 		Code: "guests-wait", Severity: health.Info,
 		Title:  "guests wait for an admin to confirm them: " + membership.Names(a, guests),
 		Detail: "until then, they cannot invite others, and no member deletes a copy because a guest has it",
-		Advice: advice,
+		Todo:   advice,
 	}}
 }
 
@@ -222,8 +225,8 @@ func (ms *Members) checkLongGone() (out []health.Finding) {
 		}
 		out = append(out, health.Finding{
 			Code: "former-member", Severity: health.Info, Since: p.lastSeen,
-			Title:  fmt.Sprintf("%s has been gone for over %s, and could still return with the role %s", m.Name, pinset.FormatDuration(longGone), a.Role(m.Peer)),
-			Advice: "if it will not be back: pinfold peers evict " + m.Peer.String(),
+			Title: fmt.Sprintf("%s has been gone for over %s, and could still return with the role %s", m.Name, pinset.FormatDuration(longGone), a.Role(m.Peer)),
+			Todo:  pinset.Advise("if it will not be back: %s", pinset.DoPeersEvict.With(m.Peer)),
 		})
 	}
 	return out

@@ -152,13 +152,13 @@ func (ms *Members) checkSecret() []health.Finding {
 		return nil
 	}
 
-	const advice = "an admin's peer makes a new secret by itself, so make sure that one is online. To see who is an admin: pinfold peers"
+	advice := pinset.Advise("an admin's peer makes a new secret by itself, so make sure that one is online. To see who is an admin: %s", pinset.DoPeers)
 	if lost := ms.lostSecret(); lost != nil {
 		return []health.Finding{{
 			Code: "secret-missing", Severity: health.Warning, Since: lost.since,
 			Title:  membership.Ref(a, a.SecretAuthor()) + " has changed the cluster's secret, but no member that is online has the new one",
 			Detail: "this peer still uses the old secret, with which a former member can look up its address",
-			Advice: advice,
+			Todo:   advice,
 		}}
 	}
 	if a.SecretExposed() {
@@ -166,7 +166,7 @@ func (ms *Members) checkSecret() []health.Finding {
 			Code: "secret-exposed", Severity: health.Warning,
 			Title:  "an evicted member may know the cluster's secret",
 			Detail: "it cannot join or read pins with the secret, but it can look up the addresses of the members",
-			Advice: advice,
+			Todo:   advice,
 		}}
 	}
 	return nil
@@ -182,7 +182,7 @@ func (ms *Members) checkLinksOfEvicted() (out []health.Finding) {
 				Code: "link-exposed", Severity: health.Warning,
 				Title:  fmt.Sprintf("the link %q was made by an admin who has been evicted", l.Name),
 				Detail: "with the link's invite, that person can still use the cluster",
-				Advice: fmt.Sprintf("run this as an admin: pinfold link rm %s. If the other cluster still needs the link: pinfold link invite %[1]s", l.Name),
+				Todo:   pinset.Advise("run this as an admin: %s. If the other cluster still needs the link: %s", pinset.DoLinkRm.With(l.Name), pinset.DoLinkInvite.With(l.Name)),
 			})
 		}
 	}

@@ -173,7 +173,7 @@ func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)
 }
 
-const claimAdvice = "if that computer is lost, a member can become the steward: pinfold steward claim"
+var claimAdvice = pinset.Advise("if that computer is lost, a member can become the steward: %s", pinset.DoStewardClaim)
 
 // leadToClaim replaces the hint of a refusal for lack of rights if there is no admin to ask.
 func (ms *Members) leadToClaim(err error) error {
@@ -184,7 +184,7 @@ func (ms *Members) leadToClaim(err error) error {
 	if slices.ContainsFunc(a.AllAdmins(), func(id peer.ID) bool { return !ms.isAway(a, id) }) {
 		return err
 	}
-	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time. If they are gone for good, a member can become the steward: pinfold steward claim")
+	return pinset.Errorf(pinset.KindForbidden, "%v", err).WithHint("no admin has been seen for a long time. If they are gone for good, a member can become the steward: %s", pinset.DoStewardClaim)
 }
 
 // checkSteward returns an error unless this peer is the steward.
@@ -202,7 +202,7 @@ func (ms *Members) checkSteward(a *identity.Authority) error {
 
 func (ms *Members) handOverFirstError() error {
 	return pinset.Errorf(pinset.KindConflict, "%s is the steward, who appoints the admins, and the cluster needs one", ms.NameOf(ms.self)).
-		WithHint("hand the role over to another member first: pinfold steward give NAME")
+		WithHint("hand the role over to another member first: %s", pinset.DoStewardGive.With("NAME"))
 }
 
 // stewardTime is how long a command waits for the other members.
@@ -244,7 +244,7 @@ func (p *plan) handOver(ms *Members, to peer.ID) error {
 	}
 	if slices.Contains(ms.Offline(), to) {
 		return pinset.Errorf(pinset.KindUnavailable, "%s must be online to get the role, but is offline", ms.NameOf(to)).
-			WithHint("try again when it is online. To see who is: pinfold peers")
+			WithHint("try again when it is online. To see who is: %s", pinset.DoPeers)
 	}
 	p.promoted = to
 	return p.setAdmins(ms, append(p.now.AllAdmins(), to), to)
@@ -268,7 +268,7 @@ func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
 	waitUntil(ctx, stewardTime, func() bool { return ms.IsMember(ms.self) }) // the old steward may have removed this peer for absence
 	invite, err := ms.newInvite(ctx, claimInvite, false)
 	if err != nil {
-		out.Notes = append(out.Notes, "members that were cut off need an invite for `pinfold join --again`, but none could be made: "+pinset.Message(err))
+		out.Notes = append(out.Notes, "members that were cut off need an invite to join again, but none could be made: "+pinset.Message(err))
 	} else {
 		out.Invite = &invite
 	}
@@ -302,7 +302,7 @@ func (p *plan) claim(ms *Members, roleName string) error {
 	case a.Steward() == ms.self:
 		return pinset.Errorf(pinset.KindConflict, "this peer is the steward already")
 	case !a.EverMember(ms.self) || a.HasLeft(ms.self):
-		return pinset.Forbidden("only a member can become the steward").WithHint("to see why this peer is none: pinfold health")
+		return pinset.Forbidden("only a member can become the steward").WithHint("to see why this peer is none: %s", pinset.DoHealth)
 	case roleName != "" && roleName != identity.RoleWriter.String():
 		return pinset.Invalid("the old steward can only be evicted, or get the role writer")
 	}
@@ -392,10 +392,10 @@ func (ms *Members) claimedLine(id peer.ID) (identity.Line, error) {
 		return nil, pinset.Errorf(pinset.KindConflict, "%s is the steward already", name)
 	case len(claims) == 0:
 		return nil, pinset.NotFound("this peer has not heard that %s claims the role of steward", name).
-			WithHint("wait until %s is online. If it stays offline here, ask it for an invite, and run: pinfold join --again", name)
+			WithHint("wait until %s is online. If it stays offline here, ask it for an invite, and run: %s", name, pinset.DoJoinAgain)
 	case claims[i].Rival:
 		return nil, pinset.Errorf(pinset.KindConflict, "this peer has obeyed another steward than %s, so the two have different histories", name).
-			WithHint("ask %s for an invite, and run: pinfold join --again", name)
+			WithHint("ask %s for an invite, and run: %s", name, pinset.DoJoinAgain)
 	}
 	return claims[i].line, nil
 }

@@ -17,15 +17,15 @@ func (ms *Members) checkStrangers() []health.Finding {
 		return nil
 	}
 
-	advice := "no action is needed if the files are not secret. Otherwise keep them in another cluster: pinfold cluster new NAME --isolated"
+	advice := pinset.Advise("no action is needed if the files are not secret. Otherwise keep them in another cluster: %s", pinset.DoClusterNew.With("NAME", "--isolated"))
 	if slices.Contains(open, ms.self) {
-		advice += ". To stop this peer from serving strangers, see " + pinset.Document("guide/who-can-fetch.md")
+		advice = pinset.Advise("%s. To stop this peer from serving strangers, see %s", advice, pinset.Document("guide/who-can-fetch.md"))
 	}
 
 	return []health.Finding{{
 		Code: "serves-strangers", Severity: health.Info,
 		Title:  "strangers who know a CID can fetch files from " + membership.Names(a, open),
 		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo announces its files, and gives them to everybody",
-		Advice: advice,
+		Todo:   advice,
 	}}
 }

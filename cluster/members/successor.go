@@ -64,8 +64,8 @@ func (ms *Members) checkSuccessors() (out []health.Finding) {
 
 		out = append(out, health.Finding{
 			Code: "successor", Severity: health.Info,
-			Title:  fmt.Sprintf("%s has the name of a former member with the role %s", by.Name, a.Role(old.Peer)),
-			Advice: fmt.Sprintf("if it is the same person, %s can give it the old place and role: pinfold peers replace %s %s", who, old.Peer, membership.Ref(a, by.Peer)),
+			Title: fmt.Sprintf("%s has the name of a former member with the role %s", by.Name, a.Role(old.Peer)),
+			Todo:  pinset.Advise("if it is the same person, %s can give it the old place and role: %s", who, pinset.DoPeersReplace.With(old.Peer, membership.Ref(a, by.Peer))),
 		})
 	}
 	return out

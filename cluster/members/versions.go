@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // maxVersion is the length in bytes of the longest version that counts as a release.
@@ -58,7 +59,7 @@ func (ms *Members) checkVersions() (out []health.Finding) {
 			Code: "member-too-old", Severity: health.Warning,
 			Title:  "pinfold is too old for this cluster on " + membership.Names(a, tooOld),
 			Detail: "these members keep their data, but get no new pins",
-			Advice: "ask their owners to update pinfold",
+			Todo:   pinset.Advise("ask their owners to update pinfold"),
 		})
 	}
 	if len(old) > 0 {
@@ -66,10 +67,10 @@ func (ms *Members) checkVersions() (out []health.Finding) {
 			Code: "update", Severity: health.Info,
 			Title:  fmt.Sprintf("%s should update to pinfold %s", membership.Names(a, old), newest),
 			Detail: "another member has that version. Members with different versions work together",
-			Advice: "ask the owners to update pinfold. To see the versions: pinfold peers --wide",
+			Todo:   pinset.Advise("ask the owners to update pinfold. To see the versions: %s", pinset.DoPeersWide),
 		}
 		if slices.Contains(old, ms.self) {
-			f.Advice = "install the new version on this computer, and restart pinfold. To see the versions: pinfold peers --wide"
+			f.Todo = pinset.Advise("install the new version on this computer, and restart pinfold. To see the versions: %s", pinset.DoPeersWide)
 		}
 		out = append(out, f)
 	}

@@ -53,7 +53,7 @@ func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 
 	return []health.Finding{{
 		Code: "no-copy-online", Severity: health.Warning, Title: title,
-		Advice: "ask the owners of the members that are offline to switch them on. To see who that is: pinfold peers",
+		Todo: pinset.Advise("ask the owners of the members that are offline to switch them on. To see who that is: %s", pinset.DoPeers),
 	}}
 }
 
@@ -76,8 +76,8 @@ func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "unfinished-add", Severity: health.Warning, Since: oldest.Since,
-		Title:  fmt.Sprintf("adding %q has stopped after %s", cmp.Or(oldest.Pins[0].Name, oldest.CID.String()), pinset.FormatSize(oldest.size)),
-		Advice: "to continue, add it again on the same member. To give up: pinfold pin rm " + oldest.CID.String(),
+		Title: fmt.Sprintf("adding %q has stopped after %s", cmp.Or(oldest.Pins[0].Name, oldest.CID.String()), pinset.FormatSize(oldest.size)),
+		Todo:  pinset.Advise("to continue, add it again on the same member. To give up: %s", pinset.DoPinRm.With(oldest.CID)),
 	}}
 }
 
@@ -95,8 +95,8 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 		}
 		return append(sv.checkWithoutCopy(d), health.Finding{
 			Code: "only-member", Severity: severity,
-			Title:  "you are the only member, so your pins have a single copy",
-			Advice: "invite a friend: pinfold invite",
+			Title: "you are the only member, so your pins have a single copy",
+			Todo:  pinset.Advise("invite a friend: %s", pinset.DoInvite),
 		})
 	}
 
@@ -142,7 +142,7 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 		Code: "copies-missing", Severity: severity, Since: oldest.Since,
 		Title:  title,
 		Detail: reason,
-		Advice: "to see which and why: pinfold status --filter short",
+		Todo:   pinset.Advise("to see which and why: %s", pinset.DoStatusFilterShort),
 	}}
 }
 
@@ -162,7 +162,7 @@ func (sv *Surveyor) checkWithoutCopy(d *survey) []health.Finding {
 	if lost > 1 {
 		title = fmt.Sprintf("%d pins have no copy", lost)
 	}
-	return []health.Finding{{Code: "copies-missing", Severity: health.Warning, Title: title, Advice: "to see which and why: pinfold status --filter short"}}
+	return []health.Finding{{Code: "copies-missing", Severity: health.Warning, Title: title, Todo: pinset.Advise("to see which and why: %s", pinset.DoStatusFilterShort)}}
 }
 
 func reasonFor(it Item) string {

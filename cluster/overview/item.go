@@ -269,7 +269,7 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 		return Item{}, err
 	}
 	if areParts(s.Pins) {
-		return Item{}, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+		return Item{}, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	}
 
 	offline, _ := sv.members.OfflineSince()

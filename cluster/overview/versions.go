@@ -100,15 +100,16 @@ func checkConflicts(s *survey) []health.Finding {
 	return []health.Finding{{
 		Code: "version-conflict", Severity: health.Warning, Title: title,
 		Detail: fmt.Sprintf("the newest version lacks the changes of version %d", first.Conflicts[0]+1),
-		Advice: ConflictAdvice(first, first.Conflicts[0]),
+		Todo:   ConflictAdvice(first, first.Conflicts[0]),
 	}}
 }
 
 // ConflictAdvice says how to end the conflict between version i of an item and its newest one.
-func ConflictAdvice(item pinset.Item, i int) string {
+func ConflictAdvice(item pinset.Item, i int) pinset.Todo {
 	k := item.Versions[i].CID
+	save, remove := pinset.DoGet.With(k), pinset.DoPinRm.With("--force", k)
 	if strings.HasPrefix(item.Newest().Owner, pinset.FollowOwner) { // the source would undo a merge
-		return fmt.Sprintf("save version %d with `pinfold get %s`, and copy what you need to the source. Then: pinfold pin rm --force %[2]s", i+1, k)
+		return pinset.Advise("save version %d with %q, and copy what you need to the source. Then: %s", i+1, save, remove)
 	}
-	return fmt.Sprintf("to keep the files of both, type `pinfold pin merge %s`. To save version %d: `pinfold get %s`. To give it up: pinfold pin rm --force %[3]s", item.Newest().CID, i+1, k)
+	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give it up: %s", pinset.DoPinMerge.With(item.Newest().CID), i+1, save, remove)
 }

@@ -65,29 +65,30 @@ const (
 // ExplainBalance returns why the members cannot be filled evenly, the main reason first.
 func ExplainBalance(a *identity.Authority, view *allocation.View, b Balance) []Limit {
 	var out []Limit
-	add := func(code, do, format string, args ...any) {
-		out = append(out, Limit{Code: code, Title: fmt.Sprintf(format, args...), Advice: do})
+	lendMore := pinset.Advise("run %q on any member's computer to lend more disk space", pinset.DoConfigSetGive.With("SIZE").Elsewhere())
+	add := func(code string, do pinset.Todo, format string, args ...any) {
+		out = append(out, Limit{Code: code, Title: fmt.Sprintf(format, args...), Todo: do})
 	}
 	for _, f := range b.Members {
 		switch {
 		case f.Role != "":
 		case f.Fill > 1:
-			add("over-full", "run `pinfold config set give SIZE` on any member's computer to lend more disk space",
+			add("over-full", lendMore,
 				"%s is assigned %s but lends only %s, so it refuses the rest, and other members keep those copies", f.Name, pinset.FormatSize(f.Assigned.Bytes), pinset.FormatSize(f.Lent))
 		case f.Fill > nearlyFull:
-			add("nearly-full", "run `pinfold config set give SIZE` on any member's computer to lend more disk space", "%s is %.0f %% full", f.Name, 100*f.Fill)
+			add("nearly-full", lendMore, "%s is %.0f %% full", f.Name, 100*f.Fill)
 		}
 	}
 
 	out = append(out, siteLimits(a, view, b)...)
 	if b.Unsized > 0 {
-		add("size-unknown", "", "pins of unknown size: %d. They count as 0 until a member has fetched the data", b.Unsized)
+		add("size-unknown", pinset.Todo{}, "pins of unknown size: %d. They count as 0 until a member has fetched the data", b.Unsized)
 	}
 	if b.Spread.Most-b.Spread.Least <= evenSpread*b.Spread.Mean {
 		return out
 	}
 	if n := fewestCopies(b); n > 0 && n < 400 {
-		add("few-pins", "", "copies are placed at random. If a member has only %d copies, differences of about %.0f %% are normal", n, 100/math.Sqrt(float64(n)))
+		add("few-pins", pinset.Todo{}, "copies are placed at random. If a member has only %d copies, differences of about %.0f %% are normal", n, 100/math.Sqrt(float64(n)))
 	}
 	return out
 }
@@ -112,7 +113,7 @@ func siteLimits(a *identity.Authority, view *allocation.View, b Balance) []Limit
 	copies := view.Replication().Max
 	if copies == pinset.Everywhere {
 		return []Limit{{Code: "everywhere", Title: "every pin goes to every member, so the smallest member is full first",
-			Advice: "ask for fewer copies of pins that need not be everywhere: pinfold pin add --replication N CID"}}
+			Todo: pinset.Advise("ask for fewer copies of pins that need not be everywhere: %s", pinset.DoPinAdd.With("--replication", "N", "CID"))}}
 	}
 
 	var lent uint64
@@ -125,7 +126,7 @@ func siteLimits(a *identity.Authority, view *allocation.View, b Balance) []Limit
 	fits := view.Usable(copies) << 20
 	if fits == 0 {
 		return []Limit{{Code: "few-members", Title: fmt.Sprintf("there are too few members for %d copies", copies),
-			Advice: "invite more members: pinfold invite"}}
+			Todo: pinset.Advise("invite more members: %s", pinset.DoInvite)}}
 	}
 
 	idle := lent - min(lent, fits*uint64(copies))
@@ -136,5 +137,6 @@ func siteLimits(a *identity.Authority, view *allocation.View, b Balance) []Limit
 	return []Limit{{Code: "site-too-large",
 		Title: fmt.Sprintf("%s of the %s of lent disk space cannot be used: the copies of a pin go to different households or regions, and the smaller ones fill up first",
 			pinset.FormatSize(idle), pinset.FormatSize(lent)),
-		Advice: "lend more disk space in the smaller households or regions, or ask for fewer copies. To see the effect: pinfold plan --if replication=" + fmt.Sprint(max(1, copies-1))}}
+		Todo: pinset.Advise("lend more disk space in the smaller households or regions, or ask for fewer copies. To see the effect: %s",
+			pinset.DoPlan.With("--if", fmt.Sprintf("replication=%d", max(1, copies-1))))}}
 }

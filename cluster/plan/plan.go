@@ -97,7 +97,7 @@ func (pl *Planner) Explain(ctx context.Context, k cid.Cid) (Explanation, error) 
 		return Explanation{}, err
 	}
 	if len(pins) == 0 {
-		return Explanation{}, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+		return Explanation{}, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	}
 
 	size, err := pl.state.Size(ctx, k)

@@ -170,7 +170,7 @@ func (s *Simulation) setReplication(text, count string) error {
 func (s *Simulation) find(text, name string) (int, error) {
 	r, err := membership.Find(s.authority, name)
 	if err != nil {
-		return 0, &pinset.Error{Kind: pinset.KindOf(err), Msg: fmt.Sprintf("--if %q", text), Hint: pinset.HintOf(err), Err: err}
+		return 0, pinset.Wrap(pinset.KindOf(err), err, "--if %q", text)
 	}
 	i := slices.IndexFunc(s.members, func(m allocation.Member) bool { return m.ID == r.Peer })
 	if i < 0 {

@@ -97,9 +97,9 @@ type Spread struct {
 
 // Limit is a reason why the data cannot be distributed evenly among the members.
 type Limit struct {
-	Code   string `json:"code"` // identifier for programs, such as "site-too-large"
-	Title  string `json:"title"`
-	Advice string `json:"advice,omitempty"` // what the user can do about the problem, as a command if possible
+	Code        string `json:"code"` // identifier for programs, such as "site-too-large"
+	Title       string `json:"title"`
+	pinset.Todo        // what the user can do about the problem
 }
 
 // Explanation shows why certain members hold a CID.

@@ -250,7 +250,7 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 	defer cancel()
 	to, err := ipfsclient.ResolveName(limited, pb.cfg.Names, path)
 	if pinset.KindOf(err) == pinset.KindNotFound {
-		err = pinset.NotFound("%w", err).WithHint("a name ends two days after the last member has stopped. Use the CID of the \"%s\" in `ipfs pin ls --names`", pinName)
+		err = pinset.NotFound("%w", err).WithHint("a name ends two days after the last member has stopped. Use the CID of the \"%s\" in %q", pinName, pinset.DoOtherProgram.With("ipfs pin ls --names"))
 	}
 	if err != nil {
 		return api.Failed[json.RawMessage](err)
@@ -287,6 +287,6 @@ func (pb *Publisher) Health() []health.Finding {
 
 	return []health.Finding{{
 		Code: "publish-failed", Severity: health.Warning, Title: "the published list of pins is out of date", Detail: err.Error(),
-		Advice: "pinfold tries again by itself. To stop: pinfold state publish --stop",
+		Todo: pinset.Advise("pinfold tries again by itself. To stop: %s", pinset.DoStatePublish.With("--stop")),
 	}}
 }

@@ -50,7 +50,7 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 	}
 	if !pb.members.Authority().Policy().Public {
 		return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of pins").
-			WithHint("open the cluster with `pinfold policy set public=true`, or save the list in a file: pinfold state export FILE")
+			WithHint("open the cluster with %q, or save the list in a file: %s", pinset.DoPolicySet.With("public=true"), pinset.DoStateExport.With("FILE"))
 	}
 
 	all, err := pb.versions(ctx)

@@ -38,7 +38,7 @@ const stallTime = 30 * time.Minute
 func (n *Node) beginReading(ctx context.Context) (_ context.Context, end func()) {
 	return n.reading.Begin(ctx, stallTime, health.Finding{
 		Code: "check-stalled", Title: "a check or a repair of the copies on this peer has stopped",
-		Advice: "check the disk and its cable, and restart the IPFS node",
+		Todo: pinset.Advise("check the disk and its cable, and restart the IPFS node"),
 	})
 }
 

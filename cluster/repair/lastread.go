@@ -150,7 +150,7 @@ func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
 		if n.cfg.TrustsBlocks && n.hasDamage() {
 			yield(cid.Undef, pinset.Errorf(pinset.KindConflict, "a copy is damaged, so a garbage collection could delete its intact blocks").
-				WithHint("wait for the repair, or remove the damaged item. To see it: pinfold queue"))
+				WithHint("wait for the repair, or remove the damaged item. To see it: %s", pinset.DoQueue))
 			return
 		}
 

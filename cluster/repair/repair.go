@@ -412,9 +412,9 @@ func (n *Node) Health() []health.Finding { return append(n.damageHealth(), n.rea
 func (n *Node) damageHealth() []health.Finding {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	const advice = "check the disk, for example with smartctl. Then check all blocks: pinfold verify"
+	advice := pinset.Advise("check the disk, for example with smartctl. Then check all blocks: %s", pinset.DoVerify)
 	if len(n.damaged) == 0 && time.Since(n.repaired) < repairedTime {
-		return []health.Finding{{Code: "repaired-copies", Severity: health.Info, Since: n.repaired, Title: "data on this peer was damaged or missing, and has been repaired", Advice: advice}}
+		return []health.Finding{{Code: "repaired-copies", Severity: health.Info, Since: n.repaired, Title: "data on this peer was damaged or missing, and has been repaired", Todo: advice}}
 	}
 	if len(n.damaged) == 0 {
 		return nil
@@ -430,6 +430,6 @@ func (n *Node) damageHealth() []health.Finding {
 	return []health.Finding{{
 		Code: "damaged-copies", Severity: health.Warning, Since: since,
 		Title:  "copies on this peer are damaged, and do not count until pinfold has fetched the lost data again",
-		Detail: fmt.Sprintf("number of damaged copies: %d; pinfold queue lists them", len(n.damaged)), Advice: advice,
+		Detail: fmt.Sprintf("number of damaged copies: %d; the queue lists them", len(n.damaged)), Todo: advice,
 	}}
 }

@@ -215,7 +215,7 @@ func (rs *Rules) RemoveRule(ctx context.Context, id string) error {
 		return err
 	}
 	if entries[records.Key(id)] == nil {
-		return pinset.NotFound("there is no rule %q", id).WithHint("pinfold rule ls")
+		return pinset.NotFound("there is no rule %q", id).WithHint("%s", pinset.DoRuleLs)
 	}
 	return rs.change(ctx, records.Remove(id))
 }
@@ -262,6 +262,6 @@ func (rs *Rules) Health() []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "rules-failed", Severity: health.Warning, Title: "this peer cannot apply the rules for more copies", Detail: (*err).Error(),
-		Advice: "pinfold tries again every minute. To see the rules: pinfold rule ls",
+		Todo: pinset.Advise("pinfold tries again every minute. To see the rules: %s", pinset.DoRuleLs),
 	}}
 }

@@ -63,7 +63,7 @@ func CheckRoom(view *allocation.View, p pinset.Pin, size uint64) error {
 	}
 
 	return pinset.Errorf(pinset.KindRefused, "the data has %s, but the members lend room for only %s %s", pinset.FormatSize(size), pinset.FormatSize(usable), how).
-		WithHint("lend more disk space with `pinfold config set give SIZE`, or invite somebody")
+		WithHint("lend more disk space with %q, or invite somebody", pinset.DoConfigSetGive.With("SIZE"))
 }
 
 // ScaleOf returns the scale of a pin's parts. A new version keeps that of the old one. Otherwise,

@@ -25,9 +25,9 @@ func (s *Splitter) archiveOf(ctx context.Context, k cid.Cid) (*pinset.Archive, e
 	case err != nil:
 		return nil, err
 	case len(sum.Pins) == 0:
-		return nil, pinset.NotFound("%s is not pinned", k).WithHint("pinfold pin ls")
+		return nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	case sum.Archive == nil:
-		return nil, pinset.Invalid("%s is not kept in parts, so each of its holders has all files", k).WithHint("pinfold status %s", k)
+		return nil, pinset.Invalid("%s is not kept in parts, so each of its holders has all files", k).WithHint("%s", pinset.DoStatus.With(k))
 	}
 	return sum.Archive, nil
 }
@@ -61,7 +61,7 @@ func (s *Splitter) Parts(ctx context.Context, k cid.Cid) iter.Seq2[Part, error] 
 func (s *Splitter) FilesAtRisk(ctx context.Context, k cid.Cid) iter.Seq2[FileAtRisk, error] {
 	a, err := s.archiveOf(ctx, k)
 	if err == nil && !a.Complete {
-		err = pinset.Errorf(pinset.KindUnavailable, "not all parts are made yet, so the files cannot be checked").WithHint("pinfold status %s", k)
+		err = pinset.Errorf(pinset.KindUnavailable, "not all parts are made yet, so the files cannot be checked").WithHint("%s", pinset.DoStatus.With(k))
 	}
 	if err != nil {
 		return api.Failed[FileAtRisk](err)

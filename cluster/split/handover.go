@@ -60,7 +60,7 @@ type handover struct {
 func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report func(pinset.Handover), feed func(context.Context, *parts.Cutter) error) (out Handed, err error) {
 	ctx, end := s.handovers.Begin(ctx, stallTime, health.Finding{
 		Code: "split-stalled", Title: "the parts of " + cmp.Or(unfinished.Name, unfinished.CID.String()) + " do not reach the members",
-		Advice: "see which members are offline or have a problem: pinfold peers",
+		Todo: pinset.Advise("see which members are offline or have a problem: %s", pinset.DoPeers),
 	})
 	defer end()
 
@@ -327,7 +327,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			fullSince = time.Now()
 		} else if time.Since(fullSince) > fullTime {
 			return false, pinset.Errorf(pinset.KindRefused, "the members have no room for a part: %s", s.Reason).
-				WithHint("lend more disk space with `pinfold config set give SIZE`, or invite somebody; parts that have arrived are not sent again")
+				WithHint("lend more disk space with %q, or invite somebody; parts that have arrived are not sent again", pinset.DoConfigSetGive.With("SIZE"))
 		}
 
 		h.update(func(p *pinset.Handover) {

@@ -163,7 +163,7 @@ func (s *Splitter) Health() []health.Finding {
 		}
 		out = append(out, health.Finding{
 			Code: "split-failed", Severity: health.Warning, Since: f.since, Title: "cannot keep " + name + " in parts", Detail: f.err.Error(),
-			Advice: "pinfold tries again by itself. To see what is missing: pinfold status " + f.pin.CID.String(),
+			Todo: pinset.Advise("pinfold tries again by itself. To see what is missing: %s", pinset.DoStatus.With(f.pin.CID)),
 		})
 	}
 	return out

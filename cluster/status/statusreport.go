@@ -125,8 +125,8 @@ func (rp *Reporter) disksAway() (out []health.Finding) {
 		name := rp.members.NameOf(m.Peer)
 		out = append(out, health.Finding{
 			Code: "member-disk-away", Severity: health.Error, Peer: m.Peer,
-			Title:  "the IPFS node or the disk of " + name + " does not work; its copies do not count",
-			Advice: "ask the owner of " + name + " to start the IPFS node, or to mount or replace the disk",
+			Title: "the IPFS node or the disk of " + name + " does not work; its copies do not count",
+			Todo:  pinset.Advise("ask the owner of %s to start the IPFS node, or to mount or replace the disk", name),
 		})
 	}
 	return out
@@ -142,6 +142,6 @@ func (rp *Reporter) reportHealth() []health.Finding {
 		Code: "report", Severity: health.Error,
 		Title:  "this peer cannot report to the other members which pins it holds",
 		Detail: rp.statusReportErr.Error(),
-		Advice: "check that the disk with pinfold's directory has free space and is writable (df, mount, dmesg)",
+		Todo:   pinset.Advise("check that the disk with pinfold's directory has free space and is writable (df, mount, dmesg)"),
 	}}
 }

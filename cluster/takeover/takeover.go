@@ -137,6 +137,6 @@ func (t Taker) Health() []health.Finding {
 		return nil
 	}
 	return []health.Finding{{Code: "old-cluster-pins", Severity: health.Info,
-		Title:  fmt.Sprintf("ipfs-cluster may have made some pins on your Kubo (%d); removing them in pinfold frees no space", n),
-		Advice: "stop ipfs-cluster, and hand its pins over: pinfold state take-over FILE"}}
+		Title: fmt.Sprintf("ipfs-cluster may have made some pins on your Kubo (%d); removing them in pinfold frees no space", n),
+		Todo:  pinset.Advise("stop ipfs-cluster, and hand its pins over: %s", pinset.DoStateTakeOver.With("FILE"))}}
 }

@@ -107,7 +107,7 @@ func (s Selection) checkUnique(items []Item) error {
 	for _, name := range s.Items {
 		if same := cids[name]; len(same) > 1 {
 			return pinset.Invalid("%d unlisted items have the name %q", len(same), name).
-				WithHint("name the one that you mean by its CID. To see the CIDs: pinfold unlisted")
+				WithHint("name the one that you mean by its CID. To see the CIDs: %s", pinset.DoUnlisted)
 		}
 	}
 	return nil
@@ -190,7 +190,7 @@ func (s Selection) divide(items []Item, usual func(Item) bool) (chosen, others [
 
 	for _, text := range s.Items {
 		if !matched[text] {
-			return nil, nil, pinset.NotFound("no unlisted item has the name or CID %q", text).WithHint("list them with: pinfold unlisted")
+			return nil, nil, pinset.NotFound("no unlisted item has the name or CID %q", text).WithHint("list them with: %s", pinset.DoUnlisted)
 		}
 	}
 	return chosen, others, nil

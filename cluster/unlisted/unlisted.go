@@ -204,7 +204,8 @@ func finding(titles []string, since time.Time) health.Finding {
 		Code: Code, Severity: health.Warning, Since: since,
 		Title:  fmt.Sprintf("this computer has %s that the list of pins does not have", english.Plural(len(titles), "item", "")),
 		Detail: names,
-		Advice: "pinfold keeps this data until you decide.\nTo see it: pinfold unlisted\nTo pin it again: pinfold unlisted pin\nTo delete it: pinfold unlisted delete",
+		Todo: pinset.Advise("pinfold keeps this data until you decide.\nTo see it: %s\nTo pin it again: %s\nTo delete it: %s",
+			pinset.DoUnlisted, pinset.DoUnlistedPin, pinset.DoUnlistedDelete),
 	}
 }
 

@@ -127,7 +127,7 @@ func (c Cluster) Load() (*identity.Founding, *identity.Secrets, error) {
 		err = pinset.Invalid("%w", err).WithHint("chmod -R go-rwx %s", c.Dir)
 	} else if err != nil {
 		err = pinset.Invalid("read %s: %w", c.Path(), err).
-			WithHint("restore the file from a backup, or join again: pinfold --dir OTHER join")
+			WithHint("restore the file from a backup, or join again: %s", pinset.DoWithDir.With("OTHER", "join"))
 	}
 	return f, secrets, err
 }

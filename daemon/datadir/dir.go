@@ -154,7 +154,7 @@ func (d Dir) CheckUser() error {
 	}
 
 	return pinset.Invalid("%s belongs to the user %s, who could not open the files that root writes there", path, name).
-		WithHint("run pinfold as that user, without sudo or with: sudo -u '%s' pinfold --dir %s …", name, d)
+		WithHint("run pinfold as that user, without sudo or with: sudo -u '%s' %s", name, pinset.DoWithDir.With(d, "…"))
 }
 
 // ErrRunning means that another process has locked the directory.
@@ -162,7 +162,8 @@ var ErrRunning = errors.New("pinfold is already running")
 
 func (d Dir) alreadyRunning() error {
 	return pinset.Errorf(pinset.KindConflict, "%w in %s", ErrRunning, d).
-		WithHint("to see its state, use `pinfold status`. To change it, stop it first with `pinfold down`; `pinfold config set` does not need that. To run a second peer, use another directory: pinfold --dir DIR up")
+		WithHint("to see its state, use %q. To change it, stop it first with %q; %q does not need that. To run a second peer, use another directory: %s",
+			pinset.DoStatus, pinset.DoDown, pinset.DoConfigSet, pinset.DoWithDir.With("DIR", "up"))
 }
 
 func (d Dir) flock() *flock.Flock { return flock.New(d.Path("lock")) }
@@ -184,7 +185,7 @@ func (d Dir) checkPermissions() error {
 	case runtime.GOOS == "windows":
 	case lock.Mode().Perm()&0o077 != 0:
 		return pinset.Invalid("%s is on a file system without permissions and sockets, such as exFAT or FAT", d).
-			WithHint("store only the IPFS data on this disk, and pinfold's keys on another one: pinfold config set ipfs.node embedded ipfs.path %s", d)
+			WithHint("store only the IPFS data on this disk, and pinfold's keys on another one: %s", pinset.DoConfigSet.With("ipfs.node", "embedded", "ipfs.path", d))
 	case dir.Mode().Perm()&0o022 != 0:
 		return pinset.Invalid("other users can change the files in %s", d).WithHint("chmod -R go-rwx %s", d)
 	}
@@ -194,7 +195,7 @@ func (d Dir) checkPermissions() error {
 // WriteError returns an error of the kind Unavailable for a failed operation in the directory.
 func (d Dir) WriteError(verb string, err error) error {
 	return pinset.Errorf(pinset.KindUnavailable, "%s %s: %w", verb, d, err).
-		WithHint("check its permissions and the free disk space, or use another directory: pinfold --dir DIR up")
+		WithHint("check its permissions and the free disk space, or use another directory: %s", pinset.DoWithDir.With("DIR", "up"))
 }
 
 // AwaitEnd waits until no daemon uses this data directory.

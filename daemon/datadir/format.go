@@ -103,8 +103,8 @@ func (errNoItemIDs) Unwrap() error { return identity.ErrOlder }
 
 func (d Dir) olderError(why error) error {
 	return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, why).
-		WithHint("nothing in it was changed. Save the pins with that version: pinfold state export > pins.json. " +
-			"Keep its peers running, found a new cluster in another directory, and run there: pinfold state import pins.json")
+		WithHint("nothing in it was changed. Save the pins with that version: %s. Keep its peers running, found a new cluster in another directory, and run there: %s",
+			pinset.DoStateExport.With(">", "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
 }
 
 // markOf returns the content of formatFile for a format.

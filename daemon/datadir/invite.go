@@ -177,7 +177,7 @@ func (d Dir) WriteLink(invite identity.LinkInvite, lent uint64) error {
 func ParseLinkInvite(text string) (identity.LinkInvite, error) {
 	invite, err := identity.ParseLinkInvite(text)
 	if err != nil {
-		return invite, pinset.Invalid("%v", err).WithHint("copy the whole line that `pinfold link invite` printed")
+		return invite, pinset.Invalid("%v", err).WithHint("copy the whole line that %q printed", pinset.DoLinkInvite.Elsewhere())
 	}
 	return invite, nil
 }

@@ -116,7 +116,7 @@ func (d Dir) belongsToAnother() error {
 func ReadSavedKey(path string) (identity.Key, error) {
 	key, err := identity.ReadKeyCopy(path)
 	if err != nil {
-		return key, pinset.Invalid("%w", err).WithHint("give the file that `pinfold key save` or the web page has made")
+		return key, pinset.Invalid("%w", err).WithHint("give the file in which you saved your key")
 	}
 	return key, nil
 }

@@ -67,7 +67,7 @@ func (d Dir) checkChange(change api.ConfigChange, saved, next config.Config) err
 
 	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().Remote {
 		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(config.MinGive)).
-			WithHint("to lend nothing, become an observer: pinfold peers role NAME observer")
+			WithHint("to lend nothing, become an observer: %s", pinset.DoPeersRole.With("NAME", "observer"))
 	}
 	if node, ok := change.Set["ipfs.node"]; ok && node != "embedded" {
 		current, _, _ := d.ReadClusters() // after an error, the peer does not start
@@ -86,7 +86,7 @@ func (d Dir) checkStore(s config.Setting, next config.Config) error {
 	}
 	if have := crdtstate.StoreIn(current[0].Path("state")); have != "" && have != next.State.Store {
 		return pinset.Errorf(pinset.KindConflict, "state.store is fixed after the first start, and this peer uses %s", have).
-			WithHint("to use %s, make a new peer, and join with it: pinfold --dir OTHER config set state.store %[1]s", next.State.Store)
+			WithHint("to use %s, make a new peer, and join with it: %s", next.State.Store, pinset.DoWithDir.With("OTHER", "config", "set", "state.store", next.State.Store))
 	}
 	return nil
 }

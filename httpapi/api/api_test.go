@@ -208,7 +208,7 @@ func TestGolden(t *testing.T) {
 		"merge":   history.Merge{Began: at, Ended: at, From: []history.MergeSource{{Author: other, Deltas: 3, Pinned: 2, Removed: 1}}, Contested: []history.ContestedPin{{CID: pin.CID.String(), Owner: "alice", Kept: true, Winner: id, Others: []peer.ID{other}}}, More: 1},
 		"invite":  pinset.Invite{Text: "pinfold-1-…", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}},
 		"problem": api.NewProblem(pinset.NotFound("pin %s: not in the pinset", pin.CID).WithHint("pinfold pin ls"), 0),
-		"health":  api.Health{OK: true, Entries: []health.Finding{{Code: "ipfs-offline", Severity: health.Warning, Title: "the IPFS node does not answer", Advice: "start it", Since: at}}},
+		"health":  api.Health{OK: true, Entries: []health.Finding{{Code: "ipfs-offline", Severity: health.Warning, Title: "the IPFS node does not answer", Todo: pinset.Todo{Advice: "start it"}, Since: at}}},
 		"alert":   api.Alert{Metric: api.Metric{Name: "ipfs-offline", Peer: id.String()}, Triggered: at, Severity: "warning", Title: "t"},
 		"version": api.Version{Version: "0.1.0", Software: "pinfold"},
 		"graph":   api.Graph{Self: id.String(), Names: map[string]string{id.String(): "home"}, IPFSLinks: map[string][]string{}, Links: map[string][]string{id.String(): {other.String()}}, TrustLinks: map[string]bool{other.String(): true}, ToIPFS: map[string]string{}},

@@ -42,19 +42,19 @@ type Rename struct {
 // Cluster describes one of the clusters of a computer. Members, Pins and Used are 0 while
 // it does not run.
 type Cluster struct {
-	Name      string `json:"name"` // name on this computer
-	ID        string `json:"id"`
-	Directory string `json:"directory"`
-	Default   bool   `json:"default"` // commands use it without --cluster
-	Current   bool   `json:"current"` // its peer has answered this request
-	Running   bool   `json:"running"`
-	State     string `json:"state"`            // "stopped", "starting", "failed", or the state in GET /overview
-	Error     string `json:"error,omitempty"`  // why it has failed
-	Advice    string `json:"advice,omitempty"` // what to do about the error
-	Members   int    `json:"members"`
-	Pins      uint64 `json:"pins"`
-	Used      uint64 `json:"used"`  // bytes that this computer holds for it
-	Lends     uint64 `json:"lends"` // bytes that this computer lends to it
+	Name        string `json:"name"` // name on this computer
+	ID          string `json:"id"`
+	Directory   string `json:"directory"`
+	Default     bool   `json:"default"` // commands use it without --cluster
+	Current     bool   `json:"current"` // its peer has answered this request
+	Running     bool   `json:"running"`
+	State       string `json:"state"`           // "stopped", "starting", "failed", or the state in GET /overview
+	Error       string `json:"error,omitempty"` // why it has failed
+	pinset.Todo        // what to do about the error
+	Members     int    `json:"members"`
+	Pins        uint64 `json:"pins"`
+	Used        uint64 `json:"used"`  // bytes that this computer holds for it
+	Lends       uint64 `json:"lends"` // bytes that this computer lends to it
 
 	Isolated  bool `json:"isolated,omitempty"`  // it keeps its CIDs and data among its members
 	Volunteer bool `json:"volunteer,omitempty"` // this computer keeps a part of a public cluster in it; known only while it runs

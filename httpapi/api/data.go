@@ -145,7 +145,7 @@ type Alert struct {
 	Triggered time.Time `json:"triggered_at"`
 	Severity  string    `json:"severity"`
 	Title     string    `json:"title"`
-	Advice    string    `json:"advice,omitempty"`
+	pinset.Todo
 }
 
 // These names let other modules use the types of the internal package health.

@@ -17,12 +17,13 @@ const (
 // Problem is the body of every error response. It has the fields of ipfs-cluster and of RFC
 // 9457.
 type Problem struct {
-	Code    int    `json:"code"`
-	Message string `json:"message"`
-	Type    string `json:"type"` // name of the error's pinset.Kind
-	Title   string `json:"title"`
-	Status  int    `json:"status"`
-	Hint    string `json:"hint,omitempty"`
+	Code    int             `json:"code"`
+	Message string          `json:"message"`
+	Type    string          `json:"type"` // name of the error's pinset.Kind
+	Title   string          `json:"title"`
+	Status  int             `json:"status"`
+	Hint    string          `json:"hint,omitempty"`
+	Actions []pinset.Action `json:"actions,omitempty"` // the commands in the hint, in their order
 }
 
 // NewProblem returns the Problem for an error. If status is 0, the error
@@ -32,13 +33,15 @@ func NewProblem(err error, status int) Problem {
 	if status == 0 {
 		status = pinset.HTTPStatus(err)
 	}
+	todo := pinset.TodoOf(err)
 	return Problem{Code: status, Message: pinset.Message(err), Type: info.Name,
-		Title: http.StatusText(status), Status: status, Hint: pinset.HintOf(err)}
+		Title: http.StatusText(status), Status: status, Hint: todo.Advice, Actions: todo.Actions}
 }
 
 // Err converts the problem back to a *pinset.Error.
 func (p Problem) Err() error {
-	return &pinset.Error{Kind: pinset.KindNamed(p.Type), Msg: p.Message, Hint: p.Hint}
+	err := &pinset.Error{Kind: pinset.KindNamed(p.Type), Msg: p.Message}
+	return err.WithHint("%s", pinset.Todo{Advice: p.Hint, Actions: p.Actions})
 }
 
 // DecodeProblem returns the error in a response. The body can come from a reverse proxy, and

@@ -22,7 +22,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"net"
@@ -168,12 +167,12 @@ func (c *Client) sendError(ctx context.Context, err error) error {
 	}
 
 	if errors.Is(err, os.ErrPermission) {
-		return &pinset.Error{Kind: pinset.KindForbidden, Msg: fmt.Sprintf("you may not access the peer at %s", c.address), Err: err,
-			Hint: "Run this as the user who runs the peer, or pass a token: pinfold --api 127.0.0.1:9094 --token TOKEN"}
+		return pinset.Errorf(pinset.KindForbidden, "you may not access the peer at %s: %w", c.address, err).
+			WithHint("Run this as the user who runs the peer, or pass a token: %s", pinset.DoWithAPI.With("127.0.0.1:9094", "--token", "TOKEN"))
 	}
 
-	return &pinset.Error{Kind: pinset.KindUnavailable, Msg: fmt.Sprintf("no peer answers at %s", c.address), Err: err,
-		Hint: "start it with: pinfold up"}
+	return pinset.Errorf(pinset.KindUnavailable, "no peer answers at %s: %w", c.address, err).
+		WithHint("start it with: %s", pinset.DoUp)
 }
 
 func (c *Client) doJSON(ctx context.Context, q request, value any) error {
@@ -200,8 +199,8 @@ func (c *Client) readError(err error) error {
 	case !errors.Is(err, io.ErrUnexpectedEOF):
 		return pinset.Errorf(pinset.KindUnavailable, "the program at %s is not pinfold, or has another version: %w", c.address, err)
 	}
-	return &pinset.Error{Kind: pinset.KindUnavailable, Msg: fmt.Sprintf("the peer at %s disconnected in the middle of its answer", c.address), Err: err,
-		Hint: "check that it runs (pinfold health), then repeat the command; that is safe"}
+	return pinset.Errorf(pinset.KindUnavailable, "the peer at %s disconnected in the middle of its answer: %w", c.address, err).
+		WithHint("check that it runs (%s), then repeat the command; that is safe", pinset.DoHealth)
 }
 
 func get[T any](ctx context.Context, c *Client, path string, query url.Values) (out T, err error) {

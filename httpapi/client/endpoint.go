@@ -103,7 +103,7 @@ func parameterText(v reflect.Value) (string, error) {
 	for _, element := range v.Seq2() {
 		word := fmt.Sprint(element.Interface())
 		if strings.Contains(word, ",") {
-			return "", pinset.Invalid("%q: commas are not allowed", word).WithHint("for a member, use its peer ID: pinfold peers")
+			return "", pinset.Invalid("%q: commas are not allowed", word).WithHint("for a member, use its peer ID: %s", pinset.DoPeers)
 		}
 		if word != "" {
 			words = append(words, word)

@@ -99,7 +99,7 @@ func (w *writer) addPin(line []byte, text, owner string) {
 	k, err := cid.Decode(text)
 	w.pins++
 	if w.pins > MaxPins {
-		err = pinset.Errorf(pinset.KindRefused, "there are more than %d pins", MaxPins).WithHint("export them to a file: pinfold state export FILE")
+		err = pinset.Errorf(pinset.KindRefused, "there are more than %d pins", MaxPins).WithHint("export them to a file: %s", pinset.DoStateExport.With("FILE"))
 	}
 	if w.err = cmp.Or(w.err, err); w.err != nil {
 		return

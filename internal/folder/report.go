@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Reason says why an entry is in a Report.
@@ -41,7 +43,7 @@ type Omission struct {
 	Count  int      `json:"count"`
 	Paths  []string `json:"paths"` // the first 1000, each beginning with the name of the folder
 	Text   string   `json:"text"`  // all of this, for people
-	Advice string   `json:"advice,omitempty"`
+	pinset.Todo
 }
 
 // IsFault reports whether the user has to expect that the entries were stored.
@@ -67,7 +69,7 @@ func (e *entry) reason() Reason {
 // with the result of the function name.
 func Report(name func(*Tree) string, trees ...*Tree) (out []Omission) {
 	for _, r := range reasons {
-		o := Omission{Reason: r.Reason, Advice: r.advice}
+		o := Omission{Reason: r.Reason, Todo: pinset.Advise("%s", r.advice)}
 		var examples []string
 		for _, t := range trees {
 			for e := range t.all() {

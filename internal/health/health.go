@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Severity tells how urgent a finding is.
@@ -19,29 +21,29 @@ const (
 
 // Finding is a current problem. `pinfold health` shows it until it is solved.
 type Finding struct {
-	Code     string    `json:"code"` // name of the problem for scripts, such as "ipfs-offline"; it stays the same in later versions
-	Severity Severity  `json:"severity"`
-	Title    string    `json:"title"` // description of the problem in one line
-	Detail   string    `json:"detail,omitempty"`
-	Advice   string    `json:"advice,omitempty"` // what the user can do about the problem, as a command if possible
-	Since    time.Time `json:"since,omitzero"`
-	Peer     peer.ID   `json:"peer,omitempty"` // set if the problem is on the computer of this other member
+	Code        string    `json:"code"` // name of the problem for scripts, such as "ipfs-offline"; it stays the same in later versions
+	Severity    Severity  `json:"severity"`
+	Title       string    `json:"title"` // description of the problem in one line
+	Detail      string    `json:"detail,omitempty"`
+	pinset.Todo           // what the user can do about the problem
+	Since       time.Time `json:"since,omitzero"`
+	Peer        peer.ID   `json:"peer,omitempty"` // set if the problem is on the computer of this other member
 }
 
 // Event is something that has happened. `pinfold events` shows the latest ones.
 type Event struct {
-	ID       uint64      `json:"id"` // number of the event; later events have higher numbers
-	Time     time.Time   `json:"time"`
-	Code     EventCode   `json:"code"`
-	Severity Severity    `json:"severity"`
-	Text     string      `json:"text"`                 // description of the event in one sentence
-	Detail   string      `json:"detail,omitempty"`     // the reason, if it is known
-	Advice   string      `json:"advice,omitempty"`     // what the user can do, as a command if possible
-	Peer     peer.ID     `json:"peer,omitempty"`       // member that the event is about, or that made the change
-	Name     string      `json:"peername,omitempty"`   // name of this member
-	Items    []EventItem `json:"items,omitempty"`      // items that the event is about; a long list is cut off
-	Count    int         `json:"item_count,omitempty"` // number of these items, including those that were cut off
-	Problem  string      `json:"problem,omitempty"`    // code of the health finding that the event is about
+	ID          uint64      `json:"id"` // number of the event; later events have higher numbers
+	Time        time.Time   `json:"time"`
+	Code        EventCode   `json:"code"`
+	Severity    Severity    `json:"severity"`
+	Text        string      `json:"text"`             // description of the event in one sentence
+	Detail      string      `json:"detail,omitempty"` // the reason, if it is known
+	pinset.Todo             // what the user can do
+	Peer        peer.ID     `json:"peer,omitempty"`       // member that the event is about, or that made the change
+	Name        string      `json:"peername,omitempty"`   // name of this member
+	Items       []EventItem `json:"items,omitempty"`      // items that the event is about; a long list is cut off
+	Count       int         `json:"item_count,omitempty"` // number of these items, including those that were cut off
+	Problem     string      `json:"problem,omitempty"`    // code of the health finding that the event is about
 }
 
 // EventItem is an item that an event is about.

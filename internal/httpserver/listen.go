@@ -90,7 +90,7 @@ func (c Config) openTCP(addr string) (Listener, error) {
 	local := at.IP.IsLoopback()
 	if !local && !c.AllowRemote && c.TLS == nil {
 		return Listener{}, pinset.Errorf(pinset.KindRefused, "%s address %s: without TLS, everybody on the network could read the tokens", c.Name, addr).
-			WithHint("use 127.0.0.1, or allow it: pinfold config set %s.allow_remote true", c.Name)
+			WithHint("use 127.0.0.1, or allow it: %s", pinset.DoConfigSet.With(c.Name+".allow_remote", "true"))
 	}
 
 	l, err := net.ListenTCP("tcp", at)
@@ -112,8 +112,10 @@ func (c Config) listenError(addr string, err error) error {
 	const windowsInUse = syscall.Errno(10048)
 	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse) {
 		_, port, _ := net.SplitHostPort(addr)
-		return pinset.Wrap(pinset.KindConflict, &pinset.Error{Kind: pinset.KindConflict, Msg: "another program is using this port",
-			Hint: fmt.Sprintf("find it with `ss -ltnp 'sport = :%s'`, or choose another port: pinfold config set %s.listen ADDRESS", port, c.Name)}, "%s address %s", c.Name, addr)
+		inUse := pinset.Errorf(pinset.KindConflict, "another program is using this port").
+			WithHint("find it with %q, or choose another port: %s",
+				pinset.DoOtherProgram.With("ss -ltnp 'sport = :"+port+"'"), pinset.DoConfigSet.With(c.Name+".listen", "ADDRESS"))
+		return pinset.Wrap(pinset.KindConflict, inUse, "%s address %s", c.Name, addr)
 	}
 	return pinset.Wrap(pinset.KindUnavailable, err, "listen on %s address %s", c.Name, addr)
 }

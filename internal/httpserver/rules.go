@@ -69,7 +69,7 @@ func (g Rules) Check(r *http.Request) error {
 func foreignOrigin(r *http.Request, origin string) error {
 	err := pinset.Forbidden("web pages from %q may not use this API", origin)
 	if IsForwarded(r) && PublicURLOf(r).Origin == "" {
-		return err.WithHint("if that is your own reverse proxy, type: pinfold config set api.url URL")
+		return err.WithHint("if that is your own reverse proxy, type: %s", pinset.DoConfigSet.With("api.url", "URL"))
 	}
 	return err
 }

@@ -418,7 +418,7 @@ func DiskError(dir string, err error) error {
 			WithHint("free some disk space for %s", dir)
 	case isAny(syscall.EROFS, syscall.EIO, fs.ErrPermission):
 		return pinset.Errorf(pinset.KindUnavailable, "%w: %w", pinset.ErrReadOnly, err).
-			WithHint("make %s writable for pinfold: check its owner, how it is mounted, and `dmesg`", dir)
+			WithHint("make %s writable for pinfold: check its owner, how it is mounted, and %q", dir, pinset.DoOtherProgram.With("dmesg"))
 	}
 	return err
 }

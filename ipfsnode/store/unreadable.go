@@ -45,8 +45,8 @@ func (s *Store) diskAway(err error) error {
 		return pinset.Wrap(pinset.KindUnavailable, err, "open the blocks")
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).
-		WithHint("connect and mount the disk with %s, and pinfold continues by itself. "+
-			"If the disk is broken, stop pinfold, remove %s, and choose another disk: pinfold config set ipfs.path DIR", s.cfg.Dir, s.cfg.PinsFile)
+		WithHint("connect and mount the disk with %s, and pinfold continues by itself. If the disk is broken, stop pinfold, remove %s, and choose another disk: %s",
+			s.cfg.Dir, s.cfg.PinsFile, pinset.DoConfigSet.With("ipfs.path", "DIR"))
 }
 
 // isOverload reports whether an error comes from a busy computer, and not from its disk.

@@ -168,11 +168,11 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	}
 	if limit > 0 && uint64(taken) > limit {
 		return pinset.Errorf(pinset.KindRefused, "disk limit of %s reached: %s", pinset.FormatSize(limit), u.describe()).
-			WithHint("lend more disk space with `pinfold config set give SIZE`, or unpin something and then run: pinfold gc")
+			WithHint("lend more disk space with %q, or remove something and then run: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoGC)
 	}
 	if free < s.cfg.KeepFree+uint64(n) {
 		return pinset.Errorf(pinset.KindRefused, "%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(free), pinset.FormatSize(s.cfg.KeepFree)).
-			WithHint("free some disk space, or unpin something and then run: pinfold gc")
+			WithHint("free some disk space, or remove something and then run: %s", pinset.DoGC)
 	}
 	if total+padding > u.saved.Bound+u.saved.Padding {
 		if err := u.save(usageRecord{Bound: total + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced}); err != nil {

@@ -51,7 +51,7 @@ func Find(a *identity.Authority, text string) (identity.Record, error) {
 		return found[0], nil
 	case 0:
 		slices.Sort(names)
-		return identity.Record{}, pinset.NotFound("no member has the name or id %q", text).WithHint("pinfold peers").Suggest(text, names)
+		return identity.Record{}, pinset.NotFound("no member has the name or id %q", text).WithHint("%s", pinset.DoPeers).Suggest(text, names)
 	}
 
 	return identity.Record{}, pinset.Invalid("%d members have the name %q", len(found), text).
@@ -59,7 +59,7 @@ func Find(a *identity.Authority, text string) (identity.Record, error) {
 }
 
 func notMember(id peer.ID) *pinset.Error {
-	return pinset.NotFound("%s is not a member", id).WithHint("pinfold peers")
+	return pinset.NotFound("%s is not a member", id).WithHint("%s", pinset.DoPeers)
 }
 
 // Name returns a member's name. If the peer is not a member, it returns the peer's id.
@@ -93,7 +93,7 @@ func CheckWriter(a *identity.Authority, self peer.ID) error {
 	case !a.IsMember(self) && a.EverMember(self):
 		return RemovedError(a, self)
 	case !a.IsMember(self):
-		return pinset.Errorf(pinset.KindUnavailable, "this peer is not a member yet: it is still syncing for the first time").WithHint("pinfold status")
+		return pinset.Errorf(pinset.KindUnavailable, "this peer is not a member yet: it is still syncing for the first time").WithHint("%s", pinset.DoStatus)
 	}
 	return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s and may not write pins", a.Role(self)).
 		WithHint("ask an admin of the cluster for the role writer")
@@ -103,19 +103,19 @@ func CheckWriter(a *identity.Authority, self peer.ID) error {
 func RemovedError(a *identity.Authority, self peer.ID) error {
 	e := pinset.Errorf(pinset.KindForbidden, "this peer was removed from the cluster")
 	if a.MayReturn(self) {
-		return e.WithHint("it was offline for too long. It becomes a member again when it can connect to another member. To see the connections: pinfold peers")
+		return e.WithHint("it was offline for too long. It becomes a member again when it can connect to another member. To see the connections: %s", pinset.DoPeers)
 	}
 	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
-	return e.WithHint("if a thief of an admin's key has done this, keep this peer, and see `pinfold steward` or `pinfold join --again`. " +
-		"Otherwise, leave the cluster with `pinfold leave`. To join again, start a new peer with its own key: pinfold --dir OTHER join")
+	return e.WithHint("if a thief of an admin's key has done this, keep this peer, and see %q or %q. Otherwise, leave the cluster with %q. To join again, start a new peer with its own key: %s",
+		pinset.DoSteward, pinset.DoJoinAgain, pinset.DoLeave, pinset.DoWithDir.With("OTHER", "join"))
 }
 
 // DroppedError explains to a guest who has lost its place how to get back into the cluster.
 func DroppedError() error {
 	return pinset.Errorf(pinset.KindForbidden, "this peer was a guest, and the member who let it in has lost the right to do so").
-		WithHint("an admin can bring it back with `pinfold peers confirm NAME`. Or ask a member for a new invite, and run: pinfold join NEW-INVITE")
+		WithHint("an admin can bring it back with %q. Or ask a member for a new invite, and run: %s", pinset.DoPeersConfirm.With("NAME"), pinset.DoJoin.With("NEW-INVITE"))
 }
 
 // CheckAdmin returns an error unless this peer is an admin and target is a member.
@@ -125,7 +125,7 @@ func CheckAdmin(a *identity.Authority, self, target peer.ID) error {
 		return notMember(target)
 	case !a.IsMember(self) || a.Role(self) != identity.RoleAdmin:
 		return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s; only an admin can do this", a.Role(self)).
-			WithHint("ask an admin of the cluster. To see who is an admin: pinfold peers. If all admins are gone: pinfold steward")
+			WithHint("ask an admin of the cluster. To see who is an admin: %s. If all admins are gone: %s", pinset.DoPeers, pinset.DoSteward)
 	}
 	return nil
 }
@@ -171,9 +171,9 @@ func FindMirror(a *identity.Authority, settings []string, text string) (string, 
 		return m.Peer.String(), nil
 	}
 	if len(settings) == 0 {
-		return "", pinset.NotFound("mirror %q: this peer mirrors no member", text).WithHint("pinfold mirror add NAME")
+		return "", pinset.NotFound("mirror %q: this peer mirrors no member", text).WithHint("%s", pinset.DoMirrorAdd.With("NAME"))
 	}
-	return "", pinset.NotFound("mirror %q: this peer does not mirror this member", text).WithHint("pinfold mirror ls")
+	return "", pinset.NotFound("mirror %q: this peer does not mirror this member", text).WithHint("%s", pinset.DoMirrorLs)
 }
 
 // Offered returns how many bytes a member lends for new pins.

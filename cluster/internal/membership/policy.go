@@ -29,7 +29,7 @@ func ListPolicy(p identity.Policy) []pinset.Rule {
 func ChangePolicy(p identity.Policy, changes map[string]string) (identity.Policy, error) {
 	if text, ok := changes["isolated"]; ok && text != strconv.FormatBool(p.Isolated) {
 		return p, pinset.Errorf(pinset.KindConflict, "policy: whether a cluster is isolated cannot change").
-			WithHint("create another cluster, with or without --isolated: pinfold cluster new NAME")
+			WithHint("create another cluster, with or without --isolated: %s", pinset.DoClusterNew.With("NAME"))
 	}
 
 	unknown := maps.Clone(changes)
