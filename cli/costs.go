@@ -59,8 +59,8 @@ func onlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver
 	}
 
 	for _, m := range leaving {
-		isHeld := func(it overview.Item) bool { return slices.Contains(it.Holders, m.ID) }
-		if page.Total > len(page.Items) || slices.ContainsFunc(page.Items, isHeld) {
+		mayHold := func(it overview.Item) bool { return len(it.Holders) == 0 || slices.Contains(it.Holders, m.ID) } // a copy may not be reported yet
+		if page.Total > len(page.Items) || slices.ContainsFunc(page.Items, mayHold) {
 			holders = append(holders, m.Name)
 		}
 	}
