@@ -199,6 +199,10 @@ func joinError(err error, name string) error {
 			WithHint("join as a new member: %s", pinset.DoWithDir.With("OTHER", "join"))
 	}
 
+	if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), identity.ErrFull.Error()) {
+		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrFull)
+	}
+
 	for _, ended := range []error{identity.ErrInviteClosed, identity.ErrInviteUsedUp, identity.ErrInviteExpired} {
 		if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), ended.Error()) {
 			return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, ended).WithHint("ask a member for a new one")

@@ -18,7 +18,7 @@ import (
 var errAskAnother = errors.New("ask another member")
 
 // admit returns nil if p may join. Unless p was admitted before, it checks p's ticket, and
-// commits the admission. Errors are errAskAnother and those of identity.Authority.Admit.
+// commits the admission. Errors are errAskAnother, identity.ErrFull and those of identity.Authority.Admit.
 func (n *Network) admit(ctx context.Context, p peer.ID, ticket []byte) error {
 	n.admitting.Lock() // otherwise, two newcomers could both take the last use of an invite
 	defer n.admitting.Unlock()
@@ -30,6 +30,9 @@ func (n *Network) admit(ctx context.Context, p peer.ID, ticket []byte) error {
 	e, err := a.Admit(p, ticket, n.cfg.Clock())
 	if err != nil {
 		return err
+	}
+	if len(a.Members()) >= identity.MaxMembers {
+		return identity.ErrFull
 	}
 	if !a.IsMember(n.ID()) || !a.MayAdmit(n.ID()) {
 		return fmt.Errorf("only a writer or an admin can let you in: %w", errAskAnother)

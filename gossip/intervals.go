@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -12,7 +13,7 @@ import (
 // that nobody has to forward heartbeats. In a larger cluster, each member opens only
 // about meshConnections connections.
 const (
-	fullMeshMembers = 128
+	fullMeshMembers = identity.MaxMembers
 	meshConnections = 24
 )
 

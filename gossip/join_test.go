@@ -144,6 +144,23 @@ func TestJoinRefused(t *testing.T) {
 	})
 }
 
+func TestFullClusterAdmitsNobody(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, identity.MaxMembers-1)
+		a := c.start(c.keys[0], nil)
+		last, late := c.key(), c.key()
+		if _, err := FetchFounding(t.Context(), c.config(last), c.invite(a), c.record(last)); err != nil {
+			t.Fatal(err)
+		}
+
+		c.addMember(last)
+		_, err := FetchFounding(t.Context(), c.config(late), c.invite(a), c.record(late))
+		if !errors.Is(err, ErrJoinRefused) || !strings.Contains(err.Error(), identity.ErrFull.Error()) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 // A joining peer must show its member record again after it was disconnected.
 func TestJoiningEndsWithTheConnection(t *testing.T) {
 	simulated(t, func(t *testing.T) {

@@ -21,6 +21,10 @@ const (
 // Invite creates an invite, which contains the addresses of some members. It waits up to five
 // seconds until another writer knows the invite.
 func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, error) {
+	if len(ms.state.Authority().Members()) >= identity.MaxMembers {
+		return pinset.Invite{}, pinset.Errorf(pinset.KindForbidden, "invite: %w", identity.ErrFull)
+	}
+
 	waitUntil(ctx, 5*time.Second, func() bool { // a newcomer should not notice that it is a guest for a moment
 		a := ms.state.Authority()
 		return !a.IsGuest(ms.self) || !ms.isAboutToBeConfirmed(a, ms.self)

@@ -1,6 +1,7 @@
 package members_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -56,4 +57,16 @@ func TestHealthOfAPeerThatFindsNobody(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestFullClusterInvitesNobodyAndKeepsWorking(t *testing.T) {
+	r := clustertest.New(t, identity.MaxMembers+1)
+	p := r.Peers[identity.MaxMembers]
+	if _, err := p.Invite(t.Context(), members.DefaultInvite()); !errors.Is(err, identity.ErrFull) {
+		t.Errorf("invite: %v", err)
+	}
+	if n := len(p.IDs()); n != identity.MaxMembers+1 {
+		t.Errorf("the cluster has %d members", n)
+	}
+	p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
 }
