@@ -94,6 +94,11 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 			Title: "some pins are set to one copy, so one broken disk destroys them",
 			Todo:  pinset.Todo{Advice: "to keep more copies: pinfold pin add --replication 2 CID"}})
 	}
+
+	if age := result.overview.Age; age > 0 {
+		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
+			Title: "the copies were last counted " + pinset.FormatRoughly(age) + " ago"})
+	}
 	return result, nil
 }
 

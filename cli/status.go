@@ -133,6 +133,12 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
+	// Copies come and go while a long list is read. Show the number that the findings show.
+	if isComplete := deficit || !c.IsSet("filter"); isComplete && short > shortListed && result.overview.Short > shortListed {
+		short = result.overview.Short
+		pins = max(pins, short)
+	}
+
 	mayHaveEnough := result.overview.State != overview.SafetyUnknown && result.overview.State != overview.SafetyLost
 	switch {
 	case short > 0:

@@ -33,6 +33,9 @@ func (t *Tracker) Report() pinset.HoldingReport {
 				r.Need += j.Need
 				r.Missing = append(r.Missing, j.CID)
 			}
+			if j.Missing() && j.Lane == queue.NoProvider {
+				r.NotFound = append(r.NotFound, j.CID)
+			}
 			switch {
 			case j.Refused && j.Assigned:
 				r.Refused = append(r.Refused, j.CID)

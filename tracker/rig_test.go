@@ -68,7 +68,7 @@ type sets struct {
 	newcomers        []pinset.Newcomer
 	guests           []peer.ID
 	published        uint64 // the last size that the tracker has published
-	onlyRanges       bool   // members with refusals only publish ranges
+	setsUnknown      bool   // the latest exceptions of members with refusals have not arrived
 	fails            error  // error when pins are read
 }
 
@@ -121,7 +121,7 @@ func (s *sets) Declined(c cid.Cid) []peer.ID {
 }
 
 func (s *sets) Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	return !s.onlyRanges && slices.Contains(s.Declined(p.CID), by) && !s.Covered(ctx, p, by)
+	return !s.setsUnknown && slices.Contains(s.Declined(p.CID), by) && !s.Covered(ctx, p, by)
 }
 
 // setRefusals sets the members that refuse to hold a CID.

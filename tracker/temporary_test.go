@@ -267,12 +267,12 @@ func TestTemporaryCopyForFullHolder(t *testing.T) {
 	})
 }
 
-// If a holder refuses so many items that it only publishes ranges, other members do not
-// know which items it lacks. They keep no temporary copies for it.
-func TestRefusedRangesCauseNoTemporaryCopies(t *testing.T) {
+// While the latest exceptions of a holder have not arrived, other members do not know which
+// items it lacks. They keep no temporary copies for it.
+func TestUnknownRefusalsCauseNoTemporaryCopies(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
-		r.sets.onlyRanges = true
+		r.sets.setsUnknown = true
 		r.start()
 		defer r.stop()
 		p := r.lineFor(1, gb, other, self)

@@ -48,7 +48,12 @@ func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, di
 			}
 		}
 	}
-	return answerTo(o, now, diskIsFull), nil
+
+	a := answerTo(o, now, diskIsFull)
+	if o.Age > 0 {
+		a.Text = strings.TrimSpace(a.Text + " The copies were last counted " + pinset.FormatRoughly(o.Age) + " ago.")
+	}
+	return a, nil
 }
 
 // withRemoval replaces the answer of a peer that was removed, and so knows nothing of the copies.

@@ -71,6 +71,7 @@ type HolderStatusReports struct {
 	Holder peer.ID `cbor:"p"`
 	First  []byte  `cbor:"first,omitempty"` // first report that shows the present copy; nil if it is the latest report
 	Latest []byte  `cbor:"last"`
+	Except []byte  `cbor:"except,omitempty"` // exceptions of the latest report, if they do not fit into it
 }
 
 // Seal signs the receipt with the issuer's key.
@@ -232,6 +233,10 @@ func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View
 	}
 
 	h := HolderStatusReports{Holder: id, Latest: i.Store.LatestRaw(id)}
+	if !latest.Except.FitsInReport() {
+		h.Except = latest.Except.Bytes()
+	}
+
 	earlier, err := i.Store.Earlier(ctx, id)
 	if err != nil {
 		return err
@@ -241,7 +246,8 @@ func (i Issuer) addHolder(ctx context.Context, r *Receipt, view *allocation.View
 		if s.Seq >= latest.Seq {
 			continue
 		}
-		if r.whyNotCovered(i.State, view, s.StatusReport) != "" {
+		canBeVerified := s.Except.FitsInReport() || s.Except.Equal(latest.Except)
+		if !canBeVerified || r.whyNotCovered(i.State, view, s.StatusReport) != "" {
 			break
 		}
 		h.First = s.Raw
@@ -259,7 +265,10 @@ func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.St
 	if r.PolicyBy.Author != "" && !s.Knows(log, r.PolicyBy.Author, r.PolicyBy.Seq) {
 		return "the status report was made before the policy changed, so it does not count"
 	}
-	if s.NotHeld.Has(copies.ItemHash(r.CID.Hash())) {
+	if !s.Except.IsKnown() {
+		return "the list of missing pins that the status report names is not there"
+	}
+	if s.Except.Lacks(copies.ItemHash(r.CID.Hash())) {
 		return "the status report lists the CID as missing"
 	}
 

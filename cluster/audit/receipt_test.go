@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/audit"
@@ -246,7 +247,7 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 				for i := range 4 {
 					if r.IDs.ID(i) == holder {
 						x.Holders[0].Latest = word(i, func(s *copies.StatusReport) {
-							s.NotHeld = copies.NewHashSet(slices.Values([]uint64{copies.ItemHash(clustertest.CID(1).Hash())}))
+							s.Except = copies.NewExceptions(copies.Waiting.Entry(copies.ItemHash(clustertest.CID(1).Hash())))
 						})
 					}
 				}
@@ -290,6 +291,29 @@ func TestReceiptNeedsStatusReportOfSteward(t *testing.T) {
 		}
 		r.Peers[0].Says()
 		if doc, err := r.Peers[2].Receipt(t.Context(), clustertest.CID(1)); err != nil || !check(t, doc).Valid {
+			t.Errorf("after it: %v", err)
+		}
+	})
+}
+
+func TestReceiptOfHolderThatLacksManyPins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(0), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
+		var missing []cid.Cid
+		for i := range 5000 {
+			missing = append(missing, clustertest.CID(1+i))
+		}
+
+		r.Peers[0].Says()
+		r.Peers[1].Says(missing...)
+		if _, err := r.Peers[0].Receipt(t.Context(), clustertest.CID(0)); pinset.KindOf(err) != pinset.KindUnavailable {
+			t.Errorf("before the list of missing pins has arrived: %v", err)
+		}
+
+		defer r.Run(t, 0)()
+		time.Sleep(time.Second)
+		if doc, err := r.Peers[0].Receipt(t.Context(), clustertest.CID(0)); err != nil || !check(t, doc).Valid {
 			t.Errorf("after it: %v", err)
 		}
 	})

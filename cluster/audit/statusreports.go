@@ -52,7 +52,7 @@ func JudgePin(statusReports []*copies.StatusReport, hash uint64, knewPin func(*c
 	for _, s := range statusReports {
 		switch {
 		case !knewPin(s):
-		case !s.NotHeld.Has(hash):
+		case !s.Except.Lacks(hash):
 			if v.Standing == Lost {
 				v.Repaired = s.At
 			}
@@ -61,7 +61,7 @@ func JudgePin(statusReports []*copies.StatusReport, hash uint64, knewPin func(*c
 			}
 			v.Standing = Held
 		case v.Standing == Lost:
-		case !v.Promised.IsZero() && s.NotHeld.IsExact():
+		case !v.Promised.IsZero() && s.Except.IsKnown():
 			v.Standing, v.Lost = Lost, s.At
 		default:
 			v.Standing = Missing

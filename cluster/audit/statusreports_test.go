@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/identity/identitytest"
 )
 
 func day(n int) time.Time { return time.Unix(1e9, 0).UTC().AddDate(0, 0, n) }
@@ -49,18 +50,24 @@ func TestFindContradictions(t *testing.T) {
 
 func TestJudgePin(t *testing.T) {
 	const item = 7
-	many := make([]uint64, 2*copies.MaxHashes)
-	for i := range many {
-		many[i] = uint64(i) << 40
+	var many []uint64
+	for i := range uint64(1000) {
+		many = append(many, i<<40)
 	}
 
-	ranges := copies.NewHashSet(slices.Values(append(many, item)))
-	if ranges.IsExact() {
-		t.Fatal("no ranges")
+	c := identitytest.New(t, 1)
+	large := copies.StatusReport{Seq: 1, Except: copies.NewExceptions(many...)}
+	raw, err := large.Seal(c.Keys[0], c.Founding.ID())
+	if err != nil {
+		t.Fatal(err)
+	}
+	withoutSet, err := copies.OpenStatusReport(c.Founding.ID(), raw)
+	if err != nil {
+		t.Fatal(err)
 	}
 
 	for name, tc := range map[string]struct {
-		words string // one letter a day: h holds it, m misses it, r misses a range, - does not know it
+		words string // one letter a day: h holds it, m misses it, r names an unknown set, - does not know it
 		want  Verdict
 	}{
 		"never spoke":               {"", Verdict{}},
@@ -70,9 +77,9 @@ func TestJudgePin(t *testing.T) {
 		"lost it":                   {"hhmm", Verdict{Standing: Lost, Promised: day(0), Lost: day(2)}},
 		"has it again":              {"hmh", Verdict{Standing: Held, Promised: day(0), Lost: day(1), Repaired: day(2)}},
 		"lost it twice":             {"hmhm", Verdict{Standing: Lost, Promised: day(0), Lost: day(3), Repaired: day(2)}},
-		"names ranges":              {"hr", Verdict{Standing: Missing, Promised: day(0)}},
-		"names it after ranges":     {"hrm", Verdict{Standing: Lost, Promised: day(0), Lost: day(2)}},
-		"names ranges after it":     {"hmr", Verdict{Standing: Lost, Promised: day(0), Lost: day(1)}},
+		"unknown set":               {"hr", Verdict{Standing: Missing, Promised: day(0)}},
+		"names it after that":       {"hrm", Verdict{Standing: Lost, Promised: day(0), Lost: day(2)}},
+		"unknown set after it":      {"hmr", Verdict{Standing: Lost, Promised: day(0), Lost: day(1)}},
 		"speaks of another version": {"h-", Verdict{Standing: Held, Promised: day(0)}},
 	} {
 		var words []*copies.StatusReport
@@ -80,9 +87,9 @@ func TestJudgePin(t *testing.T) {
 			s := &copies.StatusReport{Seq: uint64(i + 1), At: day(i)}
 			switch c {
 			case 'm':
-				s.NotHeld = copies.NewHashSet(slices.Values([]uint64{1, item}))
+				s.Except = copies.NewExceptions(copies.Waiting.Entry(item))
 			case 'r':
-				s.NotHeld = ranges
+				s.Except = withoutSet.Except
 			case '-':
 				s.Items = 1 // marks it for knows
 			}

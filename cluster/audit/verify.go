@@ -254,10 +254,10 @@ func (v *verification) checkHolders() {
 			continue
 		}
 
-		latest := v.openStatusReport(m, "latest", h.Latest)
+		latest := v.openStatusReport(m, "latest", h.Latest, h.Except)
 		first := latest
 		if h.First != nil {
-			first = v.openStatusReport(m, "first", h.First)
+			first = v.openStatusReport(m, "first", h.First, h.Except)
 		}
 		if latest == nil || first == nil {
 			continue
@@ -272,8 +272,12 @@ func (v *verification) checkHolders() {
 
 // openStatusReport returns a member's status report if it shows that the member holds the
 // CID. Otherwise, it records a fault and returns nil.
-func (v *verification) openStatusReport(m identity.Record, which string, raw []byte) *copies.StatusReport {
+func (v *verification) openStatusReport(m identity.Record, which string, raw, exceptions []byte) *copies.StatusReport {
 	s, err := copies.OpenStatusReport(v.founding.ID(), raw)
+	if err == nil && !s.Except.IsKnown() {
+		s.Except, err = s.Except.Rebuild(copies.Exceptions{}, exceptions)
+	}
+
 	switch {
 	case err != nil:
 		v.fault("%s: the %s status report: %v", m.Name, which, err)

@@ -25,7 +25,8 @@ type Reports struct {
 // OpenReports reads the status reports in a store.
 func OpenReports(ctx context.Context, store ds.Datastore, key identity.Key, state copies.State, log *slog.Logger) (*Reports, error) {
 	isMember := func(id peer.ID) bool { return state.Authority().IsMember(id) }
-	s, err := copies.OpenStore(ctx, store, key, state.Authority().Founding().ID(), isMember)
+	countPins := func() uint64 { return state.Summary().Count }
+	s, err := copies.OpenStore(ctx, store, key, state.Authority().Founding().ID(), isMember, countPins)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}

@@ -36,9 +36,9 @@ func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 	if s == nil || len(s.basis.offline) == 0 || sv.members.IsEvicted() {
 		return nil
 	}
-	now, lost := sv.circumstances(s.basis.offline), 0
+	now, lost := sv.circumstances(s.basis.offline), s.others.offline
 	for _, it := range s.listed {
-		if state := it.item(now, nil); state.State == ItemLost && slices.ContainsFunc(state.Missing, waitsForOffline) {
+		if isOnlyOffline(it.item(now, nil)) {
 			lost++
 		}
 	}
@@ -57,7 +57,10 @@ func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
 	}}
 }
 
-func waitsForOffline(m MissingCopy) bool { return m.Cause == CauseOffline }
+// isOnlyOffline reports whether only members who are offline have an item.
+func isOnlyOffline(it Item) bool {
+	return it.State == ItemLost && slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseOffline })
+}
 
 // checkUnfinished reports the add that has not grown for the longest time.
 func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
@@ -117,11 +120,9 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	}
 
 	items, severity := sv.listedItems(sv.tasks.Context(), d, time.Minute), health.Info
-	for _, it := range items {
-		if it.State == ItemShort || it.State == ItemFailed || it.State == ItemLost || age >= longShort {
-			severity = health.Warning
-			break
-		}
+	counts := sv.tally(d, items).Counts
+	if counts[ItemShort]+counts[ItemFailed]+counts[ItemLost] > 0 || age >= longShort {
+		severity = health.Warning
 	}
 
 	if isNew && severity == health.Info {
@@ -131,8 +132,8 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	if it := items[pinset.V1(oldest.CID)]; it.Archive != nil {
 		reason = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), reason)
 	}
-	if n := d.short + len(d.others); n > 1 {
-		title = fmt.Sprintf("%d pins have too few copies", n)
+	if d.short > 1 {
+		title = fmt.Sprintf("%d pins have too few copies", d.short)
 		if reason != "" { // the reason explains only the pin that has lacked copies longest
 			reason = "for example, " + reason
 		}
@@ -148,13 +149,8 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 
 // checkWithoutCopy reports the pins that the only member does not have, and cannot get.
 func (sv *Surveyor) checkWithoutCopy(d *survey) []health.Finding {
-	lost := 0
-	for _, it := range sv.listedItems(sv.tasks.Context(), d, time.Minute) {
-		if it.State == ItemFailed || it.State == ItemLost {
-			lost++
-		}
-	}
-
+	counts := sv.tally(d, sv.listedItems(sv.tasks.Context(), d, time.Minute)).Counts
+	lost := counts[ItemFailed] + counts[ItemLost]
 	if lost == 0 {
 		return nil
 	}

@@ -202,6 +202,9 @@ func firstItem(pins []pinset.Pin) pinset.Pin {
 	return pins[max(0, slices.IndexFunc(pins, func(p pinset.Pin) bool { return !p.IsDerived() }))]
 }
 
+// furtherRows returns how many rows the CID has in the list of items, besides the first.
+func (it *incomplete) furtherRows() int { return max(0, rowsOf(it.Pins, nil)-1) }
+
 // isShort reports whether the item has too few copies, although it was added completely.
 func (it *incomplete) isShort() bool { return it.Short > 0 && !it.IsPlaceholder() }
 
@@ -217,7 +220,10 @@ func (it *incomplete) wholeItem(now circumstances, fetches map[peer.ID]pinset.Lo
 			i = len(s.Holdings)
 			s.Holdings = append(s.Holdings, pinset.Holding{Peer: id, Name: now.name(id)})
 		}
-		if s.Holdings[i].Status != pinset.StatusPinned {
+		// What a member has reported stays true while it searches again, until data arrives.
+		reported := s.Holdings[i].Status
+		searchesAgain := reported == pinset.StatusWaiting && l.Status != pinset.StatusWaiting && l.Progress.Bytes == 0
+		if reported != pinset.StatusPinned && !searchesAgain {
 			s.Holdings[i].Local = l
 		}
 	}

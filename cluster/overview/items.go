@@ -139,11 +139,9 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 			continue
 		}
 
-		state := ItemSafe
-		if known, ok := states[r.hash]; ok {
-			state = known
-		} else if s.others[r.hash] {
-			state = ItemWaiting
+		state, isListed := states[r.hash]
+		if !isListed {
+			state = s.stateOf(r.hash)
 		}
 
 		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.

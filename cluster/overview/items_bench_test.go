@@ -1,12 +1,15 @@
 package overview_test
 
 import (
-	"context"
 	"flag"
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/cluster/overview"
@@ -55,7 +58,7 @@ func fillItems(b *testing.B, ids *crdtstatetest.Cluster, state *crdtstate.State)
 }
 
 // manyItems returns a peer of a large cluster, whose members hold all of their pins.
-func manyItems(b *testing.B) *clustertest.Peer {
+func manyItems(b *testing.B) (*clustertest.Peer, *crdtstatetest.Cluster) {
 	b.Helper()
 	ids := crdtstatetest.New(b, manyMembers)
 	cfg := ids.Config(0)
@@ -69,28 +72,26 @@ func manyItems(b *testing.B) *clustertest.Peer {
 	}
 
 	c := clustertest.OnState(ids, state)
-	var err error
 	for i := range manyMembers {
-		s := copies.StatusReport{Seq: 1, At: time.Now(), View: c.View().Digest(), Vector: state.Vector(), CompleteSince: time.Now()}
-		if i == 0 {
-			_, err = c.Reports.Sign(context.Background(), s)
-		} else {
-			raw, sealErr := s.Seal(ids.Keys[i], ids.Founding.ID())
-			if sealErr != nil {
-				b.Fatal(sealErr)
-			}
-			_, err = c.Accept(context.Background(), raw)
-		}
-		if err != nil {
-			b.Fatal(err)
-		}
+		report(b, c, ids, i, copies.StatusReport{Seq: 1, At: time.Now(), View: c.View().Digest(), Vector: state.Vector(), CompleteSince: time.Now()})
 	}
-	return c
+	return c, ids
+}
+
+// report gives the first member a status report of member i.
+func report(b *testing.B, c *clustertest.Peer, ids *crdtstatetest.Cluster, i int, s copies.StatusReport) {
+	b.Helper()
+	if i == 0 {
+		clustertest.Value(c.Reports.Sign(b.Context(), s))
+		return
+	}
+	raw := clustertest.Value(s.Seal(ids.Keys[i], ids.Founding.ID()))
+	clustertest.Value(c.Accept(b.Context(), raw))
 }
 
 // BenchmarkManyItems measures the list of items and the overview of a large collection.
 func BenchmarkManyItems(b *testing.B) {
-	c := manyItems(b)
+	c, _ := manyItems(b)
 	items := func(b *testing.B, q overview.ItemQuery) overview.ItemPage {
 		q.Limit = 50
 		page, err := c.Items(b.Context(), q)
@@ -169,4 +170,47 @@ func BenchmarkManyItems(b *testing.B) {
 			}
 		}
 	})
+}
+
+// BenchmarkHalfMissing measures a survey of a large collection, of which nobody can find every second item.
+func BenchmarkHalfMissing(b *testing.B) {
+	c, ids := manyItems(b)
+	entries := map[peer.ID][]uint64{}
+	for i := 0; i < *manyPins; i += 2 {
+		p := pinset.Pin{CID: clustertest.CID(i)}
+		for _, id := range c.View().Allocate(allocation.ItemOf(p, 0)).Holders {
+			entries[id] = append(entries[id], copies.NotFound.Entry(copies.ItemHash(p.CID.Hash())))
+		}
+	}
+
+	for i := range manyMembers {
+		s := *c.Reports.Latest(ids.ID(i))
+		s.Seq++
+		s.Except = copies.NewExceptions(entries[ids.ID(i)]...)
+		report(b, c, ids, i, s)
+	}
+	for _, r := range c.Reports.Incomplete() {
+		c.Reports.Complete(r.StatusReport, copies.NewExceptions(entries[r.Author]...))
+	}
+
+	before := liveBytes()
+	b.ReportAllocs()
+	for b.Loop() {
+		if err := c.ScanCopies(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric((liveBytes()-before)/1e6, "MB-kept")
+
+	o := c.Tally(b.Context(), c.StoredSurvey().Load())
+	if o.Counts[overview.ItemSafe] != *manyPins/2 || o.Counts[overview.ItemFailed] != *manyPins/2 {
+		b.Errorf("the counts are %v", o.Counts)
+	}
+}
+
+func liveBytes() float64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
 }

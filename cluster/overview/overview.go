@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -33,7 +34,17 @@ func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
 
 	t := sv.tally(s, sv.listedItems(ctx, s, fetchesAge))
 	t.Here = sv.itemsHere()
+	t.Short = s.short
+	t.Age = sv.notableAge(s)
 	return sv.finishOverview(t), nil
+}
+
+// notableAge returns the age of a survey if people should be told, and otherwise 0.
+func (sv *Surveyor) notableAge(s *survey) time.Duration {
+	if age := sv.age(s); age > time.Minute {
+		return age
+	}
+	return 0
 }
 
 func (sv *Surveyor) itemsHere() int {
@@ -43,32 +54,24 @@ func (sv *Surveyor) itemsHere() int {
 	return 0
 }
 
-// tally estimates how many items are in each state. listed contains the states of the
-// items in s.listed.
+// tally counts the items in each state. listed contains the states of the items in s.listed.
 func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
-	t := newTally(sv.self)
+	t := s.others.sum.clone()
 	for k, it := range listed {
 		t.add(it)
-		if s.listed[k].isOlder && it.State == ItemSafe {
-			t.Items--
-			t.Counts[ItemSafe]--
+		if it.State != ItemSafe {
+			t.count(it.State, s.listed[k].furtherRows())
+		} else if s.listed[k].isOlder {
+			t.count(ItemSafe, -1)
 		}
 	}
 
-	if n := len(s.listed); n > 0 {
-		t.Missing += t.Missing / uint64(n) * uint64(len(s.others)) // an estimate for the items that the survey does not list
-	}
-	added := int(sv.state.Summary().Count) - int(s.pins) // number of pins that were added since the survey
-	items := s.items + added
-	if rest := items - t.Items; rest > 0 {
+	if rest := s.items - t.Items; rest > 0 {
 		t.worst.add(s.rest)
-		t.Items = items
-		waiting := min(max(added, 0)+len(s.others), rest)
-		for state, n := range map[ItemState]int{ItemSafe: rest - waiting, ItemWaiting: waiting} {
-			if n > 0 {
-				t.Counts[state] += n
-			}
-		}
+		t.count(ItemSafe, rest)
+	}
+	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 { // these pins are newer than the survey
+		t.count(ItemWaiting, added)
 	}
 	return t
 }
@@ -97,7 +100,7 @@ func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return s.short + len(s.others), nil
+	return s.short, nil
 }
 
 // OverviewOf is like Overview, but only looks at the pins of one owner.
@@ -125,6 +128,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	}
 
 	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
+	t.Age = sv.notableAge(s)
 	return sv.finishOverview(t), nil
 }
 
@@ -166,10 +170,27 @@ func newTally(self peer.ID) *tally {
 	return &tally{self: self, Overview: Overview{Counts: map[ItemState]int{}, Obstacles: []Obstacle{}, Fetching: []Item{}}}
 }
 
+func (t *tally) clone() *tally {
+	c := *t
+	c.Counts = maps.Clone(t.Counts)
+	c.Obstacles = slices.Clone(t.Obstacles)
+	c.Fetching = slices.Clone(t.Fetching)
+	c.NeedAt = slices.Clone(t.NeedAt)
+	return &c
+}
+
+// count adds n items in a state. n can be negative.
+func (t *tally) count(state ItemState, n int) {
+	t.Items += n
+	t.Counts[state] += n
+	if t.Counts[state] == 0 {
+		delete(t.Counts, state)
+	}
+}
+
 func (t *tally) add(it Item) {
 	t.worst.add(worstOf(&it))
-	t.Items++
-	t.Counts[it.State]++
+	t.count(it.State, 1)
 	isFetching := false
 	for _, m := range it.Missing {
 		switch m.Cause {

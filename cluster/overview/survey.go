@@ -23,14 +23,18 @@ import (
 // replaced.
 type survey struct {
 	basis  basis
-	pins   uint64 // number of pins
-	items  int    // number of rows in the list of items; between two scans, each new pin counts as an item
-	bytes  uint64 // total size of the items at the last scan, without those of unknown size
-	short  int    // number of listed items with fewer copies than their minimum
-	rest   worst  // the least safe of the items that have all their copies
+	at     time.Time // when the last scan began
+	pins   uint64    // number of pins that the survey has counted, without derived ones
+	items  int       // number of rows in the list of items; between two scans, each new pin counts as an item
+	bytes  uint64    // total size of the items at the last scan, without those of unknown size
+	short  int       // number of CIDs with fewer copies than their minimum
+	rest   worst     // the least safe of the items that have all their copies
 	newest newestItems
-	listed map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; at most maxIncomplete
-	others map[uint64]bool         // hashes of further items that may lack a copy; users see them as ItemWaiting
+	listed map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; a scan lists at most maxIncomplete
+	others *unlisted               // the further ones
+
+	scanned []uint64        // sorted hashes of the CIDs that the last scan has counted
+	updated map[uint64]bool // hashes of the CIDs that were counted since
 
 	conflicts []pinset.Item // items with conflicts at the last scan, sorted by name
 
@@ -89,13 +93,20 @@ func (sv *Surveyor) watchCopies(ctx context.Context) error {
 	}
 }
 
-// rest waits until the next scan is due. took is the duration of the last one. Scans use about 1 %
-// of the time while nobody looks, 5 % while somebody does, and up to a third while somebody looks
-// and members come, go or lose copies.
+// The longest rests between two scans, so that the counts keep moving however large the pinset is.
+const (
+	maxWatchedRest   = 30 * time.Second
+	maxUnwatchedRest = time.Minute
+)
+
+// rest waits until the next scan is due. took is the duration of the last one. Up to the longest rests,
+// scans use about 1 % of the time while nobody looks, 5 % while somebody does, and up to a third while
+// somebody looks and members come, go or lose copies.
 func (sv *Surveyor) rest(ctx context.Context, took time.Duration) error {
-	watched := max(2*time.Second, 20*took)
-	due, unwatched := time.After(watched), time.After(watched+max(20*time.Second, 100*took))
-	if err := wait.Sleep(ctx, max(2*time.Second, 2*took)); err != nil {
+	watched := min(max(2*time.Second, 20*took), maxWatchedRest)
+	due := time.After(watched)
+	unwatched := time.After(min(watched+max(20*time.Second, 100*took), maxUnwatchedRest))
+	if err := wait.Sleep(ctx, min(max(2*time.Second, 2*took), maxWatchedRest)); err != nil {
 		return err
 	}
 
@@ -135,9 +146,36 @@ func (b basis) differsMuch(earlier basis) bool {
 	return false
 }
 
+// unlistedLife is how long the states of unlisted items are valid if nothing changes. An item becomes
+// short when it has waited for an offline member for too long.
+const unlistedLife = 5 * time.Minute
+
+// isCurrent reports whether a scan would have the same result as a survey.
+func (sv *Surveyor) isCurrent(s *survey) bool {
+	dependsOnTime := len(s.others.states) > 0 && len(s.basis.offline) > 0
+	if dependsOnTime && sv.members.Now().Sub(s.at) >= unlistedLife {
+		return false
+	}
+	return sv.changed.isEmpty() && s.basis.equal(sv.basis())
+}
+
+// age returns how long ago a survey was last known to be current.
+func (sv *Surveyor) age(s *survey) time.Duration {
+	if sv.isCurrent(s) {
+		return 0
+	}
+	current := s.at
+	if at := sv.confirmed.Load(); at != nil && at.After(current) {
+		current = *at
+	}
+	return max(0, sv.members.Now().Sub(current))
+}
+
 func (sv *Surveyor) updateSurvey(ctx context.Context) (scanned bool, err error) {
-	changed, all, count := sv.changed.list()
-	if last := sv.survey.Load(); last != nil && len(changed) == 0 && !all && last.basis.equal(sv.basis()) {
+	_, _, count := sv.changed.list()
+	now := sv.members.Now()
+	if last := sv.survey.Load(); last != nil && sv.isCurrent(last) {
+		sv.confirmed.Store(&now)
 		return false, nil
 	}
 	if err = sv.scanCopies(ctx); err == nil {
@@ -169,6 +207,11 @@ func (sv *Surveyor) latestSurvey(ctx context.Context) (*survey, error) {
 	if all || len(recent) == 0 || len(recent) > maxRecent {
 		return s, nil
 	}
+	for k := range recent {
+		if s.others.states[hashOf(k)] != "" { // the survey has only the sums of these items
+			return s, nil
+		}
+	}
 	return sv.withItems(ctx, s, recent)
 }
 
@@ -179,13 +222,16 @@ func (sv *Surveyor) withItems(ctx context.Context, last *survey, cids map[cid.Ci
 	next.basis, next.pins = sv.basis(), sv.state.Summary().Count
 	next.items += int(next.pins) - int(last.pins)
 	next.listed, next.newest.items = maps.Clone(last.listed), slices.Clone(last.newest.items)
-	next.others = maps.Clone(last.others)
+	next.updated = map[uint64]bool{}
+	maps.Copy(next.updated, last.updated)
+	s.listsAll = true
 	for k := range cids {
 		pins, err := sv.state.PinsOf(ctx, k)
 		if err != nil {
 			return nil, err
 		}
 		next.remove(k)
+		next.updated[hashOf(k)] = true
 		if !areParts(pins) {
 			if err := sv.surveyItem(ctx, &next, s, slices.Clone(pins), last); err != nil {
 				return nil, err
@@ -203,13 +249,23 @@ func (s *survey) remove(k cid.Cid) {
 		}
 	}
 	s.newest.remove(k)
-	delete(s.others, hashOf(k))
+}
+
+// stateOf returns the state of a CID that is not listed.
+func (s *survey) stateOf(hash uint64) ItemState {
+	if state, ok := s.others.states[hash]; ok {
+		return state
+	}
+	if _, ok := slices.BinarySearch(s.scanned, hash); ok || s.updated[hash] {
+		return ItemSafe
+	}
+	return ItemWaiting // the pin is newer than the survey
 }
 
 func (sv *Surveyor) scanCopies(ctx context.Context) error {
 	last := sv.survey.Load()
 	next := &survey{
-		basis: sv.basis(), pins: sv.state.Summary().Count, listed: map[cid.Cid]*incomplete{}, others: map[uint64]bool{},
+		at: sv.members.Now(), basis: sv.basis(), listed: map[cid.Cid]*incomplete{}, others: newUnlisted(sv.self),
 	}
 	s := sv.newScan(ctx)
 	versioned := map[pinset.ItemKey]bool{}
@@ -219,11 +275,15 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 		} else if err == nil {
 			next.items += rowsOf(pins, nil)
 			for _, p := range pins {
+				if !p.IsDerived() {
+					next.pins++
+				}
 				if p.Item != 0 {
 					versioned[p.ItemKey()] = true
 				}
 			}
 			next.bytes += pins[0].Size
+			next.scanned = append(next.scanned, hashOf(pins[0].CID))
 			err = sv.surveyItem(ctx, next, s, pins, last)
 		}
 		if err != nil {
@@ -231,6 +291,7 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 		}
 	}
 
+	slices.Sort(next.scanned)
 	if err := sv.surveyVersions(ctx, next, versioned); err != nil {
 		return err
 	}
@@ -254,9 +315,17 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 		next.rest.add(w)
 		return nil
 	}
-	if len(next.listed) >= maxIncomplete {
-		next.others[hashOf(pins[0].CID)] = true
-		return nil
+
+	// Safe items get only half of the list, so that it always shows some of those that are not.
+	isHalfFull := !s.listsAll && len(next.listed) >= maxIncomplete/2
+	isFull := !s.listsAll && len(next.listed) >= maxIncomplete
+	if isHalfFull {
+		if it := sv.inspectQuickly(ctx, s, pins); it != nil {
+			if state := it.item(s.now, nil); isFull || state.State == ItemSafe {
+				next.addUnlisted(it, state)
+				return nil
+			}
+		}
 	}
 
 	it, err := sv.inspect(ctx, pins[0].CID, s.offline)
@@ -264,13 +333,29 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 		return err
 	}
 
-	k := pinset.V1(it.CID)
-	state := it.item(sv.circumstances(s.offline), nil)
+	state := it.item(s.now, nil)
 	it.state = state.State
-	if state.State == ItemSafe && len(state.Missing) == 0 {
+	switch {
+	case state.State == ItemSafe && len(state.Missing) == 0:
 		next.rest.add(worstOf(&state))
-		return nil
+	case isFull, isHalfFull && state.State == ItemSafe:
+		next.addUnlisted(it, state)
+	default:
+		sv.list(next, it, last)
 	}
+	return nil
+}
+
+func (s *survey) addUnlisted(it *incomplete, state Item) {
+	s.others.add(it, state)
+	if it.isShort() {
+		s.short++
+	}
+}
+
+// list adds an item to next.listed, and notes since when it has lacked copies.
+func (sv *Surveyor) list(next *survey, it *incomplete, last *survey) {
+	k := pinset.V1(it.CID)
 	if it.IsPlaceholder() { // Since is the time at which it last grew
 		it.Since = sv.members.Now()
 		if last != nil && last.listed[k] != nil && last.listed[k].size == it.size {
@@ -288,7 +373,6 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 	}
 
 	next.listed[k] = it
-	return nil
 }
 
 // scan quickly finds the items that certainly have all their copies.
@@ -296,7 +380,11 @@ type scan struct {
 	view    *allocation.View
 	reports *copies.Snapshot
 	offline map[peer.ID]time.Time
+	except  map[peer.ID]bool // members whose copies only inspect can count
+	now     circumstances
 	holders []copies.Holder // reused for each item
+
+	listsAll bool // whether survey.listed may grow beyond maxIncomplete
 }
 
 func (sv *Surveyor) newScan(ctx context.Context) *scan {
@@ -308,8 +396,9 @@ func (sv *Surveyor) newScan(ctx context.Context) *scan {
 			except[id] = true
 		}
 	}
-	s := &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except)}
+	s := &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except), except: except}
 	s.offline, _ = sv.members.OfflineSince()
+	s.now = sv.circumstances(s.offline)
 	return s
 }
 
@@ -359,14 +448,14 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 		}
 
 		cids := slices.SortedFunc(maps.Keys(last.listed), pinset.CompareCIDs)
-		if len(last.others) > 0 {
+		if len(last.others.states) > 0 {
 			cids = nil
 			for p, err := range sv.state.Pins(ctx, "") {
 				if err != nil {
 					yield(pinset.Summary{}, err)
 					return
 				}
-				if k := pinset.V1(p.CID); last.listed[k] != nil || last.others[hashOf(k)] {
+				if k := pinset.V1(p.CID); last.listed[k] != nil || last.others.states[hashOf(k)] != "" {
 					cids = append(cids, k)
 				}
 			}
@@ -443,6 +532,12 @@ func (c *changedItems) list() (cids map[cid.Cid]uint64, all bool, count uint64) 
 	cids = make(map[cid.Cid]uint64, len(c.cids))
 	maps.Copy(cids, c.cids)
 	return cids, c.all > 0, c.count
+}
+
+func (c *changedItems) isEmpty() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.cids) == 0 && c.all == 0
 }
 
 // forget removes the changes up to the given batch.

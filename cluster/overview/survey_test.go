@@ -98,8 +98,8 @@ func TestRestBetweenSlowScans(t *testing.T) {
 		looks, cut bool
 		want       time.Duration
 	}{
-		{"nobody looks", false, true, 120 * took},
-		{"nothing has happened", true, false, 20 * took},
+		{"nobody looks", false, true, time.Minute},
+		{"nothing has happened", true, false, 30 * time.Second},
 		{"a member has gone", true, true, 2 * took},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -135,4 +135,32 @@ func TestScanDoesNotCountNewerPin(t *testing.T) {
 	if reports.AllHold(t.Context(), &pin, []peer.ID{r.Peers[1].ID()}) {
 		t.Error("a report covers a pin that was added after it")
 	}
+}
+
+func TestOldCountsShowTheirAge(t *testing.T) {
+	defer func(old int) { *overview.FewPins = old }(*overview.FewPins)
+	*overview.FewPins = 0
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		p := r.Peers[0]
+		age := func() time.Duration { return clustertest.Value(p.Overview(t.Context())).Age }
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		r.Peers[1].Says()
+
+		time.Sleep(time.Minute)
+		if got := age(); got != 0 {
+			t.Errorf("after a minute, the age is %s", got)
+		}
+		time.Sleep(time.Minute)
+		if got := age(); got != 2*time.Minute {
+			t.Errorf("after two minutes, the age is %s", got)
+		}
+
+		p.ReadFeed()
+		clustertest.Value(p.UpdateSurvey(t.Context()))
+		time.Sleep(2 * time.Minute)
+		if got := age(); got != 0 {
+			t.Errorf("nothing has changed, but the age is %s", got)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -49,10 +50,11 @@ type Surveyor struct {
 	observe func(context.Context) string
 	tasks   *wait.Tasks
 
-	changed    changedItems           // changes that the survey does not contain yet
-	survey     atomic.Pointer[survey] // nil until the first scan of the pinset
-	scans      atomic.Uint64          // number of finished scans
-	surveyUsed chan struct{}          // tells watchCopies that somebody looks at the survey
+	changed    changedItems              // changes that the survey does not contain yet
+	survey     atomic.Pointer[survey]    // nil until the first scan of the pinset
+	confirmed  atomic.Pointer[time.Time] // when the survey was last found to be current
+	scans      atomic.Uint64             // number of finished scans
+	surveyUsed chan struct{}             // tells watchCopies that somebody looks at the survey
 	fetches    fetches
 	catalog    catalog
 	held       atomic.Pointer[heldItems]
@@ -84,12 +86,22 @@ func (sv *Surveyor) Metrics() []metrics.Metric {
 		{Name: "cluster_items", Help: "Items in the cluster, by state. An older version counts only while it lacks copies. Items that are short, failed or lost need attention. " +
 			"Items are unknown, and not safe, while this peer hears no other member or has not counted them yet.", Labels: []string{"state"},
 			Read: sv.readItemStates},
+		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It is 0 while nothing has changed since they were made.",
+			Read: sv.readAge},
 		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
 			Read: func(add metrics.Add) {
 				all, _ := sv.Collection()
 				add(all.Bytes)
 			}},
 	}
+}
+
+func (sv *Surveyor) readAge(add metrics.Add) {
+	var age time.Duration
+	if s := sv.survey.Load(); s != nil {
+		age = sv.age(s)
+	}
+	add(uint64(age.Seconds()))
 }
 
 func (sv *Surveyor) readItemStates(add metrics.Add) {

@@ -129,6 +129,9 @@ type Overview struct {
 	Coded         bool `json:"coded,omitempty"` // whether an item has an erasure code; for it, Fewest counts the whole copies that would survive the same losses
 	MembersNeeded int  `json:"members_needed"`  // largest number of members that an item needs for its minimum of copies, or for its shards
 
+	Short int           `json:"short,omitempty"` // number of CIDs with fewer copies than their minimum
+	Age   time.Duration `json:"age,omitempty"`   // age of the counts in nanoseconds, if it is more than a minute
+
 	Revision string `json:"revision,omitempty"` // only with follow: a text that changes whenever pins, copies, members or problems change
 }
 

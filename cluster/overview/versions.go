@@ -74,7 +74,7 @@ func (sv *Surveyor) surveyVersions(ctx context.Context, s *survey, keys map[pins
 			s.bytes -= min(s.bytes, cmp.Or(size, pins[0].Size))
 		}
 
-		if it := s.listed[k]; it != nil && it.state != ItemSafe || s.others[hashOf(k)] {
+		if it := s.listed[k]; it != nil && it.state != ItemSafe || s.others.states[hashOf(k)] != "" {
 			continue
 		}
 		s.items -= rowsOf(pins, nil) - rows

@@ -89,6 +89,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
 	ask.HandleStream(ms.Mux(), allRequest, rp.sendAll)
 	ask.HandleStream(ms.Mux(), changesRequest, rp.sendChanges)
+	ask.HandleStream(ms.Mux(), exceptionsRequest, rp.sendExceptions)
 	ask.Handle(ms.Mux(), reportRequest, rp.answerReport)
 	ask.Handle(ms.Mux(), recoverRequest, rp.answerRecover)
 	ask.Handle(ms.Mux(), fetch.KeptRequest, func(ctx context.Context, _ peer.ID, items ask.Items) (ask.Statuses, error) {

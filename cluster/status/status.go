@@ -157,6 +157,8 @@ func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy
 		h.Status = pinset.StatusPinned
 	case slices.Contains(rp.reports.Declined(k), id):
 		h.Status, h.Error = pinset.StatusRefused, "this member reports that it has no space for the pin"
+	case !absent[id] && rp.reports.HasNotFound(k, id):
+		h.Status, h.Error = pinset.StatusWaiting, "this member has searched for the data, and has not found it"
 	}
 	return h
 }
@@ -180,14 +182,16 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 			h.Since = added
 		}
 		return
-	case h.Status == pinset.StatusRefused:
+	case h.Status == pinset.StatusRefused, h.Status == pinset.StatusWaiting:
 	case s == nil:
 		h.Error = "this member has never reported what it holds"
 	case s.DiskAway:
 		h.Error = cannotServe
 	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID.Hash())):
 		h.Error = failedChallenge
-	case s.NotHeld.Has(copies.ItemHash(h.CID.Hash())):
+	case !s.Except.IsKnown():
+		h.Error = "this member lacks many pins, and the list of them has not arrived yet"
+	case s.Except.Lacks(copies.ItemHash(h.CID.Hash())):
 		h.Error = "this member has not fetched the data yet"
 	default:
 		h.Error = "the pin or the list of members has changed, and this member has not reported since then"

@@ -480,31 +480,24 @@ func TestFrozenMemberIsAskedOnce(t *testing.T) {
 	})
 }
 
-// A full member can refuse more pins than fit into a report. It lists all of them within
-// some hours, so that other members make copies of each.
-func TestReportsListAllRefusedPins(t *testing.T) {
-	c := clustertest.New(t, 1).Peers[0]
-	var refused []cid.Cid
-	for i := range 3 * copies.MaxHashes {
-		refused = append(refused, clustertest.CID(i))
+func TestReportsNameEveryPinWithItsReason(t *testing.T) {
+	const each = 5000
+	var all []cid.Cid
+	for i := range 5 * each {
+		all = append(all, clustertest.CID(i))
 	}
 
-	now, listed := time.Now(), map[cid.Cid]bool{}
-	c.Clock = func() time.Time { return now }
-	for range 12 {
-		s := c.NewStatusReport(pinset.HoldingReport{Refused: refused[:len(refused)/2], RefusedTemporary: refused[len(refused)/2:]}, nil)
-		if !s.Refusing.IsExact() {
-			t.Fatal("the report does not say exactly which pins are refused")
+	with := func(why copies.Reason) []cid.Cid { return all[why*each:][:each] }
+	s := clustertest.New(t, 1).Peers[0].NewStatusReport(pinset.HoldingReport{
+		Missing: all[:3*each], NotFound: with(copies.NotFound), Refused: with(copies.Refused),
+		RefusedTemporary: with(copies.RefusedTemporary), Temporary: with(copies.HeldTemporary),
+	}, nil)
+	for i, k := range all {
+		if why := copies.Reason(i / each); !s.Except.Has(copies.ItemHash(k.Hash()), why) {
+			t.Fatalf("pin %d is not named with the reason %d", i, why)
 		}
-		for _, k := range refused {
-			listed[k] = listed[k] || s.Refusing.Has(copies.ItemHash(k.Hash()))
-		}
-		now = now.Add(time.Hour)
 	}
-
-	for _, k := range refused {
-		if !listed[k] {
-			t.Fatalf("%s was never listed", k)
-		}
+	if s.Except.Len() != 5*each {
+		t.Errorf("the report has %d entries", s.Except.Len())
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -17,9 +17,14 @@ import (
 
 const statusReportInterval = 2 * time.Second // minimum time between two status reports that nobody has asked for
 
-// Run publishes status reports until ctx ends. It then stops all work in the background.
+// Run publishes status reports, and completes those of the others, until ctx ends. It then stops
+// all work in the background.
 func (rp *Reporter) Run(ctx context.Context) error {
 	defer rp.tasks.Stop()
+
+	var keeper sync.WaitGroup
+	defer keeper.Wait()
+	keeper.Go(func() { rp.keepExceptions(ctx) })
 
 	// It takes long to make a status report if many pins are missing. Spend at most 5 % of
 	// the time on this.
@@ -69,11 +74,8 @@ func (rp *Reporter) Publish(ctx context.Context) error {
 
 func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusReport) copies.StatusReport {
 	s := copies.StatusReport{At: rp.members.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Overhead: r.Overhead, Refused: r.RefusedItems, DiskAway: r.DiskAway}
-	s.Missing, s.NotHeld = uint64(len(r.Missing)), copies.NewHashSet(slices.Values(itemHashes(r.Missing)))
-	temporary, refused := inTurn(r.RefusedTemporary, s.At), inTurn(r.Refused, s.At)
-	half := min(len(temporary), copies.MaxHashes/2)
-	s.Refusing = copies.HashSet{}.WithExact(slices.Values(slices.Concat(temporary[:half], refused, temporary[half:])))
-	s.Temporary = copies.HashSet{}.WithExact(slices.Values(itemHashes(r.Temporary)))
+	s.Missing = uint64(len(r.Missing))
+	s.Except = exceptionsOf(r)
 	if rp.repairs != nil {
 		if count, latest, at := rp.repairs(); count > 0 {
 			s.Repairs, s.Repaired, s.RepairedAt = count, latest.Bytes(), at.Unix()
@@ -95,23 +97,36 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 	return s
 }
 
-// inTurn returns the hashes of CIDs in an order that changes each hour. If a report has
-// no space for all hashes, each still gets its turn.
-func inTurn(cids []cid.Cid, now time.Time) []uint64 {
-	first := uint64(now.Unix()/3600) * 0x9e3779b97f4a7c15 // makes each hour begin far from the previous ones, so that every hash soon has its turn
-	hashes := itemHashes(cids)
-	slices.SortFunc(hashes, func(a, b uint64) int { return cmp.Compare(a-first, b-first) })
-	return hashes
-}
-
-// itemHashes returns the hashes of CIDs, sorted.
-func itemHashes(cids []cid.Cid) []uint64 {
-	hashes := make([]uint64, len(cids))
-	for i, c := range cids {
-		hashes[i] = copies.ItemHash(c.Hash())
+// exceptionsOf returns the pins that a status report names, each with its reason.
+func exceptionsOf(r pinset.HoldingReport) copies.Exceptions {
+	reasons := make(map[cid.Cid]copies.Reason, len(r.NotFound)+len(r.Refused))
+	for _, k := range r.NotFound {
+		reasons[k] = copies.NotFound
 	}
-	slices.Sort(hashes)
-	return hashes
+	for _, k := range r.Refused {
+		reasons[k] = copies.Refused
+	}
+
+	entries := make([]uint64, 0, len(r.Missing))
+	add := func(k cid.Cid, why copies.Reason) { entries = append(entries, why.Entry(copies.ItemHash(k.Hash()))) }
+	for _, k := range r.Missing {
+		add(k, cmp.Or(reasons[k], copies.Waiting))
+		delete(reasons, k)
+	}
+
+	// If a refused pin is not missing, this peer has what is assigned to it, and refuses only more.
+	for k, why := range reasons {
+		if why == copies.Refused {
+			add(k, copies.RefusedTemporary)
+		}
+	}
+	for _, k := range r.RefusedTemporary {
+		add(k, copies.RefusedTemporary)
+	}
+	for _, k := range r.Temporary {
+		add(k, copies.HeldTemporary)
+	}
+	return copies.NewExceptions(entries...)
 }
 
 // Health reports the members that cannot serve their copies, and if this peer cannot publish its status reports.

@@ -42,8 +42,8 @@ func NewCoverage(state State, store *Store, views *membership.Views) *Coverage {
 }
 
 // Counted returns the status report by which a member's copies count, or nil. This is its
-// latest report. But a report can arrive before the changes that it names, and cannot be
-// checked until they are here. The report before it then counts for up to maxReportLead.
+// latest report. But a report can arrive before the changes and the exceptions that it names, and
+// cannot be checked until they are here. The report before it then counts for up to maxReportLead.
 func (c *Coverage) Counted(id peer.ID) *StatusReport {
 	return c.store.counted(id, func(s *StatusReport) bool {
 		for author, p := range c.state.Vector() {
@@ -85,7 +85,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 				continue
 			}
 			held := false
-			if s := c.Counted(id); err == nil && s != nil && !s.NotHeld.Has(hash) && !c.store.Disputed(id, hash) && knows(s) && knowsPolicy(s) {
+			if s := c.Counted(id); err == nil && s != nil && !s.Except.Lacks(hash) && !c.store.Disputed(id, hash) && knows(s) && knowsPolicy(s) {
 				then := c.ByDigest(s.View)
 				held = then != nil && then.Holds(id, it)
 			}
@@ -100,7 +100,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 // report. If in doubt, it returns true, to avoid unnecessary temporary copies.
 func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool {
 	s, hash := c.Counted(by), ItemHash(p.CID.Hash())
-	if s == nil || s.NotHeld.Has(hash) || c.store.Disputed(by, hash) || !c.Knows(ctx, s, p.Key()) {
+	if s == nil || s.Except.Lacks(hash) || c.store.Disputed(by, hash) || !c.Knows(ctx, s, p.Key()) {
 		return false
 	}
 	view := c.ByDigest(s.View)
@@ -111,7 +111,13 @@ func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID)
 // Refuses reports whether a member certainly refuses to hold a pin.
 func (c *Coverage) Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool {
 	s := c.Counted(by)
-	return s != nil && s.Refusing.IsExact() && s.Refusing.Has(ItemHash(p.CID.Hash())) && !c.Covered(ctx, p, by)
+	return s != nil && s.Except.Refuses(ItemHash(p.CID.Hash())) && !c.Covered(ctx, p, by)
+}
+
+// HasNotFound reports whether a member has searched for the data of a CID in vain.
+func (c *Coverage) HasNotFound(k cid.Cid, id peer.ID) bool {
+	s := c.Counted(id)
+	return s != nil && s.Except.Has(ItemHash(k.Hash()), NotFound)
 }
 
 // Declined returns the members that refuse a permanent or temporary copy of a CID.
@@ -150,8 +156,9 @@ func (c *Coverage) knowledgeOfSize(ctx context.Context, p pinset.Pin) func(*Stat
 type Snapshot struct {
 	c       *Coverage
 	view    *allocation.View
-	members map[peer.ID]reporter
-	digest  [32]byte // of the state for which reporter.knowsAll is valid
+	counted map[peer.ID]*StatusReport
+	members map[peer.ID]reporter // those whose reports can show a copy
+	digest  [32]byte             // of the state for which reporter.knowsAll is valid
 }
 
 type reporter struct {
@@ -162,10 +169,11 @@ type reporter struct {
 
 // Snapshot returns a snapshot of all status reports, except those of the given members.
 func (c *Coverage) Snapshot(ctx context.Context, except map[peer.ID]bool) *Snapshot {
-	out := &Snapshot{c, c.View(), map[peer.ID]reporter{}, c.state.Summary().Digest}
+	out := &Snapshot{c, c.View(), map[peer.ID]*StatusReport{}, map[peer.ID]reporter{}, c.state.Summary().Digest}
 	vector, knowsPolicy := c.state.Vector(), c.knowledgeOfPolicy(ctx)
 	for _, m := range c.state.Authority().Members() {
 		s := c.Counted(m.Peer)
+		out.counted[m.Peer] = s
 		if s == nil || except[m.Peer] || !knowsPolicy(s) {
 			continue
 		}
@@ -191,7 +199,7 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 	var knows func(*StatusReport) bool
 	for _, id := range holders {
 		r, ok := s.members[id]
-		if !ok || r.NotHeld.Has(hash) || s.c.store.Disputed(id, hash) || r.view != s.view && !r.view.Holds(id, allocation.ItemOf(*p, 0)) {
+		if !ok || r.Except.Lacks(hash) || s.c.store.Disputed(id, hash) || r.view != s.view && !r.view.Holds(id, allocation.ItemOf(*p, 0)) {
 			return false
 		}
 		if r.knowsAll && unchanged {
@@ -208,6 +216,17 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 		}
 	}
 	return true
+}
+
+// Status returns whether a holder has a pin, as AllHold does, or has searched for it in vain.
+func (s *Snapshot) Status(ctx context.Context, p *pinset.Pin, holder peer.ID) (status pinset.Status) {
+	if s.AllHold(ctx, p, []peer.ID{holder}) {
+		return pinset.StatusPinned
+	}
+	if r := s.counted[holder]; r != nil && r.Except.Has(ItemHash(p.CID.Hash()), NotFound) {
+		return pinset.StatusWaiting
+	}
+	return status
 }
 
 // KnowledgeOf returns a function that tells whether the author of a status report knew a

@@ -109,8 +109,13 @@ func (h *history) add(ctx context.Context, id peer.ID, seq uint64, raw []byte) e
 	return nil
 }
 
-// Earlier returns the stored status reports of a member, oldest first.
+// Earlier returns the stored status reports of a member, oldest first. Of the exceptions that do
+// not fit into a report, only the newest set is known.
 func (s *Store) Earlier(ctx context.Context, id peer.ID) ([]Signed, error) {
+	s.mu.RLock()
+	newest := s.logs[id].newest
+	s.mu.RUnlock()
+
 	s.history.mu.Lock()
 	defer s.history.mu.Unlock()
 	var out []Signed
@@ -120,7 +125,7 @@ func (s *Store) Earlier(ctx context.Context, id peer.ID) ([]Signed, error) {
 			return nil, fmt.Errorf("read earlier status report: %w", err)
 		}
 		if r, err := OpenStatusReport(s.cluster, raw); err == nil {
-			out = append(out, Signed{r, raw})
+			out = append(out, Signed{withExceptions(r, newest), raw})
 		}
 	}
 	return out, nil

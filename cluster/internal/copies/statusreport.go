@@ -3,9 +3,9 @@
 //
 // Each member publishes signed status reports. A report means: "I know all changes in
 // Vector. Of the pins that the allocation under View assigns to me, I hold every one except
-// the pins in NotHeld." A report is therefore short even if the pinset is large. If a
-// member lacks too many pins to list them all, it lists ranges that include the missing
-// pins. It then claims to hold fewer pins than it does, but never more.
+// the pins in Except." A report is therefore short even if the pinset is large. If a
+// member lacks too many pins to list them all, the report contains the digest of the list,
+// and what has changed since the previous report.
 //
 // Each report contains the hash of the same member's previous report, and has a higher
 // sequence number. A member can therefore not change an earlier report without others
@@ -16,6 +16,7 @@ package copies
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -49,10 +50,8 @@ type StatusReport struct {
 	Shared        uint64        `cbor:"shared,omitempty"`   // bytes that Bytes and Trash count more than once, because versions share them
 	Overhead      uint64        `cbor:"over,omitempty"`     // disk space that the copies take in addition to their sizes, in bytes
 	Missing       uint64        `cbor:"missing,omitempty"`  // number of pins that are assigned to the author but not held by it
-	NotHeld       HashSet       `cbor:"-"`                  // the missing pins; if there are very many, ranges that include other pins too
+	Except        Exceptions    `cbor:"-"`                  // the missing pins, and the temporary copies that the author holds or refuses
 	Refused       uint64        `cbor:"refused,omitempty"`  // number of missing pins that the author refuses, for example for lack of space
-	Refusing      HashSet       `cbor:"-"`                  // pins that the author refuses to hold, either as an assigned member or in place of an offline one
-	Temporary     HashSet       `cbor:"-"`                  // pins that the author holds in place of offline members; incomplete if there are very many
 	CompleteSince time.Time     `cbor:"-"`                  // time since which the author has held all pins that are assigned to it, zero if any is missing now
 	DiskAway      bool          `cbor:"nodisk,omitempty"`   // whether the author's IPFS node or its disk does not work
 	Repairs       uint64        `cbor:"repairs,omitempty"`  // number of damaged copies that the author has ever repaired
@@ -61,19 +60,22 @@ type StatusReport struct {
 	Count         uint64        `cbor:"count,omitempty"`    // number of pins in the pinset; valid only if Digest is set
 	Digest        []byte        `cbor:"digest,omitempty"`   // digest of the author's pinset at the time of the report, 32 bytes, or nil
 	PrevHash      []byte        `cbor:"prev,omitempty"`     // hash of the author's previous status report, 32 bytes, or nil
+
+	// If Except does not fit into the report, it can be described by its difference to an earlier set.
+	base [32]byte // digest of that set, or zero
+	diff []byte
 }
 
 type statusReportRecord struct {
 	StatusReport
-	At      uint64        `cbor:"at"`
-	View    []byte        `cbor:"view"`
-	Vector  []vectorEntry `cbor:"vector"`
-	Bits    uint64        `cbor:"bits,omitempty"`
-	Except  []byte        `cbor:"except,omitempty"`
-	DBits   uint64        `cbor:"dbits,omitempty"`
-	Decline []byte        `cbor:"decline,omitempty"`
-	Stands  []byte        `cbor:"stands,omitempty"`
-	Since   uint64        `cbor:"since,omitempty"`
+	At     uint64        `cbor:"at"`
+	View   []byte        `cbor:"view"`
+	Vector []vectorEntry `cbor:"vector"`
+	Set    []byte        `cbor:"set,omitempty"`
+	Size   uint64        `cbor:"size,omitempty"`
+	Base   []byte        `cbor:"base,omitempty"`
+	Diff   []byte        `cbor:"diff,omitempty"`
+	Since  uint64        `cbor:"since,omitempty"`
 }
 
 type vectorEntry struct {
@@ -104,7 +106,7 @@ func (s *StatusReport) Used() uint64 {
 func (s *StatusReport) SameContent(o *StatusReport) bool {
 	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
 		s.Shared == o.Shared && s.Overhead == o.Overhead && s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
-		s.NotHeld.Equal(o.NotHeld) && s.Refusing.Equal(o.Refusing) && s.Temporary.Equal(o.Temporary) && s.DiskAway == o.DiskAway &&
+		s.Except.Equal(o.Except) && s.DiskAway == o.DiskAway &&
 		s.Repairs == o.Repairs && bytes.Equal(s.Repaired, o.Repaired)
 }
 
@@ -112,8 +114,17 @@ func (s *StatusReport) SameContent(o *StatusReport) bool {
 func (s *StatusReport) Seal(k identity.Key, c identity.ClusterID) ([]byte, error) {
 	r := statusReportRecord{
 		StatusReport: *s, At: toUnix(s.At), View: s.View[:], Since: toUnix(s.CompleteSince),
-		Bits: uint64(s.NotHeld.bits), Except: s.NotHeld.bytes(), DBits: uint64(s.Refusing.bits), Decline: s.Refusing.bytes(), Stands: s.Temporary.bytes(),
+		Size: s.Except.size,
 	}
+	if s.Except.size > 0 {
+		r.Set = s.Except.digest[:]
+	}
+	if s.Except.FitsInReport() {
+		r.Diff = s.Except.Bytes()
+	} else if s.base != ([32]byte{}) {
+		r.Base, r.Diff = s.base[:], s.diff
+	}
+
 	for _, id := range slices.Sorted(maps.Keys(s.Vector)) {
 		r.Vector = append(r.Vector, vectorEntry{[]byte(id), s.Vector[id].Seq, s.Vector[id].Sum})
 	}
@@ -177,19 +188,45 @@ func (r statusReportRecord) statusReport() (*StatusReport, error) {
 		s.Vector[peer.ID(last)] = pinset.DeltaSet{Seq: e.Seq, Sum: e.Sum}
 	}
 
-	var err error
-	if s.NotHeld, err = parseHashSet(r.Bits, r.Except); err != nil {
+	if err := r.readExceptions(s); err != nil {
 		return nil, fmt.Errorf("missing items: %w", err)
 	}
-	if s.Refusing, err = parseHashSet(r.DBits, r.Decline); err != nil {
-		return nil, fmt.Errorf("refused items: %w", err)
-	}
-	if len(r.Stands) > 0 {
-		if s.Temporary, err = parseHashSet(64, r.Stands); err != nil {
-			return nil, fmt.Errorf("temporary copies: %w", err)
-		}
-	}
 	return s, nil
+}
+
+func (r statusReportRecord) readExceptions(s *StatusReport) (err error) {
+	hasDigest := len(r.Set) == 32 && r.Size > 0 || len(r.Set) == 0 && r.Size == 0
+	if !hasDigest || len(r.Base) != 0 && len(r.Base) != 32 {
+		return errors.New("a digest has the wrong length")
+	}
+	if len(r.Diff) > maxDifference*EntryBytes {
+		return fmt.Errorf("the report lists more than %d", maxDifference)
+	}
+
+	s.Except.size = r.Size
+	copy(s.Except.digest[:], r.Set)
+	if s.Except.FitsInReport() {
+		s.Except, err = s.Except.Rebuild(Exceptions{}, r.Diff)
+		return err
+	}
+
+	copy(s.base[:], r.Base)
+	if s.base != ([32]byte{}) && len(r.Diff) > 0 {
+		s.diff = r.Diff
+	}
+	_, err = parseEntries(r.Diff)
+	return err
+}
+
+// describeChanges adds the difference to the author's previous set, if that is useful and short.
+func (s *StatusReport) describeChanges(previous Exceptions) {
+	s.base, s.diff = [32]byte{}, nil
+	if s.Except.FitsInReport() {
+		return
+	}
+	if diff := difference(previous.entries, s.Except.entries); len(diff) > 0 && len(diff) <= maxDifference {
+		s.base, s.diff = previous.digest, EncodeEntries(diff)
+	}
 }
 
 func toUnix(t time.Time) uint64 {

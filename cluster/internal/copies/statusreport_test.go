@@ -7,8 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"iter"
-	"math/rand"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,20 +31,21 @@ func full(c *identitytest.Cluster) StatusReport {
 	return StatusReport{
 		Author: c.ID(1), Seq: 7, At: identitytest.Start(), View: [32]byte{1, 2, 3},
 		Vector: pinset.Vector{c.ID(0): {Seq: 12}, c.ID(1): {Seq: 3}, c.ID(2): {Seq: 1 << 40}},
-		Items:  1200, Bytes: 6e11, Missing: 2, NotHeld: NewHashSet(slices.Values([]uint64{9, 1 << 63})),
+		Items:  1200, Bytes: 6e11, Missing: 2, Except: NewExceptions(NotFound.Entry(8), Waiting.Entry(1<<63)),
 		CompleteSince: identitytest.Start().Add(-time.Hour), Count: 4000, Digest: bytes.Repeat([]byte{4}, 32),
 	}
 }
 
-var equal = cmp.AllowUnexported(HashSet{})
+var equal = cmp.AllowUnexported(Exceptions{}, StatusReport{})
 
 func TestStatusReportEncodingIsStable(t *testing.T) {
 	c := identitytest.New(t, 3)
 	for name, s := range map[string]StatusReport{
 		"full":     full(c),
 		"chained":  {Author: c.ID(1), Seq: 2, At: identitytest.Start(), Vector: pinset.Vector{}, Refused: 3, PrevHash: bytes.Repeat([]byte{5}, 32)},
-		"tight":    {Author: c.ID(1), Seq: 3, At: identitytest.Start(), Vector: pinset.Vector{}, Refusing: NewHashSet(slices.Values([]uint64{7}))},
-		"standing": {Author: c.ID(1), Seq: 4, At: identitytest.Start(), Vector: pinset.Vector{}, Temporary: NewHashSet(slices.Values([]uint64{3, 8}))},
+		"tight":    {Author: c.ID(1), Seq: 3, At: identitytest.Start(), Vector: pinset.Vector{}, Except: NewExceptions(RefusedTemporary.Entry(8))},
+		"large":    {Author: c.ID(1), Seq: 5, At: identitytest.Start(), Vector: pinset.Vector{}, Except: Exceptions{digest: [32]byte{6}, size: 20_000}, base: [32]byte{7}, diff: EncodeEntries([]uint64{8})},
+		"standing": {Author: c.ID(1), Seq: 4, At: identitytest.Start(), Vector: pinset.Vector{}, Except: NewExceptions(HeldTemporary.Entry(8), HeldTemporary.Entry(16))},
 		"empty":    {Author: c.ID(1), Seq: 1, At: identitytest.Start(), Vector: pinset.Vector{}},
 	} {
 		raw, err := s.Seal(c.Keys[1], c.Founding.ID())
@@ -78,28 +77,26 @@ func TestStatusReportEncodingIsStable(t *testing.T) {
 
 func TestInvalidStatusReportsAreRefused(t *testing.T) {
 	c := identitytest.New(t, 3)
+	digest := bytes.Repeat([]byte{1}, 32)
 	good := statusReportRecord{StatusReport: StatusReport{Seq: 1}, View: make([]byte, 32)}
 	for name, change := range map[string]func(*statusReportRecord){
-		"nothing wrong":            func(*statusReportRecord) {},
-		"no seq":                   func(r *statusReportRecord) { r.Seq = 0 },
-		"short view":               func(r *statusReportRecord) { r.View = r.View[1:] },
-		"short digest":             func(r *statusReportRecord) { r.Digest = []byte{1} },
-		"a time after 9999":        func(r *statusReportRecord) { r.At = maxUnix + 1 },
-		"an author twice":          func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("a"), 1, 0}, {[]byte("a"), 2, 0}} },
-		"authors unsorted":         func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("b"), 1, 0}, {[]byte("a"), 2, 0}} },
-		"65 bits":                  func(r *statusReportRecord) { r.Bits, r.Except = 65, make([]byte, 8) },
-		"a first one after one":    func(r *statusReportRecord) { r.PrevHash = make([]byte, 32) },
-		"a short hash":             func(r *statusReportRecord) { r.Seq, r.PrevHash = 2, []byte{1} },
-		"bits of nothing":          func(r *statusReportRecord) { r.Bits = 8 },
-		"exceptions cut":           func(r *statusReportRecord) { r.Bits, r.Except = 64, make([]byte, 9) },
-		"too many exceptions":      func(r *statusReportRecord) { r.Bits, r.Except = 64, make([]byte, 8*(MaxHashes+1)) },
-		"exceptions too long":      func(r *statusReportRecord) { r.Bits, r.Except = 8, []byte{1, 0, 0, 0, 0, 0, 0, 1} },
-		"held for others cut":      func(r *statusReportRecord) { r.Stands = make([]byte, 9) },
-		"held for others unsorted": func(r *statusReportRecord) { r.Stands = []byte{2, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0} },
-		"declined cut":             func(r *statusReportRecord) { r.DBits, r.Decline = 64, make([]byte, 9) },
-		"exceptions unsorted": func(r *statusReportRecord) {
-			r.Bits, r.Except = 8, []byte{2, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0}
-		},
+		"nothing wrong":         func(*statusReportRecord) {},
+		"no seq":                func(r *statusReportRecord) { r.Seq = 0 },
+		"short view":            func(r *statusReportRecord) { r.View = r.View[1:] },
+		"short digest":          func(r *statusReportRecord) { r.Digest = []byte{1} },
+		"a time after 9999":     func(r *statusReportRecord) { r.At = maxUnix + 1 },
+		"an author twice":       func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("a"), 1, 0}, {[]byte("a"), 2, 0}} },
+		"authors unsorted":      func(r *statusReportRecord) { r.Vector = []vectorEntry{{[]byte("b"), 1, 0}, {[]byte("a"), 2, 0}} },
+		"a first one after one": func(r *statusReportRecord) { r.PrevHash = make([]byte, 32) },
+		"a short hash":          func(r *statusReportRecord) { r.Seq, r.PrevHash = 2, []byte{1} },
+		"a size without a set":  func(r *statusReportRecord) { r.Size = 1000 },
+		"a set without a size":  func(r *statusReportRecord) { r.Set = digest },
+		"a short base":          func(r *statusReportRecord) { r.Set, r.Size, r.Base = digest, 1000, []byte{1} },
+		"a small set left out":  func(r *statusReportRecord) { r.Set, r.Size = digest, 1 },
+		"another small set":     func(r *statusReportRecord) { r.Set, r.Size, r.Diff = digest, 1, make([]byte, 8) },
+		"difference cut":        func(r *statusReportRecord) { r.Set, r.Size, r.Diff = digest, 1000, make([]byte, 9) },
+		"difference too long":   func(r *statusReportRecord) { r.Set, r.Size, r.Diff = digest, 1000, waiting(0, maxDifference+1).Bytes() },
+		"difference unsorted":   func(r *statusReportRecord) { r.Set, r.Size, r.Diff = digest, 1000, EncodeEntries([]uint64{16, 8}) },
 	} {
 		r := good
 		change(&r)
@@ -138,99 +135,13 @@ func TestStatusReportOfNewerVersion(t *testing.T) {
 	}
 }
 
-// Up to the limit it contains no others.
-func TestHashSetContainsAllItsHashes(t *testing.T) {
-	for _, n := range []int{0, 1, 2, 100, MaxHashes - 1, MaxHashes, MaxHashes + 1, 3 * MaxHashes, 50000, 200000} {
-		rnd := rand.New(rand.NewSource(int64(n)))
-		in := map[uint64]bool{}
-		var all []uint64
-		for range n {
-			h := rnd.Uint64()
-			in[h] = true
-			all = append(all, h)
-		}
-
-		x := NewHashSet(slices.Values(append(all, all[:n/3]...)))
-		for h := range in {
-			if !x.Has(h) {
-				t.Fatalf("%d: %x is not excepted", n, h)
-			}
-		}
-
-		if len(x.prefixes) > MaxHashes {
-			t.Fatalf("%d: %d prefixes", n, len(x.prefixes))
-		}
-		wrong := 0
-		for range 20000 {
-			if h := rnd.Uint64(); x.Has(h) && !in[h] {
-				wrong++
-			}
-		}
-
-		if n <= MaxHashes && wrong > 0 {
-			t.Errorf("%d: %d others are excepted", n, wrong)
-		}
-		again, err := parseHashSet(uint64(x.bits), x.bytes())
-		if err != nil || !again.Equal(x) {
-			t.Errorf("%d: %v", n, err)
-		}
-	}
-}
-
-func TestWithExactAddsWhatFits(t *testing.T) {
-	upTo := func(from, n uint64) iter.Seq[uint64] {
-		return func(yield func(uint64) bool) {
-			for i := range n {
-				if !yield((from + i) << 20) {
-					return
-				}
-			}
-		}
-	}
-
-	for _, tc := range []struct {
-		name         string
-		must, beside uint64
-		ranges       bool
-		left         uint64 // of beside, how many are named
-	}{
-		{"none", 0, 0, false, 0},
-		{"only others", 0, 10, false, 10},
-		{"both", 10, 10, false, 10},
-		{"more than fit", 10, MaxHashes, false, MaxHashes - 10},
-		{"ranges leave no room", MaxHashes + 1, 10, true, 0},
-	} {
-		x := NewHashSet(upTo(1, tc.must)).WithExact(upTo(1<<30, tc.beside))
-		for h := range upTo(1, tc.must) {
-			if !x.Has(h) {
-				t.Fatalf("%s: %x is not named", tc.name, h)
-			}
-		}
-
-		left := uint64(0)
-		for h := range upTo(1<<30, tc.beside) {
-			if x.Has(h) {
-				left++
-			}
-		}
-
-		if left != tc.left || x.IsExact() == tc.ranges || len(x.prefixes) > MaxHashes {
-			t.Errorf("%s: %d of %d are named, exact %v, %d in all", tc.name, left, tc.beside, x.IsExact(), len(x.prefixes))
-		}
-		again, err := parseHashSet(uint64(x.bits), x.bytes())
-		if err != nil || !again.Equal(x) {
-			t.Errorf("%s: %v", tc.name, err)
-		}
-	}
-}
-
 func store() ds.Datastore { return dssync.MutexWrap(ds.NewMapDatastore()) }
 
 func open(t *testing.T, c *identitytest.Cluster, i int, s ds.Datastore, members ...int) *Store {
 	t.Helper()
 	b, err := OpenStore(context.Background(), s, c.Keys[i], c.Founding.ID(), func(id peer.ID) bool {
 		return slices.ContainsFunc(members, func(j int) bool { return c.ID(j) == id })
-	})
+	}, func() uint64 { return 0 })
 	if err != nil {
 		t.Fatal(err)
 	}

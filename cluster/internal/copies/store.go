@@ -3,11 +3,8 @@ package copies
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"sync"
 	"time"
@@ -15,38 +12,42 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // Store keeps the latest status report of each member, and some earlier ones.
 type Store struct {
-	key      identity.Key
-	cluster  identity.ClusterID
-	data     ds.Datastore
-	history  *history
-	isMember func(peer.ID) bool
+	key       identity.Key
+	cluster   identity.ClusterID
+	data      ds.Datastore
+	history   *history
+	isMember  func(peer.ID) bool
+	countPins func() uint64
+
+	incomplete chan struct{} // signals that a report has arrived whose exceptions are not known
 
 	signing sync.Mutex // held while this peer signs and stores a status report
 
 	mu             sync.RWMutex
 	latest         map[peer.ID]Signed
-	refusing       map[peer.ID]HashSet // pins that each member refuses, according to its latest status report; contains only members that refuse pins
-	temporary      map[peer.ID]HashSet // pins that each member holds in place of offline members; contains only members with such pins
-	refusalVersion uint64              // increases each time that a member starts or stops refusing a pin
-	lost           Signed              // this peer's newest status report, if it came back from another member because this store had lost it
+	logs           map[peer.ID]exceptionLog
+	refusing       map[peer.ID]Exceptions // pins that each member refuses, according to its newest known set; contains only members that refuse pins
+	temporary      map[peer.ID]Exceptions // pins that each member holds in place of offline members; contains only members with such pins
+	refusalVersion uint64                 // increases each time that a member starts or stops refusing a pin
+	lost           Signed                 // this peer's newest status report, if it came back from another member because this store had lost it
 	replaced       map[peer.ID]replacedReport
 	disputed       map[heldBy]bool
 }
 
-// replacedReport is a report that counts while a newer one names unknown changes.
+// replacedReport is a report that counts while a newer one names unknown changes or exceptions.
 type replacedReport struct {
 	*StatusReport
 	until time.Time
 }
 
-// maxReportLead is how long a report may wait for the changes that it names.
+// maxReportLead is how long a report may wait for the changes and the exceptions that it names.
 const maxReportLead = time.Minute
 
 // Signed is a status report together with its signed encoding. Both are nil if the member
@@ -69,9 +70,13 @@ func statusReportKey(id peer.ID) ds.Key { return ds.RawKey(statusReportPrefix + 
 
 // OpenStore reads the stored reports. It skips damaged ones, because there will be new
 // ones.
-func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identity.ClusterID, isMember func(peer.ID) bool) (*Store, error) {
-	s := &Store{key: k, cluster: c, data: data, isMember: isMember, latest: map[peer.ID]Signed{}, replaced: map[peer.ID]replacedReport{}, refusing: map[peer.ID]HashSet{}, temporary: map[peer.ID]HashSet{}}
-	s.disputed = map[heldBy]bool{}
+func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identity.ClusterID, isMember func(peer.ID) bool, countPins func() uint64) (*Store, error) {
+	s := &Store{
+		key: k, cluster: c, data: data, isMember: isMember, countPins: countPins, incomplete: make(chan struct{}, 1),
+		latest: map[peer.ID]Signed{}, replaced: map[peer.ID]replacedReport{}, logs: map[peer.ID]exceptionLog{},
+		refusing: map[peer.ID]Exceptions{}, temporary: map[peer.ID]Exceptions{}, disputed: map[heldBy]bool{},
+	}
+
 	var err error
 	if s.history, err = openHistory(ctx, data); err != nil {
 		return nil, err
@@ -88,6 +93,7 @@ func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identit
 			return nil, fmt.Errorf("read status reports: %w", row.Error)
 		}
 		if x, err := OpenStatusReport(c, row.Value); err == nil && statusReportKey(x.Author).String() == row.Key {
+			s.loadExceptions(ctx, x.Author)
 			s.setLatest(Signed{x, row.Value})
 		}
 	}
@@ -96,19 +102,37 @@ func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identit
 
 // setLatest replaces a member's latest status report in memory. s.mu must be held.
 func (s *Store) setLatest(x Signed) {
-	s.latest[x.Author] = x
-	s.temporary[x.Author] = x.Temporary
-	if x.Temporary.bits == 0 {
-		delete(s.temporary, x.Author)
-	}
-	if x.Refusing.Equal(s.refusing[x.Author]) {
-		return
+	known := s.logs[x.Author].newest
+	if !s.isOversized(x.Except) {
+		x.StatusReport = withExceptions(x.StatusReport, known)
 	}
 
-	s.refusalVersion++
-	s.refusing[x.Author] = x.Refusing
-	if x.Refusing.bits == 0 {
-		delete(s.refusing, x.Author)
+	s.latest[x.Author] = x
+	if !x.Except.IsKnown() {
+		wait.Signal(s.incomplete)
+	} else if x.Except.digest != known.digest {
+		s.setExceptions(x.Author, x.Except)
+	}
+}
+
+// setExceptions replaces a member's newest known set. s.mu must be held.
+func (s *Store) setExceptions(id peer.ID, x Exceptions) {
+	log := s.logs[id]
+	log.add(x)
+	s.logs[id] = log
+
+	s.temporary[id] = x.only(HeldTemporary)
+	if s.temporary[id].size == 0 {
+		delete(s.temporary, id)
+	}
+
+	refusing := x.only(Refused, RefusedTemporary)
+	if !refusing.Equal(s.refusing[id]) {
+		s.refusalVersion++
+	}
+	s.refusing[id] = refusing
+	if refusing.size == 0 {
+		delete(s.refusing, id)
 	}
 }
 
@@ -136,7 +160,7 @@ func (s *Store) Latest(id peer.ID) *StatusReport {
 }
 
 // counted returns a member's latest report, or the one that it has recently replaced if the
-// latest one is ahead of this peer.
+// latest one is ahead of this peer, or if its exceptions are not known.
 func (s *Store) counted(id peer.ID, isAhead func(*StatusReport) bool) *StatusReport {
 	latest := s.Latest(id)
 	s.mu.RLock()
@@ -145,7 +169,7 @@ func (s *Store) counted(id peer.ID, isAhead func(*StatusReport) bool) *StatusRep
 	if !waits || latest == nil {
 		return latest
 	}
-	if time.Now().Before(old.until) && isAhead(latest) {
+	if time.Now().Before(old.until) && (!latest.Except.IsKnown() || isAhead(latest)) {
 		return old.StatusReport
 	}
 
@@ -191,10 +215,7 @@ func (s *Store) Accept(ctx context.Context, raw []byte) (isNew bool, err error) 
 	}
 
 	if isNew = x.Seq > s.latest[x.Author].seq(); isNew {
-		if old := s.latest[x.Author].StatusReport; old != nil && !time.Now().Before(s.replaced[x.Author].until) {
-			s.replaced[x.Author] = replacedReport{old, time.Now().Add(maxReportLead)}
-		}
-		s.setLatest(Signed{x, raw})
+		s.replaceLatest(Signed{x, raw})
 	}
 
 	s.mu.Unlock()
@@ -209,6 +230,21 @@ func (s *Store) Accept(ctx context.Context, raw []byte) (isNew bool, err error) 
 	return isNew, nil
 }
 
+// replaceLatest is like setLatest, but lets the previous report count for a while. s.mu must be held.
+func (s *Store) replaceLatest(x Signed) {
+	old := s.latest[x.Author].StatusReport
+	s.setLatest(x)
+	if old == nil {
+		return
+	}
+
+	waitsAlready := time.Now().Before(s.replaced[x.Author].until)
+	beginsToLackSet := old.Except.IsKnown() && !s.latest[x.Author].Except.IsKnown()
+	if !waitsAlready || beginsToLackSet {
+		s.replaced[x.Author] = replacedReport{old, time.Now().Add(maxReportLead)}
+	}
+}
+
 // Sign signs a status report of this peer, and stores it on disk. If only the history of
 // reports cannot be written (see Earlier), Sign returns the signed report together with
 // the error.
@@ -216,7 +252,7 @@ func (s *Store) Sign(ctx context.Context, x StatusReport) ([]byte, error) {
 	s.signing.Lock()
 	defer s.signing.Unlock()
 	s.mu.RLock()
-	previous := s.latest[s.key.ID()]
+	previous, known := s.latest[s.key.ID()], s.logs[s.key.ID()].newest
 	if s.lost.seq() > previous.seq() {
 		previous = s.lost
 	}
@@ -228,6 +264,7 @@ func (s *Store) Sign(ctx context.Context, x StatusReport) ([]byte, error) {
 		x.PrevHash = hash[:]
 	}
 
+	x.describeChanges(known)
 	raw, err := x.Seal(s.key, s.cluster)
 	if err != nil {
 		return nil, err
@@ -253,16 +290,26 @@ func (s *Store) IsBehind() bool {
 }
 
 // Refusing returns the members that refuse to hold a pin, sorted by id.
-func (s *Store) Refusing(hash uint64) []peer.ID { return s.membersWith(s.refusing, hash) }
+func (s *Store) Refusing(hash uint64) []peer.ID {
+	return s.membersWith(s.refusing, func(_ peer.ID, x Exceptions) bool { return x.Refuses(hash) })
+}
 
 // TemporaryHolders returns the members that hold a temporary copy of a pin, sorted by id.
-func (s *Store) TemporaryHolders(hash uint64) []peer.ID { return s.membersWith(s.temporary, hash) }
+func (s *Store) TemporaryHolders(hash uint64) []peer.ID {
+	return s.membersWith(s.temporary, func(id peer.ID, x Exceptions) bool { return x.Has(hash, HeldTemporary) && s.setCounts(id) })
+}
 
-func (s *Store) membersWith(sets map[peer.ID]HashSet, hash uint64) (out []peer.ID) {
+// setCounts reports whether a member's newest known set belongs to a report that counts. s.mu must be held.
+func (s *Store) setCounts(id peer.ID) bool {
+	old := s.replaced[id]
+	return s.latest[id].Except.IsKnown() || time.Now().Before(old.until) && old.Except.IsKnown()
+}
+
+func (s *Store) membersWith(sets map[peer.ID]Exceptions, matches func(peer.ID, Exceptions) bool) (out []peer.ID) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for id, x := range sets {
-		if x.Has(hash) && s.isMember(id) {
+		if matches(id, x) && s.isMember(id) {
 			out = append(out, id)
 		}
 	}
@@ -276,113 +323,4 @@ func (s *Store) RefusalVersion() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.refusalVersion
-}
-
-// MaxHashes is the maximum number of hashes in a HashSet.
-const MaxHashes = 4096
-
-// ItemHash returns the short hash of a CID in a HashSet. Different CIDs can share a hash.
-func ItemHash(h multihash.Multihash) uint64 {
-	sum := sha256.Sum256(append([]byte("pinfold/exception/1"), h...))
-	return binary.BigEndian.Uint64(sum[:])
-}
-
-// HashSet is a compact set of CID hashes. A large set can also match hashes that were
-// never added.
-type HashSet struct {
-	bits     uint // number of bits that the set keeps of each hash; 64 for complete hashes, 0 for an empty set
-	prefixes []uint64
-}
-
-// NewHashSet returns a set that contains all of the given hashes.
-func NewHashSet(hashes iter.Seq[uint64]) HashSet {
-	x := HashSet{bits: 64}
-	shrink := func() {
-		slices.Sort(x.prefixes)
-		x.prefixes = slices.Compact(x.prefixes)
-		for len(x.prefixes) > MaxHashes {
-			x.bits--
-			for i := range x.prefixes {
-				x.prefixes[i] &= x.mask()
-			}
-			x.prefixes = slices.Compact(x.prefixes)
-		}
-	}
-
-	for h := range hashes {
-		if x.prefixes = append(x.prefixes, h&x.mask()); len(x.prefixes) >= 4*MaxHashes {
-			shrink()
-		}
-	}
-
-	shrink()
-	if len(x.prefixes) == 0 {
-		return HashSet{}
-	}
-	return x
-}
-
-// WithExact returns a copy of the set with the given hashes added, up to MaxHashes.
-func (x HashSet) WithExact(hashes iter.Seq[uint64]) HashSet {
-	if !x.IsExact() {
-		return x
-	}
-	out := slices.Clone(x.prefixes)
-	for h := range hashes {
-		if len(out) >= MaxHashes {
-			break
-		}
-		if !x.Has(h) {
-			out = append(out, h)
-		}
-	}
-
-	if len(out) == 0 {
-		return HashSet{}
-	}
-	slices.Sort(out)
-	return HashSet{bits: 64, prefixes: slices.Compact(out)}
-}
-
-func (x HashSet) mask() uint64 { return ^uint64(0) << (64 - x.bits) }
-
-// Has reports whether the set contains the hash of a CID.
-func (x HashSet) Has(hash uint64) bool {
-	if x.bits == 0 {
-		return false
-	}
-	_, found := slices.BinarySearch(x.prefixes, hash&x.mask())
-	return found
-}
-
-// IsExact reports whether the set contains complete hashes. A large set contains only the
-// first bits of each.
-func (x HashSet) IsExact() bool { return x.bits == 0 || x.bits == 64 }
-
-// Equal reports whether two sets contain the same hashes.
-func (x HashSet) Equal(y HashSet) bool {
-	return x.bits == y.bits && slices.Equal(x.prefixes, y.prefixes)
-}
-
-func (x HashSet) bytes() []byte {
-	b := make([]byte, 0, 8*len(x.prefixes))
-	for _, p := range x.prefixes {
-		b = binary.BigEndian.AppendUint64(b, p)
-	}
-	return b
-}
-
-func parseHashSet(bits uint64, b []byte) (HashSet, error) {
-	if bits > 64 || len(b)%8 != 0 || len(b) > 8*MaxHashes || (bits == 0) != (len(b) == 0) {
-		return HashSet{}, fmt.Errorf("the list of CID hashes has an invalid length of %d bytes", len(b))
-	}
-	x := HashSet{bits: uint(bits)}
-	for i := 0; i < len(b); i += 8 {
-		p := binary.BigEndian.Uint64(b[i:])
-		if p&^x.mask() != 0 || i > 0 && p <= x.prefixes[len(x.prefixes)-1] {
-			return HashSet{}, fmt.Errorf("the CID hashes are not sorted, or longer than %d bits", bits)
-		}
-		x.prefixes = append(x.prefixes, p)
-	}
-	return x, nil
 }
