@@ -178,6 +178,10 @@ func (c *computer) checkDeletion(f *file, need int) {
 
 // checkFetch checks that a new copy fits into what the member lends.
 func (c *computer) checkFetch(k cid.Cid) {
+	if c.w.skipsFetchChecks {
+		return
+	}
+
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	c.notePart(k)

@@ -44,6 +44,8 @@ type world struct {
 	began   time.Time
 	hosts   int
 
+	skipsFetchChecks bool // for scenarios with many pins, because each check reads all that a node stores
+
 	mu        sync.Mutex // guards the following fields, and the maps and flags of members and computers
 	members   []*member
 	computers []*computer // one for each member, and then the twins

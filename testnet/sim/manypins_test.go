@@ -61,6 +61,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 	const old, half = 200, 10_100
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
+		w.skipsFetchChecks = true
 		defer w.end()
 		for range 3 {
 			w.join(1 << 30)
