@@ -44,6 +44,15 @@ func (sv *Surveyor) Tally(ctx context.Context, s *Survey) Overview {
 	return sv.tally(s, sv.listedItems(ctx, s, time.Hour)).Overview
 }
 
+// TallyOfReports is like Tally, but does not ask the members what they are fetching.
+func (sv *Surveyor) TallyOfReports(s *Survey) Overview {
+	listed, now := map[cid.Cid]Item{}, sv.circumstances(s.basis.offline)
+	for k, it := range s.listed {
+		listed[k] = it.item(now, nil)
+	}
+	return sv.tally(s, listed).Overview
+}
+
 func (sv *Surveyor) FirstPage(q ItemQuery, s *Survey) (ItemPage, []cid.Cid, bool) {
 	page, keys, ok := sv.firstPage(q, s, nil)
 	return page, cidsOf(keys), ok

@@ -202,7 +202,7 @@ func BenchmarkHalfMissing(b *testing.B) {
 	}
 	b.ReportMetric((liveBytes()-before)/1e6, "MB-kept")
 
-	o := c.Tally(b.Context(), c.StoredSurvey().Load())
+	o := c.TallyOfReports(c.StoredSurvey().Load())
 	if o.Counts[overview.ItemSafe] != *manyPins/2 || o.Counts[overview.ItemFailed] != *manyPins/2 {
 		b.Errorf("the counts are %v", o.Counts)
 	}
