@@ -40,3 +40,19 @@ func isCommand(commands []*cli.Command, flags []cli.Flag, words []string) bool {
 	}
 	return len(commands) == 0 // an argument
 }
+
+func TestCommandsInHintsKeepTheDirectory(t *testing.T) {
+	dir := t.TempDir()
+	var out strings.Builder
+	Run(t.Context(), []string{"pinfold", "--dir", dir, "queue", "pause", "soon"}, Streams{Out: &out, Err: &out})
+	contains(t, "hint", out.String(), "hint: pinfold --dir "+dir+" queue pause 2h")
+}
+
+func TestQueueExplainsAStoppedNodeOnce(t *testing.T) {
+	item := pinset.QueueItem{Status: pinset.StatusUnexpected.String(), Error: nodeDown + ": refused"}
+	var out strings.Builder
+	printQueue(&out, pinset.Queue{Running: []pinset.QueueItem{item, item}}, func(pinset.QueueItem) string { return "x" }, true)
+	if text := out.String(); strings.Count(text, "refused") != 1 || strings.Count(text, "unavailable") != 2 {
+		t.Error(text)
+	}
+}

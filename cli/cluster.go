@@ -220,12 +220,13 @@ func printOnline(w io.Writer, dir datadir.Dir, g daemon.StartInfo, first, verbos
 	fmt.Fprintln(w)
 }
 
-// noteCluster remembers the beginning of commands for the cluster in --cluster; see inCluster.
+// noteCluster remembers the beginning of commands for the peer in --dir and --cluster; see inCluster.
 func noteCluster(c *cli.Context) {
-	if name := clusterOption(c); name != os.Getenv(clusterEnv) {
-		if dir, err := directory(c); err == nil {
-			c.App.Metadata = map[string]any{"program": dir.Program()}
-		}
+	if clusterOption(c) == os.Getenv(clusterEnv) && c.String("dir") == os.Getenv("PINFOLD_PATH") {
+		return
+	}
+	if dir, err := directory(c); err == nil {
+		c.App.Metadata = map[string]any{"program": dir.Program(), "home": dir.Home().Command()}
 	}
 }
 
@@ -251,15 +252,18 @@ func adviceInCluster(a *cli.App, todo pinset.Todo) string {
 
 var commandInHint = regexp.MustCompile(`\bpinfold (cluster secret|[a-z]+)`)
 
-// inCluster adds the user's --cluster to the commands in a hint or in advice. Without it, they
+// inCluster adds the user's --dir and --cluster to the commands in a hint or in advice. Without it, they
 // would change the default cluster.
 func inCluster(a *cli.App, hint string) string {
 	program, selected := a.Metadata["program"].(string)
 	return commandInHint.ReplaceAllStringFunc(hint, func(found string) string {
 		name := strings.TrimPrefix(found, "pinfold ")
 		command, _, _ := strings.Cut(name, " ")
-		if !selected || name == "cluster" || name == "join" || findCommand(a.Commands, command) == nil {
+		if !selected || findCommand(a.Commands, command) == nil {
 			return found
+		}
+		if name == "cluster" || name == "join" { // these are about the computer, not about one of its clusters
+			return fmt.Sprint(a.Metadata["home"], " ", name)
 		}
 		return program + " " + name
 	})

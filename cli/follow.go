@@ -144,7 +144,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		has += "\nit does not keep hard links, extended attributes or owners"
 	}
 
-	text := fmt.Sprintf("following %q: %s\nnext: pinfold follow ls", s.Name, has)
+	text := fmt.Sprintf("following %q: %s\nnext: %s", s.Name, has, inCluster(c.App, "pinfold follow ls"))
 	if r.Once {
 		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
 	}
@@ -249,7 +249,7 @@ func followRemove(c *cli.Context, running *client.Client) error {
 
 func printSources(c *cli.Context, sources []follow.Source) {
 	if len(sources) == 0 {
-		fmt.Fprintln(c.App.Writer, "the cluster follows nothing\nnext: pinfold follow add --help")
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "the cluster follows nothing\nnext: pinfold follow add --help"))
 		return
 	}
 

@@ -134,7 +134,7 @@ func printHealthErrors(c *cli.Context, running *client.Client) {
 	for _, f := range findings {
 		looksWell := f.Code == history.MassRemovalCode || follow.IsAlarm(f) // the pins that are left can have all their copies
 		if f.Severity == health.Error || looksWell {
-			fmt.Fprintln(c.App.Writer, wrap(string(f.Severity)+": "+f.Title+" (see `pinfold health`)", 2))
+			fmt.Fprintln(c.App.Writer, wrap(string(f.Severity)+": "+f.Title+inCluster(c.App, " (see `pinfold health`)"), 2))
 		}
 	}
 }

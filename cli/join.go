@@ -95,7 +95,7 @@ func join(c *cli.Context, invite string) error {
 
 	next := "the peer is restarting\nnext: " + dir.Program() + " status"
 	if !joined.Restarts && c.String("api") != "" {
-		next = "next: pinfold cluster ls"
+		next = "next: " + dir.Home().Command() + " cluster ls"
 	} else if !joined.Restarts {
 		if next, err = startCluster(c, dir, "status"); err != nil {
 			return err

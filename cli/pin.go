@@ -346,7 +346,7 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 		if strings.HasPrefix(c.String("wait"), "pinned") {
 			state = "pinned"
 		}
-		fmt.Fprintf(c.App.Writer, "%s %s\n%snext: pinfold status %[2]s\n", state, p.Pin.CID, note)
+		fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %[2]s\n", state, p.Pin.CID, note, inCluster(c.App, "pinfold status"))
 	}
 	return rename(c, running, older)
 }

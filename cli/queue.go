@@ -234,15 +234,16 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 		}
 
 		name := oneLine(cmp.Or(names(item), shortCID(item.CID)))
-		cells := []string{name, item.Status, size(item.Bytes), size(item.Size), speed, left, note}
+		cells := []string{name, copyState(item.Status, item.Error), size(item.Bytes), size(item.Size), speed, left, note}
 		if wide {
 			cells = append([]string{item.CID, item.Owner, item.Priority}, cells...)
 		}
 		t.Row(cells...)
 	}
 
+	said := nodeErrors{}
 	for _, item := range q.Running {
-		row(item, item.Error)
+		row(item, said.once(item.Error))
 	}
 	for _, item := range q.Ready {
 		row(item, item.Lane)
@@ -254,7 +255,7 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 			note = "temporary copy, next check " + next(item.Retry, now)
 		}
 		if item.Error != "" {
-			note = item.Error + "; " + note
+			note = said.once(item.Error) + "; " + note
 		}
 		row(item, note)
 	}

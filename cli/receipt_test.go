@@ -39,7 +39,7 @@ func TestVerifyReceiptWithoutADaemon(t *testing.T) {
 		{"with a further key", strings.Replace(string(whole), `"members": 2`, `"approved": true, "members": 2`, 1), 1, []string{"NOT VALID"}},
 		{"page of a report", string(report), 0, []string{"any 1 member may be lost", "never", "damaged at peer", "fingerprint"}},
 		{"changed page", strings.Replace(string(report), "never", "today", 1), 1, []string{"NOT VALID: somebody has changed the report after it was signed"}},
-		{"cut", string(whole[:len(whole)/2]), 2, []string{"hint: create one with: pinfold audit receipt CID"}},
+		{"cut", string(whole[:len(whole)/2]), 2, []string{"hint: create one with: pinfold --dir ", " audit receipt CID"}},
 		{"something else", "{}", 2, []string{"format"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

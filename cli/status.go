@@ -100,6 +100,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
 	}
 
+	said := nodeErrors{}
 	pins, err := forEach(list, func(sum pinset.Summary) error {
 		if sum.IsPlaceholder() {
 			unfinished++
@@ -112,10 +113,16 @@ func statusAll(c *cli.Context, running *client.Client) error {
 			unreachable++
 			listed = unreachable <= shortListed
 		}
-		if everything || listed {
-			return printSummary(c, sum)
+		if !everything && !listed {
+			return nil
 		}
-		return nil
+
+		if !c.Bool("json") {
+			for i, h := range sum.Holdings {
+				sum.Holdings[i].Error = said.once(h.Error)
+			}
+		}
+		return printSummary(c, sum)
 	})
 	if err != nil || c.Bool("json") {
 		return err
@@ -142,9 +149,13 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	mayHaveEnough := result.overview.State != overview.SafetyUnknown && result.overview.State != overview.SafetyLost
 	switch {
 	case short > 0:
-		fmt.Fprintf(out, "pins with too few copies: %d of %d\n", short, pins)
+		total := fmt.Sprintf(" of %d", pins)
+		if c.IsSet("filter") { // the other pins were not counted
+			total = ""
+		}
+		fmt.Fprintf(out, "pins with too few copies: %d%s\n", short, total)
 		if short > shortListed && !everything {
-			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: pinfold status --all\n", shortListed)
+			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: %s\n", shortListed, inCluster(c.App, "pinfold status --all"))
 		}
 	case c.IsSet("filter") && !deficit, !mayHaveEnough: // the other pins were not looked at, or the verdict tells more
 	case unfinished > 0:
@@ -180,7 +191,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 
 	out := c.App.Writer
 	if self.State == "left" {
-		fmt.Fprintln(out, "This peer is no longer a member and gets no new pins: see `pinfold health`.")
+		fmt.Fprintln(out, inCluster(c.App, "This peer is no longer a member and gets no new pins: see `pinfold health`."))
 	} else {
 		agreement, err := client.Get(c.Context, running, members.GetAgreement)
 		if err != nil {
@@ -191,7 +202,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 	}
 	if self.State == "draining" {
 		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading
-			fmt.Fprintln(out, draining(preview, namesOf(c, running)))
+			fmt.Fprintln(out, inCluster(c.App, draining(preview, namesOf(c, running))))
 		}
 	}
 	if self.Traffic != "" {
@@ -392,7 +403,33 @@ func holdingStatus(h pinset.Holding) string {
 	case h.Status == pinset.StatusUndefined, h.Status == pinset.StatusClusterError:
 		return "unknown" // the member has not reported a status for this CID, or does not answer
 	}
-	return h.Status.String()
+	return copyState(h.Status.String(), h.Error)
+}
+
+// nodeDown begins the error of each copy on a member whose IPFS node does not answer.
+const nodeDown = "the IPFS node does not work"
+
+// copyState returns the word for the status of a copy. The API has no status of its own for a
+// copy that is still pinned on a node that does not answer.
+func copyState(status, why string) string {
+	if status == pinset.StatusUnexpected.String() && strings.HasPrefix(why, nodeDown) {
+		return "unavailable"
+	}
+	return status
+}
+
+// nodeErrors contains the errors of IPFS nodes that a list has shown.
+type nodeErrors map[string]bool
+
+// once returns the error of a copy, without the details if they are about the node and were shown before.
+func (said nodeErrors) once(why string) string {
+	if said[why] {
+		return nodeDown
+	}
+	if strings.HasPrefix(why, nodeDown) {
+		said[why] = true
+	}
+	return why
 }
 
 func holdingNote(h pinset.Holding, now time.Time) string {

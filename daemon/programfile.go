@@ -36,6 +36,6 @@ func (p programFile) health() []health.Finding {
 	}
 	return []health.Finding{{Code: "restart-needed", Severity: health.Warning,
 		Title:  "the running peer is older than the installed program",
-		Detail: "the program was replaced after this peer had started",
+		Detail: "the program file was replaced while pinfold was running",
 		Todo:   pinset.Advise("restart pinfold: type %q, and then %q", pinset.DoDown, pinset.DoWeb)}}
 }

@@ -55,7 +55,7 @@ type transfer struct {
 func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entry, opts pinset.PinOptions) error {
 	x := &transfer{t: t, r: r, g: g, entry: e, opts: opts, stored: e.Partial}
 	x.holders = sync.OnceValue(func() []peer.ID { return holdersOf(g.view, g.pins) })
-	t.setLost(r, x.isRepair() && e.State == pinset.StatusWaiting)
+	t.setLost(r, e.State == pinset.StatusWaiting)
 	var from []peer.ID
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
 		x.stored = r.usedBefore
@@ -77,7 +77,9 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 			if ctx.Err() != nil || pinset.KindOf(err) == pinset.KindRefused {
 				return err
 			}
-			t.setLost(r, x.isRepair() && pinset.KindOf(err) == pinset.KindNotFound)
+			if x.isRepair() {
+				t.setLost(r, pinset.KindOf(err) == pinset.KindNotFound)
+			}
 			t.cfg.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", g.cid, "err", err)
 		}
 
@@ -201,7 +203,7 @@ func (x *transfer) beginStep() pinset.PinOptions {
 		x.mu.Lock()
 		x.received = received + bytes
 		x.mu.Unlock()
-		if bytes > 0 && x.isRepair() {
+		if bytes > 0 {
 			x.t.setLost(x.r, false)
 		}
 		x.opts.Received(received + bytes)
@@ -210,6 +212,9 @@ func (x *transfer) beginStep() pinset.PinOptions {
 	opts.Progress = func(p pinset.Progress) {
 		x.noteStep(p, before+p.Bytes)
 		p.Bytes += before
+		if x.g.space.Cluster != "" && p.Bytes > x.entry.Partial { // the other cluster reports only its progress
+			x.t.setLost(x.r, false)
+		}
 		x.opts.Progress(p)
 	}
 	return opts

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -58,4 +60,23 @@ func TestSpeedCountsOnlyWhatArrivesNow(t *testing.T) {
 	if got := s.perSecond(at(70)); got != 0 {
 		t.Errorf("while nothing arrives: %d", got)
 	}
+}
+
+func TestRetryWaitsUntilANewBlockArrives(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		r.world.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{}, false }
+		r.start()
+		defer r.stop()
+		r.sets.pin(pinAt(testCID(1), "x"))
+		settle(20 * time.Minute)
+
+		since := r.wantStatus(testCID(1), pinset.StatusWaiting).Since
+		for range 1800 {
+			settle(time.Second)
+			if got := r.wantStatus(testCID(1), pinset.StatusWaiting).Since; !got.Equal(since) {
+				t.Fatalf("waits since %s, want %s", got, since)
+			}
+		}
+	})
 }

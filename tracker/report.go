@@ -192,7 +192,10 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 		l.Error = "the IPFS node does not work: " + pinset.Message(t.problems.Node.Err)
 	}
 	if unable := t.problems.cannotServe(); unable.Present() && e.State == pinset.StatusPinned {
-		l.Status, l.Since, l.Error = pinset.StatusUnexpected, unable.Since, unable.Err.Error()
+		l.Status, l.Since = pinset.StatusUnexpected, unable.Since
+		if !t.problems.Node.Present() {
+			l.Error = unable.Err.Error()
+		}
 		return l
 	}
 
@@ -215,6 +218,9 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 		isSearching := r.slot.Class == queue.Searching && time.Since(r.lastProgress) > stallTimeout
 		if isSearching || r.lost {
 			l.Status, l.Error = pinset.StatusWaiting, cmp.Or(r.missing, errStalled.Error())
+		}
+		if r.lost && e.State == pinset.StatusWaiting {
+			l.Since = time.UnixMilli(e.Since)
 		}
 	}
 	return l

@@ -37,7 +37,7 @@ type run struct {
 	speed        speed
 	stallTimer   *time.Timer
 	missing      string // why another pinfold cluster, which serves as the IPFS node, has too few copies; "" if unknown
-	lost         bool   // the copy is damaged, and nobody has sent its lost blocks when asked
+	lost         bool   // nobody has sent the missing blocks when asked, and no new block has arrived since
 	confirmed    bool   // the node has confirmed the pin, and the worker is counting its blocks
 	unpinning    bool
 	withoutPins  bool // the pinset has no pins of the item anymore, so the item will be unpinned
@@ -222,8 +222,8 @@ func (t *Tracker) setMissing(r *run, reason string) {
 	r.missing = reason
 }
 
-// setLost records whether a repair waits for blocks that nobody has sent. Its progress cannot show
-// that, because each attempt reads the intact blocks again.
+// setLost records whether a fetch or a repair waits for blocks that nobody has sent. Its progress cannot show
+// that, because each attempt reads the stored blocks again.
 func (t *Tracker) setLost(r *run, lost bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -72,13 +72,15 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 	has := func(cause Cause) bool {
 		return slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == cause })
 	}
+	// A member whose disk is away does not report what it had. But the size is known once any member has had the item.
+	neverFetched := size == 0 && has(CauseNoProvider)
 	switch {
 	case online == 0 && len(unreachable) > 0:
 		slices.SortStableFunc(unreachable, func(a, b MissingCopy) int { return b.Since.Compare(a.Since) }) // the member that went offline last comes first, because it is the most likely to return soon
 		it.State, it.Missing = ItemLost, append(unreachable, it.Missing...)
 		return it
 	case s.Short == 0:
-	case online == 0 && waitsForDisk(it.Missing, c.now):
+	case online == 0 && waitsForDisk(it.Missing, c.now) && !neverFetched:
 		it.State = ItemLost
 	case online == 0 && has(CauseNoProvider) && !has(CauseFetching):
 		it.State = ItemFailed

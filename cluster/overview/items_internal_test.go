@@ -141,3 +141,16 @@ func TestStateOfAnItem(t *testing.T) {
 		})
 	}
 }
+
+func TestBrokenMemberIsNotBlamedForADeadCID(t *testing.T) {
+	s := pinset.Summary{Short: 2, Holdings: []pinset.Holding{
+		{Peer: "broken", Assigned: true},
+		{Peer: "searching", Assigned: true, Local: pinset.Local{Status: pinset.StatusWaiting}},
+	}}
+	c := circumstances{diskAway: map[peer.ID]bool{"broken": true}}
+	for size, want := range map[uint64]Cause{0: CauseNoProvider, 100: CauseDiskAway} {
+		if got := newItem(s, size, c).Missing[0].Cause; got != want {
+			t.Errorf("size %d: %s, want %s", size, got, want)
+		}
+	}
+}

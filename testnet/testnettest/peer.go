@@ -137,6 +137,7 @@ type Command struct {
 }
 
 // Expect runs commands, and fails the test if an exit code or an output is not as expected.
+// The expected text may leave out the --dir of the commands that it quotes.
 func (p Peer) Expect(all ...Command) {
 	p.t.Helper()
 	for _, s := range all {
@@ -144,8 +145,11 @@ func (p Peer) Expect(all ...Command) {
 		if code != s.Code {
 			p.t.Errorf("pinfold %s: exit code %d, want %d\n%s%s", s.Args, code, s.Code, out, errs)
 		}
+
+		said := Unwrap(out + errs)
+		withoutDir := strings.ReplaceAll(said, " --dir "+p.Dir, "")
 		for _, text := range s.Text {
-			if !strings.Contains(Unwrap(out+errs), text) {
+			if !strings.Contains(said, text) && !strings.Contains(withoutDir, text) {
 				p.t.Errorf("pinfold %s does not say %q:\n%s%s", s.Args, text, out, errs)
 			}
 		}
