@@ -102,3 +102,11 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusNeverContradictsTheOverview(t *testing.T) {
+	for _, o := range []overview.Overview{{State: overview.SafetyShort}, {State: overview.SafetyBusy, Short: 9}, {State: overview.SafetyLost}, {State: overview.SafetyUnknown}} {
+		if findsEnoughCopies(o) {
+			t.Errorf("%+v", o)
+		}
+	}
+}

@@ -146,7 +146,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		pins = max(pins, short)
 	}
 
-	mayHaveEnough := result.overview.State != overview.SafetyUnknown && result.overview.State != overview.SafetyLost
+	mayHaveEnough := findsEnoughCopies(result.overview)
 	switch {
 	case short > 0:
 		total := fmt.Sprintf(" of %d", pins)
@@ -166,6 +166,11 @@ func statusAll(c *cli.Context, running *client.Client) error {
 
 	result.print(out, inCluster(c.App, "pinfold health"))
 	return nil
+}
+
+// findsEnoughCopies reports whether the overview knows of no finished pin with too few copies.
+func findsEnoughCopies(o overview.Overview) bool {
+	return o.State == overview.SafetySafe || o.State == overview.SafetyBusy && o.Short == 0
 }
 
 // hasNoCopyOnline reports whether a pin has copies, but only on members that do not answer.

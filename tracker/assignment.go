@@ -39,6 +39,9 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 				w.temporary = max(w.temporary, ledger.ExtentOf(p.Mode))
 				w.size = max(w.size, it.Size)
 			}
+			if t.hasUnableHolder(view, it) {
+				w.standIn = max(w.standIn, ledger.ExtentOf(p.Mode))
+			}
 			continue
 		}
 

@@ -145,6 +145,9 @@ type Absence interface {
 	// that their copies no longer count. The caller must not modify the maps. The channel
 	// closes when a map changes, or when a member starts or stops refusing a pin.
 	Away() (away, absent map[peer.ID]bool, changed <-chan struct{})
+	// Unable returns the members that report that they cannot serve their copies. The caller must not
+	// modify the map. The channel of Away closes when it changes.
+	Unable() map[peer.ID]bool
 }
 
 // Node is everything that the tracker needs from the IPFS node. See ipfsclient.Node.

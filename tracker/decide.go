@@ -50,6 +50,7 @@ type facts struct {
 type assignment struct {
 	extent    extent
 	temporary extent // part of the DAG that this peer should hold as a temporary copy, because other members are offline or full
+	standIn   extent // part of the DAG that a holder cannot serve; a surplus copy of it is reported, but nothing is fetched
 	required  bool   // the copy counts towards the pin's minimum number of copies
 	spare     bool   // the copy is assigned, but the holders that are ranked before this peer make enough copies
 	rank      int    // this peer's position in the list of holders, starting at 0, or -1 if it is not in the list

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -19,7 +20,7 @@ func TestCopiesCountOnlyWhileTheNodeWorks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				r := newRig(t).start()
-				defer r.stop()
+				defer func() { r.stop() }()
 				r.sets.pin(pinAt(testCID(1), "x"))
 				settle(10 * time.Second)
 				expect := func(when string, missing int, status pinset.Status) {
@@ -33,8 +34,14 @@ func TestCopiesCountOnlyWhileTheNodeWorks(t *testing.T) {
 				r.node.Break(ipfsclienttest.Faults{Before: fault})
 				settle(55 * time.Second)
 				expect("during a restart", 0, pinset.StatusPinned)
-				settle(50 * time.Second)
+				settle(20 * time.Second)
 				expect("later", 1, pinset.StatusUnexpected)
+
+				r.stop()
+				r.start()
+				r.wantStatus(testCID(1), pinset.StatusUnexpected)
+				settle(40 * time.Second)
+				expect("after a restart of the peer", 1, pinset.StatusUnexpected)
 
 				r.node.Break(ipfsclienttest.Faults{})
 				settle(time.Minute)
@@ -42,6 +49,36 @@ func TestCopiesCountOnlyWhileTheNodeWorks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSurplusCopyCountsWhileAHolderCannotServe(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t, self, other).start()
+		defer r.stop()
+		k := testCID(1)
+		r.sets.pin(pinAt(k, "x", self, other))
+		settle(10 * time.Second)
+		r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
+		r.sets.pin(pinAt(k, "x", other))
+		r.sets.pin(pinAt(testCID(2), "never here", other))
+		expect := func(when string, copies int) {
+			t.Helper()
+			settle(10 * time.Second)
+			if got := r.Report(); len(got.Temporary) != copies || len(got.Missing) > 0 {
+				t.Errorf("%s: %+v", when, got)
+			}
+		}
+		expect("before", 0)
+
+		r.sets.cover(func(pinset.Pin, peer.ID) bool { return false })
+		r.sets.setUnable(map[peer.ID]bool{other: true})
+		expect("during the outage", 1)
+		r.wantStatus(k, pinset.StatusPinned)
+		r.wantPinned(testCID(2), "")
+
+		r.sets.setUnable(nil)
+		expect("afterwards", 0)
+	})
 }
 
 func TestSpeedCountsOnlyWhatArrivesNow(t *testing.T) {

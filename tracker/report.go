@@ -129,7 +129,7 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 	if err != nil {
 		return pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "status of %s", c)
 	}
-	if e.Exists() && !e.InTrash() && !e.IsUnlisted() {
+	if !t.isHidden(k, e) {
 		return t.local(item{CID: k, Entry: e}, r), nil
 	}
 
@@ -156,7 +156,7 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer"))
 				return
 			}
-			if e := it.Entry; !e.Exists() || e.InTrash() || e.IsUnlisted() {
+			if t.isHidden(it.CID, it.Entry) {
 				continue
 			}
 			if !yield(t.local(it, runs[it.CID]), nil) {
@@ -241,9 +241,17 @@ func (t *Tracker) nodeOnline() {
 		wait.Signal(t.dispatchNow)
 		wait.Signal(t.sweepNow)
 	}
+	t.nodeAnswered = time.Now()
 	t.problems.Node.Set(nil)
 	t.problems.Outage.Set(nil)
 	t.problems.Item.Set(nil)
+}
+
+// noteAnswer sets the time from which the next outage counts.
+func (t *Tracker) noteAnswer() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.nodeAnswered = time.Now()
 }
 
 // nodeFailed handles the error of a request to the IPFS node. If the node is offline, all
@@ -256,8 +264,9 @@ func (t *Tracker) nodeFailed(err error) error {
 	defer t.mu.Unlock()
 	if !t.problems.Node.Present() {
 		t.cfg.Log.Warn("IPFS node is offline", "err", err)
+		t.problems.Node.Since = cmp.Or(t.nodeAnswered, time.Now()) // a node that hangs has failed long before the request times out
 	}
-	t.problems.Node.Set(err)
+	t.problems.Node.Err = err
 	return fmt.Errorf("%w: %w", errNodeOffline, err)
 }
 
@@ -315,6 +324,9 @@ func (t *Tracker) probe(ctx context.Context) error {
 		}
 
 		err := t.pingNode(ctx)
+		if err == nil {
+			t.noteAnswer()
+		}
 		if err == nil && offline {
 			err = t.checkIdentity(ctx)
 		}

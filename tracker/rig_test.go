@@ -61,7 +61,8 @@ type sets struct {
 	coveredEarlier   map[cid.Cid]bool    // CIDs that all members reported under an earlier membership
 	coveredEarlierBy map[cid.Cid]peer.ID // CIDs that only one member reported
 	away             map[peer.ID]bool    // offline members; true means offline for long
-	gone             chan struct{}       // closed when away or the refusals change
+	unable           map[peer.ID]bool
+	gone             chan struct{} // closed when away or the refusals change
 	full             map[cid.Cid][]peer.ID
 	confirms         func(cid.Cid, peer.ID) (kept bool, err error) // nil if the members confirm what their reports cover
 	evicted          bool
@@ -129,6 +130,20 @@ func (s *sets) setRefusals(c cid.Cid, ids ...peer.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.full = map[cid.Cid][]peer.ID{c: ids}
+	close(s.gone)
+	s.gone = make(chan struct{})
+}
+
+func (s *sets) Unable() map[peer.ID]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unable
+}
+
+func (s *sets) setUnable(unable map[peer.ID]bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unable = unable
 	close(s.gone)
 	s.gone = make(chan struct{})
 }

@@ -47,6 +47,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 		failed := e.State == pinset.StatusRefused || e.State == pinset.StatusPinError && t.problems.Storage.Present()
 		j.Refused = failed && max(e.Assigned, e.Temporary) > nothing
 		j.Temporary = o.assigned.temporary > nothing && e.Assigned == nothing && e.Temporary > nothing && e.Held() >= e.Temporary
+		j.Temporary = j.Temporary || o.standsIn()
 	})
 
 	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.owner, o.assigned.priority, e.Need(), queue.Nothing
@@ -85,6 +86,8 @@ func nextStep(o outcome) (l queue.Lane, due time.Time, done bool) {
 	switch {
 	case !e.Exists(), e.IsUnlisted():
 		return l, due, true
+	case o.standsIn(): // only items with a job are reported
+		return queue.Recheck, o.at, false
 	case e.InTrash() && !e.Accepted: // the sweep notices when the time in the trash is over
 		return l, due, true
 	case e.State == pinset.StatusUnpinError:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
@@ -54,6 +55,34 @@ func (t *Tracker) holdsTemporarily(ctx context.Context, view *allocation.View, i
 		}
 	}
 	return slices.Contains(view.TemporaryHolders(it, missing), t.cfg.Self)
+}
+
+// hasUnableHolder reports whether a member that should hold the item cannot serve its copies.
+func (t *Tracker) hasUnableHolder(view *allocation.View, it allocation.Item) bool {
+	for id := range t.deps.Absence.Unable() {
+		if view.Holds(id, it) {
+			return true
+		}
+	}
+	return false
+}
+
+// standsIn reports whether this peer has a surplus copy that counts in place of a holder's.
+func (o outcome) standsIn() bool {
+	e := o.entry
+	isIntact := !e.Damaged && !e.Unpinning() && !e.IsUnlisted()
+	return o.assigned.standIn > nothing && e.Assigned == nothing && e.Held() >= o.assigned.standIn && isIntact
+}
+
+// isHidden reports whether the status leaves out a ledger entry.
+func (t *Tracker) isHidden(k cid.Cid, e entry) bool {
+	if !e.InTrash() {
+		return !e.Exists() || e.IsUnlisted()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	j := t.queue.Find(k)
+	return j == nil || !j.Temporary
 }
 
 // memberReturned retries items without a provider, because the member that is back could

@@ -65,6 +65,7 @@ type Tracker struct {
 	temporaryCount int    // number of items that this peer reports as temporary copies
 	version        uint64 // increases when the result of Report changes
 	problems       problems
+	nodeAnswered   time.Time // when the IPFS node last answered, or when the tracker started
 }
 
 // evaluated identifies the members and the pins that the tracker has last evaluated.
@@ -111,6 +112,10 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
 	}
 
+	if err := t.resumeOutage(ctx); err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+	}
+
 	led.RecordHeads(func() []cid.Cid { return deps.State.Summary().Heads })
 	return t, nil
 }
@@ -130,8 +135,12 @@ func (t *Tracker) Run(ctx context.Context) error {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 	close(t.counted)
+	t.noteAnswer()
 	if err := t.checkIdentity(ctx); err != nil && !errors.Is(err, errNodeOffline) && ctx.Err() == nil {
 		t.cfg.Log.Warn("cannot check whether this is still the same IPFS node, will retry", "err", err)
+	}
+	if !t.nodeOffline() && ctx.Err() == nil {
+		t.setProblem(&t.problems.Outage, nil)
 	}
 
 	changes := make(chan pinset.Changes)

@@ -38,7 +38,8 @@ type presence struct {
 
 	away    map[peer.ID]bool
 	absent  map[peer.ID]bool
-	changed chan struct{} // closed when away or absent changes, or when a member starts or stops refusing a pin
+	unable  map[peer.ID]bool
+	changed chan struct{} // closed when away, absent or unable changes, or when a member starts or stops refusing a pin
 
 	notifiedVersion uint64    // value of Store.RefusalVersion when the tracker was last notified
 	settled         time.Time // last time at which the tracker knew which pins each member refuses
@@ -159,6 +160,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	}
 
 	members, away, absent := map[peer.ID]memberPresence{}, map[peer.ID]bool{}, map[peer.ID]bool{}
+	unable := map[peer.ID]bool{}
 	save := now.Sub(p.saved) >= savePresence
 	for id, s := range states {
 		m, isOffline := p.members[id], slices.Contains(a.Offline, id) || !authority.IsMember(id)
@@ -182,7 +184,10 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		if m.disagrees(now, p.outage) { // the member does not hear of new pins
 			away[id] = true
 		}
-		if !m.unable.IsZero() && now.Sub(m.unable) > p.outage-p.outage/10 { // the member has waited before it reported that
+		if !m.unable.IsZero() {
+			unable[id] = true
+		}
+		if unable[id] && now.Sub(m.unable) > p.outage-p.outage/10 { // the member has waited before it reported that
 			away[id] = true
 		}
 		if now.Sub(m.lastSeen) > p.outage && now.Sub(p.awake) > p.outage {
@@ -194,8 +199,8 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	}
 
 	p.members = members
-	if !maps.Equal(away, p.away) || !maps.Equal(absent, p.absent) {
-		p.away, p.absent = away, absent
+	if !maps.Equal(away, p.away) || !maps.Equal(absent, p.absent) || !maps.Equal(unable, p.unable) {
+		p.away, p.absent, p.unable = away, absent, unable
 		p.notify()
 	}
 	if !save {
@@ -284,6 +289,13 @@ func (p *presence) offlineMembers() (away, absent map[peer.ID]bool, changed <-ch
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.away, p.absent, p.changed
+}
+
+// Unable returns the other members that report that they cannot serve their copies. Do not modify the map.
+func (ms *Members) Unable() map[peer.ID]bool {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.unable
 }
 
 const monitorInterval = 10 * time.Second

@@ -82,9 +82,9 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 	case s.Short == 0:
 	case online == 0 && waitsForDisk(it.Missing, c.now) && !neverFetched:
 		it.State = ItemLost
-	case online == 0 && has(CauseNoProvider) && !has(CauseFetching):
+	case online == 0 && has(CauseNoProvider) && (!has(CauseFetching) || coming < s.Short):
 		it.State = ItemFailed
-	case coming < s.Short:
+	case coming < s.Short && (online > 0 || coming == 0): // while members look for the first copy, the item may turn out to have none
 		it.State = ItemShort
 	case has(CauseFetching):
 		it.State = ItemFetching
