@@ -8,4 +8,4 @@ const MaxMembers = 128
 
 // ErrFull means that a cluster has MaxMembers members, or more.
 var ErrFull = fmt.Errorf("the cluster has reached its limit of %d members; more people can take part "+
-	"in a linked cluster (pinfold link --help) or as volunteers (pinfold volunteer --help)", MaxMembers)
+	"in a linked cluster, or as volunteers", MaxMembers)
