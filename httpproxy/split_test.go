@@ -66,7 +66,8 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	}
 
 	b.must("pin", "rm", root)
-	if out := b.must("trash"); !strings.Contains(out, "members together have the data until") {
+	// The member on Kubo may have become a holder before the pin was split, and still have all of it.
+	if out := b.must("trash"); !strings.Contains(out, "members together have the data until") && !strings.Contains(out, "1 member has the data until") {
 		t.Errorf("trash: %s", out)
 	}
 
