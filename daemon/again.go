@@ -74,7 +74,7 @@ func (o Options) joinAgain(ctx context.Context, c datadir.Cluster, text string) 
 
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	w, err := gossip.FetchFounding(ctx, o.network(cfg, key), invite, record)
+	w, err := gossip.FetchFounding(ctx, o.network(cfg, key, o.publicNodesWith(cfg, invite)), invite, record)
 	if err != nil {
 		return api.Joined{}, joinError(err, invite.Name)
 	}

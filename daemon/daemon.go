@@ -46,6 +46,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/tracker"
@@ -128,6 +129,8 @@ type Daemon struct {
 	closers  []func() error // functions that close the open parts, in the order in which the parts were opened
 	key      identity.Key
 	node     *ipfsNode
+
+	publicNodes *publicnodes.List // nil if this peer stays out of the public IPFS network
 
 	dir      datadir.Cluster
 	founding *identity.Founding
@@ -271,7 +274,7 @@ func (d *Daemon) Serve(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	parts := map[string]func(context.Context) error{
 		"API": d.api.Run, "leaving": d.leave, "testnet": d.runControl,
-		"announcements": d.announce, "address book": d.saveAddresses,
+		"announcements": d.announce, "address book": d.saveAddresses, "public nodes": d.askKuboForNodes,
 	}
 	for _, p := range d.parts {
 		if p.run != nil {

@@ -84,6 +84,9 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		}
 		if c.ID == invite.Cluster {
 			joined.Known = true
+			if cfg, err := o.Dir.LoadConfig(o.Flags); err == nil { // the start reports wrong settings
+				o.publicNodesWith(cfg, invite) // saves the nodes
+			}
 			return joined, c.SaveInvitePeers(invite)
 		}
 		if err := checkEmpty(c); err != nil {
@@ -119,7 +122,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	err = o.RetryJoin(ctx, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
-		f, err = gossip.FetchFounding(ctx, o.network(cfg, key), invite, record)
+		f, err = gossip.FetchFounding(ctx, o.network(cfg, key, o.publicNodesWith(cfg, invite)), invite, record)
 		return err
 	})
 	if errors.Is(ctx.Err(), context.Canceled) {

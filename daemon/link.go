@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -60,8 +61,8 @@ var portNumber = regexp.MustCompile(`/(tcp|udp)/\d+`)
 
 // dialLink creates a client for another cluster, but does not connect yet. The names of
 // this peer's pins on that cluster begin with prefix.
-func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, prefix string) (*linkedCluster, error) {
-	network := o.network(cfg, invite.Key)
+func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, prefix string, public *publicnodes.List) (*linkedCluster, error) {
+	network := o.network(cfg, invite.Key, public)
 	for i, a := range network.Listen { // the system chooses the ports, because the peer itself uses the configured ones
 		network.Listen[i] = ma.StringCast(portNumber.ReplaceAllString(a.String(), "/$1/0"))
 	}
@@ -91,7 +92,7 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 	}
 
 	d.settings.linkSpace, d.settings.measured = lent, lent
-	l, err := d.opts.dialLink(d.cfg, invite, prefix)
+	l, err := d.opts.dialLink(d.cfg, invite, prefix, d.publicNodes)
 	if err != nil {
 		return nil, err
 	}
@@ -246,7 +247,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 		return nil, err
 	}
 
-	l, err := o.dialLink(cfg, invite, "")
+	l, err := o.dialLink(cfg, invite, "", o.publicNodes(cfg))
 	if err != nil {
 		return nil, err
 	}

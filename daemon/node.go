@@ -108,6 +108,7 @@ func (n *ipfsNode) Health() []health.Finding {
 // as Kubo does not answer, openNode still succeeds. The daemon then informs the user, and
 // continues when the node is back.
 func (d *Daemon) openNode(ctx context.Context) (err error) {
+	d.publicNodes = d.opts.publicNodes(d.cfg)
 	prefix := tracker.PinName(pinPrefix(d.key.ID()), "")
 	switch {
 	case d.opts.Node != nil:
@@ -131,19 +132,21 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	nodes := d.publicNodes
 	if isolated {
-		cfg.Network.Bootstrap = nil // only for the node; the members still find each other in the public network
+		nodes = nil // only for the node; the members still find each other in the public network
 	}
 
 	var records ds.Batching
-	if len(cfg.Network.Bootstrap) > 0 {
+	if nodes != nil {
 		if records, err = d.openStore(dir.Path("ipfs", "dht"), "The embedded IPFS node then announces its files again"); err != nil {
 			return nil, err
 		}
 	}
 
 	node, err := ipfsnode.New(ipfsnode.Config{
-		Bootstrap: config.PeersIn(cfg.Network.Bootstrap), Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
+		Nodes: nodes, FewConnections: cfg.Network.FewConnections, Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
 		Dir: dir.IPFS(), Blocks: dir.Blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: config.AddrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
 		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
 		MakeRoom: func(ctx context.Context) {

@@ -66,7 +66,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		return err
 	}
 
-	cfg, mux := d.opts.network(d.cfg, d.key), new(ask.Mux)
+	cfg, mux := d.opts.network(d.cfg, d.key, d.publicNodes), new(ask.Mux)
 	configured := cfg.Listen
 	if cfg.NewHost == nil {
 		cfg.Listen = d.dir.LastPorts(configured)
@@ -94,7 +94,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 
 	d.members, err = members.New(ctx, members.Config{
 		Key: d.key, Secrets: d.secrets, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
-		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log, Clock: d.opts.Clock,
+		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log, Clock: d.opts.Clock, PublicNodes: d.network.InviteNodes,
 	})
 	return err
 }

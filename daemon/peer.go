@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -109,10 +110,10 @@ func (d *Daemon) saveAddresses(ctx context.Context) error {
 	}
 }
 
-func (o Options) network(cfg config.Config, key identity.Key) gossip.Config {
+func (o Options) network(cfg config.Config, key identity.Key, public *publicnodes.List) gossip.Config {
 	at := cfg.Network
 	out := gossip.Config{
-		Public: config.PeersIn(at.Bootstrap),
+		Public: public,
 		Key:    key, Listen: config.AddrsIn(at.Listen), Announce: config.AddrsIn(at.Announce), MDNS: at.MDNS,
 		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.Logger(), Clock: o.Clock,
 	}

@@ -12,6 +12,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,9 +39,9 @@ type Config struct {
 	Relayed func(bytes uint64) bool
 
 	// Public contains nodes of the public IPFS network. Through this network, members
-	// behind routers connect, and members with new addresses find each other. It may be
-	// empty.
-	Public []peer.AddrInfo
+	// behind routers connect, and members with new addresses find each other. If it is nil,
+	// this peer dials only members and the Relays.
+	Public *publicnodes.List
 
 	// Record is this peer's signed member record. This peer sends it to members that do not
 	// know this peer yet. It is nil if the replicated state already contains the record.

@@ -285,6 +285,8 @@ func plainAddress(a ma.Multiaddr) string {
 // transport and each operating system has its own types of errors.
 func plainDialCause(err error) string {
 	switch text := err.Error(); {
+	case errors.Is(err, swarm.ErrGaterDisallowedConnection):
+		return "not dialed, because network.bootstrap is empty and network.relays does not name it"
 	case strings.Contains(text, "refused"):
 		return "nothing listens there"
 	case strings.Contains(text, "peer id mismatch"):

@@ -106,9 +106,10 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 	download := ctx // context without exchangeTimeout, because downloading a snapshot can take longer
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
+	needsHints := n.cfg.Public.NeedsHints()
 	a, _, end, err := n.request(ctx, p, wire.Request{
 		Heartbeat: n.heartbeat(true), Exchange: true, Addresses: withAddresses, Seqs: wire.SeqsOf(n.deps.StatusReports.Seqs()),
-		OwnReport: n.reportHash(n.ID()),
+		OwnReport: n.reportHash(n.ID()), Nodes: needsHints,
 	})
 	if err != nil {
 		return err
@@ -125,6 +126,9 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 	n.storeAddrs(false, a.Addresses...)
 	if withAddresses {
 		n.askedAddresses.Store(true)
+	}
+	if needsHints {
+		n.takeHints(a.Nodes)
 	}
 
 	installed, snapshotErr := n.fetchSnapshot(download, p, a.Heartbeat.Epoch)

@@ -36,6 +36,9 @@ type gater struct {
 	clock      func() time.Time
 	configured map[peer.ID]bool // peers named in the invite or the configuration
 	joining    sync.Map         // the keys are the IDs of connected peers that have shown a valid member record, but are not members yet
+
+	avoidsStrangers bool     // true if this peer stays out of the public network
+	relays          sync.Map // the keys are the IDs of further peers through which it may then dial
 }
 
 func newGater(authority func() *identity.Authority, configured []peer.AddrInfo) *gater {
@@ -67,6 +70,27 @@ func (g *gater) Status(p peer.ID) peerStatus {
 func (g *gater) HasLink(p peer.ID) bool {
 	_, ok := g.authority().Link(p)
 	return ok
+}
+
+// limitRelays makes a peer that stays out of the public network dial only through members and its
+// own relays, whatever the addresses of others name.
+func (g *gater) limitRelays(cfg Config) {
+	g.avoidsStrangers = cfg.Public == nil
+	for _, p := range cfg.Relays {
+		g.allowRelay(p.ID)
+	}
+}
+
+func (g *gater) allowRelay(p peer.ID) { g.relays.Store(p, true) }
+
+// InterceptAddrDial enforces limitRelays.
+func (g *gater) InterceptAddrDial(p peer.ID, a ma.Multiaddr) bool {
+	if g.avoidsStrangers && isRelayed(a) {
+		if _, allowed := g.relays.Load(relayOf(a)); !allowed && g.Status(relayOf(a)) != memberPeer {
+			return false
+		}
+	}
+	return g.BasicConnectionGater.InterceptAddrDial(p, a)
 }
 
 // InterceptSecured rejects connections from and to blocked peers.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
@@ -165,61 +166,144 @@ type Welcome struct {
 // FetchFounding asks the peers in an invite to let this peer join, and returns the first
 // positive answer. The parameter record is this peer's signed member record. Errors are
 // ErrUnreachable, ErrNoWriter and ErrJoinRefused. FetchFounding uses only the fields Key, Public,
-// NewHost and Log of cfg.
+// Relays, NewHost and Log of cfg.
 func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, record []byte) (*Welcome, error) {
 	cfg = cfg.withDefaults()
-	h, err := cfg.NewHost(append(transportOptions(),
+	j := &joiner{cfg: cfg, invite: invite, record: record}
+	j.gater = newGater(func() *identity.Authority { return new(identity.Authority) }, invite.Peers)
+	j.gater.limitRelays(cfg)
+
+	var err error
+	j.host, err = cfg.NewHost(append(transportOptions(), libp2p.ConnectionGater(j.gater),
 		libp2p.Identity(cfg.Key.Private()), libp2p.NoListenAddrs, libp2p.EnableRelay(), libp2p.DisableMetrics())...)
 	if err != nil {
 		return nil, fmt.Errorf("create host: %w", err)
 	}
-	defer h.Close()
+	defer j.host.Close()
 
-	var failed error
-	for peers := slices.Clone(invite.Peers); ; {
-		problems := []error{ErrUnreachable}
-		for i := 0; i < len(peers); i++ {
-			p := peers[i]
-			if p.ID == h.ID() {
-				continue
-			}
-
-			w, err := fetchFoundingFrom(ctx, h, p, invite, record)
-			if err == nil {
-				return w, nil
-			}
-
-			cfg.Log.Info("cannot join through this member, but perhaps through another", "peer", p.ID, "err", err)
-			if !errors.Is(err, errNoConnection) { // ErrUnreachable says that, and the log has the addresses
-				problems = append(problems, err)
-			}
-			if later, ok := errors.AsType[*laterError](err); ok {
-				peers = addPeers(peers, later.members)
-				if problems[0] == ErrUnreachable {
-					problems[0] = ErrNoWriter
-				}
-			} else if errors.Is(err, errRefused) {
-				problems[0] = ErrJoinRefused
-			}
-		}
-
-		if failed == nil || ctx.Err() == nil { // if ctx ended during this attempt, the errors of the previous one say more
-			failed = errors.Join(problems...)
-		}
-		if problems[0] == ErrJoinRefused || len(cfg.Public) == 0 || wait.Sleep(ctx, invitePause) != nil {
-			return nil, failed
-		}
-
-		found, err := publishedPeers(ctx, &publicNetwork{bootstrap: cfg.Public}, invite.Secret)
-		if err != nil {
-			cfg.Log.Info("cannot find the current addresses of the members", "err", err)
-		}
-
-		for _, p := range found { // replace the old addresses, which libp2p still remembers and tries, too
-			peers = slices.DeleteFunc(peers, func(o peer.AddrInfo) bool { return o.ID == p.ID })
-		}
-		peers = append(found, peers...)
+	// The addresses in the invite may be out of date, and each takes long to fail. So look for the
+	// current ones meanwhile.
+	ctx, j.finish = context.WithCancel(ctx)
+	defer j.finish()
+	var lookup sync.WaitGroup
+	if cfg.Public != nil {
+		hintRelays(cfg.Public, invite.Peers)
+		lookup.Go(func() { j.askPublished(ctx) })
 	}
+
+	peers := j.askAll(ctx, slices.Clone(invite.Peers))
+	for cfg.Public != nil && wait.Sleep(ctx, invitePause) == nil {
+		peers = j.askAll(ctx, peers)
+	}
+	lookup.Wait()
+
+	if j.welcome == nil {
+		return nil, j.failed
+	}
+	return j.welcome, nil
+}
+
+// joiner asks members to let this peer join.
+type joiner struct {
+	cfg    Config
+	invite identity.Invite
+	record []byte
+	host   host.Host
+	gater  *gater
+	finish context.CancelFunc // called when the members have agreed or refused
+
+	mu      sync.Mutex // held during a request, so that only one member admits this peer
+	welcome *Welcome
+	failed  error
+}
+
+// askPublished asks the members at the addresses that they publish, until ctx ends.
+func (j *joiner) askPublished(ctx context.Context) {
+	public := newPublicNetwork(j.cfg.Public)
+	for wait.Sleep(ctx, invitePause) == nil {
+		found, err := publishedPeers(ctx, public, j.invite.Secret)
+		if err == nil {
+			j.askAll(ctx, found)
+		} else if ctx.Err() == nil {
+			j.cfg.Log.Info("cannot find the current addresses of the members", "err", err)
+		}
+	}
+}
+
+// askAll asks one member after the other until one agrees. It returns the members, together with
+// those that they have named.
+func (j *joiner) askAll(ctx context.Context, peers []peer.AddrInfo) []peer.AddrInfo {
+	problems := []error{ErrUnreachable}
+	for i := 0; i < len(peers); i++ {
+		p := peers[i]
+		if p.ID == j.host.ID() {
+			continue
+		}
+
+		err := j.ask(ctx, p)
+		if err == nil {
+			return peers
+		}
+		if errors.Is(ctx.Err(), context.Canceled) {
+			break
+		}
+
+		j.cfg.Log.Info("cannot join through this member, but perhaps through another", "peer", p.ID, "err", err)
+		if !errors.Is(err, errNoConnection) { // ErrUnreachable says that, and the log has the addresses
+			problems = append(problems, err)
+		}
+		if later, ok := errors.AsType[*laterError](err); ok {
+			peers = addPeers(peers, later.members)
+			for _, member := range peers {
+				j.gater.allowRelay(member.ID)
+			}
+			if problems[0] == ErrUnreachable {
+				problems[0] = ErrNoWriter
+			}
+		} else if errors.Is(err, errRefused) {
+			problems[0] = ErrJoinRefused
+		}
+	}
+
+	j.fail(ctx, errors.Join(problems...))
+	return peers
+}
+
+// fail keeps the error that says the most. An attempt that was cut short or has reached nobody
+// says less than an earlier one.
+func (j *joiner) fail(ctx context.Context, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	saysLess := ctx.Err() != nil || errors.Is(err, ErrUnreachable) && errors.Is(j.failed, ErrNoWriter)
+	if j.failed == nil || !saysLess {
+		j.failed = err
+	}
+	if errors.Is(err, ErrJoinRefused) {
+		j.finish()
+	}
+}
+
+// ask connects to one member, and asks it.
+func (j *joiner) ask(ctx context.Context, p peer.AddrInfo) (err error) {
+	dial, cancel := context.WithTimeout(ctx, inviteTimeout)
+	defer cancel()
+	clearBackoff(j.host, p.ID)
+	if err := j.host.Connect(dial, p); err != nil {
+		return fmt.Errorf("%w to %s: %s", errNoConnection, p.ID, describeDialError(err))
+	}
+
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.welcome != nil {
+		return nil
+	}
+	if j.welcome, err = fetchFoundingFrom(ctx, j.host, p, j.invite, j.record); err != nil {
+		return err
+	}
+
+	j.welcome.From.Addrs = ma.Unique(slices.Concat(p.Addrs, j.host.Peerstore().Addrs(p.ID))) // it may have answered at a published address
+	j.finish()
+	return nil
 }
 
 var errNoConnection = errors.New("no connection")
@@ -249,13 +333,6 @@ func addPeers(peers []peer.AddrInfo, envelopes [][]byte) []peer.AddrInfo {
 }
 
 func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite identity.Invite, record []byte) (*Welcome, error) {
-	dial, cancel := context.WithTimeout(ctx, inviteTimeout)
-	defer cancel()
-	clearBackoff(h, p.ID)
-	if err := h.Connect(dial, p); err != nil {
-		return nil, fmt.Errorf("%w to %s: %s", errNoConnection, p.ID, describeDialError(err))
-	}
-
 	ticket, err := invite.Ticket(h.ID())
 	if err != nil {
 		return nil, err

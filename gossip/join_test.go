@@ -18,6 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/publicnodes"
 )
 
 func (c *testCluster) invite(ps ...*testPeer) identity.Invite {
@@ -105,7 +106,7 @@ func TestJoinTriesAgain(t *testing.T) {
 		a.Cut(k.ID())
 		time.AfterFunc(500*time.Millisecond, a.Heal)
 		cfg := c.config(k)
-		cfg.Public = []peer.AddrInfo{{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}}}
+		cfg.Public = publicnodes.New(peer.AddrInfo{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}})
 		if _, err := FetchFounding(t.Context(), cfg, c.invite(a), c.record(k)); err != nil {
 			t.Error(err)
 		}

@@ -31,7 +31,7 @@ type Link struct {
 }
 
 // OpenLink creates the libp2p host for a link to the cluster in an invite. It uses only
-// the fields Listen, Public, NewHost and Log of cfg.
+// the fields Listen, Public, Relays, NewHost and Log of cfg.
 func OpenLink(cfg Config, invite identity.LinkInvite) (*Link, error) {
 	cfg = cfg.withDefaults()
 	cfg.Key, cfg.Bootstrap = invite.Key, invite.Peers
@@ -40,9 +40,9 @@ func OpenLink(cfg Config, invite identity.LinkInvite) (*Link, error) {
 		cfg: cfg, deps: Deps{Authority: noMembers}, log: cfg.Log.With("component", "link"), peers: newPeerTable(""),
 		gater: newGater(noMembers, invite.Peers),
 	}
-	if len(cfg.Public) > 0 {
-		n.public = &publicNetwork{bootstrap: cfg.Public}
-	}
+	n.public = newPublicNetwork(cfg.Public)
+	n.gater.limitRelays(cfg)
+	hintRelays(cfg.Public, invite.Peers)
 
 	var err error
 	n.host, err = cfg.NewHost(append(transportOptions(), libp2p.Identity(cfg.Key.Private()), libp2p.ListenAddrs(cfg.Listen...), libp2p.ConnectionGater(n.gater),
@@ -65,6 +65,7 @@ func (l *Link) SetMembers(members []peer.AddrInfo) {
 	l.members = nil
 	for _, p := range members {
 		l.network.host.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.PermanentAddrTTL)
+		l.network.gater.allowRelay(p.ID)
 		l.members = append(l.members, p.ID)
 	}
 	if len(old) > 0 {

@@ -99,12 +99,12 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	}
 
 	n.exchanges, n.transfers = newQueue(maxExchanges, n.exchangeAndJoin), newQueue(1, n.fetchWanted)
-	if len(cfg.Public) > 0 {
-		n.public = &publicNetwork{bootstrap: cfg.Public}
-	}
+	n.public = newPublicNetwork(cfg.Public)
 
 	n.gater = newGater(deps.Authority, cfg.Bootstrap)
 	n.gater.clock = n.cfg.Clock
+	n.gater.limitRelays(cfg)
+	hintRelays(cfg.Public, cfg.Bootstrap)
 	if n.host, err = newHost(cfg, n.gater, &n.traffic, n.relays, &n.nat); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/publicnodes"
 )
 
 func TestEveryOldSecretGetsItsTurn(t *testing.T) {
@@ -40,13 +41,13 @@ func localDHT(t *testing.T, c *testCluster) *publicNetwork {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
-	return &publicNetwork{bootstrap: []peer.AddrInfo{{ID: h.ID(), Addrs: h.Addrs()}}}
+	return newPublicNetwork(publicnodes.New(peer.AddrInfo{ID: h.ID(), Addrs: h.Addrs()}))
 }
 
 // startWithSecrets starts a peer with its own secrets and Authority.
 func (c *testCluster) startWithSecrets(i int, secrets *identity.Secrets, a *identity.Authority, public *publicNetwork) *testPeer {
 	return c.start(c.keys[i], func(cfg *Config, deps *Deps) {
-		cfg.Secrets, cfg.Public, cfg.Record = secrets, public.bootstrap, c.joinRecord(c.keys[i])
+		cfg.Secrets, cfg.Public, cfg.Record = secrets, public.nodes, c.joinRecord(c.keys[i])
 		deps.Authority = func() *identity.Authority { return a }
 	})
 }

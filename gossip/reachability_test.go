@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
 	ma "github.com/multiformats/go-multiaddr"
 
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -43,7 +44,7 @@ func TestInviteAddrsDoesNotWaitWithoutInternet(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		a := c.start(c.keys[0], func(cfg *Config, _ *Deps) {
-			cfg.Public = []peer.AddrInfo{{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}}}
+			cfg.Public = publicnodes.New(peer.AddrInfo{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}})
 		})
 		began := time.Now()
 		addrs := a.InviteAddrs(t.Context())

@@ -116,6 +116,9 @@ func (n *Network) answer(p peer.ID, req *wire.Request) wire.Answer {
 	if req.Addresses {
 		a.Addresses = n.allSignedAddrs()
 	}
+	if req.Nodes {
+		a.Nodes = n.provenNodes()
+	}
 	if req.Exchange {
 		a.StatusReports = n.newerStatusReports(p, req.Seqs, req.OwnReport)
 		if !n.deps.Authority().IsMember(p) { // a former member needs its last status report to join again, because it continues the numbering of its reports

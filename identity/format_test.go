@@ -36,7 +36,7 @@ func fullRecord(c *identitytest.Cluster) identity.Record {
 func testInvite(t testing.TB) identity.Invite {
 	c := identitytest.New(t, 3)
 	addr := func(s string) ma.Multiaddr { a, err := ma.NewMultiaddr(s); return must(t, a, err) }
-	return identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: c.Secret, Maker: c.ID(0), Peers: []peer.AddrInfo{
+	return identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: c.Secret, Peers: []peer.AddrInfo{
 		{ID: c.ID(0), Addrs: []ma.Multiaddr{addr("/ip4/203.0.113.7/tcp/9096"), addr("/dns4/archive.example.org/tcp/9096")}},
 		{ID: c.ID(1)},
 	}}

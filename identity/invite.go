@@ -35,9 +35,9 @@ type Invite struct {
 	Key     Key             // proves that a peer has the invite; see Ticket
 	Secret  Secret          // only finds the addresses of members
 	Peers   []peer.AddrInfo // members to connect to first
+	Nodes   []ma.Multiaddr  // nodes of the public IPFS network, in case the bootstrap nodes are gone
 
 	// The newcomer trusts the maker of its invite, and so takes these from it.
-	Maker    peer.ID
 	Stewards Line   // the stewards after the founder
 	Snapshot []byte // hash of the snapshot with which the maker's history begins, or nil
 }
@@ -69,9 +69,9 @@ type inviteBody struct {
 	Seed    []byte       `cbor:"k,omitempty"` // seed of the invite's key
 	Peers   []invitePeer `cbor:"p"`
 
-	Maker    peer.ID `cbor:"m,omitempty"` // empty if it is the first of Peers
-	Stewards Line    `cbor:"o,omitempty"`
-	Snapshot []byte  `cbor:"h,omitempty"`
+	Nodes    []ma.Multiaddr `cbor:"b,omitempty"`
+	Stewards Line           `cbor:"o,omitempty"`
+	Snapshot []byte         `cbor:"h,omitempty"`
 }
 
 type invitePeer struct {
@@ -81,10 +81,7 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	body := inviteBody{Name: i.Name, Secret: i.Secret[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot}
-	if len(i.Peers) == 0 || i.Peers[0].ID != i.Maker {
-		body.Maker = i.Maker
-	}
+	body := inviteBody{Name: i.Name, Secret: i.Secret[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes}
 	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
@@ -142,10 +139,7 @@ func ParseInvite(text string) (Invite, error) {
 		return Invite{}, fmt.Errorf("read invite: %w", err)
 	}
 
-	i.Secret, i.Maker, i.Stewards, i.Snapshot = Secret(body.Secret), body.Maker, body.Stewards, body.Snapshot
-	if i.Maker == "" && len(i.Peers) > 0 {
-		i.Maker = i.Peers[0].ID
-	}
+	i.Secret, i.Nodes, i.Stewards, i.Snapshot = Secret(body.Secret), body.Nodes, body.Stewards, body.Snapshot
 	return i, nil
 }
 

@@ -3,13 +3,39 @@ package ipfsclient
 import (
 	"context"
 	"fmt"
+	"net/url"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multibase"
 
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// DialedPeers returns the addresses of the connected nodes that the IPFS node has dialed itself.
+// Each address ends with the ID of its node.
+func (c *Client) DialedPeers(ctx context.Context) ([]ma.Multiaddr, error) {
+	var list struct {
+		Peers []struct {
+			Addr, Peer string
+			Direction  network.Direction
+		}
+	}
+	q := request{command: "swarm/peers", args: url.Values{"direction": {"true"}}, idle: c.cfg.IdleTimeout}
+	if err := c.call(ctx, q, &list); err != nil {
+		return nil, err
+	}
+
+	var out []ma.Multiaddr
+	for _, p := range list.Peers {
+		if a, err := ma.NewMultiaddr(p.Addr + "/p2p/" + p.Peer); err == nil && p.Direction == network.DirOutbound {
+			out = append(out, a)
+		}
+	}
+	return out, nil
+}
 
 func (c *Client) Identity(ctx context.Context) (pinset.NodeID, error) {
 	var m kuborpc.Identity

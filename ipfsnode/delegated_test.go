@@ -13,6 +13,7 @@ import (
 	dssync "github.com/ipfs/go-datastore/sync"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -39,7 +40,7 @@ func TestDelegatedRouterFindsProvider(t *testing.T) {
 	defer broken.Close()
 
 	n := testNode(t, func(c *Config) {
-		c.Bootstrap = []peer.AddrInfo{{ID: bootstrap.swarm.host.ID(), Addrs: bootstrap.swarm.host.Addrs()}}
+		c.Nodes = publicnodes.New(peer.AddrInfo{ID: bootstrap.swarm.host.ID(), Addrs: bootstrap.swarm.host.Addrs()})
 		c.Records, c.Delegated = dssync.MutexWrap(ds.NewMapDatastore()), []string{broken.URL, router.URL}
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -27,6 +27,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -44,19 +45,21 @@ type Config struct {
 	SendRate   uint64                              // limit for sending blocks, in bytes per second; 0 means no limit
 	FetchRate  uint64                              // limit for fetching blocks, in bytes per second; 0 means no limit
 	Allowed    func(peer.ID) bool                  // reports whether a peer may receive blocks; must return quickly
-	Bootstrap  []peer.AddrInfo                     // nodes of the public IPFS network; if empty, the node does not use this network
-	Delegated  []string                            // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Bootstrap is empty
-	Records    ds.Batching                         // stores DHT records and the state of the announcements; needed if Bootstrap is not empty
+	Nodes      *publicnodes.List                   // nodes of the public IPFS network; if nil, the node does not use this network
+	Delegated  []string                            // URLs of delegated routers, which are asked for providers in addition to the DHT; not used if Nodes is nil
+	Records    ds.Batching                         // stores DHT records and the state of the announcements; needed unless Nodes is nil
 	Public     func() bool                         // reports whether all peers may receive blocks, whatever Allowed returns; must return quickly
 	Offers     func(context.Context, cid.Cid) bool // reports whether Public applies to a block on disk; if nil, it applies to all
 	Announces  func(context.Context, cid.Cid) bool // reports whether a pin's announcements are renewed; if nil, all are
-	Isolated   bool                                // have connections only with peers that Allowed accepts; Bootstrap must be empty
+	Isolated   bool                                // have connections only with peers that Allowed accepts; Nodes must be nil
 	Agent      string                              // libp2p agent version that other nodes see
 	PortMap    bool                                // ask the router to forward the node's ports, so that nodes on the Internet can connect
 	BlockLost  func(cid.Cid)                       // called when a block is damaged or unreadable; must return quickly; may be nil
 	Watched    func(context.Context, cid.Cid) bool // reports whether the caller reads the data of a pin each month; may be nil
 	PinsLost   func()                              // called when pins have lost blocks, so that the caller can pin them again
 	Log        *slog.Logger
+
+	FewConnections bool // keep fewer connections to strangers, for a weak router
 }
 
 // Node is an IPFS node. All methods are safe for concurrent use until Close.

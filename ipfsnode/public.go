@@ -18,9 +18,11 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/internal/publicnodes"
 )
 
-func (c Config) usesPublicNetwork() bool { return len(c.Bootstrap) > 0 }
+func (c Config) usesPublicNetwork() bool { return c.Nodes != nil }
 
 // publicOptions lets strangers reach the node through public relays if a router blocks
 // incoming connections.
@@ -56,9 +58,25 @@ func (s *swarm) relays(ctx context.Context, num int) <-chan peer.AddrInfo {
 }
 
 // newDHT starts a DHT client with the same options as Kubo. It becomes a DHT server when
-// other nodes can reach it.
-func newDHT(h host.Host, cfg Config) (*dht.IpfsDHT, error) {
-	d, err := dht.New(h, dht.Mode(dht.ModeAuto), dht.BootstrapPeers(cfg.Bootstrap...), dht.Datastore(namespace.Wrap(cfg.Records, ds.NewKey("dht"))),
+// other nodes can reach it. The caller must end ctx before it closes the DHT.
+func newDHT(ctx context.Context, h host.Host, cfg Config) (*dht.IpfsDHT, error) {
+	// The DHT would dial its bootstrap nodes one after the other. So connect here, and give it none.
+	connect := func() []peer.AddrInfo {
+		stop, err := cfg.Nodes.Connect(ctx, h, publicnodes.Entries)
+		stop()
+		if err != nil { // the DHT tries again while its routing table is empty
+			cfg.Log.Debug("cannot enter the public IPFS network", "err", err)
+		}
+		return nil
+	}
+
+	concurrency := amino.DefaultConcurrency
+	if cfg.FewConnections {
+		concurrency = 3
+	}
+
+	d, err := dht.New(h, dht.Mode(dht.ModeAuto), dht.BootstrapPeersFunc(connect), dht.Concurrency(concurrency),
+		dht.Datastore(namespace.Wrap(cfg.Records, ds.NewKey("dht"))),
 		dht.QueryFilter(dht.PublicQueryFilter), dht.RoutingTableFilter(dht.PublicRoutingTableFilter),
 		dht.RoutingTablePeerDiversityFilter(dht.NewRTPeerDiversityFilter(h, amino.DefaultMaxPeersPerIPGroupPerCpl, amino.DefaultMaxPeersPerIPGroup)),
 		dht.AddressFilter(func(addrs []ma.Multiaddr) []ma.Multiaddr { return ma.FilterAddrs(addrs, manet.IsPublicAddr) }))
@@ -66,6 +84,14 @@ func newDHT(h host.Host, cfg Config) (*dht.IpfsDHT, error) {
 		return nil, fmt.Errorf("start the client of the public DHT: %w", err)
 	}
 	return d, d.Bootstrap(context.Background())
+}
+
+// newConnManager returns what closes spare connections. A hard limit would stop all searches.
+func newConnManager(cfg Config) (*connmgr.BasicConnMgr, error) {
+	if cfg.FewConnections {
+		return connmgr.NewConnManager(10, 20, connmgr.WithGracePeriod(5*time.Second))
+	}
+	return connmgr.NewConnManager(32, 96, connmgr.WithGracePeriod(time.Minute))
 }
 
 // memberConns is a connection manager that reports all members as protected, so that

@@ -18,6 +18,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -73,7 +74,7 @@ func TestPublicNetwork(t *testing.T) {
 	var public atomic.Bool
 	n := testNode(t, func(c *Config) {
 		c.Listen, c.Allowed = []ma.Multiaddr{ma.StringCast("/ip4/11.3.0.1/tcp/4001")}, func(peer.ID) bool { return false }
-		c.Bootstrap, c.Records, c.Public = bootstrap, dssync.MutexWrap(ds.NewMapDatastore()), public.Load
+		c.Nodes, c.Records, c.Public = publicnodes.New(bootstrap...), dssync.MutexWrap(ds.NewMapDatastore()), public.Load
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan error)

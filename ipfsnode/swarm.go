@@ -29,7 +29,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/routing"
 	"github.com/libp2p/go-libp2p/p2p/net/conngater"
-	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	noisesec "github.com/libp2p/go-libp2p/p2p/security/noise"
 	quic "github.com/libp2p/go-libp2p/p2p/transport/quic"
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
@@ -54,8 +53,9 @@ type swarm struct {
 	peering   *peering.PeeringService // keeps the node connected to the IPFS nodes of members
 	dag       ipld.DAGService
 	bandwidth *metrics.BandwidthCounter
-	dht       *dht.IpfsDHT  // nil if the node does not use the public network
-	started   chan struct{} // closed when host is set
+	dht       *dht.IpfsDHT       // nil if the node does not use the public network
+	stopDials context.CancelFunc // ends the dials of the DHT; nil if dht is nil
+	started   chan struct{}      // closed when host is set
 }
 
 func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
@@ -72,7 +72,10 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 	close(s.started)
 	var providers routing.ContentDiscovery // stays nil without the public network; an interface that contains a nil pointer would not be nil
 	if cfg.usesPublicNetwork() {
-		if s.dht, err = newDHT(s.host, cfg); err != nil {
+		var dials context.Context
+		dials, s.stopDials = context.WithCancel(context.Background())
+		if s.dht, err = newDHT(dials, s.host, cfg); err != nil {
+			s.stopDials()
 			return nil, errors.Join(err, s.host.Close())
 		}
 		providers = withDelegated(s.dht, cfg)
@@ -117,7 +120,7 @@ func dontHaveTimeout() *client.DontHaveTimeoutConfig {
 }
 
 func (s *swarm) newHost() (host.Host, error) {
-	conns, err := connmgr.NewConnManager(32, 96, connmgr.WithGracePeriod(time.Minute))
+	conns, err := newConnManager(s.cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -148,6 +151,7 @@ func (s *swarm) close() error {
 	errs := []error{s.bitswap.Close()}
 	s.strangers.close()
 	if s.dht != nil {
+		s.stopDials()
 		errs = append(errs, s.dht.Close())
 	}
 	return errors.Join(append(errs, s.host.Close())...)

@@ -49,7 +49,10 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 	}
 
 	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Key: key, Secret: ms.cfg.Secrets.Newest(), Peers: peers}
-	invite.Maker, invite.Stewards = ms.self, ms.state.Authority().Line()[1:]
+	invite.Stewards = ms.state.Authority().Line()[1:]
+	if ms.cfg.PublicNodes != nil {
+		invite.Nodes = ms.cfg.PublicNodes(peers)
+	}
 	if invite.Snapshot, err = ms.state.SnapshotHash(); err != nil {
 		return pinset.Invite{}, err
 	}
@@ -58,6 +61,7 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 	}
 
 	invite.Peers = peers[:1]
+	invite.Nodes = nil // a QR code has little room, and the addresses name relays
 	out.Short = invite.String()
 	change, err := ms.state.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value})
 	if err != nil {

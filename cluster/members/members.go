@@ -42,6 +42,10 @@ type Config struct {
 
 	Clock func() time.Time // time.Now by default
 	Log   *slog.Logger
+
+	// PublicNodes returns nodes of the public IPFS network for an invite that names the given
+	// members. It may be nil.
+	PublicNodes func(members []peer.AddrInfo) []ma.Multiaddr
 }
 
 // Members is this peer's view of the members of its cluster. It is safe for concurrent use.

@@ -56,13 +56,15 @@ type Config struct {
 	Network struct {
 		Listen    []string      `key:"network.listen" default:"port 9096, TCP and QUIC" doc:"addresses for connections from other members; port 0 selects a free port and keeps it"`
 		Announce  []string      `key:"network.announce" doc:"further addresses of this peer that it cannot find out by itself, such as /dns4/home.example.org/tcp/9096"`
-		Bootstrap []string      `key:"network.bootstrap" default:"those of Kubo" doc:"addresses through which this peer joins the public IPFS network; if the list is empty, this peer may not find members behind routers, or data that no member has"`
+		Bootstrap []string      `key:"network.bootstrap" default:"those of Kubo" doc:"addresses through which this peer joins the public IPFS network, besides the nodes that it remembers; if the list is empty, this peer dials no stranger, and may not find members behind routers, or data that no member has"`
 		Delegated []string      `key:"network.delegated" doc:"delegated routers: web servers that the embedded node asks who has a file, in addition to the DHT; not used if network.bootstrap is empty"`
 		MDNS      bool          `key:"network.mdns" doc:"find members on the local network"`
 		PortMap   bool          `key:"network.port_map" doc:"ask the router to forward the port"`
 		Relay     bool          `key:"network.relay" doc:"act as a relay for members that cannot reach each other directly, and use other members as relays"`
 		Relays    []string      `key:"network.relays" options:"secret" doc:"addresses that the command 'pinfold relay' has printed; only needed if the members cannot reach each other without that relay"`
 		Heartbeat time.Duration `key:"network.heartbeat" doc:"time between two heartbeats to other members"`
+
+		FewConnections bool `key:"network.few_connections" doc:"make the embedded node keep fewer connections to strangers, for a router that fails with many; this is no hard limit, and searches may take longer"`
 	}
 
 	Node struct {

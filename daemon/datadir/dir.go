@@ -31,6 +31,7 @@ import (
 //	lock              locked while a daemon runs
 //	service.log       the log of `pinfold service`
 //	link              the invite for the cluster that this peer uses as its IPFS node, and the space there
+//	public-nodes      nodes of the public IPFS network that this peer remembers
 //	join-failed       exists if the last attempt to join a cluster has failed
 //	ledger/           a list of the pins that pinfold made on the IPFS node
 //	archives.json     the split pins, unless the embedded IPFS node keeps them next to its blocks
@@ -67,6 +68,9 @@ func (d Dir) KeyFile() string { return d.Path("identity.key") }
 
 // LinkFile returns the path of the file that WriteLink writes.
 func (d Dir) LinkFile() string { return d.Path("link") }
+
+// PublicNodesFile returns the path of the remembered nodes of the public IPFS network.
+func (d Dir) PublicNodesFile() string { return d.Path("public-nodes") }
 
 // JoinFailedFile returns the path of a file that exists if the last attempt to join has failed.
 func (d Dir) JoinFailedFile() string { return d.Path("join-failed") }

@@ -117,6 +117,7 @@ type Request struct {
 	OwnReport []byte           `cbor:"o,omitempty"` // first bytes of the hash of the sender's latest status report
 	Exchange  bool             `cbor:"t,omitempty"` // request the status reports that are newer than those in Seqs
 	Addresses bool             `cbor:"k,omitempty"` // request the addresses of all members
+	Nodes     bool             `cbor:"b,omitempty"` // request nodes of the public IPFS network
 	Want      [][]byte         `cbor:"w,omitempty"` // heads to request, together with their ancestors
 	Have      [][]byte         `cbor:"v,omitempty"` // some deltas that the sender already has; the answer leaves out these and their ancestors
 	Snapshot  *SnapshotRequest `cbor:"e,omitempty"`
@@ -141,6 +142,7 @@ type Answer struct {
 	Heartbeat         Heartbeat `cbor:"g"`
 	StatusReports     [][]byte  `cbor:"s,omitempty"` // the members' status reports that the receiver does not have yet
 	Addresses         [][]byte  `cbor:"k,omitempty"` // signed peer records, which contain the addresses of all members
+	Nodes             [][]byte  `cbor:"b,omitempty"` // multiaddresses of public IPFS nodes that have answered the sender
 	CompactionRecords [][]byte  `cbor:"m,omitempty"` // compaction records of the sender; empty if the receiver has the same ones
 }
 
