@@ -14,11 +14,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
-	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/publicnodes"
 )
 
 func (c *testCluster) invite(ps ...*testPeer) identity.Invite {
@@ -106,7 +104,7 @@ func TestJoinTriesAgain(t *testing.T) {
 		a.Cut(k.ID())
 		time.AfterFunc(500*time.Millisecond, a.Heal)
 		cfg := c.config(k)
-		cfg.Public = publicnodes.New(peer.AddrInfo{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}})
+		cfg.Public = c.deadNodes()
 		if _, err := FetchFounding(t.Context(), cfg, c.invite(a), c.record(k)); err != nil {
 			t.Error(err)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/internal/publicnodes"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,7 +43,7 @@ func TestInviteAddrsDoesNotWaitWithoutInternet(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		a := c.start(c.keys[0], func(cfg *Config, _ *Deps) {
-			cfg.Public = publicnodes.New(peer.AddrInfo{ID: c.key().ID(), Addrs: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/1")}})
+			cfg.Public = c.deadNodes()
 		})
 		began := time.Now()
 		addrs := a.InviteAddrs(t.Context())
@@ -98,6 +97,7 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 
 	b := c.start(c.keys[1], func(cfg *Config, _ *Deps) { cfg.Relay = true })
 	r := <-relay
+	b.gater.allowRelay(r.ID) // as if network.relays named it
 	answerRelays(a.host, map[peer.ID]string{r.ID: relaySecret})
 	if err := a.host.Connect(ctx, r); err != nil {
 		t.Fatal(err)
