@@ -16,7 +16,7 @@ import (
 func printNetwork(out io.Writer, n pinset.Connectivity, now time.Time) {
 	fmt.Fprintln(out, wrap(n.Summary(), 0)+"\n")
 	facts := tableTo(out)
-	facts.Row("Internet connection", yesNo(n.Online))
+	facts.Row("Internet connection", internetConnection(n))
 	facts.Row("Router opens ports (UPnP)", yesNo(n.PortMapping))
 	if !n.Reachable {
 		facts.Row("Direct connections possible", directConnections(n))
@@ -39,6 +39,14 @@ func printNetwork(out io.Writer, n pinset.Connectivity, now time.Time) {
 		advice = n.Advice
 	}
 	fmt.Fprintln(out, "\nTo do: "+wrap(advice, 7))
+}
+
+// internetConnection does not take silence for a dead line, because the nodes may be gone.
+func internetConnection(n pinset.Connectivity) string {
+	if !n.Online && !n.NoRoute {
+		return "not known"
+	}
+	return yesNo(n.Online)
 }
 
 func directConnections(n pinset.Connectivity) string {

@@ -11,8 +11,10 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // openClusterNode returns the part that offers the cluster as one IPFS node.
@@ -41,6 +43,27 @@ func (d *Daemon) servesStrangers(ctx context.Context) bool {
 	return !isKubo || d.cfg.Node.PrivateKubo || d.node.exposure.isPublic(ctx, kubo)
 }
 
+// checkAnnouncements warns if strangers cannot find the files of a public cluster on this peer's Kubo.
+func (d *Daemon) checkAnnouncements() []health.Finding {
+	kubo, isKubo := d.node.kubo()
+	if !isKubo || !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second) // the other findings must not wait for a Kubo that hangs
+	defer cancel()
+	exposure, err := kubo.Exposure(ctx)
+	if err != nil || exposure.SilencedBy == "" { // another finding reports a Kubo that does not answer
+		return nil
+	}
+	return []health.Finding{{
+		Code: "ipfs-silent", Severity: health.Warning,
+		Title:  "Kubo announces none of the cluster's files",
+		Detail: "the cluster is public, but strangers cannot find the copies on this computer",
+		Todo:   pinset.Advise("run ipfs config --json %s null, and restart Kubo", exposure.SilencedBy),
+	}}
+}
+
 // isOffered reports whether a block on this peer's IPFS node belongs to a pin, and not only to the trash.
 func (d *Daemon) isOffered(ctx context.Context, k cid.Cid) bool {
 	return d.ready.Load() && d.pinned.Has(ctx, k)
@@ -59,7 +82,8 @@ func (e *kuboExposure) isPublic(ctx context.Context, kubo *ipfsclient.Client) bo
 	if time.Since(e.checked) > 5*time.Second {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), members.NodeTimeout) // other requests use the result, too
 		defer cancel()
-		e.public, _ = kubo.IsPublic(ctx) // false after an error
+		exposure, _ := kubo.Exposure(ctx) // not public after an error
+		e.public = exposure.Public
 		e.checked = time.Now()
 	}
 	return e.public

@@ -148,7 +148,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "network", run: d.network.Run, health: d.network.Health},
 		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health},
 		{name: "IPFS node", run: d.node.run, health: d.node.Health},
-		{name: "blocks for strangers", run: d.pinned.Run},
+		{name: "blocks for strangers", run: d.pinned.Run, health: d.checkAnnouncements},
 		{name: "settings", health: d.settings.Health},
 		{name: "key", health: d.checkSteward},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},

@@ -158,4 +158,5 @@ func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
 		t.Errorf("the stranger has read %q", got)
 	}
 	awaitFindingCode(t, offering, "node-incomplete")
+	awaitFindingCode(t, r.Peers[1], "ipfs-silent")
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/transport/websocket"
 	"github.com/libp2p/go-libp2p/x/rate"
 	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/portmap"
 )
@@ -72,6 +73,13 @@ func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySou
 	if err != nil {
 		return nil, fmt.Errorf("create host: %w", err)
 	}
+
+	// Without public nodes, there may be nobody to test an open port. So believe the user.
+	if slices.ContainsFunc(cfg.Announce, manet.IsPublicAddr) {
+		if err := assumeReachability(h, network.ReachabilityPublic); err != nil {
+			return nil, errors.Join(err, h.Close())
+		}
+	}
 	return h, nil
 }
 
@@ -84,14 +92,14 @@ func dialableAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
 	})
 }
 
-// expectRouter makes libp2p look for relays at once. libp2p would otherwise test for 17
-// seconds whether this peer is reachable.
-func expectRouter(h host.Host) error {
+// assumeReachability sets what libp2p believes until other nodes have tested it, which takes at
+// least 17 seconds. A private host looks for relays, and a public host acts as one.
+func assumeReachability(h host.Host, r network.Reachability) error {
 	reachability, err := h.EventBus().Emitter(new(event.EvtLocalReachabilityChanged), eventbus.Stateful)
 	if err != nil {
 		return err
 	}
-	return errors.Join(reachability.Emit(event.EvtLocalReachabilityChanged{Reachability: network.ReachabilityPrivate}), reachability.Close())
+	return errors.Join(reachability.Emit(event.EvtLocalReachabilityChanged{Reachability: r}), reachability.Close())
 }
 
 // transportOptions returns the libp2p transports. Connections must also work if the clock
@@ -150,7 +158,7 @@ func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) {
 	if err != nil {
 		return nil, errors.Join(err, limits.Close())
 	}
-	if err := expectRouter(h); err != nil {
+	if err := assumeReachability(h, network.ReachabilityPrivate); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
 	return h, nil

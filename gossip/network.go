@@ -126,7 +126,7 @@ func (n *Network) Addrs() []ma.Multiaddr { return n.host.Addrs() }
 // InviteAddrs returns this peer's addresses for an invite. If this computer is online, it
 // waits up to ten seconds for an address that works from anywhere on the Internet.
 func (n *Network) InviteAddrs(ctx context.Context) []ma.Multiaddr {
-	if h, ok := n.host.(interface{ Reachability() network.Reachability }); ok && n.public != nil && n.hasInternet() {
+	if h, ok := n.host.(interface{ Reachability() network.Reachability }); ok && (len(n.cfg.Relays) > 0 || n.public != nil && n.hasInternet()) {
 		waitFor(ctx, waitTime, func() bool {
 			return h.Reachability() == network.ReachabilityPublic || slices.ContainsFunc(n.Addrs(), isRelayed)
 		})

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -22,6 +23,7 @@ import (
 // field Members.
 func (n *Network) Connectivity() pinset.Connectivity {
 	c := pinset.Connectivity{Online: n.hasInternet(), PublicNetwork: n.public != nil, Port: n.port(), HolePunching: n.nat.holePunching()}
+	c.NoRoute = !c.Online && !hasRoute()
 	if h, ok := n.host.(interface{ Reachability() network.Reachability }); ok {
 		c.Reachable = h.Reachability() == network.ReachabilityPublic
 	}
@@ -116,20 +118,41 @@ func (n *Network) port() int {
 	return 0
 }
 
-const internetTTL = 10 * time.Second // how long the result of hasInternet is valid
+// hasRoute reports whether this computer has a route to the Internet. It sends nothing.
+func hasRoute() bool {
+	for _, addr := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
+		if c, err := net.Dial("udp", addr); err == nil {
+			_ = c.Close()
+			return true
+		}
+	}
+	return false
+}
 
-// hasInternet reports whether a member or a public IPFS node answers over the Internet.
+const (
+	offlineTTL = 10 * time.Second // time after which hasInternet asks again if no public node has answered
+	onlineTTL  = time.Minute      // the same if one has answered
+)
+
+// hasInternet reports whether a member, a relay or a public IPFS node answers over the Internet.
 // The result is true if pinfold may not ask public nodes.
 func (n *Network) hasInternet() bool {
 	if n.public == nil || slices.ContainsFunc(n.Peers(), func(s pinset.PeerState) bool { return s.Connection == pinset.ConnectionDirect }) {
 		return true
 	}
+	if slices.ContainsFunc(n.Addrs(), isRelayed) { // libp2p drops such an address when it loses the relay
+		return true
+	}
+
 	n.internet.Lock()
 	defer n.internet.Unlock()
 	if time.Now().After(n.internet.until) {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
-		n.internet.online, n.internet.until = n.public.answers(ctx), time.Now().Add(internetTTL)
+		n.internet.online, n.internet.until = n.public.answers(ctx), time.Now().Add(offlineTTL)
+		if n.internet.online {
+			n.internet.until = time.Now().Add(onlineTTL)
+		}
 	}
 	return n.internet.online
 }

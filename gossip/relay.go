@@ -64,11 +64,19 @@ func (n *Network) relayingMembers() []network.Conn {
 	})
 }
 
-// throughMembers returns the addresses at which p can be reached through a connected member.
+// throughMembers returns the addresses at which p can be reached through a connected member, or
+// through a relay in the configuration.
 func (n *Network) throughMembers(p peer.ID) (out []ma.Multiaddr) {
 	for _, c := range n.relayingMembers() {
 		if a, err := ma.NewMultiaddr("/p2p/" + c.RemotePeer().String() + "/p2p-circuit"); err == nil && c.RemotePeer() != p {
 			out = append(out, c.RemoteMultiaddr().Encapsulate(a))
+		}
+	}
+
+	for _, r := range n.cfg.Relays {
+		addrs, _ := peer.AddrInfoToP2pAddrs(&r) // cannot fail, because the ID comes from such an address
+		for _, a := range addrs {
+			out = append(out, a.Encapsulate(ma.StringCast("/p2p-circuit")))
 		}
 	}
 	return out

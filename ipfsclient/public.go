@@ -4,19 +4,29 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 )
 
-// IsPublic reports whether Kubo is part of the public IPFS network, and gives its blocks to
-// everybody there. If in doubt, it returns false.
-func (c *Client) IsPublic(ctx context.Context) (bool, error) {
+// Exposure describes what strangers get from a Kubo.
+type Exposure struct {
+	Public     bool   // whether Kubo is part of the public IPFS network, and gives its blocks to everybody there; false if in doubt
+	SilencedBy string // setting that keeps Kubo from announcing its pins, such as "Provide.Enabled"; "" if there is none
+}
+
+// Exposure asks Kubo what strangers get from it.
+func (c *Client) Exposure(ctx context.Context) (Exposure, error) {
 	var k kuboExposure
 	if err := c.call(ctx, request{command: "config/show", idle: c.cfg.IdleTimeout}, &k.config); err != nil {
-		return false, err
+		return Exposure{}, err
 	}
 	if err := c.call(ctx, request{command: "id", idle: c.cfg.IdleTimeout}, &k.id); err != nil {
-		return false, err
+		return Exposure{}, err
 	}
-	return k.isPublic() && !c.isCluster() && !c.ipfsCluster.Load(), nil
+
+	isCluster := c.isCluster() || c.ipfsCluster.Load()
+	return Exposure{Public: k.isPublic() && !isCluster, SilencedBy: k.silencedBy()}, nil
 }
 
 // kuboExposure is what Kubo tells about who can fetch from it.
@@ -24,14 +34,17 @@ type kuboExposure struct {
 	config struct {
 		Bootstrap []string
 		Routing   struct{ Type string }
-		Bitswap   struct{ ServerEnabled, Libp2pEnabled *bool }
+		Provide   struct {
+			Enabled  *bool
+			Strategy string
+		}
+		Bitswap struct{ ServerEnabled, Libp2pEnabled *bool }
 	}
 	id struct{ Addresses []string }
 }
 
 func (k kuboExposure) isPublic() bool {
-	isOff := func(flag *bool) bool { return flag != nil && !*flag }
-	bootstraps := slices.ContainsFunc(k.config.Bootstrap, func(a string) bool { return a == "auto" || strings.Contains(a, "bootstrap.libp2p.io/") })
+	bootstraps := slices.ContainsFunc(k.config.Bootstrap, isPublicBootstrap)
 	// Kubo does not say whether it has a swarm key, but it cannot use QUIC with one. Offline, it
 	// has no addresses.
 	listens := slices.ContainsFunc(k.id.Addresses, func(a string) bool {
@@ -39,3 +52,25 @@ func (k kuboExposure) isPublic() bool {
 	})
 	return bootstraps && listens && k.config.Routing.Type != "none" && !isOff(k.config.Bitswap.ServerEnabled) && !isOff(k.config.Bitswap.Libp2pEnabled)
 }
+
+// isPublicBootstrap reports whether an entry of Kubo's bootstrap list is on the Internet. Any node
+// there can replace the default ones.
+func isPublicBootstrap(entry string) bool {
+	host, _, _ := strings.Cut(entry, "/p2p/")
+	a, err := ma.NewMultiaddr(host)
+	return entry == "auto" || err == nil && manet.IsPublicAddr(a)
+}
+
+func (k kuboExposure) silencedBy() string {
+	switch {
+	case isOff(k.config.Provide.Enabled):
+		return "Provide.Enabled"
+	case k.config.Provide.Strategy == "mfs":
+		return "Provide.Strategy"
+	case k.config.Routing.Type == "none":
+		return "Routing.Type"
+	}
+	return ""
+}
+
+func isOff(flag *bool) bool { return flag != nil && !*flag }

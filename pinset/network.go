@@ -11,8 +11,12 @@ import (
 // Summary tells the user from where other members can connect to the peer, and why.
 func (n *Connectivity) Summary() string {
 	switch {
-	case !n.Online:
+	case n.NoRoute:
 		return "pinfold cannot reach the Internet from this computer. Only members in your local network can reach it."
+	case !n.Online && n.Reachable:
+		return "No node of the public IPFS network answers. If your Internet connection works, members can still reach this computer at its open port."
+	case !n.Online:
+		return "No node of the public IPFS network answers. Members outside your local network may not find this computer."
 	case n.Reachable && n.PortMapping:
 		return "Members can reach this computer from anywhere. Your router has opened a port for pinfold."
 	case n.Reachable:

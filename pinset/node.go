@@ -228,13 +228,14 @@ const (
 
 // Connectivity describes a peer's connections to the Internet and to other members.
 type Connectivity struct {
-	Online        bool      `json:"online"`         // whether the computer has an Internet connection; always true if PublicNetwork is false
-	PublicNetwork bool      `json:"public_network"` // whether the peer uses the public IPFS network to find the other members
-	Reachable     bool      `json:"reachable"`      // whether other computers can connect to the peer from the Internet without a relay
-	PortMapping   bool      `json:"port_mapping"`   // whether the router has opened a port for the peer, through UPnP or NAT-PMP
-	HolePunching  string    `json:"hole_punching"`  // result of hole punching through the router: "works", "limited" if the router allows it only to some members (symmetric NAT), "fails", or "" if the peer has not tried
-	Relays        []peer.ID `json:"relays"`         // relays through which others can connect to the peer
-	Port          int       `json:"port"`           // TCP and UDP port of the peer; the user can forward it on the router
+	Online        bool      `json:"online"`             // whether a member, a relay or a public IPFS node answers over the Internet; always true if PublicNetwork is false
+	NoRoute       bool      `json:"no_route,omitempty"` // whether Online is false because the computer has no route to the Internet
+	PublicNetwork bool      `json:"public_network"`     // whether the peer uses the public IPFS network to find the other members
+	Reachable     bool      `json:"reachable"`          // whether other computers can connect to the peer from the Internet without a relay
+	PortMapping   bool      `json:"port_mapping"`       // whether the router has opened a port for the peer, through UPnP or NAT-PMP
+	HolePunching  string    `json:"hole_punching"`      // result of hole punching through the router: "works", "limited" if the router allows it only to some members (symmetric NAT), "fails", or "" if the peer has not tried
+	Relays        []peer.ID `json:"relays"`             // relays through which others can connect to the peer
+	Port          int       `json:"port"`               // TCP and UDP port of the peer; the user can forward it on the router
 	Members       []Peer    `json:"members"`
 	Todo                    // what the user can do to improve the connection
 }

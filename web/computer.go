@@ -173,8 +173,10 @@ func (d *computerData) describe(v *view) {
 		d.State = memberState{"octagon-x", "lost", "The IPFS node or its disk does not work."}
 	case v.Self.IPFS.Error != "":
 		d.State = memberState{"octagon-x", "lost", "The IPFS node does not answer."}
-	case !d.Network.Online:
+	case d.Network.NoRoute:
 		d.State = memberState{"wifi-off", "short", "No Internet connection."}
+	case !d.Network.Online:
+		d.State = memberState{"wifi-off", "short", "No node of the public IPFS network answers."}
 	case d.Paused != "":
 		d.State = memberState{"pause", "unknown", "Online, but fetches nothing " + d.Paused + "."}
 	case len(d.Others) == 0:

@@ -49,7 +49,7 @@ func (ms *Members) checkOffline() []health.Finding {
 	}
 	a := ms.Count()
 	_, isolated := ms.OfflineSince()
-	if len(a.Offline) == 0 || ms.Starting() && !isolated {
+	if len(a.Offline) > 0 && ms.Starting() && !isolated {
 		return nil
 	}
 
@@ -60,18 +60,21 @@ func (ms *Members) checkOffline() []health.Finding {
 		}
 	}
 
+	if a.Online == 1 {
+		if n := ms.network.Connectivity(); !n.Online {
+			return []health.Finding{silenceFinding(n, len(a.Offline) > 0, last)}
+		}
+	}
+	if len(a.Offline) == 0 {
+		return nil
+	}
+
 	names, advice := membership.Names(ms.state.Authority(), a.Offline), pinset.Advise("no action is needed if it will be back")
 	if a.Online == 1 {
 		advice = freshInviteAdvice
 	}
 
 	switch {
-	case a.Online == 1 && !ms.network.Connectivity().Online:
-		return []health.Finding{{
-			Code: "no-internet", Severity: health.Warning, Since: last,
-			Title: "pinfold cannot reach the Internet from this computer",
-			Todo:  noInternetAdvice,
-		}}
 	case a.Online == 1 && len(a.Offline) > 1:
 		return []health.Finding{{
 			Code: "alone", Severity: health.Warning, Since: last,
@@ -92,6 +95,20 @@ func (ms *Members) checkOffline() []health.Finding {
 		Detail: "offline: " + names,
 		Todo:   pinset.Advise("no action is needed if they will be back. To see all members: %s", pinset.DoPeers),
 	}}
+}
+
+// silenceFinding describes a peer that hears no member, and gets no answer from the Internet.
+func silenceFinding(n pinset.Connectivity, missesMembers bool, since time.Time) health.Finding {
+	f := health.Finding{Code: "no-public-network", Severity: health.Warning, Since: since, Title: noPublicNode, Todo: silenceAdvice(n)}
+	if n.NoRoute {
+		f.Code, f.Title = "no-internet", "pinfold cannot reach the Internet from this computer"
+	}
+
+	// The only member must act only if its invites would fail although it has a connection.
+	if !missesMembers && (n.NoRoute || n.Reachable) {
+		f.Severity = health.Info
+	}
+	return f
 }
 
 // checkNamesakes reports offline members that have probably joined again under the same

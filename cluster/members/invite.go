@@ -102,8 +102,10 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 	}
 
 	switch n := ms.network.Connectivity(); {
-	case !n.Online:
+	case n.NoRoute:
 		out.LocalOnly = "this computer cannot reach the Internet at the moment. When you are online again, create a new invite"
+	case !n.Online && !n.Reachable:
+		out.LocalOnly = noPublicNode + ". Create a new invite when one answers again, or " + waysOut(n.Port).Advice
 	case !n.PublicNetwork && !public:
 		out.LocalOnly = "this computer has no public address, and does not use the public IPFS network, which could help. To change this, " + localOnlyAdvice(n.Port).Advice
 	}
@@ -150,14 +152,33 @@ func isPublic(a ma.Multiaddr) bool {
 	return manet.IsPublicAddr(a) || first != nil && strings.HasPrefix(first.Protocol().Name, "dns")
 }
 
+const noPublicNode = "no node of the public IPFS network answers"
+
 var (
-	noInternetAdvice  = pinset.Advise("check the cable or Wi-Fi of this computer, and your router; pinfold then connects by itself. If your browser works, check your firewall, DNS, and network.bootstrap in the configuration")
+	noInternetAdvice  = pinset.Advise("check the cable or Wi-Fi of this computer, and your router; pinfold then connects by itself")
 	freshInviteAdvice = pinset.Advise("wait until your friends are online; if they are, ask one of them for a new invite, and run: %s", pinset.DoJoin.With("NEW-INVITE"))
 )
 
+// waysOut names the two ways in which members meet without the public network.
+func waysOut(port int) pinset.Todo {
+	return pinset.Advise("forward port %d (TCP and UDP) on one member's router and set network.announce there, or let all members name one relay (%s)",
+		port, pinset.DoRelay.With("--help"))
+}
+
 func localOnlyAdvice(port int) pinset.Todo {
-	return pinset.Advise("forward port %d (TCP and UDP) on your router to this computer, or use the public network: %s",
-		port, pinset.DoConfigUnset.With("network.bootstrap"))
+	return pinset.Advise("%s, or use the public network: %s", waysOut(port), pinset.DoConfigUnset.With("network.bootstrap"))
+}
+
+// silenceAdvice is for a peer that gets no answer from the Internet.
+func silenceAdvice(n pinset.Connectivity) pinset.Todo {
+	const causes = "if your browser works, the nodes in network.bootstrap are gone, or a firewall blocks them"
+	switch {
+	case n.NoRoute:
+		return noInternetAdvice
+	case n.Reachable:
+		return pinset.Advise("%s. Members do not need them, because this computer has an open port", causes)
+	}
+	return pinset.Advise("%s. To do without them, %s", causes, waysOut(n.Port))
 }
 
 // NetworkAdvice returns what the user can do to improve the peer's connections, or nothing if
@@ -175,7 +196,7 @@ func NetworkAdvice(n pinset.Connectivity) pinset.Todo {
 
 	switch {
 	case !n.Online:
-		return noInternetAdvice
+		return silenceAdvice(n)
 	case others && !connected && n.HolePunching == "fails" && !n.Reachable:
 		return pinset.Advise("turn on UPnP in your router, or ask a friend to do that; it is enough if one router opens a port. "+
 			"If no router can do that, see: %s", pinset.DoRelay.With("--help"))
@@ -184,7 +205,9 @@ func NetworkAdvice(n pinset.Connectivity) pinset.Todo {
 	case len(notDirect) > 0 && !n.Reachable:
 		return pinset.Advise("for a direct connection to %s, turn on UPnP in your router, or forward port %d (TCP and UDP) to this computer",
 			strings.Join(notDirect, ", "), n.Port)
-	case !n.PublicNetwork && !n.Reachable:
+	case connected || n.Reachable || len(n.Relays) > 0:
+		return pinset.Todo{}
+	case !n.PublicNetwork:
 		return localOnlyAdvice(n.Port)
 	}
 	return pinset.Todo{}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -38,7 +39,11 @@ func TestNetworkAdvice(t *testing.T) {
 	}{
 		{"all is well", pinset.Connectivity{Online: true, PublicNetwork: true, Members: []pinset.Peer{me, direct, offline}}, ""},
 		{"the only member", pinset.Connectivity{Online: true, PublicNetwork: true, Members: []pinset.Peer{me}}, ""},
-		{"no Internet", pinset.Connectivity{Members: []pinset.Peer{me, offline}}, "Wi-Fi"},
+		{"no Internet", pinset.Connectivity{NoRoute: true, Members: []pinset.Peer{me, offline}}, "Wi-Fi"},
+		{"no public node", pinset.Connectivity{PublicNetwork: true, Members: []pinset.Peer{me}}, "pinfold relay"},
+		{"no public node, but an open port", pinset.Connectivity{PublicNetwork: true, Reachable: true, Members: []pinset.Peer{me}}, "do not need them"},
+		{"works without the public network", pinset.Connectivity{Online: true, Members: []pinset.Peer{me, direct}}, ""},
+		{"has its own relay", pinset.Connectivity{Online: true, Relays: []peer.ID{"relay"}, Members: []pinset.Peer{me}}, ""},
 		{"nobody found", pinset.Connectivity{Online: true, PublicNetwork: true, Members: []pinset.Peer{me, offline}}, "pinfold join NEW-INVITE"},
 		{"routers allow no connection", pinset.Connectivity{Online: true, PublicNetwork: true, HolePunching: "fails", Members: []pinset.Peer{me, offline}}, "pinfold relay"},
 		{"joining", pinset.Connectivity{Online: true, PublicNetwork: true, Members: []pinset.Peer{{Self: true, State: "joining"}}}, "pinfold join NEW-INVITE"},

@@ -29,7 +29,9 @@ func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
 		{"public IPFS network", pinset.Connectivity{Online: true, PublicNetwork: true}, members.HomeAddr, ""},
 		{"no public IPFS network", pinset.Connectivity{Online: true, Port: 9096}, members.HomeAddr, "forward port 9096"},
 		{"relay", pinset.Connectivity{Online: true}, members.RelayAddr, ""},
-		{"no Internet", pinset.Connectivity{PublicNetwork: true}, members.HomeAddr, "cannot reach the Internet"},
+		{"no Internet", pinset.Connectivity{PublicNetwork: true, NoRoute: true}, members.HomeAddr, "cannot reach the Internet"},
+		{"no public node", pinset.Connectivity{PublicNetwork: true}, members.HomeAddr, "no node of the public IPFS network answers"},
+		{"no public node, but an open port", pinset.Connectivity{PublicNetwork: true, Reachable: true}, members.HomeAddr, ""},
 	} {
 		r.Peers[0].Net.Connection, r.Peers[0].Net.OwnAddrs = tc.state, members.ParseAddrs(tc.addr)
 		got, err := r.Peers[0].Invite(t.Context(), members.DefaultInvite())
@@ -50,7 +52,7 @@ func TestHealthOfAPeerThatFindsNobody(t *testing.T) {
 		r.Split(0)
 		time.Sleep(5 * time.Minute)
 		for online, want := range map[bool]string{true: "pinfold join NEW-INVITE", false: "Wi-Fi"} {
-			r.Peers[0].Net.Connection.Online = online
+			r.Peers[0].Net.Connection = pinset.Connectivity{Online: online, NoRoute: !online}
 			found := r.Peers[0].Health(t.Context())
 			if len(found) == 0 || !strings.Contains(found[0].Advice, want) {
 				t.Errorf("online %v: %+v", online, found)
@@ -69,4 +71,20 @@ func TestFullClusterInvitesNobodyAndKeepsWorking(t *testing.T) {
 		t.Errorf("the cluster has %d members", n)
 	}
 	p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+}
+
+func TestFounderLearnsThatNoPublicNodeAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := clustertest.New(t, 1).Peers[0]
+		p.Net.Connection = pinset.Connectivity{PublicNetwork: true, Port: 9096}
+		found := p.Health(t.Context())
+		if len(found) == 0 || found[0].Code != "no-public-network" {
+			t.Fatalf("%+v", found)
+		}
+
+		advice := found[0].Advice
+		if strings.Contains(advice, "cable") || !strings.Contains(advice, "port 9096") || !strings.Contains(advice, "pinfold relay") {
+			t.Errorf("advice: %s", advice)
+		}
+	})
 }

@@ -25,7 +25,7 @@ func (ms *Members) checkStrangers() []health.Finding {
 	return []health.Finding{{
 		Code: "serves-strangers", Severity: health.Info,
 		Title:  "strangers who know a CID can fetch files from " + membership.Names(a, open),
-		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo announces its files, and gives them to everybody",
+		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo gives its files to everybody who asks",
 		Todo:   advice,
 	}}
 }
