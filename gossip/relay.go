@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -87,7 +88,7 @@ func (n *Network) throughMembers(p peer.ID) (out []ma.Multiaddr) {
 func preferMembers(gater *gater) network.DialRanker {
 	isMember := func(a ma.Multiaddr) bool { return gater.Status(relayOf(a)) == memberPeer }
 	return func(addrs []ma.Multiaddr) []network.AddrDelay {
-		ranked := swarm.DefaultDialRanker(addrs)
+		ranked := preferQUIC(addrs)
 		if slices.ContainsFunc(addrs, isMember) {
 			for i, a := range ranked {
 				if isRelayed(a.Addr) && !isMember(a.Addr) {
@@ -97,6 +98,27 @@ func preferMembers(gater *gater) network.DialRanker {
 		}
 		return ranked
 	}
+}
+
+// preferQUIC gives QUIC a longer lead on the Internet than libp2p does. A peer learns its public
+// address only for the transports that it uses, and hole punching needs the same one in both homes.
+// With few public nodes left, one slow handshake would decide that.
+func preferQUIC(addrs []ma.Multiaddr) []network.AddrDelay {
+	isDirect := func(a ma.Multiaddr) bool { return manet.IsPublicAddr(a) && !isRelayed(a) }
+	isQUIC := func(a ma.Multiaddr) bool {
+		_, err := a.ValueForProtocol(ma.P_QUIC_V1)
+		return err == nil && isDirect(a)
+	}
+
+	ranked := swarm.DefaultDialRanker(addrs)
+	if slices.ContainsFunc(addrs, isQUIC) {
+		for i, a := range ranked {
+			if isDirect(a.Addr) && !isQUIC(a.Addr) {
+				ranked[i].Delay += time.Second
+			}
+		}
+	}
+	return ranked
 }
 
 // relayLimit applies this peer's traffic limits to the connections that it relays for
