@@ -114,7 +114,7 @@ func TestFullDisk(t *testing.T) {
 		testnettest.Command{Args: "pin add " + testnettest.MissingCID, Code: 5, Text: []string{"disk is full", "free some disk space"}},
 		testnettest.Command{Args: "pin rm " + id, Code: 5, Text: []string{"disk is full"}},
 		testnettest.Command{Args: "health", Code: 7, Text: []string{"state-disk-full", "free some disk space"}},
-		testnettest.Command{Args: "status", Code: 0, Text: []string{"error: the disk is full", "1 pin"}},
+		testnettest.Command{Args: "status", Code: 0, Text: []string{"error: the disk is full", "1 item"}},
 		testnettest.Command{Args: "cat " + id, Code: 0, Text: []string{"first"}},
 	)
 
