@@ -63,19 +63,18 @@ func createInvite(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	if !c.Bool("json") {
-		var notes strings.Builder
-		printInviteNotes(&notes, invite)
+		printInviteNotes(c.App.ErrWriter, invite, inCluster(c.App, "pinfold invite rm "+invite.ID))
 		if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
-			fmt.Fprintln(&notes, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
+			fmt.Fprintln(c.App.ErrWriter, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
 		}
-		fmt.Fprint(c.App.ErrWriter, inCluster(c.App, notes.String()))
 	}
 	return printResult(c, invite, invite.Text)
 }
 
 const inviteTime = "2006-01-02 15:04"
 
-func printInviteNotes(out io.Writer, invite pinset.Invite) {
+// printInviteNotes explains an invite. Only the command that closes it is typed on this computer.
+func printInviteNotes(out io.Writer, invite pinset.Invite, closeCommand string) {
 	if invite.LocalOnly == "" {
 		fmt.Fprintln(out, "Friends can join with this invite from anywhere.")
 	} else {
@@ -90,7 +89,7 @@ func printInviteNotes(out io.Writer, invite pinset.Invite) {
 		until = invite.Expires.Local().Format(inviteTime)
 	}
 
-	fmt.Fprintf(out, "It lets %s join, until %s.\nTo close it: pinfold invite rm %s\n", who, until, invite.ID)
+	fmt.Fprintf(out, "It lets %s join, until %s.\nTo close it: %s\n", who, until, closeCommand)
 	if invite.OnlyHere {
 		fmt.Fprintln(out, "Keep your peer running, because no other writer knows this invite yet.")
 	}

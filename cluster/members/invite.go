@@ -161,8 +161,8 @@ var (
 
 // waysOut names the two ways in which members meet without the public network.
 func waysOut(port int) pinset.Todo {
-	return pinset.Advise("forward port %d (TCP and UDP) on one member's router and set network.announce there, or let all members name one relay (%s)",
-		port, pinset.DoRelay.With("--help"))
+	return pinset.Advise("forward port %d (TCP and UDP) on one member's router and set network.announce there to /dns4/NAME/tcp/%d, or let all members name one relay (%s)",
+		port, port, pinset.DoRelay.With("--help"))
 }
 
 func localOnlyAdvice(port int) pinset.Todo {
@@ -176,7 +176,7 @@ func silenceAdvice(n pinset.Connectivity) pinset.Todo {
 	case n.NoRoute:
 		return noInternetAdvice
 	case n.Reachable:
-		return pinset.Advise("%s. Members do not need them, because this computer has an open port", causes)
+		return pinset.Advise("%s. Members do not need them if port %d is forwarded to this computer, which no public node can test now", causes, n.Port)
 	}
 	return pinset.Advise("%s. To do without them, %s", causes, waysOut(n.Port))
 }

@@ -73,7 +73,7 @@ func ParseAddrs(key string, texts []string) ([]ma.Multiaddr, error) {
 	for i, t := range texts {
 		a, err := ma.NewMultiaddr(t)
 		if err != nil {
-			return nil, pinset.Invalid("%s %q: %v", key, t, err).WithHint("an address looks like /ip4/0.0.0.0/tcp/9096")
+			return nil, pinset.Invalid("%s %q: %v", key, t, err).WithHint("an address looks like /ip4/0.0.0.0/tcp/9096 or /dns4/home.example.org/tcp/9096")
 		}
 		out[i] = a
 	}
