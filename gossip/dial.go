@@ -91,6 +91,7 @@ func (n *Network) dial(ctx context.Context, p peer.ID) error {
 		// libp2p offers hole punching only after it has found out this peer's public address.
 		waitFor(ctx, waitTime, func() bool { return slices.Contains(n.host.Mux().Protocols(), holepunch.Protocol) })
 	}
+	n.noteRelayAddrs(addrs)
 	if err := n.host.Connect(ctx, peer.AddrInfo{ID: p, Addrs: append(addrs, n.throughMembers(p)...)}); err != nil {
 		return err
 	}
@@ -102,6 +103,17 @@ func (n *Network) dial(ctx context.Context, p peer.ID) error {
 	return nil
 }
 
+// noteRelayAddrs tells libp2p all addresses of the relays in a member's addresses. It would
+// otherwise dial a relay at the address of the first circuit alone; see preferQUIC.
+func (n *Network) noteRelayAddrs(addrs []ma.Multiaddr) {
+	for _, a := range addrs {
+		at, _ := ma.SplitFunc(a, func(c ma.Component) bool { return c.Code() == ma.P_P2P })
+		if relay := relayOf(a); relay != "" && len(at) > 0 {
+			n.host.Peerstore().AddAddr(relay, at, peerstore.TempAddrTTL)
+		}
+	}
+}
+
 // clearBackoff makes libp2p dial p at once, even if it has just failed to reach p.
 func clearBackoff(h host.Host, p peer.ID) {
 	if s, ok := h.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
@@ -110,14 +122,17 @@ func clearBackoff(h host.Host, p peer.ID) {
 }
 
 // learnPublicAddress connects to a public IPFS node, which tells this peer its current
-// public address. libp2p notices a changed address only through new connections.
+// public address. libp2p notices a changed address only through new connections. The
+// connection to a relay stays, unless it could use QUIC and does not: the relay may be the last node.
 func (n *Network) learnPublicAddress(ctx context.Context) {
 	if n.public == nil {
 		return
 	}
 	nodes, _ := n.public.relays(ctx)
 	for _, p := range nodes {
-		if n.isRelay(p.ID) {
+		hasQUIC := func(c network.Conn) bool { return isQUIC(c.RemoteMultiaddr()) }
+		lacksQUIC := slices.ContainsFunc(p.Addrs, isQUIC) && !slices.ContainsFunc(n.host.Network().ConnsToPeer(p.ID), hasQUIC)
+		if n.isRelay(p.ID) && !lacksQUIC {
 			continue
 		}
 		_ = n.host.Network().ClosePeer(p.ID)

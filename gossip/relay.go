@@ -104,21 +104,23 @@ func preferMembers(gater *gater) network.DialRanker {
 // address only for the transports that it uses, and hole punching needs the same one in both homes.
 // With few public nodes left, one slow handshake would decide that.
 func preferQUIC(addrs []ma.Multiaddr) []network.AddrDelay {
-	isDirect := func(a ma.Multiaddr) bool { return manet.IsPublicAddr(a) && !isRelayed(a) }
-	isQUIC := func(a ma.Multiaddr) bool {
-		_, err := a.ValueForProtocol(ma.P_QUIC_V1)
-		return err == nil && isDirect(a)
-	}
-
 	ranked := swarm.DefaultDialRanker(addrs)
 	if slices.ContainsFunc(addrs, isQUIC) {
 		for i, a := range ranked {
-			if isDirect(a.Addr) && !isQUIC(a.Addr) {
+			if isPublicAndDirect(a.Addr) && !isQUIC(a.Addr) {
 				ranked[i].Delay += time.Second
 			}
 		}
 	}
 	return ranked
+}
+
+func isPublicAndDirect(a ma.Multiaddr) bool { return manet.IsPublicAddr(a) && !isRelayed(a) }
+
+// isQUIC reports whether an address leads to a peer on the Internet over QUIC, without a relay.
+func isQUIC(a ma.Multiaddr) bool {
+	_, err := a.ValueForProtocol(ma.P_QUIC_V1)
+	return err == nil && isPublicAndDirect(a)
 }
 
 // relayLimit applies this peer's traffic limits to the connections that it relays for

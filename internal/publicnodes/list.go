@@ -76,6 +76,9 @@ type provenNode struct {
 // New returns a List that is not saved, or nil if no node is configured.
 func New(configured ...peer.AddrInfo) *List { return Open("", configured, nil) }
 
+// maxFileSize is far above the size of a full list, in bytes.
+const maxFileSize = 256 << 10
+
 // Open returns the List that is saved in a file, or nil if no node is configured. It ignores a
 // file that is missing or damaged, or that belongs to other configured nodes.
 func Open(path string, configured []peer.AddrInfo, log *slog.Logger) *List {
@@ -84,6 +87,10 @@ func Open(path string, configured []peer.AddrInfo, log *slog.Logger) *List {
 	}
 	l := &List{path: path, configured: configured, log: log}
 	l.memory = memory{Origin: originOf(configured), Hints: map[Source][]ma.Multiaddr{}}
+
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxFileSize {
+		return l
+	}
 
 	var old memory
 	raw, err := os.ReadFile(path)
