@@ -90,6 +90,7 @@ func ParseRecordKey(key string) (kind, id string, err error) {
 const (
 	FollowOwner = "follow:" // followed by the name of a source
 	RuleOwner   = "rule:"   // followed by the name of a rule
+	ListOwner   = "list:"   // followed by the name of a list of addresses
 	PartOwner   = "part-"   // followed by a hash; see Pin.OwnerOfParts
 	ItemOwner   = "item:"   // followed by an ItemID; see IsFurtherOwner
 	StateOwner  = "state:"  // followed by the ID of the admin who publishes the state
