@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"path"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -63,7 +62,7 @@ func listTree(c *cli.Context, running *client.Client, from string) error {
 		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("cannot read %s: %v", oneLine(e.path), e.err))
 		return nil
 	}
-	if err := l.run(from, path.Base(c.Args().First())); err != nil || failed == 0 {
+	if err := l.run(from, baseName(c.Args().First())); err != nil || failed == 0 {
 		return err
 	}
 

@@ -30,6 +30,7 @@ func getCommand() *cli.Command {
 			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
 			"If -o names an existing directory, get adds what it lacks, and deletes nothing.\n" +
 			"Files with other content stay and are listed, unless you give --force.\n\n" +
+			"What is neither a file nor a directory is saved as a CAR file.\n\n" +
 			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
 			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
 			"With --bag, get writes a BagIt bag (RFC 8493) into a new directory. It becomes a\n" +
@@ -39,6 +40,7 @@ func getCommand() *cli.Command {
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "save as `PATH`", DefaultText: "the last part of the path"},
 			&cli.BoolFlag{Name: "force", Usage: "replace existing files that have other content"},
 			&cli.BoolFlag{Name: "all", Usage: "save every pin under its name, in the directory that -o names"},
+			&cli.BoolFlag{Name: "car", Usage: "save a CAR file, with all blocks as they are"},
 			&cli.BoolFlag{Name: "bag", Usage: "save a BagIt bag, with the checksums of all files"},
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
 			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
@@ -55,12 +57,15 @@ func get(c *cli.Context) error {
 	if c.IsSet("disk") && !c.Bool("all") {
 		return pinset.Invalid("--disk works only with --all").WithHint("usage: pinfold get --all --disk DIR -o OUT")
 	}
+	if c.IsSet("disk") && c.Bool("car") {
+		return pinset.Invalid("--car does not work with --disk").WithHint("leave out --car")
+	}
 	if c.IsSet("disk") && c.Bool("bag") {
 		return pinset.Invalid("--bag does not work with --disk, because disks do not show whether files are missing").WithHint("leave out --bag")
 	}
 
 	from := c.Args().First()
-	to := filepath.Clean(cmp.Or(c.String("output"), path.Base(from)))
+	to := filepath.Clean(cmp.Or(c.String("output"), baseName(from)))
 	if parent, err := os.Stat(filepath.Dir(to)); err != nil || !parent.IsDir() {
 		return pinset.Invalid("save to %s: the directory %s does not exist", to, filepath.Dir(to)).WithHint("mkdir -p %s", filepath.Dir(to))
 	}
@@ -132,7 +137,9 @@ func saveOrBag(c *cli.Context, running *client.Client, from, to string, save sav
 // saveOptionsOf returns the options of a command that saves files. It makes the client, which can
 // be nil, say only once that it waits, because there is one request for each large file.
 func saveOptionsOf(c *cli.Context, running *client.Client) saveOptions {
-	o := saveOptions{overwrite: c.Bool("force"), name: path.Base(c.Args().First()), asked: c.Args().First()}
+	o := saveOptions{overwrite: c.Bool("force"), name: baseName(c.Args().First()), asked: c.Args().First()}
+	o.asCAR = c.Bool("car")
+	o.isNamed = c.String("output") != "" || c.Bool("bag")
 	o.intoExisting = o.overwrite || c.String("output") != ""
 	hasBar := onTerminal(c.App.ErrWriter) && !c.Bool("json")
 	if running != nil {
@@ -211,15 +218,26 @@ const recordName = ".pinfold-get"
 
 // saveOne saves the file or directory at an IPFS path. An error means that it had to stop.
 func saveOne(ctx context.Context, source dataSource, from, to string, o saveOptions) (saveResult, error) {
+	if o.asCAR {
+		o.name = carName(o.name)
+		if !o.isNamed {
+			to = carName(to)
+		}
+	}
+
 	record := recordName + "-" + pathTag(from) // the data itself cannot contain this name
 	if exists(to) && !o.intoExisting && !exists(filepath.Join(to, record)) {
 		return saveResult{}, pinset.Errorf(pinset.KindConflict, "%s already exists", to).
 			WithHint("choose another name with -o NAME, or add what it lacks: pinfold get %q -o %q", cmp.Or(o.asked, from), to)
 	}
 
-	top, err := source.Stat(ctx, from)
+	top, isCAR, err := statOrCAR(ctx, source, from, o)
 	if err != nil {
 		return saveResult{}, err
+	}
+	if isCAR && !o.asCAR { // the file gets another name
+		o.asCAR = true
+		return saveOne(ctx, source, from, to, o)
 	}
 
 	place := to
@@ -238,7 +256,7 @@ func saveOne(ctx context.Context, source dataSource, from, to string, o saveOpti
 	}
 	defer parent.Close()
 
-	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(place)}
+	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(place), isCAR: isCAR}
 	s := newSaver(ctx, source, o)
 	s.showProgress(top.Size)
 	if top.Dir {
@@ -302,12 +320,13 @@ func saveAll(ctx context.Context, source dataSource, pins iter.Seq2[pinset.Pin, 
 	s := newSaver(ctx, source, o)
 	inParallel(entries, func(e *entry) {
 		var err error
-		e.Link, err = source.Stat(s.ctx, e.from)
+		e.Link, e.isCAR, err = statOrCAR(s.ctx, source, e.from, o)
 		e.isSkipped = err != nil
 		s.fail(*e, err)
 	})
 
 	entries = slices.DeleteFunc(entries, func(e entry) bool { return e.isSkipped })
+	nameCARs(entries)
 	s.showProgress(totalSize(entries))
 	inParallel(entries, func(e *entry) { s.save(*e) })
 	return s.result(to)

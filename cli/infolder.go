@@ -209,6 +209,9 @@ func removesFiles(c *cli.Context, running *client.Client) (bool, error) {
 
 func isPathInItem(c *cli.Context, running *client.Client, arg string) (bool, error) {
 	name := strings.TrimLeft(strings.TrimPrefix(arg, "/ipfs/"), "/")
+	if parseCID(arg).Defined() && !strings.HasSuffix(arg, "/") {
+		return false, nil
+	}
 	if !strings.Contains(name, "/") {
 		return false, nil
 	}

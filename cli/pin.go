@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
+	gopath "path"
 	"slices"
 	"strings"
 	"sync"
@@ -30,6 +31,8 @@ func pinCommand() *cli.Command {
 				"with an empty value: --name \"\", --tags \"\". --expire-in 0 means never.\n" +
 				"A CID with another --name is a second item. To rename one, give its name.\n" +
 				"Pins everything below the CID, unless you give --direct.\n\n" +
+				"In place of a CID, you can give ipfs://CID, its address at a gateway, or a CAR\n" +
+				"file. An argument that fails does not stop the others.\n\n" +
 				"Example: pinfold pin add --name holiday CID",
 			Flags: append(pinFlags(),
 				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not the blocks below it"},
@@ -162,6 +165,28 @@ func onlyCID(arg, path string) (cid.Cid, error) {
 	return id, nil
 }
 
+// parseAddress is like pinset.ParseAddress, but keeps spaces at the end of a file name.
+func parseAddress(arg string) (pinset.Address, error) {
+	return pinset.ParseAddress(arg + "/")
+}
+
+// parseCID returns the CID of an address without a path, and cid.Undef for everything else.
+func parseCID(arg string) cid.Cid {
+	a, err := parseAddress(arg)
+	if err != nil || a.Path != "" {
+		return cid.Undef
+	}
+	return a.Root
+}
+
+// baseName returns the name under which the data of an argument is saved.
+func baseName(arg string) string {
+	if a, err := parseAddress(arg); err == nil && strings.Contains(arg, "://") {
+		return gopath.Base(a.String())
+	}
+	return gopath.Base(arg)
+}
+
 // findPath replaces the name of a pin at the beginning of a path by its CID.
 func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
 	path, versions, err := findVersions(c, running, arg)
@@ -176,15 +201,14 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 	if strings.HasPrefix(arg, "/ipns/") {
 		return "", nil, pinset.Invalid("%s is an IPNS name, and this command needs a CID", arg).WithHint("to see what the name points to now: ipfs resolve %s", arg)
 	}
-	path := strings.Trim(strings.TrimPrefix(arg, "/ipfs/"), "/")
-	root, _, _ := strings.Cut(path, "/")
-	if _, err := cid.Decode(root); err == nil {
+	if a, err := parseAddress(arg); err == nil {
 		if c.IsSet("version") {
 			return "", nil, pinset.Invalid("--version needs the name of a pin, because a CID already stands for one version")
 		}
-		return path, nil, nil
+		return a.String(), nil, nil
 	}
 
+	path := strings.Trim(strings.TrimPrefix(arg, "/ipfs/"), "/")
 	for name, below := path, ""; ; { // a name can contain slashes, so try the whole path first, and then shorter beginnings of it
 		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {name}}, nil))
 		if plain, ok := strings.CutSuffix(name, pinset.UnfinishedSuffix); ok && pinset.KindOf(err) == pinset.KindNotFound {
@@ -287,18 +311,6 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 	if wait := c.String("wait"); strings.HasPrefix(wait, "-") { // if the user gives no value for --wait, urfave/cli takes the next flag as the value
 		return pinset.Invalid("--wait %q: want seen:N, pinned:N or pinned", wait).WithHint("pinfold pin add CID --wait pinned --wait-timeout 3s")
 	}
-	var targets []pinTarget
-	var older []pinset.Pin                 // older versions, which get a new name together with the newest
-	for _, arg := range c.Args().Slice() { // check all arguments before pinning anything
-		to, err := findPinTarget(c, running, arg)
-		if err != nil {
-			return err
-		}
-		targets = append(targets, to)
-		if n := len(to.versions); n > 1 && c.IsSet("name") {
-			older = append(older, to.versions[:n-1]...)
-		}
-	}
 
 	options, err := pinOptions(c, running)
 	if err != nil {
@@ -317,38 +329,35 @@ func pinAdd(c *cli.Context, running *client.Client) error {
 		}
 	}
 
-	for _, to := range targets {
-		p, err := pinWatched(c, running, to.path, to.options(options))
-		if err != nil {
-			return err
-		}
-		if c.Bool("json") {
-			if err := printJSON(c, p); err != nil {
-				return err
-			}
-			continue
-		}
+	b := pinBatch{c: c, running: running, options: options}
+	return b.pinAll()
+}
 
-		note := ""
-		switch {
-		case len(p.Changed) > 0:
-			note = "already pinned; changed: " + strings.Join(p.Changed, ", ") + "\n"
-		case p.Changed != nil:
-			note = "already pinned with these options\n"
-		case pinset.IsFurtherOwner(p.Pin.Owner):
-			note = "another item has the same data; both stay, and share their space\n"
-		}
-
-		if c.Bool("adopt") {
-			note += "your own pin on this IPFS node now belongs to the cluster\n"
-		}
-		state := "accepted" // perhaps no IPFS node has fetched the data yet, so do not say "pinned"
-		if strings.HasPrefix(c.String("wait"), "pinned") {
-			state = "pinned"
-		}
-		fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %[2]s\n", state, p.Pin.CID, note, inCluster(c.App, "pinfold status"))
+// printPinned prints the result of pin add for one CID.
+func printPinned(c *cli.Context, p api.Pin) error {
+	if c.Bool("json") {
+		return printJSON(c, p)
 	}
-	return rename(c, running, older)
+
+	note := ""
+	switch {
+	case len(p.Changed) > 0:
+		note = "already pinned; changed: " + strings.Join(p.Changed, ", ") + "\n"
+	case p.Changed != nil:
+		note = "already pinned with these options\n"
+	case pinset.IsFurtherOwner(p.Pin.Owner):
+		note = "another item has the same data; both stay, and share their space\n"
+	}
+
+	if c.Bool("adopt") {
+		note += "your own pin on this IPFS node now belongs to the cluster\n"
+	}
+	state := "accepted" // perhaps no IPFS node has fetched the data yet, so do not say "pinned"
+	if strings.HasPrefix(c.String("wait"), "pinned") {
+		state = "pinned"
+	}
+	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %[2]s\n", state, p.Pin.CID, note, inCluster(c.App, "pinfold status"))
+	return err
 }
 
 func pinUpdate(c *cli.Context, running *client.Client) error {

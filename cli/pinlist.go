@@ -230,8 +230,7 @@ func printRestored(c *cli.Context, r history.Restored) (err error) {
 
 func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err error) {
 	for _, arg := range c.Args().Slice() {
-		id, err := cid.Decode(strings.TrimPrefix(arg, "/ipfs/"))
-		if err == nil {
+		if id := parseCID(arg); id.Defined() {
 			q.CIDs = append(q.CIDs, id)
 			continue
 		}

@@ -51,8 +51,14 @@ func lsCommand() *cli.Command {
 					return listTree(c, running, path)
 				}
 				entries, err := forEach(running.List(c.Context, path), func(link api.Link) error { return printLink(c, link) })
-				if err != nil || entries > 0 || c.Bool("json") {
+				if err != nil || entries > 0 {
 					return err
+				}
+				if _, err := running.Stat(c.Context, path); client.IsOtherData(err) {
+					return listLinks(c, running, path)
+				}
+				if c.Bool("json") {
+					return nil
 				}
 				return listFile(c, running, path)
 			})
@@ -76,6 +82,21 @@ func printLink(c *cli.Context, link api.Link) error {
 	}
 
 	_, err := fmt.Fprintf(c.App.Writer, "%s%9s  %s\n", id, size, name)
+	return err
+}
+
+// listLinks is ls for a block that is neither a file nor a directory.
+func listLinks(c *cli.Context, running *client.Client, path string) error {
+	links, err := forEach(running.BlockLinks(c.Context, path), func(link api.Link) error {
+		if c.Bool("json") {
+			return printJSON(c, link)
+		}
+		_, err := fmt.Fprintf(c.App.Writer, "%s  %s\n", link.CID, oneLine(link.Name))
+		return err
+	})
+	if err == nil && links == 0 {
+		printProblem(c.App.ErrWriter, "warning", "this is neither a file nor a directory, and it has no links")
+	}
 	return err
 }
 

@@ -40,6 +40,8 @@ type saveOptions struct {
 	name         string // name of a single file that is saved in an existing directory
 	intoExisting bool   // whether the target may exist
 	overwrite    bool   // whether files with other content are replaced
+	asCAR        bool   // whether files and directories are saved as CAR files, too
+	isNamed      bool   // whether the user has chosen the name of the target
 
 	bag *bag // nil unless the files are the payload of a bag
 
@@ -77,6 +79,7 @@ type entry struct {
 
 	only      []entry // if not nil, only these entries of the directory are saved
 	isSkipped bool
+	isCAR     bool // whether it is saved as a CAR file; Link is then empty
 }
 
 func (e entry) path() string { return e.dir.Name() + string(filepath.Separator) + e.name }
@@ -336,7 +339,11 @@ func (s *saver) entriesOf(e entry) iter.Seq2[entry, error] {
 		}
 		for l, err := range s.source.ListEntry(s.ctx, e.from, e.CID) {
 			name := exactName(l)
-			if !yield(entry{Link: l, from: e.from + "/" + name, name: name}, err) {
+			child := entry{Link: l, from: e.from + "/" + name, name: name}
+			if _, ok := s.source.(carSource); ok && l.HasOtherCodec() && isFileName(name) {
+				child = entry{from: child.from, name: carName(name), isCAR: true}
+			}
+			if !yield(child, err) {
 				return
 			}
 		}

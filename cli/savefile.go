@@ -16,6 +16,10 @@ import (
 
 func (s *saver) saveFile(e *entry) error {
 	name, old := e.dir.claim(e.name)
+	if e.isCAR && old != nil {
+		e.Size = uint64(old.Size()) // the right size is not known, so compare the content
+	}
+
 	isRight, err := s.isSaved(*e, name, old)
 	if err != nil {
 		return err
@@ -84,6 +88,10 @@ func (s *saver) copyContent(to io.Writer, e entry, offset int64) (int64, error) 
 	if e.hasContent() {
 		return bytes.NewReader(e.Content[offset:]).WriteTo(to)
 	}
+	if e.isCAR {
+		return s.copyCAR(to, e, offset)
+	}
+
 	body, err := s.source.ReadEntry(s.ctx, e.from, e.CID, offset)
 	if err != nil {
 		return 0, err

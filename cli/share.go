@@ -136,7 +136,7 @@ func removeShare(c *cli.Context, running *client.Client) error {
 	}
 
 	arg := c.Args().First()
-	id, _ := cid.Decode(arg) // the result is cid.Undef for a name
+	id := parseCID(arg) // the result is cid.Undef for a name
 	named := slices.DeleteFunc(slices.Clone(list.Shares), func(s gateway.Share) bool {
 		return s.Name != strings.TrimSuffix(arg, "/") && !strings.HasSuffix(arg, s.Path) && !(id.Defined() && s.CID == pinset.V1(id))
 	})

@@ -70,6 +70,7 @@ func (p params) addOptions() pinset.AddOptions {
 		o.Layout.Hash, o.CIDVersion = code, 1 // CIDs of version 0 support only sha2-256
 	}
 
+	o.RenameExisting = p.flag("merge")
 	o.NodeDefaults = p.flag("node-defaults")
 	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = p.Get("cid-version") != "", p.Get("hash") != "", p.Get("layout") != ""
 	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)
@@ -201,7 +202,7 @@ func (c *call) addCARs(ctx context.Context, dir files.Directory, opts pinset.Add
 
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.
 func (s *Server) data(c *call) error {
-	format, media := c.params.oneOf("format", "raw", "tar", "list", "stat"), c.params.Get("type")
+	format, media := c.params.oneOf("format", "raw", "tar", "car", "list", "links", "stat"), c.params.Get("type")
 	offset, err := strconv.ParseInt(cmp.Or(c.params.Get("offset"), "0"), 10, 64)
 	if err != nil || offset < 0 || offset > 0 && (media != "" || cmp.Or(format, "raw") != "raw") {
 		c.params.bad("offset", "a number of bytes, and only with the format raw")
@@ -215,12 +216,18 @@ func (s *Server) data(c *call) error {
 		c.params.bad("entry", "a CID")
 	}
 
-	root, _, _ := strings.Cut(c.arg, "/")
-	if _, err := parseCID(root); err != nil {
+	at, err := parseAddress(c.arg)
+	if err != nil {
 		return err
 	}
 
-	path := "/ipfs/" + c.arg
+	path := "/ipfs/" + at.String()
+	if format == "car" {
+		return c.car(path)
+	}
+	if format == "links" {
+		return jsonLines(c, c.daemon.BlockLinks(c.ctx(), path), api.NewLink)
+	}
 	if format == "list" && entry.Defined() {
 		return jsonLines(c, c.daemon.ListEntry(c.ctx(), path, entry), api.NewLink)
 	}
@@ -345,6 +352,18 @@ func (c *call) tar(node files.Node, name, path string) error {
 	if err == nil {
 		err = w.Close()
 	}
+	return c.endData(trailers, pinset.Wrap(pinset.KindOf(err), err, "read %s", path))
+}
+
+func (c *call) car(path string) error {
+	file, err := c.daemon.OpenCAR(c.ctx(), path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+
+	trailers := c.beginData("application/vnd.ipld.car", -1)
+	_, err = io.Copy(c.w, file)
 	return c.endData(trailers, pinset.Wrap(pinset.KindOf(err), err, "read %s", path))
 }
 

@@ -479,6 +479,24 @@ func (f *fake) ListEntry(ctx context.Context, p string, _ cid.Cid) iter.Seq2[pin
 	return f.List(ctx, p)
 }
 
+func (f *fake) Resolve(ctx context.Context, p string) (cid.Cid, error) {
+	slash := strings.LastIndexByte(p, '/')
+	for l, err := range f.List(ctx, p[:slash]) {
+		if err != nil || l.Name == p[slash+1:] {
+			return l.CID, err
+		}
+	}
+	return cid.Undef, pinset.NotFound("path %s: %q does not exist", p, p[slash+1:])
+}
+
+func (f *fake) BlockLinks(ctx context.Context, p string) iter.Seq2[pinset.Link, error] {
+	return f.List(ctx, p)
+}
+
+func (f *fake) OpenCAR(context.Context, string) (io.ReadCloser, error) {
+	return io.NopCloser(strings.NewReader("")), f.err
+}
+
 func (f *fake) ListFolder(context.Context, cluster.FolderQuery) (api.FolderPage, error) {
 	return api.FolderPage{Entries: []api.Link{}}, f.err
 }

@@ -58,6 +58,9 @@ type Daemon interface {
 	OpenEntry(ctx context.Context, path string, k cid.Cid) (files.Node, error)
 	ListEntry(ctx context.Context, path string, k cid.Cid) iter.Seq2[pinset.Link, error]
 	Stat(ctx context.Context, path string) (pinset.Link, error)
+	Resolve(ctx context.Context, path string) (cid.Cid, error)
+	BlockLinks(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
+	OpenCAR(ctx context.Context, path string) (io.ReadCloser, error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Verify(ctx context.Context) iter.Seq2[cid.Cid, error]

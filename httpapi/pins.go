@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -148,7 +147,7 @@ func (p params) change() (ch change) {
 	ch.separate = p.flag("separate")
 	if v := p.Get("pin-update"); v != "" {
 		var err error
-		if ch.from, err = cid.Decode(v); err != nil {
+		if ch.from, err = parseCID(v); err != nil {
 			p.bad("pin-update", "the CID of a pin")
 		}
 	}
@@ -301,25 +300,13 @@ func (s *Server) unpin(c *call) error {
 	return c.json(api.Pin{Pin: p, Change: api.NewChange(change)}, err)
 }
 
-// resolve returns the CID of a path, which is a CID or has the form ipfs/CID/name/name.
-func (c *call) resolve(at string) (cid.Cid, error) {
-	at = strings.TrimPrefix(at, "ipfs/")
-	root, _, deep := strings.Cut(at, "/")
-	id, err := parseCID(root)
-	if err != nil || !deep {
-		return id, err
+// resolve returns the CID that an address leads to.
+func (c *call) resolve(address string) (cid.Cid, error) {
+	at, err := parseAddress(address)
+	if err != nil || at.Path == "" {
+		return at.Root, err
 	}
-
-	parent, name := path.Split(at)
-	for link, err := range c.daemon.List(c.ctx(), "/ipfs/"+strings.TrimSuffix(parent, "/")) {
-		if err != nil {
-			return cid.Undef, err
-		}
-		if link.Name == name {
-			return link.CID, nil
-		}
-	}
-	return cid.Undef, pinset.NotFound("path /ipfs/%s: %q does not exist", at, name)
+	return c.daemon.Resolve(c.ctx(), "/ipfs/"+at.String())
 }
 
 func (s *Server) allocations(c *call) error {

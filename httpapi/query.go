@@ -157,7 +157,7 @@ func (p params) words(name string) []string {
 
 func (p params) cids(name string) (out []cid.Cid) {
 	for _, s := range p.words(name) {
-		c, err := cid.Decode(s)
+		c, err := parseCID(s)
 		if err != nil {
 			p.bad(name, "CIDs separated by commas; "+strconv.Quote(s)+" is not a CID")
 		}
@@ -166,12 +166,23 @@ func (p params) cids(name string) (out []cid.Cid) {
 	return out
 }
 
-func parseCID(s string) (cid.Cid, error) {
-	c, err := cid.Decode(s)
+// parseAddress is like pinset.ParseAddress, but keeps spaces at the end of a file name.
+func parseAddress(s string) (pinset.Address, error) {
+	a, err := pinset.ParseAddress(s + "/")
 	if err != nil {
-		return cid.Undef, pinset.Invalid("cid %q: %v", s, err).WithHint("a CID looks like bafybei… or Qm…")
+		_, cause := cid.Decode(s)
+		return a, pinset.Invalid("cid %q: %v", s, cause).WithHint("a CID looks like bafybei… or Qm…")
 	}
-	return c, nil
+	return a, nil
+}
+
+// parseCID reads an address that has no path.
+func parseCID(s string) (cid.Cid, error) {
+	a, err := parseAddress(s)
+	if err == nil && a.Path != "" {
+		return cid.Undef, pinset.Invalid("cid %q: want a CID without a path", s)
+	}
+	return a.Root, err
 }
 
 // waitGoal is the condition that must be met before the server responds to a pin request.

@@ -31,7 +31,7 @@ var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
 	unpinQuery = []string{"owner", "batch", "force", "all-versions"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
-		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "size", "node-defaults"}
+		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "size", "node-defaults", "merge"}
 )
 
 func changes() []string {
@@ -93,7 +93,11 @@ func newRouter(routes []route) router {
 // paths such as /pins/../config, which not all programs interpret in the same way.
 func (t router) find(r *http.Request) (found route, arg string, ok bool) {
 	_, pattern := t.mux.Handler(r)
-	if path.Clean(r.URL.Path) != r.URL.Path {
+	plain := r.URL.Path
+	if before, after, hasURL := strings.Cut(plain, "://"); hasURL { // the variable is an address such as ipfs://CID/
+		plain = before + "/" + strings.TrimSuffix(after, "/")
+	}
+	if path.Clean(plain) != plain {
 		return found, "", false
 	}
 	found, ok = t.routes[pattern]

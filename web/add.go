@@ -3,11 +3,8 @@ package web
 import (
 	"net/http"
 	"net/url"
-	"path"
 	"strings"
 	"time"
-
-	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -50,11 +47,12 @@ func (s *Server) add(r *http.Request, v *view) (string, error) {
 }
 
 func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
-	at, name, err := parseAddress(r.PostForm.Get("address"))
+	at, err := pinset.ParseAddress(r.PostForm.Get("address"))
 	if err != nil {
-		return nil, err
+		return nil, addressError(err)
 	}
 
+	name := at.Name
 	options := url.Values{"merge": {"true"}, "separate": {"true"}}
 	if typed := strings.TrimSpace(r.PostForm.Get("name")); typed != "" {
 		name = typed
@@ -63,37 +61,19 @@ func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
 		options.Set("name", name)
 	}
 
-	p, err := s.API.PinWith(r.Context(), at, options)
+	p, err := s.API.PinWith(r.Context(), at.String(), options)
 	if err != nil {
 		return nil, err
 	}
 	return &notice{Text: "Added " + nameOf(&p.Pin)}, nil
 }
 
-// parseAddress returns a path of the form CID/name/name, and the name of the file if the
-// address contains one. The text can be a CID, a path, or the address of a page on a gateway.
-func parseAddress(text string) (at, name string, err error) {
-	text = strings.TrimSpace(text)
-	if u, err := url.Parse(text); err == nil && u.Host != "" {
-		text, name = u.Path, u.Query().Get("filename")
-		label, domain, _ := strings.Cut(u.Host, ".")
-		if u.Scheme == "ipfs" || strings.HasPrefix(domain, "ipfs.") {
-			text = label + u.Path
-		}
-	}
-	if strings.HasPrefix(text, "/ipns/") {
-		return "", "", pinset.Invalid("this is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item").
+// addressError says in the words of the page why pinset.ParseAddress has refused a text.
+func addressError(err error) error {
+	if strings.Contains(err.Error(), "is an IPNS address") {
+		return pinset.Invalid("this is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item").
 			WithHint("to keep each of its versions, choose “Follow a website or an IPNS name that changes” below")
 	}
-
-	at = strings.Trim(strings.TrimPrefix(text, "/ipfs/"), "/")
-	root, within, _ := strings.Cut(at, "/")
-	if _, err := cid.Decode(root); err != nil {
-		return "", "", pinset.Invalid("this is not an address on IPFS").
-			WithHint("paste a CID, a path such as /ipfs/bafy…, or an address such as https://ipfs.io/ipfs/bafy…")
-	}
-	if name == "" && within != "" {
-		name = path.Base(within)
-	}
-	return at, name, nil
+	return pinset.Invalid("this is not an address on IPFS").
+		WithHint("paste a CID, a path such as /ipfs/bafy…, or an address such as https://ipfs.io/ipfs/bafy…")
 }

@@ -22,7 +22,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// download sends a single file as it is, and a folder or several items as a ZIP archive.
+// download sends a single file as it is, and a folder or several items as a ZIP archive. Other
+// data becomes a CAR file.
 func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 	paths := r.URL.Query()["cid"]
 	if len(paths) == 0 {
@@ -42,8 +43,10 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 	}
 	if len(paths) == 1 && !first.Dir && len(first.Target) == 0 {
 		zipfile.Attach(w, name)
-		w.Header().Set("Content-Length", strconv.FormatUint(first.Size, 10))
-		err = zipfile.CopyFile(r.Context(), w, s.API, first.At)
+		if !first.IsCAR {
+			w.Header().Set("Content-Length", strconv.FormatUint(first.Size, 10))
+		}
+		err = zipfile.Copy(r.Context(), w, s.API, first.Item)
 	} else {
 		zipfile.Attach(w, name+".zip")
 		err = s.writeZIP(r.Context(), w, paths)
@@ -74,6 +77,9 @@ func (s *Server) document(w http.ResponseWriter, r *http.Request) {
 	d, err := s.openDownload(r.Context(), r.URL.Query().Get("of"))
 	if err == nil && d.Dir {
 		err = pinset.Invalid("“%s” is a folder", d.name)
+	}
+	if d.IsCAR {
+		err = pinset.Invalid("“%s” is not a document", d.name)
 	}
 	if err != nil {
 		s.fail(w, r, err)
@@ -128,6 +134,11 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 	}
 
 	d.Link, err = s.API.Stat(ctx, d.At)
+	if client.IsOtherData(err) {
+		d.IsCAR = true
+		d.name = strings.TrimSuffix(d.name, ".car") + ".car"
+		return d, nil
+	}
 	if err != nil && d.Partial && (ctx.Err() != nil || isMissing(err)) {
 		err = pinset.Errorf(pinset.KindUnavailable, "no member has “%s” now", name).WithHint("try again when the page of this item shows that a member has it")
 	}

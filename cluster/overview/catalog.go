@@ -272,6 +272,9 @@ const minCIDPrefix = 8
 
 // cidPrefix returns a function that reports whether a CID of version 1 begins with text.
 func cidPrefix(text string) func(cid string) bool {
+	if a, err := pinset.ParseAddress(text); err == nil && a.Path == "" {
+		text = a.Root.String()
+	}
 	text = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(text), "ipfs://"), "/ipfs/")
 	first, last := text, text // smallest and largest CID that begin with the text
 	if n := len(text); n >= minCIDPrefix && n < 46 && strings.HasPrefix(text, "Qm") {

@@ -51,6 +51,12 @@ type Link struct {
 	Content []byte    `json:"content,omitzero"`   // all bytes of a small file in base64, only in a list with the parameter entry
 }
 
+// HasOtherCodec reports whether the CID shows that an entry is neither a file nor a directory.
+func (l Link) HasOtherCodec() bool {
+	k, err := cid.Decode(l.CID)
+	return err == nil && k.Type() != cid.Raw && k.Type() != cid.DagProtobuf
+}
+
 // NewLink returns the JSON object of a directory entry.
 func NewLink(l pinset.Link) Link {
 	out := Link{Name: l.Name, CID: l.CID.String(), Size: l.Size, Dir: l.Dir, Target: []byte(l.Target), Mode: uint32(l.Mode), Missing: l.Missing, Content: l.Content}

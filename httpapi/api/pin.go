@@ -86,6 +86,11 @@ func DecodeForeignPin(line []byte) (p pinset.Pin, err error) {
 	if o.Max == 0 && o.Min > 0 {
 		o.Max = o.Min
 	}
+	if a, err := pinset.ParseAddress(o.CID); err == nil && a.Path != "" {
+		return p, pinset.Invalid("cid %q: an import cannot look up a path", o.CID)
+	} else if err == nil {
+		o.CID = a.Root.String()
+	}
 	if p, err = o.Pin(); err != nil {
 		return p, pinset.Wrap(pinset.KindInvalid, err, "cid %q", o.CID)
 	}

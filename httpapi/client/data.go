@@ -116,6 +116,23 @@ func (c *Client) Stat(ctx context.Context, path string) (l api.Link, err error) 
 	return l, err
 }
 
+// IsOtherData reports whether Stat has failed because the data is neither a file nor a directory.
+func IsOtherData(err error) bool {
+	return pinset.KindOf(err) == pinset.KindInvalid && strings.Contains(err.Error(), "is neither a file nor a directory")
+}
+
+// BlockLinks yields the links in a block of any codec.
+func (c *Client) BlockLinks(ctx context.Context, path string) iter.Seq2[api.Link, error] {
+	q := request{method: http.MethodGet, path: "/data/" + escapePath(path), query: url.Values{"format": {"links"}}}
+	return eachLine(ctx, c, q, decodeJSON[api.Link])
+}
+
+// CAR returns data of any codec as a CAR file.
+func (c *Client) CAR(ctx context.Context, path string) (io.ReadCloser, error) {
+	body, _, err := c.read(ctx, path, url.Values{"format": {"car"}})
+	return body, err
+}
+
 // Tar returns a file or directory as a tar archive.
 func (c *Client) Tar(ctx context.Context, path string) (io.ReadCloser, error) {
 	body, _, err := c.read(ctx, path, url.Values{"format": {"tar"}})

@@ -42,11 +42,17 @@ type Source interface {
 	ReadFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error)
 }
 
+// CARSource is a Source that can also read what is neither a file nor a folder.
+type CARSource interface {
+	CAR(ctx context.Context, path string) (io.ReadCloser, error)
+}
+
 // Item is a file or folder for an archive.
 type Item struct {
 	api.Link
 	At      string // IPFS path
 	Partial bool   // whether no member is known to have all of the data
+	IsCAR   bool   // whether it is added as a CAR file; the source must be a CARSource
 }
 
 // Writer writes a ZIP archive with all files that can be read completely, and a list of the
@@ -127,7 +133,13 @@ func (z *Writer) addEntries(name string, folder Item) error {
 			d.At = l.CID
 		}
 
-		safe := SafeName(own, used)
+		want := own
+		if _, ok := z.source.(CARSource); ok && l.HasOtherCodec() {
+			d.IsCAR = true
+			want += ".car"
+		}
+
+		safe := SafeName(want, used)
 		if safe != own {
 			z.changed = append(z.changed, fmt.Sprintf("%s/%s had the name %q", name, safe, own))
 		}
@@ -143,11 +155,11 @@ func (z *Writer) addEntries(name string, folder Item) error {
 // while it is sent, the download fails. The copy then stops counting, and the next download works.
 func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 	var content fileBuffer
-	isSmall := d.Size <= maxBuffered
+	isSmall := d.Size <= maxBuffered && !d.IsCAR // the size of a CAR file is not known
 	if isSmall {
 		err = CopyFile(z.ctx, &content, z.source, d.At)
 	} else if d.Partial || len(z.missing) > 0 {
-		err = CopyFile(z.ctx, io.Discard, z.source, d.At)
+		err = Copy(z.ctx, io.Discard, z.source, d)
 	}
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		z.missing = append(z.missing, header.Name)
@@ -161,7 +173,7 @@ func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 		return err
 	}
 	if !isSmall {
-		return CopyFile(z.ctx, w, z.source, d.At)
+		return Copy(z.ctx, w, z.source, d)
 	}
 
 	_, err = w.Write(content)
@@ -206,6 +218,21 @@ func (z *Writer) addList(name, heading string, lines []string) error {
 		return err
 	}
 	_, err = fmt.Fprintf(w, "%s\r\n\r\n%s\r\n", heading, strings.Join(lines, "\r\n"))
+	return err
+}
+
+// Copy writes an item that is not a folder.
+func Copy(ctx context.Context, to io.Writer, source Source, d Item) error {
+	if !d.IsCAR {
+		return CopyFile(ctx, to, source, d.At)
+	}
+
+	body, err := source.(CARSource).CAR(ctx, d.At)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	_, err = io.Copy(to, body)
 	return err
 }
 

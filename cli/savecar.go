@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"strings"
+
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+)
+
+// carSource is a dataSource that can also read what is neither a file nor a directory.
+type carSource interface {
+	CAR(ctx context.Context, path string) (io.ReadCloser, error)
+}
+
+// statOrCAR describes the data at a path, or reports that it is to be saved as a CAR file.
+func statOrCAR(ctx context.Context, source dataSource, path string, o saveOptions) (l api.Link, isCAR bool, err error) {
+	_, hasCARs := source.(carSource)
+	if hasCARs && o.asCAR {
+		return api.Link{}, true, nil
+	}
+
+	l, err = source.Stat(ctx, path)
+	if hasCARs && client.IsOtherData(err) {
+		return api.Link{}, true, nil
+	}
+	return l, false, err
+}
+
+func carName(name string) string { return strings.TrimSuffix(name, ".car") + ".car" }
+
+// nameCARs gives the CAR files among the entries of one directory names that end in .car.
+func nameCARs(entries []entry) {
+	taken := map[string]bool{}
+	for _, e := range entries {
+		taken[strings.ToLower(e.name)] = true
+	}
+
+	for i, e := range entries {
+		if !e.isCAR || e.name == carName(e.name) {
+			continue
+		}
+		name := carName(e.name)
+		for attempt := 1; taken[strings.ToLower(name)]; attempt++ {
+			name = itemName(carName(e.name), e.from, attempt)
+		}
+		taken[strings.ToLower(name)] = true
+		entries[i].name = name
+	}
+}
+
+// copyCAR is copyContent for a CAR file.
+func (s *saver) copyCAR(to io.Writer, e entry, offset int64) (int64, error) {
+	body, err := s.source.(carSource).CAR(s.ctx, e.from)
+	if err != nil {
+		return 0, err
+	}
+	defer body.Close()
+
+	if _, err := io.CopyN(io.Discard, body, offset); err != nil && err != io.EOF {
+		return 0, err
+	}
+	return io.Copy(to, body)
+}

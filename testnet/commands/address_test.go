@@ -1,0 +1,105 @@
+package commands
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/boxo/ipld/unixfs"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+// carOf returns a CAR file whose root is the first block.
+func carOf(all ...blocks.Block) []byte {
+	car, _ := io.ReadAll(ipfsclient.EncodeCAR(all[0].Cid(), func(yield func(blocks.Block, error) bool) {
+		for _, b := range all {
+			if !yield(b, nil) {
+				return
+			}
+		}
+	}))
+	return car
+}
+
+// tokenOf returns the dag-cbor block {"media": {"image": image}}.
+func tokenOf(image cid.Cid) blocks.Block {
+	data := append([]byte("\xa1\x65media\xa1\x65image\xd8\x2a\x58\x25\x00"), image.Bytes()...)
+	k, _ := cid.V1Builder{Codec: cid.DagCBOR, MhType: multihash.SHA2_256}.Sum(data)
+	b, _ := blocks.NewBlockWithCid(data, k)
+	return b
+}
+
+func TestAnyDataGoesInAndComesOut(t *testing.T) {
+	t.Parallel()
+	p, dir := testnettest.StartPeerWith(t, nil), t.TempDir()
+	at := func(name string) string { return filepath.Join(dir, name) }
+	write := func(name string, content []byte) string {
+		if err := os.WriteFile(at(name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return at(name)
+	}
+	run := func(wantCode int, says string, args ...string) {
+		t.Helper()
+		code, out, errs := p.Run(args...)
+		if code != wantCode || !strings.Contains(out+errs, says) {
+			t.Errorf("%v: exit code %d, want %d and %q:\n%s%s", args, code, wantCode, says, out, errs)
+		}
+	}
+	saved := func(name string, want []byte) {
+		t.Helper()
+		if got, err := os.ReadFile(at(name)); !bytes.Equal(got, want) {
+			t.Errorf("%s has %q, want %q: %v", name, got, want, err)
+		}
+	}
+
+	image := merkledag.NewRawNode([]byte("picture"))
+	token := tokenOf(image.Cid())
+	car, root := carOf(token, image), token.Cid().String()
+	run(0, "accepted "+root, "pin", "add", "--name", "token", write("in.car", car))
+	run(0, "already pinned", "pin", "add", root)
+	run(0, "accepted "+root, "pin", "add", at("in.car"))
+	run(0, image.Cid().String()+"  media/image", "ls", "token")
+	for _, address := range []string{"ipfs://" + root, "https://ipfs.io/ipfs/" + root, "https://" + root + ".ipfs.dweb.link"} {
+		run(0, "picture", "cat", address+"/media/image")
+	}
+
+	// What is no file is saved as a CAR file, and only the same content counts as saved.
+	run(0, "saved as", "get", "token", "-o", at("out"))
+	run(0, "saved as", "get", "token", "-o", at("out"))
+	saved("out", car)
+	run(4, "other content", "get", "token", "-o", write("longer", append(bytes.Clone(car), 0)))
+	run(0, "saved as", "get", "--all", "-o", at("all"))
+	saved("all/token.car", car)
+	run(0, "saved as", "get", "--car", root+"/media/image", "-o", dir)
+	saved("image.car", carOf(image))
+
+	folder := unixfs.EmptyDirNode()
+	if err := folder.AddRawLink("meta", &ipld.Link{Cid: token.Cid()}); err != nil {
+		t.Fatal(err)
+	}
+	run(0, "accepted", "pin", "add", write("folder.car", carOf(folder)))
+	run(0, "saved as", "get", folder.Cid().String(), "-o", at("folder"))
+	saved("folder/meta.car", car)
+
+	// Bad arguments do not stop the others.
+	run(3, "accepted "+image.Cid().String(), "pin", "add", "nonsense", folder.Cid().String()+"/nothing", "ipfs://"+root+"/media/image")
+	run(2, "not a CAR file", "pin", "add", write("text.car", []byte("hello")))
+	other := merkledag.NewRawNode([]byte("other"))
+	whole := carOf(tokenOf(other.Cid()), other)
+	run(2, "read the CAR file", "pin", "add", write("damaged.car", append(whole[:len(whole)-1], 0)))
+	run(0, "lacks blocks", "pin", "add", write("half.car", carOf(tokenOf(other.Cid()))))
+
+	run(0, "unpinned", "pin", "rm", "ipfs://"+image.Cid().String())
+	run(0, image.Cid().String(), "pin", "restore", "ipfs://"+image.Cid().String())
+}
