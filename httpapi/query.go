@@ -170,6 +170,9 @@ func (p params) cids(name string) (out []cid.Cid) {
 func parseAddress(s string) (pinset.Address, error) {
 	a, err := pinset.ParseAddress(s + "/")
 	if err != nil {
+		if !strings.Contains(s, "://") { // name only the part that is wrong
+			s, _, _ = strings.Cut(strings.TrimPrefix(s, "ipfs/"), "/")
+		}
 		_, cause := cid.Decode(s)
 		return a, pinset.Invalid("cid %q: %v", s, cause).WithHint("a CID looks like bafybei… or Qm…")
 	}

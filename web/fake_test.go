@@ -541,6 +541,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// otherData is the content of an entry of archive.files that can only be read as a CAR file.
+const otherData = "blocks of dag-cbor"
+
 // data answers like GET /data/{path} of the REST API.
 func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 	a.mu.Lock()
@@ -554,6 +557,9 @@ func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 				_, _ = w.Write(append(line, '\n'))
 			}
 		}
+	case file == otherData && r.URL.Query().Get("format") != "car":
+		w.WriteHeader(http.StatusBadRequest)
+		_ = json.NewEncoder(w).Encode(api.NewProblem(pinset.Invalid("%s is neither a file nor a directory", path), 0))
 	case r.URL.Query().Get("format") == "stat":
 		isDir := slices.ContainsFunc(slices.Collect(maps.Keys(a.files)), func(name string) bool { return strings.HasPrefix(name, path+"/") })
 		if !isFile && !isDir {

@@ -77,8 +77,12 @@ func TestItem(t *testing.T) {
 func TestDownload(t *testing.T) {
 	a, folder, text := withFiles()
 	failed := a.items[10].Pin.CID.String()
+	token := testCID("token").String()
+	a.files[token] = otherData
 	b := open(t, a, "/web/items", desktop)
 	for _, row := range []struct{ query, name, content string }{
+		{"cid=" + token, token + ".car", otherData},
+		{"cid=" + text + "&cid=" + token, token + ".car", otherData},
 		{"cid=" + text, `filename=notes.txt`, "Milk, bread"},
 		{"cid=" + folder + "/letter.txt", `filename=letter.txt`, "Dear <b>Minka</b>"},
 		{"cid=" + folder, `.zip`, "Lake house, summer 2019 🌊/letter.txt"},

@@ -113,3 +113,23 @@ func TestFolderThatRepeatsItselfEndsAtTheLimit(t *testing.T) {
 		t.Errorf("got %v, want %v", err, ErrTooMany)
 	}
 }
+
+type foldersAndCARs struct{ folders }
+
+func (foldersAndCARs) CAR(_ context.Context, path string) (io.ReadCloser, error) {
+	return io.NopCloser(strings.NewReader("blocks of " + path)), nil
+}
+
+func TestZIPHasOtherDataAsCARFile(t *testing.T) {
+	const dagCBOR = "bafyreigbtj4x7ip5legnfznufuopl4sg4knzc2cof6duas4b3q2fy6swua"
+	var out bytes.Buffer
+	z := NewWriter(t.Context(), &out, foldersAndCARs{folders{"cid": {{Name: "meta", CID: dagCBOR}}}})
+	if err := z.Add("top", Item{Link: api.Link{Dir: true}, At: "cid"}); err != nil || z.Close() != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"top/meta.car", "blocks of cid/meta"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the archive lacks %q", want)
+		}
+	}
+}

@@ -3,6 +3,8 @@ package commands
 import (
 	"bytes"
 	"io"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,7 +43,8 @@ func tokenOf(image cid.Cid) blocks.Block {
 
 func TestAnyDataGoesInAndComesOut(t *testing.T) {
 	t.Parallel()
-	p, dir := testnettest.StartPeerWith(t, nil), t.TempDir()
+	api := "127.0.0.1:" + testnettest.FreePort(t)
+	p, dir := testnettest.StartPeerWith(t, map[string]string{"api.listen": api}), t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	write := func(name string, content []byte) string {
 		if err := os.WriteFile(at(name), content, 0o600); err != nil {
@@ -72,6 +75,24 @@ func TestAnyDataGoesInAndComesOut(t *testing.T) {
 	run(0, image.Cid().String()+"  media/image", "ls", "token")
 	for _, address := range []string{"ipfs://" + root, "https://ipfs.io/ipfs/" + root, "https://" + root + ".ipfs.dweb.link"} {
 		run(0, "picture", "cat", address+"/media/image")
+	}
+
+	admin, _ := os.ReadFile(filepath.Join(p.Dir, "admin.token"))
+	for _, row := range []struct{ method, path, want string }{
+		{"POST", "/pins/" + url.PathEscape("https://"+root+".ipfs.dweb.link/") + "?merge=true", root},
+		{"GET", "/data/" + url.PathEscape("ipfs://"+root) + "?format=car", string(car)},
+	} {
+		r, _ := http.NewRequest(row.method, "http://"+api+row.path, nil)
+		r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(admin)))
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		if resp.StatusCode != http.StatusOK || !strings.Contains(string(body), row.want) {
+			t.Errorf("%s %s: %d %q", row.method, row.path, resp.StatusCode, body)
+		}
 	}
 
 	// What is no file is saved as a CAR file, and only the same content counts as saved.
