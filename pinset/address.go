@@ -49,7 +49,7 @@ func ParseAddress(text string) (Address, error) {
 // withoutHost turns a URL into a path that begins with /ipfs/ or /ipns/, and returns the file name in
 // its query. It returns other texts as they are.
 func withoutHost(text string) (at, name string) {
-	u, err := url.Parse(text)
+	u, err := url.Parse(asURL(text))
 	if err != nil || u.Host == "" {
 		return text, ""
 	}
@@ -68,6 +68,20 @@ func withoutHost(text string) (at, name string) {
 		return "/" + namespace + "/" + label + u.Path, name
 	}
 	return u.Path, name
+}
+
+// asURL mends what people write in place of a URL: an address at a gateway without "https://", and a
+// percent sign that stands for itself.
+func asURL(text string) string {
+	host, rest, _ := strings.Cut(text, "/")
+	isGateway := strings.Contains(host, ".ipfs.") || strings.Contains(host, ".") && strings.HasPrefix(rest, "ipfs/")
+	if isGateway {
+		text = "https://" + text
+	}
+	if _, err := url.PathUnescape(text); err != nil {
+		return strings.ReplaceAll(text, "%", "%25")
+	}
+	return text
 }
 
 func isCID(text string) bool {
