@@ -39,7 +39,7 @@ type delegatedClient struct {
 }
 
 func (d delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.ResultIter[types.Record], error) {
-	protocols := []string{"transport-bitswap", "unknown"}
+	protocols := []string{"transport-bitswap", "transport-ipfs-gateway-http", "unknown"}
 	url := filters.AddFiltersToURL(d.url+"/routing/v1/providers/"+c.String(), protocols, nil)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ipfs/boxo/bitswap"
 	"github.com/ipfs/boxo/bitswap/client"
-	"github.com/ipfs/boxo/bitswap/network/bsnet"
 	"github.com/ipfs/boxo/blockservice"
 	"github.com/ipfs/boxo/blockstore"
 	"github.com/ipfs/boxo/ipld/merkledag"
@@ -32,6 +31,7 @@ import (
 	noisesec "github.com/libp2p/go-libp2p/p2p/security/noise"
 	quic "github.com/libp2p/go-libp2p/p2p/transport/quic"
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
+	"github.com/libp2p/go-libp2p/p2p/transport/websocket"
 	ma "github.com/multiformats/go-multiaddr"
 	"golang.org/x/time/rate"
 
@@ -54,6 +54,7 @@ type swarm struct {
 	dag       ipld.DAGService
 	bandwidth *metrics.BandwidthCounter
 	dht       *dht.IpfsDHT       // nil if the node does not use the public network
+	http      *httpProviders     // nil if dht is nil
 	stopDials context.CancelFunc // ends the dials of the DHT; nil if dht is nil
 	started   chan struct{}      // closed when host is set
 }
@@ -81,7 +82,13 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		providers = withDelegated(s.dht, cfg)
 	}
 
-	s.strangers = newStrangerServer(cfg, bsnet.NewFromIpfsHost(s.host), limitedStore{st, s.send})
+	exchange, err := s.newNetwork()
+	if err != nil { // only with the public network
+		s.stopDials()
+		return nil, errors.Join(err, s.dht.Close(), s.host.Close())
+	}
+
+	s.strangers = newStrangerServer(cfg, exchange, limitedStore{st, s.send})
 	s.bitswap = bitswap.New(context.Background(), s.strangers.network(), providers, limitedStore{st, s.send},
 		bitswap.WithPeerBlockRequestFilter(func(p peer.ID, c cid.Cid) bool { return cfg.Allowed(p) || cfg.isOffered(st, c) }),
 		bitswap.EngineBlockstoreWorkerCount(8), bitswap.EngineTaskWorkerCount(4), bitswap.TaskWorkerCount(4),
@@ -128,7 +135,7 @@ func (s *swarm) newHost() (host.Host, error) {
 	opts := []libp2p.Option{
 		libp2p.Identity(s.key), libp2p.UserAgent(s.cfg.Agent), libp2p.ListenAddrs(s.cfg.Listen...),
 		libp2p.Transport(tcp.NewTCPTransport), libp2p.Security(noisesec.ID, noisesec.New),
-		libp2p.Transport(quic.NewTransport),
+		libp2p.Transport(quic.NewTransport), libp2p.Transport(websocket.New),
 		libp2p.ConnectionManager(memberConns{conns, s.cfg.Allowed}), libp2p.ConnectionGater(gater{s.gater, s.cfg}), libp2p.BandwidthReporter(s.bandwidth),
 		libp2p.DisableMetrics(),
 	}
@@ -296,6 +303,10 @@ func (n *Node) Exchanged() (sum pinset.Exchange) {
 			sum.FromOthers += in
 			sum.ToOthers += out
 		}
+	}
+	if overHTTP := n.swarm.http; overHTTP != nil {
+		sum.FromOthers += overHTTP.received.Load()
+		sum.ToOthers += overHTTP.sent.Load()
 	}
 	return sum
 }
