@@ -36,6 +36,7 @@ func pinCommand() *cli.Command {
 				"Example: pinfold pin add --name holiday CID",
 			Flags: append(pinFlags(),
 				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not the blocks below it"},
+				fromFlag(),
 				&cli.BoolFlag{Name: "adopt", Usage: "let pinfold manage the pin that you made on this IPFS node"},
 				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies), pinned:N (N copies) or seen:N (N members know the pin)"},
 				optionalDurationFlag("wait-timeout", "2 minutes", "with --wait, give up after this `TIME`, as in 10m")),
@@ -74,6 +75,11 @@ func ownerFlag() cli.Flag {
 	return &cli.StringFlag{Name: "owner", Usage: "`OWNER` of the pin; each owner's pins are independent"}
 }
 
+// fromFlag sets the API's query parameter gateway.
+func fromFlag() cli.Flag {
+	return &cli.StringFlag{Name: "from", Usage: "also fetch the data from the HTTPS gateway at this `URL`"}
+}
+
 // Each of the pinFlags sets the API's query parameter of the same name.
 func pinFlags() []cli.Flag {
 	return []cli.Flag{
@@ -105,6 +111,10 @@ func givenFlags(c *cli.Context, flags []cli.Flag) url.Values {
 func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 	q := givenFlags(c, pinFlags())
 	q.Del("meta")
+	if c.IsSet("from") {
+		q.Set("gateway", c.String("from"))
+	}
+
 	for _, name := range []string{"on", "replication", "replication-min", "replication-max"} {
 		if q.Has("raid") && q.Has(name) {
 			return nil, pinset.Invalid("--%s does not work with --raid, which keeps one copy of each shard on a different member", name)

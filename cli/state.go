@@ -56,6 +56,7 @@ func stateCommand() *cli.Command {
 				&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing it"},
 				&cli.BoolFlag{Name: "replace", Usage: "overwrite the options of existing pins"},
 				&cli.BoolFlag{Name: "partial", Usage: "skip invalid lines and import the others"},
+				fromFlag(),
 			},
 			Action: stateImport,
 		}, takeOverCommand(), {
@@ -142,7 +143,7 @@ func writeLines(lines iter.Seq2[[]byte, error], out io.Writer) error {
 }
 
 func stateImport(c *cli.Context) error {
-	o := pinset.ImportOptions{DryRun: c.Bool("dry-run"), Replace: c.Bool("replace")}
+	o := pinset.ImportOptions{DryRun: c.Bool("dry-run"), Replace: c.Bool("replace"), Gateway: c.String("from")}
 	if c.Args().First() == "-" {
 		running, err := connect(c)
 		if err != nil {
@@ -173,7 +174,7 @@ func stateImport(c *cli.Context) error {
 		return err
 	}
 	if !o.DryRun && !c.Bool("partial") {
-		check, err := importFile(c, running, f, pinset.ImportOptions{DryRun: true, Replace: o.Replace})
+		check, err := importFile(c, running, f, pinset.ImportOptions{DryRun: true, Replace: o.Replace, Gateway: o.Gateway})
 		if err != nil || check.Bad > 0 {
 			return reportImport(c, check, err)
 		}

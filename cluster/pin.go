@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/internal/stream"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/trustless"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -261,6 +262,9 @@ func (c *Cluster) checkPin(p pinset.Pin, alreadyIncluded []peer.ID, now time.Tim
 		return pinset.Invalid("pin %s: this is an IPNS name, and only data can be pinned", name).
 			WithHint("to see what the name points to now: ipfs name resolve %s", name)
 	}
+	if err := c.checkGateway(p.Gateway); err != nil {
+		return err
+	}
 	if p.Expired(now) {
 		return pinset.Invalid("pin %s: it would have expired already, at %s", p.CID, p.ExpireAt.Format(time.RFC3339))
 	}
@@ -282,6 +286,18 @@ func (c *Cluster) checkPin(p pinset.Pin, alreadyIncluded []peer.ID, now time.Tim
 		}
 	}
 	return nil
+}
+
+// checkGateway returns an error if a pin may not name a gateway. An empty address names none.
+func (c *Cluster) checkGateway(address string) error {
+	if address == "" {
+		return nil
+	}
+	if c.members.Authority().Policy().Isolated {
+		return pinset.Isolated("fetch from a gateway")
+	}
+	_, err := trustless.ParseURL(address)
+	return err
 }
 
 // PinOf returns one owner's pin, or an error with KindNotFound.

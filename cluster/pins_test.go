@@ -47,6 +47,8 @@ func TestPinValidation(t *testing.T) {
 		{"a tag that nobody has", 0, pinset.Pin{CID: clustertest.CID(1), Tags: []string{"tape"}}, 0, ""},
 		{"it has expired already", 0, pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(-time.Hour)}, pinset.KindInvalid, "expired already"},
 		{"expires later", 0, pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(time.Hour)}, 0, ""},
+		{"a gateway", 0, pinset.Pin{CID: clustertest.CID(1), Gateway: "https://gateway.example"}, 0, ""},
+		{"a gateway without HTTPS", 0, pinset.Pin{CID: clustertest.CID(1), Gateway: "http://gateway.example"}, pinset.KindInvalid, "https://"},
 		{"an origin", 0, pinset.Pin{CID: clustertest.CID(1), Origins: []string{"/ip4/203.0.113.7/tcp/4001/p2p/" + stranger.String()}}, 0, ""},
 		{"an origin that is no address", 0, pinset.Pin{CID: clustertest.CID(1), Origins: []string{"example.org"}}, pinset.KindInvalid, "origin"},
 		{"an origin without a peer", 0, pinset.Pin{CID: clustertest.CID(1), Origins: []string{"/ip4/203.0.113.7/tcp/4001"}}, pinset.KindInvalid, "origin"},

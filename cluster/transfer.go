@@ -92,6 +92,10 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	if err := c.members.CheckWriter(); err != nil {
 		return pinset.Import{}, err
 	}
+	if err := c.checkGateway(o.Gateway); err != nil {
+		return pinset.Import{}, err
+	}
+
 	out := pinset.Import{DryRun: o.DryRun}
 	var group []pinset.ImportLine
 	var records map[string][]byte
@@ -186,6 +190,9 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	}
 
 	p := c.withoutFormerMembers(l.Pin)
+	if o.Gateway != "" || c.members.Authority().Policy().Isolated { // an isolated cluster imports pins without their gateways
+		p.Gateway = o.Gateway
+	}
 	if l.Foreign && !exists {
 		p.Salt = c.chooseSalt(p, pins)
 	}

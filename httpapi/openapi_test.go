@@ -151,6 +151,7 @@ var parameterDocs = map[string]string{
 	"GET /peers local":                 "boolean: describe the members as they last reported, without asking them",
 	"POST /ipfs/gc local":              "boolean: no effect",
 	"POST /add local":                  "boolean: no effect",
+	"POST /state/import gateway":       "address of an HTTPS gateway that has the data of the pins",
 	"POST /pins/recover local":         "boolean: list only the pins on this peer",
 	"POST /pins/{cid}/recover local":   "boolean: no effect",
 }

@@ -31,7 +31,7 @@ func (s *Server) export(c *call) error {
 }
 
 func (s *Server) importPins(c *call) error {
-	o := pinset.ImportOptions{DryRun: c.params.flag("dry-run"), Replace: c.params.flag("replace")}
+	o := pinset.ImportOptions{DryRun: c.params.flag("dry-run"), Replace: c.params.flag("replace"), Gateway: c.params.Get("gateway")}
 	r := &importReader{in: bufio.NewScanner(c.upload())}
 	r.in.Buffer(nil, maxLine)
 	out, err := c.daemon.Import(c.ctx(), r.lines(), o)

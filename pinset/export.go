@@ -160,6 +160,8 @@ func (i *Import) AddBadLine(line uint64, value string, err error) {
 type ImportOptions struct {
 	DryRun  bool // only count what the import would do, without changing anything
 	Replace bool // replace existing pins that have other options
+
+	Gateway string // if set, replaces Pin.Gateway in all lines
 }
 
 // ImportLine is one line of an import, with either a pin or an error.

@@ -180,26 +180,27 @@ type Pin struct {
 	Name        string            `cbor:"name,omitempty" json:"-" query:"name"` // name of the pin for people, at most 200 bytes
 	Mode        Mode              `cbor:"-" json:"-" query:"mode"`              // recursive or direct
 	Replication Replication       `cbor:"-" json:"-"`
-	Tags        []string          `cbor:"tags,omitempty" json:"tags,omitempty" query:"tags"`         // only members that have all of these tags hold the pin
-	Include     []peer.ID         `cbor:"include,omitempty" json:"-" query:"user-allocations"`       // members that always hold the pin
-	Size        uint64            `cbor:"size,omitempty" json:"size,omitempty"`                      // size in bytes, with repeated blocks counted once; 0 if not known
-	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                      // number that influences which members hold the pin; set when the CID is pinned for the first time
-	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                    // selects the holders in place of CID and salt; all versions of an item have the same one
-	Item        ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                      // ID of the item of which the pin is a version; most first versions have none
-	Number      uint64            `cbor:"n,omitempty" json:"number,omitempty"`                       // orders the versions of an item; higher than in the version before
-	Seen        map[string]uint64 `cbor:"seen,omitempty" json:"seen,omitempty"`                      // for the hash of each member, the highest number of its versions that this one includes
-	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                // addresses of peers that have the data, as multiaddresses with /p2p/
-	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                    // key-value pairs that the user can choose freely
-	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"` // high, normal or bulk
-	Split       bool              `cbor:"split,omitempty" json:"split,omitempty" query:"split"`      // keep the data in parts, on different members
-	Raid        Raid              `cbor:"raid,omitempty" json:"raid,omitempty" query:"raid"`         // erasure code of the parts, such as 4+2
-	Scale       uint8             `cbor:"scale,omitempty" json:"scale,omitempty"`                    // the parts of a split pin are smaller than usual by the factor 2^(scale-1); 0 if that is not decided yet
-	Parts       uint32            `cbor:"parts,omitempty" json:"parts,omitempty"`                    // number of parts of a split pin; 0 until all are made
-	Manifest    string            `cbor:"manifest,omitempty" json:"manifest,omitempty"`              // CID of the part that lists the others; "" until all are made
-	PartSet     string            `cbor:"partset,omitempty" json:"part_set,omitempty"`               // split pins with the same text and options share the pins of their parts
-	Shard       uint8             `cbor:"shard,omitempty" json:"shard,omitempty"`                    // for a shard, its number in the stripe, counted from 1
-	Created     time.Time         `cbor:"-" json:"-"`                                                // when the pin was created, in whole seconds and UTC
-	ExpireAt    time.Time         `cbor:"-" json:"-" query:"expire-at"`                              // when the pin expires, in whole seconds and UTC; zero means never
+	Tags        []string          `cbor:"tags,omitempty" json:"tags,omitempty" query:"tags"`          // only members that have all of these tags hold the pin
+	Include     []peer.ID         `cbor:"include,omitempty" json:"-" query:"user-allocations"`        // members that always hold the pin
+	Size        uint64            `cbor:"size,omitempty" json:"size,omitempty"`                       // size in bytes, with repeated blocks counted once; 0 if not known
+	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                       // number that influences which members hold the pin; set when the CID is pinned for the first time
+	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                     // selects the holders in place of CID and salt; all versions of an item have the same one
+	Item        ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                       // ID of the item of which the pin is a version; most first versions have none
+	Number      uint64            `cbor:"n,omitempty" json:"number,omitempty"`                        // orders the versions of an item; higher than in the version before
+	Seen        map[string]uint64 `cbor:"seen,omitempty" json:"seen,omitempty"`                       // for the hash of each member, the highest number of its versions that this one includes
+	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                 // addresses of peers that have the data, as multiaddresses with /p2p/
+	Gateway     string            `cbor:"gateway,omitempty" json:"gateway,omitempty" query:"gateway"` // address of an HTTPS gateway that has the data
+	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                     // key-value pairs that the user can choose freely
+	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"`  // high, normal or bulk
+	Split       bool              `cbor:"split,omitempty" json:"split,omitempty" query:"split"`       // keep the data in parts, on different members
+	Raid        Raid              `cbor:"raid,omitempty" json:"raid,omitempty" query:"raid"`          // erasure code of the parts, such as 4+2
+	Scale       uint8             `cbor:"scale,omitempty" json:"scale,omitempty"`                     // the parts of a split pin are smaller than usual by the factor 2^(scale-1); 0 if that is not decided yet
+	Parts       uint32            `cbor:"parts,omitempty" json:"parts,omitempty"`                     // number of parts of a split pin; 0 until all are made
+	Manifest    string            `cbor:"manifest,omitempty" json:"manifest,omitempty"`               // CID of the part that lists the others; "" until all are made
+	PartSet     string            `cbor:"partset,omitempty" json:"part_set,omitempty"`                // split pins with the same text and options share the pins of their parts
+	Shard       uint8             `cbor:"shard,omitempty" json:"shard,omitempty"`                     // for a shard, its number in the stripe, counted from 1
+	Created     time.Time         `cbor:"-" json:"-"`                                                 // when the pin was created, in whole seconds and UTC
+	ExpireAt    time.Time         `cbor:"-" json:"-" query:"expire-at"`                               // when the pin expires, in whole seconds and UTC; zero means never
 
 	extra cbor.Extra // fields that a newer version of pinfold has added
 }
@@ -212,6 +213,7 @@ func (p Pin) Key() string { return Key(p.CID, p.Owner) }
 func (p Pin) ForCID(to cid.Cid) Pin {
 	p.CID, p.Size, p.Salt, p.Created = to, 0, 0, time.Time{}
 	p.Parts, p.Manifest, p.PartSet = 0, "", ""
+	p.Gateway = "" // it must not learn a CID that may be private
 	return p.AsNewItem(0)
 }
 
@@ -312,7 +314,7 @@ func (p Pin) Validate() error {
 			return err
 		}
 	}
-	return nil
+	return text("gateway", p.Gateway, 512)
 }
 
 // Normalise sorts lists and rounds times. Call it before Validate on pins from users.

@@ -95,7 +95,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 func (x *transfer) isRepair() bool { return x.g.incomplete.extent > nothing && x.g.space.Cluster == "" }
 
 func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
-	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base}
+	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base, Missing: x.opts.Missing}
 	return x.t.deps.Connector.CopySources(ctx, x.entry.PinnedCID(x.g.cid), opts, x.holders())
 }
 

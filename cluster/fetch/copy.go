@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/trustless"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,7 +36,7 @@ var errNoSource = pinset.NotFound("no member that is online has the rest of the 
 // Do not pin the DAG at the same time: a running Pin can miss the blocks that Copy stores.
 func (ft *Fetcher) Copy(ctx context.Context, root cid.Cid, from []peer.ID, opts pinset.CopyOptions) error {
 	c := ft.newCopier(root, opts, pinset.Progress{})
-	err := c.run(ctx, from)
+	err := c.orFromGateway(ctx, from)
 	if errors.Is(err, errNoSource) {
 		if pin, isShard := ft.shardPin(ctx, root); isShard {
 			return ft.repair(ctx, pin, c)
@@ -67,7 +68,11 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 		workers.Go(func() { c.each(ctx, &c.unchecked, c.check) })
 	}
 
-	if len(from) == 0 {
+	if c.gateway != nil {
+		for range trustless.Requests {
+			workers.Go(func() { c.each(ctx, &c.missing, c.gateway.fetch) })
+		}
+	} else if len(from) == 0 {
 		network := ft.node.Reader(ctx)
 		for range nodeWorkers {
 			workers.Go(func() {
@@ -100,6 +105,7 @@ type copier struct {
 	meter *dagwalk.Meter
 
 	rebuilt map[cid.Cid][]byte // blocks that this peer has computed
+	gateway *gatewayCopy       // if set, the source of all missing blocks
 
 	mu        sync.Mutex
 	changed   sync.Cond

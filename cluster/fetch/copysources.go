@@ -79,14 +79,14 @@ func (a blocksArgs) span(i int) span {
 }
 
 // CopySources returns the connected members that have the root block of a DAG. needed is false
-// if this peer's IPFS node has the whole DAG, or cannot store copies. Of the options, only Mode
-// and Base matter.
+// if this peer's IPFS node has the whole DAG, or cannot store copies. Of the options, only Mode,
+// Base and Missing matter. This peer is among the members if it can ask a gateway.
 func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, opts pinset.PinOptions, holders []peer.ID) (from []peer.ID, needed bool) {
 	if err := ft.findAll(ctx, k, opts); err == nil || pinset.KindOf(err) == pinset.KindConflict {
 		return nil, false
 	}
 	_, isShard := ft.shardPin(ctx, k) // this peer can rebuild it
-	if _, ok := ft.blocks.spooled(k); ok || isShard {
+	if _, ok := ft.blocks.spooled(k); ok || isShard || ft.gatewayFor(ctx, k, opts) != nil {
 		from = append(from, ft.self)
 	}
 	return append(from, ft.whoHas(ctx, k, ft.sources(ctx, k, holders))...), true

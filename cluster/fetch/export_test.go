@@ -2,15 +2,20 @@ package fetch
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/trustless"
 )
 
 // This file gives the tests in package fetch_test access to unexported names.
+
+// UseTransport replaces the transport that leads to gateways.
+func (ft *Fetcher) UseTransport(t http.RoundTripper) { ft.gateways.client = trustless.New(t) }
 
 const (
 	ReconnectInterval = reconnectInterval

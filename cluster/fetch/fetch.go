@@ -19,6 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/trustless"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -72,6 +73,8 @@ type Fetcher struct {
 	stripes stripes
 	copying sync.Map // maps the ID of each member to a channel that limits the requests of copies to it
 
+	gateways gateways
+
 	reported sync.Map // maps the root of each split pin that has lacked a block to the time of the latest report
 }
 
@@ -80,11 +83,13 @@ func New(ms *members.Members, cfg Config) *Fetcher {
 	ft := &Fetcher{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, node: cfg.Node, network: cfg.Network, tasks: wait.NewTasks(),
 		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}},
-		stripes: stripes{limits: newParityLimits(), repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
+		stripes:  stripes{limits: newParityLimits(), repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
+		gateways: gateways{client: trustless.New(trustless.PublicTransport()), failures: map[gatewayDAG]gatewayFailure{}},
 	}
 	ft.blocks.notSent = ft.noteMissing
 	ft.blocks.rebuild = ft.fromParity
 	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })
+	ask.Handle(ms.Mux(), claimRequest, ft.gateways.answerClaim)
 	return ft
 }
 

@@ -269,7 +269,9 @@ func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
 		}
 	}
 
-	otherOrigins := func(current, want pinset.Pin) bool { return !slices.Equal(current.Origins, want.Origins) }
+	otherOrigins := func(current, want pinset.Pin) bool {
+		return !slices.Equal(current.Origins, want.Origins) || current.Gateway != want.Gateway
+	}
 	if err := s.writeParts(ctx, parent, listed, otherOrigins); err != nil {
 		return err
 	}

@@ -140,6 +140,9 @@ func (c *Client) Export(ctx context.Context) iter.Seq2[[]byte, error] {
 // Import imports the pins in an export of pinfold or ipfs-cluster.
 func (c *Client) Import(ctx context.Context, lines io.Reader, o pinset.ImportOptions) (out pinset.Import, err error) {
 	q := url.Values{"dry-run": {strconv.FormatBool(o.DryRun)}, "replace": {strconv.FormatBool(o.Replace)}}
+	if o.Gateway != "" {
+		q.Set("gateway", o.Gateway)
+	}
 	body := io.NopCloser(bufio.NewReaderSize(lines, 64<<10))
 	err = c.doJSON(ctx, request{method: http.MethodPost, path: "/state/import", query: q, kind: "application/x-ndjson", body: body}, &out)
 	return out, err

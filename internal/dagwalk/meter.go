@@ -92,6 +92,13 @@ func (m *Meter) Done() pinset.Progress {
 	return m.done
 }
 
+// Received returns the bytes that have come over the network so far.
+func (m *Meter) Received() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.received
+}
+
 // NoSpace returns the error for a fetch that does not fit.
 func (m *Meter) NoSpace() error {
 	return pinset.Errorf(pinset.KindRefused, "fetch %s: not enough space left in the disk quota", m.root)

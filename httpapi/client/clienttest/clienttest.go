@@ -37,7 +37,7 @@ func Options(p pinset.Pin) url.Values {
 	}
 
 	for name, value := range map[string]string{"owner": p.Owner, "name": p.Name, "tags": strings.Join(p.Tags, ","),
-		"user-allocations": strings.Join(include, ","), "origins": strings.Join(p.Origins, ",")} {
+		"user-allocations": strings.Join(include, ","), "origins": strings.Join(p.Origins, ","), "gateway": p.Gateway} {
 		if value != "" {
 			q.Set(name, value)
 		}

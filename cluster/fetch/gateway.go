@@ -1,0 +1,301 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/url"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/trustless"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A gateway that a pin names is the last source of a copy. Only one member at a time asks it for a
+// DAG, and the others copy from that member.
+
+// claimRequest reports whether the member asks a gateway for a DAG, or is about to.
+const claimRequest ask.Kind[ask.Item, bool] = "gateway-claim"
+
+const (
+	gatewayRest   = 10 * time.Minute // how long a gateway is not asked for a DAG that it has failed to send
+	gatewayFaults = 8                // number of faults in a row after which a copy gives up; a missing block is no fault
+	gatewayGrace  = 5 * time.Second  // how long a copy that waits for a gateway does not count as stalled
+	claimTries    = 3
+	claimPause    = 300 * time.Millisecond // maximum pause between two tries
+)
+
+// gateways is what a Fetcher knows about gateways.
+type gateways struct {
+	client *trustless.Client
+	claims sync.Map // contains the roots for which this peer asks a gateway, in version 1
+
+	mu       sync.Mutex
+	failures map[gatewayDAG]gatewayFailure
+	sweptAt  time.Time
+}
+
+type gatewayDAG struct {
+	url  string
+	root cid.Cid
+}
+
+type gatewayFailure struct {
+	cause string
+	at    time.Time
+}
+
+// gatewayFor returns a gateway that a pin of the root names, and that may be asked now, or nil. It
+// tells opts.Missing why a gateway is not asked.
+func (ft *Fetcher) gatewayFor(ctx context.Context, root cid.Cid, opts pinset.PinOptions) *url.URL {
+	pins, _ := ft.state.PinsOf(ctx, root) // after an error, the next attempt finds the gateway
+	for _, p := range pins {
+		if p.Gateway == "" || p.Shard > 0 || ft.members.Authority().Policy().Isolated {
+			continue
+		}
+		u, err := trustless.ParseURL(p.Gateway)
+		if err != nil {
+			continue
+		}
+
+		cause := ft.gateways.recentFailure(gatewayDAG{u.String(), root})
+		if cause == "" {
+			return u
+		}
+		if opts.Missing != nil {
+			opts.Missing(cause)
+		}
+	}
+	return nil
+}
+
+func (g *gateways) recentFailure(dag gatewayDAG) (cause string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if f := g.failures[dag]; time.Since(f.at) < gatewayRest {
+		return f.cause
+	}
+	return ""
+}
+
+func (g *gateways) noteFailure(dag gatewayDAG, cause string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.sweptAt) >= gatewayRest {
+		g.sweptAt = time.Now()
+		for old, f := range g.failures {
+			if time.Since(f.at) >= gatewayRest {
+				delete(g.failures, old)
+			}
+		}
+	}
+	g.failures[dag] = gatewayFailure{cause, time.Now()}
+}
+
+// claim reports whether this peer may ask a gateway for a DAG. If so, the caller must delete the
+// claim afterwards. A member claims first and then asks the others, so two cannot both succeed. Both
+// can fail, and then try again at random times.
+func (ft *Fetcher) claim(ctx context.Context, root cid.Cid) bool {
+	for range claimTries {
+		if _, taken := ft.gateways.claims.LoadOrStore(pinset.V1(root), true); taken {
+			return false
+		}
+		if !ft.isClaimedElsewhere(ctx, root) {
+			return true
+		}
+		ft.gateways.claims.Delete(pinset.V1(root))
+		if wait.Sleep(ctx, rand.N(claimPause)) != nil {
+			break
+		}
+	}
+	return false
+}
+
+func (ft *Fetcher) isClaimedElsewhere(ctx context.Context, root cid.Cid) bool {
+	ctx, cancel := context.WithTimeout(ctx, hasTimeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	var claimed atomic.Bool
+	for _, id := range ft.otherHolders(ctx, root) {
+		asking.Go(func() {
+			if yes, err := members.AskSlow(ctx, ft.members, id, claimRequest, ask.Item{CID: root}); yes && err == nil {
+				claimed.Store(true)
+			}
+		})
+	}
+	asking.Wait()
+	return claimed.Load()
+}
+
+// otherHolders returns the connected members to which a pin of the root is assigned.
+func (ft *Fetcher) otherHolders(ctx context.Context, root cid.Cid) (out []peer.ID) {
+	pins, _ := ft.state.PinsOf(ctx, root) // after an error, two members may ask the gateway
+	connected := ft.network.Connected()
+	for _, p := range pins {
+		for _, id := range ft.reports.View().Allocate(allocation.ItemOf(p, 0)).Holders {
+			if id != ft.self && slices.Contains(connected, id) && !slices.Contains(out, id) {
+				out = append(out, id)
+			}
+		}
+	}
+	return out
+}
+
+func (g *gateways) answerClaim(_ context.Context, _ peer.ID, r ask.Item) (bool, error) {
+	_, claimed := g.claims.Load(pinset.V1(r.CID))
+	return claimed, nil
+}
+
+// orFromGateway runs a copy from members, and gets what they lack from a gateway, if a pin names one.
+func (c *copier) orFromGateway(ctx context.Context, from []peer.ID) error {
+	ft := c.ft
+	if !slices.Contains(from, ft.self) {
+		return c.run(ctx, from)
+	}
+	gateway := ft.gatewayFor(ctx, c.root, c.opts.PinOptions)
+	if gateway == nil || !ft.claim(ctx, c.root) {
+		return c.run(ctx, from)
+	}
+	defer ft.gateways.claims.Delete(pinset.V1(c.root))
+
+	// Another holder can have got the data from the gateway since the caller has looked.
+	others := slices.DeleteFunc(ft.otherHolders(ctx, c.root), func(id peer.ID) bool { return slices.Contains(from, id) })
+	if err := c.run(ctx, slices.Concat(from, ft.whoHas(ctx, c.root, others))); !errors.Is(err, errNoSource) {
+		return err
+	}
+
+	rest := c.again()
+	rest.gateway = &gatewayCopy{copier: rest, url: gateway}
+	err := rest.run(ctx, nil)
+	cause := rest.gateway.cause
+	if cause == nil || err != nil && !errors.Is(err, errNoSource) && ctx.Err() == nil {
+		return err
+	}
+
+	ft.gateways.noteFailure(gatewayDAG{gateway.String(), c.root}, cause.Error())
+	if c.opts.Missing != nil {
+		c.opts.Missing(cause.Error())
+	}
+	return errors.Join(errNoSource, cause)
+}
+
+// again returns a copier that walks the same DAG once more, and continues the counts of c.
+func (c *copier) again() *copier {
+	opts, done := c.opts, pinset.Progress{}
+	if opts.OnlyNew { // otherwise the walk counts the stored blocks again
+		done = c.meter.Done()
+	}
+	if opts.Received != nil {
+		before := c.meter.Received()
+		opts.Received = func(bytes uint64) { c.opts.Received(before + bytes) }
+	}
+	return c.ft.newCopier(c.root, opts, done)
+}
+
+// gatewayCopy gets the missing blocks of a copier from a gateway. The copier's mutex guards its fields.
+type gatewayCopy struct {
+	*copier
+	url    *url.URL
+	cause  error // why the gateway has not sent a block; nil if it has sent all
+	faults int
+}
+
+// fetch gets a block, and usually many below it. If the block does not arrive, the copy goes on without it.
+func (g *gatewayCopy) fetch(ctx context.Context, l pinset.Link) error {
+	// A CAR file would also contain the blocks that the node has from an earlier version.
+	below := g.opts.Mode != pinset.Direct && !g.opts.OnlyNew && !g.opts.Base.CID.Defined()
+	to := &subtree{copier: g.copier, ctx: ctx, below: below, awaited: map[string]pinset.Link{string(l.CID.Hash()): l}}
+	began := time.Now()
+	endGrace := sync.OnceFunc(g.keepActive())
+	grace := time.AfterFunc(gatewayGrace, endGrace)
+	err := g.ft.gateways.client.Fetch(ctx, g.url, l.CID, below, to)
+	grace.Stop()
+	endGrace()
+
+	// The caller of Copy can lose its patience before the client does.
+	if ctx.Err() != nil && to.Wants(l.CID) && time.Since(began) >= gatewayGrace {
+		g.update(func() { g.cause = cmp.Or(g.cause, fmt.Errorf("the gateway %s %w", g.url.Host, trustless.ErrStalls)) })
+	}
+	if to.err != nil || ctx.Err() != nil {
+		return err
+	}
+
+	g.update(func() {
+		if err == nil {
+			g.faults = 0
+			g.unchecked = slices.AppendSeq(g.unchecked, maps.Values(to.awaited))
+			return
+		}
+
+		isFault := !errors.Is(err, trustless.ErrLacks)
+		if isFault || g.cause == nil {
+			g.cause = err
+		}
+		if isFault {
+			g.faults++
+		}
+		if g.faults >= gatewayFaults {
+			g.stop(errNoSource)
+		}
+	})
+	if err != nil {
+		g.finished(ctx, l, nil)
+	}
+	return nil
+}
+
+// subtree receives one answer of a gateway. It wants the block that was asked for, and those to which
+// a received block links.
+type subtree struct {
+	*copier
+	ctx     context.Context
+	below   bool
+	awaited map[string]pinset.Link // by hash; the copier counts them as open
+	err     error                  // why a block was not stored
+}
+
+func (s *subtree) Wants(k cid.Cid) bool {
+	_, ok := s.awaited[string(k.Hash())]
+	return ok
+}
+
+func (s *subtree) Take(k cid.Cid, data []byte) error {
+	l := s.awaited[string(k.Hash())]
+	delete(s.awaited, string(k.Hash()))
+	if s.below {
+		s.awaitLinks(l.CID, data)
+	}
+
+	s.err = s.ft.blocks.receive.WaitN(s.ctx, len(data))
+	if s.err == nil {
+		s.err = s.store(s.ctx, l, data)
+	}
+	return s.err
+}
+
+// awaitLinks takes the new links of a block, so that the copier does not queue them.
+func (s *subtree) awaitLinks(k cid.Cid, data []byte) {
+	links, _ := dagwalk.Links(k, data) // store returns the same error
+	s.update(func() {
+		for _, l := range links {
+			if !s.Wants(l.CID) && s.seen.Visit(l.CID) {
+				s.awaited[string(l.CID.Hash())] = pinset.Link{CID: l.CID, Size: l.Size}
+				s.open++
+			}
+		}
+	})
+}

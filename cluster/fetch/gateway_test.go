@@ -1,0 +1,240 @@
+package fetch_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const gatewayURL = "https://gateway.example"
+
+// fakeGateway serves a root with 24 leaves.
+type fakeGateway struct {
+	blocks   []ipld.Node // the root is first
+	requests atomic.Int32
+
+	// change can replace the honest answer. It returns the status, and the function that writes the body.
+	change func(g *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer))
+}
+
+func newFakeGateway() *fakeGateway {
+	root := merkledag.NodeWithData([]byte{8, 1}) // a folder
+	g := &fakeGateway{blocks: []ipld.Node{root}}
+	for i := range byte(24) {
+		data := make([]byte, 10_000)
+		_, _ = rand.NewChaCha8([32]byte{i}).Read(data) // never fails
+		leaf := merkledag.NewRawNode(data)
+		_ = root.AddNodeLink(string(rune('a'+i)), leaf) // the name is valid
+		g.blocks = append(g.blocks, leaf)
+	}
+	root.Cid() // encodes the block before goroutines share it
+	return g
+}
+
+func (g *fakeGateway) root() cid.Cid { return g.blocks[0].Cid() }
+
+func carSection(content ...[]byte) []byte {
+	all := slices.Concat(content...)
+	return append(binary.AppendUvarint(nil, uint64(len(all))), all...)
+}
+
+func wantsCAR(r *http.Request) bool { return r.URL.Query().Get("format") == "car" }
+
+func (g *fakeGateway) RoundTrip(r *http.Request) (*http.Response, error) {
+	g.requests.Add(1)
+	i := slices.IndexFunc(g.blocks, func(b ipld.Node) bool { return b.Cid().String() == path.Base(r.URL.Path) })
+	honest := g.blocks[i].RawData()
+	if wantsCAR(r) {
+		honest = carSection([]byte("header"))
+		for _, b := range g.blocks {
+			honest = append(honest, carSection(b.Cid().Bytes(), b.RawData())...)
+		}
+	}
+
+	status, write := sends(honest)
+	if g.change != nil {
+		status, write = g.change(g, r, honest)
+	}
+
+	body, w := io.Pipe()
+	go func() {
+		write(w)
+		w.Close()
+	}()
+	return &http.Response{StatusCode: status, Header: http.Header{}, Body: body}, nil
+}
+
+func sends(body []byte) (int, func(io.Writer)) {
+	return http.StatusOK, func(w io.Writer) { _, _ = w.Write(body) } // the client may hang up
+}
+
+func fails(status int) (int, func(io.Writer)) { return status, func(io.Writer) {} }
+
+// sendsForEver sends blocks that belong to no pin, after the given beginning.
+func sendsForEver(first []byte) (int, func(io.Writer)) {
+	junk := merkledag.NewRawNode(make([]byte, 100_000))
+	section := carSection(junk.Cid().Bytes(), junk.RawData())
+	return http.StatusOK, func(w io.Writer) {
+		for _, err := w.Write(first); err == nil; {
+			_, err = w.Write(section)
+		}
+	}
+}
+
+// copyAsTracker makes one attempt, and returns what the status would name as the cause.
+func copyAsTracker(t *testing.T, p *clustertest.Peer, root cid.Cid) (cause string, done bool) {
+	opts := pinset.PinOptions{Missing: func(reason string) { cause = reason }}
+	from, needed := p.CopySources(t.Context(), root, opts, nil)
+	done = !needed || len(from) > 0 && p.Copy(t.Context(), root, from, pinset.CopyOptions{PinOptions: opts}) == nil
+	return cause, done
+}
+
+func TestCopyFromHostileGateways(t *testing.T) {
+	type answer = func(io.Writer)
+	for _, c := range []struct {
+		name             string
+		stored, requests int
+		cause            string
+		change           func(g *fakeGateway, r *http.Request, honest []byte) (int, answer)
+	}{
+		{"is honest", 25, 1, "", nil},
+		{"cuts each answer", 25, 16, "", func(_ *fakeGateway, _ *http.Request, honest []byte) (int, answer) {
+			return sends(honest[:min(len(honest), 100_000)])
+		}},
+		{"has no CARs", 25, 26, "", func(_ *fakeGateway, r *http.Request, honest []byte) (int, answer) {
+			if wantsCAR(r) {
+				return fails(http.StatusNotAcceptable)
+			}
+			return sends(honest)
+		}},
+		{"is busy at first", 25, 3, "", func(g *fakeGateway, _ *http.Request, honest []byte) (int, answer) {
+			if g.requests.Load() < 3 {
+				return fails(http.StatusTooManyRequests)
+			}
+			return sends(honest)
+		}},
+		{"is always busy", 0, 5, "too busy", func(*fakeGateway, *http.Request, []byte) (int, answer) { return fails(http.StatusServiceUnavailable) }},
+		{"sends endless extra blocks", 25, 1, "", func(_ *fakeGateway, _ *http.Request, honest []byte) (int, answer) { return sendsForEver(honest) }},
+		{"sends only endless wrong blocks", 0, 2, "nobody has asked for", func(*fakeGateway, *http.Request, []byte) (int, answer) { return sendsForEver(nil) }},
+		{"changes a byte", 24, 2, "wrong data", func(g *fakeGateway, _ *http.Request, honest []byte) (int, answer) {
+			leaf := g.blocks[24].RawData()
+			return sends(bytes.Replace(honest, leaf, append([]byte{^leaf[0]}, leaf[1:]...), 1))
+		}},
+		{"trickles", 0, 1, "too slowly", func(_ *fakeGateway, r *http.Request, honest []byte) (int, answer) {
+			return http.StatusOK, func(w io.Writer) {
+				for i := 0; wait.Sleep(r.Context(), 7*time.Second) == nil; i++ {
+					_, _ = w.Write(honest[i : i+1]) // the client may hang up
+				}
+			}
+		}},
+		{"lacks a block", 24, 22, "does not have", func(g *fakeGateway, r *http.Request, honest []byte) (int, answer) {
+			if wantsCAR(r) {
+				return sends(honest[:bytes.Index(honest, g.blocks[4].RawData())])
+			}
+			if bytes.Equal(honest, g.blocks[4].RawData()) {
+				return fails(http.StatusNotFound)
+			}
+			return sends(honest)
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+				g.change = c.change
+				p.UseTransport(g)
+				p.MustPin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
+
+				for range 2 { // the second attempt asks nobody, and still knows the cause
+					cause, done := copyAsTracker(t, p, g.root())
+					if done != (c.cause == "") || !strings.Contains(cause, c.cause) || !done && !strings.Contains(cause, "gateway.example") {
+						t.Errorf("done: %t, cause %q, want %q", done, cause, c.cause)
+					}
+				}
+
+				stored := 0
+				for _, b := range append(g.blocks, merkledag.NewRawNode(make([]byte, 100_000))) {
+					if _, err := p.Node.LocalBlock(t.Context(), b.Cid()); err == nil {
+						stored++
+					}
+				}
+				if requests := int(g.requests.Load()); stored != c.stored || requests != c.requests {
+					t.Errorf("%d blocks after %d requests, want %d after %d", stored, requests, c.stored, c.requests)
+				}
+			})
+		})
+	}
+}
+
+func TestOneHolderAsksTheGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, g := clustertest.New(t, 3), newFakeGateway()
+		g.change = func(_ *fakeGateway, _ *http.Request, honest []byte) (int, func(io.Writer)) {
+			time.Sleep(3 * time.Second)
+			return sends(honest)
+		}
+		r.Peers[0].MustPin(pinset.Pin{CID: g.root(), Gateway: gatewayURL, Replication: pinset.Replication{Min: 3, Max: 3}})
+
+		var holders sync.WaitGroup
+		for _, p := range r.Peers {
+			p.UseTransport(g)
+			holders.Go(func() {
+				for range 100 {
+					if _, done := copyAsTracker(t, p, g.root()); done {
+						return
+					}
+					time.Sleep(time.Second)
+				}
+				t.Error("a holder has not got the data")
+			})
+		}
+
+		holders.Wait()
+		if n := g.requests.Load(); n != 1 {
+			t.Errorf("the gateway has got %d requests, want 1", n)
+		}
+	})
+}
+
+func TestGatewayStaysWithinTheQuota(t *testing.T) {
+	p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+	p.UseTransport(g)
+	p.MustPin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
+
+	opts := pinset.PinOptions{Reserve: func(bytes uint64) bool { return bytes < 50_000 }}
+	from, _ := p.CopySources(t.Context(), g.root(), opts, nil)
+	if err := p.Copy(t.Context(), g.root(), from, pinset.CopyOptions{PinOptions: opts}); pinset.KindOf(err) != pinset.KindRefused {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	if _, err := p.Node.LocalBlock(t.Context(), g.blocks[5].Cid()); err == nil {
+		t.Error("the node has a block beyond the quota")
+	}
+}
+
+func TestIsolatedClusterRefusesGateways(t *testing.T) {
+	policy := identity.DefaultPolicy()
+	policy.Isolated = true
+	p := clustertest.NewWith(t, 1, policy, nil).Peers[0]
+	_, err := p.Import(t.Context(), func(func(pinset.ImportLine, error) bool) {}, pinset.ImportOptions{Gateway: gatewayURL})
+	if err == nil || !strings.Contains(err.Error(), "isolated") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
