@@ -97,6 +97,15 @@ func (n *ipfsNode) cleanupAdvice(dir datadir.Dir, cfg config.Config) pinset.Todo
 	return pinset.Advise("list the pins with ipfs pin ls --names, and remove those that you do not need with ipfs pin rm")
 }
 
+// Keep protects the blocks of a copy from the embedded node's garbage collection. Other nodes
+// cannot do that.
+func (n *ipfsNode) Keep() (keep func(cid.Cid), end func()) {
+	if e, ok := n.Node.(*ipfsnode.Node); ok {
+		return e.Keep()
+	}
+	return func(cid.Cid) {}, func() {}
+}
+
 func (n *ipfsNode) Health() []health.Finding {
 	if e, ok := n.Node.(*ipfsnode.Node); ok {
 		return e.Health()

@@ -232,3 +232,10 @@ func (n *Node) isFull() bool {
 	free, err := n.store.Free()
 	return err == nil && free < n.cfg.KeepFree+pinset.MaxSentBlock
 }
+
+// Keep returns a function that protects a block from garbage collection, also one that is stored
+// later. The protection lasts until the caller calls end.
+func (n *Node) Keep() (keep func(cid.Cid), end func()) {
+	session := n.store.NewSession()
+	return func(c cid.Cid) { session.Protect(c) }, session.End
+}

@@ -62,6 +62,27 @@ func TestGCKeepsBlocksOfARunningAdd(t *testing.T) {
 	}
 }
 
+func TestGCKeepsBlocksOfARunningCopy(t *testing.T) {
+	n := testNode(t)
+	block := merkledag.NewRawNode([]byte("copied"))
+	keep, end := n.Keep()
+	keep(block.Cid())
+	if err := n.Import(t.Context(), func(dag ipld.DAGService) error { return dag.Add(t.Context(), block) }); err != nil {
+		t.Fatal(err)
+	}
+
+	collect(t, n)
+	if _, err := n.LocalBlock(t.Context(), block.Cid()); err != nil {
+		t.Fatal(err)
+	}
+
+	end()
+	collect(t, n)
+	if _, err := n.LocalBlock(t.Context(), block.Cid()); err == nil {
+		t.Error("the block has stayed after the copy")
+	}
+}
+
 func TestConcurrentGCAddAndPin(t *testing.T) {
 	a, b := testNode(t), testNode(t)
 	connect(t, b, a)

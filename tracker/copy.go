@@ -14,8 +14,10 @@ import (
 
 // An IPFS node asks for a fixed number of blocks at a time, which is slow if they are small. And
 // some nodes cannot exchange data at all. In both cases, the tracker interrupts the node, copies
-// the missing blocks from members, and then pins again. The two never run at the same time:
-// they would fetch the same blocks, and a running Pin can miss blocks that are stored beside it.
+// the missing blocks from members, and then pins again. A node also stands still once all its
+// requests are for blocks that nobody has. A copy then fetches past these holes. Pin and copy
+// never run at the same time: they would fetch the same blocks, and a running Pin can miss blocks
+// that are stored beside it.
 
 const (
 	firstBlockTime = 700 * time.Millisecond // time that the node has for the first block
@@ -30,6 +32,7 @@ const (
 
 var (
 	errTakenOver    = errors.New("members send the data instead")
+	errHoles        = errors.New("the node waits for blocks that nobody sends")
 	errStoredBeside = errors.New("the node has all blocks, but its running Pin has missed some")
 )
 
@@ -43,6 +46,7 @@ type transfer struct {
 	base      pinset.Base // the earlier version, if only the new blocks count
 	holders   func() []peer.ID
 	restarted bool // whether the pin was begun again because of errStoredBeside
+	pastHoles bool // whether the node has stood still, so that it fetches through a copy from now on
 
 	mu       sync.Mutex
 	step     pinset.Progress // progress of the current step
@@ -84,7 +88,8 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 		}
 
 		var err error
-		if from, err = x.byNode(ctx, calm, again); len(from) == 0 && !errors.Is(err, errStoredBeside) {
+		from, err = x.byNode(ctx, calm, again)
+		if len(from) == 0 && !errors.Is(err, errStoredBeside) && !errors.Is(err, errHoles) {
 			return err
 		}
 	}
@@ -104,11 +109,14 @@ func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
 func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (from []peer.ID, err error) {
 	attempt, cancel := context.WithCancelCause(ctx)
 	opts := x.beginStep()
+	copies := x.entry.Growth > 0 || x.pastHoles
 	watched := make(chan struct{})
 	watcher := time.AfterFunc(calm+minWatchPause, func() {
 		defer close(watched)
 		if from = x.watch(attempt); len(from) > 0 {
 			cancel(errTakenOver)
+		} else if x.pastHoles && !copies {
+			cancel(errHoles)
 		} else if x.hasMissedBlocks(attempt) {
 			cancel(errStoredBeside)
 		}
@@ -116,7 +124,8 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 	if again {
 		err = x.checkOwner(attempt)
 	}
-	if err == nil && x.entry.Growth > 0 {
+	if err == nil && copies {
+		x.r.copied = true
 		err = x.copy(attempt, nil)
 	} else if err == nil {
 		err = x.t.pinOnNode(attempt, x.g.cid, x.entry, opts)
@@ -128,8 +137,10 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 	}
 
 	switch {
-	case err == nil && x.entry.Growth > 0:
+	case err == nil && copies:
 		return nil, x.pinStored(ctx)
+	case err != nil && ctx.Err() == nil && errors.Is(context.Cause(attempt), errHoles):
+		return nil, errHoles
 	case err != nil && ctx.Err() == nil && errors.Is(context.Cause(attempt), errStoredBeside):
 		x.restarted = true
 		return nil, errStoredBeside
@@ -140,7 +151,7 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 }
 
 // watch waits until the node is slow and members have the data, and returns them. It returns nil
-// if ctx ends or no copy is needed.
+// if ctx ends or no copy is needed. It also returns when it has set x.pastHoles.
 func (x *transfer) watch(ctx context.Context) []peer.ID {
 	for began, rest := time.Now(), time.Duration(0); wait.Sleep(ctx, rest) == nil; {
 		rest = min(max(time.Since(began)/4, minWatchPause), maxWatchPause)
@@ -148,12 +159,27 @@ func (x *transfer) watch(ctx context.Context) []peer.ID {
 			continue
 		}
 		from, needed := x.sources(ctx)
+		if needed && !x.pastHoles && x.mayHaveHoles() {
+			x.pastHoles = true
+			return from
+		}
 		if !needed || len(from) > 0 && x.isSlow() {
 			return from
 		}
 		rest = min(max(time.Since(began), time.Second), maxWatchPause)
 	}
 	return nil
+}
+
+// mayHaveHoles reports whether the node's Pin has the root of somebody's DAG, and stands still.
+// Members have made the parts of split pins, and repairs have their own way past lost blocks.
+func (x *transfer) mayHaveHoles() bool {
+	if x.entry.Growth > 0 || x.entry.Part || x.isRepair() || x.g.space.Cluster != "" {
+		return false
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.step.Blocks > 0 && time.Since(x.stepAt) >= nextBlockTime
 }
 
 // hasMissedBlocks reports whether the node stands still although it has all blocks. That happens

@@ -72,6 +72,7 @@ func (t *Tracker) reserveSpace(r *run, e entry, measured uint64) bool {
 
 	r.askPerBlock, r.need, r.allowed = t.isNearQuota(left) || e.Growth > 0, 0, e.MaxPartial
 	r.usedBefore, r.onlyNew = e.UsedBytes(), e.Growth > 0
+	r.copied = false
 	r.askSize = e.Expected == 0 && left < unknownSizeSpace
 	return ok
 }
@@ -163,7 +164,7 @@ func (t *Tracker) sizeAnnounced(r *run, bytes uint64) bool {
 // upper bound if the exact number is unknown.
 func (t *Tracker) receivedBytes(ctx context.Context, r *run, g *inspection, err error) uint64 {
 	got := t.progressOf(r).Bytes
-	if r.onlyNew { // a copy reports each block at once
+	if r.onlyNew || r.copied { // a copy reports each block at once
 		return max(got, r.usedBefore)
 	}
 	if r.allowed <= got || pinset.KindOf(err) == pinset.KindRefused && got > 0 {

@@ -55,6 +55,7 @@ type run struct {
 	askSize     bool   // the node reports the DAG's size once it has the root block
 	usedBefore  uint64 // bytes that the item used when the fetch began
 	onlyNew     bool   // the fetch counts only the blocks that the node lacks
+	copied      bool   // the node fetches through a copy, which reports each block at once
 	need        uint64 // size of the DAG in bytes, as reported by the node, 0 if unknown
 	allowed     uint64 // number of bytes that the tracker has allowed the fetch to store; only used if askPerBlock is set
 }

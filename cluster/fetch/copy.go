@@ -23,6 +23,7 @@ import (
 const (
 	checkWorkers = 8       // number of blocks that are looked up on the IPFS node at the same time
 	nodeWorkers  = 32      // number of blocks that the IPFS node fetches at the same time
+	tightWorkers = 8       // replaces nodeWorkers if space is short, because each worker reserves a block of the maximum size
 	maxLinks     = 4 << 20 // maximum number of links that wait; only a DAG that was built to do harm needs more
 )
 
@@ -32,6 +33,9 @@ var errNoSource = pinset.NotFound("no member that is online has the rest of the 
 // come from the given members, or, if there are none, the node fetches them itself. The error is
 // KindRefused if opts.Reserve or opts.Announced refuses. The blocks of a shard that no member has
 // are rebuilt.
+//
+// A block that nobody sends does not keep Copy from storing the others. In the end, a copy from
+// members fails with KindNotFound, and the node searches on until ctx ends.
 //
 // Do not pin the DAG at the same time: a running Pin can miss the blocks that Copy stores.
 func (ft *Fetcher) Copy(ctx context.Context, root cid.Cid, from []peer.ID, opts pinset.CopyOptions) error {
@@ -50,15 +54,22 @@ func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.
 	if opts.OnlyNew || opts.Mode == pinset.Direct { // the size of the whole DAG does not matter
 		opts.Announced = nil
 	}
-	return &copier{ft: ft, root: root, opts: opts, seen: cid.NewSet(), meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
+	return &copier{ft: ft, root: root, opts: opts, seen: cid.NewSet(), lackedBy: map[cid.Cid]int{}, meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
 }
 
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ft, root := c.ft, c.root
-	c.sources, c.changed.L = len(from)*copyRequests, &c.mu
+	c.sources, c.changed.L = newSources(from), &c.mu
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
+
+	c.keep = func(cid.Cid) {}
+	if node, ok := ft.node.(keeper); ok {
+		var end func()
+		c.keep, end = node.Keep()
+		defer end()
+	}
 
 	c.seen.Add(root)
 	c.base = dagwalk.NewBase(c.opts.Base.CID, ft.node.LocalLinks)
@@ -74,25 +85,35 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 		}
 	} else if len(from) == 0 {
 		network := ft.node.Reader(ctx)
-		for range nodeWorkers {
-			workers.Go(func() {
-				c.each(ctx, &c.missing, func(ctx context.Context, l pinset.Link) error { return c.fetchByNode(ctx, network, l) })
-			})
+		count := nodeWorkers
+		if c.opts.Reserve != nil && !c.opts.OnlyNew {
+			count = tightWorkers
+		}
+		for range count {
+			workers.Go(func() { c.searchByNode(ctx, network) })
 		}
 	}
 
-	for _, id := range from {
+	for _, s := range c.sources {
 		for range copyRequests {
-			workers.Go(func() { c.fetchFrom(ctx, id) })
+			workers.Go(func() { c.fetchFrom(ctx, s) })
 		}
 	}
 
 	workers.Wait()
 	err := context.Cause(ctx)
+	if err == nil && c.incomplete {
+		err = errNoSource
+	}
 	if c.importer != nil {
 		err = errors.Join(err, c.importer.finish())
 	}
 	return err
+}
+
+// keeper is an IPFS node that collects garbage by itself when it is nearly full.
+type keeper interface {
+	Keep() (keep func(cid.Cid), end func())
 }
 
 // copier is the state of one call of Copy.
@@ -101,6 +122,7 @@ type copier struct {
 	root cid.Cid
 	opts pinset.CopyOptions
 	stop context.CancelCauseFunc
+	keep func(cid.Cid) // protects a block from garbage collection while the copy runs
 
 	meter *dagwalk.Meter
 
@@ -113,8 +135,18 @@ type copier struct {
 	base      *dagwalk.Base // nil if there is none
 	unchecked []pinset.Link // blocks that the node may have
 	missing   []pinset.Link // blocks that the node lacks, and that nobody was asked for yet
-	open      int           // number of blocks in the two lists or in the hands of a worker
-	sources   int           // number of workers whose member has not failed
+	open      int           // number of blocks in a list or in the hands of a worker
+
+	// For a copy from members:
+	sources    []*source
+	lackedBy   map[cid.Cid]int // number of members that have not sent a block, while others remain to be asked
+	incomplete bool            // whether there is a block that no member has sent
+
+	// For a copy by the node:
+	holes       []hole    // blocks that have not come in time, the oldest first
+	misses      int       // number of requests that have timed out since the latest block came
+	lastBlock   time.Time // when the latest block came
+	lastSilence time.Time // when a request last found that no block had come for holeTime
 
 	nearLimit   sync.RWMutex // locked by a worker that lets the node fetch a block into the last free space
 	startImport sync.Once
@@ -155,9 +187,9 @@ func (c *copier) finished(ctx context.Context, block pinset.Link, links []pinset
 	})
 }
 
-// await waits until a list has a link. It returns false if the copy has ended. c.mu must be held.
-func (c *copier) await(ctx context.Context, list *[]pinset.Link) bool {
-	for len(*list) == 0 && c.open > 0 && ctx.Err() == nil {
+// await waits until there is work. It returns false if the copy has ended. c.mu must be held.
+func (c *copier) await(ctx context.Context, hasWork func() bool) bool {
+	for !hasWork() && c.open > 0 && ctx.Err() == nil {
 		c.changed.Wait()
 	}
 	return c.open > 0 && ctx.Err() == nil
@@ -168,7 +200,7 @@ func (c *copier) await(ctx context.Context, list *[]pinset.Link) bool {
 func (c *copier) each(ctx context.Context, list *[]pinset.Link, do func(context.Context, pinset.Link) error) {
 	for {
 		c.mu.Lock()
-		if !c.await(ctx, list) {
+		if !c.await(ctx, func() bool { return len(*list) > 0 }) {
 			c.mu.Unlock()
 			return
 		}
@@ -183,6 +215,7 @@ func (c *copier) each(ctx context.Context, list *[]pinset.Link, do func(context.
 
 // check looks for a block on the IPFS node.
 func (c *copier) check(ctx context.Context, l pinset.Link) error {
+	c.keep(l.CID)
 	links, size, err := c.ft.node.LocalLinks(ctx, l.CID)
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		c.update(func() { c.missing = append(c.missing, l) })

@@ -128,39 +128,35 @@ func (ft *Fetcher) whoHas(ctx context.Context, k cid.Cid, ids []peer.ID) (from [
 	return from
 }
 
-// fetchFrom asks a member for missing blocks, until the copy ends or the member lacks a block.
-func (c *copier) fetchFrom(ctx context.Context, id peer.ID) {
+// fetchFrom asks a member for missing blocks, until the copy ends.
+func (c *copier) fetchFrom(ctx context.Context, s *source) {
 	for budget := uint64(firstBatch); ; {
 		c.mu.Lock()
-		more := c.await(ctx, &c.missing)
+		more := c.await(ctx, func() bool { return s.failed || len(s.passed)+len(c.missing) > 0 }) && !s.failed
 		c.mu.Unlock()
 		if !more {
 			return
 		}
 
-		release, ok := c.awaitTurn(ctx, id)
+		release, ok := c.awaitTurn(ctx, s.id)
 		if !ok {
 			return
 		}
 
-		batch, bytes := c.takeBatch(budget)
+		batch, bytes := c.takeBatch(s, budget)
 		began := time.Now()
-		lacking, err := c.request(ctx, id, batch)
+		lacking, err := c.request(ctx, s.id, batch)
 		release()
-		if len(lacking) > 0 {
-			c.ft.log.Debug("cannot copy data from a member", "cid", c.root, "peer", id, "err", err)
-			c.update(func() {
-				c.missing = append(c.missing, lacking...)
-				c.sources--
-				if c.sources == 0 {
-					c.stop(errNoSource)
-				}
-			})
-			return
+		if err != nil {
+			c.ft.log.Debug("cannot copy data from a member", "cid", c.root, "peer", s.id, "err", err)
 		}
+		for _, l := range c.passOn(s, lacking, err != nil) {
+			c.finished(ctx, l, nil)
+		}
+
 		if took := time.Since(began); took > 2*batchTime {
 			budget = max(bytes/4, usualBlock)
-		} else if took < batchTime && bytes >= budget {
+		} else if took < batchTime && bytes >= budget && len(lacking) == 0 {
 			budget = min(2*budget, maxBatch)
 		}
 	}
@@ -206,16 +202,21 @@ func (c *copier) active() {
 func sizeInRequest(k cid.Cid) int { return k.ByteLen() + 8 }
 
 // takeBatch takes missing blocks until they have about the given size, which it returns.
-func (c *copier) takeBatch(budget uint64) (batch []pinset.Link, bytes uint64) {
+func (c *copier) takeBatch(s *source, budget uint64) (batch []pinset.Link, bytes uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for cids := 0; len(c.missing) > 0 && bytes < budget; {
-		l := c.missing[len(c.missing)-1]
+	list := &c.missing
+	if len(s.passed) > 0 {
+		list = &s.passed
+	}
+
+	for cids := 0; len(*list) > 0 && bytes < budget && !s.failed; {
+		l := (*list)[len(*list)-1]
 		cids += sizeInRequest(l.CID)
 		if cids > maxCIDs && len(batch) > 0 {
 			break
 		}
-		c.missing, batch = c.missing[:len(c.missing)-1], append(batch, l)
+		*list, batch = (*list)[:len(*list)-1], append(batch, l)
 		if l.Size == 0 || l.Size > pinset.MaxBlock {
 			l.Size = usualBlock
 		}
@@ -320,7 +321,8 @@ func readBlock(r *bufio.Reader) (data []byte, found bool, err error) {
 
 // fetchByNode lets the IPFS node fetch a block. The node stores the block before its size is
 // known. So if there is no space for a block of the maximum size, only one is fetched at a time.
-func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pinset.Link) error {
+func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, h hole) error {
+	l := h.Link
 	most := uint64(pinset.MaxSentBlock)
 	c.nearLimit.RLock()
 	if c.meter.Reserve(most) == nil {
@@ -329,26 +331,30 @@ func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, l pin
 		c.nearLimit.RUnlock()
 		c.nearLimit.Lock()
 		defer c.nearLimit.Unlock()
-		most = pinset.MaxBlock
-		if l.Size > 0 {
-			most = min(l.Size, most)
+		if c.opts.OnlyNew { // a version can be smaller than a block; other copies do not trust the sizes in links
+			most = min(cmp.Or(l.Size, pinset.MaxBlock), pinset.MaxBlock)
 		}
 		if err := c.meter.Reserve(most); err != nil {
 			return err
 		}
 	}
 
-	b, err := network.Get(ctx, l.CID)
+	data, err := c.awaitBlock(ctx, network, h)
+	if errors.Is(err, errHole) {
+		c.meter.Release(most)
+		c.postpone(h)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 
-	links, err := dagwalk.Links(l.CID, b.RawData())
+	links, err := dagwalk.Links(l.CID, data)
 	if err != nil {
 		return err
 	}
 
-	size := uint64(len(b.RawData()))
+	size := uint64(len(data))
 	c.active()
 	if err := cmp.Or(c.meter.CountFetched(size, most), c.meter.Announce(l.CID, size, links), context.Cause(ctx)); err != nil {
 		return err

@@ -37,6 +37,13 @@ func (m *Meter) Reserve(bytes uint64) error {
 	return nil
 }
 
+// Release gives back the space of a block that has not come.
+func (m *Meter) Release(reserved uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.reserved -= reserved
+}
+
 // Announce asks for the declared size of the whole DAG, if the block is its root.
 func (m *Meter) Announce(k cid.Cid, size uint64, links []pinset.Link) error {
 	if !k.Equals(m.root) || m.opts.Announced == nil {
