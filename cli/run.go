@@ -108,7 +108,7 @@ func app(s Streams) *cli.App {
 			section("Manage this peer", configCommand(), trashCommand(), unlistedCommand(), gcCommand(), verifyCommand(),
 				clusterCommand(), volunteerCommand(), idCommand(), initCommand(), serviceCommand(), downCommand()),
 			section("Manage members", drainCommand(), leaveCommand(), stewardCommand(), policyCommand()),
-			section("Check and plan copies", ruleCommand(), planCommand(), mirrorCommand(), auditCommand()),
+			section("Check and plan copies", addressListCommand(), ruleCommand(), planCommand(), mirrorCommand(), auditCommand()),
 			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand()),
 			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand(), helpCommand()),
 		),

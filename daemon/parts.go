@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/lists"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
@@ -321,6 +322,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		return err
 	}
 
+	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Survey: d.overview, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
 	d.parts = append(d.parts, []part{
@@ -333,6 +335,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
+		{name: "lists", routes: lists.Routes(addresses), health: addresses.Health},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		clusterNode,
 		d.openUnlisted(),

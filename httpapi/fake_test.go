@@ -30,6 +30,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/cluster/lists"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
@@ -804,7 +805,7 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeArchives{}),
-		unlisted.Routes(fakeUnlisted{}),
+		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}),
 		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
 		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
 }

@@ -36,6 +36,9 @@ type survey struct {
 	scanned []uint64        // sorted hashes of the CIDs that the last scan has counted
 	updated map[uint64]bool // hashes of the CIDs that were counted since
 
+	inLists      []listEntry // pins of lists at the last scan
+	inListsSince []listEntry // pins of lists whose CIDs were counted since
+
 	conflicts []pinset.Item // items with conflicts at the last scan, sorted by name
 
 	parts, partsHere int // number of parts of split pins at the last scan, and of those that this peer has
@@ -232,6 +235,9 @@ func (sv *Surveyor) withItems(ctx context.Context, last *survey, cids map[cid.Ci
 		}
 		next.remove(k)
 		next.updated[hashOf(k)] = true
+		if err := sv.updateListEntries(ctx, &next, k, pins); err != nil {
+			return nil, err
+		}
 		if !areParts(pins) {
 			if err := sv.surveyItem(ctx, &next, s, slices.Clone(pins), last); err != nil {
 				return nil, err
@@ -283,6 +289,7 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 				}
 			}
 			next.bytes += pins[0].Size
+			next.inLists = appendListEntries(next.inLists, pins, pins[0].Size)
 			next.scanned = append(next.scanned, hashOf(pins[0].CID))
 			err = sv.surveyItem(ctx, next, s, pins, last)
 		}

@@ -1,0 +1,9 @@
+package lists_test
+
+import (
+	"testing"
+
+	"github.com/pinfold/pinfold/daemon/daemontest"
+)
+
+func TestMain(m *testing.M) { daemontest.Main(m) }

@@ -1,0 +1,119 @@
+package overview
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"unique"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Standings tells the state of any CID according to one survey. The zero value knows no pins.
+type Standings struct{ survey *survey }
+
+// Standing is the state of a CID.
+type Standing struct {
+	State   ItemState
+	Refused bool // whether it is short, and a member refuses it
+}
+
+// ListPin is a pin whose owner is a list.
+type ListPin struct {
+	Standing
+	Owner string
+	Size  uint64
+}
+
+// listEntry is what a survey keeps of a ListPin.
+type listEntry struct {
+	hash, size uint64
+	owner      unique.Handle[string]
+}
+
+// appendListEntries appends those of the pins of one CID that belong to lists.
+func appendListEntries(entries []listEntry, pins []pinset.Pin, size uint64) []listEntry {
+	for _, p := range pins {
+		if strings.HasPrefix(p.Owner, pinset.ListOwner) {
+			entries = append(entries, listEntry{hashOf(p.CID), size, unique.Make(p.Owner)})
+		}
+	}
+	return entries
+}
+
+// updateListEntries notes the present pins of a CID in a copy of a survey.
+func (sv *Surveyor) updateListEntries(ctx context.Context, next *survey, k cid.Cid, pins []pinset.Pin) (err error) {
+	entries := appendListEntries(nil, pins, 0)
+	for i := range entries {
+		if entries[i].size, err = sv.state.Size(ctx, k); err != nil {
+			return err
+		}
+	}
+	next.inListsSince = append(next.inListsSince, entries...)
+	return nil
+}
+
+// Standings returns the result of the last survey. It does not wait.
+func (sv *Surveyor) Standings() Standings { return Standings{sv.survey.Load()} }
+
+// LatestStandings is like Standings, but first updates the survey.
+func (sv *Surveyor) LatestStandings(ctx context.Context) (Standings, error) {
+	s, err := sv.latestSurvey(ctx)
+	return Standings{s}, err
+}
+
+// Of returns the state of a pinned CID.
+func (st Standings) Of(k cid.Cid) Standing {
+	if st.survey == nil {
+		return Standing{State: ItemWaiting}
+	}
+	if it := st.survey.listed[pinset.V1(k)]; it != nil {
+		return it.standing(it.state)
+	}
+	return st.ofUnlisted(hashOf(k))
+}
+
+func (st Standings) ofUnlisted(hash uint64) Standing {
+	return Standing{State: st.survey.stateOf(hash), Refused: st.survey.others.refused[hash]}
+}
+
+func (it *incomplete) standing(state ItemState) Standing {
+	refuses := func(h pinset.Holding) bool { return h.Status == pinset.StatusRefused }
+	return Standing{State: state, Refused: state == ItemShort && slices.ContainsFunc(it.Holdings, refuses)}
+}
+
+// InLists yields the pins of all lists, in no particular order.
+func (st Standings) InLists() iter.Seq[ListPin] {
+	return func(yield func(ListPin) bool) {
+		s := st.survey
+		if s == nil || len(s.inLists)+len(s.inListsSince) == 0 {
+			return
+		}
+		listed := make(map[uint64]Standing, len(s.listed))
+		for k, it := range s.listed {
+			listed[hashOf(k)] = it.standing(it.state)
+		}
+
+		pinOf := func(e listEntry) ListPin {
+			standing, isListed := listed[e.hash]
+			if !isListed {
+				standing = st.ofUnlisted(e.hash)
+			}
+			return ListPin{Standing: standing, Owner: e.owner.Value(), Size: e.size}
+		}
+
+		for _, e := range s.inLists {
+			if !s.updated[e.hash] && !yield(pinOf(e)) {
+				return
+			}
+		}
+		for _, e := range s.inListsSince {
+			if !yield(pinOf(e)) {
+				return
+			}
+		}
+	}
+}

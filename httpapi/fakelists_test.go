@@ -1,0 +1,29 @@
+package httpapi
+
+import (
+	"context"
+	"iter"
+
+	"github.com/pinfold/pinfold/cluster/lists"
+)
+
+// fakeLists has no lists.
+type fakeLists struct{}
+
+func (fakeLists) Lists(context.Context) ([]lists.List, error) { return []lists.List{}, nil }
+
+func (fakeLists) Add(context.Context, lists.AddRequest) iter.Seq2[lists.Outcome, error] {
+	return func(yield func(lists.Outcome, error) bool) { yield(lists.Outcome{}, nil) }
+}
+
+func (fakeLists) Show(context.Context, lists.ShowQuery) iter.Seq2[lists.Row, error] {
+	return func(yield func(lists.Row, error) bool) { yield(lists.Row{}, nil) }
+}
+
+func (fakeLists) Links(context.Context, lists.ByName) iter.Seq2[lists.Entry, error] {
+	return func(yield func(lists.Entry, error) bool) { yield(lists.Entry{}, nil) }
+}
+
+func (fakeLists) Remove(context.Context, lists.RemoveQuery) (lists.Removed, error) {
+	return lists.Removed{}, nil
+}
