@@ -309,7 +309,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet {
 		a.requests = append(a.requests, r.Method+" "+r.URL.String())
 	}
-	if a.answerFolder(w, r) {
+	if a.answerFolder(w, r) || answerLists(w, r) {
 		return
 	}
 

@@ -1,0 +1,92 @@
+package web_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"mime/multipart"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/cluster/lists"
+)
+
+const listedCID = "bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi"
+
+// answerLists answers for the list "art", and reports whether the request was about it.
+func answerLists(w http.ResponseWriter, r *http.Request) bool {
+	var answer any
+	switch r.Method + " " + r.URL.Path {
+	case "GET /lists":
+		answer = []lists.List{{Name: "art", Total: 10, Counts: map[lists.State]int{lists.Saved: 9, lists.NotFound: 1}, Bytes: gb}}
+	case "GET /lists/art":
+		answer = lists.Row{Address: listedCID, CID: listedCID, Name: "Sunrise", State: lists.NotFound}
+	case "GET /lists/art/links":
+		answer = lists.Entry{Address: listedCID}
+	case "POST /lists/art":
+		var entries lists.Entries
+		_ = json.NewDecoder(r.Body).Decode(&entries)
+		answer = lists.Outcome{Added: len(entries)}
+	case "DELETE /lists/art":
+		answer = lists.Removed{Pins: 10}
+	default:
+		return false
+	}
+	_ = json.NewEncoder(w).Encode(answer)
+	return true
+}
+
+func TestListPage(t *testing.T) {
+	a := harbourStreet()
+	v, page := newVisitor(t, a)
+	v.login(page.LoginLinks()[0])
+	expect := func(path string, texts ...string) {
+		t.Helper()
+		_, body, _ := v.visit("GET", path, typed...)
+		for _, text := range texts {
+			if !strings.Contains(body, text) {
+				t.Errorf("%s lacks %q:\n%s", path, text, body)
+			}
+		}
+	}
+	expect("/web/lists?open=art&state=not-found", "9 of 10 saved, 1 not found", `max="10" value="9"`, "Sunrise", "Show not found")
+	expect("/web/lists/report?list=art", listedCID+",Sunrise,not-found,0,0\n")
+
+	post := func(kind, body string) (status int, answer string) {
+		r, _ := http.NewRequest("POST", v.base+v.prefix+"/web/lists", strings.NewReader(body))
+		r.Header.Set("Content-Type", kind)
+		r.Header.Set("Origin", v.base)
+		r.Header.Set("Sec-Fetch-Site", "same-origin")
+		r.AddCookie(v.cookies[0])
+		resp, err := http.DefaultTransport.RoundTrip(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		text, _ := io.ReadAll(resp.Body)
+		return resp.StatusCode, string(text)
+	}
+
+	var body bytes.Buffer
+	form := multipart.NewWriter(&body)
+	for _, field := range [][2]string{{"name", "art"}, {"copies", ""}, {"addresses", listedCID + "\noops"}, {"file", `["` + listedCID + `"]`}} {
+		_ = form.WriteField(field[0], field[1])
+	}
+	_ = form.Close()
+	if _, answer := post(form.FormDataContentType(), body.String()); !strings.Contains(answer, "2 addresses added, 1 not added: line 2") {
+		t.Errorf("after adding:\n%s", answer)
+	}
+
+	for _, do := range []string{"links", "remove"} {
+		if status, answer := post("application/x-www-form-urlencoded", "list=art&do="+do); status >= 400 {
+			t.Errorf("%s: status %d:\n%s", do, status, answer)
+		}
+	}
+	a.change(func() {
+		if !slices.ContainsFunc(a.requests, func(r string) bool { return strings.HasPrefix(r, "DELETE /lists/art") }) {
+			t.Errorf("requests: %v", a.requests)
+		}
+	})
+}
