@@ -99,7 +99,8 @@ const (
 // IsReservedOwner reports whether pinfold itself makes the pins of an owner. Tokens and links cannot
 // have such an owner.
 func IsReservedOwner(owner string) bool {
-	return strings.HasPrefix(owner, FollowOwner) || strings.HasPrefix(owner, StateOwner) || IsFurtherOwner(owner) || IsDerivedOwner(owner)
+	isFeature := strings.HasPrefix(owner, FollowOwner) || strings.HasPrefix(owner, StateOwner) || strings.HasPrefix(owner, ListOwner)
+	return isFeature || IsFurtherOwner(owner) || IsDerivedOwner(owner)
 }
 
 // ValidateUserOwner returns an error if a token or a link cannot have this owner.
