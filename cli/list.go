@@ -28,6 +28,7 @@ func addressListCommand() *cli.Command {
 				"Example: pinfold list add art tokens.csv --replication 3",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "replication", Usage: "number of `COPIES` for the whole list, as in 3, 2..3 or all"},
+				fromFlag(),
 			},
 			Action: withPeer(addToList),
 		}, {
@@ -75,14 +76,18 @@ func printAddressLists(c *cli.Context, all []lists.List) {
 
 func addToList(c *cli.Context, running *client.Client) error {
 	list, options := listNamed(c), lists.Options{Replication: c.String("replication")}
-	send := func(r lists.AddRequest) iter.Seq2[lists.Outcome, error] {
+	if c.IsSet("from") {
+		options.Gateway = new(c.String("from"))
+	}
+
+	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
 		return client.Stream(c.Context, running, lists.Add, r)
 	}
 	if c.NArg() == 1 {
 		if options == (lists.Options{}) {
 			return pinset.Invalid("list add: give a file, or an option to change").WithHint("pinfold list add --help")
 		}
-		if _, err := forEach(send(lists.AddRequest{ByName: list, Options: options}), func(lists.Outcome) error { return nil }); err != nil {
+		if _, err := forEach(send(lists.AddRequest{ByName: list, Options: options}), func(lists.Tally) error { return nil }); err != nil {
 			return err
 		}
 		return printDone(c, "changed the options of the list "+list.Name)

@@ -12,8 +12,8 @@ type fakeLists struct{}
 
 func (fakeLists) Lists(context.Context) ([]lists.List, error) { return []lists.List{}, nil }
 
-func (fakeLists) Add(context.Context, lists.AddRequest) iter.Seq2[lists.Outcome, error] {
-	return func(yield func(lists.Outcome, error) bool) { yield(lists.Outcome{}, nil) }
+func (fakeLists) Add(context.Context, lists.AddRequest) iter.Seq2[lists.Tally, error] {
+	return func(yield func(lists.Tally, error) bool) { yield(lists.Tally{}, nil) }
 }
 
 func (fakeLists) Show(context.Context, lists.ShowQuery) iter.Seq2[lists.Row, error] {
@@ -24,6 +24,6 @@ func (fakeLists) Links(context.Context, lists.ByName) iter.Seq2[lists.Entry, err
 	return func(yield func(lists.Entry, error) bool) { yield(lists.Entry{}, nil) }
 }
 
-func (fakeLists) Remove(context.Context, lists.RemoveQuery) (lists.Removed, error) {
-	return lists.Removed{}, nil
+func (fakeLists) Remove(context.Context, lists.RemoveQuery) (lists.RemovedList, error) {
+	return lists.RemovedList{}, nil
 }

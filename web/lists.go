@@ -140,7 +140,7 @@ func (s *Server) addLinks(r *http.Request, list lists.ByName) (*notice, error) {
 }
 
 func (s *Server) addRecords(r *http.Request, list lists.ByName, options lists.Options, records iter.Seq2[lists.Record, error]) (*notice, error) {
-	total, err := lists.AddAll(list, options, records, func(add lists.AddRequest) iter.Seq2[lists.Outcome, error] {
+	total, err := lists.AddAll(list, options, records, func(add lists.AddRequest) iter.Seq2[lists.Tally, error] {
 		return client.Stream(r.Context(), s.API, lists.Add, add)
 	})
 	switch {

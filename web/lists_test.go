@@ -28,9 +28,9 @@ func answerLists(w http.ResponseWriter, r *http.Request) bool {
 	case "POST /lists/art":
 		var entries lists.Entries
 		_ = json.NewDecoder(r.Body).Decode(&entries)
-		answer = lists.Outcome{Added: len(entries)}
+		answer = lists.Tally{Added: len(entries)}
 	case "DELETE /lists/art":
-		answer = lists.Removed{Pins: 10}
+		answer = lists.RemovedList{Pins: 10}
 	default:
 		return false
 	}

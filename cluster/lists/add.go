@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxProblems   = 1000 // in one Outcome
+	maxProblems   = 1000 // in one Tally
 	parallelPaths = 64
 )
 
@@ -21,11 +21,11 @@ const (
 // dead paths do not hold up those that answer at once.
 var pathPatience = []time.Duration{2 * time.Second, 30 * time.Second}
 
-func (o *Outcome) fail(e Entry, reason string) {
-	o.merge(Outcome{Failed: 1, Problems: []Problem{{Line: e.Line, Address: shorten(e.Address, maxAddress), Reason: reason}}})
+func (o *Tally) fail(e Entry, reason string) {
+	o.merge(Tally{Failed: 1, Problems: []BadEntry{{Line: e.Line, Address: shorten(e.Address, maxAddress), Reason: reason}}})
 }
 
-func (o *Outcome) merge(more Outcome) {
+func (o *Tally) merge(more Tally) {
 	o.Added += more.Added
 	o.Existed += more.Existed
 	o.Failed += more.Failed
@@ -34,6 +34,9 @@ func (o *Outcome) merge(more Outcome) {
 
 // apply returns a pin with the options that are set.
 func (o Options) apply(p pinset.Pin) (_ pinset.Pin, err error) {
+	if o.Gateway != nil {
+		p.Gateway = *o.Gateway
+	}
 	if o.Replication != "" {
 		p.Replication, err = pinset.ParseReplication(o.Replication)
 	}
@@ -50,14 +53,14 @@ type target struct {
 
 // Add pins entries with the options of their list. A bad entry never stops the others. Without
 // entries, Add changes the options of all pins in the list.
-func (k *Keeper) Add(ctx context.Context, r AddRequest) iter.Seq2[Outcome, error] {
-	return func(yield func(Outcome, error) bool) {
+func (k *Keeper) Add(ctx context.Context, r AddRequest) iter.Seq2[Tally, error] {
+	return func(yield func(Tally, error) bool) {
 		model, err := k.model(ctx, r)
 		if err == nil && len(r.Entries) == 0 {
 			err = k.setOptions(ctx, r)
 		}
 		if err != nil {
-			yield(Outcome{}, err)
+			yield(Tally{}, err)
 			return
 		}
 
@@ -81,7 +84,7 @@ func (k *Keeper) Add(ctx context.Context, r AddRequest) iter.Seq2[Outcome, error
 			}
 		}
 
-		var late Outcome
+		var late Tally
 		for _, t := range paths {
 			late.fail(t.Entry, "has a path that was not found in time; add it again later")
 		}
@@ -97,6 +100,7 @@ func (k *Keeper) model(ctx context.Context, r AddRequest) (pinset.Pin, error) {
 			return model, err
 		}
 		model.Replication = p.Replication
+		model.Gateway = p.Gateway
 		break
 	}
 
@@ -113,13 +117,14 @@ func (k *Keeper) setOptions(ctx context.Context, r AddRequest) error {
 	}
 	return k.cfg.Pins.ChangePins(ctx, pins, func(_ int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 		p, _ := r.apply(current) // model has checked the options
-		return p, exists && p.Replication != current.Replication
+		differs := p.Replication != current.Replication || p.Gateway != current.Gateway
+		return p, exists && differs
 	})
 }
 
 // sortEntries separates the entries that need to be resolved from those that do not. It counts
 // the bad ones, and the paths that the list has, whose source may be gone by now.
-func (k *Keeper) sortEntries(ctx context.Context, r AddRequest) (plain, paths []target, skipped Outcome, err error) {
+func (k *Keeper) sortEntries(ctx context.Context, r AddRequest) (plain, paths []target, skipped Tally, err error) {
 	known := sync.OnceValues(func() (map[pinset.Address]bool, error) { return k.addresses(ctx, r.ByName) })
 	for _, e := range r.Entries {
 		a, ok := parse(e.Address)
@@ -170,7 +175,7 @@ func (k *Keeper) addresses(ctx context.Context, list ByName) (map[pinset.Address
 }
 
 // store pins targets that are resolved, and counts those with a problem.
-func (k *Keeper) store(ctx context.Context, model pinset.Pin, targets []target) (o Outcome, err error) {
+func (k *Keeper) store(ctx context.Context, model pinset.Pin, targets []target) (o Tally, err error) {
 	var pins []pinset.Pin
 	index := map[string]int{}
 	for _, t := range targets {

@@ -27,7 +27,7 @@ type batch struct {
 
 // AddAll adds records to a list, and gives the whole list the options. send calls the endpoint Add.
 // Paths go last, because they can take long. If the records end with an error, those before it are added.
-func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send func(AddRequest) iter.Seq2[Outcome, error]) (total Outcome, err error) {
+func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send func(AddRequest) iter.Seq2[Tally, error]) (total Tally, err error) {
 	if err := list.Validate(); err != nil {
 		return total, err
 	}
@@ -96,7 +96,7 @@ func (b *batch) add(e Entry) {
 }
 
 // Summary returns a text such as "2 addresses added, 1 was there already".
-func (o Outcome) Summary() string {
+func (o Tally) Summary() string {
 	text := fmt.Sprintf("%s %s added", humanize.Comma(int64(o.Added)), english.PluralWord(o.Added, "address", "addresses"))
 	if o.Existed > 0 {
 		text += fmt.Sprintf(", %s %s there already", humanize.Comma(int64(o.Existed)), english.PluralWord(o.Existed, "was", "were"))

@@ -14,13 +14,13 @@ import (
 var (
 	All = api.Endpoint[api.None, []List]{Method: "GET", Path: "/lists", Scope: pinset.ScopeRead,
 		Doc: "Count the addresses of each list by their state."}
-	Add = api.Stream[AddRequest, Outcome]{Method: "POST", Path: "/lists/{name}", Scope: pinset.ScopeAdmin,
+	Add = api.Stream[AddRequest, Tally]{Method: "POST", Path: "/lists/{name}", Scope: pinset.ScopeAdmin,
 		Doc: "Add addresses to a list. Each line of the response is about some of them. Without addresses, change the options of the whole list."}
 	Show = api.Stream[ShowQuery, Row]{Method: "GET", Path: "/lists/{name}", Scope: pinset.ScopeRead,
 		Doc: "Report the state of each address in a list."}
 	Links = api.Stream[ByName, Entry]{Method: "GET", Path: "/lists/{name}/links", Scope: pinset.ScopeRead,
 		Doc: "Find the addresses that the saved JSON files of a list contain, and that the list lacks."}
-	Remove = api.Endpoint[RemoveQuery, Removed]{Method: "DELETE", Path: "/lists/{name}", Scope: pinset.ScopeAdmin,
+	Remove = api.Endpoint[RemoveQuery, RemovedList]{Method: "DELETE", Path: "/lists/{name}", Scope: pinset.ScopeAdmin,
 		Doc: "Remove all pins of a list. They can be restored like any others."}
 )
 
@@ -51,7 +51,8 @@ type AddRequest struct {
 
 // Options are what all pins of a list have in common. An option that is not set stays as it is.
 type Options struct {
-	Replication string `query:"replication"` // number of copies, as in 3, 2..3 or all; 0 for that of the cluster
+	Replication string  `query:"replication"` // number of copies, as in 3, 2..3 or all; 0 for that of the cluster
+	Gateway     *string `query:"gateway"`     // address of an HTTPS gateway that has the data; empty for none
 }
 
 // Entry is an address that is to be added.
@@ -68,22 +69,22 @@ type Entries []Entry
 // MaxJSONBytes returns the limit for the body of the request.
 func (Entries) MaxJSONBytes() int64 { return 16 << 20 }
 
-// Outcome says what has become of some entries.
-type Outcome struct {
-	Added    int       `json:"added"`
-	Existed  int       `json:"existed"`            // number of entries whose data was in the list already
-	Failed   int       `json:"failed"`             // number of entries that were not added
-	Problems []Problem `json:"problems,omitempty"` // why they were not added; a long list is cut off
+// Tally says what has become of some entries.
+type Tally struct {
+	Added    int        `json:"added"`
+	Existed  int        `json:"existed"`            // number of entries whose data was in the list already
+	Failed   int        `json:"failed"`             // number of entries that were not added
+	Problems []BadEntry `json:"problems,omitempty"` // why they were not added; a long list is cut off
 }
 
-// Problem says why an entry was not added.
-type Problem struct {
+// BadEntry says why an entry was not added.
+type BadEntry struct {
 	Line    int    `json:"line,omitempty"`
 	Address string `json:"address"`
 	Reason  string `json:"reason"` // the end of a sentence that begins with the address
 }
 
-func (p Problem) String() string {
+func (p BadEntry) String() string {
 	if p.Line == 0 {
 		return fmt.Sprintf("%q %s", p.Address, p.Reason)
 	}
@@ -120,8 +121,8 @@ type RemoveQuery struct {
 	Force bool `query:"force"` // remove the list even if that exceeds the limit on mass removal
 }
 
-// Removed says how to undo the removal of a list.
-type Removed struct {
+// RemovedList says how to undo the removal of a list.
+type RemovedList struct {
 	Pins  int       `json:"pins"`  // number of removed pins
 	Owner string    `json:"owner"` // owner of these pins
 	Since time.Time `json:"since"` // when the removal began
@@ -130,10 +131,10 @@ type Removed struct {
 // service contains the methods of Keeper that the endpoints use.
 type service interface {
 	Lists(ctx context.Context) ([]List, error)
-	Add(ctx context.Context, r AddRequest) iter.Seq2[Outcome, error]
+	Add(ctx context.Context, r AddRequest) iter.Seq2[Tally, error]
 	Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error]
 	Links(ctx context.Context, q ByName) iter.Seq2[Entry, error]
-	Remove(ctx context.Context, q RemoveQuery) (Removed, error)
+	Remove(ctx context.Context, q RemoveQuery) (RemovedList, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.

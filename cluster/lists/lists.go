@@ -223,14 +223,14 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 const parallelRemovals = 128
 
 // Remove removes all pins of a list. The limit on mass removal applies.
-func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (Removed, error) {
+func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error) {
 	pins, err := k.keys(ctx, q.ByName)
 	if err != nil {
-		return Removed{}, err
+		return RemovedList{}, err
 	}
 
 	began := slices.MinFunc([]time.Time{k.members.Now(), k.members.CorrectedNow()}, time.Time.Compare)
-	removed := Removed{Pins: len(pins), Owner: q.owner(), Since: began.UTC().Truncate(time.Second)}
+	removed := RemovedList{Pins: len(pins), Owner: q.owner(), Since: began.UTC().Truncate(time.Second)}
 	unpin := func(ctx context.Context, p pinset.Pin, batch int) error {
 		_, _, err := k.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Batch: uint64(batch), Force: q.Force})
 		switch {
@@ -244,7 +244,7 @@ func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (Removed, error) {
 
 	// The first removal checks the limit for all of them.
 	if err := unpin(ctx, pins[0], len(pins)); err != nil {
-		return Removed{}, err
+		return RemovedList{}, err
 	}
 
 	g, running := errgroup.WithContext(ctx)
@@ -255,7 +255,7 @@ func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (Removed, error) {
 		}
 	}
 	if err := errors.Join(g.Wait(), ctx.Err()); err != nil {
-		return Removed{}, fmt.Errorf("only a part of the list was removed: %w", err)
+		return RemovedList{}, fmt.Errorf("only a part of the list was removed: %w", err)
 	}
 	return removed, nil
 }

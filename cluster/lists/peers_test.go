@@ -21,9 +21,9 @@ import (
 
 var art = lists.ByName{Name: "art"}
 
-func add(t *testing.T, p *daemontest.Peer, replication, text string) lists.Outcome {
+func add(t *testing.T, p *daemontest.Peer, replication, text string) lists.Tally {
 	t.Helper()
-	send := func(r lists.AddRequest) iter.Seq2[lists.Outcome, error] {
+	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
 		return client.Stream(t.Context(), p, lists.Add, r)
 	}
 	total, err := lists.AddAll(art, lists.Options{Replication: replication}, lists.Read(strings.NewReader(text)), send)
@@ -103,6 +103,13 @@ func TestListFromAddToRestore(t *testing.T) {
 		expectCopies("1")
 		add(t, a, "2", one.String())
 		expectCopies("2")
+
+		const gateway = "https://gateway.example.org"
+		collect(t, client.Stream(t.Context(), a, lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Gateway: new(gateway)}}))
+		if got := daemontest.Must(a.Status(t.Context(), dead, true)).Pins[0].Gateway; got != gateway {
+			t.Errorf("the gateway is %q", got)
+		}
+		collect(t, client.Stream(t.Context(), a, lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Gateway: new("")}}))
 
 		removed := daemontest.Must(client.Call(t.Context(), a, lists.Remove, lists.RemoveQuery{ByName: art}))
 		awaitProgress(t, a, "")

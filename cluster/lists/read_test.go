@@ -88,12 +88,12 @@ func TestLongListGoesInBatches(t *testing.T) {
 	pairs, text := tiertest.Pick(25_000, 500_000), cidA+"\nnothing\n"
 	input := &endless{text: text}
 	sent := 0
-	send := func(r lists.AddRequest) iter.Seq2[lists.Outcome, error] {
+	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
 		sent += len(r.Entries)
 		if ahead := input.read - sent*len(text); len(r.Entries) > 20_000 || ahead > 1<<20 {
 			t.Errorf("a batch has %d entries, and %d more bytes were read", len(r.Entries), ahead)
 		}
-		return func(yield func(lists.Outcome, error) bool) { yield(lists.Outcome{Added: len(r.Entries)}, nil) }
+		return func(yield func(lists.Tally, error) bool) { yield(lists.Tally{Added: len(r.Entries)}, nil) }
 	}
 
 	total, err := lists.AddAll(art, lists.Options{}, lists.Read(io.LimitReader(input, int64(pairs*len(text)))), send)
