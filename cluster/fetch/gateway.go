@@ -280,6 +280,7 @@ func (s *subtree) Take(k cid.Cid, data []byte) error {
 		s.awaitLinks(l.CID, data)
 	}
 
+	s.keep(l.CID)
 	s.err = s.ft.blocks.receive.WaitN(s.ctx, len(data))
 	if s.err == nil {
 		s.err = s.store(s.ctx, l, data)
