@@ -18,7 +18,7 @@ import (
 // Timeouts of requests to the IPFS node.
 const (
 	stallTimeout   = time.Second      // time after which a fetch that has received nothing gives its slot to another fetch
-	searchTimeout  = time.Minute      // time without progress after which a search for a provider is postponed
+	searchTimeout  = 30 * time.Second // time without progress after which a search for a provider is postponed
 	requestTimeout = 30 * time.Second // timeout of all other requests
 )
 
@@ -122,6 +122,8 @@ type Coverage interface {
 	// Declined returns all members that refuse to hold a CID. In rare cases, it also returns
 	// members that do not refuse it.
 	Declined(c cid.Cid) []peer.ID
+	// Lacking returns for each CID how many members report that they lack it. It reads nothing from disk.
+	Lacking(cids []cid.Cid) []int
 	// Refuses reports whether a member certainly refuses to hold this pin.
 	Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool
 }

@@ -408,6 +408,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 
 var (
 	errStalled     = errors.New("no provider found")
+	errNotSearched = errors.New("waits for its turn to search for a provider")
 	errOverQuota   = errors.New("the disk space lent to pinfold is used up")
 	errNearQuota   = errors.New("the disk space lent to pinfold is nearly used up")
 	errDiskReserve = errors.New("the disk of the IPFS node is nearly full")
@@ -426,7 +427,7 @@ func (r reason) Unwrap() error { return r.err }
 const (
 	errorBase     = 5 * time.Second
 	waitingBase   = time.Minute
-	backoffMost   = time.Hour // maximum delay between two attempts, even if no provider was found
+	backoffMost   = time.Hour // maximum delay between two attempts, unless no member has ever had the data
 	refusedRetry  = 15 * time.Minute
 	trafficJitter = time.Minute // maximum random delay, so that fetches that wait for the same moment do not start together
 	maxError      = 300         // maximum length of an error message in the ledger, in bytes
@@ -437,10 +438,11 @@ type failure struct {
 	received uint64 // number of bytes received
 	size     uint64 // size of the DAG in bytes, as found during the fetch, 0 if unknown
 	space    quota.Space
+	neverHad bool // see assignment.neverHad
 }
 
 func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
-	receivedMore := f.received > e.Partial
+	receivedMore := f.received > e.Partial+e.Partial/100 // a source that only drips does not keep the pauses short
 	e.Partial, e.MaxPartial = max(e.Partial, f.received), 0
 	var limited *trafficError
 	switch {
@@ -467,6 +469,10 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		}
 		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
 		return e
+	case errors.Is(f.err, errNotSearched): // this does not count as an attempt
+		e.SetState(pinset.StatusWaiting, now)
+		e.Retry, e.Error = now.UnixMilli(), clip(pinset.Message(f.err))
+		return e
 	case errors.Is(f.err, errStalled):
 		if k.Type() == cid.Raw && e.Expected > pinset.MaxSentBlock {
 			f.err = pinset.ErrBigBlock
@@ -475,7 +481,7 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 			e.Attempts = 0
 		}
 		e.SetState(pinset.StatusWaiting, now)
-		e.Retry = now.Add(queue.Backoff(k, e.Attempts, waitingBase, backoffMost)).UnixMilli()
+		e.Retry = now.Add(searchPause(k, e.Attempts, f.neverHad)).UnixMilli()
 	case errors.Is(f.err, pinset.ErrMissing): // a repair has not got a lost block
 		e.SetState(pinset.StatusWaiting, now)
 		e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()

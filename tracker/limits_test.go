@@ -230,7 +230,7 @@ func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
 			r.wantStatus(c, pinset.StatusPinned)
 		}
 
-		settle(2 * time.Hour) // by now, the tracker has tried each CID without a provider
+		settle(3 * time.Hour) // by now, the tracker has searched for each CID without a provider
 		s := r.Stats()
 		if s.Items[pinset.StatusWaiting] < many*9/10 {
 			t.Errorf("items %v, want the dead ones waiting", s.Items)

@@ -262,3 +262,5 @@ func (*crowd) Summary() pinset.StateSummary                 { return pinset.Stat
 func (*crowd) Known(context.Context, cid.Cid) (bool, error) { return true, nil }
 
 func (*crowd) LastDownload() string { return "" }
+
+func (*crowd) Lacking(cids []cid.Cid) []int { return make([]int, len(cids)) }

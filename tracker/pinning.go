@@ -116,7 +116,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	}
 
 	t.failed.Add(1)
-	a.entry = fetchFailed(time.Now(), g.cid, a.entry, failure{err, t.receivedBytes(ctx, r, g, err), r.need, t.usage.Space(&r.reservation, a.entry.UsedBytes())})
+	a.entry = fetchFailed(time.Now(), g.cid, a.entry, failure{err, t.receivedBytes(ctx, r, g, err), r.need, t.usage.Space(&r.reservation, a.entry.UsedBytes()), g.assigned.neverHad()})
 	if errors.Is(err, errOverQuota) && g.space.Cluster != "" && g.incomplete.extent == nothing {
 		t.unpinOversized(ctx, g, a)
 	}

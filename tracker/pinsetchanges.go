@@ -152,9 +152,11 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 		if err := t.queueItems(ctx, view, began, items, true); err != nil {
 			return err
 		}
+		t.wakeSearches(cids...) // the pins can have new origins
 	}
 
 	t.checkSizes(ctx, c.Sized)
+	t.wakeSearches(c.Sized...) // a member has measured its copy
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, k := range c.Sized {

@@ -33,7 +33,7 @@ func (t *Tracker) Report() pinset.HoldingReport {
 				r.Need += j.Need
 				r.Missing = append(r.Missing, j.CID)
 			}
-			if j.Missing() && j.Lane == queue.NoProvider {
+			if j.Missing() && j.NotFound {
 				r.NotFound = append(r.NotFound, j.CID)
 			}
 			switch {

@@ -49,6 +49,10 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 		j.Temporary = o.assigned.temporary > nothing && e.Assigned == nothing && e.Temporary > nothing && e.Held() >= e.Temporary
 		j.Temporary = j.Temporary || o.standsIn()
 	})
+	if notFound := e.State == pinset.StatusWaiting && e.Attempts > 0; notFound != j.NotFound {
+		j.NotFound = notFound
+		t.version++
+	}
 
 	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.owner, o.assigned.priority, e.Need(), queue.Nothing
 	j.Extra = o.assigned.spare
@@ -98,7 +102,7 @@ func nextStep(o outcome) (l queue.Lane, due time.Time, done bool) {
 		}
 		return l, due, true
 	case e.State == pinset.StatusWaiting:
-		return queue.NoProvider, retry, false
+		return searchLane(e, o.assigned), retry, false
 	case e.State == pinset.StatusPinError, e.State == pinset.StatusRefused, e.TrafficWait:
 		return l, retry, false
 	}

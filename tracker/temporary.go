@@ -4,15 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 // holdsTemporarily reports whether this peer should hold a temporary copy, because other
@@ -83,20 +80,4 @@ func (t *Tracker) isHidden(k cid.Cid, e entry) bool {
 	defer t.mu.Unlock()
 	j := t.queue.Find(k)
 	return j == nil || !j.Temporary
-}
-
-// memberReturned retries items without a provider, because the member that is back could
-// have them.
-func (t *Tracker) memberReturned(was, away map[peer.ID]bool) {
-	back := false
-	for id := range was {
-		back = back || !away[id]
-	}
-	if !back {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return j.Lane == queue.NoProvider })
-	wait.Signal(t.dispatchNow)
 }

@@ -158,8 +158,8 @@ func TestTemporaryCopySurvivesCrash(t *testing.T) {
 	})
 }
 
-// A member that comes back online may have items that no one else provides, so all items
-// without a provider are retried at once.
+// A member that comes back online may have items that no one else provides, so the items
+// that have had a copy are retried at once.
 func TestReturningMemberTriggersRetry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
@@ -168,7 +168,8 @@ func TestReturningMemberTriggersRetry(t *testing.T) {
 		defer r.stop()
 
 		r.sets.setOffline(map[peer.ID]bool{other: false})
-		c := r.pinFor(self, 1)
+		c := r.lineFor(1, 1024, self).CID
+		dead := r.pinFor(self, 1000)
 		settle(12 * time.Hour)
 		l := r.wantStatus(c, pinset.StatusWaiting)
 		settle(time.Until(l.Retry) + 10*time.Minute)
@@ -182,6 +183,7 @@ func TestReturningMemberTriggersRetry(t *testing.T) {
 		r.sets.setOffline(nil)
 		settle(time.Minute)
 		r.wantStatus(c, pinset.StatusPinned)
+		r.wantStatus(dead, pinset.StatusWaiting)
 	})
 }
 

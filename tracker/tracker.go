@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/wait"
@@ -50,6 +51,7 @@ type Tracker struct {
 	sweepNow    chan struct{} // requests an immediate comparison of the ledger with the node's pins
 	rescanned   chan struct{} // tells watchDownloads that any pin may have changed
 	diskLow     chan struct{} // tells the dispatcher that the free disk space could be below the reserve
+	returnedNow chan struct{} // wakes askReturned
 	uploaded    chan struct{} // tells recordUploads that there is uploaded data without a pin
 
 	mu             sync.Mutex // guards the fields below
@@ -58,6 +60,7 @@ type Tracker struct {
 	runs           map[cid.Cid]*run
 	importing      map[cid.Cid]int // maps a CID to the number of its imports whose pin is not in the pinset yet
 	unpinned       uint64          // size in bytes of uploads that were not pinned, and that are not in the ledger yet
+	returned       []peer.ID       // members that are back online, and that askReturned has not asked yet
 	evaluated      evaluated
 	swept          bool
 	missingCount   int    // number of items that this peer reports as missing
@@ -98,8 +101,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		usage: space.New(cfg.Lent, cfg.Reserve), counted: make(chan struct{}),
 		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
 		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
-		rescanned: make(chan struct{}, 1),
-		queue:     queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
+		rescanned: make(chan struct{}, 1), returnedNow: make(chan struct{}, 1),
+		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
 	}
 
 	marked, err := led.MarkedDownload(ctx)
@@ -150,6 +153,8 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g.Go(func() error { return t.dispatch(gctx) })
 	g.Go(func() error { return t.sweepAlways(gctx) })
 	g.Go(func() error { return t.watchDownloads(gctx) })
+	g.Go(func() error { return t.watchReports(gctx) })
+	g.Go(func() error { return t.askReturned(gctx) })
 	g.Go(func() error { return t.probe(gctx) })
 	g.Go(func() error { return t.watchOutages(gctx) })
 	g.Go(func() error { return t.recordUploads(gctx) })
@@ -228,6 +233,11 @@ func (t *Tracker) Recover(ctx context.Context, c cid.Cid) error {
 func (t *Tracker) RecoverAll(context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for j := range t.queue.All() {
+		if j.Lane == queue.NoProvider {
+			t.queue.Wake(j, queue.Search, time.Now())
+		}
+	}
 	t.queue.RetryNow(time.Now(), func(*queue.Job) bool { return true })
 	wait.Signal(t.dispatchNow)
 	wait.Signal(t.sweepNow)

@@ -40,6 +40,7 @@ type run struct {
 	lost         bool   // nobody has sent the missing blocks when asked, and no new block has arrived since
 	confirmed    bool   // the node has confirmed the pin, and the worker is counting its blocks
 	unpinning    bool
+	cutShort     bool // the fetch was cancelled before its search, because no slot was free for that
 	withoutPins  bool // the pinset has no pins of the item anymore, so the item will be unpinned
 
 	// Package quota locks the following fields itself.
@@ -234,10 +235,14 @@ func (t *Tracker) setLost(r *run, lost bool) {
 func (t *Tracker) stalled(r *run) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r.missing == "" {
-		return errStalled
+	err := errStalled
+	if r.cutShort {
+		err = errNotSearched
 	}
-	return reason{errStalled, r.missing}
+	if r.missing == "" {
+		return err
+	}
+	return reason{err, r.missing}
 }
 
 func (t *Tracker) isFetching(r *run) bool {
@@ -249,9 +254,6 @@ func (t *Tracker) isFetching(r *run) bool {
 // patience returns how long a fetch can go on without progress. t.mu must be held.
 func (t *Tracker) patience(r *run) time.Duration {
 	if r.slot.Class == queue.Searching {
-		if t.queue.ReadyIn(queue.NoProvider) > searches {
-			return max(searchTimeout/6, stallTimeout) // many items wait for a search, so spend less time on each
-		}
 		return searchTimeout
 	}
 	timeout := stallTimeout
@@ -274,6 +276,7 @@ func (t *Tracker) checkProgress(r *run) {
 		return
 	}
 	if !t.queue.Stalled(r.slot) {
+		r.cutShort = r.slot.Class == queue.Starting
 		r.cancel(errStalled)
 		return
 	}

@@ -120,6 +120,27 @@ func (c *Coverage) HasNotFound(k cid.Cid, id peer.ID) bool {
 	return s != nil && s.Except.Has(ItemHash(k.Hash()), NotFound)
 }
 
+// Lacking returns for each CID how many members report that they lack it.
+func (c *Coverage) Lacking(cids []cid.Cid) []int {
+	var sets []Exceptions
+	for _, m := range c.state.Authority().Members() {
+		if s := c.Counted(m.Peer); s != nil {
+			sets = append(sets, s.Except)
+		}
+	}
+
+	counts := make([]int, len(cids))
+	for i, k := range cids {
+		hash := ItemHash(k.Hash())
+		for _, set := range sets {
+			if set.Lacks(hash) {
+				counts[i]++
+			}
+		}
+	}
+	return counts
+}
+
 // Declined returns the members that refuse a permanent or temporary copy of a CID.
 func (c *Coverage) Declined(k cid.Cid) []peer.ID { return c.store.Refusing(ItemHash(k.Hash())) }
 

@@ -25,12 +25,13 @@ const (
 	Bulk                   // fetches for pins with low priority
 	Extra                  // fetches of copies beyond the pin's minimum number
 	Recheck                // checks of existing copies, and unpinning
-	NoProvider             // fetches of data for which no provider was found
+	Search                 // first searches for a provider, and searches for data that has had a copy
+	NoProvider             // repeated searches for data that no member has ever had
 	NumLanes
 )
 
 func (l Lane) String() string {
-	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "no provider"}[l]
+	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "search", "no provider"}[l]
 }
 
 // LaneFor returns the lane for fetching a copy. Extra copies are not required.
@@ -50,7 +51,10 @@ func LaneFor(p pinset.Priority, isNew, required bool) Lane {
 
 // CanWait reports whether fetches in the lane wait for the hours scheduled for large
 // downloads.
-func (l Lane) CanWait() bool { return l != Urgent && l != NewPin && l != NoProvider }
+func (l Lane) CanWait() bool { return l != Urgent && l != NewPin && !l.IsSearch() }
+
+// IsSearch reports whether the jobs in the lane wait for a provider.
+func (l Lane) IsSearch() bool { return l == Search || l == NoProvider }
 
 type phase uint8
 
@@ -90,6 +94,8 @@ type Job struct {
 	Temporary bool     // this peer holds the item as a temporary copy, in place of other members
 	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the item
 	Changed   bool     // the item has changed since a worker took the job
+	NotFound  bool     // a whole search for the data has failed
+	Lacking   uint8    // 1 + the number of members that lacked the item when their reports were last read, or 0
 	Cached    any      // data about the item that its next worker can use; nil for most jobs, to save memory
 
 	LatePinDeadline int64 // a cancelled or failed request can still create a pin until this time, in Unix milliseconds
@@ -101,7 +107,7 @@ func (j *Job) Missing() bool { return j.Assigned && (!j.Confirmed || j.Suspect) 
 
 // Failed reports whether the job is postponed because a request to the node failed.
 func (j *Job) Failed() bool {
-	return j.phase == later && j.Lacks == Nothing && j.Lane != NoProvider && (j.Missing() || j.Lane == Recheck)
+	return j.phase == later && j.Lacks == Nothing && !j.Lane.IsSearch() && (j.Missing() || j.Lane == Recheck)
 }
 
 // Due returns the time until which the job is postponed, or the zero time.
@@ -125,6 +131,7 @@ type Queue struct {
 	later   laterHeap
 	owners  map[string]*owner
 	runs    [classes]int
+	repeats int                 // number of running jobs from the lane NoProvider
 	started int                 // number of jobs that have got a slot
 	free    [Traffic + 1]uint64 // for each resource, the number of bytes passed to the last call of WakeWaiting
 }
@@ -222,13 +229,20 @@ func (q *Queue) Remove(j *Job) {
 
 const maxDelay = 24 * time.Hour
 
+// MaxSearchPause is the longest time between two searches in the lane NoProvider.
+const MaxSearchPause = 7 * 24 * time.Hour
+
 // WakeDue makes all jobs ready that are due. It returns the time at which the next one is
 // due, or false if none is postponed.
 func (q *Queue) WakeDue(now time.Time) (next time.Time, ok bool) {
 	for len(q.later) > 0 {
-		// A job that is due later than maxDelay becomes ready now, because somebody has set the
+		// A job that is due later than the limit becomes ready now, because somebody has set the
 		// clock back.
-		if at := time.UnixMilli(q.later[0].due); at.After(now) && at.Before(now.Add(maxDelay)) {
+		limit := maxDelay
+		if q.later[0].Lane == NoProvider {
+			limit += MaxSearchPause
+		}
+		if at := time.UnixMilli(q.later[0].due); at.After(now) && at.Before(now.Add(limit)) {
 			return at, true
 		}
 		q.Schedule(q.later[0], now, time.Time{})
@@ -247,6 +261,17 @@ func (q *Queue) RetryNow(now time.Time, match func(*Job) bool) {
 	for _, j := range jobs {
 		q.Schedule(j, now, time.Time{})
 	}
+}
+
+// Wake moves a job that waits for a provider to the given lane, and makes it ready. It leaves
+// other jobs as they are. j can be nil.
+func (q *Queue) Wake(j *Job, l Lane, now time.Time) {
+	if j == nil || j.phase == busy || !j.Lane.IsSearch() {
+		return
+	}
+	q.Take(j)
+	j.Lane = l
+	q.Schedule(j, now, time.Time{})
 }
 
 // WakeWaiting retries fetches that wait for disk space or traffic, as many as fit into

@@ -25,11 +25,16 @@ type Limits struct {
 // write the data of many fetches together.
 const finishing = 32
 
+// maxRepeats is how many jobs from the lane NoProvider run at a time, however many wait.
+const maxRepeats = 2
+
 // Slot is the permission to run a job.
 type Slot struct {
 	Job    *Job
 	Class  Class
 	Cached any // copy of Job.Cached
+
+	isRepeat bool // the job came from the lane NoProvider
 }
 
 // Allowed says which fetches the traffic limits allow now.
@@ -62,7 +67,10 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 		}
 	}
 	if q.runs[Searching] < q.limits.Searching {
-		if j := q.next(NoProvider); j != nil {
+		if j := q.next(NoProvider); j != nil && q.repeats < maxRepeats {
+			return q.begin(j, Searching)
+		}
+		if j := q.next(Search); j != nil {
 			return q.begin(j, Searching)
 		}
 	}
@@ -95,14 +103,18 @@ func (q *Queue) next(l Lane) *Job {
 	switch {
 	case best == nil:
 		return nil
-	case l == NoProvider || q.started%16 == 0:
+	case l.IsSearch() || q.started%16 == 0:
 		return best.lanes[l].Front().Value.(*Job)
 	}
 	return best.lanes[l].Back().Value.(*Job) // the newest job, because the oldest ones may wait for data that no node has
 }
 
 func (q *Queue) begin(j *Job, c Class) *Slot {
-	s := &Slot{j, c, j.Cached}
+	s := &Slot{j, c, j.Cached, j.Lane == NoProvider}
+	if s.isRepeat {
+		q.repeats++
+	}
+
 	q.Take(j)
 	q.started++
 	q.runs[c]++
@@ -146,6 +158,9 @@ func (q *Queue) Stalled(s *Slot) (goesOn bool) {
 func (q *Queue) Free(s *Slot) {
 	q.runs[s.Class]--
 	q.ownerOf(s.Job).running--
+	if s.isRepeat {
+		q.repeats--
+	}
 }
 
 // Runs returns the number of running jobs of a class.

@@ -1,0 +1,169 @@
+package tracker
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/queue"
+)
+
+// Searching has a budget. Every item gets one whole search soon. Data that no member has ever had
+// is then searched for ever, but rarely, and few items at a time. A sign that the data exists wakes
+// its search, which then does not wait for the budget.
+
+// reportPause is the shortest time between two looks at the reports of the other members.
+const reportPause = 10 * time.Second
+
+// neverHad reports whether nothing shows that a member has ever had the data. The pin of added data
+// contains its size, and members publish the size of what they have fetched. Direct pins get no size.
+func (w assignment) neverHad() bool { return w.size == 0 && max(w.extent, w.temporary) == wholeDAG }
+
+// searchPause returns the time until the next search, after the given number of earlier ones.
+func searchPause(k cid.Cid, attempts uint64, neverHad bool) time.Duration {
+	if !neverHad {
+		return queue.Backoff(k, attempts, waitingBase, backoffMost)
+	}
+	doublings := 2 * min(attempts, math.MaxUint32) // the pause grows fourfold
+	return min(queue.Backoff(k, doublings, waitingBase, queue.MaxSearchPause), queue.MaxSearchPause)
+}
+
+// searchLane returns the lane of an item that waits for a provider.
+func searchLane(e entry, w assignment) queue.Lane {
+	switch {
+	case e.Retry == 0: // somebody has asked for an attempt
+		return queue.NewPin
+	case e.Attempts > 0 && w.neverHad():
+		return queue.NoProvider
+	}
+	return queue.Search
+}
+
+// wakeSearches fetches those of the given items now that wait for a provider.
+func (t *Tracker) wakeSearches(cids ...cid.Cid) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, k := range cids {
+		t.queue.Wake(t.queue.Find(pinset.V1(k)), queue.NewPin, time.Now())
+	}
+	wait.Signal(t.dispatchNow)
+}
+
+// waitingItems returns the items whose jobs match, and on which no worker is busy.
+func (t *Tracker) waitingItems(match func(*queue.Job) bool) (cids []cid.Cid) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for j := range t.queue.All() {
+		if match(j) && !t.queue.IsBusy(j.CID) {
+			cids = append(cids, j.CID)
+		}
+	}
+	return cids
+}
+
+// watchReports wakes the searches for items of which another member reports a copy.
+func (t *Tracker) watchReports(ctx context.Context) error {
+	for pause := reportPause; wait.Sleep(ctx, pause) == nil; {
+		began := time.Now()
+		cids := t.waitingItems(func(j *queue.Job) bool { return j.Lane.IsSearch() })
+		changed := t.withChangedReports(cids)
+		pause = min(max(reportPause, 100*time.Since(began)), 30*reportPause)
+
+		for _, k := range changed {
+			if t.isReported(ctx, k) {
+				t.wakeSearches(k)
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// withChangedReports returns the items that another number of members lacks than at the last call.
+// Only these are worth reading from the pinset, and a false report causes only one attempt.
+func (t *Tracker) withChangedReports(cids []cid.Cid) (changed []cid.Cid) {
+	if len(cids) == 0 {
+		return nil
+	}
+	counts := t.deps.Coverage.Lacking(cids)
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i, k := range cids {
+		lacking := uint8(1 + counts[i]%math.MaxUint8)
+		if j := t.queue.Find(k); j != nil && j.Lacking != lacking {
+			j.Lacking = lacking
+			changed = append(changed, k)
+		}
+	}
+	return changed
+}
+
+// isReported reports whether another member that is online reports a copy of an item.
+func (t *Tracker) isReported(ctx context.Context, k cid.Cid) bool {
+	pins, err := t.deps.State.PinsOf(ctx, k)
+	if err != nil {
+		return false // the next search finds the copy
+	}
+
+	away, _, _ := t.deps.Absence.Away()
+	for _, id := range holdersOf(t.deps.Views.View(), pins) {
+		isCovered := func(p pinset.Pin) bool { return t.deps.Coverage.Covered(ctx, p, id) }
+		if id != t.cfg.Self && !away[id] && slices.ContainsFunc(pins, isCovered) {
+			return true
+		}
+	}
+	return false
+}
+
+// memberReturned retries the items that have had a copy, because the member that is back could
+// have them. It leaves the other searches to askReturned.
+func (t *Tracker) memberReturned(was, away map[peer.ID]bool) {
+	back := slices.DeleteFunc(slices.Collect(maps.Keys(was)), func(id peer.ID) bool { return away[id] })
+	if len(back) == 0 {
+		return
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return j.Lane == queue.Search })
+	wait.Signal(t.dispatchNow)
+
+	t.returned = append(t.returned, back...)
+	wait.Signal(t.returnedNow)
+}
+
+// askReturned asks the members that are back which roots they have, and wakes these searches.
+func (t *Tracker) askReturned(ctx context.Context) error {
+	for {
+		select {
+		case <-t.returnedNow:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+
+		t.mu.Lock()
+		back := t.returned
+		t.returned = nil
+		t.mu.Unlock()
+
+		isBack := func(id peer.ID) bool { return slices.Contains(back, id) }
+		for _, k := range t.waitingItems(func(j *queue.Job) bool { return j.Lane == queue.NoProvider }) {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			call, cancel := context.WithTimeout(ctx, requestTimeout)
+			from, _ := t.deps.Connector.CopySources(call, k, pinset.PinOptions{Mode: pinset.Recursive}, back)
+			cancel()
+			if slices.ContainsFunc(from, isBack) {
+				t.wakeSearches(k)
+			}
+		}
+	}
+}
