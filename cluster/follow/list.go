@@ -101,10 +101,14 @@ func (s source) passList(ctx context.Context, force bool) error {
 		return err
 	}
 
+	choice := s.local.readChoice(s.name)
+	choice.noteRemovals(existing)
+	a.removed = choice.Removed
+
 	now := s.members.Now()
 	own := a.pin(found, template, lists, space, now)
 	changed := planShare(a, existing, own, shareRules{
-		self: s.members.ID(), space: space, template: template, percent: s.members.Authority().Policy().MassRemoval, force: force,
+		self: s.members.ID(), space: space, overhead: itemOverhead, template: template, percent: s.members.Authority().Policy().MassRemoval, force: force,
 		soon: now.Add(time.Minute), afterHold: now.Add(s.def.hold() + time.Second),
 	})
 	if err := s.commit(ctx, existing, changed); err != nil {
@@ -112,10 +116,19 @@ func (s source) passList(ctx context.Context, force bool) error {
 	}
 
 	s.planned = listInputs{}
-	if existing, err = s.pins(ctx); err == nil && len(a.unread) == 0 {
-		s.planned = listInputs{found.root, space, len(existing)}
+	after, err := s.pins(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+
+	choice.noteKept(after)
+	if err := s.local.writeChoice(s.name, choice); err != nil {
+		return err
+	}
+	if len(a.unread) == 0 {
+		s.planned = listInputs{found.root, space, len(after)}
+	}
+	return nil
 }
 
 // spaceForList returns the bytes that this peer lends, without those of the cluster's other pins.
@@ -145,6 +158,8 @@ type archive struct {
 	size   uint64          // size of the list itself, in bytes
 	items  map[string]item // by their keys as pins of the default owner
 	unread map[string]bool // manifests that nobody has sent
+
+	removed map[string]bool // keys of the items that the volunteer has removed
 }
 
 // item is a pin of an archive, or a part of a split pin.

@@ -131,7 +131,8 @@ func (l *localFile) forget(name string) error {
 		return nil
 	}
 	delete(l.locations, name)
-	_ = os.Remove(l.indexPath(name)) // only folders have one
+	_ = os.Remove(l.indexPath(name))  // only folders have one
+	_ = os.Remove(l.choicePath(name)) // only lists have one
 	return l.save(l.locations)
 }
 

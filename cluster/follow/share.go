@@ -17,6 +17,10 @@ import (
 // small, and the others cannot be read without them.
 const indexFavour = 16
 
+// itemOverhead is what an item can take on the disk in addition to its size: the rest of its last
+// file system block, and a new directory of the block store. The disk quota counts both.
+const itemOverhead = 8 << 10
+
 // rank returns the position of an item in a volunteer's order. Every volunteer has another order,
 // so they take different items without talking to each other.
 func (it item) rank(self peer.ID) uint64 {
@@ -28,21 +32,24 @@ func (it item) rank(self peer.ID) uint64 {
 	return rank
 }
 
-// choose returns the items that a volunteer keeps in the given number of bytes.
-func (a *archive) choose(self peer.ID, space uint64) (chosen []item) {
+// choose returns the items that a volunteer keeps in the given number of bytes. Each item takes
+// overhead bytes more than its size.
+func (a *archive) choose(self peer.ID, space, overhead uint64) (chosen []item) {
 	type ranked struct {
 		rank uint64
 		key  string
 	}
 	order := make([]ranked, 0, len(a.items))
 	for key, it := range a.items {
-		order = append(order, ranked{it.rank(self), key})
+		if !a.removed[key] {
+			order = append(order, ranked{it.rank(self), key})
+		}
 	}
 
 	slices.SortFunc(order, func(x, y ranked) int { return cmp.Or(cmp.Compare(x.rank, y.rank), cmp.Compare(x.key, y.key)) })
 	for _, r := range order {
-		if it := a.items[r.key]; it.size > 0 && it.size <= space {
-			chosen, space = append(chosen, it), space-it.size
+		if it := a.items[r.key]; it.size > 0 && it.size <= space && overhead <= space-it.size {
+			chosen, space = append(chosen, it), space-it.size-overhead
 		}
 	}
 	return chosen
@@ -52,6 +59,7 @@ func (a *archive) choose(self peer.ID, space uint64) (chosen []item) {
 type shareRules struct {
 	self      peer.ID
 	space     uint64     // bytes for all pins of the source
+	overhead  uint64     // bytes that each pin takes in addition to its size
 	template  pinset.Pin // options of new pins
 	percent   uint64     // the policy mass_removal
 	force     bool       // let pins expire that the archive has lost, however many they are
@@ -62,7 +70,7 @@ type shareRules struct {
 // planShare returns the pins that must change, so that a volunteer has its share of an archive.
 // list is the pin of the list itself.
 func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules) (changed []pinset.Pin) {
-	space := r.space - min(r.space, list.Size)
+	space := r.space - min(r.space, list.Size+r.overhead)
 	replaceable := map[string]pinset.Pin{}
 	var gone []pinset.Pin
 	for _, p := range existing {
@@ -71,7 +79,7 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 			replaceable[p.Key()] = p
 			continue
 		}
-		space -= min(space, p.Size) // the pin stays for now
+		space -= min(space, p.Size+r.overhead) // the pin stays for now
 		if !listed && !a.unread[p.Metadata[manifestKey]] && p.ExpireAt.IsZero() && (r.force || !isHeld(p)) {
 			gone = append(gone, p)
 		}
@@ -86,7 +94,7 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 	}
 
 	keep(list)
-	for _, it := range a.choose(r.self, space) {
+	for _, it := range a.choose(r.self, space, r.overhead) {
 		p, ok := replaceable[pinset.Key(it.cid, r.template.Owner)]
 		if !ok {
 			p = r.template

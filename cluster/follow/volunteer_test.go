@@ -182,6 +182,25 @@ func TestVolunteerFollowsChanges(t *testing.T) {
 	})
 }
 
+func TestItemThatVolunteerRemovesStaysOut(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		a := newPublishedArchive(t, 1, "1TB", simulateItems(4))
+		a.pinItems(0, 3)
+		v := a.volunteer(a.publish(), "205MB")
+		awaitShare(t, v, 3)
+		sources := daemontest.Must(client.Get(t.Context(), v, follow.List))
+		daemontest.Must(v.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0), Owner: pinset.FollowOwner + sources[0].Name}))
+
+		a.pinItems(3, 4)
+		a.publish()
+		time.Sleep(25 * time.Minute)
+		share := daemontest.Must(client.Get(t.Context(), v, follow.List))[0].Share
+		if share.Total != 4 || share.Items != 3 {
+			t.Errorf("share: %+v, want 3 of 4 items", share)
+		}
+	})
+}
+
 func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 	for _, raid := range []pinset.Raid{0, 2<<8 | 1} {
 		daemontest.Simulated(t, func(t *testing.T) {
