@@ -141,6 +141,8 @@ func lackOfCopies(o overview.Overview) string {
 		return ""
 	case o.State == overview.SafetyUnknown:
 		return "it is not known whether its pins are safe"
+	case o.State == overview.SafetyNotFound:
+		return count(o.NotFound, "pin") + " not found"
 	case awaited(o) != "":
 		return fmt.Sprintf("too few copies of %s, while %s is offline", count(unsafe, "pin"), awaited(o))
 	}
@@ -180,7 +182,7 @@ func (k checkup) verdict(more string) string {
 	case o.State == overview.SafetyUnknown && !o.Reading && o.Items > 0:
 		return "This peer hears no other member, so it cannot tell whether your pins are safe.\n" + whatToDo
 	case o.State == overview.SafetyLost:
-		lost := o.Counts[overview.ItemLost] + o.Counts[overview.ItemFailed]
+		lost := o.Lost()
 		return fmt.Sprintf("Something is wrong: there is no copy online of %s.\n%s", count(lost, "pin"), whatToDo)
 	case o.State == overview.SafetyShort, slices.ContainsFunc(k.findings, isProblem):
 		return "Something needs your attention.\n" + whatToDo
@@ -190,6 +192,8 @@ func (k checkup) verdict(more string) string {
 		return fmt.Sprintf("Some copies wait for %s, which is offline.\nTo see since when: %s", awaited(o), strings.TrimSuffix(more, "health")+"peers")
 	case o.State == overview.SafetyBusy:
 		return "The members are still making copies. You need to do nothing."
+	case o.State == overview.SafetyNotFound:
+		return fmt.Sprintf("The members have not found %s, and keep searching. No other pin lacks copies.", count(o.NotFound, "pin"))
 	case slices.ContainsFunc(k.findings, isWorthMention):
 		return "Nothing is wrong, but see the note above.\nTo see more: " + more
 	}

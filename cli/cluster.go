@@ -160,6 +160,7 @@ func listClusters(c *cli.Context) error {
 // clusterStates has the words of `status` for the states of a running cluster.
 var clusterStates = map[overview.Safety]string{
 	overview.SafetyLost: "no copy online", overview.SafetyShort: "too few copies", overview.SafetyBusy: "waits for copies",
+	overview.SafetyNotFound: "some pins not found",
 }
 
 func printClusters(c *cli.Context, all []api.Cluster) {

@@ -113,7 +113,8 @@ func (d *Daemon) safety(ctx context.Context) string {
 	if err != nil {
 		return string(overview.SafetyUnknown)
 	}
-	if o.State == overview.SafetySafe && slices.ContainsFunc(d.sources.Health(), follow.IsAlarm) {
+	isCalm := o.State == overview.SafetySafe || o.State == overview.SafetyNotFound
+	if isCalm && slices.ContainsFunc(d.sources.Health(), follow.IsAlarm) {
 		return string(overview.SafetyShort)
 	}
 	return string(o.State)

@@ -104,7 +104,7 @@ func allRemoved(last *history.Removed) answer {
 
 func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	a := answer{State: o.State}
-	unsafe := o.Items - o.Counts[overview.ItemSafe]
+	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.NotFound
 	switch {
 	case o.Reading:
 		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "clock", "Reading the archive", "Reading"
@@ -116,7 +116,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "folder-open", "The archive is empty", "Empty"
 		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}
 	case o.State == overview.SafetyLost:
-		lost := o.Counts[overview.ItemLost] + o.Counts[overview.ItemFailed]
+		lost := o.Lost()
 		a.Icon, a.Title = "octagon-x", items(lost, "has", "have")+" no copy online"
 		a.Text, a.Actions = whyLost(o, now), []action{{"Show " + these(lost), "/web/items?state=lost,failed"}}
 	case o.State == overview.SafetyShort:
@@ -124,12 +124,16 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
 	case o.State == overview.SafetyBusy:
 		a.Icon, a.Title = "circle-arrow-down", items(unsafe, "is", "are")+" being copied"
-		if safe := o.Counts[overview.ItemSafe]; safe > 0 {
+		if safe := o.Counts[overview.ItemSafe]; safe > 0 && o.NotFound == 0 {
 			a.Text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
 		}
 		if o.Left > 0 {
 			a.Text += "About " + left(o.Left) + "."
 		}
+	case o.State == overview.SafetyNotFound:
+		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(o.NotFound, "was", "were")+" not found"
+		a.Text = "No member has ever had the data. The members keep searching. No other item lacks copies."
+		a.Actions = []action{{"Show " + these(o.NotFound), "/web/items?state=failed"}}
 	case o.Fewest == 1:
 		return oneCopy(o.Items)
 	default:

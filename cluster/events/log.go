@@ -164,7 +164,7 @@ func (ev *Log) sample() (s Sample, ok bool) {
 	used, lent := ev.cfg.Space()
 	return Sample{
 		Time: ev.members.Now().UTC().Truncate(time.Second), Bytes: all.Bytes, Items: all.Items, Safe: all.Counts[overview.ItemSafe],
-		Lost: all.Counts[overview.ItemLost] + all.Counts[overview.ItemFailed], Used: used, Lent: lent,
+		Lost: all.Counts[overview.ItemLost] + all.Counts[overview.ItemFailed] - all.NotFound, Used: used, Lent: lent,
 	}, true
 }
 

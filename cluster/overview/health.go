@@ -27,7 +27,24 @@ func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
 }
 
 func (sv *Surveyor) check(s *survey, asked bool) []health.Finding {
-	return slices.Concat(sv.checkCopies(s, asked), sv.checkOnline(s), sv.checkUnfinished(s), checkConflicts(s))
+	return slices.Concat(sv.checkCopies(s, asked), checkNotFound(s), sv.checkOnline(s), sv.checkUnfinished(s), checkConflicts(s))
+}
+
+// checkNotFound counts the items that no member has ever had. Nothing was lost, so this is no warning.
+func checkNotFound(s *survey) []health.Finding {
+	if s == nil || s.notFound == 0 {
+		return nil
+	}
+	title := "1 pin was not found"
+	if s.notFound > 1 {
+		title = fmt.Sprintf("%d pins were not found", s.notFound)
+	}
+
+	return []health.Finding{{
+		Code: "not-found", Severity: health.Info, Title: title,
+		Detail: "no member has ever had the data; the members keep searching",
+		Todo:   pinset.Advise("to see which: %s", pinset.DoStatusFilterShort),
+	}}
 }
 
 // checkOnline reports items that only members who are offline have. It goes on when their copies
@@ -88,7 +105,7 @@ func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
 const longShort = time.Hour
 
 func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
-	if d == nil || d.short == 0 || !sv.members.IsMember(sv.self) || sv.members.IsEvicted() {
+	if d == nil || d.short == d.notFound || !sv.members.IsMember(sv.self) || sv.members.IsEvicted() {
 		return nil
 	}
 	if len(sv.state.Authority().Members()) == 1 {
@@ -105,13 +122,13 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 
 	var oldest *incomplete
 	for _, it := range d.listed {
-		if it.isShort() && (oldest == nil || it.Since.Before(oldest.Since)) {
+		if it.isShort() && !it.isNotFound && (oldest == nil || it.Since.Before(oldest.Since)) {
 			oldest = it
 		}
 	}
 
-	if oldest == nil {
-		return nil
+	if oldest == nil { // other items fill the list
+		oldest = &incomplete{Summary: pinset.Summary{Since: d.at.Add(-time.Minute)}}
 	}
 	age := sv.members.Now().Sub(oldest.Since)
 	isNew := age < 30*time.Second // a new pin has too few copies until the members have fetched it
@@ -120,20 +137,25 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	}
 
 	items, severity := sv.listedItems(sv.tasks.Context(), d, time.Minute), health.Info
-	counts := sv.tally(d, items).Counts
-	if counts[ItemShort]+counts[ItemFailed]+counts[ItemLost] > 0 || age >= longShort {
+	all := sv.tally(d, items)
+	if all.Counts[ItemShort]+all.Lost() > 0 || age >= longShort {
 		severity = health.Warning
 	}
 
 	if isNew && severity == health.Info {
 		return nil
 	}
-	title, reason := "1 pin has too few copies", reasonFor(items[pinset.V1(oldest.CID)])
-	if it := items[pinset.V1(oldest.CID)]; it.Archive != nil {
+	var it Item
+	if oldest.CID.Defined() {
+		it = items[pinset.V1(oldest.CID)]
+	}
+
+	title, reason := "1 pin has too few copies", reasonFor(it)
+	if it.Archive != nil {
 		reason = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), reason)
 	}
-	if d.short > 1 {
-		title = fmt.Sprintf("%d pins have too few copies", d.short)
+	if short := d.short - d.notFound; short > 1 {
+		title = fmt.Sprintf("%d pins have too few copies", short)
 		if reason != "" { // the reason explains only the pin that has lacked copies longest
 			reason = "for example, " + reason
 		}
@@ -149,8 +171,7 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 
 // checkWithoutCopy reports the pins that the only member does not have, and cannot get.
 func (sv *Surveyor) checkWithoutCopy(d *survey) []health.Finding {
-	counts := sv.tally(d, sv.listedItems(sv.tasks.Context(), d, time.Minute)).Counts
-	lost := counts[ItemFailed] + counts[ItemLost]
+	lost := sv.tally(d, sv.listedItems(sv.tasks.Context(), d, time.Minute)).Lost()
 	if lost == 0 {
 		return nil
 	}

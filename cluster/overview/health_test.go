@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/internal/health"
@@ -53,7 +55,7 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		defer r.Run(t, 0)()
-		pin := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		pin := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Size: 100}) // as after an add
 		for _, p := range r.Peers {
 			p.Says(pin.CID)
 			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning})
@@ -73,6 +75,37 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 		if len(found) != 1 || found[0].Severity != health.Warning || found[0].Detail != "no IPFS node that is online has the data" {
 			t.Errorf("health says %+v", found)
 		}
+	})
+}
+
+func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		dead, added := pinset.Pin{CID: clustertest.CID(1)}, pinset.Pin{CID: clustertest.CID(2), Size: 100}
+		check := func(want overview.Safety, warns bool, missing ...cid.Cid) {
+			t.Helper()
+			for _, o := range r.Peers {
+				o.Holds(missing...)
+				o.Tracker.Mu.Lock()
+				o.Tracker.Holding.NotFound = missing
+				o.Tracker.Mu.Unlock()
+				clustertest.Must(t, 0, o.Publish(t.Context()))
+			}
+			time.Sleep(time.Second)
+			o := clustertest.Value(p.Overview(t.Context()))
+			if o.State != want || o.NotFound != 1 || o.Counts[overview.ItemSafe] > 0 {
+				t.Errorf("the overview says %+v, want %s", o, want)
+			}
+			if hasWarning(t, p) != warns || !clustertest.HasProblem(p, "not-found") {
+				t.Errorf("%s: health says %v", want, clustertest.Problems(p))
+			}
+		}
+
+		p.MustPin(dead)
+		check(overview.SafetyNotFound, false, dead.CID)
+		p.MustPin(added)
+		check(overview.SafetyLost, true, dead.CID, added.CID)
 	})
 }
 

@@ -60,7 +60,7 @@ func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
 	for k, it := range listed {
 		t.add(it)
 		if it.State != ItemSafe {
-			t.count(it.State, s.listed[k].furtherRows())
+			t.countRows(it, s.listed[k].furtherRows())
 		} else if s.listed[k].isOlder {
 			t.count(ItemSafe, -1)
 		}
@@ -81,6 +81,8 @@ type Collection struct {
 	Items  int
 	Counts map[ItemState]int // number of items in each state
 	Bytes  uint64            // total size of the items, without those of unknown size
+
+	NotFound int // see Overview.NotFound
 }
 
 // Collection returns the result of the last survey. It returns false if the copies have not
@@ -91,7 +93,7 @@ func (sv *Surveyor) Collection() (Collection, bool) {
 		return Collection{}, false
 	}
 	t := sv.tally(s, sv.listedItems(sv.tasks.Context(), s, time.Minute))
-	return Collection{t.Items, t.Counts, s.bytes}, true
+	return Collection{t.Items, t.Counts, s.bytes, t.NotFound}, true
 }
 
 // ShortItems returns the number of items that have too few copies.
@@ -188,9 +190,17 @@ func (t *tally) count(state ItemState, n int) {
 	}
 }
 
+// countRows counts an item n times.
+func (t *tally) countRows(it Item, n int) {
+	t.count(it.State, n)
+	if it.IsNotFound() {
+		t.NotFound += n
+	}
+}
+
 func (t *tally) add(it Item) {
 	t.worst.add(worstOf(&it))
-	t.count(it.State, 1)
+	t.countRows(it, 1)
 	isFetching := false
 	for _, m := range it.Missing {
 		switch m.Cause {
@@ -285,12 +295,14 @@ func (t *tally) finish(isolated bool) {
 	switch {
 	case isolated || t.Reading:
 		t.State = SafetyUnknown
-	case t.Counts[ItemLost]+t.Counts[ItemFailed] > 0:
+	case t.Lost() > 0:
 		t.State = SafetyLost
 	case t.Counts[ItemShort] > 0:
 		t.State = SafetyShort
 	case t.Counts[ItemFetching]+t.Counts[ItemWaiting] > 0:
 		t.State = SafetyBusy
+	case t.NotFound > 0:
+		t.State = SafetyNotFound
 	default:
 		t.State = SafetySafe
 	}

@@ -22,16 +22,17 @@ import (
 // survey tells which items (pinned CIDs) lack copies. It is never modified, only
 // replaced.
 type survey struct {
-	basis  basis
-	at     time.Time // when the last scan began
-	pins   uint64    // number of pins that the survey has counted, without derived ones
-	items  int       // number of rows in the list of items; between two scans, each new pin counts as an item
-	bytes  uint64    // total size of the items at the last scan, without those of unknown size
-	short  int       // number of CIDs with fewer copies than their minimum
-	rest   worst     // the least safe of the items that have all their copies
-	newest newestItems
-	listed map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; a scan lists at most maxIncomplete
-	others *unlisted               // the further ones
+	basis    basis
+	at       time.Time // when the last scan began
+	pins     uint64    // number of pins that the survey has counted, without derived ones
+	items    int       // number of rows in the list of items; between two scans, each new pin counts as an item
+	bytes    uint64    // total size of the items at the last scan, without those of unknown size
+	short    int       // number of CIDs with fewer copies than their minimum
+	notFound int       // number of these that no member has ever had
+	rest     worst     // the least safe of the items that have all their copies
+	newest   newestItems
+	listed   map[cid.Cid]*incomplete // items that lack a copy, or of which no copy can be reached; a scan lists at most maxIncomplete
+	others   *unlisted               // the further ones
 
 	scanned []uint64        // sorted hashes of the CIDs that the last scan has counted
 	updated map[uint64]bool // hashes of the CIDs that were counted since
@@ -51,6 +52,7 @@ type incomplete struct {
 	pinset.Summary
 	size          uint64
 	state         ItemState // at the time of the survey
+	isNotFound    bool      // see Item.IsNotFound; at the time of the survey
 	isOlder       bool      // whether the CID is safe, and only an older version; it then counts as no item
 	spares        int       // number of members that make temporary copies of the item
 	absentHolders []peer.ID // members that have the item, but have been offline for so long that their copies no longer count
@@ -253,6 +255,9 @@ func (s *survey) remove(k cid.Cid) {
 		if old.isShort() {
 			s.short--
 		}
+		if old.isShort() && old.isNotFound {
+			s.notFound--
+		}
 	}
 	s.newest.remove(k)
 }
@@ -342,6 +347,7 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 
 	state := it.item(s.now, nil)
 	it.state = state.State
+	it.isNotFound = state.IsNotFound()
 	switch {
 	case state.State == ItemSafe && len(state.Missing) == 0:
 		next.rest.add(worstOf(&state))
@@ -358,6 +364,9 @@ func (s *survey) addUnlisted(it *incomplete, state Item) {
 	if it.isShort() {
 		s.short++
 	}
+	if it.isShort() && state.IsNotFound() {
+		s.notFound++
+	}
 }
 
 // list adds an item to next.listed, and notes since when it has lacked copies.
@@ -371,6 +380,9 @@ func (sv *Surveyor) list(next *survey, it *incomplete, last *survey) {
 	}
 	if it.isShort() {
 		next.short++
+		if it.isNotFound {
+			next.notFound++
+		}
 		it.Since = sv.members.Now()
 		if last != nil && len(last.basis.authority.Members()) > 1 { // while this peer was alone, no item could have enough copies
 			if old := last.listed[k]; old != nil && !old.Since.IsZero() {

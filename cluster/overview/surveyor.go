@@ -115,6 +115,10 @@ func (sv *Surveyor) readItemStates(add metrics.Add) {
 		all.Counts[ItemSafe] = 0
 	}
 
+	if all.NotFound > 0 { // these are no alarm
+		all.Counts[ItemFailed] -= all.NotFound
+		add(uint64(all.NotFound), string(SafetyNotFound))
+	}
 	for _, s := range ItemStates() {
 		add(uint64(all.Counts[s]), string(s))
 	}

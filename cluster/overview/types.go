@@ -15,11 +15,12 @@ import (
 type Safety string
 
 const (
-	SafetyUnknown Safety = "unknown" // not known, because this computer is offline or the peer is still reading its state
-	SafetyLost    Safety = "lost"    // at least one item has no copy online
-	SafetyShort   Safety = "short"   // copies are missing, and a person must do something about it
-	SafetyBusy    Safety = "busy"    // copies are missing, and the members are making them
-	SafetySafe    Safety = "safe"    // every item has all its copies
+	SafetyUnknown  Safety = "unknown"   // not known, because this computer is offline or the peer is still reading its state
+	SafetyLost     Safety = "lost"      // at least one item has no copy online
+	SafetyShort    Safety = "short"     // copies are missing, and a person must do something about it
+	SafetyBusy     Safety = "busy"      // copies are missing, and the members are making them
+	SafetyNotFound Safety = "not_found" // some items were never found, and all others have their copies
+	SafetySafe     Safety = "safe"      // every item has all its copies
 )
 
 // ItemState is the state of a pinned CID.
@@ -96,6 +97,14 @@ type Item struct {
 	MembersNeeded int `json:"members_needed"` // number of members that the item needs for its minimum of copies, or for its shards
 }
 
+// IsNotFound reports whether the members have searched for an item that none of them has ever had.
+// The pin of added data contains its size, and members publish the size of every DAG that they
+// have fetched, so an item that has lost its copies has a size.
+func (it *Item) IsNotFound() bool {
+	isWholeDAG := it.Pin.Mode == pinset.Recursive && it.Archive == nil
+	return isWholeDAG && it.State == ItemFailed && it.Size == 0
+}
+
 // IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole
 // copies would survive the same losses.
 func (it *Item) IsCoded() bool { return it.Archive != nil && it.Archive.Raid != 0 }
@@ -128,6 +137,8 @@ type Overview struct {
 	FewestOnline  int  `json:"fewest_online"`   // like Fewest, but only on the members that are online
 	Coded         bool `json:"coded,omitempty"` // whether an item has an erasure code; for it, Fewest counts the whole copies that would survive the same losses
 	MembersNeeded int  `json:"members_needed"`  // largest number of members that an item needs for its minimum of copies, or for its shards
+
+	NotFound int `json:"not_found,omitempty"` // number of the failed items that no member has ever had; they are no alarm
 
 	Short int           `json:"short,omitempty"` // number of CIDs with fewer copies than their minimum
 	Age   time.Duration `json:"age,omitempty"`   // age of the counts in nanoseconds, if it is more than a minute
@@ -196,6 +207,9 @@ type SpaceNeed struct {
 	Self  bool    `json:"self,omitempty"` // whether the member is the responding peer
 	Bytes uint64  `json:"bytes"`
 }
+
+// Lost returns how many items have had a copy, and have none online now.
+func (o *Overview) Lost() int { return o.Counts[ItemLost] + o.Counts[ItemFailed] - o.NotFound }
 
 // NeedHere returns how many more bytes the responding peer should lend, or 0 if that would not help.
 func (o *Overview) NeedHere() uint64 {

@@ -29,7 +29,7 @@ func (u *unlisted) add(it *incomplete, state Item) {
 		return
 	}
 
-	u.sum.count(state.State, it.furtherRows())
+	u.sum.countRows(state, it.furtherRows())
 	u.states[hashOf(it.CID)] = state.State
 	if it.standing(state.State).Refused {
 		u.refused[hashOf(it.CID)] = true
