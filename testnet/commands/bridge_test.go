@@ -73,7 +73,7 @@ func TestBridge(t *testing.T) {
 		code int
 		says string
 	}{
-		{"bridge", 2, "usage: pinfold bridge NAME"}, {"bridge nobody", 3, "nobody"}, {"bridge alice --listen 0.0.0.0:0", 5, "with your permissions"},
+		{"bridge", 2, "usage: pinfold --dir " + bob.Dir + " bridge NAME"}, {"bridge nobody", 3, "nobody"}, {"bridge alice --listen 0.0.0.0:0", 5, "with your permissions"},
 		{"bridge alice --listen here", 2, "want an address"},
 	} {
 		if code, _, errs := bob.Run(strings.Fields(tc.args)...); code != tc.code || !strings.Contains(errs, tc.says) {

@@ -11,14 +11,15 @@ import (
 
 func TestTokenCommands(t *testing.T) {
 	t.Parallel()
-	run := testnettest.StartPeer(t, "p1", "").Run
+	p := testnettest.StartPeer(t, "p1", "")
+	run, program := p.Run, "pinfold --dir "+p.Dir
 	for _, tc := range []struct {
 		args string
 		code int
 		says string
 	}{
-		{"token add cron", 2, "hint: pinfold token add cron --scope read --scope pin"},
-		{"token add", 2, "usage: pinfold token add NOTE"},
+		{"token add cron", 2, "hint: " + program + " token add cron --scope read --scope pin"},
+		{"token add", 2, "usage: " + program + " token add NOTE"},
 		{"token add cron --scope reed", 2, "did you mean read?"},
 		{"token add cron --scope read --expire-in -1h", 2, "want a time greater than 0"},
 		{"token add cron --scope read --secret bearer:short", 2, "at least 24"},
@@ -28,7 +29,7 @@ func TestTokenCommands(t *testing.T) {
 		{"token add cron --scope pin --quota 1GB", 2, "only a token with the scope psa"},
 		{"token add --dav laptop --scope pin", 2, "cannot be combined"},
 		{"token add --dav laptop --prefix a/", 2, "would still read all pins"},
-		{"token rm 0123", 3, "hint: pinfold token ls"},
+		{"token rm 0123", 3, "hint: " + program + " token ls"},
 	} {
 		if code, out, errs := run(strings.Fields(tc.args)...); code != tc.code || !strings.Contains(errs, tc.says) || out != "" {
 			t.Errorf("%s: %d %q %q, want %d %q", tc.args, code, out, errs, tc.code, tc.says)
