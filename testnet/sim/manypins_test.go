@@ -1,9 +1,11 @@
 package sim_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,6 +42,25 @@ func (c *computer) importPins(cids []cid.Cid) {
 	c.w.must(err)
 }
 
+// endFirstSearches lets the node give up at once when it is first asked for one of the CIDs. With
+// 30 seconds for each, the first searches would take hours, and each minute costs several counts.
+func (c *computer) endFirstSearches(dead []cid.Cid) {
+	var unsearched sync.Map
+	for _, k := range dead {
+		unsearched.Store(pinset.V1(k), true)
+	}
+
+	c.node.Break(ipfsclienttest.Faults{Before: func(_ context.Context, call ipfsclienttest.Call) error {
+		if call.Op != ipfsclienttest.OpPin {
+			return nil
+		}
+		if _, isFirst := unsearched.LoadAndDelete(pinset.V1(call.CID)); isFirst {
+			return pinset.ErrMissing
+		}
+		return nil
+	}})
+}
+
 // withTwoCopies returns how many of the CIDs at least two nodes can serve.
 func (w *world) withTwoCopies(cids []cid.Cid) (n int) {
 	for _, k := range cids {
@@ -74,6 +95,9 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 		added := live[old:len(live):len(live)]
 		for n := range uint64(half) {
 			added = append(added, ipfsclienttest.CID(n))
+		}
+		for _, c := range w.computers {
+			c.endFirstSearches(added[half:])
 		}
 		w.computers[0].importPins(added)
 		want := map[overview.ItemState]int{overview.ItemSafe: old + half, overview.ItemFailed: half}
