@@ -114,7 +114,8 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 
 	for version := range 2 {
 		writeFolder(t, source, byte(version), 5)
-		root := strings.TrimSpace(a.must("add", "-rQ", "--replication", "2", source))
+		said := strings.Fields(a.must("add", "-rQ", "--replication", "2", source)) // a slow add first says for whom it waits
+		root := said[len(said)-1]
 		if want := strings.TrimSpace(kubo.Run("add", "-rQn", source)); root != want {
 			t.Fatalf("version %d has the CID %s, want %s", version, root, want)
 		}

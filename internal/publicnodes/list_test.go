@@ -70,7 +70,7 @@ func TestStrangersCannotPushOutWorkingNodes(t *testing.T) {
 				t.Errorf("%s has lost its place", a)
 			}
 		}
-		if n := len(l.Proven(1000)); n != maxProven {
+		if n := len(l.Proven(1000)); n > maxProven { // the last search can drop a stranger that no longer answers
 			t.Errorf("%d nodes", n)
 		}
 
