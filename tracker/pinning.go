@@ -81,7 +81,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		return false, err
 	}
 
-	reserved := t.reserveSpace(r, a.entry, g.assigned.size)
+	reserved := t.reserveSpace(r, a.entry)
 	now := time.Now()
 	decision := t.traffic.Reserve(now, &r.traffic, r.fetchRequest(a.entry, g.assigned))
 	if !reserved || decision.Reason != "" { // since the inspection, other fetches have reserved the space or the traffic
@@ -93,7 +93,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		a.ended = true
 		return false, t.write(ctx, g, a.entry)
 	}
-	if a.entry.MaxPartial = r.maxPartial(a.entry, g.assigned.size); a.entry.MaxPartial > 0 {
+	if a.entry.MaxPartial = r.maxPartial(a.entry); a.entry.MaxPartial > 0 {
 		if err := t.write(ctx, g, a.entry); err != nil {
 			return false, err
 		}

@@ -17,7 +17,6 @@ type DiskQuota struct {
 	held     uint64 // sum of the sizes of all items in bytes
 	running  uint64 // total size of the items with a reservation, in bytes; a part of their data can still be missing on the disk
 	reserved uint64 // number of bytes that running fetches may still add
-	declared uint64 // sum of the sizes that the DAGs of running fetches declare, in bytes
 	growth   uint64 // by how many bytes items with a reservation have grown since the reservation was made
 	shared   uint64 // bytes that held counts twice, because versions have them in common
 	disk     diskState
@@ -98,8 +97,6 @@ type Reservation struct {
 	added     uint64 // how many bytes the item has added since the reservation was made
 	reserved  uint64 // how many bytes the item may still add
 	received  uint64
-	before    uint64 // number of bytes that the item used when the fetch began
-	declared  uint64 // see Declare
 	granted   uint64 // highest total size that Extend has allowed
 	suspended uint64 // total size that was reserved before Suspend, or 0
 	overlap   uint64 // see NoteOverlap
@@ -152,8 +149,6 @@ func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (lef
 	defer q.mu.Unlock()
 	q.running += used - c.held
 	c.held, c.active = used, true
-	c.before = used
-	q.setDeclared(c, 0)
 	left = q.itemLimit(c, lent)
 	if max(total, 1) > left {
 		return left, false
@@ -169,52 +164,12 @@ func (q *DiskQuota) Size(c *Reservation) uint64 {
 	return c.held + c.reserved
 }
 
-// Anybody can declare any size, and the data may be gone. So a declared size reserves at most
-// aheadFactor times the new bytes of a fetch, plus aheadBytes.
-const (
-	aheadFactor = 16
-	aheadBytes  = 8 << 20
-)
-
-// Declare records the total size that an item's DAG declares, and returns false if that does not
-// fit. Received then reserves the space as the data arrives.
-func (q *DiskQuota) Declare(c *Reservation, bytes uint64) bool {
+// ReserveAll reserves everything that is left of the quota for an item of unknown size.
+func (q *DiskQuota) ReserveAll(c *Reservation) {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	limit := q.itemLimit(c, lent)
-	if bytes > max(limit, c.held+c.reserved) {
-		return false
-	}
-
-	q.setDeclared(c, bytes)
-	return q.reserveDeclared(c, limit)
-}
-
-func (q *DiskQuota) setDeclared(c *Reservation, bytes uint64) {
-	q.declared += bytes - c.declared
-	c.declared = bytes
-}
-
-// reserveDeclared reserves as much of the declared size as the new data justifies. It returns false
-// if that exceeds the item's limit. The mutex must be held.
-func (q *DiskQuota) reserveDeclared(c *Reservation, limit uint64) bool {
-	total := min(c.declared, c.before+aheadFactor*excess(c.received, c.before)+aheadBytes)
-	if total <= c.held+c.reserved {
-		return true
-	}
-	if total > limit {
-		return false
-	}
-	q.resize(c, total)
-	return true
-}
-
-// Declared returns the sum of the declared sizes of all running fetches. Only a part of it is reserved.
-func (q *DiskQuota) Declared() uint64 {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.declared
+	q.resize(c, q.itemLimit(c, lent))
 }
 
 // Suspend gives back the reserved space, except what Extend has granted. The next call of Extend
@@ -243,7 +198,7 @@ func (q *DiskQuota) Extend(c *Reservation, bytes uint64) bool {
 }
 
 // Received records how many bytes a fetch has stored so far. It returns how many bytes of
-// the quota remain, and whether the item, or the part of its declared size that is due, exceeds the quota.
+// the quota remain, and whether the item exceeds the quota.
 func (q *DiskQuota) Received(c *Reservation, bytes uint64) (left uint64, over bool) {
 	lent := q.lent()
 	q.mu.Lock()
@@ -256,8 +211,7 @@ func (q *DiskQuota) Received(c *Reservation, bytes uint64) (left uint64, over bo
 		q.resize(c, bytes)
 	}
 	left = q.itemLimit(c, lent)
-	fits := bytes <= left && q.reserveDeclared(c, left)
-	return left - min(left, max(bytes, c.held)), !fits
+	return left - min(left, max(bytes, c.held)), bytes > left
 }
 
 // Release ends a reservation. Other fetches can then use the space that this one did not
@@ -266,7 +220,6 @@ func (q *DiskQuota) Release(c *Reservation) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.resize(c, 0)
-	q.setDeclared(c, 0)
 	q.growth -= c.added
 	q.running -= c.held
 	q.disk.added += c.held - min(c.held, c.stored)
