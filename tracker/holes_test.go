@@ -78,6 +78,7 @@ func TestFetchThatStandsStillGoesPastHoles(t *testing.T) {
 		r.start()
 		defer r.stop()
 
+		settle(time.Second) // if the first scan saw the pin too, a second attempt would follow at once
 		r.sets.pin(pinAt(c, "x"))
 		for r.status(c).Attempts == 0 {
 			settle(time.Second)
