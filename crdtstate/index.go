@@ -79,7 +79,7 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 	if !p.IsDerived() {
 		terms = append(terms, itemTerm(p.ID()))
 	}
-	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.ArchivePins} {
+	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.ArchivePins, pinset.RemnantPins} {
 		if kind.Includes(p) {
 			terms = append(terms, kindTerm(kind))
 		}

@@ -38,6 +38,7 @@ const (
 	ListedPins   PinKind = iota // the pins that users see, which are all but the derived ones
 	ExpiringPins                // pins with an expiry time, also derived ones
 	ArchivePins                 // split pins and parts
+	RemnantPins                 // remnants and ways
 )
 
 // Includes reports whether a pin is of this kind.
@@ -47,6 +48,8 @@ func (k PinKind) Includes(p *Pin) bool {
 		return !p.ExpireAt.IsZero()
 	case ArchivePins:
 		return p.Split || p.IsPart()
+	case RemnantPins:
+		return p.HasParent()
 	}
 	return !p.IsDerived()
 }

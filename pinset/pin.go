@@ -190,6 +190,7 @@ type Pin struct {
 	Seen        map[string]uint64 `cbor:"seen,omitempty" json:"seen,omitempty"`                       // for the hash of each member, the highest number of its versions that this one includes
 	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                 // addresses of peers that have the data, as multiaddresses with /p2p/
 	Gateway     string            `cbor:"gateway,omitempty" json:"gateway,omitempty" query:"gateway"` // address of an HTTPS gateway that has the data
+	Address     string            `cbor:"addr,omitempty" json:"address,omitempty"`                    // ROOT/PATH, if the user has asked for the pin under an address with a path
 	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                     // key-value pairs that the user can choose freely
 	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"`  // high, normal or bulk
 	Split       bool              `cbor:"split,omitempty" json:"split,omitempty" query:"split"`       // keep the data in parts, on different members
@@ -214,6 +215,7 @@ func (p Pin) ForCID(to cid.Cid) Pin {
 	p.CID, p.Size, p.Salt, p.Created = to, 0, 0, time.Time{}
 	p.Parts, p.Manifest, p.PartSet = 0, "", ""
 	p.Gateway = "" // it must not learn a CID that may be private
+	p.Address = ""
 	return p.AsNewItem(0)
 }
 
@@ -287,6 +289,9 @@ func (p Pin) Validate() error {
 		return err
 	}
 	if err := p.validateSplit(); err != nil {
+		return err
+	}
+	if err := p.validateAddress(); err != nil {
 		return err
 	}
 	if err := ValidateTags(p.Tags); err != nil {

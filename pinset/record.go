@@ -88,12 +88,14 @@ func ParseRecordKey(key string) (kind, id string, err error) {
 
 // The owners of pins that pinfold makes itself begin with these texts.
 const (
-	FollowOwner = "follow:" // followed by the name of a source
-	RuleOwner   = "rule:"   // followed by the name of a rule
-	ListOwner   = "list:"   // followed by the name of a list of addresses
-	PartOwner   = "part-"   // followed by a hash; see Pin.OwnerOfParts
-	ItemOwner   = "item:"   // followed by an ItemID; see IsFurtherOwner
-	StateOwner  = "state:"  // followed by the ID of the admin who publishes the state
+	FollowOwner  = "follow:"  // followed by the name of a source
+	RuleOwner    = "rule:"    // followed by the name of a rule
+	ListOwner    = "list:"    // followed by the name of a list of addresses
+	PartOwner    = "part-"    // followed by a hash; see Pin.OwnerOfParts
+	RemnantOwner = "remnant:" // followed by a hash; see Pin.OwnerOfRemnants
+	WayOwner     = "way:"     // followed by a hash; see Pin.OwnerOfWays
+	ItemOwner    = "item:"    // followed by an ItemID; see IsFurtherOwner
+	StateOwner   = "state:"   // followed by the ID of the admin who publishes the state
 )
 
 // IsReservedOwner reports whether pinfold itself makes the pins of an owner. Tokens and links cannot
@@ -114,7 +116,8 @@ func ValidateUserOwner(owner string) error {
 // IsDerivedOwner reports whether the pins of an owner exist only because of other pins. Lists,
 // counts and the history leave such pins out.
 func IsDerivedOwner(owner string) bool {
-	return strings.HasPrefix(owner, RuleOwner) || strings.HasPrefix(owner, PartOwner)
+	hasParent := strings.HasPrefix(owner, RemnantOwner) || strings.HasPrefix(owner, WayOwner)
+	return hasParent || strings.HasPrefix(owner, RuleOwner) || strings.HasPrefix(owner, PartOwner)
 }
 
 // IsDerived reports whether a pin exists only because of another one; see IsDerivedOwner.

@@ -109,6 +109,18 @@ type Summary struct {
 	Reason     string      `json:"short_reason,omitempty"` // why the assigned members cannot hold enough copies, or ""
 	Archive    *Archive    `json:"archive,omitempty"`      // copies of the parts, if a pin of the CID is split
 	Since      time.Time   `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
+
+	Remnant *Remnant `json:"remnant,omitempty"` // what the members keep of the data, if nobody has all of it
+}
+
+// Remnant describes what the members keep of data that nobody has completely. If there are several
+// remnants, it describes the largest one that has a copy.
+type Remnant struct {
+	Kept
+	CID    string `json:"cid"`    // CID of the remnant, which links to all that is kept
+	Size   uint64 `json:"size"`   // in bytes
+	Copies int    `json:"copies"` // number of members that hold the remnant
+	Short  int    `json:"short"`  // number of missing copies
 }
 
 // Stored reports whether the CID has enough copies, or one on each assigned member.
