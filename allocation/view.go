@@ -21,7 +21,7 @@ type Item struct {
 	Tags        []string            // only members with all of these tags can hold the pin
 	Include     []peer.ID           // members that the user chose for the pin
 	Size        uint64              // size in bytes, 0 if unknown
-	Split       bool                // the data is in parts, so the pin itself has no holders
+	Split       bool                // the pin itself has no holders, because the data is in parts or not known yet
 	Raid        pinset.Raid         // erasure code of a split pin or a shard
 	Shard       uint8               // number of a shard in its stripe, counted from 1; 0 for other pins
 	Index       bool                // a part without which the other parts cannot be read
@@ -31,7 +31,7 @@ type Item struct {
 // size in the pin, which nobody may have measured.
 func ItemOf(p pinset.Pin, size uint64) Item {
 	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: cmp.Or(size, p.Size),
-		Split: p.Split, Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
+		Split: p.Split || p.IsLookup(), Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
 }
 
 // PlaceOf returns the place that gives another CID the same holders as a pin has.

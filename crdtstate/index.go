@@ -67,6 +67,8 @@ func ownerTerm(owner string) term       { return term(maphash.String(ownerSeed, 
 func itemTerm(id pinset.ItemID) term    { return term(id) }
 func kindTerm(kind pinset.PinKind) term { return term(kind) }
 
+func addressTerm(address string) term { return nameTerm(pinset.LookupCID(address).KeyString()) }
+
 // appendTerms appends the terms under which a pin can be found. The default owner is left out,
 // because it usually has nearly all pins.
 func appendTerms(terms []term, p *pinset.Pin) []term {
@@ -79,7 +81,10 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 	if !p.IsDerived() {
 		terms = append(terms, itemTerm(p.ID()))
 	}
-	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.ArchivePins, pinset.RemnantPins} {
+	if pinset.AddressPins.Includes(p) {
+		terms = append(terms, addressTerm(p.Address))
+	}
+	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.ArchivePins, pinset.RemnantPins, pinset.AddressPins} {
 		if kind.Includes(p) {
 			terms = append(terms, kindTerm(kind))
 		}
@@ -90,6 +95,8 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 // termOf returns a term that all pins of a query have, or false if there is none.
 func termOf(q *pinset.PinQuery) (term, bool) {
 	switch {
+	case q.Address != "":
+		return addressTerm(q.Address), true
 	case q.Item != 0:
 		return itemTerm(q.Item), true
 	case q.Owned && q.Owner != "" && (q.Name == "" || isPattern(q.Name)):

@@ -39,6 +39,7 @@ const (
 	ExpiringPins                // pins with an expiry time, also derived ones
 	ArchivePins                 // split pins and parts
 	RemnantPins                 // remnants and ways
+	AddressPins                 // pins that have an Address, without derived ones
 )
 
 // Includes reports whether a pin is of this kind.
@@ -50,21 +51,24 @@ func (k PinKind) Includes(p *Pin) bool {
 		return p.Split || p.IsPart()
 	case RemnantPins:
 		return p.HasParent()
+	case AddressPins:
+		return p.Address != "" && !p.IsDerived()
 	}
 	return !p.IsDerived()
 }
 
 // PinQuery selects and sorts pins. The zero PinQuery selects all pins, sorted by CID.
 type PinQuery struct {
-	Name   string // name of the pin, or the beginning of the name followed by "*", as in "holiday*"; "" selects every name
-	Prefix string // text with which the name of the pin must begin
-	Owner  string // owner of the pins, where "" is the default owner; used only if Owned is set
-	Owned  bool
-	Item   ItemID // ID of the pin's item; 0 selects every item
-	Kind   PinKind
-	Tags   []string // tags that the pin must have
-	Since  time.Time
-	Before time.Time // select pins that were created at or after Since, and earlier than Before; a zero time sets no limit
+	Name    string // name of the pin, or the beginning of the name followed by "*", as in "holiday*"; "" selects every name
+	Prefix  string // text with which the name of the pin must begin
+	Owner   string // owner of the pins, where "" is the default owner; used only if Owned is set
+	Owned   bool
+	Item    ItemID // ID of the pin's item; 0 selects every item
+	Address string // see Pin.HasAddress; "" selects every pin
+	Kind    PinKind
+	Tags    []string // tags that the pin must have
+	Since   time.Time
+	Before  time.Time // select pins that were created at or after Since, and earlier than Before; a zero time sets no limit
 
 	Order Order
 	After Cursor // start after this position of the list; zero means the beginning
@@ -78,6 +82,9 @@ func (q *PinQuery) Match(p *Pin) bool {
 		return false
 	}
 	if q.Item != 0 && p.ID() != q.Item {
+		return false
+	}
+	if q.Address != "" && !p.HasAddress(q.Address) {
 		return false
 	}
 	if anyKind := q.Owned && q.Kind == ListedPins; !anyKind && !q.Kind.Includes(p) {

@@ -246,6 +246,9 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	if p.Place == 0 {
 		p.Place = old.Place
 	}
+	if p.Address == "" {
+		p.Address = old.Address
+	}
 	if p.Item == 0 && !p.IsDerived() {
 		p.Item, p.Number, p.Seen = old.Item, old.Number, old.Seen
 		if unix(p.Created) != unix(old.Created) {

@@ -91,6 +91,9 @@ func (p Pin) Title() string {
 	if p.IsPlaceholder() {
 		return strings.TrimSpace(p.Name + UnfinishedSuffix)
 	}
+	if p.Name == "" && p.IsLookup() {
+		return p.Address
+	}
 	return p.Name
 }
 
