@@ -57,9 +57,6 @@ func get(c *cli.Context) error {
 	if c.IsSet("disk") && !c.Bool("all") {
 		return pinset.Invalid("--disk works only with --all").WithHint("usage: pinfold get --all --disk DIR -o OUT")
 	}
-	if c.IsSet("disk") && c.Bool("car") {
-		return pinset.Invalid("--car does not work with --disk").WithHint("leave out --car")
-	}
 	if c.IsSet("disk") && c.Bool("bag") {
 		return pinset.Invalid("--bag does not work with --disk, because disks do not show whether files are missing").WithHint("leave out --bag")
 	}

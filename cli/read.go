@@ -48,7 +48,11 @@ func lsCommand() *cli.Command {
 		Action: func(c *cli.Context) error {
 			return download(c, func(running *client.Client, path string) error {
 				if c.Bool("recursive") || c.Bool("sha256") {
-					return listTree(c, running, path)
+					err := listTree(c, running, path)
+					if client.IsOtherData(err) && !c.Bool("sha256") {
+						return listLinks(c, running, path)
+					}
+					return err
 				}
 				entries, err := forEach(running.List(c.Context, path), func(link api.Link) error { return printLink(c, link) })
 				if err != nil || entries > 0 {

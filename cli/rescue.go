@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/carfile"
 	"github.com/pinfold/pinfold/internal/rescue"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -73,6 +74,14 @@ type diskSource struct{ dag ipld.DAGService }
 func (s diskSource) Stat(ctx context.Context, path string) (api.Link, error) {
 	l, err := unixfs.Stat(ctx, s.dag, path)
 	return api.NewLink(l), err
+}
+
+func (s diskSource) CAR(ctx context.Context, path string) (io.ReadCloser, error) {
+	root, err := unixfs.Resolve(ctx, s.dag, path)
+	if err != nil {
+		return nil, err
+	}
+	return carfile.Open(ctx, s.dag, root.Cid(), pinset.Recursive), nil
 }
 
 func (s diskSource) ListEntry(ctx context.Context, _, id string) iter.Seq2[api.Link, error] {

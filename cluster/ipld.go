@@ -10,13 +10,11 @@ import (
 	"strings"
 	"time"
 
-	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/carfile"
 	"github.com/pinfold/pinfold/internal/unixfs"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -98,7 +96,8 @@ func namedLinks(nd ipld.Node) (links []*ipld.Link) {
 }
 
 // OpenCAR returns the DAG at a path as a CAR file, which always has the same bytes. It reads as
-// Open does. The file ends with an error at the first block that is missing.
+// Open does. Of a direct pin, it contains only the block. The file ends with an error at the first
+// block that is missing.
 func (c *Cluster) OpenCAR(ctx context.Context, path string) (io.ReadCloser, error) {
 	c.NoteRead(path)
 	dag := c.fetcher.Reader(ctx, rootOf(path))
@@ -107,19 +106,14 @@ func (c *Cluster) OpenCAR(ctx context.Context, path string) (io.ReadCloser, erro
 		return nil, err
 	}
 
-	return ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) {
-		err := dagwalk.InOrder(ctx, cid.NewSet().Visit, root.Cid(), func(k cid.Cid) ([]pinset.Link, error) {
-			nd, err := dag.Get(ctx, k)
-			if err != nil {
-				return nil, err
-			}
-			if !yield(nd, nil) {
-				return nil, io.ErrClosedPipe
-			}
-			return dagwalk.Links(k, nd.RawData())
-		})
-		if err != nil && !errors.Is(err, io.ErrClosedPipe) {
-			yield(nil, err)
-		}
-	}), nil
+	pins, err := c.state.PinsOf(ctx, rootOf(path))
+	if err != nil {
+		return nil, err
+	}
+	mode := pinset.Recursive
+	isRecursive := func(p pinset.Pin) bool { return p.Mode == pinset.Recursive }
+	if len(pins) > 0 && !slices.ContainsFunc(pins, isRecursive) {
+		mode = pinset.Direct
+	}
+	return carfile.Open(ctx, dag, root.Cid(), mode), nil
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/unixfs"
@@ -261,6 +262,40 @@ func TestTopLevelHasTheNewestVersions(t *testing.T) {
 	if report := top[3]; report.Size != "5" || report.Modified != day(3).Format(http.TimeFormat) {
 		t.Errorf("the file: %+v", report)
 	}
+}
+
+func TestOtherDataIsACARFile(t *testing.T) {
+	w := newWorld(t)
+	picture := w.raw("picture")
+	data := append([]byte("\xa1\x65image\xd8\x2a\x58\x25\x00"), picture.Cid().Bytes()...)
+	k, _ := cid.V1Builder{Codec: cid.DagCBOR, MhType: multihash.SHA2_256}.Sum(data)
+	token, err := unixfs.DecodeNode(k, data)
+	w.check(err)
+	w.pin("token", w.put(token), 1, 1, "")
+	album := w.folder("meta", token)
+	w.pin("album", album, 2, 1, "")
+	w.setPins(append(w.pins, pinset.Pin{CID: album.Cid(), Name: "one block", Item: 3, Mode: pinset.Direct}))
+
+	name := k.String() + ".car"
+	w.wantList("/", ".versions/", "album/", "one block/", "token/")
+	w.wantList("/token", name)
+	whole := w.do("GET", "/token/"+name).Body.String()
+	if !strings.Contains(whole, string(data)) || !strings.HasSuffix(whole, "picture") {
+		t.Errorf("the CAR file is %q", whole)
+	}
+	w.wantFile("/album/meta/"+name, whole)
+	if got := w.do("GET", "/token/"+name, "Range", "bytes=10-").Body.String(); got != whole[10:] {
+		t.Errorf("from byte 10, it is %q", got)
+	}
+
+	direct := w.do("GET", "/one block/"+pinset.V1(album.Cid()).String()+".car").Body.String()
+	if !strings.HasSuffix(direct, string(album.RawData())) {
+		t.Errorf("the CAR file of the direct pin is %q", direct)
+	}
+
+	w.lose(picture)
+	w.restart()
+	w.wantStatus(503, "GET", "/token/"+name)
 }
 
 func TestNamesAreDistinctAndStay(t *testing.T) {

@@ -111,6 +111,9 @@ func (f *file) Close() {
 	f.fetching.Wait()
 }
 
+// Err returns why a read has failed, or nil.
+func (f *file) Err() error { return f.err }
+
 // Seek reads nothing.
 func (f *file) Seek(offset int64, whence int) (int64, error) {
 	switch whence {

@@ -50,6 +50,7 @@ type item struct {
 // version contains only what this package needs of a pin, because there can be a million.
 type version struct {
 	cid     cid.Cid
+	mode    pinset.Mode
 	size    uint64
 	created int64 // in Unix seconds
 }
@@ -110,7 +111,7 @@ func (c *catalog) update(ctx context.Context) error {
 	return nil
 }
 
-// readItems returns all items that can be files or folders, the oldest first.
+// readItems returns all items, the oldest first.
 func readItems(ctx context.Context, state State) ([]*item, error) {
 	var items []*item
 	pins := func(yield func(pinset.Pin, error) bool) { state.SizedPins(ctx, "")(yield) }
@@ -118,15 +119,13 @@ func readItems(ctx context.Context, state State) ([]*item, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(found.Versions) == 0 || !isShown(found.Newest()) {
+		if len(found.Versions) == 0 {
 			continue
 		}
 
 		it := &item{key: found.Key, name: cmp.Or(found.Name, found.Newest().CID.String())}
 		for _, p := range found.Versions {
-			if isShown(p) {
-				it.versions = append(it.versions, version{cid: pinset.V1(p.CID), size: p.Size, created: max(0, p.Created.Unix())})
-			}
+			it.versions = append(it.versions, version{cid: pinset.V1(p.CID), mode: p.Mode, size: p.Size, created: max(0, p.Created.Unix())})
 		}
 		items = append(items, it)
 	}
@@ -135,11 +134,6 @@ func readItems(ctx context.Context, state State) ([]*item, error) {
 		return cmp.Or(cmp.Compare(a.versions[0].created, b.versions[0].created), cmp.Compare(a.key.ID, b.key.ID), strings.Compare(a.key.User, b.key.User))
 	})
 	return items, nil
-}
-
-// isShown reports whether a pin can be a whole file or folder.
-func isShown(p pinset.Pin) bool {
-	return p.CID.Type() == cid.Raw || p.CID.Type() == cid.DagProtobuf && p.Mode == pinset.Recursive
 }
 
 // itemsOf returns the items of an owner that a token can have. All their versions have that owner.
@@ -223,6 +217,9 @@ func versionEntries(name string, versions []version) []entry {
 func (v version) entry(name string) entry {
 	e := newEntry(name, v.cid, v.size)
 	e.root, e.created = v.cid, v.created
+	if v.mode == pinset.Direct && v.cid.Type() != cid.Raw { // the rest of a file or folder is not kept
+		e.kind, e.mode = kindOther, pinset.Direct
+	}
 	return e
 }
 

@@ -82,7 +82,7 @@ func (e *entry) Sys() any     { return nil }
 
 // IsDir is also true if the entry's block is missing. The entry then is a folder that cannot be
 // opened. A file would need a size, and clients would trust a wrong one.
-func (e *entry) IsDir() bool { return e.kind != kindFile }
+func (e *entry) IsDir() bool { return e.kind != kindFile && e.kind != kindCAR }
 
 func (e *entry) Mode() fs.FileMode {
 	if e.IsDir() {

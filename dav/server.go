@@ -148,7 +148,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, owner string) error
 		return withStatus(http.StatusMethodNotAllowed, pinset.Invalid("this is a folder").WithHint("open this address in a file manager, or with rclone"))
 	}
 
-	f, err := openFile(r.Context(), s.cfg.Reader(r.Context(), e.root), e.cid)
+	f, err := s.open(r.Context(), e)
 	if err != nil {
 		return err
 	}
@@ -170,7 +170,22 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, owner string) error
 	h.Set("Content-Disposition", "attachment")
 	h.Set("ETag", e.etag())
 	http.ServeContent(w, r, "", e.ModTime(), f)
-	return f.err
+	return f.Err()
+}
+
+// content is an open file. http.ServeContent drops the error of a read, so Err returns it.
+type content interface {
+	io.ReadSeeker
+	Err() error
+	Close()
+}
+
+func (s *Server) open(ctx context.Context, e entry) (content, error) {
+	dag := s.cfg.Reader(ctx, e.root)
+	if e.kind == kindCAR {
+		return openCAR(ctx, dag, e), nil
+	}
+	return openFile(ctx, dag, e.cid)
 }
 
 // propfind reads all that the answer needs before it begins. Package webdav would report a

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,7 +37,8 @@ const (
 	kindUnknown kind = iota // the block has not been read, or is missing
 	kindFile                // also a symbolic link, whose content is its target
 	kindFolder
-	kindOther // WebDAV cannot show it
+	kindOther // any other data, which is shown as a folder that contains its CAR file
+	kindCAR
 )
 
 // entry is a file or a folder.
@@ -46,6 +46,7 @@ type entry struct {
 	name    string
 	cid     cid.Cid
 	kind    kind
+	mode    pinset.Mode // for kindOther and kindCAR
 	size    uint64
 	stored  time.Time // the time in its block, or zero
 	root    cid.Cid   // of the version that contains it
@@ -95,7 +96,7 @@ var errNotFound = withStatus(http.StatusNotFound, errors.New("there is no such f
 // find returns the file or folder at a clean path below e.
 func (t *tree) find(ctx context.Context, e entry, path string) (entry, error) {
 	for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
-		if e.kind != kindFolder {
+		if e.kind != kindFolder && e.kind != kindOther {
 			return e, errNotFound
 		}
 		f, err := t.open(ctx, e)
@@ -115,10 +116,6 @@ func (t *tree) find(ctx context.Context, e entry, path string) (entry, error) {
 		if err := t.describe(ctx, &e); err != nil {
 			return e, err
 		}
-	}
-
-	if e.kind == kindOther {
-		return e, errNotFound
 	}
 	return e, nil
 }
@@ -154,7 +151,7 @@ func (t *tree) list(ctx context.Context, parent entry) ([]entry, error) {
 	if err := reads.Wait(); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(entries, func(e entry) bool { return e.kind == kindOther }), nil
+	return entries, nil
 }
 
 // describeListed is like describe, but one block that cannot be read does not hide the other entries.
@@ -213,6 +210,9 @@ func describeBlock(nd ipld.Node) description {
 func (t *tree) open(ctx context.Context, e entry) (*folder, error) {
 	if e.made != nil {
 		return e.made, nil
+	}
+	if e.kind == kindOther {
+		return t.openOther(ctx, e)
 	}
 	if f, ok := t.recall(e.cid); ok {
 		return f, nil

@@ -12,6 +12,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/carfile"
 	"github.com/pinfold/pinfold/internal/thumbnail"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -109,6 +110,23 @@ func (r *albumReader) ReadFrom(ctx context.Context, at string, offset int64) (io
 		return nil, errors.Join(err, file.Close())
 	}
 	return file, nil
+}
+
+// CAR opens data that is neither a file nor a folder, as a CAR file.
+func (r *albumReader) CAR(ctx context.Context, at string) (io.ReadCloser, error) {
+	root, err := unixfs.Resolve(ctx, r, at)
+	if err != nil {
+		return nil, err
+	}
+	return carfile.Open(ctx, countedBlocks{r}, root.Cid(), pinset.Recursive), nil
+}
+
+// countedBlocks counts each block as a link, because a CAR file keeps all its CIDs in memory.
+type countedBlocks struct{ *albumReader }
+
+func (r countedBlocks) Get(ctx context.Context, c cid.Cid) (ipld.Node, error) {
+	r.left.Add(-1)
+	return r.albumReader.Get(ctx, c)
 }
 
 // picture describes the file at a path for package thumbnail.

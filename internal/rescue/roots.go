@@ -140,16 +140,13 @@ func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 		byCID := func(a, b pinset.Pin) int { return pinset.CompareCIDs(a.CID, b.CID) }
 		listed = slices.Concat(listed, archives, slices.SortedFunc(maps.Values(pins), byCID))
 	}
-	return slices.DeleteFunc(listed, func(p pinset.Pin) bool { return !isFileCID(p.CID) }), formerNames
+	return listed, formerNames
 }
 
-// isFileCID reports whether a CID can be that of a file or a directory.
-func isFileCID(c cid.Cid) bool { return c.Type() == cid.Raw || c.Type() == cid.DagProtobuf }
-
-// roots returns the files and directories that are in no other one, the largest first.
+// roots returns the DAGs that are in no other one, the largest first.
 func (g *graph) roots() (roots []*block) {
 	for hash, b := range g.blocks {
-		if b.cid.Defined() && !b.isPart && !g.linked[hash] && isFileCID(b.cid) {
+		if b.cid.Defined() && !b.isPart && !g.linked[hash] {
 			roots = append(roots, b)
 		}
 	}

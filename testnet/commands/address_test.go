@@ -113,6 +113,10 @@ func TestAnyDataGoesInAndComesOut(t *testing.T) {
 	run(0, "saved as", "get", folder.Cid().String(), "-o", at("folder"))
 	saved("folder/meta.car", car)
 
+	run(0, image.Cid().String()+"  media/image", "ls", "-r", "token")
+	run(0, "", "get", "--all", "--disk", p.Dir, "-o", at("disk"))
+	saved("disk/token.car", car)
+
 	// Bad arguments do not stop the others.
 	run(3, "accepted "+image.Cid().String(), "pin", "add", "nonsense", folder.Cid().String()+"/nothing", "ipfs://"+root+"/media/image")
 	run(2, "not a CAR file", "pin", "add", write("text.car", []byte("hello")))
