@@ -9,13 +9,23 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/internal/unixfs"
 )
+
+// WrapperLinks reports whether pinfold has made a block to keep some blocks of another DAG, as a part
+// or a remnant. If so, it also returns the links.
+func WrapperLinks(data []byte) (links []*ipld.Link, isWrapper bool) {
+	if links, isPart := parts.LinksOf(data); isPart {
+		return links, true
+	}
+	return remnant.LinksOf(data)
+}
 
 // Identify guesses the CID of a block, whose file tells only its hash. It also returns the links
 // in the block.
 func Identify(hash multihash.Multihash, data []byte) (cid.Cid, []*ipld.Link) {
-	if links, isPart := parts.LinksOf(data); isPart {
+	if links, isWrapper := WrapperLinks(data); isWrapper {
 		return cid.NewCidV1(cid.DagProtobuf, hash), links
 	}
 	if nd, err := merkledag.DecodeProtobuf(data); err == nil && isUnixFS(nd) {

@@ -3,6 +3,7 @@
 package remnant
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -25,11 +26,11 @@ type Wrapper struct {
 }
 
 // Size returns the size of the wrapper's blocks, in bytes.
-func (w Wrapper) Size() (bytes uint64) {
+func (w Wrapper) Size() (size uint64) {
 	for _, b := range w.Blocks {
-		bytes += uint64(len(b.RawData()))
+		size += uint64(len(b.RawData()))
 	}
-	return bytes
+	return size
 }
 
 // Wrap returns the remnant that keeps whole subtrees, and single blocks without what they link to.
@@ -57,6 +58,18 @@ func Wrap(subtrees, single []cid.Cid) (w Wrapper, err error) {
 	}
 	err = w.add(level)
 	return w, err
+}
+
+// LinksOf returns the links of a block, and whether it is one of a remnant's own blocks.
+func LinksOf(data []byte) (links []*ipld.Link, isOwn bool) {
+	if !bytes.HasSuffix(data, []byte(marker)) { // in dag-pb, the data field comes last
+		return nil, false
+	}
+	nd, err := merkledag.DecodeProtobuf(data)
+	if err != nil || string(nd.Data()) != marker {
+		return nil, false
+	}
+	return nd.Links(), true
 }
 
 // add appends a block with the given links, and makes it the root.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/blockdir"
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -109,6 +110,18 @@ func TestRootsAreFoundWithAndWithoutAList(t *testing.T) {
 	if items := scan(t, dir).Items(); len(items) != 1+len(names) {
 		t.Errorf("without the folder's block: items %v, want the folder and each file", items)
 	}
+}
+
+func TestRemnantGivesItsItem(t *testing.T) {
+	dir := t.TempDir()
+	root := importFolder(t, func(nd ipld.Node) error { put(t, dir, nd.Cid(), nd.RawData()); return nil })
+	w, err := remnant.Wrap(nil, []cid.Cid{root})
+	check(t, err)
+	put(t, dir, w.Root, w.Blocks[0].RawData())
+	check(t, os.WriteFile(filepath.Join(dir, blockdir.ListFile), nil, 0o600))
+	check(t, blockdir.AppendLine(dir, blockdir.Line{CID: w.Root, Name: "pinfold:0123456789abcdef my photos"}))
+
+	wantItem(t, scan(t, dir), root, "my photos")
 }
 
 func TestDamagedBlockComesFromAnotherDisk(t *testing.T) {

@@ -30,7 +30,7 @@ type block struct {
 	links  []string
 	size   uint64 // size of the DAG in bytes, as the block declares it
 	isDir  bool
-	isPart bool
+	isPart bool // also for the blocks of a remnant
 }
 
 // Scan reads all blocks once, to find the roots and the parity. It passes the size of each block
@@ -65,7 +65,7 @@ func (d *Disks) scanBlock(hash multihash.Multihash, b *block, progress func(byte
 	}
 
 	c, links := blockdir.Identify(hash, data)
-	_, isPart := parts.LinksOf(data)
+	_, isPart := blockdir.WrapperLinks(data)
 	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
 	for _, l := range links {
 		b.links, b.size = append(b.links, string(l.Cid.Hash())), b.size+l.Size
@@ -106,7 +106,11 @@ func (d *Disks) Items() (items []pinset.Pin) {
 	reached, have := map[string]bool{}, map[string]bool{}
 	for _, p := range listed {
 		hash := string(p.CID.Hash())
-		if b := d.graph.blocks[hash]; have[hash] || b != nil && b.isPart {
+		if b := d.graph.blocks[hash]; b != nil && b.isPart {
+			d.graph.passName(hash, formerNames)
+			continue
+		}
+		if have[hash] {
 			continue
 		}
 		have[hash] = true
@@ -141,6 +145,21 @@ func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 		listed = slices.Concat(listed, archives, slices.SortedFunc(maps.Values(pins), byCID))
 	}
 	return listed, formerNames
+}
+
+// passName gives the name of a part or a remnant to the blocks that it links to, unless they have one.
+// One of them is the root of the item.
+func (g *graph) passName(hash string, names map[string]string) {
+	for _, l := range g.blocks[hash].links {
+		b := g.blocks[l]
+		if b == nil || g.linked[l] || names[l] != "" {
+			continue
+		}
+		names[l] = names[hash]
+		if b.isPart {
+			g.passName(l, names)
+		}
+	}
 }
 
 // roots returns the DAGs that are in no other one, the largest first.
