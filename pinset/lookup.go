@@ -1,6 +1,7 @@
 package pinset
 
 import (
+	"context"
 	"crypto/sha256"
 	"strings"
 
@@ -78,4 +79,28 @@ func (a Address) V1() Address {
 		return Address{}
 	}
 	return Address{Root: V1(a.Root), Path: a.Path}
+}
+
+// FindAddress returns the CID to which an address leads, or a beginning of it, if that is pinned under
+// this address. Otherwise it returns cid.Undef.
+func FindAddress(ctx context.Context, state PinFinder, a Address) (cid.Cid, error) {
+	address := a.Root.String()
+	for name := range strings.SplitSeq(a.Path, "/") {
+		address += "/" + name
+		if name == "" || len(address) > MaxAddress {
+			break
+		}
+
+		for p, err := range state.QueryPins(ctx, PinQuery{Address: address}) {
+			switch {
+			case err != nil:
+				return cid.Undef, err
+			case p.AliasOf().Defined():
+				return p.AliasOf(), nil
+			case !p.IsLookup():
+				return p.CID, nil
+			}
+		}
+	}
+	return cid.Undef, nil
 }
