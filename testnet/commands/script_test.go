@@ -49,7 +49,7 @@ func TestScripts(t *testing.T) {
 			"interrupt": interrupt,
 			"keep":      testnettest.Keep,
 			"until": func(ts *testscript.TestScript, _ bool, args []string) {
-				testnettest.Poll(t, scriptPatience, strings.Join(args, " "), func() error {
+				testnettest.Poll(scriptFailer{t, ts}, scriptPatience, strings.Join(args, " "), func() error {
 					err := ts.Exec("pinfold", args[1:]...)
 					if out := ts.ReadFile("stdout"); !strings.Contains(out, args[0]) {
 						return errors.Join(err, fmt.Errorf("it prints %q and %q", out, ts.ReadFile("stderr")))
@@ -60,6 +60,14 @@ func TestScripts(t *testing.T) {
 		},
 	})
 }
+
+// scriptFailer fails one script. Failing the test around it would hide the results of the others.
+type scriptFailer struct {
+	testing.TB
+	script *testscript.TestScript
+}
+
+func (f scriptFailer) Fatalf(format string, args ...any) { f.script.Fatalf(format, args...) }
 
 // condition adds the condition [all] to scripts. It holds if both tiers of tests run.
 func condition(name string) (bool, error) {
