@@ -71,6 +71,9 @@ type Entry struct {
 	OwnSize  uint64 `cbor:"osiz,omitempty"`  // size of the item in bytes; unlike Size, it stays after unpinning
 	Overlap  uint64 `cbor:"over,omitempty"`  // bytes that the item has in common with Base
 
+	// Parent is the CID of the item of which this one is a remnant, or "".
+	Parent string `cbor:"parent,omitempty"`
+
 	// Estimated is true if the node could not measure Size. Such an item cannot be a base.
 	Estimated bool `cbor:"est,omitempty"`
 

@@ -26,6 +26,8 @@ type version struct {
 	place     uint64
 	v0        bool
 	estimated bool
+	parent    cid.Cid // set for a remnant that the node has pinned
+	wasListed bool
 	base      cid.Cid
 	baseSize  uint64
 	overlap   uint64 // 0 if the item does not count in full
@@ -36,6 +38,7 @@ type versions struct {
 	items   map[cid.Cid]*version
 	byPlace map[uint64][]cid.Cid
 	byBase  map[cid.Cid][]cid.Cid
+	byParent map[cid.Cid][]cid.Cid
 	used    uint64 // sum of the bytes that the items use
 	shared  uint64 // bytes that the sum of all items counts twice
 }
@@ -66,11 +69,14 @@ func (vs *versions) leadsTo(from, to cid.Cid) bool {
 // set records the new ledger entry of an item.
 func (vs *versions) set(k cid.Cid, e ledger.Entry) {
 	old := vs.items[k]
-	if old == nil && e.UsedBytes() < MinVersion {
+	isRelated := e.UsedBytes() > 0 && (e.Parent != "" || e.Base != "")
+	matters := e.UsedBytes() >= MinVersion || isRelated
+	if old == nil && !matters {
 		return
 	}
 	if vs.items == nil {
 		vs.items, vs.byPlace, vs.byBase = map[cid.Cid]*version{}, map[uint64][]cid.Cid{}, map[cid.Cid][]cid.Cid{}
+		vs.byParent = map[cid.Cid][]cid.Cid{}
 	}
 
 	vs.shared -= vs.sharedWith(k)
@@ -79,10 +85,16 @@ func (vs *versions) set(k cid.Cid, e ledger.Entry) {
 		vs.used -= old.used
 		unlist(vs.byPlace, old.place, k)
 		unlist(vs.byBase, old.base, k)
+		unlist(vs.byParent, old.parent, k)
 	}
-	if e.UsedBytes() >= MinVersion {
+	if matters {
 		v := &version{used: e.UsedBytes(), since: e.Since, v0: e.V0}
-		if e.Placed == ledger.WholeDAG && e.Size > 0 && e.State == pinset.StatusPinned && e.Place != 0 {
+		isWhole := e.Placed == ledger.WholeDAG && e.Size > 0 && e.State == pinset.StatusPinned
+		if isWhole && e.Parent != "" {
+			v.parent, _ = cid.Decode(e.Parent) // the tracker has written it
+			v.wasListed, v.estimated = e.FirstSeen > 0, e.Estimated
+			vs.byParent[v.parent] = append(vs.byParent[v.parent], k)
+		} else if isWhole && e.Place != 0 && v.used >= MinVersion {
 			v.size, v.place, v.estimated = e.Size, e.Place, e.Estimated
 			vs.byPlace[v.place] = append(vs.byPlace[v.place], k)
 		}
@@ -120,10 +132,14 @@ func (a *Usage) BaseFor(k cid.Cid, place uint64) (base cid.Cid, size uint64) {
 	return base, size
 }
 
-// LacksBase reports whether an item is a version without a base.
+// LacksBase reports whether an item has versions or remnants, but no base.
 func (a *Usage) LacksBase(k cid.Cid) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	v := a.versions.items[k]
-	return v != nil && len(a.versions.byPlace[v.place]) > 1 && !a.versions.hasBase(v)
+	if v == nil || a.versions.hasBase(v) {
+		return false
+	}
+	hasRemnants := len(a.versions.byParent[k]) > 0 || len(a.versions.byParent[v.parent]) > 1
+	return hasRemnants || len(a.versions.byPlace[v.place]) > 1
 }
