@@ -3,6 +3,7 @@ package tracker
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -74,7 +75,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 
 	for calm, again := time.Duration(0), false; ; calm, again = 2*calm+time.Second, true {
 		if len(from) > 0 {
-			err := x.copy(ctx, from)
+			err := x.copyFrom(ctx, from)
 			if err == nil {
 				return x.pinStored(ctx)
 			}
@@ -85,6 +86,10 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 				t.setLost(r, pinset.KindOf(err) == pinset.KindNotFound)
 			}
 			t.cfg.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", g.cid, "err", err)
+		}
+
+		if x.pastHoles { // the members have just been asked, and the node needs time to tell a hole
+			calm = max(calm, searchTimeout)
 		}
 
 		var err error
@@ -101,7 +106,32 @@ func (x *transfer) isRepair() bool { return x.g.incomplete.extent > nothing && x
 
 func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
 	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base, Missing: x.opts.Missing}
-	return x.t.deps.Connector.CopySources(ctx, x.entry.PinnedCID(x.g.cid), opts, x.holders())
+	from, needed = x.t.deps.Connector.CopySources(ctx, x.entry.PinnedCID(x.g.cid), opts, x.holders())
+	if len(from) == 0 && ctx.Err() == nil {
+		x.t.setAnswered(x.r)
+	}
+	return from, needed
+}
+
+// copyFrom copies the missing blocks from the given members. This peer stands for a gateway, if a
+// pin names one.
+func (x *transfer) copyFrom(ctx context.Context, from []peer.ID) error {
+	namesGateway := func(p pinset.Pin) bool { return p.Gateway != "" && p.Shard == 0 }
+	asksGateway := slices.Contains(from, x.t.cfg.Self) && slices.ContainsFunc(x.g.pins, namesGateway)
+	x.t.setAtGateway(x.r, asksGateway && len(from) == 1)
+	err := x.copy(ctx, from)
+	x.t.setAtGateway(x.r, false)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+
+	// A gateway that lacks the data is named through opts.Missing. Until then, it may have been the
+	// turn of another member to ask it.
+	if !asksGateway {
+		x.t.setAnswered(x.r)
+	}
+	x.t.setIdle(x.r)
+	return err
 }
 
 // byNode lets the node fetch and pin the item. If members should send the data instead, it stops
@@ -161,6 +191,7 @@ func (x *transfer) watch(ctx context.Context) []peer.ID {
 		from, needed := x.sources(ctx)
 		if needed && !x.pastHoles && x.mayHaveHoles() {
 			x.pastHoles = true
+			x.t.setIdle(x.r)
 			return from
 		}
 		if !needed || len(from) > 0 && x.isSlow() {
@@ -227,10 +258,11 @@ func (x *transfer) beginStep() pinset.PinOptions {
 
 	opts.Received = func(bytes uint64) {
 		x.mu.Lock()
+		isNew := received+bytes > x.received
 		x.received = received + bytes
 		x.mu.Unlock()
-		if bytes > 0 {
-			x.t.setLost(x.r, false)
+		if isNew {
+			x.t.noteNewData(x.r)
 		}
 		x.opts.Received(received + bytes)
 	}
@@ -239,7 +271,7 @@ func (x *transfer) beginStep() pinset.PinOptions {
 		x.noteStep(p, before+p.Bytes)
 		p.Bytes += before
 		if x.g.space.Cluster != "" && p.Bytes > x.entry.Partial { // the other cluster reports only its progress
-			x.t.setLost(x.r, false)
+			x.t.noteNewData(x.r)
 		}
 		x.opts.Progress(p)
 	}

@@ -103,7 +103,9 @@ func (t *Tracker) Stats() Stats {
 	s.Missing, s.Garbage = t.missingCount, t.unpinned
 	s.Queued, s.Postponed = t.queue.Ready(), t.queue.Later()
 	s.Searching = t.queue.Runs(queue.Searching)
-	s.Fetching = t.queue.Runs(queue.Starting) + t.queue.Runs(queue.Downloading) + s.Searching
+	for _, c := range []queue.Class{queue.Starting, queue.Downloading, queue.Searching, queue.Asking, queue.Idle} {
+		s.Fetching += t.queue.Runs(c)
+	}
 	t.mu.Unlock()
 	totals := t.usage.Totals()
 	for status, n := range totals.Items {
@@ -216,7 +218,8 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 		l.Status, l.Since, l.Progress, l.Error = pinset.StatusPinning, r.began, r.progress, ""
 		l.Rate = r.speed.perSecond(time.Now())
 		isSearching := r.slot.Class == queue.Searching && time.Since(r.lastProgress) > stallTimeout
-		if isSearching || r.lost {
+		standsStill := !r.idleSince.IsZero() && time.Since(r.idleSince) > nextBlockTime
+		if isSearching || standsStill || r.lost {
 			l.Status, l.Error = pinset.StatusWaiting, cmp.Or(r.missing, errStalled.Error())
 		}
 		if r.lost && e.State == pinset.StatusWaiting {

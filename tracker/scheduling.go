@@ -65,6 +65,10 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	var due time.Time
 	var done bool
 	j.Lane, due, done = nextStep(o)
+	if j.Lane.IsSearch() && j.Unasked {
+		j.Lane = queue.Unasked
+	}
+	j.Leads = o.assigned.rank == 0 && e.Attempts == 0
 	switch {
 	case j.Changed:
 		j.Changed = false

@@ -76,22 +76,25 @@ func (t *Tracker) watchReports(ctx context.Context) error {
 		changed := t.withChangedReports(cids)
 		pause = min(max(reportPause, 100*time.Since(began)), 30*reportPause)
 
-		for _, k := range changed {
-			if t.isReported(ctx, k) {
+		for k, lacking := range changed {
+			if reported, holders := t.isReported(ctx, k); reported {
 				t.wakeSearches(k)
+			} else if lacking < holders {
+				t.forgetReports(k)
 			}
 		}
 	}
 	return ctx.Err()
 }
 
-// withChangedReports returns the items that another number of members lacks than at the last call.
-// Only these are worth reading from the pinset, and a false report causes only one attempt.
-func (t *Tracker) withChangedReports(cids []cid.Cid) (changed []cid.Cid) {
+// withChangedReports returns the items that another number of members lacks than at the last call,
+// with that number. Only these are worth reading from the pinset, and a false report causes only one attempt.
+func (t *Tracker) withChangedReports(cids []cid.Cid) map[cid.Cid]int {
 	if len(cids) == 0 {
 		return nil
 	}
 	counts := t.deps.Coverage.Lacking(cids)
+	changed := map[cid.Cid]int{}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,27 +102,42 @@ func (t *Tracker) withChangedReports(cids []cid.Cid) (changed []cid.Cid) {
 		lacking := uint8(1 + counts[i]%math.MaxUint8)
 		if j := t.queue.Find(k); j != nil && j.Lacking != lacking {
 			j.Lacking = lacking
-			changed = append(changed, k)
+			changed[k] = counts[i]
 		}
 	}
 	return changed
 }
 
-// isReported reports whether another member that is online reports a copy of an item.
-func (t *Tracker) isReported(ctx context.Context, k cid.Cid) bool {
+// forgetReports makes withChangedReports return an item again. A holder that has not heard of the
+// pin yet can report a copy next, without ever having reported that it lacks one.
+func (t *Tracker) forgetReports(k cid.Cid) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if j := t.queue.Find(k); j != nil {
+		j.Lacking = 0
+	}
+}
+
+// isReported reports whether another member that is online reports a copy of an item. If not, it
+// also returns the number of holders that are online.
+func (t *Tracker) isReported(ctx context.Context, k cid.Cid) (reported bool, holders int) {
 	pins, err := t.deps.State.PinsOf(ctx, k)
 	if err != nil {
-		return false // the next search finds the copy
+		return false, 0 // the next search finds the copy
 	}
 
 	away, _, _ := t.deps.Absence.Away()
 	for _, id := range holdersOf(t.deps.Views.View(), pins) {
+		if away[id] {
+			continue
+		}
+		holders++
 		isCovered := func(p pinset.Pin) bool { return t.deps.Coverage.Covered(ctx, p, id) }
-		if id != t.cfg.Self && !away[id] && slices.ContainsFunc(pins, isCovered) {
-			return true
+		if id != t.cfg.Self && slices.ContainsFunc(pins, isCovered) {
+			return true, 0
 		}
 	}
-	return false
+	return false, holders
 }
 
 // memberReturned retries the items that have had a copy, because the member that is back could

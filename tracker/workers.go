@@ -36,9 +36,12 @@ type run struct {
 	progress     pinset.Progress
 	speed        speed
 	stallTimer   *time.Timer
-	missing      string // why another pinfold cluster, which serves as the IPFS node, has too few copies; "" if unknown
-	lost         bool   // nobody has sent the missing blocks when asked, and no new block has arrived since
-	confirmed    bool   // the node has confirmed the pin, and the worker is counting its blocks
+	missing      string    // why another pinfold cluster, which serves as the IPFS node, has too few copies; "" if unknown
+	lost         bool      // nobody has sent the missing blocks when asked, and no new block has arrived since
+	idleSince    time.Time // when the fetch was found to stand still; zero while new data arrives
+	unanswered   bool      // no data has arrived, and the members or a gateway have yet to say whether they have it
+	atGateway    bool      // the fetch waits for the first data from a gateway
+	confirmed    bool      // the node has confirmed the pin, and the worker is counting its blocks
 	unpinning    bool
 	cutShort     bool // the fetch was cancelled before its search, because no slot was free for that
 	withoutPins  bool // the pinset has no pins of the item anymore, so the item will be unpinned
@@ -192,7 +195,8 @@ func (t *Tracker) startFetch(r *run, cancel context.CancelCauseFunc, temporary b
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.cancel, r.temporary, r.lastProgress, r.progress, r.missing = cancel, temporary, time.Now(), pinset.Progress{}, ""
-	r.speed = speed{}
+	r.speed, r.idleSince = speed{}, time.Time{}
+	r.unanswered, r.atGateway, r.cutShort = true, false, false
 	r.stallTimer = time.AfterFunc(t.patience(r), func() { t.checkProgress(r) })
 	r.cancelUnwanted()
 }
@@ -214,6 +218,7 @@ func (t *Tracker) endFetch(r *run, ok bool) {
 	} else {
 		r.slot.Job.LatePinDeadline = time.Now().Add(latePinWindow).UnixMilli()
 	}
+	r.slot.Job.Unasked = r.cutShort && r.unanswered
 	r.stallTimer.Stop()
 	r.cancel = nil
 }
@@ -221,7 +226,7 @@ func (t *Tracker) endFetch(r *run, ok bool) {
 func (t *Tracker) setMissing(r *run, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r.missing = reason
+	r.missing, r.unanswered = reason, false
 }
 
 // setLost records whether a fetch or a repair waits for blocks that nobody has sent. Its progress cannot show
@@ -276,8 +281,11 @@ func (t *Tracker) checkProgress(r *run) {
 		return
 	}
 	if !t.queue.Stalled(r.slot) {
-		r.cutShort = r.slot.Class == queue.Starting
-		r.cancel(errStalled)
+		if t.awaitsAnswer(r) {
+			r.stallTimer.Reset(stallTimeout / 4)
+		} else {
+			r.cancelStalled()
+		}
 		return
 	}
 	if r.askPerBlock && r.progress.Blocks <= 1 { // space is short, and data that nobody has must not keep it from other items
@@ -291,8 +299,8 @@ func (t *Tracker) checkProgress(r *run) {
 func (t *Tracker) progress(r *run, p pinset.Progress) {
 	t.mu.Lock()
 	if p.Blocks > r.progress.Blocks || p.Bytes > r.progress.Bytes {
-		r.progress, r.lastProgress = p, time.Now()
-		t.queue.Progressed(r.slot)
+		r.progress, r.unanswered = p, false
+		t.noteActive(r)
 	}
 
 	cancel := r.cancel
@@ -314,8 +322,7 @@ func (t *Tracker) recordCopyProgress(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r.cancel != nil {
-		r.lastProgress = time.Now()
-		t.queue.Progressed(r.slot)
+		t.noteActive(r)
 	}
 }
 

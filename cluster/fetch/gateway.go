@@ -219,10 +219,19 @@ func (g *gatewayCopy) fetch(ctx context.Context, l pinset.Link) error {
 	// A CAR file would also contain the blocks that the node has from an earlier version.
 	below := g.opts.Mode != pinset.Direct && !g.opts.OnlyNew && !g.opts.Base.CID.Defined()
 	to := &subtree{copier: g.copier, ctx: ctx, below: below, awaited: map[string]pinset.Link{string(l.CID.Hash()): l}}
-	began := time.Now()
+
+	// The wait for other requests is no fault of the gateway, and no stall.
 	endGrace := sync.OnceFunc(g.keepActive())
+	defer endGrace()
+	endTurn, err := g.ft.gateways.client.AwaitTurn(ctx, g.url)
+	if err != nil {
+		return err
+	}
+	defer endTurn()
+
+	began := time.Now()
 	grace := time.AfterFunc(gatewayGrace, endGrace)
-	err := g.ft.gateways.client.Fetch(ctx, g.url, l.CID, below, to)
+	err = g.ft.gateways.client.Fetch(ctx, g.url, l.CID, below, to)
 	grace.Stop()
 	endGrace()
 

@@ -2,6 +2,7 @@ package fetch_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"io"
 	"math/rand/v2"
@@ -237,4 +238,35 @@ func TestIsolatedClusterRefusesGateways(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "isolated") {
 		t.Errorf("got %v, want a refusal", err)
 	}
+}
+
+// The tracker ends a copy that is not active, and the gateway would then rest for ten minutes.
+func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+		g.change = func(_ *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer)) {
+			_ = wait.Sleep(r.Context(), 3*time.Second) // the client may hang up
+			return sends(honest)
+		}
+		p.UseTransport(g)
+
+		var copies sync.WaitGroup
+		defer copies.Wait()
+		for _, leaf := range g.blocks[1:] {
+			p.MustPin(pinset.Pin{CID: leaf.Cid(), Mode: pinset.Direct, Gateway: gatewayURL})
+			copies.Go(func() {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				stall := time.AfterFunc(2*time.Second, cancel)
+				defer stall.Stop()
+
+				opts := pinset.CopyOptions{Active: func() { stall.Reset(2 * time.Second) }}
+				opts.Mode = pinset.Direct
+				from, _ := p.CopySources(ctx, leaf.Cid(), opts.PinOptions, nil)
+				if err := p.Copy(ctx, leaf.Cid(), from, opts); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	})
 }

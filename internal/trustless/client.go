@@ -83,20 +83,28 @@ func checkRedirect(next *http.Request, via []*http.Request) error {
 	return nil
 }
 
+// AwaitTurn waits until fewer than Requests callers use the gateway's host. The caller of Fetch
+// must have a turn, and must call end afterwards.
+func (c *Client) AwaitTurn(ctx context.Context, gateway *url.URL) (end func(), err error) {
+	h := c.hostOf(gateway)
+	select {
+	case h.slots <- struct{}{}:
+		return func() { <-h.slots }, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (c *Client) hostOf(gateway *url.URL) *host {
+	v, _ := c.hosts.LoadOrStore(gateway.Host, &host{slots: make(chan struct{}, Requests)})
+	return v.(*host)
+}
+
 // Fetch passes the block k to the receiver. If below is true, it asks for the blocks below k in the
 // same request, and passes on those that arrive. The error is nil if the receiver has got k, and
 // has returned no error. Otherwise it names the gateway, unless it comes from ctx or the receiver.
 func (c *Client) Fetch(ctx context.Context, gateway *url.URL, k cid.Cid, below bool, to Receiver) error {
-	v, _ := c.hosts.LoadOrStore(gateway.Host, &host{slots: make(chan struct{}, Requests)})
-	h := v.(*host)
-	select {
-	case h.slots <- struct{}{}:
-		defer func() { <-h.slots }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-
-	f := &fetch{client: c, host: h, url: gateway.JoinPath("ipfs", k.String()).String(), root: k, to: to}
+	f := &fetch{client: c, host: c.hostOf(gateway), url: gateway.JoinPath("ipfs", k.String()).String(), root: k, to: to}
 	err := f.run(ctx, below)
 	switch {
 	case f.refusal != nil:

@@ -25,13 +25,14 @@ const (
 	Bulk                   // fetches for pins with low priority
 	Extra                  // fetches of copies beyond the pin's minimum number
 	Recheck                // checks of existing copies, and unpinning
+	Unasked                // fetches that have had to end before the members or a gateway have answered
 	Search                 // first searches for a provider, and searches for data that has had a copy
 	NoProvider             // repeated searches for data that no member has ever had
 	NumLanes
 )
 
 func (l Lane) String() string {
-	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "search", "no provider"}[l]
+	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "not asked yet", "search", "no provider"}[l]
 }
 
 // LaneFor returns the lane for fetching a copy. Extra copies are not required.
@@ -54,7 +55,7 @@ func LaneFor(p pinset.Priority, isNew, required bool) Lane {
 func (l Lane) CanWait() bool { return l != Urgent && l != NewPin && !l.IsSearch() }
 
 // IsSearch reports whether the jobs in the lane wait for a provider.
-func (l Lane) IsSearch() bool { return l == Search || l == NoProvider }
+func (l Lane) IsSearch() bool { return l == Unasked || l == Search || l == NoProvider }
 
 type phase uint8
 
@@ -95,6 +96,8 @@ type Job struct {
 	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the item
 	Changed   bool     // the item has changed since a worker took the job
 	NotFound  bool     // a whole search for the data has failed
+	Unasked   bool     // the last fetch has ended before the members or a gateway have answered
+	Leads     bool     // this peer is the first holder, and has not searched for the data yet
 	Lacking   uint8    // 1 + the number of members that lacked the item when their reports were last read, or 0
 	Cached    any      // data about the item that its next worker can use; nil for most jobs, to save memory
 
@@ -203,7 +206,13 @@ func (q *Queue) Schedule(j *Job, now, due time.Time) {
 		heap.Push(&q.later, j)
 		return
 	}
-	j.phase, j.place = ready, q.ownerOf(j).lanes[j.Lane].PushBack(j)
+
+	// Each holder begins with other searches, so that soon one of them has searched for every item.
+	lane := &q.ownerOf(j).lanes[j.Lane]
+	j.phase, j.place = ready, lane.PushBack(j)
+	if j.Lane == Search && j.Leads {
+		lane.MoveToFront(j.place)
+	}
 }
 
 // Take marks a job as busy, so that it does not start. The caller must then pass it to

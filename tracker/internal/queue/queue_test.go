@@ -226,7 +226,7 @@ func TestFinishedDownloadFreesItsSlot(t *testing.T) {
 
 // Only the allowed lanes get slots.
 func TestAllowedLanes(t *testing.T) {
-	for gate, want := range map[Allowed]int{NoFetches: 1, NoBulk: 5, AllFetches: int(NumLanes)} {
+	for gate, want := range map[Allowed]int{NoFetches: 1, NoBulk: 6, AllFetches: int(NumLanes)} {
 		q := New(Limits{Downloading: 100, Searching: 100, Checking: 100})
 		for l := range NumLanes {
 			q.add("", l, 1)
@@ -261,5 +261,16 @@ func TestWaitingJobsStartWhenThereIsSpace(t *testing.T) {
 		if q.Ready() != step.ready || q.ReadyIn(Extra) != step.extra {
 			t.Errorf("%d bytes are free, %d jobs are ready, want %d", step.free, q.Ready(), step.ready)
 		}
+	}
+}
+
+func TestFirstHolderSearchesFirst(t *testing.T) {
+	q := New(Limits{Searching: 1})
+	q.add("", Search, 10)
+	j := q.GetOrAdd(testCID(100))
+	j.Lane, j.Leads = Search, true
+	q.Schedule(j, start, time.Time{})
+	if s := q.Start(AllFetches); s.Job != j {
+		t.Errorf("the search for %s comes first", s.Job.CID)
 	}
 }

@@ -9,6 +9,8 @@ const (
 	Starting    Class = iota // fetches that have not received any data yet
 	Downloading              // fetches that receive data
 	Searching                // fetches that receive no data, and continue to search for a provider
+	Asking                   // fetches that have no data yet, and wait for the answer of members or a gateway
+	Idle                     // fetches that have a part of their data, and look for the rest
 	Finishing                // successful fetches whose data is being written to disk and checked
 	Checking                 // checks of items, and removal of pins
 	classes
@@ -17,13 +19,17 @@ const (
 // Limits is the maximum number of running jobs of each class.
 type Limits struct {
 	Downloading int // fetches that receive data, or have just started
-	Searching   int
+	Searching   int // also the limit of the class Asking
 	Checking    int
 }
 
 // finishing is the number of Finishing slots for each download slot. A slow disk can
 // write the data of many fetches together.
 const finishing = 32
+
+// idle is the number of Idle slots for each download slot. An attempt to get past holes takes
+// about half a minute.
+const idle = 4
 
 // maxRepeats is how many jobs from the lane NoProvider run at a time, however many wait.
 const maxRepeats = 2
@@ -64,6 +70,11 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 			if j := q.next(l); j != nil {
 				return q.begin(j, Starting)
 			}
+		}
+	}
+	if q.runs[Asking] < q.limits.Searching {
+		if j := q.next(Unasked); j != nil {
+			return q.begin(j, Asking)
 		}
 	}
 	if q.runs[Searching] < q.limits.Searching {
@@ -131,9 +142,27 @@ func (q *Queue) move(s *Slot, to Class) {
 
 // Progressed records that a fetch has received data.
 func (q *Queue) Progressed(s *Slot) {
-	if s.Class == Starting || s.Class == Searching {
+	if s.Class != Finishing && s.Class != Checking {
 		q.move(s, Downloading)
 	}
+}
+
+// StepAside moves a fetch from its download slot to the class Asking or Idle. It returns false if
+// that class has no free slot. A fetch without a download slot stays where it is.
+func (q *Queue) StepAside(s *Slot, to Class) bool {
+	if s.Class != Starting && s.Class != Downloading {
+		return true
+	}
+
+	limit := q.limits.Searching
+	if to == Idle {
+		limit = idle * q.limits.Downloading
+	}
+	if q.runs[to] >= limit {
+		return false
+	}
+	q.move(s, to)
+	return true
 }
 
 // Fetched records that all data of a fetch has arrived. The next fetch can start while
