@@ -95,7 +95,7 @@ func (s *Server) addList(r *http.Request) (*notice, error) {
 	}
 
 	var file io.Reader = strings.NewReader("")
-	for _, name := range []string{"name", "copies", "addresses", "file"} {
+	for _, name := range []string{"name", "copies", "gateway", "addresses", "file"} {
 		part, err := parts.NextPart()
 		if err != nil || part.FormName() != name {
 			return nil, pinset.Invalid("the form lacks the field %s", name)
@@ -121,7 +121,12 @@ func (s *Server) addList(r *http.Request) (*notice, error) {
 		}
 		lists.Read(file)(yield)
 	}
-	return s.addRecords(r, lists.ByName{Name: r.PostForm.Get("name")}, lists.Options{Replication: r.PostForm.Get("copies")}, both)
+
+	options := lists.Options{Replication: r.PostForm.Get("copies")}
+	if gateway := r.PostForm.Get("gateway"); gateway != "" {
+		options.Gateway = &gateway
+	}
+	return s.addRecords(r, lists.ByName{Name: r.PostForm.Get("name")}, options, both)
 }
 
 // addLinks adds the addresses that the JSON files of a list contain.

@@ -71,7 +71,7 @@ func TestListPage(t *testing.T) {
 
 	var body bytes.Buffer
 	form := multipart.NewWriter(&body)
-	for _, field := range [][2]string{{"name", "art"}, {"copies", ""}, {"addresses", listedCID + "\noops"}, {"file", `["` + listedCID + `"]`}} {
+	for _, field := range [][2]string{{"name", "art"}, {"copies", ""}, {"gateway", ""}, {"addresses", listedCID + "\noops"}, {"file", `["` + listedCID + `"]`}} {
 		_ = form.WriteField(field[0], field[1])
 	}
 	_ = form.Close()
