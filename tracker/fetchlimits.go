@@ -3,8 +3,10 @@ package tracker
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
@@ -58,23 +60,60 @@ func (t *Tracker) makeRoomForImport(ctx context.Context, c *quota.Reservation, e
 	return ok
 }
 
-func (t *Tracker) reserveSpace(r *run, e entry) bool {
-	left, ok := t.usage.Reserve(&r.reservation, e.UsedBytes(), e.Need())
-	r.askPerBlock, r.need, r.allowed = left < reportLag || e.Growth > 0, 0, e.MaxPartial
+// reserveSpace reserves the space for a fetch, and returns false if the item does not fit. measured
+// is the size in the pinset, or 0. What the entry expects beyond that is reserved as data arrives.
+func (t *Tracker) reserveSpace(r *run, e entry, measured uint64) bool {
+	atOnce := e.Need()
+	if e.Growth == 0 {
+		atOnce = min(atOnce, measured)
+	}
+	left, ok := t.usage.Reserve(&r.reservation, e.UsedBytes(), atOnce)
+	if ok && e.Need() > atOnce {
+		ok = t.usage.Declare(&r.reservation, e.Need())
+	}
+
+	r.askPerBlock, r.need, r.allowed = t.isNearQuota(left) || e.Growth > 0, 0, e.MaxPartial
 	r.usedBefore, r.onlyNew = e.UsedBytes(), e.Growth > 0
 	r.copied = false
 	r.askSize = e.Expected == 0 && left < unknownSizeSpace
 	return ok
 }
 
+// spaceAtRefusal returns the space in which an item of the given size has found no room. If only the
+// declared sizes of other fetches are in its way, it gets another turn once these end or stand still.
+func (t *Tracker) spaceAtRefusal(r *run, e entry, size uint64) quota.Space {
+	space := t.usage.Space(&r.reservation, e.UsedBytes())
+	crowded := space
+	crowded.Used += t.usage.Awaited(&r.reservation)
+	if space.Over(size) || !crowded.Over(size) {
+		return space
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.queue.WakeWaiting(queue.Space, 0, time.Now()) // the space was short, even if checkLimits does not see that
+	return crowded
+}
+
+// giveBack turns the blocks of a DAG that has filled the quota, against what it has declared, into
+// garbage. The DAG is fetched again only if there is more space than now.
+func (t *Tracker) giveBack(e *entry, s quota.Space) {
+	e.Garbage = t.cfg.KeepsUnpinned // other nodes collect by themselves when they are nearly full
+	e.Expected = max(e.Expected, s.Lent-min(s.Lent, s.Used)+1)
+}
+
+// isNearQuota reports whether the free bytes of the quota would be too few for fetching without a
+// check of each block, if all running fetches got the data that their DAGs declare.
+func (t *Tracker) isNearQuota(left uint64) bool { return left < reportLag+t.usage.Declared() }
+
 // smallPartial is how many bytes a fetch can receive before they are recorded in the
 // ledger. For all running fetches together, this is less than reportLag.
 const smallPartial = 8 << 20
 
 // maxPartial returns how many bytes a fetch can leave on the IPFS node after a crash.
-func (r *run) maxPartial(e entry) uint64 {
-	if !r.askPerBlock && e.Expected >= smallPartial {
-		return max(e.UsedBytes(), e.Expected)
+func (r *run) maxPartial(e entry, measured uint64) uint64 {
+	if size := min(e.Expected, measured); !r.askPerBlock && size >= smallPartial {
+		return max(e.UsedBytes(), size)
 	}
 	return e.MaxPartial
 }
@@ -84,7 +123,7 @@ func (t *Tracker) limitFetch(ctx context.Context, r *run, g *inspection, opts *p
 		opts.Reserve = func(most uint64) bool { return t.allowBlock(ctx, r, g, most) }
 	}
 	if r.askSize {
-		opts.Announced = func(bytes uint64) bool { return t.sizeAnnounced(ctx, r, g, bytes) }
+		opts.Announced = func(bytes uint64) bool { return t.sizeAnnounced(r, bytes) }
 	}
 }
 
@@ -129,23 +168,19 @@ func (t *Tracker) recordReceived(ctx context.Context, r *run, g *inspection, byt
 	}
 }
 
-// sizeAnnounced reserves disk space after the root block has arrived. bytes is the size
-// of the DAG, or 0 if unknown. It returns false if the fetch must stop.
-func (t *Tracker) sizeAnnounced(ctx context.Context, r *run, g *inspection, bytes uint64) bool {
-	switch {
-	case bytes > 0:
-		r.need = bytes
-		if !t.usage.Extend(&r.reservation, bytes) {
-			return false
-		}
-		if !r.askPerBlock && bytes >= smallPartial && t.recordMaxPartial(ctx, g, bytes) != nil {
-			return false
-		}
-		if !r.askPerBlock && t.usage.Left() < reportLag {
-			t.cancelFetch(r, errNearQuota)
-		}
-	case r.askPerBlock:
-		t.usage.ReserveAll(&r.reservation)
+// sizeAnnounced checks the disk quota after the root block has arrived. bytes is the size
+// that the DAG declares, or 0. It returns false if the fetch must stop.
+func (t *Tracker) sizeAnnounced(r *run, bytes uint64) bool {
+	if bytes == 0 {
+		return true
+	}
+	r.need = bytes
+	if !t.usage.Declare(&r.reservation, bytes) {
+		return false
+	}
+
+	if !r.askPerBlock && t.isNearQuota(t.usage.Left()) {
+		t.cancelFetch(r, errNearQuota)
 	}
 	return true
 }
@@ -174,12 +209,13 @@ func (t *Tracker) receivedBytes(ctx context.Context, r *run, g *inspection, err 
 // overLimit returns an error if a fetch that has received this many bytes must stop
 // because of the disk quota.
 func (t *Tracker) overLimit(r *run, bytes uint64) error {
-	within := bytes <= t.usage.Size(&r.reservation)
+	reserved := t.usage.Size(&r.reservation)
 	left, over := t.usage.Received(&r.reservation, bytes)
+	grows := t.usage.Size(&r.reservation) > reserved
 	switch {
 	case over:
 		return errOverQuota
-	case !within && !r.askPerBlock && left < reportLag: // the DAG is larger than the space reserved for it
+	case grows && !r.askPerBlock && left < reportLag: // the DAG is larger than the space that was reserved for it
 		return errNearQuota
 	}
 	return nil

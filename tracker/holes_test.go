@@ -9,30 +9,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// halfDeadNode gets only the first 100 kB of each DAG in declared.
-type halfDeadNode struct {
-	*ipfsclienttest.Fake
-	declared map[cid.Cid]uint64
-}
-
-func (n halfDeadNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
-	size, ok := n.declared[c]
-	if !ok {
-		return n.Fake.Pin(ctx, c, opts)
-	}
-
-	got := pinset.Progress{Blocks: 5, Bytes: 100_000}
-	if opts.Reserve != nil && !opts.Reserve(got.Bytes) || opts.Announced != nil && !opts.Announced(size) {
-		return pinset.Errorf(pinset.KindRefused, "no space")
-	}
-	opts.Progress(got)
-	<-ctx.Done()
-	return ctx.Err()
-}
 
 // holeyDAG is a node and a connector. Pin stands still after 100 kB, and a copy by the node gets 1 MB.
 // Both end only if the DAG is whole.

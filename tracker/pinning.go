@@ -81,19 +81,19 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		return false, err
 	}
 
-	reserved := t.reserveSpace(r, a.entry)
+	reserved := t.reserveSpace(r, a.entry, g.assigned.size)
 	now := time.Now()
 	decision := t.traffic.Reserve(now, &r.traffic, r.fetchRequest(a.entry, g.assigned))
 	if !reserved || decision.Reason != "" { // since the inspection, other fetches have reserved the space or the traffic
 		if !reserved {
-			a.entry = refuse(now, &facts{cid: g.cid, entry: a.entry}, g.space.Reason(a.entry.Need())).entry
+			a.entry = refuse(now, &facts{cid: g.cid, entry: a.entry}, t.spaceAtRefusal(r, a.entry, a.entry.Need()).Reason(a.entry.Need())).entry
 		} else {
 			a.entry = waitForTraffic(now, g.cid, a.entry, decision)
 		}
 		a.ended = true
 		return false, t.write(ctx, g, a.entry)
 	}
-	if a.entry.MaxPartial = r.maxPartial(a.entry); a.entry.MaxPartial > 0 {
+	if a.entry.MaxPartial = r.maxPartial(a.entry, g.assigned.size); a.entry.MaxPartial > 0 {
 		if err := t.write(ctx, g, a.entry); err != nil {
 			return false, err
 		}
@@ -116,7 +116,16 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	}
 
 	t.failed.Add(1)
-	a.entry = fetchFailed(time.Now(), g.cid, a.entry, failure{err, t.receivedBytes(ctx, r, g, err), r.need, t.usage.Space(&r.reservation, a.entry.UsedBytes()), g.assigned.neverHad()})
+	f := failure{err: err, received: t.receivedBytes(ctx, r, g, err), size: r.need, neverHad: g.assigned.neverHad()}
+	if errors.Is(err, errOverQuota) {
+		f.space = t.spaceAtRefusal(r, a.entry, r.need)
+	}
+
+	isEndless := errors.Is(err, errOverQuota) && f.received > max(a.entry.Expected, r.need)
+	a.entry = fetchFailed(time.Now(), g.cid, a.entry, f)
+	if isEndless && a.entry.Growth == 0 {
+		t.giveBack(&a.entry, f.space)
+	}
 	if errors.Is(err, errOverQuota) && g.space.Cluster != "" && g.incomplete.extent == nothing {
 		t.unpinOversized(ctx, g, a)
 	}

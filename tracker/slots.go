@@ -24,10 +24,16 @@ func (t *Tracker) noteActive(r *run) {
 			r.cancelStalled()
 		}
 	case r.lost || !r.idleSince.IsZero():
-		t.stepAside(r, queue.Idle)
+		t.standStill(r)
 	default:
 		t.queue.Progressed(r.slot)
 	}
+}
+
+// standStill leaves the download slot and the declared space of a fetch to others. t.mu must be held.
+func (t *Tracker) standStill(r *run) {
+	t.usage.StandStill(&r.reservation)
+	t.stepAside(r, queue.Idle)
 }
 
 // stepAside is like Queue.StepAside, and lets the next job take the slot. t.mu must be held.
@@ -71,7 +77,7 @@ func (t *Tracker) setIdle(r *run) {
 	defer t.mu.Unlock()
 	if r.idleSince.IsZero() && r.progress.Blocks > 0 {
 		r.idleSince = time.Now()
-		t.stepAside(r, queue.Idle)
+		t.standStill(r)
 	}
 }
 

@@ -280,6 +280,8 @@ func (t *Tracker) checkProgress(r *run) {
 		r.stallTimer.Reset(left)
 		return
 	}
+
+	t.usage.StandStill(&r.reservation)
 	if !t.queue.Stalled(r.slot) {
 		if t.awaitsAnswer(r) {
 			r.stallTimer.Reset(stallTimeout / 4)
@@ -398,6 +400,7 @@ func (t *Tracker) checkLimits(ctx context.Context) {
 	}
 
 	left := t.usage.Left()
+	left -= min(left, t.usage.Awaited(nil))
 	_, _, belowReserve = t.usage.BelowReserve()
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -17,15 +17,18 @@ type DiskQuota struct {
 	held     uint64 // sum of the sizes of all items in bytes
 	running  uint64 // total size of the items with a reservation, in bytes; a part of their data can still be missing on the disk
 	reserved uint64 // number of bytes that running fetches may still add
+	declared uint64 // sum of the sizes that the DAGs of running fetches declare, in bytes
 	growth   uint64 // by how many bytes items with a reservation have grown since the reservation was made
 	shared   uint64 // bytes that held counts twice, because versions have them in common
 	disk     diskState
+
+	moving map[*Reservation]bool // fetches with a declared size that have not stood still since their last new data
 }
 
 // NewDiskQuota returns a disk quota. The function limit returns the quota in bytes. The
 // reserve is the number of bytes that must stay free on the disk.
 func NewDiskQuota(limit func() uint64, reserve uint64) *DiskQuota {
-	return &DiskQuota{lent: limit, disk: diskState{reserve: reserve}}
+	return &DiskQuota{lent: limit, disk: diskState{reserve: reserve}, moving: map[*Reservation]bool{}}
 }
 
 // Held returns how many bytes are in use. The bytes that running fetches have added or
@@ -97,6 +100,8 @@ type Reservation struct {
 	added     uint64 // how many bytes the item has added since the reservation was made
 	reserved  uint64 // how many bytes the item may still add
 	received  uint64
+	before    uint64 // number of bytes that the item used when the fetch began
+	declared  uint64 // see Declare
 	granted   uint64 // highest total size that Extend has allowed
 	suspended uint64 // total size that was reserved before Suspend, or 0
 	overlap   uint64 // see NoteOverlap
@@ -149,6 +154,8 @@ func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (lef
 	defer q.mu.Unlock()
 	q.running += used - c.held
 	c.held, c.active = used, true
+	c.before = used
+	q.setDeclared(c, 0)
 	left = q.itemLimit(c, lent)
 	if max(total, 1) > left {
 		return left, false
@@ -164,12 +171,84 @@ func (q *DiskQuota) Size(c *Reservation) uint64 {
 	return c.held + c.reserved
 }
 
-// ReserveAll reserves everything that is left of the quota for an item of unknown size.
-func (q *DiskQuota) ReserveAll(c *Reservation) {
+// Anybody can declare any size, and the data may be gone. So a declared size reserves at most
+// aheadFactor times the new bytes of a fetch, plus aheadBytes.
+const (
+	aheadFactor = 16
+	aheadBytes  = 8 << 20
+)
+
+// Declare records the total size that an item's DAG declares, and returns false if that does not
+// fit. Received then reserves the space as the data arrives.
+//
+// The size must also fit beside those that other fetches have declared, unless these stand still.
+// Otherwise all would begin, and the blocks of those that fail would take the place of one that fits.
+func (q *DiskQuota) Declare(c *Reservation, bytes uint64) bool {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.resize(c, q.itemLimit(c, lent))
+	limit := q.itemLimit(c, lent)
+	if bytes > max(excess(limit, q.awaited(c)), c.held+c.reserved) {
+		return false
+	}
+
+	q.setDeclared(c, bytes)
+	return q.reserveDeclared(c, limit)
+}
+
+func (q *DiskQuota) setDeclared(c *Reservation, bytes uint64) {
+	q.declared += bytes - c.declared
+	c.declared = bytes
+	if bytes > 0 {
+		q.moving[c] = true
+	} else {
+		delete(q.moving, c)
+	}
+}
+
+// StandStill records that a fetch gets no new data. Until it does, other fetches may declare the
+// space that it has not reserved.
+func (q *DiskQuota) StandStill(c *Reservation) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.moving, c)
+}
+
+// Awaited returns how many bytes the other fetches that get data have declared, but not reserved yet.
+func (q *DiskQuota) Awaited(c *Reservation) uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.awaited(c)
+}
+
+func (q *DiskQuota) awaited(c *Reservation) (bytes uint64) {
+	for other := range q.moving {
+		if other != c {
+			bytes += excess(other.declared, other.held+other.reserved)
+		}
+	}
+	return bytes
+}
+
+// reserveDeclared reserves as much of the declared size as the new data justifies. It returns false
+// if that exceeds the item's limit. The mutex must be held.
+func (q *DiskQuota) reserveDeclared(c *Reservation, limit uint64) bool {
+	total := min(c.declared, c.before+aheadFactor*excess(c.received, c.before)+aheadBytes)
+	if total <= c.held+c.reserved {
+		return true
+	}
+	if total > limit {
+		return false
+	}
+	q.resize(c, total)
+	return true
+}
+
+// Declared returns the sum of the declared sizes of all running fetches. Only a part of it is reserved.
+func (q *DiskQuota) Declared() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.declared
 }
 
 // Suspend gives back the reserved space, except what Extend has granted. The next call of Extend
@@ -198,11 +277,14 @@ func (q *DiskQuota) Extend(c *Reservation, bytes uint64) bool {
 }
 
 // Received records how many bytes a fetch has stored so far. It returns how many bytes of
-// the quota remain, and whether the item exceeds the quota.
+// the quota remain, and whether the item, or the part of its declared size that is due, exceeds the quota.
 func (q *DiskQuota) Received(c *Reservation, bytes uint64) (left uint64, over bool) {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if c.declared > 0 && bytes > max(c.received, c.before) {
+		q.moving[c] = true
+	}
 	if bytes > c.received {
 		q.disk.received += bytes - c.received
 		c.received = bytes
@@ -211,7 +293,8 @@ func (q *DiskQuota) Received(c *Reservation, bytes uint64) (left uint64, over bo
 		q.resize(c, bytes)
 	}
 	left = q.itemLimit(c, lent)
-	return left - min(left, max(bytes, c.held)), bytes > left
+	fits := bytes <= left && q.reserveDeclared(c, left)
+	return left - min(left, max(bytes, c.held)), !fits
 }
 
 // Release ends a reservation. Other fetches can then use the space that this one did not
@@ -220,6 +303,7 @@ func (q *DiskQuota) Release(c *Reservation) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.resize(c, 0)
+	q.setDeclared(c, 0)
 	q.growth -= c.added
 	q.running -= c.held
 	q.disk.added += c.held - min(c.held, c.stored)

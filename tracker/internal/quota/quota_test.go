@@ -79,9 +79,7 @@ func TestRandomReservations(t *testing.T) {
 			case 1:
 				q.Extend(c, n)
 			case 2, 3:
-				if rng.IntN(4) == 0 {
-					q.ReserveAll(c)
-				}
+				q.Declare(c, n)
 			case 4: // the item has arrived, at least in part
 				if !c.active {
 					continue
@@ -326,5 +324,53 @@ func TestSuspendedReservationIsAvailableToOthers(t *testing.T) {
 	q.Release(&y)
 	if !q.Extend(&x, 20) || q.Left() != 40 {
 		t.Errorf("after the first fetch has continued, %d are left", q.Left())
+	}
+}
+
+func TestDeclaredSizeIsReservedAsDataArrives(t *testing.T) {
+	const mib = 1 << 20
+	q := newQuota(1000*mib, 0)
+	var x, y Reservation
+	q.Reserve(&x, 50*mib, 0) // an earlier attempt has left 50 MiB
+	if q.Declare(&x, 1001*mib) || !q.Declare(&x, 900*mib) {
+		t.Fatal("a declared size must be refused exactly if it does not fit")
+	}
+
+	for _, step := range []struct{ received, size uint64 }{{0, 58}, {50, 58}, {51, 74}, {60, 218}} {
+		if _, over := q.Received(&x, step.received*mib); over || q.Size(&x) != step.size*mib {
+			t.Errorf("after %d MiB: %d MiB used or reserved, want %d; over: %t", step.received, q.Size(&x)/mib, step.size, over)
+		}
+	}
+
+	if _, ok := q.Reserve(&y, 0, 700*mib); !ok {
+		t.Fatal("the declared size keeps space from another item")
+	}
+	if _, over := q.Received(&x, 70*mib); !over {
+		t.Error("the fetch continues although its declared size no longer fits")
+	}
+
+	q.Release(&x)
+	if q.Declared() != 0 {
+		t.Errorf("%d bytes are declared by nobody", q.Declared())
+	}
+}
+
+func TestFetchesThatGetDataDoNotDeclareTheSameSpace(t *testing.T) {
+	const mib = 1 << 20
+	q := newQuota(1000*mib, 0)
+	var x, y Reservation
+	q.Reserve(&x, 0, 0)
+	q.Reserve(&y, 0, 0)
+	if !q.Declare(&x, 600*mib) || q.Declare(&y, 600*mib) {
+		t.Fatal("exactly the first size must fit")
+	}
+
+	q.StandStill(&x)
+	if !q.Declare(&y, 600*mib) {
+		t.Error("a fetch that stands still keeps its declared size from another one")
+	}
+	q.Received(&x, mib)
+	if q.Awaited(&y) == 0 {
+		t.Error("the declared size does not count again after new data")
 	}
 }

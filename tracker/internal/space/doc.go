@@ -18,7 +18,8 @@
 // Two say what a fetch needs. They only decide whether it starts; while it runs, its blocks count.
 // Entry.Need chooses between them:
 //
-//   - Expected is the size of the whole DAG, as far as it is known before the fetch.
+//   - Expected is the size of the whole DAG, as far as it is known before the fetch. Only a size
+//     from the pinset is reserved at once. One that the DAG declares is reserved as data arrives.
 //   - Growth is the least that a version adds to its base. If it is not 0, the fetch counts only
 //     the blocks that the node lacks.
 //
