@@ -140,8 +140,11 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	// Copies come and go while a long list is read. Show the number that the findings show.
-	if isComplete := deficit || !c.IsSet("filter"); isComplete && short > shortListed && result.overview.Short > shortListed {
+	// Copies come and go while a long list is read, and only the overview knows which pins nobody has
+	// ever had. Show the number that the findings show.
+	isComplete := deficit || !c.IsSet("filter")
+	isLong := short > shortListed && result.overview.Short > shortListed
+	if isComplete && (isLong || result.overview.NotFound > 0) {
 		short = result.overview.Short
 		pins = max(pins, short)
 	}
@@ -170,7 +173,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 
 // findsEnoughCopies reports whether the overview knows of no finished pin with too few copies.
 func findsEnoughCopies(o overview.Overview) bool {
-	return o.State == overview.SafetySafe || o.State == overview.SafetyBusy && o.Short == 0
+	return o.State == overview.SafetySafe || o.State == overview.SafetyBusy && o.Short+o.NotFound == 0
 }
 
 // hasNoCopyOnline reports whether a pin has copies, but only on members that do not answer.

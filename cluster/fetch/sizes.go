@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	sizeInterval = 5 * time.Second // time between two commits of sizes
-	sizeLimit    = 65536           // maximum number of sizes that wait to be published
-	sizeBatch    = 500             // maximum number of sizes in one commit
+	sizeInterval = 5 * time.Second  // time between two commits of sizes
+	sizeTurn     = 20 * time.Second // time that each holder has to publish a size before the next one does
+	sizeLimit    = 65536            // maximum number of sizes that wait to be published
+	sizeBatch    = 500              // maximum number of sizes in one commit
 )
 
 // sizes contains the DAG sizes that this peer will publish.
@@ -31,12 +32,13 @@ type foundSize struct {
 }
 
 // PublishSize publishes the size of a DAG that this peer has fetched. The holder with
-// rank n waits n hours, so that usually only the first holder publishes the size.
+// rank n waits n times sizeTurn, so that usually only one holder publishes the size. The wait is
+// short, because only the size shows that a member has ever had the data.
 func (ft *Fetcher) PublishSize(k cid.Cid, bytes uint64, rank int) {
 	s := &ft.sizes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found := foundSize{bytes, ft.members.Now().Add(time.Duration(max(rank, 0)) * time.Hour)}
+	found := foundSize{bytes, ft.members.Now().Add(time.Duration(max(rank, 0)) * sizeTurn)}
 	old, waits := s.waiting[k]
 	if waits && old.due.Before(found.due) {
 		found.due = old.due

@@ -12,7 +12,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The first holder publishes a size at once, the second one an hour later.
+// The first holder publishes a size at once, the second one a little later.
 func TestSizesArePublishedOnce(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
@@ -25,7 +25,7 @@ func TestSizesArePublishedOnce(t *testing.T) {
 			r.Peers[0].PublishSize(clustertest.CID(1), 100, 0)
 			r.Peers[1].PublishSize(clustertest.CID(1), 100, 1)
 		}, time.Minute, 100, 1},
-		{"by the second", func(r *clustertest.Rig) { r.Peers[1].PublishSize(clustertest.CID(1), 100, 1) }, time.Hour + time.Minute, 100, 1},
+		{"by the second", func(r *clustertest.Rig) { r.Peers[1].PublishSize(clustertest.CID(1), 100, 1) }, time.Minute, 100, 1},
 		{"by no rank at all", func(r *clustertest.Rig) { r.Peers[1].PublishSize(clustertest.CID(1), 100, -1) }, time.Minute, 100, 1},
 		{"the greater one", func(r *clustertest.Rig) {
 			r.Peers[0].PublishSize(clustertest.CID(1), 100, 0)

@@ -242,3 +242,26 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 		})
 	}
 }
+
+// Whoever runs the archive must not make the volunteers' computers contact a host.
+func TestVolunteerIgnoresGateways(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		a := newPublishedArchive(t, 1, "1TB", simulateItems(1))
+		p := daemontest.PinNumber(0)
+		p.Gateway = "https://gateway.example"
+		if stored := daemontest.Must(clienttest.Pin(t.Context(), a.Peers[0], p, "")); stored.Gateway == "" {
+			t.Fatal("the archive's pin names no gateway")
+		}
+		time.Sleep(time.Minute) // the holder publishes the size
+
+		v := a.volunteer(a.publish(), "205MB")
+		if share, _ := awaitShare(t, v, 1); share.Items != 1 {
+			t.Fatalf("share: %+v, want the item", share)
+		}
+		for p, err := range v.Pins(t.Context()) {
+			if err != nil || p.Gateway != "" {
+				t.Errorf("the volunteer's pin names the gateway %q: %v", p.Gateway, err)
+			}
+		}
+	})
+}

@@ -97,6 +97,9 @@ func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
 			if o.State != want || o.NotFound != 1 || o.Counts[overview.ItemSafe] > 0 {
 				t.Errorf("the overview says %+v, want %s", o, want)
 			}
+			if short := clustertest.Value(p.ShortItems(t.Context())); short != len(missing)-1 || o.Short != short {
+				t.Errorf("%d items are short, and %d in the overview; want %d", short, o.Short, len(missing)-1)
+			}
 			if hasWarning(t, p) != warns || !clustertest.HasProblem(p, "not-found") {
 				t.Errorf("%s: health says %v", want, clustertest.Problems(p))
 			}

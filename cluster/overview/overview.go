@@ -34,7 +34,7 @@ func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
 
 	t := sv.tally(s, sv.listedItems(ctx, s, fetchesAge))
 	t.Here = sv.itemsHere()
-	t.Short = s.short
+	t.Short = s.short - s.notFound
 	t.Age = sv.notableAge(s)
 	return sv.finishOverview(t), nil
 }
@@ -96,13 +96,13 @@ func (sv *Surveyor) Collection() (Collection, bool) {
 	return Collection{t.Items, t.Counts, s.bytes, t.NotFound}, true
 }
 
-// ShortItems returns the number of items that have too few copies.
+// ShortItems returns the number of items that have too few copies, without those that no member has ever had.
 func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
 	s, err := sv.latestSurvey(ctx)
 	if err != nil {
 		return 0, err
 	}
-	return s.short, nil
+	return s.short - s.notFound, nil
 }
 
 // OverviewOf is like Overview, but only looks at the pins of one owner.
