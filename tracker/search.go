@@ -74,7 +74,7 @@ func (t *Tracker) watchReports(ctx context.Context) error {
 		began := time.Now()
 		cids := t.waitingItems(func(j *queue.Job) bool { return j.Lane.IsSearch() })
 		changed := t.withChangedReports(cids)
-		pause = min(max(reportPause, 100*time.Since(began)), 30*reportPause)
+		pause = max(reportPause, 100*time.Since(began))
 
 		for k, lacking := range changed {
 			if reported, holders := t.isReported(ctx, k); reported {
@@ -83,6 +83,7 @@ func (t *Tracker) watchReports(ctx context.Context) error {
 				t.forgetReports(k)
 			}
 		}
+		pause = min(max(pause, 10*time.Since(began)), 30*reportPause)
 	}
 	return ctx.Err()
 }
@@ -127,7 +128,9 @@ func (t *Tracker) isReported(ctx context.Context, k cid.Cid) (reported bool, hol
 	}
 
 	away, _, _ := t.deps.Absence.Away()
-	for _, id := range holdersOf(t.deps.Views.View(), pins) {
+	all := holdersOf(t.deps.Views.View(), pins)
+	slices.Sort(all)
+	for _, id := range slices.Compact(all) { // several pins can have the same holder
 		if away[id] {
 			continue
 		}
