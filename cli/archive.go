@@ -90,11 +90,14 @@ func shareNote(m pinset.ArchiveShare, h pinset.Holding, now time.Time) string {
 	return strings.Join(notes, "; ")
 }
 
-// statusFiles lists the files of a split pin that have too few copies.
+// statusFiles lists the files of a split pin that have too few copies, or those that a remnant lacks.
 func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 	s, err := running.Status(c.Context, id, false)
 	if err != nil {
 		return err
+	}
+	if s.Remnant != nil {
+		return missingFiles(c, running, s)
 	}
 
 	n, err := forEach(client.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {

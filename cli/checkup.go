@@ -141,6 +141,8 @@ func lackOfCopies(o overview.Overview) string {
 		return ""
 	case o.State == overview.SafetyUnknown:
 		return "it is not known whether its pins are safe"
+	case o.State == overview.SafetyNotFound && o.Partial() > 0:
+		return count(o.NotFound+o.Partial(), "pin") + " not found completely"
 	case o.State == overview.SafetyNotFound:
 		return count(o.NotFound, "pin") + " not found"
 	case awaited(o) != "":
@@ -192,6 +194,8 @@ func (k checkup) verdict(more string) string {
 		return fmt.Sprintf("Some copies wait for %s, which is offline.\nTo see since when: %s", awaited(o), strings.TrimSuffix(more, "health")+"peers")
 	case o.State == overview.SafetyBusy:
 		return "The members are still making copies. You need to do nothing."
+	case o.State == overview.SafetyNotFound && o.Partial() > 0:
+		return fmt.Sprintf("The members have not found all of %s, and keep searching. What exists has its copies.", count(o.NotFound+o.Partial(), "pin"))
 	case o.State == overview.SafetyNotFound:
 		return fmt.Sprintf("The members have not found %s, and keep searching. No other pin lacks copies.", count(o.NotFound, "pin"))
 	case slices.ContainsFunc(k.findings, isWorthMention):

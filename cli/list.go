@@ -34,7 +34,7 @@ func addressListCommand() *cli.Command {
 		}, {
 			Name: "show", Usage: "report the state of each address in a list", ArgsUsage: "NAME",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "filter", Aliases: []string{"state"}, Usage: "only addresses in this `STATE`: saved, not-found, waiting or refused"},
+				&cli.StringFlag{Name: "filter", Aliases: []string{"state"}, Usage: "only addresses in this `STATE`: saved, partly, not-found, waiting, refused"},
 				&cli.BoolFlag{Name: "csv", Usage: "print CSV for a spreadsheet"},
 				&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the addresses"},
 			},
@@ -136,7 +136,11 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 
 	t := newTable(c, "ADDRESS", "STATE", "COPIES", "NAME")
 	n, err := forEach(rows, func(r lists.Row) error {
-		t.Row(oneLine(r.Address), r.State.Words(), fmt.Sprint(r.Copies), oneLine(r.Name))
+		state := r.State.Words()
+		if r.Kept != nil {
+			state += ", " + r.Kept.String()
+		}
+		t.Row(oneLine(r.Address), state, fmt.Sprint(r.Copies), oneLine(r.Name))
 		return nil
 	})
 	if n > 0 {

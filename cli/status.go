@@ -36,7 +36,7 @@ func statusCommand() *cli.Command {
 			allVersionsFlag("with --all, also list older versions that have enough copies"),
 			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
 			stateFilterFlag(),
-			&cli.BoolFlag{Name: "files", Usage: "list the files at risk in a split pin"},
+			&cli.BoolFlag{Name: "files", Usage: "list the files that are missing, or at risk in a split pin"},
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network partition, and conflicts"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
@@ -89,7 +89,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	}
 
 	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter")
-	short, unfinished, unreachable := 0, 0, 0
+	var short, partial, unfinished, unreachable int
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	if c.Bool("all") {
 		filter.Set("newest", newestOnly(c))
@@ -104,11 +104,16 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	pins, err := forEach(list, func(sum pinset.Summary) error {
 		if sum.IsPlaceholder() {
 			unfinished++
+		} else if isPartial(sum) {
+			partial++
 		} else if sum.Short > 0 {
 			short++
 		}
 
 		listed := sum.Short > 0 && short <= shortListed
+		if isPartial(sum) {
+			listed = partial <= shortListed
+		}
 		if sum.Short == 0 && hasNoCopyOnline(sum) {
 			unreachable++
 			listed = unreachable <= shortListed
@@ -149,7 +154,11 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		pins = max(pins, short)
 	}
 
-	mayHaveEnough := findsEnoughCopies(result.overview)
+	if partial > 0 {
+		fmt.Fprintf(out, "pins that were found only in part: %d\n", partial)
+	}
+
+	mayHaveEnough := partial == 0 && findsEnoughCopies(result.overview)
 	switch {
 	case short > 0:
 		total := fmt.Sprintf(" of %d", pins)
@@ -365,6 +374,8 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	line := summaryName(s)
 	switch {
 	case len(s.Pins) == 0 || local:
+	case s.Remnant != nil:
+		line += ": " + describeRemnant(s.Remnant)
 	case s.Short > 0:
 		line += fmt.Sprintf(": %d of %d copies", s.Copies, s.Copies+s.Short)
 		if !s.Since.IsZero() {
@@ -378,6 +389,9 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 		line += ", none online"
 	}
 	fmt.Fprintf(out, "%s\n  %s\n", line, s.CID)
+	if s.Remnant != nil && !local {
+		fmt.Fprintf(out, "  %s are kept; to see what is missing, add --files\n", pinset.FormatSize(s.Remnant.Size))
+	}
 	if s.Reason != "" && !local {
 		fmt.Fprintf(out, "  %s\n", wrap(s.Reason, 2))
 	}
@@ -491,6 +505,9 @@ func copyProgress(s pinset.Summary) string {
 		return a.Layout(s.ArchiveSize()) + "; " + a.Coverage()
 	}
 	out := fmt.Sprintf("%d of %d copies", s.Copies, s.Copies+s.Short)
+	if s.Remnant != nil {
+		out = describeRemnant(s.Remnant)
+	}
 	for _, h := range s.Holdings {
 		if h.Assigned && h.Status != pinset.StatusPinned {
 			out += fmt.Sprintf("; %s: %s", h.Name, cmp.Or(holdingNote(h, time.Now()), holdingStatus(h)))

@@ -32,6 +32,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/remnants"
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/status"
@@ -151,6 +152,7 @@ type Daemon struct {
 	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
 
 	status   *status.Reporter
+	remnants *remnants.Keeper
 	cluster  *cluster.Cluster
 	splitter *split.Splitter
 	folders  *cluster.Folders

@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/cluster/publish"
+	"github.com/pinfold/pinfold/cluster/remnants"
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/cluster/split"
@@ -36,6 +37,7 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode"
 	"github.com/pinfold/pinfold/metrics"
@@ -137,6 +139,9 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get})
 	d.fetcher.SetArchives(d.status)
 	d.reporter.Store(d.status)
+	d.remnants = remnants.New(ms, remnants.Config{
+		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Copies: d.status.ReportedCopies, Block: d.fetcher.Blocks().Get,
+	})
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 		Settings: d.node.Node,
@@ -160,6 +165,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "status", run: d.status.Run, health: d.status.Health},
 		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
 		{name: "split", run: d.splitter.Run, routes: split.Routes(d.splitter), health: d.splitter.Health},
+		{name: "remnants", run: d.remnants.Run, routes: remnants.Routes(d.remnants)},
 		{name: "folders", routes: cluster.FolderRoutes(d.folders)},
 	}
 	return nil
@@ -252,7 +258,9 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		UnneededParts: func(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
 			return d.status.UnneededParts(ctx)
 		},
-		KeepsUnpinned: d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(),
+		PrepareRemnant: func(ctx context.Context, item cid.Cid) (remnant.Found, error) { return d.remnants.Prepare(ctx, item) },
+		AwaitsRemnant:  func(ctx context.Context, item cid.Cid) bool { return d.remnants.Awaits(ctx, item) },
+		KeepsUnpinned:  d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),

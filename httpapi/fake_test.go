@@ -35,6 +35,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/cluster/publish"
+	"github.com/pinfold/pinfold/cluster/remnants"
 	"github.com/pinfold/pinfold/cluster/rules"
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/takeover"
@@ -805,7 +806,7 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeArchives{}),
-		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}),
+		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}), remnants.Routes(fakeRemnants{}),
 		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
 		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
 }
@@ -830,6 +831,12 @@ func (fakeOldPins) UnnamedPins() uint64 { return 0 }
 
 func (fakeOldPins) TakeOver(context.Context, cid.Cid, pinset.TakeOverOptions) (pinset.TakeOver, error) {
 	return pinset.TakeOver{Outcome: pinset.PinAbsent}, nil
+}
+
+type fakeRemnants struct{}
+
+func (fakeRemnants) Missing(context.Context, cid.Cid) iter.Seq2[remnants.MissingFile, error] {
+	return func(yield func(remnants.MissingFile, error) bool) { yield(remnants.MissingFile{Path: "a"}, nil) }
 }
 
 type fakeArchives struct{}

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -61,6 +62,12 @@ type Config struct {
 	// Readable returns those of this peer's copies that it has shown it can read, and with
 	// StatusQueued those that it is still reading. If it is nil, the node's pins are enough.
 	Readable func(context.Context, []pinset.Local) []pinset.Local
+	// PrepareRemnant finds the remnant of what the node has of an item, and stores the remnant's own
+	// blocks. The error is KindNotFound if the item has or needs none. If it is nil, this peer makes none.
+	PrepareRemnant func(context.Context, cid.Cid) (remnant.Found, error)
+	// AwaitsRemnant reports whether nobody has an item that is pinned, or a remnant of it that is pinned.
+	// This peer's largest one does not leave the trash meanwhile. It can be nil.
+	AwaitsRemnant func(context.Context, cid.Cid) bool
 	// DiskError returns pinset.ErrDiskAway while the node's disk is away. It can be nil.
 	DiskError func() error
 

@@ -156,7 +156,7 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 	}
 	if err == nil && copies {
 		x.r.copied = true
-		err = x.copy(attempt, nil)
+		err = x.copyByNode(attempt)
 	} else if err == nil {
 		err = x.t.pinOnNode(attempt, x.g.cid, x.entry, opts)
 	}
@@ -296,6 +296,22 @@ func (x *transfer) copy(ctx context.Context, from []peer.ID) error {
 	opts := pinset.CopyOptions{PinOptions: x.beginStep(), OnlyNew: x.entry.Growth > 0, Active: func() { x.t.recordCopyProgress(x.r) }}
 	opts.Base = x.base
 	return x.t.deps.Connector.Copy(ctx, x.entry.PinnedCID(x.g.cid), from, opts)
+}
+
+// copyByNode lets the node fetch the missing blocks. If the DAG has holes, it ends after longAttempt,
+// because nothing keeps Kubo from collecting the blocks that have arrived.
+func (x *transfer) copyByNode(ctx context.Context) error {
+	if !x.pastHoles && x.t.keptOf(x.g.cid) == 0 {
+		return x.copy(ctx, nil)
+	}
+
+	limited, cancel := context.WithTimeout(ctx, longAttempt)
+	defer cancel()
+	err := x.copy(limited, nil)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		return errLongAttempt
+	}
+	return err
 }
 
 // pinStored pins the item after all its blocks were stored and counted.

@@ -25,7 +25,7 @@ type facts struct {
 	sharedPin       bool      // pinfold made the pin on the node for a cluster that this peer has left
 	heldElsewhere   bool      // a cluster that this peer has left still needs the copy
 	pinnedByOthers  bool      // this peer has no wrapper, but the node has another pin of the CID
-	importing       bool      // the DAG was just imported, and its pin is not in the pinset yet
+	importing       bool      // the DAG was just imported, and its pin is not in the pinset yet; see also judgeRemnant
 	covered         bool      // this peer can remove data that is not assigned to it, because enough other members hold it
 	unconfirmed     bool      // too few of these members have confirmed their copies yet
 	pinned          extent    // largest part of the DAG that a pin in the pinset needs
@@ -40,7 +40,7 @@ type facts struct {
 	periods         periods
 	holders         int  // number of members that have confirmed their copies
 	possibleHolders int  // number of members that should have a copy
-	awaited         bool // the item is a part, and a restored archive may need it
+	awaited         bool // the item is a part or a remnant, and a restored pin may need it
 	ownerLeaves     bool // the person at this computer wants to leave the cluster
 	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
 	collected       bool // the node no longer has the DAG's root block
@@ -438,11 +438,12 @@ type failure struct {
 	received uint64 // number of bytes received
 	size     uint64 // size of the DAG in bytes, as found during the fetch, 0 if unknown
 	space    quota.Space
-	neverHad bool // see assignment.neverHad
+	neverHad bool   // see assignment.neverHad
+	kept     uint64 // size in bytes of the item's remnant, or 0
 }
 
 func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
-	receivedMore := f.received > e.Partial+e.Partial/100 // a source that only drips does not keep the pauses short
+	receivedMore := f.received > e.Partial+(e.Partial+f.kept)/100 // a source that only drips does not keep the pauses short
 	e.Partial, e.MaxPartial = max(e.Partial, f.received), 0
 	var limited *trafficError
 	switch {
@@ -469,7 +470,7 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		}
 		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
 		return e
-	case errors.Is(f.err, errNotSearched): // this does not count as an attempt
+	case errors.Is(f.err, errNotSearched), errors.Is(f.err, errLongAttempt): // this does not count as an attempt
 		e.SetState(pinset.StatusWaiting, now)
 		e.Retry, e.Error = now.UnixMilli(), clip(pinset.Message(f.err))
 		return e

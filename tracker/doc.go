@@ -19,6 +19,7 @@
 //     which nobody relies on, goes earlier when its space is needed (freshtrash.go).
 //   - It unpins a copy only if package deletion allows it (deletionfacts.go). A copy whose pin went
 //     missing without a removal stays (unlisted.go).
+//   - It pins what exists of data with holes, as a remnant (remnants.go).
 //   - When space is short, it gives up extra copies for those that a pin needs (room.go).
 //   - It never exceeds the disk quota. The quota is checked before and during each fetch.
 //   - It reports a pin as pinned only after the node has confirmed it.

@@ -79,6 +79,10 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 	g.now, g.periods = time.Now(), t.periods()
 	g.periods.needsSpace = r.givingWay || r.givingUp != nil && r.givingUp.isValid(g)
 	g.awaited = t.isAwaited(ctx, g.entry, g.pins)
+	if err := t.judgeRemnant(ctx, r, g); err != nil {
+		return err
+	}
+
 	g.space, g.traffic = t.usage.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
 	if g.assigned.spare && !g.fetched {

@@ -77,6 +77,9 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		a.ended = true
 		return false, t.write(ctx, g, a.entry)
 	}
+	if a.verb == actFetch && !t.claimFamily(r, familyOf(g.cid, a.entry)) {
+		awaitFamily(time.Now(), a)
+	}
 	if err := t.write(ctx, g, a.entry); err != nil || a.verb != actFetch {
 		return false, err
 	}
@@ -116,7 +119,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	}
 
 	t.failed.Add(1)
-	f := failure{err: err, received: t.receivedBytes(ctx, r, g, err), size: r.need, neverHad: g.assigned.neverHad()}
+	f := failure{err: err, received: t.receivedBytes(ctx, r, g, err), size: r.need, neverHad: g.assigned.neverHad(), kept: t.keptOf(g.cid)}
 	if errors.Is(err, errOverQuota) {
 		f.space = t.spaceAtRefusal(r, a.entry, r.need)
 	}
@@ -131,6 +134,9 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	}
 
 	a.ended = true
+	if errors.Is(err, errStalled) && a.mode == pinset.Recursive {
+		return false, t.keepWhatExists(ctx, r, g, a)
+	}
 	return false, t.write(ctx, g, a.entry)
 }
 

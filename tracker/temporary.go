@@ -74,7 +74,8 @@ func (o outcome) standsIn() bool {
 // isHidden reports whether the status leaves out a ledger entry.
 func (t *Tracker) isHidden(k cid.Cid, e entry) bool {
 	if !e.InTrash() {
-		return !e.Exists() || e.IsUnlisted()
+		isNewRemnant := e.Parent != "" && e.FirstSeen == 0
+		return !e.Exists() || e.IsUnlisted() || isNewRemnant
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

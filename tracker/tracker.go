@@ -58,9 +58,10 @@ type Tracker struct {
 	queue          *queue.Queue
 	cachedSince    time.Time // when the first item was added to the empty cache; zero while the cache is empty
 	runs           map[cid.Cid]*run
-	importing      map[cid.Cid]int // maps a CID to the number of its imports whose pin is not in the pinset yet
-	unpinned       uint64          // size in bytes of uploads that were not pinned, and that are not in the ledger yet
-	returned       []peer.ID       // members that are back online, and that askReturned has not asked yet
+	families       map[cid.Cid]bool // see claimFamily
+	importing      map[cid.Cid]int  // maps a CID to the number of its imports whose pin is not in the pinset yet
+	unpinned       uint64           // size in bytes of uploads that were not pinned, and that are not in the ledger yet
+	returned       []peer.ID        // members that are back online, and that askReturned has not asked yet
 	evaluated      evaluated
 	swept          bool
 	missingCount   int    // number of items that this peer reports as missing
@@ -103,6 +104,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
 		rescanned: make(chan struct{}, 1), returnedNow: make(chan struct{}, 1),
 		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
+		families: map[cid.Cid]bool{},
 	}
 
 	marked, err := led.MarkedDownload(ctx)

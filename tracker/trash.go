@@ -43,6 +43,7 @@ func (t *Tracker) notePins(e *entry, view *allocation.View, pins []pinset.Pin) {
 
 	now, up := time.Now().UnixMilli(), t.uptime.now().Milliseconds()
 	e.Place = placeOf(pins)
+	noteParent(e, pins)
 	if e.FirstSeen == 0 {
 		e.FirstSeen, e.FirstSeenUp = now, up
 		e.Part = pins[0].IsPart()
@@ -103,7 +104,7 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 		}
 	}
 
-	for _, c := range cids {
+	for _, c := range t.withRemnants(cids) {
 		var found entry
 		_, err := t.edit(ctx, pinset.V1(c), func(e *entry, pins []pinset.Pin) {
 			found = entry{}
@@ -213,8 +214,12 @@ func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error
 		return pinset.Trashed{}, err
 	}
 
+	if kept := t.Remnants(c); e.Held() == nothing && len(kept) > 0 {
+		return t.InTrash(ctx, kept[0].CID)
+	}
+
 	if e.State == pinset.StatusPinned && !e.Accepted {
-		pins, err := t.deps.State.PinsOf(ctx, c)
+		pins, err := t.deps.State.PinsOf(ctx, familyOf(c, e)) // the pin of a remnant goes a moment after that of its parent
 		if e.Unlisted || len(pins) > 0 && !e.InTrash() {
 			return pinset.Trashed{Until: pinset.NotInTrash}, err
 		}

@@ -31,7 +31,10 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 		t.usage.NoteOverlap(g.reservation, t.measureOverlap(ctx, g.cid, e, e.Size))
 		return
 	case max(g.assigned.extent, g.assigned.temporary) == wholeDAG && e.Placed == nothing && g.incomplete.extent == nothing:
-		_, g.baseSize = t.usage.BaseFor(g.cid, e.Place)
+		_, g.baseSize = t.usage.RemnantFor(g.cid, familyOf(g.cid, *e))
+		if g.baseSize == 0 {
+			_, g.baseSize = t.usage.BaseFor(g.cid, e.Place)
+		}
 	}
 	t.usage.NoteOverlap(g.reservation, 0)
 }
@@ -39,15 +42,21 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 // measureOverlap chooses the base of an item whose blocks are all on the node, and records it in
 // the entry. It returns the bytes that the two have in common.
 func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *entry, size uint64) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, measureTime)
+	defer cancel()
 	base, baseSize := t.baseFor(k, pinset.Place(e.Place))
-	if baseSize == 0 || size < space.MinVersion {
-		t.additions.take(k, base)
+	found, known := t.additions.take(k, base)
+
+	kept, keptSize := t.usage.RemnantFor(k, familyOf(k, *e))
+	switch {
+	case keptSize > 0 && t.usage.Space(new(quota.Reservation), 0).Cluster == "":
+		return t.measureShared(ctx, k, e, size, kept, keptSize)
+	case e.Parent != "":
+		return t.measureShared(ctx, k, e, size, base, baseSize)
+	case baseSize == 0 || size < space.MinVersion:
 		return 0
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, measureTime)
-	defer cancel()
-	found, known := t.additions.take(k, base)
 	if !known {
 		var err error
 		if found.bytes, err = dagwalk.Added(ctx, e.PinnedCID(k), base, t.deps.Node.LocalLinks); err != nil {
@@ -68,21 +77,25 @@ func (t *Tracker) renewBase(ctx context.Context, it item) error {
 	if found == it.Entry {
 		return nil
 	}
+	return t.storeBase(ctx, it.CID, found)
+}
 
+// storeBase copies the base of the given entry to an item's entry in the ledger.
+func (t *Tracker) storeBase(ctx context.Context, k cid.Cid, found entry) error {
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	j, err := t.takeJob(wait, it.CID)
+	j, err := t.takeJob(wait, k)
 	if err != nil {
 		return ctx.Err() // a worker is busy with the item, so leave it to the next sweep
 	}
 	defer t.requeue(j)
 
-	old, err := t.ledger.Get(ctx, it.CID)
+	old, err := t.ledger.Get(ctx, k)
 	if err != nil || old.Placed < wholeDAG {
 		return err
 	}
 
-	c := change{CID: it.CID, Old: old, New: old.WithBaseOf(found)}
+	c := change{CID: k, Old: old, New: old.WithBaseOf(found)}
 	return t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
 }
 

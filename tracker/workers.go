@@ -46,6 +46,8 @@ type run struct {
 	cutShort     bool // the fetch was cancelled before its search, because no slot was free for that
 	withoutPins  bool // the pinset has no pins of the item anymore, so the item will be unpinned
 
+	family cid.Cid // see claimFamily; undefined until the worker fetches
+
 	// Package quota locks the following fields itself.
 	reservation quota.Reservation
 	traffic     quota.TrafficReservation
@@ -157,6 +159,7 @@ func (t *Tracker) finish(r *run, out outcome, err error) {
 	defer t.mu.Unlock()
 
 	delete(t.runs, r.cid())
+	delete(t.families, r.family)
 	t.queue.Free(r.slot)
 	j := r.slot.Job
 	switch {

@@ -104,7 +104,7 @@ func allRemoved(last *history.Removed) answer {
 
 func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	a := answer{State: o.State}
-	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.NotFound
+	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.NotFound - o.Partial()
 	switch {
 	case o.Reading:
 		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "clock", "Reading the archive", "Reading"
@@ -124,12 +124,17 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
 	case o.State == overview.SafetyBusy:
 		a.Icon, a.Title = "circle-arrow-down", items(unsafe, "is", "are")+" being copied"
-		if safe := o.Counts[overview.ItemSafe]; safe > 0 && o.NotFound == 0 {
+		if safe := o.Counts[overview.ItemSafe]; safe > 0 && o.NotFound+o.Partial() == 0 {
 			a.Text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
 		}
 		if o.Left > 0 {
 			a.Text += "About " + left(o.Left) + "."
 		}
+	case o.State == overview.SafetyNotFound && o.Partial() > 0:
+		incomplete := o.NotFound + o.Partial()
+		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(incomplete, "was", "were")+" not found completely"
+		a.Text = "What exists has its copies. The members keep searching for the rest."
+		a.Actions = []action{{"Show " + these(incomplete), "/web/items?state=partial,failed"}}
 	case o.State == overview.SafetyNotFound:
 		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(o.NotFound, "was", "were")+" not found"
 		a.Text = "No member has ever had the data. The members keep searching. No other item lacks copies."

@@ -135,6 +135,11 @@ func (d *itemData) addMembers(it *overview.Item, members []memberBar, now time.T
 			d.Members = append(d.Members, row)
 			continue
 		}
+		if slices.Contains(it.Keepers, m.Peer.ID) {
+			row.Text = "Has " + it.Remnant.Kept.String()
+			d.Members = append(d.Members, row)
+			continue
+		}
 
 		for _, c := range it.Missing {
 			if c.Peer == m.Peer.ID {

@@ -61,7 +61,7 @@ type removedRow struct {
 
 // The filters "here" and "removed" are no states of items, and exist only on this page.
 var filters = []filter{{Text: "All"}, {Text: "Safe", URL: "safe"}, {Text: "Short of copies", URL: "short"}, {Text: "Fetching", URL: "fetching"},
-	{Text: "Waiting", URL: "waiting"}, {Text: "No copy online", URL: "lost,failed"}, {Text: "On this computer", URL: "here"}, {Text: "Removed", URL: "removed"}}
+	{Text: "Waiting", URL: "waiting"}, {Text: "Partial", URL: "partial"}, {Text: "No copy online", URL: "lost,failed"}, {Text: "On this computer", URL: "here"}, {Text: "Removed", URL: "removed"}}
 
 func (s *Server) items(r *http.Request, v *view) (string, error) {
 	v.Title = "Items"
@@ -190,7 +190,7 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 		if f.URL == "removed" && n == 0 { // the page reads the removed items only if it needs them
 			f.Count = ""
 		}
-		if f.URL != "waiting" || n > 0 || f.Current {
+		if isRare := f.URL == "waiting" || f.URL == "partial"; !isRare || n > 0 || f.Current {
 			f.URL = d.link("state", f.URL)
 			d.Filters = append(d.Filters, f)
 		}

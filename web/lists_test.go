@@ -52,7 +52,7 @@ func TestListPage(t *testing.T) {
 		}
 	}
 	expect("/web/lists?open=art&state=not-found", "9 of 10 saved, 1 not found", `max="10" value="9"`, "Sunrise", "Show not found")
-	expect("/web/lists/report?list=art", listedCID+",Sunrise,not-found,0,0\n")
+	expect("/web/lists/report?list=art", listedCID+",Sunrise,not-found,0,0,\n")
 
 	post := func(kind, body string) (status int, answer string) {
 		r, _ := http.NewRequest("POST", v.base+v.prefix+"/web/lists", strings.NewReader(body))

@@ -56,6 +56,17 @@ type itemReason struct{ Icon, Class, Text string }
 // whyUnsafe returns a text and an icon that explain why an item is not safe. It returns
 // nil if the item is safe.
 func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReason {
+	if it.State == overview.ItemPartial {
+		return &itemReason{"clock", "busy", "Partial: " + it.Remnant.Kept.String() + ". The members keep searching for the rest."}
+	}
+	r := whyCopiesLack(it, members, now)
+	if r != nil && it.Remnant != nil {
+		r.Text = "Partial: " + it.Remnant.Kept.String() + ". " + r.Text
+	}
+	return r
+}
+
+func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemReason {
 	if it.State == overview.ItemSafe || len(it.Missing) == 0 {
 		return nil
 	}
@@ -179,6 +190,10 @@ type copiesBar struct {
 const maxBoxes = 5
 
 func newCopiesBar(it *overview.Item) copiesBar {
+	if r := it.Remnant; r != nil {
+		return newCopiesBar(&overview.Item{State: it.State, Copies: r.Copies, Want: r.Copies + r.Short, Missing: it.Missing})
+	}
+
 	b := copiesBar{Text: fmt.Sprintf("%d of %d", it.Copies, it.Want), State: it.State}
 	switch { // show "2 of 3" only if copies are missing, because an item can have more copies than it needs
 	case it.IsCoded() && it.Copies < it.Want:

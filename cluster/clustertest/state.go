@@ -177,6 +177,13 @@ func (s *State) SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pi
 
 func (s *State) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
+		s.Mu.Lock()
+		_, hasOwner := slices.BinarySearch(s.owners, path.Base(pinset.Key(ipfsclienttest.CID(0), q.Owner)))
+		s.Mu.Unlock()
+		if q.Owned && !hasOwner { // like the real state, which has an index
+			return
+		}
+
 		pins := s.Pins
 		if q.Sized {
 			pins = s.SizedPins

@@ -10,6 +10,7 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/trustless"
@@ -60,6 +61,7 @@ func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ft, root := c.ft, c.root
 	c.sources, c.changed.L = newSources(from), &c.mu
+	c.nearLimit = semaphore.NewWeighted(nodeWorkers)
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
@@ -148,7 +150,7 @@ type copier struct {
 	lastBlock   time.Time // when the latest block came
 	lastSilence time.Time // when a request last found that no block had come for holeTime
 
-	nearLimit   sync.RWMutex // locked by a worker that lets the node fetch a block into the last free space
+	nearLimit   *semaphore.Weighted // a worker takes all of it while the node fetches a block into the last free space
 	startImport sync.Once
 	importer    *importer
 }

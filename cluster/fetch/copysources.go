@@ -324,13 +324,17 @@ func readBlock(r *bufio.Reader) (data []byte, found bool, err error) {
 func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, h hole) error {
 	l := h.Link
 	most := uint64(pinset.MaxSentBlock)
-	c.nearLimit.RLock()
+	if err := c.nearLimit.Acquire(ctx, 1); err != nil {
+		return err
+	}
 	if c.meter.Reserve(most) == nil {
-		defer c.nearLimit.RUnlock()
+		defer c.nearLimit.Release(1)
 	} else {
-		c.nearLimit.RUnlock()
-		c.nearLimit.Lock()
-		defer c.nearLimit.Unlock()
+		c.nearLimit.Release(1)
+		if err := c.nearLimit.Acquire(ctx, nodeWorkers); err != nil {
+			return err
+		}
+		defer c.nearLimit.Release(nodeWorkers)
 		if c.opts.OnlyNew { // a version can be smaller than a block; other copies do not trust the sizes in links
 			most = min(cmp.Or(l.Size, pinset.MaxBlock), pinset.MaxBlock)
 		}

@@ -110,10 +110,14 @@ func (o Tally) Summary() string {
 // WriteCSV writes a report that spreadsheets and Read understand.
 func WriteCSV(w io.Writer, rows iter.Seq2[Row, error]) error {
 	out := csv.NewWriter(w)
-	_ = out.Write([]string{"address", "name", "state", "copies", "bytes"}) // this only fills a buffer
+	_ = out.Write([]string{"address", "name", "state", "copies", "bytes", "kept"}) // this only fills a buffer
 	for r, err := range rows {
+		kept := ""
+		if r.Kept != nil {
+			kept = r.Kept.String()
+		}
 		if err == nil {
-			err = out.Write([]string{r.Address, asText(r.Name), string(r.State), fmt.Sprint(r.Copies), fmt.Sprint(r.Bytes)})
+			err = out.Write([]string{r.Address, asText(r.Name), string(r.State), fmt.Sprint(r.Copies), fmt.Sprint(r.Bytes), kept})
 		}
 		if err != nil {
 			return err

@@ -29,13 +29,14 @@ type State string
 
 const (
 	Saved    State = "saved"     // it has its minimum of copies
+	Partly   State = "partly"    // only a part of it was found, and that part has its minimum of copies
 	NotFound State = "not-found" // no member has it, and they have searched in vain
 	Waiting  State = "waiting"   // it lacks copies for any other reason
 	Refused  State = "refused"   // it lacks copies, because members have no space for it
 )
 
 // States returns all states, in the order in which people see them.
-func States() []State { return []State{Saved, NotFound, Waiting, Refused} }
+func States() []State { return []State{Saved, Partly, NotFound, Waiting, Refused} }
 
 // ByName names a list.
 type ByName struct {
@@ -102,7 +103,7 @@ type List struct {
 // ShowQuery contains the parameters of Show.
 type ShowQuery struct {
 	ByName
-	State string `query:"state"` // only addresses in this state: saved, not-found, waiting or refused
+	State string `query:"state"` // only addresses in this state: saved, partly, not-found, waiting or refused
 }
 
 // Row is one line of the report about a list.
@@ -113,6 +114,9 @@ type Row struct {
 	State   State  `json:"state"`
 	Copies  int    `json:"copies"`
 	Bytes   uint64 `json:"bytes"` // size, or 0 if it is not known
+
+	// Kept is set if no member has all of the data, but some is kept. Copies and Bytes are then about that.
+	Kept *pinset.Kept `json:"kept,omitempty"`
 }
 
 // RemoveQuery contains the parameters of Remove.

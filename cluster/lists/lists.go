@@ -119,6 +119,8 @@ func stateOf(s overview.Standing) State {
 	switch {
 	case s.State == overview.ItemSafe:
 		return Saved
+	case s.State == overview.ItemPartial:
+		return Partly
 	case s.State == overview.ItemFailed:
 		return NotFound
 	case s.Refused:
@@ -212,6 +214,9 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 				state = Waiting
 			}
 			row := Row{Address: addressOf(p), CID: p.CID.String(), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
+			if r := s.Remnant; r != nil {
+				row.Kept, row.Copies, row.Bytes = &r.Kept, r.Copies, r.Size
+			}
 			if (err != nil || isWanted(state)) && !yield(row, err) {
 				return
 			}

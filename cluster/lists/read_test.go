@@ -107,7 +107,7 @@ func TestReportHasNoFormulas(t *testing.T) {
 	err := lists.WriteCSV(&out, func(yield func(lists.Row, error) bool) {
 		yield(lists.Row{Address: cidA, Name: "=1+1", State: lists.Saved, Copies: 2}, nil)
 	})
-	if want := "address,name,state,copies,bytes\n" + cidA + ",'=1+1,saved,2,0\n"; err != nil || out.String() != want {
+	if want := "address,name,state,copies,bytes,kept\n" + cidA + ",'=1+1,saved,2,0,\n"; err != nil || out.String() != want {
 		t.Errorf("got %q, %v", &out, err)
 	}
 }

@@ -9,9 +9,13 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// areParts reports whether a CID is pinned only as a part of split pins. Such a CID is no item.
+// areParts reports whether a CID is pinned only as a part of split pins, a remnant or a way. Such a CID is no item.
 func areParts(pins []pinset.Pin) bool {
-	return !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return !p.IsPart() })
+	return !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return !isPart(p) })
+}
+
+func isPart(p pinset.Pin) bool {
+	return p.IsPart() || p.HasParent()
 }
 
 // newArchiveItem is newItem for a split pin. Its holders are the members that have some of it.
@@ -134,6 +138,9 @@ func (it *Item) toFetch(m MissingCopy) uint64 {
 // lacking returns the total size of the copies that the item lacks.
 func (it *Item) lacking() (bytes uint64) {
 	a := it.Archive
+	if it.Remnant != nil && it.Remnant.Short > 0 {
+		return it.Remnant.Size * uint64(it.Remnant.Short)
+	}
 	if a == nil {
 		return it.Size * uint64(it.Want-it.Copies)
 	}

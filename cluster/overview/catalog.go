@@ -123,7 +123,7 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.IsPart() {
+		if isPart(p) {
 			continue
 		}
 		r := sv.newRow(&p)
@@ -143,7 +143,7 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 		if err != nil {
 			return nil, err
 		}
-		if pins = slices.DeleteFunc(slices.Clone(pins), pinset.Pin.IsPart); len(pins) == 0 {
+		if pins = slices.DeleteFunc(slices.Clone(pins), isPart); len(pins) == 0 {
 			continue
 		}
 

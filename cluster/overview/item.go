@@ -188,6 +188,7 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 	} else {
 		out = it.wholeItem(now, all[pinset.V1(it.CID)])
 	}
+	out = it.withRemnants(out, now, all)
 	out.Pin = firstItem(it.Pins)
 	out.MembersNeeded = max(0, it.Want.Min)
 	if out.IsCoded() {
@@ -207,8 +208,11 @@ func firstItem(pins []pinset.Pin) pinset.Pin {
 // furtherRows returns how many rows the CID has in the list of items, besides the first.
 func (it *incomplete) furtherRows() int { return max(0, rowsOf(it.Pins, nil)-1) }
 
-// isShort reports whether the item has too few copies, although it was added completely.
-func (it *incomplete) isShort() bool { return it.Short > 0 && !it.IsPlaceholder() }
+// isShort reports whether the item has too few copies, although it was added completely. A partial
+// item has all the copies that it can have.
+func (it *incomplete) isShort() bool {
+	return it.Short > 0 && !it.IsPlaceholder() && it.state != ItemPartial
+}
 
 func (it *incomplete) wholeItem(now circumstances, fetches map[peer.ID]pinset.Local) Item {
 	s := it.Summary
@@ -291,7 +295,7 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 	if it.Short > 0 {
 		fetches := sv.currentFetches(ctx, fetchesAge)
 		now.busy = fetches.busy()
-		if it.Archive != nil {
+		if it.Archive != nil || it.Remnant != nil {
 			ofParts = fetches
 		}
 	}
@@ -328,5 +332,5 @@ func (sv *Surveyor) withCircumstances(ctx context.Context, s pinset.Summary, off
 	if s.Copies == 0 {
 		it.absentHolders = sv.absentHolders(ctx, s, size)
 	}
-	return it, nil
+	return it, sv.inspectRemnants(ctx, it, offline)
 }

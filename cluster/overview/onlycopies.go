@@ -37,6 +37,9 @@ func isOnlyOn(it Item, ids []peer.ID) bool {
 	if it.Archive != nil {
 		return isArchiveOnlyOn(it, ids)
 	}
+	if len(it.Keepers) > 0 {
+		return areAmong(it.Keepers, ids)
+	}
 	if len(it.Holders) > 0 {
 		return areAmong(it.Holders, ids)
 	}

@@ -214,7 +214,7 @@ func (t *tally) add(it Item) {
 	if isFetching && it.Missing[0].Cause != CauseUnfinished {
 		t.Fetching = append(t.Fetching, it)
 	}
-	if it.State != ItemSafe {
+	if it.State != ItemSafe && it.State != ItemPartial {
 		t.addObstacles(it)
 	}
 }
@@ -301,7 +301,7 @@ func (t *tally) finish(isolated bool) {
 		t.State = SafetyShort
 	case t.Counts[ItemFetching]+t.Counts[ItemWaiting] > 0:
 		t.State = SafetyBusy
-	case t.NotFound > 0:
+	case t.NotFound+t.Partial() > 0:
 		t.State = SafetyNotFound
 	default:
 		t.State = SafetySafe

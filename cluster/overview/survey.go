@@ -51,11 +51,12 @@ const maxIncomplete = 1 << 13
 type incomplete struct {
 	pinset.Summary
 	size          uint64
-	state         ItemState // at the time of the survey
-	isNotFound    bool      // see Item.IsNotFound; at the time of the survey
-	isOlder       bool      // whether the CID is safe, and only an older version; it then counts as no item
-	spares        int       // number of members that make temporary copies of the item
-	absentHolders []peer.ID // members that have the item, but have been offline for so long that their copies no longer count
+	state         ItemState     // at the time of the survey
+	isNotFound    bool          // see Item.IsNotFound; at the time of the survey
+	isOlder       bool          // whether the CID is safe, and only an older version; it then counts as no item
+	spares        int           // number of members that make temporary copies of the item
+	absentHolders []peer.ID     // members that have the item, but have been offline for so long that their copies no longer count
+	remnants      []*incomplete // only if nobody has the item
 }
 
 // basis is the state of the cluster when a survey was made.
@@ -402,6 +403,8 @@ type scan struct {
 	except  map[peer.ID]bool // members whose copies only inspect can count
 	now     circumstances
 	holders []copies.Holder // reused for each item
+
+	parents map[cid.Cid]bool // see hasRemnants
 
 	listsAll bool // whether survey.listed may grow beyond maxIncomplete
 }

@@ -162,6 +162,7 @@ type Tracker interface {
 type Status interface {
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
+	RemnantsOf(ctx context.Context, pins []pinset.Pin) ([]pinset.Summary, error)
 	ExplainCopies(s *pinset.Summary, offline []peer.ID)
 	FetchReports(ctx context.Context)
 }

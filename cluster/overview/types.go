@@ -19,7 +19,7 @@ const (
 	SafetyLost     Safety = "lost"      // at least one item has no copy online
 	SafetyShort    Safety = "short"     // copies are missing, and a person must do something about it
 	SafetyBusy     Safety = "busy"      // copies are missing, and the members are making them
-	SafetyNotFound Safety = "not_found" // some items were never found, and all others have their copies
+	SafetyNotFound Safety = "not_found" // some items were never found, or only in part, and all others have their copies
 	SafetySafe     Safety = "safe"      // every item has all its copies
 )
 
@@ -28,6 +28,7 @@ type ItemState string
 
 const (
 	ItemSafe     ItemState = "safe"     // the CID has at least its minimum number of copies
+	ItemPartial  ItemState = "partial"  // only a part of the data was ever found, and that part has its minimum number of copies
 	ItemFetching ItemState = "fetching" // a member is fetching a missing copy
 	ItemWaiting  ItemState = "waiting"  // a member will fetch a missing copy later, and nobody has to do anything
 	ItemShort    ItemState = "short"    // copies are missing, and a person must do something about it
@@ -43,9 +44,9 @@ func ParseItemState(name string) (ItemState, error) {
 	return ItemState(name), nil
 }
 
-// ItemStates returns all values of ItemState.
+// ItemStates returns all values of ItemState, the best first.
 func ItemStates() []ItemState {
-	return []ItemState{ItemSafe, ItemFetching, ItemWaiting, ItemShort, ItemFailed, ItemLost}
+	return []ItemState{ItemSafe, ItemPartial, ItemFetching, ItemWaiting, ItemShort, ItemFailed, ItemLost}
 }
 
 // Cause is the reason why a copy is missing.
@@ -89,6 +90,11 @@ type Item struct {
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
 
 	Archive *pinset.Archive `json:"archive,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
+
+	// Remnant is what the members keep if nobody has all of the item. Unless a member once had it, State,
+	// Size and Missing are then about the remnant.
+	Remnant *pinset.Remnant `json:"remnant,omitempty"`
+	Keepers []peer.ID       `json:"keepers,omitempty"` // members that have the remnant
 
 	Versions int  `json:"versions,omitempty"` // only in lists: number of versions, if this is the newest of several
 	Older    bool `json:"older,omitempty"`    // only in lists: whether the item has a newer version
@@ -149,7 +155,7 @@ type Overview struct {
 // ItemQuery selects and sorts items.
 type ItemQuery struct {
 	Search string      `query:"search"`                                  // words that the name contains, regardless of upper and lower case; or a CID, or at least its first eight characters
-	States []ItemState `query:"state"`                                   // only items in one of these states, separated by commas: safe, fetching, waiting, short, failed, lost
+	States []ItemState `query:"state"`                                   // only items in one of these states, separated by commas: safe, partial, fetching, waiting, short, failed, lost
 	Here   bool        `query:"here"`                                    // only items that this computer has
 	Peer   peer.ID     `query:"peer"`                                    // peer ID of a member; only items with a missing copy that this member should have
 	Holder peer.ID     `query:"holder"`                                  // peer ID of a member; only items that this member has
@@ -210,6 +216,9 @@ type SpaceNeed struct {
 
 // Lost returns how many items have had a copy, and have none online now.
 func (o *Overview) Lost() int { return o.Counts[ItemLost] + o.Counts[ItemFailed] - o.NotFound }
+
+// Partial returns how many items were found only in part, and have the copies of that part.
+func (o *Overview) Partial() int { return o.Counts[ItemPartial] }
 
 // NeedHere returns how many more bytes the responding peer should lend, or 0 if that would not help.
 func (o *Overview) NeedHere() uint64 {

@@ -61,6 +61,9 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 	}
 
 	it := &incomplete{Summary: a.Summary(p.CID, holdings), size: p.Size}
+	if it.Copies == 0 && sv.hasRemnants(ctx, s, p.CID) {
+		return nil
+	}
 	if it.Short > 0 && len(s.offline) > 0 {
 		it.spares = sv.spares(it.Summary, it.size, s.offline)
 	}

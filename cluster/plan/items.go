@@ -62,6 +62,10 @@ func (n *counter) addDerived(p pinset.Pin) {
 		n.archiveOf(p.Owner).addPart(p, n.move(allocation.ItemOf(p, 0)))
 		return
 	}
+	if p.HasParent() { // it takes space, but is no item
+		n.move(allocation.ItemOf(p, 0))
+		return
+	}
 	key := extraKey{p.Owner, allocation.PlaceOf(p)}
 	n.extra[key] = append(n.extra[key], p)
 }

@@ -22,7 +22,8 @@ const archiveInterval = 250 * time.Millisecond
 
 // withParts adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
 // copies from the time before it was split count, too. Each member that has or should have parts
-// gets a Holding for its share, which is pinned once the member has the whole share.
+// gets a Holding for its share, which is pinned once the member has the whole share. For other pins,
+// withParts adds the remnant.
 func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	for _, p := range s.Pins {
 		if !p.Split {
@@ -38,7 +39,7 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 	}
 
 	if s.Archive == nil {
-		return s, nil
+		return rp.withRemnant(ctx, s)
 	}
 	for _, h := range s.Holdings {
 		if h.Status == pinset.StatusPinned && h.Mode == pinset.Recursive {

@@ -54,7 +54,9 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 	if n.c.isShortOfSpace() {
 		n.c.shortAt = time.Now()
 	}
+	kept := n.c.keptBlocks()
 	err := n.Fake.Unpin(ctx, k, mode)
+	n.c.checkRemnants(kept)
 	if f := w.files[k]; err == nil && held && f != nil {
 		w.noteLocked("%s deletes %s", n.c, f.name)
 		f.gaveWay = f.gaveWay || notPinned != nil && time.Since(n.c.shortAt) < time.Minute // several copies give way at once

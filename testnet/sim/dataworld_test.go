@@ -52,6 +52,7 @@ type world struct {
 	files     map[cid.Cid]*file
 	order     []*file // whole files, archives and parts
 	added     []*file // the same without the parts; only the test itself uses it
+	holey     []*holeyItem
 	story     []string
 }
 

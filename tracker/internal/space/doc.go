@@ -11,7 +11,7 @@
 //     the new blocks, at most 1/15 above the declared size. If the node could not measure the DAG,
 //     Size is an estimate, and Estimated is true.
 //   - Partial is data on the node that no pin holds: what failed fetches have left, or a copy that was
-//     unpinned and that the node has not deleted yet.
+//     unpinned and that the node has not deleted yet. A remnant takes it over by pinning that data.
 //   - MaxPartial is the most that the running fetch can have stored. It is written before the data,
 //     so that it counts after a crash.
 //

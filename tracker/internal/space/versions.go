@@ -35,12 +35,12 @@ type version struct {
 
 // versions is an index of the ledger. The mutex of Usage guards it.
 type versions struct {
-	items   map[cid.Cid]*version
-	byPlace map[uint64][]cid.Cid
-	byBase  map[cid.Cid][]cid.Cid
+	items    map[cid.Cid]*version
+	byPlace  map[uint64][]cid.Cid
+	byBase   map[cid.Cid][]cid.Cid
 	byParent map[cid.Cid][]cid.Cid
-	used    uint64 // sum of the bytes that the items use
-	shared  uint64 // bytes that the sum of all items counts twice
+	used     uint64 // sum of the bytes that the items use
+	shared   uint64 // bytes that the sum of all items counts twice
 }
 
 func (vs *versions) hasBase(v *version) bool {

@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/cluster/remnants"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// describeRemnant returns a text such as "partial, 298 of 300 files, 3 copies".
+func describeRemnant(r *pinset.Remnant) string {
+	copies := count(r.Copies, "copy")
+	if r.Short > 0 {
+		copies = fmt.Sprintf("%d of %d copies", r.Copies, r.Copies+r.Short)
+	}
+	return fmt.Sprintf("partial, %s, %s", r.Kept, copies)
+}
+
+// isPartial reports whether no member has ever had all of a pin, and what exists has its copies.
+func isPartial(s pinset.Summary) bool {
+	if s.Remnant == nil || s.Remnant.Short > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return p.Size > 0 })
+}
+
+// missingFiles lists the files that the remnant of a pin lacks.
+func missingFiles(c *cli.Context, running *client.Client, s pinset.Summary) error {
+	_, err := forEach(client.Stream(c.Context, running, remnants.ListMissing, api.ByCID{CID: s.CID}), func(f remnants.MissingFile) error {
+		state := "missing"
+		if f.HasSome {
+			state = "partial"
+		}
+		return printResult(c, f, fmt.Sprintf("%-8s  %s", state, strings.TrimSuffix(summaryName(s)+"/"+oneLine(f.Path), "/")))
+	})
+	return err
+}

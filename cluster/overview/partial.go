@@ -1,0 +1,108 @@
+package overview
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// An item that no member has ever had completely takes the state of its worst remnant. If that is
+// safe, the item is partial, which is no alarm.
+
+// inspectRemnants fills in it.remnants.
+func (sv *Surveyor) inspectRemnants(ctx context.Context, it *incomplete, offline map[peer.ID]time.Time) error {
+	if it.Remnant == nil {
+		return nil
+	}
+	all, err := sv.status.RemnantsOf(ctx, it.Pins)
+	if err != nil {
+		return err
+	}
+
+	for _, s := range all {
+		s.Remnant = nil
+		kept, err := sv.withCircumstances(ctx, s, offline)
+		if err != nil {
+			return err
+		}
+		it.remnants = append(it.remnants, kept)
+	}
+	return nil
+}
+
+// withRemnants adds an item's remnants to its own state.
+func (it *incomplete) withRemnants(out Item, now circumstances, all memberFetches) Item {
+	out.Remnant = it.Remnant
+	var worst Item
+	for _, r := range it.remnants {
+		kept := r.item(now, all)
+		if r.CID.String() == it.Remnant.CID {
+			out.Keepers = kept.Holders
+		}
+		if slices.Index(ItemStates(), kept.State) > slices.Index(ItemStates(), worst.State) {
+			worst = kept
+		}
+	}
+
+	wasWhole := it.size > 0
+	isRefused := out.State == ItemShort && out.Missing[0].Cause == CauseFull
+	if len(it.remnants) == 0 || wasWhole || isRefused && worst.State == ItemSafe {
+		return out
+	}
+
+	out.State, out.Size, out.Missing = worst.State, max(it.Remnant.Size, 1), worst.Missing
+	if worst.State == ItemSafe {
+		out.State = ItemPartial
+	}
+	return out
+}
+
+// hasRemnants reports whether the pinset may have a remnant of a CID. Only the first call of a scan reads it.
+func (sv *Surveyor) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool {
+	if s.parents == nil {
+		s.parents = map[cid.Cid]bool{}
+		for p, err := range sv.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
+			if err != nil {
+				s.parents = nil
+				return true
+			}
+			if p.IsRemnant() {
+				s.parents[p.ParentCID()] = true
+			}
+		}
+	}
+	return s.parents[pinset.V1(k)]
+}
+
+// checkPartial counts the partial items. What exists of them has its copies, so this is no warning.
+func checkPartial(s *survey) []health.Finding {
+	if s == nil {
+		return nil
+	}
+	n := s.others.sum.Counts[ItemPartial]
+	for _, it := range s.listed {
+		if it.state == ItemPartial {
+			n++
+		}
+	}
+
+	if n == 0 {
+		return nil
+	}
+	title := "1 pin was found only in part"
+	if n > 1 {
+		title = fmt.Sprintf("%d pins were found only in part", n)
+	}
+	return []health.Finding{{
+		Code: "partial", Severity: health.Info, Title: title,
+		Detail: "what exists has its copies; the members keep searching for the rest",
+		Todo:   pinset.Advise("to see which: %s", pinset.DoStatusFilterShort),
+	}}
+}

@@ -1,0 +1,356 @@
+// Package remnants keeps the pins of remnants in step with their parents; see pinset.Pin.IsRemnant.
+//
+// The tracker pins a remnant on the IPFS node when an attempt ends with holes. For each item with
+// remnants, every peer then follows the same rules:
+//
+//   - If nobody has the whole item, this peer joins all that it has into one remnant, and pins that if
+//     it is new. A peer that may not write asks a writer to do so.
+//   - If a remnant has its copies and contains every block of another one, the other one goes.
+//   - If the item has its copies, its remnants go.
+//   - If a parent is gone, its remnants and ways go. Otherwise they get its options.
+//
+// Remnants only grow, so no leader is needed. The copies of guests justify no removal. A remnant whose
+// pin was removed by mistake is in the trash, and the first rule pins it again.
+package remnants
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/remnant"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker"
+)
+
+// Config contains the parts of the program that a Keeper uses.
+type Config struct {
+	State   State
+	Feed    Feed
+	Tracker Tracker
+	Node    Node
+	// Copies counts the copies of a CID from the status reports; see package status.
+	Copies func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
+	// Block reads a block from this peer's IPFS node or from a member; see package fetch.
+	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
+}
+
+// State is the replicated state.
+type State interface {
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+}
+
+// Feed reports changes of the replicated state.
+type Feed interface {
+	Next(ctx context.Context) (pinset.Changes, error)
+}
+
+// Tracker pins remnants on this peer's IPFS node; see package tracker.
+type Tracker interface {
+	Remnants(item cid.Cid) []tracker.Remnant
+	ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error)
+	MakeRemnant(ctx context.Context, item cid.Cid) (remnant.Found, error)
+	Subscribe(changed func(cid.Cid))
+}
+
+// Keeper applies the rules of this package. It is safe for concurrent use.
+type Keeper struct {
+	members *members.Members
+	cfg     Config
+	wake    chan struct{}
+
+	mu     sync.Mutex       // guards the following three fields
+	pinned map[cid.Cid]bool // CIDs whose pins have changed
+	held   map[cid.Cid]bool // CIDs whose status on this peer has changed
+	rescan bool             // whether any pin may have changed
+
+	// Only the loop uses the following fields.
+	children map[cid.Cid][]child // the remnants and ways in the pinset, by the CID of their parent
+	parentOf map[cid.Cid]cid.Cid // for each remnant in the pinset
+	watched  map[cid.Cid]*watch  // items that have remnants, in the pinset or on this peer
+}
+
+// child names the pin of a remnant or a way.
+type child struct {
+	cid   cid.Cid
+	owner string
+}
+
+// watch is what the loop remembers about an item with remnants.
+type watch struct {
+	due   time.Time     // when to look at the item again, because copies come and go without an event
+	pause time.Duration // time before that
+
+	joined []cid.Cid           // this peer's remnants when it last joined them
+	own    offer               // the result; zero if unknown
+	apart  map[[2]cid.Cid]bool // pairs of remnants of which the first does not contain the second
+}
+
+// New returns a Keeper. Call Run to apply the rules.
+func New(ms *members.Members, cfg Config) *Keeper {
+	k := &Keeper{
+		members: ms, cfg: cfg, wake: make(chan struct{}, 1), pinned: map[cid.Cid]bool{}, held: map[cid.Cid]bool{}, rescan: true,
+		children: map[cid.Cid][]child{}, parentOf: map[cid.Cid]cid.Cid{}, watched: map[cid.Cid]*watch{},
+	}
+	ask.Handle(ms.Mux(), offerRequest, k.answerOffer)
+	cfg.Tracker.Subscribe(func(c cid.Cid) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.held[pinset.V1(c)] = true
+		wait.Signal(k.wake)
+	})
+	return k
+}
+
+const (
+	stagger    = 200 * time.Millisecond // average time between the turns of two writers
+	firstPause = 2 * time.Second        // the pauses between two looks at an item double from this to maxPause
+	maxPause   = 5 * time.Minute
+	maxOps     = 500 // maximum number of changes in one commit
+)
+
+// Run applies the rules until ctx ends or the feed fails.
+func (k *Keeper) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		for {
+			changes, err := k.cfg.Feed.Next(ctx)
+			if err != nil {
+				return err
+			}
+			k.note(changes)
+		}
+	})
+
+	g.Go(func() error {
+		failed := func(err error) {
+			k.members.Log().Warn("cannot update the pins of incomplete data, will retry", "err", err)
+			k.note(pinset.Changes{Rescan: true})
+			_ = wait.Sleep(ctx, time.Minute) // the loop notices if ctx ends
+		}
+		return wait.Loop{Wake: k.wake, Rest: stagger, RestFactor: 1, Failed: failed}.Run(ctx, k.round)
+	})
+	return g.Wait()
+}
+
+func (k *Keeper) note(changes pinset.Changes) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.rescan = k.rescan || changes.Rescan
+	for _, c := range changes.CIDs {
+		k.pinned[c] = true
+	}
+	wait.Signal(k.wake)
+}
+
+// round looks at the items that have changed or are due. It returns the time until the next one is due.
+func (k *Keeper) round(ctx context.Context) (time.Duration, error) {
+	changed, err := k.readChanges(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if len(changed) > 0 { // normally, the first writer then makes the changes for all
+		if err := wait.Sleep(ctx, rand.N(stagger*time.Duration(max(1, min(k.members.Count().Online, 10))))); err != nil {
+			return 0, err
+		}
+	}
+	if err := k.followParents(ctx, changed); err != nil {
+		return 0, err
+	}
+
+	next := maxPause
+	for item, w := range k.watched {
+		if time.Until(w.due) < w.pause/4 { // items that are nearly due share a round
+			if err := k.settle(ctx, item, w); err != nil && ctx.Err() == nil {
+				k.members.Log().Debug("cannot update the remnants of incomplete data, will retry", "cid", item, "err", err)
+			}
+			w.pause = min(max(2*w.pause, firstPause), maxPause)
+			w.due = time.Now().Add(w.pause)
+		}
+		next = min(next, time.Until(w.due))
+	}
+	return max(next, stagger), ctx.Err()
+}
+
+// readChanges updates the indexes. It returns the parents whose pins or whose children's pins have changed.
+func (k *Keeper) readChanges(ctx context.Context) (changed map[cid.Cid]bool, err error) {
+	k.mu.Lock()
+	pinned, held, rescan := k.pinned, k.held, k.rescan
+	k.pinned, k.held, k.rescan = map[cid.Cid]bool{}, map[cid.Cid]bool{}, false
+	k.mu.Unlock()
+
+	changed = map[cid.Cid]bool{}
+	if rescan {
+		return changed, k.readAll(ctx, changed)
+	}
+
+	for c := range pinned {
+		pins, err := k.cfg.State.PinsOf(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range pins {
+			if p.HasParent() && k.index(p) {
+				changed[p.ParentCID()] = true
+			}
+		}
+
+		if len(k.children[c]) > 0 {
+			changed[c] = true
+		}
+		if parent, isRemnant := k.parentOf[c]; isRemnant {
+			changed[parent] = true
+		}
+		held[c] = true
+	}
+
+	for c := range held {
+		if parent, isRemnant := k.parentOf[c]; isRemnant {
+			k.watch(parent)
+		}
+		if k.watched[c] != nil || len(k.cfg.Tracker.Remnants(c)) > 0 {
+			k.watch(c)
+		}
+	}
+	return changed, nil
+}
+
+// readAll indexes all remnants and ways, and marks all parents as changed.
+func (k *Keeper) readAll(ctx context.Context, changed map[cid.Cid]bool) error {
+	items, err := k.cfg.Tracker.ItemsWithRemnants(ctx)
+	if err != nil {
+		return err
+	}
+	for _, item := range items {
+		isNew := k.watched[item] == nil
+		if w, held := k.watch(item), k.cfg.Tracker.Remnants(item); isNew && len(held) == 1 {
+			w.joined = cidsOf(held) // there is nothing to join, so a start need not read its blocks
+		}
+	}
+
+	for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
+		if err != nil {
+			return err
+		}
+		k.index(p)
+	}
+	for parent := range k.children {
+		changed[parent] = true
+	}
+	return nil
+}
+
+// index notes the pin of a remnant or a way, and reports whether it is new.
+func (k *Keeper) index(p pinset.Pin) bool {
+	parent, c := p.ParentCID(), child{pinset.V1(p.CID), p.Owner}
+	if !parent.Defined() || slices.Contains(k.children[parent], c) {
+		return false
+	}
+	k.children[parent] = append(k.children[parent], c)
+	if p.IsRemnant() {
+		k.parentOf[c.cid] = parent
+		k.watch(parent)
+	}
+	return true
+}
+
+// watch has the loop look at an item's remnants in this round.
+func (k *Keeper) watch(item cid.Cid) *watch {
+	w := k.watched[item]
+	if w == nil {
+		w = &watch{apart: map[[2]cid.Cid]bool{}}
+		k.watched[item] = w
+	}
+	w.due, w.pause = time.Time{}, 0
+	return w
+}
+
+// childrenOf returns the pins of an item's remnants and ways, and forgets those that are gone.
+func (k *Keeper) childrenOf(ctx context.Context, item cid.Cid) (pins []pinset.Pin, err error) {
+	var left []child
+	for _, c := range k.children[item] {
+		p, err := k.cfg.State.Pin(ctx, c.cid, c.owner)
+		if err == nil {
+			pins, left = append(pins, p), append(left, c)
+		} else if pinset.KindOf(err) != pinset.KindNotFound {
+			return nil, err
+		}
+	}
+
+	for _, c := range k.children[item] {
+		if !slices.ContainsFunc(left, func(o child) bool { return o.cid == c.cid }) {
+			delete(k.parentOf, c.cid)
+		}
+	}
+	k.children[item] = left
+	if len(left) == 0 {
+		delete(k.children, item)
+	}
+	return pins, nil
+}
+
+// followParents removes the remnants and ways whose parents are gone, and gives the others the
+// options of their parents.
+func (k *Keeper) followParents(ctx context.Context, items map[cid.Cid]bool) error {
+	for group := range slices.Chunk(slices.Collect(maps.Keys(items)), maxOps) {
+		var set, remove []pinset.Pin
+		for _, item := range group {
+			children, err := k.childrenOf(ctx, item)
+			pins, pinsErr := k.cfg.State.PinsOf(ctx, item)
+			if err := errors.Join(err, pinsErr); err != nil {
+				return err
+			}
+			changed, orphans := follow(pins, children)
+			set, remove = append(set, changed...), append(remove, orphans...)
+		}
+
+		if err := k.commit(ctx, set, remove); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commit changes the pinset, unless this peer may not write.
+func (k *Keeper) commit(ctx context.Context, set, remove []pinset.Pin) error {
+	if len(set)+len(remove) == 0 || k.members.CheckWriter() != nil {
+		return nil
+	}
+	var ops []pinset.Op
+	for _, p := range set {
+		value, err := p.Encode()
+		if err != nil {
+			return err
+		}
+		ops = append(ops, pinset.Op{Key: p.Key(), Value: value})
+	}
+	for _, p := range remove {
+		ops = append(ops, pinset.Op{Key: p.Key()})
+	}
+
+	const fitting = 50 // number of the largest pins that fit into a commit
+	size := maxOps
+	if len(set) > 0 {
+		size = fitting
+	}
+	for group := range slices.Chunk(ops, size) {
+		if _, err := k.cfg.State.Commit(ctx, group...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

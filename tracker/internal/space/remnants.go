@@ -1,0 +1,53 @@
+package space
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A remnant shares its blocks with its parent, and with the parent's other remnants. They count once
+// like those of versions, however small the remnant is.
+
+// Remnant is a remnant that the node has pinned. It can be in the trash.
+type Remnant struct {
+	CID       cid.Cid
+	Size      uint64
+	WasListed bool // whether this peer has ever seen a pin of it
+}
+
+// Remnants returns the remnants of an item, the largest first.
+func (a *Usage) Remnants(parent cid.Cid) (all []Remnant) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, k := range a.versions.byParent[parent] {
+		v := a.versions.items[k]
+		all = append(all, Remnant{CID: k, Size: v.used, WasListed: v.wasListed})
+	}
+	slices.SortFunc(all, func(a, b Remnant) int { return cmp.Or(cmp.Compare(b.Size, a.Size), pinset.CompareCIDs(a.CID, b.CID)) })
+	return all
+}
+
+// Parents returns the items that have remnants.
+func (a *Usage) Parents() []cid.Cid {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Collect(maps.Keys(a.versions.byParent))
+}
+
+// RemnantFor returns the largest remnant of an item that can be the base of k, which is the item or
+// another of its remnants. The size is 0 if there is none.
+func (a *Usage) RemnantFor(k, parent cid.Cid) (base cid.Cid, size uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, c := range a.versions.byParent[parent] {
+		if v := a.versions.items[c]; v.used > size && !v.estimated && !a.versions.leadsTo(c, k) {
+			base, size = c, v.used
+		}
+	}
+	return base, size
+}

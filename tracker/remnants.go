@@ -1,0 +1,342 @@
+package tracker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/remnant"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/space"
+)
+
+// What an attempt leaves of a DAG with holes is unpinned, so a garbage collection would delete it. The
+// worker therefore pins a remnant of these blocks before it ends. In the same write to the ledger, the
+// remnant takes over the item's Partial. If the bytes counted twice, the remnant might not fit.
+// Later attempts count only new blocks, because the remnant is the item's base.
+//
+// Package cluster/remnants puts remnants into the pinset. They are ordinary items from then on.
+
+const (
+	familyPause = 5 * time.Second // how long a fetch waits for that of a related item
+	longAttempt = time.Hour       // time after which a fetch past holes stops for a moment to make a remnant
+)
+
+var errLongAttempt = reason{errStalled, "the fetch goes on after pinning what has arrived"}
+
+// Remnant is a remnant that this peer holds.
+type Remnant = space.Remnant
+
+// Remnants returns this peer's remnants of an item, the largest first. They include those in the trash.
+func (t *Tracker) Remnants(item cid.Cid) []Remnant { return t.usage.Remnants(pinset.V1(item)) }
+
+// ItemsWithRemnants returns the items of which this peer holds remnants. It waits until Run has
+// read the ledger.
+func (t *Tracker) ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error) {
+	select {
+	case <-t.counted:
+		return t.usage.Parents(), nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// withRemnants returns the given items and their remnants, each once.
+func (t *Tracker) withRemnants(cids []cid.Cid) []cid.Cid {
+	all := cid.NewSet()
+	for _, c := range cids {
+		all.Add(pinset.V1(c))
+		for _, r := range t.Remnants(c) {
+			all.Add(r.CID)
+		}
+	}
+	return all.Keys()
+}
+
+// familyOf returns the parent of a remnant, and the CID itself for other items.
+func familyOf(k cid.Cid, e entry) cid.Cid {
+	if e.Parent == "" {
+		return k
+	}
+	parent, _ := pinset.ParseCID(e.Parent) // the tracker has written it
+	return parent
+}
+
+// noteParent records in a ledger entry what the item is a remnant of.
+func noteParent(e *entry, pins []pinset.Pin) {
+	for _, p := range pins {
+		e.Relied = e.Relied || p.HasParent() // it can be the only copy, however new it is
+		if parent := p.ParentCID(); e.Parent == "" && p.IsRemnant() && parent.Defined() && parent != pinset.V1(p.CID) {
+			e.Parent = pinset.CIDText(parent)
+		}
+	}
+}
+
+// claimFamily reports whether a worker may fetch now. Only one of an item and its remnants is
+// fetched at a time, because their blocks would otherwise arrive and count twice.
+func (t *Tracker) claimFamily(r *run, family cid.Cid) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.families[family] && r.family != family {
+		return false
+	}
+	delete(t.families, r.family)
+	t.families[family], r.family = true, family
+	return true
+}
+
+// awaitFamily turns a fetch into a short wait.
+func awaitFamily(now time.Time, a *action) {
+	a.verb, a.at = actKeep, now.Add(familyPause)
+	if a.entry.State != pinset.StatusQueued {
+		a.entry.Retry = a.at.UnixMilli()
+	}
+}
+
+// judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.
+func (t *Tracker) judgeRemnant(ctx context.Context, r *run, g *inspection) error {
+	e := &g.entry
+	if e.Parent == "" || g.assigned.extent > nothing || r.givingUp != nil {
+		return nil
+	}
+	parent := familyOf(g.cid, *e)
+	isLarger := func(o Remnant) bool { return o.Size > e.Size }
+	isBest := g.isOurs(g.node) && !slices.ContainsFunc(t.usage.Remnants(parent), isLarger)
+
+	// While this peer tries to fetch the parent, it would only fetch the same blocks again.
+	of, err := t.ledger.Get(ctx, parent)
+	if err != nil {
+		return err
+	}
+	isFetched := max(of.Assigned, of.Temporary) == wholeDAG && of.Held() < wholeDAG && of.State != pinset.StatusRefused
+	wasRemoved := e.FirstSeen > 0 && len(g.pins) == 0
+	g.importing = g.importing || isBest && isFetched && !wasRemoved
+
+	if len(g.pins) > 0 || g.importing {
+		return nil
+	}
+	if e.FirstSeen == 0 && e.Held() > nothing { // it has never got a pin, but goes through the trash all the same
+		e.FirstSeen, e.FirstSeenUp = time.Now().UnixMilli(), t.uptime.now().Milliseconds()
+	}
+	g.awaited = isBest && t.cfg.AwaitsRemnant != nil && t.cfg.AwaitsRemnant(ctx, parent)
+	return nil
+}
+
+// keptOf returns the size of this peer's largest remnant of an item, or 0.
+func (t *Tracker) keptOf(k cid.Cid) uint64 {
+	_, size := t.usage.RemnantFor(k, k)
+	return size
+}
+
+// keepWhatExists records an attempt that has stalled, and pins the item's remnant. If that fails, the
+// item's Partial still counts, and the next attempt tries again.
+func (t *Tracker) keepWhatExists(ctx context.Context, r *run, g *inspection, a *action) error {
+	if err := t.write(ctx, g, a.entry); err != nil {
+		return err
+	}
+	hasBlocks := a.entry.UsedBytes() > 0 || t.keptOf(g.cid) > 0
+	hasPin := max(g.node.extent, g.incomplete.extent) == wholeDAG
+	if !hasBlocks || hasPin || a.entry.Parent != "" {
+		return nil
+	}
+
+	t.usage.Release(&r.reservation)
+	_, err := t.makeRemnant(ctx, g.cid, &g.stored)
+	if err != nil && pinset.KindOf(err) != pinset.KindNotFound && ctx.Err() == nil {
+		t.cfg.Log.Warn("cannot pin what exists of incomplete data, will retry", "cid", g.cid, "err", err)
+	}
+	a.entry = g.stored
+	return nil
+}
+
+// MakeRemnant pins the remnant of all that the node has of an item. The error is KindNotFound if the
+// item needs none, and KindConflict while the item or one of its remnants is being fetched.
+func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, error) {
+	k := pinset.V1(c)
+	t.mu.Lock()
+	if t.families[k] || t.queue.IsBusy(k) {
+		t.mu.Unlock()
+		return remnant.Found{}, pinset.Errorf(pinset.KindConflict, "%s is being fetched", c)
+	}
+	t.families[k] = true
+	j := t.queue.GetOrAdd(k)
+	due := j.Due()
+	t.queue.Take(j)
+	t.mu.Unlock()
+
+	var found remnant.Found
+	e, err := t.ledger.Get(ctx, k)
+	if err == nil {
+		found, err = t.makeRemnant(ctx, k, &e)
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.families, k)
+	if j.Changed || e.State == pinset.StatusRefused { // with a base, it needs less space
+		j.Changed, due = false, time.Time{}
+	}
+	t.queue.Schedule(j, time.Now(), due)
+	wait.Signal(t.dispatchNow)
+	return found, err
+}
+
+// makeRemnant pins the remnant of an item, and updates the item's entry. The caller must have taken
+// the item's job and claimed its family.
+func (t *Tracker) makeRemnant(ctx context.Context, k cid.Cid, e *entry) (remnant.Found, error) {
+	isCluster := t.usage.Space(new(quota.Reservation), 0).Cluster != "" // that one makes its own remnants
+	if t.cfg.PrepareRemnant == nil || isCluster {
+		return remnant.Found{}, pinset.NotFound("this peer makes no remnants")
+	}
+
+	began := time.Now()
+	found, err := t.cfg.PrepareRemnant(ctx, k)
+	if err != nil {
+		return found, err
+	}
+
+	// If a garbage collection has just taken a block, the node would wait for it.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute+20*time.Since(began))
+	defer cancel()
+	handover := change{CID: k, Old: *e, New: *e}
+	handover.New.Partial, handover.New.MaxPartial, handover.New.Growth = 0, 0, 0
+	err = t.pinLocalData(ctx, found.Root, func(g *inspection) error { return t.pinRemnant(ctx, g, found.Bytes, handover) })
+	if err != nil {
+		return found, err
+	}
+
+	*e = handover.New
+	return found, t.rebaseRemnants(ctx, k, found.Root)
+}
+
+// pinRemnant pins a remnant whose blocks are all on the node, and makes the given change of its parent.
+func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, handover change) error {
+	if err := errors.Join(t.askState(ctx, g), t.askNode(ctx, g)); err != nil {
+		return err
+	}
+	e := &g.entry
+	if e.Held() == wholeDAG && g.node.extent == wholeDAG {
+		return t.writeWithParent(ctx, g, handover)
+	}
+	if g.node.extent > nothing && !g.isOurs(g.node) {
+		return pinset.ErrPinnedByOwner
+	}
+
+	e.Parent, e.Seen, e.Relied = pinset.CIDText(handover.CID), true, true
+	e.Place = handover.Old.Place
+	if e.Name == "" {
+		e.Name = t.prefix.PinName(t.prefix.ClusterName(handover.Old.Name))
+	}
+
+	var reservation quota.Reservation
+	defer t.usage.Release(&reservation)
+	g.reservation = &reservation
+	if !t.reserveRemnant(ctx, g, size, handover) {
+		return pinset.Errorf(pinset.KindRefused, "%w", errOverQuota)
+	}
+
+	// Write the pin's name to the ledger first. After a crash, the tracker then knows that the pin is its own.
+	e.SetState(pinset.StatusQueued, time.Now())
+	if err := t.write(ctx, g, *e); err != nil {
+		return err
+	}
+	if err := t.pinOnNode(ctx, g.cid, *e, pinset.PinOptions{Name: e.Name}); err != nil {
+		return err
+	}
+
+	e.Placed, e.Size = wholeDAG, size
+	clearFailure(e)
+	e.SetState(pinset.StatusPinned, time.Now())
+	t.usage.NoteStored(&reservation, size)
+	return t.writeWithParent(ctx, g, handover)
+}
+
+// reserveRemnant reserves the space of a new remnant. It needs none for the blocks that count already,
+// for its parent, for another remnant, or for an earlier version.
+func (t *Tracker) reserveRemnant(ctx context.Context, g *inspection, size uint64, handover change) bool {
+	t.usage.NoteOverlap(g.reservation, t.measureOverlap(ctx, g.cid, &g.entry, size))
+	_, ok := t.usage.ReserveAhead(g.reservation, g.stored.UsedBytes(), size, t.countedFor(handover, g.entry))
+	return ok
+}
+
+// countedFor returns the bytes that count for a parent and its remnants, except the base of a new one.
+func (t *Tracker) countedFor(parent change, added entry) uint64 {
+	bytes := parent.Old.UsedBytes()
+	for _, other := range t.usage.Remnants(parent.CID) {
+		if other.CID.String() != added.Base {
+			bytes += other.Size
+		}
+	}
+	return bytes
+}
+
+// writeWithParent writes the entries of a remnant and of its parent in one step.
+func (t *Tracker) writeWithParent(ctx context.Context, g *inspection, parent change) error {
+	own := change{CID: g.cid, Old: g.stored, New: g.entry}
+	if own.New == own.Old && parent.New == parent.Old {
+		return nil
+	}
+
+	err := t.ledger.Put(ctx, parent, own)
+	_ = t.countWrite(ctx, err, nil, parent) // it returns err
+	if err := t.countWrite(ctx, err, g.reservation, own); err != nil {
+		return err
+	}
+	g.stored = g.entry
+	return nil
+}
+
+// rebaseRemnants makes the largest remnant of an item the base of the others. An item has only one
+// base, so the largest would otherwise share its bytes with only one of several that it has joined.
+func (t *Tracker) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) error {
+	all := t.usage.Remnants(parent)
+	if len(all) <= 2 { // one is the base of the other
+		return nil
+	}
+
+	top, err := t.ledger.Get(ctx, largest)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, func(r Remnant) bool { return r.CID.String() == top.Base }) {
+		found := top.WithBaseOf(entry{})
+		base, baseSize := t.baseFor(largest, pinset.Place(top.Place))
+		t.measureShared(ctx, largest, &found, top.Size, base, baseSize)
+		if err := t.storeBase(ctx, largest, found); err != nil {
+			return err
+		}
+	}
+
+	for _, r := range all {
+		e, err := t.ledger.Get(ctx, r.CID)
+		if err == nil && r.CID != largest && e.Base != largest.String() {
+			t.measureShared(ctx, r.CID, &e, e.Size, largest, top.Size)
+			err = t.storeBase(ctx, r.CID, e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// measureShared is like measureOverlap for a given base, if one of the two is a remnant.
+func (t *Tracker) measureShared(ctx context.Context, k cid.Cid, e *entry, size uint64, base cid.Cid, baseSize uint64) uint64 {
+	if baseSize == 0 {
+		return 0
+	}
+	shared, err := remnant.Shared(ctx, t.deps.Node, base, e.PinnedCID(k))
+	if err != nil {
+		t.cfg.Log.Debug("cannot measure what a remnant has in common with other data, so both count in full", "cid", k, "err", err)
+		return 0
+	}
+
+	e.Base, e.BaseSize, e.OwnSize = pinset.V1(base).String(), baseSize, size
+	e.Overlap = min(shared, size, baseSize)
+	return e.Overlap
+}
