@@ -33,6 +33,11 @@ func fill(t *testing.T, v reflect.Value) {
 		fill(t, reflect.ValueOf(&a.Whole).Elem())
 		v.Set(reflect.ValueOf(a))
 		return
+	case *pinset.Remnant:
+		r := new(pinset.Remnant)
+		fill(t, reflect.ValueOf(r).Elem())
+		v.Set(reflect.ValueOf(r))
+		return
 	case peer.ID:
 		v.Set(reflect.ValueOf(testPeer("x")))
 		return
@@ -74,6 +79,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	var want pinset.Pin
 	fill(t, reflect.ValueOf(&want).Elem())
 	want.CID = testCID("x")
+	want.Address = want.CID.String() + "/x"
 	want.Mode, want.Raid, want.Shard, want.Manifest = pinset.Recursive, 4<<8|2, 0, want.CID.String() // a split pin is recursive, and no shard
 	check := func(codec string, got pinset.Pin, err error, ignore ...string) {
 		t.Helper()
@@ -94,7 +100,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 
 	got = pinset.Pin{}
 	err = api.SetOptions(&got, clienttest.Options(want))
-	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created") // the server sets these fields
+	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address") // the server sets these fields
 
 	s := serve(t, Config{})
 	c := client.New(s.socket, "")
