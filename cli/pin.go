@@ -349,6 +349,11 @@ func printPinned(c *cli.Context, p api.Pin) error {
 		return printJSON(c, p)
 	}
 
+	if p.IsLookup() { // its CID changes when the path is found
+		_, err := fmt.Fprintf(c.App.Writer, "accepted %s\nthe members look for the folders on its path\nnext: %s\n", oneLine(p.Address), inCluster(c.App, "pinfold status"))
+		return err
+	}
+
 	note := ""
 	switch {
 	case len(p.Changed) > 0:

@@ -103,8 +103,8 @@ func (b *pinBatch) requestsFor(arg string) (requests []pinRequest, err error) {
 	return requests, err
 }
 
-// importCAR stores the blocks of a CAR file, and returns its roots. The peer checks each block. If
-// the file is complete, the peer also pins the roots, so that no garbage collection comes between.
+// importCAR stores the blocks of a CAR file, and returns its roots. The peer checks each block. It
+// also pins the roots, so that no garbage collection comes between.
 func (b *pinBatch) importCAR(name string) ([]cid.Cid, error) {
 	f, err := openFile(name)
 	if err != nil {
@@ -133,21 +133,23 @@ func (b *pinBatch) importCAR(name string) ([]cid.Cid, error) {
 
 	upload := files.NewMapDirectory(map[string]files.Node{"": files.NewReaderFile(f)})
 	_, err = forEach(b.running.Add(b.c.Context, upload, options), func(api.Added) error { return nil })
-	if err != nil && !strings.Contains(err.Error(), "does not contain all blocks") {
-		return nil, pinset.Wrap(pinset.KindOf(err), err, "import %s", name)
-	}
 	if err != nil {
-		printProblem(b.c.App.ErrWriter, "warning", fmt.Sprintf("%s lacks blocks, so the members search for them. Keep the file until the item is safe", oneLine(name)))
+		return nil, pinset.Wrap(pinset.KindOf(err), err, "import %s", name)
 	}
 	return header.Roots, nil
 }
 
 func (b *pinBatch) pin(r pinRequest) (err error) {
+	options := r.options(b.options)
+	if strings.Contains(r.path, "/") {
+		options.Set("lookup", "true")
+	}
+
 	var p api.Pin
 	if b.c.NArg() == 1 && !r.imported {
-		p, err = pinWatched(b.c, b.running, r.path, r.options(b.options))
+		p, err = pinWatched(b.c, b.running, r.path, options)
 	} else { // the terminal has only one line for progress
-		p, err = b.running.PinWith(b.c.Context, r.path, r.options(b.options))
+		p, err = b.running.PinWith(b.c.Context, r.path, options)
 	}
 	if err != nil {
 		return err
@@ -158,6 +160,9 @@ func (b *pinBatch) pin(r pinRequest) (err error) {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if r.imported && p.Size == 0 && p.Mode == pinset.Recursive { // the import measures each complete DAG
+		printProblem(b.c.App.ErrWriter, "warning", fmt.Sprintf("%s lacks blocks. The members keep those that it has, and search for the rest", oneLine(r.arg)))
+	}
 	if err := printPinned(b.c, p); err != nil {
 		return err
 	}

@@ -110,8 +110,9 @@ func (c *Cluster) Measure(ctx context.Context, root cid.Cid, place pinset.Place)
 }
 
 // AddCAR stores the blocks of a CAR file on the IPFS node, and pins the given roots as Add does,
-// unless opts.NoPin is set. It sets the Size of each root. The error is of kind Invalid if a
-// block of a root to pin is neither in the file nor on the node.
+// unless opts.NoPin is set. It sets the Size of each root. If a block of a root to pin is neither in
+// the file nor on the node, the error is of kind Invalid. With opts.RenameExisting, as `pin add` sets
+// it, the root is pinned instead, and its other blocks are kept as a remnant.
 func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
 	if err := c.checkTemplate(template); err != nil {
 		return err
@@ -120,14 +121,21 @@ func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Add
 		return c.addError(err)
 	}
 
+	var whole []pinset.Added
 	for i, r := range roots {
 		size, err := c.node.DAGSize(ctx, r.CID, pinset.Recursive)
 		switch {
 		case err == nil:
 			roots[i].Size, roots[i].Distinct = size.Bytes, size.Bytes
+			whole = append(whole, roots[i])
 		case !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound:
 			return err
-		case !opts.NoPin:
+		case opts.NoPin:
+		case opts.RenameExisting:
+			if roots[i].Size, err = c.adoptIncomplete(ctx, opts, template, r); err != nil {
+				return c.addError(err)
+			}
+		default:
 			return pinset.Invalid("the CAR file does not contain all blocks of %s: %v", r.CID, err).
 				WithHint("to fetch the rest from the network: %s", pinset.DoPinAdd.With(r.CID))
 		}
@@ -136,7 +144,7 @@ func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Add
 	if opts.NoPin {
 		return nil
 	}
-	return c.addError(c.adopt(ctx, opts, template, roots))
+	return c.addError(c.adopt(ctx, opts, template, whole))
 }
 
 func (c *Cluster) adopt(ctx context.Context, opts pinset.AddOptions, template pinset.Pin, roots []pinset.Added) error {

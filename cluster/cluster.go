@@ -40,6 +40,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -147,6 +148,7 @@ type Tracker interface {
 
 // Node is this peer's IPFS node; see package ipfsclient.
 type Node interface {
+	remnant.Node
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
 	ImportCAR(ctx context.Context, data io.Reader) error
 	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"os"
 	gopath "path"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/ipfs/boxo/ipld/unixfs/hamt"
+	"github.com/ipfs/boxo/verifcid"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
@@ -37,29 +40,73 @@ func (c *Cluster) Resolve(ctx context.Context, path string) (cid.Cid, error) {
 }
 
 func resolve(ctx context.Context, dag ipld.DAGService, path string) (cid.Cid, error) {
-	above, name := gopath.Split(path)
-	parent, err := unixfs.Resolve(ctx, dag, strings.TrimSuffix(above, "/"))
-	if errors.Is(err, pinset.ErrMissing) {
+	at, err := pinset.ParseAddress(gopath.Clean(path) + "/")
+	if err != nil {
 		return cid.Undef, err
 	}
+	return Follow(ctx, dag, at)
+}
 
-	if err == nil && unixfs.Describe(new(pinset.Link), parent) {
-		entries, err := unixfs.EntriesOf(ctx, dag, parent)
-		if i := slices.IndexFunc(entries, func(l *ipld.Link) bool { return l.Name == name }); i >= 0 {
-			return entries[i].Cid, nil
+// keptTimeout limits the wait for a member that hangs.
+const keptTimeout = 5 * time.Second
+
+// ResolveKept is like Resolve, but reads only blocks that members have, so it does not wait for a search.
+// If they lack one, it returns the CID of the address's lookup.
+func (c *Cluster) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error) {
+	limited, cancel := context.WithTimeout(ctx, keptTimeout)
+	defer cancel()
+
+	isMissing := false
+	k, err := Follow(limited, unixfs.NewReader(1, func(ctx context.Context, k cid.Cid) ([]byte, error) {
+		data, err := c.fetcher.Blocks().Get(ctx, cid.Undef, k)
+		isMissing = err != nil
+		return data, err
+	}), at)
+	if isMissing {
+		return pinset.LookupCID(at.String()), ctx.Err()
+	}
+	return k, err
+}
+
+// Follow returns the CID to which an address leads. It reads the blocks on the way one after the other,
+// with dag.Get, and no others. The error is KindNotFound if a name does not exist.
+func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (cid.Cid, error) {
+	k := at.Root
+	if err := verifcid.ValidateCid(verifcid.DefaultAllowlist, k); err != nil {
+		return cid.Undef, pinset.Invalid("path /ipfs/%s: %w", at, err)
+	}
+
+	for names := strings.FieldsFunc(at.Path, func(r rune) bool { return r == '/' }); len(names) > 0; {
+		nd, err := dag.Get(ctx, k)
+		if err != nil {
+			return cid.Undef, err
+		}
+
+		link, rest, err := nextLink(ctx, dag, nd, names)
+		if errors.Is(err, os.ErrNotExist) {
+			return cid.Undef, pinset.NotFound("path /ipfs/%s: %q does not exist", at, names[0])
 		}
 		if err != nil {
 			return cid.Undef, err
 		}
-		return cid.Undef, pinset.NotFound("path %s: %q does not exist", path, name)
+		k, names = link.Cid, rest
+	}
+	return k, nil
+}
+
+// nextLink returns the link with which a path begins, and the rest of the path. In other codecs than
+// dag-pb, the path of one link can have several names.
+func nextLink(ctx context.Context, dag ipld.DAGService, nd ipld.Node, names []string) (*ipld.Link, []string, error) {
+	if shard, err := hamt.NewHamtFromDag(dag, nd); err == nil {
+		link, err := shard.Find(ctx, names[0])
+		return link, names[1:], err
 	}
 
-	// In other codecs, the path of one link can have several names.
-	nd, err := unixfs.Resolve(ctx, dag, path)
-	if err != nil {
-		return cid.Undef, err
+	link, rest, err := nd.ResolveLink(names)
+	if err != nil || link == nil {
+		return nil, nil, os.ErrNotExist
 	}
-	return nd.Cid(), nil
+	return link, rest, nil
 }
 
 // BlockLinks yields the links in the block at a path, each named by its path inside the block. It

@@ -41,12 +41,16 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 		return p, change, err
 	}
 
+	further := "" // an address that the pin cannot take, because it has another one
 	change, err = c.changePins(ctx, []pinset.Pin{{CID: k, Owner: owner}}, func(_ int, existing []pinset.Pin) (op pinset.Op, err error) {
 		current, exists := userPin(existing, owner)
 		if p, err = edit(current.NotReplaced(), exists); err != nil {
 			return op, err
 		}
 		p.CID, p.Owner = k, owner
+		if p.Address != "" && current.Address != "" && !current.HasAddress(p.Address) {
+			further, p.Address = p.Address, current.Address
+		}
 		if n := p.Replication.Max; n > 0 && len(p.Include) > n {
 			return op, pinset.Invalid("pin %s: it names %d members but asks for at most %d copies", p.CID, len(p.Include), n).
 				WithHint("name fewer members, or ask for more copies")
@@ -54,6 +58,9 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 		op, p, err = c.pinOp(p, existing)
 		return op, err
 	}, records...)
+	if err == nil && further != "" {
+		err = c.pinFurtherAddress(ctx, p, further)
+	}
 	if err != nil {
 		return pinset.Pin{}, change, err
 	}

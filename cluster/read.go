@@ -76,10 +76,21 @@ func (c *Cluster) Stat(ctx context.Context, path string) (pinset.Link, error) {
 // because it holds the data or because the members do not.
 func (c *Cluster) RemoteReader(ctx context.Context, path string) ipld.DAGService {
 	root := rootOf(path)
-	if !root.Defined() || c.holds(ctx, root) || !c.fetcher.OnMembers(ctx, root) {
+	if !root.Defined() || c.holds(ctx, root) || !c.isPinnedAddress(ctx, path) && !c.fetcher.OnMembers(ctx, root) {
 		return nil
 	}
 	return c.fetcher.Reader(ctx, root)
+}
+
+// isPinnedAddress reports whether a path begins with the address of a pin. This peer can have the
+// folders on such a path without having the file.
+func (c *Cluster) isPinnedAddress(ctx context.Context, path string) bool {
+	at, _ := pinset.ParseAddress(path + "/") // after an error, the path is empty
+	if at.Path == "" {
+		return false
+	}
+	file, err := pinset.FindAddress(ctx, c.state, at)
+	return err == nil && file.Defined()
 }
 
 // ConnectForPath connects this peer's IPFS node to the members that hold the file or

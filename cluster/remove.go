@@ -62,6 +62,11 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
 
+	aliases, err := c.aliasRemovals(ctx, p)
+	if err != nil {
+		return pinset.Pin{}, pinset.ChangeID{}, err
+	}
+
 	ops[0].IfReplaced = r.IfReplaced
 	change, err := c.state.Commit(ctx, ops...)
 	if err != nil {
@@ -74,6 +79,12 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	}
 	if p.Split && c.splitter != nil {
 		c.splitter.Removed(ctx, p)
+	}
+
+	for group := range slices.Chunk(aliases, maxOps) {
+		if _, err := c.state.Commit(ctx, group...); err != nil {
+			return pinset.Pin{}, pinset.ChangeID{}, err
+		}
 	}
 	return p, change, nil
 }

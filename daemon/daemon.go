@@ -32,6 +32,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/paths"
 	"github.com/pinfold/pinfold/cluster/remnants"
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/split"
@@ -150,6 +151,7 @@ type Daemon struct {
 	ready    atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
 
 	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
+	paths    atomic.Pointer[paths.Finder]
 
 	status   *status.Reporter
 	remnants *remnants.Keeper

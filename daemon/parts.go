@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/lists"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/cluster/paths"
 	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/cluster/remnants"
@@ -136,7 +137,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		return err
 	}
 
-	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get})
+	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Recover: d.recoverPaths, Block: d.fetcher.Blocks().Get})
 	d.fetcher.SetArchives(d.status)
 	d.reporter.Store(d.status)
 	d.remnants = remnants.New(ms, remnants.Config{
@@ -331,6 +332,8 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	}
 
 	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Survey: d.overview, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
+	finder := paths.New(ms, paths.Config{State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Block: d.fetcher.SearchBlock})
+	d.paths.Store(finder)
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
 	d.parts = append(d.parts, []part{
@@ -344,6 +347,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "lists", routes: lists.Routes(addresses), health: addresses.Health},
+		{name: "paths", run: finder.Run},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		clusterNode,
 		d.openUnlisted(),
@@ -352,6 +356,12 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},
 	}...)
 	return nil
+}
+
+func (d *Daemon) recoverPaths(k cid.Cid) {
+	if finder := d.paths.Load(); finder != nil { // members can ask before the features exist
+		finder.Recover(k)
+	}
 }
 
 // observe returns a text that changes when the members, the problems or the pause of this peer change.

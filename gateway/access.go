@@ -10,6 +10,7 @@ import (
 	"time"
 
 	boxo "github.com/ipfs/boxo/gateway"
+	"github.com/ipfs/boxo/path"
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
@@ -135,6 +136,9 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		err = g.authorise(v)
 	}
 	if err == nil && v.access == refused && (v.local || g.public()) {
+		err = g.authoriseAddress(v, p)
+	}
+	if err == nil && v.access == refused && (v.local || g.public()) {
 		if root, ok := g.pinAround(v.ctx, p.RootCid()); ok {
 			v.root = root
 			err = g.authorise(v)
@@ -212,6 +216,22 @@ func (g *Gateway) authorise(v *visit) error {
 	case pinned && v.local:
 		v.access, v.onlyRoot = forMembers, pin.Mode != pinset.Recursive
 	}
+	return err
+}
+
+// authoriseAddress allows a path that begins with the address of a pin, as it would allow that pin.
+func (g *Gateway) authoriseAddress(v *visit, p path.ImmutablePath) error {
+	file, err := pinset.FindAddress(v.ctx, g.cfg.State, pinset.Address{Root: p.RootCid(), Path: strings.Join(p.Segments()[2:], "/")})
+	if err != nil || !file.Defined() {
+		return err
+	}
+
+	v.root = file
+	err = g.authorise(v)
+	if v.onlyRoot { // the visit could not read the way
+		v.access = refused
+	}
+	v.byAddress = v.access != refused
 	return err
 }
 

@@ -80,7 +80,7 @@ func (v *visit) routeHost(r *http.Request) http.Handler {
 // ones work through CORS, which would let all websites read a private pin. It returns nil if the
 // request is to be answered here. The request must be allowed to read root.
 func (v *visit) routeWebsite(r *http.Request, root cid.Cid) http.Handler {
-	if !v.local || v.onlyRoot {
+	if !v.local || v.onlyRoot || v.byAddress {
 		return nil
 	}
 	if websiteOf(r.Host).Defined() {

@@ -46,9 +46,10 @@ type visit struct {
 	client  *client // nil if the request is local
 	hasTurn bool    // whether it is a stranger's request that may read files now
 
-	root     cid.Cid // the pin or share that allows the request
-	access   access
-	onlyRoot bool // whether root has only a direct pin
+	root      cid.Cid // the pin or share that allows the request
+	access    access
+	onlyRoot  bool // whether root has only a direct pin
+	byAddress bool // whether the path begins with the address of root, so that it leads through folders that are not pinned
 
 	isWebsite bool // whether it asks for a file of a website at the website's own host name
 
@@ -122,7 +123,9 @@ func (v *visit) noteLinks(b blocks.Block) error {
 
 	links := node.Links()
 	for _, l := range links {
-		v.g.reached.Add(link{pinset.V1(l.Cid), v.local}, v.root)
+		if !v.byAddress { // the other files in the folders on the way stay private
+			v.g.reached.Add(link{pinset.V1(l.Cid), v.local}, v.root)
+		}
 	}
 
 	before, most := v.links.Add(int64(len(links)))-int64(len(links)), int64(maxListed)

@@ -481,6 +481,10 @@ func (f *fake) ListEntry(ctx context.Context, p string, _ cid.Cid) iter.Seq2[pin
 	return f.List(ctx, p)
 }
 
+func (f *fake) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error) {
+	return f.Resolve(ctx, "/ipfs/"+at.String())
+}
+
 func (f *fake) Resolve(ctx context.Context, p string) (cid.Cid, error) {
 	slash := strings.LastIndexByte(p, '/')
 	for l, err := range f.List(ctx, p[:slash]) {

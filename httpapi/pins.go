@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -36,7 +37,7 @@ func (s *Server) pin(c *call) error {
 	}
 
 	owner := c.requestOwner()
-	id, err := c.resolve(c.arg)
+	id, address, err := ch.resolve(c)
 	if err != nil {
 		return err
 	}
@@ -61,6 +62,7 @@ func (s *Server) pin(c *call) error {
 		}
 
 		p.CID, p.Owner, p.Place = id, to.owner, cmp.Or(p.Place, to.place)
+		p.Address = cmp.Or(address, p.Address)
 		if !exists {
 			p.Item = cmp.Or(p.Item, to.item)
 		}
@@ -85,7 +87,7 @@ func (s *Server) pin(c *call) error {
 		return err
 	}
 	if goal.seen > 0 || goal.pinned != 0 {
-		if err := c.waitFor(c.ctx(), done.CID, change, goal); err != nil {
+		if done, err = c.waitFor(c.ctx(), done, change, goal); err != nil {
 			return err
 		}
 	}
@@ -115,6 +117,22 @@ type change struct {
 	adopt bool    // let the cluster take over a pin that the owner of the IPFS node has made
 
 	separate bool // leave other items with the same CID as they are
+	lookup   bool // do not wait for the folders on a path, but pin a lookup
+}
+
+// resolve returns the CID that a request pins, and its address if that has a path.
+func (ch change) resolve(c *call) (id cid.Cid, address string, err error) {
+	at, err := parseAddress(c.arg)
+	at.Path = path.Clean("/" + at.Path)[1:]
+	switch {
+	case err != nil || at.Path == "":
+		return at.Root, "", err
+	case ch.lookup && !ch.adopt && !ch.from.Defined():
+		id, err = c.daemon.ResolveKept(c.ctx(), at)
+	default:
+		id, err = c.daemon.Resolve(c.ctx(), "/ipfs/"+at.String())
+	}
+	return id, at.String(), err
 }
 
 // target says which pin of a CID a request writes.
@@ -144,7 +162,7 @@ func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error
 
 func (p params) change() (ch change) {
 	ch.merge, ch.unpin, ch.adopt = p.flag("merge"), p.flag("unpin"), p.flag("adopt")
-	ch.separate = p.flag("separate")
+	ch.separate, ch.lookup = p.flag("separate"), p.flag("lookup")
 	if v := p.Get("pin-update"); v != "" {
 		var err error
 		if ch.from, err = parseCID(v); err != nil {
@@ -220,19 +238,44 @@ func isInvalidOrigin(text string) bool {
 
 // waitFor waits until as many members as the request demands have seen the change and
 // pinned the CID. If the time limit passes before that, it returns an error, but the CID
-// stays pinned.
-func (c *call) waitFor(ctx context.Context, id cid.Cid, r pinset.ChangeID, w waitGoal) error {
+// stays pinned. It returns the pin, or the one that has replaced a lookup meanwhile.
+func (c *call) waitFor(ctx context.Context, p pinset.Pin, r pinset.ChangeID, w waitGoal) (pinset.Pin, error) {
 	limited, cancel := context.WithTimeout(ctx, w.limit)
 	defer cancel()
 	state, err := c.waitSeen(limited, r, w.seen)
+	if err == nil && w.pinned != 0 && p.IsLookup() {
+		state = "being looked up"
+		p, err = c.waitResolved(limited, p)
+	}
+
+	id := p.CID
 	if err == nil && w.pinned != 0 {
 		state, err = c.waitPinned(limited, id, w.pinned)
 	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
+		return p, pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
 			WithHint("%s", pinset.DoStatus.With(id))
 	}
-	return err
+	return p, err
+}
+
+// waitResolved returns the pin that replaces a lookup.
+func (c *call) waitResolved(ctx context.Context, lookup pinset.Pin) (pinset.Pin, error) {
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+		for p, err := range c.daemon.QueryPins(ctx, pinset.PinQuery{Address: lookup.Address}) {
+			if err != nil {
+				return lookup, err
+			}
+			if !p.IsLookup() && pinset.UserOf(p.Owner) == pinset.UserOf(lookup.Owner) {
+				return p, nil
+			}
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return lookup, ctx.Err()
+		}
+	}
 }
 
 // waitSeen waits until the given number of members have received a change, and then

@@ -74,11 +74,11 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 	}
 
 	for _, arg := range c.args {
-		k, err := c.resolve(arg)
+		k, inside, err := c.resolveInside(arg)
 		if err != nil {
 			return m, err
 		}
-		if err := c.pin(k, c.flag("recursive", true)); err != nil {
+		if err := c.pin(k, addressOf(arg, inside), c.flag("recursive", true)); err != nil {
 			return m, err
 		}
 		if err := c.wait(c.ctx, k, level, reportTotal); err != nil {
@@ -94,9 +94,20 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 	return m, nil
 }
 
+// addressOf returns an argument as ROOT/PATH, or "" if it has no path or begins with an IPNS name.
+// It leaves out the end of the path that lies inside the last block.
+func addressOf(arg, inside string) string {
+	_, path, _ := parsePath(arg) // the argument has been resolved
+	at, err := pinset.ParseAddress(strings.TrimSuffix(path, "/"+inside) + "/")
+	if err != nil || at.Path == "" || len(at.String()) > pinset.MaxAddress {
+		return ""
+	}
+	return at.String()
+}
+
 // pin creates or changes the caller's pin of a CID. An existing pin keeps the options that the
 // client does not set, unless it has expired.
-func (c *call) pin(k cid.Cid, recursive bool) error {
+func (c *call) pin(k cid.Cid, address string, recursive bool) error {
 	left, err := c.quotaLeft()
 	if err != nil {
 		return err
@@ -125,6 +136,7 @@ func (c *call) pin(k cid.Cid, recursive bool) error {
 		}
 
 		p.CID, p.Mode = k, pinset.Recursive
+		p.Address = cmp.Or(address, p.Address)
 		switch {
 		case c.has("name") && c.grant.Link:
 			if err := setNodePin(&p, c.options["name"], c.options[kuborpc.MetadataOption]); err != nil {

@@ -54,6 +54,9 @@ func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
 
 	name := at.Name
 	options := url.Values{"merge": {"true"}, "separate": {"true"}}
+	if at.Path != "" {
+		options.Set("lookup", "true")
+	}
 	if typed := strings.TrimSpace(r.PostForm.Get("name")); typed != "" {
 		name = typed
 	}

@@ -270,3 +270,23 @@ func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 		}
 	})
 }
+
+func TestPathIsLookedUpAtTheGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+		p.UseTransport(g)
+		search := func() ([]byte, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			return p.SearchBlock(ctx, pinset.Pin{Address: g.root().String() + "/a", Gateway: gatewayURL}, g.root())
+		}
+		if data, err := search(); !bytes.Equal(data, g.blocks[0].RawData()) {
+			t.Errorf("got %d bytes: %v", len(data), err)
+		}
+
+		g.change = func(*fakeGateway, *http.Request, []byte) (int, func(io.Writer)) { return sends([]byte("wrong")) }
+		if _, err := search(); err == nil || !strings.Contains(err.Error(), "gateway.example") {
+			t.Errorf("the error does not name the gateway that lies: %v", err)
+		}
+	})
+}

@@ -275,7 +275,11 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 	}
 
 	for _, p := range restored {
-		out = append(out, byKey[p.Key()].restored(p))
+		r := byKey[p.Key()].restored(p)
+		if r.Missing && h.wasNeverFound(ctx, p) {
+			r.Warning, r.Missing = "no member has ever had all of the data; the members keep searching", false
+		}
+		out = append(out, r)
 	}
 	err = h.pins.ChangePins(ctx, cut, func(i int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
 		old := cut[i]
@@ -286,4 +290,14 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 		return p, exists
 	})
 	return out, err
+}
+
+// wasNeverFound reports whether a pin is a lookup, or an address in a list that no member has ever had.
+// Members publish the size of what they have fetched, except for direct pins.
+func (h *History) wasNeverFound(ctx context.Context, p pinset.Pin) bool {
+	if !strings.HasPrefix(p.Owner, pinset.ListOwner) || p.Mode == pinset.Direct {
+		return p.IsLookup()
+	}
+	size, err := h.state.Size(ctx, p.CID)
+	return err == nil && max(size, p.Size) == 0
 }

@@ -26,7 +26,7 @@ type batch struct {
 }
 
 // AddAll adds records to a list, and gives the whole list the options. send calls the endpoint Add.
-// Paths go last, because they can take long. If the records end with an error, those before it are added.
+// If the records end with an error, those before it are added.
 func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send func(AddRequest) iter.Seq2[Tally, error]) (total Tally, err error) {
 	if err := list.Validate(); err != nil {
 		return total, err
@@ -41,14 +41,12 @@ func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send
 		return nil
 	}
 
-	var plain, paths batch
-	flush := func(batches ...*batch) (err error) {
-		for _, b := range batches {
-			if len(b.entries) > 0 && err == nil {
-				err = request(b.entries)
-			}
-			*b = batch{}
+	var next batch
+	flush := func() (err error) {
+		if len(next.entries) > 0 {
+			err = request(next.entries)
 		}
+		next = batch{}
 		return err
 	}
 
@@ -59,24 +57,19 @@ func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send
 			readErr = err
 		case rec.Problem != "":
 			total.fail(rec.Entry, rec.Problem)
-		case strings.Contains(rec.Address, "/"):
-			paths.add(rec.Entry)
 		default:
-			plain.add(rec.Entry)
+			next.add(rec.Entry)
 		}
 
-		full := []*batch{&plain}
-		if paths.bytes >= batchBytes {
-			full = append(full, &paths)
-		} else if plain.bytes < batchBytes {
+		if next.bytes < batchBytes {
 			continue
 		}
-		if err := flush(full...); err != nil {
+		if err := flush(); err != nil {
 			return total, err
 		}
 	}
 
-	err = flush(&plain, &paths)
+	err = flush()
 	if err == nil && total.Added+total.Existed > 0 && options != (Options{}) {
 		err = request(nil)
 	}

@@ -109,7 +109,7 @@ type ShowQuery struct {
 // Row is one line of the report about a list.
 type Row struct {
 	Address string `json:"address"`
-	CID     string `json:"cid"` // CID of the pin, to which an address with a path leads
+	CID     string `json:"cid"` // CID to which the address leads; empty if its path is not resolved yet
 	Name    string `json:"name"`
 	State   State  `json:"state"`
 	Copies  int    `json:"copies"`

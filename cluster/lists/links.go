@@ -110,11 +110,11 @@ func (f *linkFinder) searchJSON(data []byte) error {
 	for token, err := decoder.Token(); err == nil; token, err = decoder.Token() {
 		text, _ := token.(string)
 		a, ok := parse(text)
-		if !ok || f.known[normalised(a)] {
+		if !ok || f.known[a.V1()] {
 			continue
 		}
 
-		f.known[normalised(a)] = true
+		f.known[a.V1()] = true
 		if !f.emit(Entry{Address: addressText(a), Name: shorten(a.Name, pinset.MaxName)}) {
 			f.stopped = true
 			return errStopped

@@ -59,12 +59,20 @@ type Keeper struct {
 // New returns a Keeper.
 func New(ms *members.Members, cfg Config) *Keeper { return &Keeper{members: ms, cfg: cfg} }
 
-// addressMetadata is the metadata key for the address of a pin, if that has a path.
-const addressMetadata = "pinfold-address"
-
 func addressOf(p pinset.Pin) string {
-	if address := p.Metadata[addressMetadata]; address != "" {
-		return address
+	if p.Address != "" {
+		return addressText(p.At())
+	}
+	return p.CID.String()
+}
+
+// fileOf returns the CID to which the address of a pin leads, or "" if that is not known yet.
+func fileOf(p pinset.Pin) string {
+	if p.IsLookup() {
+		return ""
+	}
+	if file := p.AliasOf(); file.Defined() {
+		return file.String()
 	}
 	return p.CID.String()
 }
@@ -213,7 +221,7 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 			if state == Saved && s.Short > 0 { // the survey is older than a loss, or than new options
 				state = Waiting
 			}
-			row := Row{Address: addressOf(p), CID: p.CID.String(), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
+			row := Row{Address: addressOf(p), CID: fileOf(p), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
 			if r := s.Remnant; r != nil {
 				row.Kept, row.Copies, row.Bytes = &r.Kept, r.Copies, r.Size
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -116,6 +117,8 @@ func TestListFromAddToRestore(t *testing.T) {
 		undo := history.RestoreQuery{Query: history.Query{Owner: &removed.Owner, Since: removed.Since}}
 		if restored := collect(t, client.Stream(t.Context(), a, history.Restore, undo)); len(restored) != 4 {
 			t.Errorf("restored %d pins", len(restored))
+		} else if slices.ContainsFunc(restored, func(r history.Restored) bool { return r.Missing }) {
+			t.Errorf("what was never found counts as lost: %+v", restored)
 		}
 		awaitProgress(t, a, progress)
 	})
@@ -145,10 +148,10 @@ func TestPathsAndLinks(t *testing.T) {
 
 		began := time.Now() // virtual time
 		total := add(t, p, "", text.String())
-		if total.Added != 2 || total.Failed != 201 || time.Since(began) > time.Minute {
+		if total.Added != 203 || total.Failed != 0 || time.Since(began) > time.Second {
 			t.Fatalf("%s after %s", total.Summary(), time.Since(began))
 		}
-		awaitProgress(t, p, "1 of 2 saved, 1 not found")
+		awaitProgress(t, p, "1 of 203 saved, 202 not found")
 		if total := add(t, p, "", "/ipfs/"+root+"/1.json"); total.Existed != 1 {
 			t.Errorf("again: %+v", total)
 		}
@@ -166,5 +169,59 @@ func TestPathsAndLinks(t *testing.T) {
 		add(t, p, "", root+"\n"+cidA)
 		awaitProgress(t, p, "1 of 2 saved, 1 not found")
 		expectLink()
+	})
+}
+
+func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a, b := r.Peers[0], r.Peers[1]
+		addFolder := func(options url.Values) (root string) {
+			folder := files.NewMapDirectory(map[string]files.Node{
+				"1.png": files.NewBytesFile([]byte("one")), "same.png": files.NewBytesFile([]byte("one")), "2.png": files.NewBytesFile([]byte("two")),
+			})
+			for _, added := range collect(t, b.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"art": folder}), options)) {
+				if added.CID != nil {
+					root = *added.CID
+				}
+			}
+			return root
+		}
+
+		root := addFolder(url.Values{"only-hash": {"true"}})
+		add(t, a, "", fmt.Sprintf("%s/1.png\n%[1]s/same.png\n%[1]s/2.png\n%[1]s/none.png\n", root))
+		awaitProgress(t, b, "0 of 4 saved, 4 not found")
+		time.Sleep(2 * time.Minute)
+		for _, code := range []string{"copies-missing", "unfinished-add"} {
+			if a.WarnsOf(t, code) {
+				t.Errorf("an address that was never found causes the warning %s", code)
+			}
+		}
+
+		addFolder(url.Values{})
+		const progress = "3 of 4 saved, 1 not found"
+		awaitProgress(t, a, progress)
+		cids := map[string]string{}
+		for _, row := range collect(t, client.Stream(t.Context(), a, lists.Show, lists.ShowQuery{ByName: art})) {
+			cids[strings.TrimPrefix(row.Address, "ipfs://"+root+"/")] = row.CID
+		}
+		if len(cids) != 4 || cids["1.png"] == "" || cids["1.png"] != cids["same.png"] || cids["none.png"] != "" {
+			t.Errorf("the report has %v", cids)
+		}
+		if removed := collect(t, client.Stream(t.Context(), a, history.ListRemoved, history.Query{})); len(removed) > 0 {
+			t.Errorf("replaced lookups count as removed: %+v", removed)
+		}
+
+		removed := daemontest.Must(client.Call(t.Context(), a, lists.Remove, lists.RemoveQuery{ByName: art}))
+		awaitProgress(t, a, "")
+		time.Sleep(time.Minute)
+		undo := history.RestoreQuery{Query: history.Query{Owner: &removed.Owner, Since: removed.Since}}
+		for _, restored := range collect(t, client.Stream(t.Context(), a, history.Restore, undo)) {
+			if restored.Missing {
+				t.Errorf("restored as missing: %+v", restored)
+			}
+		}
+		awaitProgress(t, a, progress)
 	})
 }

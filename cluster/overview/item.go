@@ -191,10 +191,23 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 	out = it.withRemnants(out, now, all)
 	out.Pin = firstItem(it.Pins)
 	out.MembersNeeded = max(0, it.Want.Min)
+	if out.Pin.IsLookup() {
+		out.State, out.Missing = lookupState(it.Pins)
+	}
 	if out.IsCoded() {
 		out.MembersNeeded = it.Archive.Raid.Shards()
 	}
 	return out
+}
+
+// lookupState returns the state of an address whose path is not resolved yet. It has no holders.
+func lookupState(pins []pinset.Pin) (ItemState, []MissingCopy) {
+	for _, p := range pins {
+		if why := p.Metadata[pinset.NotFoundMetadata]; why != "" {
+			return ItemFailed, []MissingCopy{{Cause: CauseNoProvider, Error: why}}
+		}
+	}
+	return ItemWaiting, nil
 }
 
 // firstItem returns the pin that stands for a CID if nobody asks for a certain one.

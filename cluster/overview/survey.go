@@ -427,7 +427,7 @@ func (sv *Surveyor) newScan(ctx context.Context) *scan {
 // copies counts the copies of a CID. It returns the zero value if only the slower inspect can
 // count them.
 func (s *scan) copies(ctx context.Context, pins []pinset.Pin) worst {
-	if len(pins) != 1 || pins[0].Split {
+	if len(pins) != 1 || pins[0].Split || pins[0].Address != "" {
 		return worst{}
 	}
 	placed := s.view.Allocate(allocation.ItemOf(pins[0], 0))

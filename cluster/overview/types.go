@@ -108,7 +108,7 @@ type Item struct {
 // have fetched, so an item that has lost its copies has a size.
 func (it *Item) IsNotFound() bool {
 	isWholeDAG := it.Pin.Mode == pinset.Recursive && it.Archive == nil
-	return isWholeDAG && it.State == ItemFailed && it.Size == 0
+	return (isWholeDAG || it.Pin.IsLookup()) && it.State == ItemFailed && it.Size == 0
 }
 
 // IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole

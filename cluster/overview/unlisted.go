@@ -44,7 +44,7 @@ func (u *unlisted) add(it *incomplete, state Item) {
 func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.Pin) *incomplete {
 	p := &pins[0]
 	isPlain := len(pins) == 1 && !p.Split && !p.IsPlaceholder() && p.Size < pinset.LargeDAG
-	if !isPlain || len(sv.reports.Declined(p.CID)) > 0 || len(sv.reports.Temporary(p.CID)) > 0 {
+	if !isPlain || p.Address != "" || len(sv.reports.Declined(p.CID)) > 0 || len(sv.reports.Temporary(p.CID)) > 0 {
 		return nil
 	}
 

@@ -20,11 +20,20 @@ import (
 // archiveInterval is the time between two looks of Watch at a split pin, if a look takes no time.
 const archiveInterval = 250 * time.Millisecond
 
-// withParts adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
+// withParts completes the status of a CID with the copies of its parts, and of what its addresses need.
+func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
+	s, err := rp.withArchive(ctx, s)
+	if err != nil {
+		return s, err
+	}
+	return rp.withAddresses(ctx, s)
+}
+
+// withArchive adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
 // copies from the time before it was split count, too. Each member that has or should have parts
 // gets a Holding for its share, which is pinned once the member has the whole share. For other pins,
-// withParts adds the remnant.
-func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
+// withArchive adds the remnant.
+func (rp *Reporter) withArchive(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	for _, p := range s.Pins {
 		if !p.Split {
 			continue
@@ -66,7 +75,7 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 // withOwnParts is like withParts for a status that has only this peer's Holding.
 func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	own := s.Holdings
-	s, err := rp.withParts(ctx, s)
+	s, err := rp.withArchive(ctx, s)
 	if s.Archive == nil {
 		return s, err
 	}

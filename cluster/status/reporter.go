@@ -46,6 +46,9 @@ type Config struct {
 	// Repairs returns how many copies this peer has ever repaired, and the latest of them with its time. It can be nil.
 	Repairs func() (count uint64, latest cid.Cid, at time.Time)
 
+	// Recover is called when a user asks to retry a CID, or all if it is undefined. It can be nil.
+	Recover func(cid.Cid)
+
 	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
 }
@@ -61,6 +64,7 @@ type Reporter struct {
 	network   Network
 	nodes     Nodes
 	repairs   func() (uint64, cid.Cid, time.Time)
+	onRecover func(cid.Cid)
 	tasks     *wait.Tasks
 	watches   watches
 	feed      Feed
@@ -81,6 +85,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	rp := &Reporter{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
 		repairs:   cfg.Repairs,
+		onRecover: cfg.Recover,
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
@@ -104,10 +109,18 @@ func (rp *Reporter) answerItem(ctx context.Context, _ peer.ID, item ask.Item) (a
 }
 
 func (rp *Reporter) answerRecover(ctx context.Context, _ peer.ID, r recoverArgs) (ask.None, error) {
-	if r.CID.Defined() {
-		return ask.None{}, rp.tracker.Recover(ctx, r.CID)
+	return ask.None{}, rp.recoverHere(ctx, r.CID)
+}
+
+// recoverHere retries a CID on this peer, or all if it is undefined.
+func (rp *Reporter) recoverHere(ctx context.Context, k cid.Cid) error {
+	if rp.onRecover != nil {
+		rp.onRecover(k)
 	}
-	return ask.None{}, rp.tracker.RecoverAll(ctx)
+	if k.Defined() {
+		return rp.tracker.Recover(ctx, k)
+	}
+	return rp.tracker.RecoverAll(ctx)
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.

@@ -272,7 +272,7 @@ func (rp *Reporter) Recover(ctx context.Context, k cid.Cid) (pinset.Summary, err
 	if !k.Defined() {
 		return pinset.Summary{}, pinset.Invalid("cid: missing")
 	}
-	if err := rp.tracker.Recover(ctx, k); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+	if err := rp.recoverHere(ctx, k); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return pinset.Summary{}, err
 	}
 	members.AskConnected(ctx, rp.members, recoverRequest, recoverArgs{k})
@@ -286,7 +286,7 @@ func (rp *Reporter) Recover(ctx context.Context, k cid.Cid) (pinset.Summary, err
 // RecoverAll retries all failed CIDs at once, on all connected members.
 func (rp *Reporter) RecoverAll(ctx context.Context) error {
 	members.AskConnected(ctx, rp.members, recoverRequest, recoverArgs{})
-	return rp.tracker.RecoverAll(ctx)
+	return rp.recoverHere(ctx, cid.Undef)
 }
 
 // Seen returns how many members are known to have received a change, including this peer.

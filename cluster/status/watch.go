@@ -167,7 +167,7 @@ func (rp *Reporter) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summa
 			if !yield(s, err) || err != nil {
 				return
 			}
-			if s.Archive != nil { // the parts change, and not the CID itself
+			if s.Archive != nil || slices.ContainsFunc(s.Pins, pinset.Pin.NeedsWay) { // the parts or the way change, and not the CID itself
 				ticker.Reset(max(archiveInterval, 10*took))
 			}
 

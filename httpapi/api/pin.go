@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"encoding/json"
+	"path"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -87,7 +88,8 @@ func DecodeForeignPin(line []byte) (p pinset.Pin, err error) {
 		o.Max = o.Min
 	}
 	if a, err := pinset.ParseAddress(o.CID); err == nil && a.Path != "" {
-		return p, pinset.Invalid("cid %q: an import cannot look up a path", o.CID)
+		o.Address = path.Clean(a.String())
+		o.CID = pinset.LookupCID(o.Address).String()
 	} else if err == nil {
 		o.CID = a.Root.String()
 	}
