@@ -98,7 +98,8 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 // It leaves out the end of the path that lies inside the last block.
 func addressOf(arg, inside string) string {
 	_, path, _ := parsePath(arg) // the argument has been resolved
-	at, err := pinset.ParseAddress(strings.TrimSuffix(path, "/"+inside) + "/")
+	path = strings.TrimSuffix(path, "/"+strings.Trim(inside, "/"))
+	at, err := pinset.ParseAddress(path + "/")
 	if err != nil || at.Path == "" || len(at.String()) > pinset.MaxAddress {
 		return ""
 	}
