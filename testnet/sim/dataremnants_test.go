@@ -271,6 +271,10 @@ func TestRemnantTakesOverTheBytesOfItsItem(t *testing.T) {
 			w.t.Errorf("an alarm: %s", text)
 		}
 
+		if all := a.checkCounts(); len(all) != 1 || all[0].Remnant == nil || all[0].Copies > 0 {
+			w.t.Errorf("the status of all pins is %+v", all)
+		}
+
 		var missing []string
 		for f, err := range client.Stream(w.t.Context(), a.api, remnants.ListMissing, api.ByCID{CID: h.cid}) {
 			w.must(err)
