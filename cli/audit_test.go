@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/identity"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/cluster/follow"
-	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"

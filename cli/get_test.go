@@ -15,7 +15,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"

@@ -7,9 +7,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/cluster/events"
-	"github.com/pinfold/pinfold/cluster/follow"
-	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/features/events"
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"

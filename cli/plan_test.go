@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/pinset"
 )
 

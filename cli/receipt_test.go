@@ -12,7 +12,7 @@ const exampleSteward = "12D3KooWAw5Bais7f4MRZ8rQiPmzLD2DveHU1ZgtPf4kRk8T9NmZ"
 
 // TestVerifyReceiptWithoutADaemon checks the example receipt in docs/protocol.md.
 func TestVerifyReceiptWithoutADaemon(t *testing.T) {
-	whole, err := os.ReadFile("../cluster/audit/testdata/receipt.json")
+	whole, err := os.ReadFile("../features/audit/testdata/receipt.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func TestVerifyReceiptWithoutADaemon(t *testing.T) {
 		t.Errorf("the protocol has another example, %v", err)
 	}
 
-	report, err := os.ReadFile("../cluster/audit/testdata/report.html")
+	report, err := os.ReadFile("../features/audit/testdata/report.html")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestOutsiderNeedsTheStewardsID(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		args := append([]string{"pinfold", "--dir", t.TempDir(), "audit", "verify"}, tc.flags...)
-		code := Run(t.Context(), append(args, "../cluster/audit/testdata/receipt.json"), Streams{Out: &out, Err: &out})
+		code := Run(t.Context(), append(args, "../features/audit/testdata/receipt.json"), Streams{Out: &out, Err: &out})
 		if text := strings.Join(strings.Fields(out.String()), " "); code != tc.code || !strings.Contains(text, tc.says) {
 			t.Errorf("%q: exit code %d, want %d and %q\n%s", tc.flags, code, tc.code, tc.says, &out)
 		}

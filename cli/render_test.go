@@ -11,9 +11,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/audit"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/pinset"
 )
 

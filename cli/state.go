@@ -16,8 +16,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/exportdag"

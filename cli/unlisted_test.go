@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/cluster/unlisted"
+	"github.com/pinfold/pinfold/features/unlisted"
 )
 
 func TestUnlistedItemsCanBeToldApart(t *testing.T) {

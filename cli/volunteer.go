@@ -6,9 +6,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
-	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
 

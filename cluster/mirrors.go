@@ -6,10 +6,10 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/internal/copies"
-	"github.com/pinfold/pinfold/cluster/internal/membership"
-	"github.com/pinfold/pinfold/cluster/internal/stream"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/internal/membership"
+	"github.com/pinfold/pinfold/internal/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 

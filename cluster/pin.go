@@ -14,8 +14,8 @@ import (
 	"github.com/multiformats/go-multibase"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/cluster/internal/stream"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/stream"
 	"github.com/pinfold/pinfold/internal/trustless"
 	"github.com/pinfold/pinfold/pinset"
 )

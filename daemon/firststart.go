@@ -6,7 +6,7 @@ import (
 	"maps"
 	"os"
 
-	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"

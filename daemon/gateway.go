@@ -10,9 +10,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/portmap"

@@ -20,10 +20,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/follow"
-	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"

@@ -10,12 +10,12 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/cluster/follow"
-	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/cluster/publish"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/link"
+	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"

@@ -14,9 +14,9 @@ import (
 	"github.com/ipfs/boxo/files"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/httpserver"

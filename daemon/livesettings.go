@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/events"
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/features/events"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"

@@ -8,10 +8,10 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/status"
+	"github.com/pinfold/pinfold/features/link"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/ipfsclient"

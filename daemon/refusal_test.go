@@ -11,9 +11,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/cluster/plan"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"

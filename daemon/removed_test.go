@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/events"
-	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/events"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"

@@ -1,7 +1,7 @@
 package daemon
 
 import (
-	"github.com/pinfold/pinfold/cluster/unlisted"
+	"github.com/pinfold/pinfold/features/unlisted"
 	"github.com/pinfold/pinfold/ipfsnode"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/audit"
-	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/features/audit"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"

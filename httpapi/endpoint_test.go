@@ -6,8 +6,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/httpserver"

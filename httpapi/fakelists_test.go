@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/pinfold/pinfold/cluster/lists"
+	"github.com/pinfold/pinfold/features/lists"
 )
 
 // fakeLists has no lists.

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"context"
 
-	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/features/follow"
 )
 
 // fakeSources answers the endpoints of package follow.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/link"
+	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"

@@ -10,7 +10,7 @@ import (
 
 // An address with a path is accepted before anybody knows to which CID it leads. Until then, its pin
 // is a lookup: it has the options and the Address, a CID that no data has, and no holders. Package
-// cluster/paths replaces it by the pin of the file.
+// features/paths replaces it by the pin of the file.
 
 // Metadata keys of pins that have an Address.
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"

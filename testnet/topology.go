@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/cluster/follow"
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/rules"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )

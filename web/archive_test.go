@@ -3,7 +3,7 @@ package web_test
 import (
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/cluster/events"
-	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/dav"
+	"github.com/pinfold/pinfold/features/events"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/history"
-	"github.com/pinfold/pinfold/cluster/lists"
+	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/lists"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/lists"
+	"github.com/pinfold/pinfold/features/lists"
 )
 
 const listedCID = "bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi"

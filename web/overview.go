@@ -10,8 +10,8 @@ import (
 	"unicode"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/cluster/history"
-	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"

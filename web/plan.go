@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/httpapi/client"
 )
 

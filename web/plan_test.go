@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/plan"
+	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/events"
+	"github.com/pinfold/pinfold/features/events"
 	"github.com/pinfold/pinfold/httpapi/client"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/audit"
+	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/zipfile"
 )

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pinfold/pinfold/cluster/publish"
-	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/features/publish"
+	"github.com/pinfold/pinfold/features/rules"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )

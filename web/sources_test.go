@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/follow"
-	"github.com/pinfold/pinfold/cluster/rules"
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/rules"
 	localfolder "github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
 )

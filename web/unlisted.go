@@ -6,8 +6,8 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/pinfold/pinfold/cluster/overview"
-	"github.com/pinfold/pinfold/cluster/unlisted"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/features/unlisted"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/overview"
+	"github.com/pinfold/pinfold/features/overview"
 )
 
 func causeIcon(c overview.Cause) string {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/clustertest"
-	"github.com/pinfold/pinfold/cluster/history"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
 

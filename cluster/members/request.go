@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/ask"
-	"github.com/pinfold/pinfold/cluster/internal/stream"
+	"github.com/pinfold/pinfold/internal/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 

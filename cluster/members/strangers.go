@@ -3,8 +3,8 @@ package members
 import (
 	"slices"
 
-	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
 

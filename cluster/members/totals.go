@@ -3,8 +3,8 @@ package members
 import (
 	"math"
 
-	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/membership"
 )
 
 // Totals caches values that depend only on the list of members.

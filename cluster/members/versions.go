@@ -8,9 +8,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/mod/semver"
 
-	"github.com/pinfold/pinfold/cluster/internal/membership"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
 

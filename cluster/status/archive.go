@@ -12,8 +12,8 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/fetch"
-	"github.com/pinfold/pinfold/cluster/internal/copies"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
 

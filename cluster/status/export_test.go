@@ -1,7 +1,7 @@
 package status
 
 import (
-	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
-	"github.com/pinfold/pinfold/cluster/internal/copies"
+	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
 

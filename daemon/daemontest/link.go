@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/pinfold/pinfold/cluster/link"
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"

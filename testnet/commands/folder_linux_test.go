@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cli"
-	"github.com/pinfold/pinfold/cluster/follow"
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"

@@ -16,10 +16,10 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/cluster/history"
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/cluster/overview"
 	"github.com/pinfold/pinfold/cluster/remnants"
+	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"

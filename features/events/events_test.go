@@ -1,0 +1,150 @@
+package events_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/features/events"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// happened returns the texts of a peer's events after the given ones.
+func happened(t *testing.T, p *clustertest.Peer, q events.Query) (texts []string) {
+	t.Helper()
+	for e, err := range p.Events(t.Context(), q) {
+		clustertest.Must(t, 0, err)
+		text := e.Text
+		if e.Detail != "" {
+			text += ": " + e.Detail
+		}
+		texts = append(texts, text)
+	}
+	return texts
+}
+
+func TestEventsOfCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 4)
+		one := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "photos", Replication: pinset.Replication{Min: 1, Max: 1}})
+		h := r.HolderOf(one)
+		asker := r.Peers[(h+1)%4]
+		clustertest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "25h"}))
+		for _, p := range r.Peers {
+			p.Says()
+		}
+
+		stop := r.Run(t, asker.Index)
+		asker.NoteChange(t.Context(), pinset.LogEntry{Author: r.IDs.ID(0), Set: []string{one.Key()}, Added: []string{one.Key()}}, func(context.Context, string, time.Time) bool { return false })
+		time.Sleep(time.Minute)
+		name := func(i int) string { return r.IDs.Record(i).Name }
+		want := []string{name(0) + " added “photos”"}
+		r.Split(h)
+		time.Sleep(15 * time.Minute)
+		want = append(want, "1 pin has no copy online", name(h)+" is offline")
+		if diff := cmp.Diff(want, happened(t, asker, events.Query{})); diff != "" {
+			t.Fatalf("(-want +got)\n%s", diff)
+		}
+
+		time.Sleep(15 * time.Minute)
+		clustertest.Must(t, 0, asker.Monitor(t.Context(), 23*time.Hour)) // the test would take long otherwise
+		time.Sleep(3 * time.Hour)
+		want = append(want, "1 pin has too few copies: "+name(h)+" is offline",
+			name(h)+" has been offline for a long time: 1 of 4 members have voted to remove it; if more than half do, the member is removed, and others replace its copies")
+		if got := happened(t, asker, events.Query{}); len(got) != len(want) {
+			t.Errorf("nothing is solved yet, but the events are %q", got)
+		}
+
+		r.Mu.Lock()
+		clear(r.Cut)
+		r.Mu.Unlock()
+		time.Sleep(20 * time.Minute)
+		want = append(want, name(h)+" is online again", "solved: 1 pin has too few copies", "solved: 1 pin has no copy online")
+		got := happened(t, asker, events.Query{})
+		slices.Sort(got[3:]) // some events happen within seconds
+		slices.Sort(want[3:])
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("(-want +got)\n%s", diff)
+		}
+		if got := happened(t, asker, events.Query{Severity: health.Warning, Last: 1}); len(got) != 1 || !slices.Contains(want[3:], got[0]) {
+			t.Errorf("the last warning is %q", got)
+		}
+
+		stop()
+		samples := clustertest.Value(asker.Samples(t.Context()))
+		var safe, lost []int // in each hour, and now
+		for _, s := range samples {
+			safe, lost = append(safe, s.Safe), append(lost, s.Lost)
+		}
+
+		if !slices.Equal(safe, []int{1, 0, 0, 0, 1}) || !slices.Equal(lost, []int{0, 1, 1, 1, 0}) {
+			t.Errorf("the samples are %+v", samples)
+		}
+	})
+}
+
+func TestFollowedEventsArriveAtOnce(t *testing.T) {
+	r := clustertest.New(t, 1)
+	p := r.Peers[0]
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+
+	add := func(text string) {
+		clustertest.Must(t, 0, p.AddEvent(t.Context(), text))
+	}
+	add("a")
+	add("b")
+	var got []string
+	for e, err := range p.Events(ctx, events.Query{Last: 1, Follow: true}) {
+		clustertest.Must(t, 0, err)
+		if got = append(got, e.Text); len(got) < 4 {
+			add("new")
+		} else {
+			cancel()
+		}
+	}
+
+	if !slices.Equal(got, []string{"b", "new", "new", "new"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+// Right after this machine wakes up, all members seem to be offline for long.
+func TestNobodyIsOfflineAfterSleep(t *testing.T) {
+	c := clustertest.New(t, 2).Peers[0].RestartedAgo(time.Minute)
+	c.Net.Connection.Online = true
+	c.Net.Hears(1, &pinset.PeerState{LastSeen: time.Now().Add(-8 * time.Hour)})
+	clustertest.Must(t, 0, c.Monitor(t.Context(), 0))
+	if s := c.EventState(t.Context()); len(s.Members) != 1 || s.Members[0].Away || !s.Members[0].Offline {
+		t.Errorf("%+v", s.Members)
+	}
+}
+
+// A followed folder drops its old versions by letting them expire. The folder itself stays.
+func TestExpiredVersionIsNotCalledItsItem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 1)
+		self := r.Peers[0]
+		self.Says()
+		defer r.Run(t, 0)()
+
+		for _, owner := range []string{pinset.FollowOwner + "photos", ""} {
+			p := pinset.Pin{CID: clustertest.CID(1), Name: "photos", Owner: owner, Place: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
+			p.Metadata = map[string]string{pinset.FromMetadata: "alice"}
+			removed := pinset.RemovedKey{Key: p.Key(), Value: clustertest.Value(p.Encode())}
+			self.NoteChange(t.Context(), pinset.LogEntry{Removed: []pinset.RemovedKey{removed}}, nil)
+		}
+
+		time.Sleep(time.Minute)
+		want := []string{"a version of “photos” expired", "“photos” expired"}
+		if diff := cmp.Diff(want, happened(t, self, events.Query{})); diff != "" {
+			t.Errorf("(-want +got)\n%s", diff)
+		}
+	})
+}

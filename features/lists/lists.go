@@ -1,0 +1,274 @@
+// Package lists keeps lists of addresses that people want to rescue. A list is all pins with the
+// owner list:NAME, so it needs no record and no loop. Its states come from the survey of package
+// overview.
+//
+// Clients read files themselves, with Read and AddAll, and send the addresses in batches.
+package lists
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/dustin/go-humanize"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Keeper uses.
+type Config struct {
+	Pins   Pins
+	Survey Survey
+	// Copies counts the copies of a CID from the status reports; see package status.
+	Copies func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
+	// Reader reads a DAG from the members and the IPFS node; see package fetch.
+	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
+}
+
+// Pins reads and changes pins; see package cluster.
+type Pins interface {
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+}
+
+// Survey knows the states of all pins; see package overview.
+type Survey interface {
+	Standings() overview.Standings
+	LatestStandings(ctx context.Context) (overview.Standings, error)
+}
+
+// Keeper changes lists, and reports on them. It is safe for concurrent use.
+type Keeper struct {
+	members *members.Members
+	cfg     Config
+}
+
+// New returns a Keeper.
+func New(ms *members.Members, cfg Config) *Keeper { return &Keeper{members: ms, cfg: cfg} }
+
+func addressOf(p pinset.Pin) string {
+	if p.Address != "" {
+		return addressText(p.At())
+	}
+	return p.CID.String()
+}
+
+// fileOf returns the CID to which the address of a pin leads, or "" if that is not known yet.
+func fileOf(p pinset.Pin) string {
+	if p.IsLookup() {
+		return ""
+	}
+	if file := p.AliasOf(); file.Defined() {
+		return file.String()
+	}
+	return p.CID.String()
+}
+
+func (n ByName) owner() string { return pinset.ListOwner + n.Name }
+
+// Validate returns an error if a list cannot have this name.
+func (n ByName) Validate() error {
+	const most = pinset.MaxOwner - len(pinset.ListOwner)
+	isOdd := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)
+	}
+	if strings.Trim(n.Name, ".") == "" || len(n.Name) > most || strings.ContainsFunc(n.Name, isOdd) {
+		return pinset.Invalid("list %q: want a name of 1 to %d bytes, made of letters, digits, dots, hyphens and underscores", n.Name, most)
+	}
+	return pinset.ValidateOwner(n.owner())
+}
+
+// pins yields the pins of a list. If there are none, it yields an error of KindNotFound.
+func (k *Keeper) pins(ctx context.Context, list ByName) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		if err := list.Validate(); err != nil {
+			yield(pinset.Pin{}, err)
+			return
+		}
+
+		exists := false
+		for p, err := range k.cfg.Pins.QueryPins(ctx, pinset.PinQuery{Owner: list.owner(), Owned: true, Sized: true}) {
+			exists = true
+			if !yield(p, err) {
+				return
+			}
+		}
+		if !exists {
+			yield(pinset.Pin{}, pinset.NotFound("there is no list %q", list.Name))
+		}
+	}
+}
+
+// keys returns the pins of a list, with only their CIDs and the owner.
+func (k *Keeper) keys(ctx context.Context, list ByName) (pins []pinset.Pin, err error) {
+	for p, err := range k.pins(ctx, list) {
+		if err != nil {
+			return nil, err
+		}
+		pins = append(pins, pinset.Pin{CID: p.CID, Owner: p.Owner})
+	}
+	return pins, nil
+}
+
+func stateOf(s overview.Standing) State {
+	switch {
+	case s.State == overview.ItemSafe:
+		return Saved
+	case s.State == overview.ItemPartial:
+		return Partly
+	case s.State == overview.ItemFailed:
+		return NotFound
+	case s.Refused:
+		return Refused
+	}
+	return Waiting
+}
+
+// Lists returns the summary of each list, sorted by name.
+func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
+	standings, err := k.cfg.Survey.LatestStandings(ctx)
+	return summarise(standings), err
+}
+
+func summarise(standings overview.Standings) []List {
+	byName := map[string]List{}
+	for p := range standings.InLists() {
+		name := strings.TrimPrefix(p.Owner, pinset.ListOwner)
+		l, exists := byName[name]
+		if !exists {
+			l = List{Name: name, Counts: map[State]int{}}
+		}
+
+		state := stateOf(p.Standing)
+		l.Total++
+		l.Counts[state]++
+		if state == Saved {
+			l.Bytes += p.Size
+		}
+		byName[name] = l
+	}
+
+	all := []List{}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, byName[name])
+	}
+	return all
+}
+
+// Words returns the state as part of a sentence.
+func (s State) Words() string { return strings.ReplaceAll(string(s), "-", " ") }
+
+// Saved returns the number of addresses that have their copies.
+func (l List) Saved() int { return l.Counts[Saved] }
+
+// Progress returns a text such as "90 of 100 saved, 10 not found".
+func (l List) Progress() string {
+	text := fmt.Sprintf("%s of %s saved", humanize.Comma(int64(l.Counts[Saved])), humanize.Comma(int64(l.Total)))
+	for _, s := range States() {
+		if s != Saved && l.Counts[s] > 0 {
+			text += fmt.Sprintf(", %s %s", humanize.Comma(int64(l.Counts[s])), s.Words())
+		}
+	}
+	return text
+}
+
+// Health returns one line for each list. They are no warnings, because package overview warns
+// about missing copies.
+func (k *Keeper) Health() (findings []health.Finding) {
+	for _, l := range summarise(k.cfg.Survey.Standings()) {
+		findings = append(findings, health.Finding{Code: "list", Severity: health.Info, Title: fmt.Sprintf("list %s: %s", l.Name, l.Progress())})
+	}
+	return findings
+}
+
+// Show yields the report about a list, sorted by CID.
+func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		standings, err := k.cfg.Survey.LatestStandings(ctx)
+		if q.State != "" && !slices.Contains(States(), State(q.State)) {
+			err = pinset.Invalid("state %q: want one of %v", q.State, States())
+		}
+		if err != nil {
+			yield(Row{}, err)
+			return
+		}
+
+		isWanted := func(s State) bool { return q.State == "" || s == State(q.State) }
+		for p, err := range k.pins(ctx, q.ByName) {
+			if err != nil {
+				yield(Row{}, err)
+				return
+			}
+			state := stateOf(standings.Of(p.CID))
+			if !isWanted(state) {
+				continue
+			}
+
+			s, err := k.cfg.Copies(ctx, p.CID)
+			if state == Saved && s.Short > 0 { // the survey is older than a loss, or than new options
+				state = Waiting
+			}
+			row := Row{Address: addressOf(p), CID: fileOf(p), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
+			if r := s.Remnant; r != nil {
+				row.Kept, row.Copies, row.Bytes = &r.Kept, r.Copies, r.Size
+			}
+			if (err != nil || isWanted(state)) && !yield(row, err) {
+				return
+			}
+		}
+	}
+}
+
+// parallelRemovals lets the state write many removals with one sync of the disk.
+const parallelRemovals = 128
+
+// Remove removes all pins of a list. The limit on mass removal applies.
+func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error) {
+	pins, err := k.keys(ctx, q.ByName)
+	if err != nil {
+		return RemovedList{}, err
+	}
+
+	began := slices.MinFunc([]time.Time{k.members.Now(), k.members.CorrectedNow()}, time.Time.Compare)
+	removed := RemovedList{Pins: len(pins), Owner: q.owner(), Since: began.UTC().Truncate(time.Second)}
+	unpin := func(ctx context.Context, p pinset.Pin, batch int) error {
+		_, _, err := k.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Batch: uint64(batch), Force: q.Force})
+		switch {
+		case pinset.KindOf(err) == pinset.KindNotFound:
+			return nil
+		case errors.Is(err, pinset.ErrMassRemoval):
+			return pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all pins", pinset.ErrMassRemoval, q.Name)
+		}
+		return err
+	}
+
+	// The first removal checks the limit for all of them.
+	if err := unpin(ctx, pins[0], len(pins)); err != nil {
+		return RemovedList{}, err
+	}
+
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(parallelRemovals)
+	for _, p := range pins[1:] {
+		if running.Err() == nil {
+			g.Go(func() error { return unpin(running, p, 0) })
+		}
+	}
+	if err := errors.Join(g.Wait(), ctx.Err()); err != nil {
+		return RemovedList{}, fmt.Errorf("only a part of the list was removed: %w", err)
+	}
+	return removed, nil
+}

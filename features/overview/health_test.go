@@ -1,0 +1,196 @@
+package overview_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		want := func(when string, severity health.Severity, title string) {
+			t.Helper()
+			found := slices.DeleteFunc(p.Health(t.Context()), func(h health.Finding) bool { return h.Code != "copies-missing" })
+			if title == "" && len(found) == 0 {
+				return
+			}
+			if len(found) != 1 || found[0].Severity != severity || found[0].Title != title {
+				t.Errorf("%s: %+v, want %s %q", when, found, severity, title)
+			}
+		}
+
+		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		time.Sleep(29 * time.Second)
+		want("at first", "", "")
+		time.Sleep(time.Second)
+		want("after half a minute", health.Info, "1 pin has too few copies")
+		p.MustPin(pinset.Pin{CID: clustertest.CID(2)})
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		want("a second one", health.Info, "2 pins have too few copies")
+		time.Sleep(time.Hour)
+		want("after an hour", health.Warning, "2 pins have too few copies")
+		for _, o := range r.Peers {
+			o.Says()
+		}
+
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		want("when they have their copies", "", "")
+	})
+}
+
+// If nobody has the data of a pin, the metrics and the health findings say so. They do not
+// wait until somebody opens the web page.
+func TestPinWithoutProviderIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		defer r.Run(t, 0)()
+		pin := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Size: 100}) // as after an add
+		for _, p := range r.Peers {
+			p.Says(pin.CID)
+			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning})
+		}
+
+		time.Sleep(10 * time.Second) // until the survey contains the pin
+		for _, p := range r.Peers {
+			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusWaiting})
+		}
+
+		time.Sleep(2 * time.Minute)
+		if items, _ := r.Peers[0].Collection(); items.Counts[overview.ItemFailed] != 1 {
+			t.Errorf("the metrics say %v", items)
+		}
+
+		found := slices.DeleteFunc(r.Peers[0].Health(t.Context()), func(h health.Finding) bool { return h.Code != "copies-missing" })
+		if len(found) != 1 || found[0].Severity != health.Warning || found[0].Detail != "no IPFS node that is online has the data" {
+			t.Errorf("health says %+v", found)
+		}
+	})
+}
+
+func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		dead, added := pinset.Pin{CID: clustertest.CID(1)}, pinset.Pin{CID: clustertest.CID(2), Size: 100}
+		check := func(want overview.Safety, warns bool, missing ...cid.Cid) {
+			t.Helper()
+			for _, o := range r.Peers {
+				o.Holds(missing...)
+				o.Tracker.Mu.Lock()
+				o.Tracker.Holding.NotFound = missing
+				o.Tracker.Mu.Unlock()
+				clustertest.Must(t, 0, o.Publish(t.Context()))
+			}
+			time.Sleep(time.Second)
+			o := clustertest.Value(p.Overview(t.Context()))
+			if o.State != want || o.NotFound != 1 || o.Counts[overview.ItemSafe] > 0 {
+				t.Errorf("the overview says %+v, want %s", o, want)
+			}
+			if short := clustertest.Value(p.ShortItems(t.Context())); short != len(missing)-1 || o.Short != short {
+				t.Errorf("%d items are short, and %d in the overview; want %d", short, o.Short, len(missing)-1)
+			}
+			if hasWarning(t, p) != warns || !clustertest.HasProblem(p, "not-found") {
+				t.Errorf("%s: health says %v", want, clustertest.Problems(p))
+			}
+		}
+
+		p.MustPin(dead)
+		check(overview.SafetyNotFound, false, dead.CID)
+		p.MustPin(added)
+		check(overview.SafetyLost, true, dead.CID, added.CID)
+	})
+}
+
+// Even if new pins keep arriving, health stops reporting missing copies soon after these
+// copies have been made.
+func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		defer r.Run(t, 0)()
+		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		time.Sleep(time.Minute)
+		if !clustertest.HasProblem(p, "copies-missing") {
+			t.Fatalf("no copies, but health says %v", clustertest.Problems(p))
+		}
+
+		for i := range 4 {
+			p.MustPin(pinset.Pin{CID: clustertest.CID(2 + i)})
+			for _, o := range r.Peers {
+				o.Says()
+			}
+			time.Sleep(4 * time.Second)
+		}
+
+		if clustertest.HasProblem(p, "copies-missing") {
+			t.Errorf("all pins have their copies, but health says %v", clustertest.Problems(p))
+		}
+	})
+}
+
+func itemsInMetrics(p *clustertest.Peer) map[string]uint64 {
+	counts := map[string]uint64{}
+	p.Surveyor.Metrics()[0].Read(func(n uint64, labels ...string) { counts[labels[0]] = n })
+	return counts
+}
+
+func hasWarning(t *testing.T, p *clustertest.Peer) bool {
+	return slices.ContainsFunc(p.Health(t.Context()), func(f health.Finding) bool { return f.Severity.AtLeast(health.Warning) })
+}
+
+func TestNothingIsSafeWithTwoOfThreeMembersDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		for _, o := range r.Peers {
+			o.Says()
+		}
+
+		check := func(when string, state overview.Safety, warns bool) {
+			t.Helper()
+			if o := clustertest.Value(p.Overview(t.Context())); o.State != state {
+				t.Errorf("%s: the overview says %s, want %s", when, o.State, state)
+			}
+			if m := itemsInMetrics(p); m[string(state)] != 1 || m["safe"]+m["unknown"] != 1 {
+				t.Errorf("%s: the metrics say %v, want one item that is %s", when, m, state)
+			}
+			if hasWarning(t, p) != warns {
+				t.Errorf("%s: health says %v", when, clustertest.Problems(p))
+			}
+		}
+
+		check("all are online", overview.SafetySafe, false)
+		r.Split(0)
+		check("just after the start", overview.SafetyUnknown, false)
+		time.Sleep(time.Minute)
+		check("later", overview.SafetyUnknown, true)
+	})
+}
+
+func TestHealthWarnsAsSoonAsTheOverviewDoes(t *testing.T) {
+	for _, members := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.New(t, members)
+			p := r.Peers[0]
+			p.MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 3, Max: 3}})
+			for _, o := range r.Peers {
+				o.Says()
+			}
+			if o := clustertest.Value(p.Overview(t.Context())); o.State != overview.SafetyShort || !hasWarning(t, p) {
+				t.Errorf("%d members: the overview says %s, and health %+v", members, o.State, p.Health(t.Context()))
+			}
+		})
+	}
+}

@@ -1,0 +1,382 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Items returns one page of the list of items, and counts the items that match the query.
+func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
+	s, err := sv.latestSurvey(ctx)
+	if err != nil {
+		return ItemPage{}, err
+	}
+
+	listed := sv.listedItems(ctx, s, fetchesAge)
+	page, keys, ok := sv.firstPage(q, s, listed)
+	if ok { // people often search after they have seen the first page, so prepare the catalog
+		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
+			sv.catalog.mu.Lock()
+			defer sv.catalog.mu.Unlock()
+			_, _ = sv.pinRows(ctx) // after an error, the search tries again
+		})
+	} else if page, keys, err = sv.findItems(ctx, q, s, listed); err != nil {
+		return page, err
+	}
+
+	for _, key := range keys {
+		k := key.cid
+		it, ok := listed[k]
+		if !ok {
+			found, err := sv.inspect(ctx, k, s.basis.offline)
+			if err != nil {
+				return page, err
+			}
+			if found == nil {
+				continue // the pin was removed in the meantime
+			}
+			it = found.item(sv.circumstances(s.basis.offline), nil)
+		}
+		if owner := cmp.Or(key.further, q.Owner); (q.Owned || key.further != "") && it.Pin.Owner != owner {
+			if it.Pin, err = sv.state.Pin(ctx, k, owner); err != nil {
+				continue
+			}
+		}
+		if n, ok := page.versions[versionKey{hashOf(k), key.further}]; ok && n != 1 {
+			it.Versions, it.Older = n, n == 0
+			item, err := pinset.FindItem(ctx, sv.state, it.Pin.ItemKey())
+			if err != nil {
+				return page, err
+			}
+			it.Conflict = item.IsInConflict(it.Pin)
+		}
+		page.Items = append(page.Items, it)
+	}
+
+	page.versions = nil
+	return page, nil
+}
+
+// itemKey names a row of the list.
+type itemKey struct {
+	cid     cid.Cid
+	further string // owner of the pin if it is a further one, otherwise ""
+}
+
+// listedItems returns the state of the items in s.listed. maxAge is the maximum age of
+// the members' answers.
+func (sv *Surveyor) listedItems(ctx context.Context, s *survey, maxAge time.Duration) map[cid.Cid]Item {
+	out := make(map[cid.Cid]Item, len(s.listed))
+	if len(s.listed) == 0 {
+		return out
+	}
+	fetches, now := sv.currentFetches(ctx, maxAge), sv.circumstances(s.basis.offline)
+	now.busy = fetches.busy()
+	for k, it := range s.listed {
+		out[k] = it.item(now, fetches)
+	}
+	return out
+}
+
+// findItems returns the items on one page, and counts all items that match the query.
+func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, keys []itemKey, err error) {
+	states, waitsForPeer := map[uint64]ItemState{}, map[uint64]bool{}
+	for k, it := range listed {
+		hash := hashOf(k)
+		states[hash] = it.State
+		waitsForPeer[hash] = it.State != ItemSafe && slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Peer == q.Peer })
+	}
+
+	var held map[uint64]bool
+	if q.Only && q.Holder != "" {
+		held, err = sv.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...), s)
+	} else {
+		held, err = sv.itemsHeldBy(ctx, q.Holder)
+	}
+	if err != nil {
+		return page, nil, err
+	}
+
+	for k, it := range listed {
+		if !q.Only && slices.Contains(it.Holders, q.Holder) {
+			held[hashOf(k)] = true
+		}
+	}
+
+	sv.catalog.mu.Lock()
+	defer sv.catalog.mu.Unlock()
+	rows, err := sv.pinRows(ctx)
+	if err != nil {
+		return page, nil, err
+	}
+
+	anyState, before, matches := len(q.States) == 0 || slices.Contains(q.States, ""), q.Before.Add(time.Second-1).Unix(), search(q.Search)
+	compare := func(a, b *pinRow) int { return a.compare(b, q.Order) }
+	var found []*pinRow // matching rows; complete up to the end of the requested page
+	var last *pinRow    // rows that sort after this one are on later pages
+	end := q.Offset + max(q.Limit, 1)
+	page.Counts, page.versions = map[ItemState]int{}, countVersions(rows, &q)
+	hasCID := cidPrefix(q.Search)
+	for i := range rows {
+		r := &rows[i]
+		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
+			continue
+		}
+
+		state, isListed := states[r.hash]
+		if !isListed {
+			state = s.stateOf(r.hash)
+		}
+
+		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
+		if n, ok := page.versions[r.versionKey()]; ok && n == 0 && state == ItemSafe && q.Holder == "" && !hasCID(r.cid) {
+			continue
+		}
+		if !q.Before.IsZero() && r.created >= before {
+			page.Newer++
+			continue
+		}
+
+		page.All++
+		page.Counts[state]++
+		if r.here {
+			page.Here++
+		}
+		if !anyState && !slices.Contains(q.States, state) || q.Here && !r.here {
+			continue
+		}
+
+		page.Total++
+		if last == nil || compare(r, last) < 0 {
+			found = append(found, r)
+		}
+		if len(found) > 2*end+1000 { // sorting all rows would take long
+			slices.SortFunc(found, compare)
+			found, last = found[:end], found[end-1]
+		}
+	}
+
+	slices.SortFunc(found, compare)
+	found = found[min(q.Offset, len(found)):min(q.Offset+max(q.Limit, 0), len(found))]
+	for _, r := range found {
+		k, err := cid.Cast([]byte(r.cid))
+		if err != nil {
+			return page, nil, err
+		}
+		keys = append(keys, itemKey{k, r.furtherOwner()})
+	}
+	return page, keys, nil
+}
+
+// itemsHeldBy returns hashes of the items that a member holds, except temporary copies.
+func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]bool, error) {
+	out, s := map[uint64]bool{}, sv.survey.Load()
+	if id == "" {
+		return out, nil
+	}
+	if last := sv.held.Load(); last != nil && last.peer == id && last.survey == s {
+		return maps.Clone(last.hashes), nil
+	}
+
+	scan := sv.newScan(ctx)
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err != nil {
+			return nil, err
+		}
+		if areParts(pins) {
+			continue
+		}
+		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split }) {
+			found, err := sv.inspect(ctx, pins[0].CID, scan.offline)
+			if err != nil {
+				return nil, err
+			}
+			if found != nil && slices.Contains(found.item(sv.circumstances(scan.offline), nil).Holders, id) {
+				out[hashOf(pins[0].CID)] = true
+			}
+			continue
+		}
+
+		isAssigned := func(p pinset.Pin) bool { return scan.view.Holds(id, allocation.ItemOf(p, 0)) }
+		if !slices.ContainsFunc(pins, isAssigned) {
+			continue
+		}
+		if len(pins) == 1 && scan.reports.AllHold(ctx, &pins[0], []peer.ID{id}) || sv.reports.CoversAll(ctx, copies.Assignment{Pins: pins, Size: pins[0].Size}, id) {
+			out[hashOf(pins[0].CID)] = true
+		}
+	}
+
+	sv.held.Store(&heldItems{id, s, maps.Clone(out)})
+	return out, nil
+}
+
+// heldItems caches the last result of itemsHeldBy for the next page of the same list.
+type heldItems struct {
+	peer   peer.ID
+	survey *survey
+	hashes map[uint64]bool
+}
+
+// newestItems contains the newest items, for the first page of a list.
+type newestItems struct {
+	items []newItemKey // the latest first
+	last  newItemKey   // items that are older than this one may be missing; undefined if the list is complete
+
+	versions bool // whether some items may be older versions of others, or have the same CID
+}
+
+type newItemKey struct {
+	created int64 // in Unix seconds
+	cid     cid.Cid
+}
+
+const maxNewest = 100
+
+func (a newItemKey) compare(b newItemKey) int {
+	return cmp.Or(cmp.Compare(b.created, a.created), strings.Compare(a.cid.KeyString(), b.cid.KeyString()))
+}
+
+func (n *newestItems) add(pins []pinset.Pin) {
+	p := &pins[0]
+	n.versions = n.versions || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Item != 0 || pinset.IsFurtherOwner(p.Owner) })
+	k := newItemKey{cid: pinset.V1(p.CID)}
+	if !p.Created.IsZero() {
+		k.created = p.Created.Unix()
+	}
+	if n.last.cid.Defined() && k.compare(n.last) > 0 {
+		return
+	}
+
+	i, _ := slices.BinarySearchFunc(n.items, k, newItemKey.compare)
+	if n.items = slices.Insert(n.items, i, k); len(n.items) > maxNewest {
+		n.items = n.items[:maxNewest]
+		n.last = n.items[maxNewest-1]
+	}
+}
+
+func (n *newestItems) remove(k cid.Cid) {
+	n.items = slices.DeleteFunc(n.items, func(i newItemKey) bool { return i.cid.Equals(k) })
+}
+
+// firstPage returns the newest items without reading the catalog. It returns false if the
+// caller must use the catalog.
+func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, keys []itemKey, ok bool) {
+	isPlain := reflect.DeepEqual(q, ItemQuery{Order: q.Order, Limit: q.Limit}) && (q.Order == "" || q.Order == ItemsNewest)
+	if !isPlain || int(s.pins) < fewPins || s.newest.versions {
+		return page, nil, false
+	}
+
+	t := sv.tally(s, listed)
+	n := min(q.Limit, t.Items)
+	if n > len(s.newest.items) {
+		return page, nil, false
+	}
+
+	for _, k := range s.newest.items[:n] {
+		keys = append(keys, itemKey{cid: k.cid})
+	}
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere()}, keys, true
+}
+
+const (
+	fetchesAge  = 2 * time.Second        // maximum age of the members' answers while a person looks at items
+	fetchesWait = 150 * time.Millisecond // maximum time that a caller waits for the members' answers
+)
+
+// fetches is what the members are fetching now, and what they will fetch next.
+type fetches struct {
+	mu     sync.Mutex
+	asked  time.Time
+	done   chan struct{} // closed when all members have answered
+	latest memberFetches
+}
+
+// memberFetches maps CIDs of version 1 to the status at each member that fetches them.
+type memberFetches map[cid.Cid]map[peer.ID]pinset.Local
+
+func (f memberFetches) busy() map[peer.ID]bool {
+	out := map[peer.ID]bool{}
+	for _, members := range f {
+		for id, l := range members {
+			if l.Status == pinset.StatusPinning {
+				out[id] = true
+			}
+		}
+	}
+	return out
+}
+
+// currentFetches returns what the members are fetching. It asks them if their last answers
+// are older than maxAge. The caller must not change the result.
+func (sv *Surveyor) currentFetches(ctx context.Context, maxAge time.Duration) memberFetches {
+	f := &sv.fetches
+	f.mu.Lock()
+	maxAge = max(maxAge, maxAge/40*time.Duration(len(sv.members.IDs()))) // with many members, ask them less often what they are fetching
+	if now := sv.members.Now(); now.Sub(f.asked) >= maxAge {
+		done := make(chan struct{})
+		f.asked, f.done = now, done
+		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
+			defer close(done)
+			latest := sv.askFetches(ctx)
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.latest = latest
+		})
+	}
+
+	done := f.done
+	f.mu.Unlock()
+	select {
+	case <-done:
+	case <-time.After(fetchesWait):
+	case <-ctx.Done():
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.latest
+}
+
+// fetchesRequest returns the member's status of the CIDs that it is fetching now or will fetch
+// next, at most ask.BatchStatuses.
+const fetchesRequest ask.Kind[ask.None, ask.Statuses] = "fetches"
+
+func (sv *Surveyor) answerFetches(ctx context.Context, _ peer.ID, _ ask.None) (ask.Statuses, error) {
+	return sv.tracker.Fetches(ctx, ask.BatchStatuses)
+}
+
+func (sv *Surveyor) askFetches(ctx context.Context) memberFetches {
+	own, err := sv.tracker.Fetches(ctx, ask.BatchStatuses)
+	answers := members.AskConnected(ctx, sv.members, fetchesRequest, ask.None{}) // if a member does not answer, callers use its status report
+	if err == nil {
+		answers[sv.self] = own
+	}
+
+	out := memberFetches{}
+	for id, statuses := range answers {
+		for _, l := range statuses {
+			k := pinset.V1(l.CID)
+			if out[k] == nil {
+				out[k] = map[peer.ID]pinset.Local{}
+			}
+			out[k][id] = l
+		}
+	}
+	return out
+}

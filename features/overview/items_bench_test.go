@@ -1,0 +1,216 @@
+package overview_test
+
+import (
+	"flag"
+	"fmt"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+var (
+	manyPins = flag.Int("items.pins", 1_000_000, "number of pins in the benchmark of the list of items")
+	itemsDir = flag.String("items.dir", "", "directory that keeps these pins for the next run")
+)
+
+// manyMembers is the number of members in these benchmarks.
+const manyMembers = 100
+
+// fillItems adds the members and the pins to a state.
+func fillItems(b *testing.B, ids *crdtstatetest.Cluster, state *crdtstate.State) {
+	b.Helper()
+	ids.Enter(state, 0)
+	for i := 1; i < manyMembers; i++ {
+		s := ids.Open(i)
+		ids.Pull(s, state)
+		ids.Enter(s, i)
+		ids.Pull(state, s)
+	}
+
+	began := time.Now()
+	var ops []pinset.Op
+	for i := range *manyPins {
+		p := pinset.Pin{CID: clustertest.CID(i), Name: fmt.Sprintf("Holiday %d, day %d, all cameras", i%5000, i), Size: uint64(i), Created: began.Add(-time.Duration(i) * time.Minute)}
+		p.Normalise()
+		value, err := p.Encode()
+		if err != nil {
+			b.Fatal(err)
+		}
+		if ops = append(ops, pinset.Op{Key: p.Key(), Value: value}); len(ops) == 500 {
+			ids.Commit(state, ops...)
+			ops = nil
+		}
+	}
+
+	if len(ops) > 0 {
+		ids.Commit(state, ops...)
+	}
+}
+
+// manyItems returns a peer of a large cluster, whose members hold all of their pins.
+func manyItems(b *testing.B) (*clustertest.Peer, *crdtstatetest.Cluster) {
+	b.Helper()
+	ids := crdtstatetest.New(b, manyMembers)
+	cfg := ids.Config(0)
+	if cfg.Store, cfg.Dir = "pebble", *itemsDir; cfg.Dir == "" {
+		cfg.Dir = b.TempDir()
+	}
+
+	state := ids.OpenWith(cfg)
+	if state.Summary().Count == 0 {
+		fillItems(b, ids, state)
+	}
+
+	c := clustertest.OnState(ids, state)
+	for i := range manyMembers {
+		report(b, c, ids, i, copies.StatusReport{Seq: 1, At: time.Now(), View: c.View().Digest(), Vector: state.Vector(), CompleteSince: time.Now()})
+	}
+	return c, ids
+}
+
+// report gives the first member a status report of member i.
+func report(b *testing.B, c *clustertest.Peer, ids *crdtstatetest.Cluster, i int, s copies.StatusReport) {
+	b.Helper()
+	if i == 0 {
+		clustertest.Value(c.Reports.Sign(b.Context(), s))
+		return
+	}
+	raw := clustertest.Value(s.Seal(ids.Keys[i], ids.Founding.ID()))
+	clustertest.Value(c.Accept(b.Context(), raw))
+}
+
+// BenchmarkManyItems measures the list of items and the overview of a large collection.
+func BenchmarkManyItems(b *testing.B) {
+	c, _ := manyItems(b)
+	items := func(b *testing.B, q overview.ItemQuery) overview.ItemPage {
+		q.Limit = 50
+		page, err := c.Items(b.Context(), q)
+		if err != nil {
+			b.Fatal(err)
+		}
+		return page
+	}
+
+	b.Run("survey", func(b *testing.B) {
+		for b.Loop() {
+			if err := c.ScanCopies(b.Context()); err != nil {
+				b.Fatal(err)
+			}
+		}
+		if s := c.StoredSurvey().Load(); s.Short()+s.Listed() > 0 {
+			b.Errorf("%d items are short of copies", s.Short())
+		}
+	})
+
+	b.Run("first-page", func(b *testing.B) {
+		for b.Loop() {
+			b.StopTimer()
+			c.DropCatalog() // after the last page has made it in the background
+			b.StartTimer()
+			if page := items(b, overview.ItemQuery{}); page.All != *manyPins || page.Counts[overview.ItemSafe] != *manyPins {
+				b.Fatalf("%+v", page)
+			}
+		}
+	})
+
+	b.Run("first-search", func(b *testing.B) {
+		for b.Loop() {
+			b.StopTimer()
+			c.DropCatalog()
+			items(b, overview.ItemQuery{})
+			time.Sleep(3 * time.Second) // the user reads the first page and types a word
+			b.StartTimer()
+			if page := items(b, overview.ItemQuery{Search: "holiday"}); page.All != *manyPins {
+				b.Fatalf("%+v", page)
+			}
+		}
+	})
+
+	for name, q := range map[string]overview.ItemQuery{
+		"search-rare": {Search: "DAY 77777,"}, "search-common": {Search: "Cameras"}, "by-name": {Order: overview.ItemsByName},
+		"search-cid": {Search: clustertest.CID(7).String()[:20]},
+	} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				if page := items(b, q); len(page.Items) == 0 {
+					b.Fatalf("%+v", page)
+				}
+			}
+		})
+	}
+
+	b.Run("overview", func(b *testing.B) {
+		for range 2 { // first make a survey and read the history of removed pins
+			if _, err := c.LatestSurvey(b.Context()); err != nil {
+				b.Fatal(err)
+			}
+			_, _ = c.Overview(b.Context())
+		}
+		for b.Loop() {
+			if o, err := c.Overview(b.Context()); err != nil || o.Items != *manyPins || o.State != overview.SafetySafe {
+				b.Fatalf("%+v, %v", o, err)
+			}
+		}
+	})
+
+	b.Run("survey-without-changes", func(b *testing.B) {
+		for b.Loop() {
+			if scanned, err := c.UpdateSurvey(b.Context()); err != nil || scanned {
+				b.Fatal(scanned, err)
+			}
+		}
+	})
+}
+
+// BenchmarkHalfMissing measures a survey of a large collection, of which nobody can find every second item.
+func BenchmarkHalfMissing(b *testing.B) {
+	c, ids := manyItems(b)
+	entries := map[peer.ID][]uint64{}
+	for i := 0; i < *manyPins; i += 2 {
+		p := pinset.Pin{CID: clustertest.CID(i)}
+		for _, id := range c.View().Allocate(allocation.ItemOf(p, 0)).Holders {
+			entries[id] = append(entries[id], copies.NotFound.Entry(copies.ItemHash(p.CID.Hash())))
+		}
+	}
+
+	for i := range manyMembers {
+		s := *c.Reports.Latest(ids.ID(i))
+		s.Seq++
+		s.Except = copies.NewExceptions(entries[ids.ID(i)]...)
+		report(b, c, ids, i, s)
+	}
+	for _, r := range c.Reports.Incomplete() {
+		c.Reports.Complete(r.StatusReport, copies.NewExceptions(entries[r.Author]...))
+	}
+
+	before := liveBytes()
+	b.ReportAllocs()
+	for b.Loop() {
+		if err := c.ScanCopies(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric((liveBytes()-before)/1e6, "MB-kept")
+
+	o := c.TallyOfReports(c.StoredSurvey().Load())
+	if o.Counts[overview.ItemSafe] != *manyPins/2 || o.Counts[overview.ItemFailed] != *manyPins/2 {
+		b.Errorf("the counts are %v", o.Counts)
+	}
+}
+
+func liveBytes() float64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
+}

@@ -1,0 +1,127 @@
+package overview_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The overview, the list of items, the health findings and the status agree.
+func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := identity.DefaultPolicy()
+		p.Min, p.Max = 2, 2
+		r := clustertest.NewWith(t, 3, p, nil)
+		pins := []pinset.Pin{
+			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "Lake house"}),
+			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Name: "Kyoto", Owner: "alice"}),
+		}
+		defer r.Run(t, 0)()
+
+		check := func(when string, want overview.Safety, states ...overview.ItemState) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			o, err := r.Peers[0].Overview(t.Context())
+			if err != nil || o.State != want || o.Items != 2 {
+				t.Errorf("%s: %+v, %v", when, o, err)
+			}
+
+			page, err := r.Peers[0].Items(t.Context(), overview.ItemQuery{Order: overview.ItemsByName, Limit: 10})
+			if err != nil || len(page.Items) != 2 || !cmp.Equal(page.Counts, o.Counts) {
+				t.Fatalf("%s: %+v, %v", when, page, err)
+			}
+
+			for i, it := range page.Items {
+				one, err := r.Peers[0].Item(t.Context(), it.Pin.CID)
+				if it.State != states[i] || one.State != states[i] || err != nil {
+					t.Errorf("%s: %s is %+v in the list, and %+v, %v", when, it.Pin.Name, it, one, err)
+				}
+			}
+
+			if short := len(clustertest.DeficitOf(t, r.Peers[0])); (short > 0) != (want == overview.SafetyBusy || want == overview.SafetyShort) {
+				t.Errorf("%s: %d pins lack copies", when, short)
+			}
+		}
+
+		for _, peer := range r.Peers {
+			peer.Says(clustertest.CID(1), clustertest.CID(2))
+		}
+		check("nobody has the data yet", overview.SafetyBusy, overview.ItemWaiting, overview.ItemWaiting)
+		for _, peer := range r.Peers {
+			peer.Says()
+			for _, pin := range pins {
+				if peer.Allocate(pin)[0] == peer.ID() || peer.Allocate(pin)[1] == peer.ID() {
+					peer.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinned})
+				}
+			}
+		}
+
+		check("all have the data", overview.SafetySafe, overview.ItemSafe, overview.ItemSafe)
+		if o, err := r.Peers[0].OverviewOf(t.Context(), "alice"); err != nil || o.Items != 1 || o.State != overview.SafetySafe {
+			t.Errorf("one owner's items: %+v, %v", o, err)
+		}
+	})
+}
+
+// The overview shows what other members are fetching.
+func TestOverviewShowsProgressOfOthers(t *testing.T) {
+	r := clustertest.New(t, 3)
+	pin := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "Lake house", Size: 100})
+	for _, p := range r.Peers {
+		p.Says(pin.CID)
+	}
+
+	r.Peers[2].Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning, Size: 100, Progress: pinset.Progress{Bytes: 40}, Rate: 20})
+	o, err := r.Peers[0].Overview(t.Context())
+	if err != nil || o.State != overview.SafetyBusy || len(o.Fetching) != 1 {
+		t.Fatalf("%+v, %v", o, err)
+	}
+
+	m := o.Fetching[0].Missing[0]
+	if m.Cause != overview.CauseFetching || m.Peer != r.IDs.ID(2) || m.Progress.Bytes != 40 || m.Left != 3*time.Second || o.Left != m.Left || o.Missing != 260 {
+		t.Errorf("%+v in %+v", m, o)
+	}
+}
+
+// A new item counts as waiting at once, although the last survey does not contain it. A
+// removed item vanishes at once.
+func TestNewItemIsNotSafe(t *testing.T) {
+	r := clustertest.New(t, 3)
+	c := r.Peers[0]
+	c.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	for _, p := range r.Peers {
+		p.Says()
+	}
+
+	clustertest.Must(t, 0, c.ScanCopies(t.Context()))
+	check := func(when string, want overview.Safety, counts map[overview.ItemState]int) {
+		t.Helper()
+		c.ReadFeed()
+		o := clustertest.Value(c.Overview(t.Context()))
+		page := clustertest.Value(c.Items(t.Context(), overview.ItemQuery{}))
+		if o.State != want || !cmp.Equal(o.Counts, counts) || !cmp.Equal(page.Counts, counts) {
+			t.Errorf("%s: %s with %v, and the list has %v", when, o.State, o.Counts, page.Counts)
+		}
+	}
+
+	one, two := map[overview.ItemState]int{overview.ItemSafe: 1}, map[overview.ItemState]int{overview.ItemSafe: 1, overview.ItemWaiting: 1}
+	check("before", overview.SafetySafe, one)
+	c.MustPin(pinset.Pin{CID: clustertest.CID(2)})
+	check("added", overview.SafetyBusy, two)
+	_, _, err := c.Unpin(t.Context(), pinset.Removal{CID: clustertest.CID(2)})
+	clustertest.Must(t, 0, err)
+	check("removed", overview.SafetySafe, one)
+	c.MustPin(pinset.Pin{CID: clustertest.CID(2)})
+	check("restored", overview.SafetyBusy, two)
+	c.Rescan() // too many changes to look at each item
+	if o := clustertest.Value(c.Overview(t.Context())); o.State != overview.SafetyBusy || !cmp.Equal(o.Counts, two) {
+		t.Errorf("after many changes: %s with %v", o.State, o.Counts)
+	}
+}

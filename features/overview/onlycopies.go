@@ -1,0 +1,53 @@
+package overview
+
+import (
+	"context"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/stream"
+)
+
+// itemsOnlyOn returns the hashes of the items that would be lost without some members.
+func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID, s *survey) (map[uint64]bool, error) {
+	out, now := map[uint64]bool{}, sv.circumstances(s.basis.offline)
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err != nil {
+			return nil, err
+		}
+		if areParts(pins) {
+			continue
+		}
+
+		found, err := sv.inspect(ctx, pins[0].CID, s.basis.offline)
+		if err != nil {
+			return nil, err
+		}
+		if found != nil && isOnlyOn(found.item(now, nil), ids) {
+			out[hashOf(pins[0].CID)] = true
+		}
+	}
+	return out, nil
+}
+
+// isOnlyOn reports whether no other member has reported the item, and one of the given members
+// has it or may have it without having reported it.
+func isOnlyOn(it Item, ids []peer.ID) bool {
+	if it.Archive != nil {
+		return isArchiveOnlyOn(it, ids)
+	}
+	if len(it.Keepers) > 0 {
+		return areAmong(it.Keepers, ids)
+	}
+	if len(it.Holders) > 0 {
+		return areAmong(it.Holders, ids)
+	}
+	return slices.ContainsFunc(it.Missing, func(m MissingCopy) bool {
+		return slices.Contains(ids, m.Peer) && slices.Contains([]Cause{CauseOffline, CauseDiskAway, CauseUnconfirmed}, m.Cause)
+	})
+}
+
+func areAmong(some, all []peer.ID) bool {
+	return !slices.ContainsFunc(some, func(id peer.ID) bool { return !slices.Contains(all, id) })
+}

@@ -1,0 +1,71 @@
+package overview
+
+import (
+	"context"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// unlisted counts the items that lack a copy, but for which survey.listed has no room.
+type unlisted struct {
+	states  map[uint64]ItemState // by the hash of the CID; without the items that are safe
+	sum     *tally               // counts only the items in states, but also has the missing copies of the safe ones
+	refused map[uint64]bool      // the items in states that are short, and that a member refuses
+	offline int                  // number of items that only members who are offline have
+}
+
+func newUnlisted(self peer.ID) *unlisted {
+	return &unlisted{states: map[uint64]ItemState{}, refused: map[uint64]bool{}, sum: newTally(self)}
+}
+
+func (u *unlisted) add(it *incomplete, state Item) {
+	u.sum.add(state)
+	if state.State == ItemSafe {
+		u.sum.count(ItemSafe, -1)
+		return
+	}
+
+	u.sum.countRows(state, it.furtherRows())
+	u.states[hashOf(it.CID)] = state.State
+	if it.standing(state.State).Refused {
+		u.refused[hashOf(it.CID)] = true
+	}
+	if isOnlyOffline(state) {
+		u.offline++
+	}
+}
+
+// inspectQuickly is like inspect, but does not read the state again. It returns nil for the
+// items that only inspect can count.
+func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.Pin) *incomplete {
+	p := &pins[0]
+	isPlain := len(pins) == 1 && !p.Split && !p.IsPlaceholder() && p.Size < pinset.LargeDAG
+	if !isPlain || p.Address != "" || len(sv.reports.Declined(p.CID)) > 0 || len(sv.reports.Temporary(p.CID)) > 0 {
+		return nil
+	}
+
+	a := copies.Assign(s.view, pins, p.Size)
+	var holdings []pinset.Holding
+	for _, id := range a.All() {
+		if s.except[id] {
+			return nil
+		}
+		holdings = append(holdings, pinset.Holding{
+			Peer: id, Name: s.now.name(id), Assigned: true, Required: slices.Contains(a.Required, id),
+			Local: pinset.Local{CID: p.CID, Mode: a.Mode, Status: s.reports.Status(ctx, p, id)},
+		})
+	}
+
+	it := &incomplete{Summary: a.Summary(p.CID, holdings), size: p.Size}
+	if it.Copies == 0 && sv.hasRemnants(ctx, s, p.CID) {
+		return nil
+	}
+	if it.Short > 0 && len(s.offline) > 0 {
+		it.spares = sv.spares(it.Summary, it.size, s.offline)
+	}
+	return it
+}
