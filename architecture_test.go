@@ -17,14 +17,14 @@ import (
 
 const module = "github.com/pinfold/pinfold"
 
-// TestArchitecture holds the code to the tables in docs/architecture.md: each package
+// TestArchitecture holds the code to the tables in docs/packages.md: each package
 // has a row, and imports only those packages of this module that its row names.
 func TestArchitecture(t *testing.T) {
 	rows := readTable(t)
 	used := map[string]bool{} // "package import"
 	for _, s := range sources(t) {
 		if _, ok := rows[s.dir]; !ok && !isTestSupport(s.dir) {
-			t.Errorf("docs/architecture.md has no row for package %s: say there what it is for", s.dir)
+			t.Errorf("docs/packages.md has no row for package %s: say there what it is for", s.dir)
 			rows[s.dir] = row{}
 		}
 		if s.test {
@@ -40,7 +40,7 @@ func TestArchitecture(t *testing.T) {
 			}
 			used[owner+" "+target] = true
 			if !slices.Contains(rows[owner].imports, target) {
-				t.Errorf("%s imports %s. docs/architecture.md allows package %s to import only %q: "+
+				t.Errorf("%s imports %s. docs/packages.md allows package %s to import only %q: "+
 					"declare a small interface where it is called and let package daemon connect the two, or change the table",
 					s.path, dir, owner, rows[owner].imports)
 			}
@@ -49,11 +49,11 @@ func TestArchitecture(t *testing.T) {
 
 	for name, r := range rows {
 		if _, err := os.Stat(name); err != nil {
-			t.Errorf("docs/architecture.md has a row for %s, which does not exist", name)
+			t.Errorf("docs/packages.md has a row for %s, which does not exist", name)
 		}
 		for _, imp := range r.imports {
 			if !used[name+" "+imp] {
-				t.Errorf("docs/architecture.md allows %s to import %s, which it does not do", name, imp)
+				t.Errorf("docs/packages.md allows %s to import %s, which it does not do", name, imp)
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func TestPackageComments(t *testing.T) {
 	}
 }
 
-// row is a package in the tables of docs/architecture.md.
+// row is a package in the tables of docs/packages.md.
 type row struct {
 	imports []string // of this module; a package below internal/ has the rights of its parent
 }
@@ -106,7 +106,7 @@ var (
 
 func readTable(t *testing.T) map[string]row {
 	t.Helper()
-	page, err := os.ReadFile("docs/architecture.md")
+	page, err := os.ReadFile("docs/packages.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,11 +207,14 @@ var readSources = sync.OnceValues(func() (out []source, err error) {
 
 // TestCoreImportsNoFeature keeps the features on top of the core, whatever the table allows.
 func TestCoreImportsNoFeature(t *testing.T) {
-	core := []string{"cluster", "cluster/ask", "cluster/members", "cluster/fetch", "cluster/repair", "cluster/status", "cluster/split"}
 	for _, s := range sources(t) {
+		top, _, _ := strings.Cut(s.dir, "/")
+		if s.test || isTestSupport(s.dir) || slices.Contains([]string{"features", "daemon", "cli", "web", "testnet"}, top) {
+			continue
+		}
+
 		for _, imp := range s.imports() {
-			dir, _ := strings.CutPrefix(imp, module+"/")
-			if !s.test && slices.Contains(core, ownerOf(s.dir)) && !isTestSupport(s.dir) && strings.HasPrefix(dir, "cluster/") && !slices.Contains(core, ownerOf(dir)) {
+			if dir, _ := strings.CutPrefix(imp, module+"/"); strings.HasPrefix(dir, "features/") {
 				t.Errorf("%s belongs to the core, and imports the feature %s", s.path, dir)
 			}
 		}
