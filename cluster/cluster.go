@@ -1,25 +1,3 @@
-// Package cluster implements what a peer can do with the pins of its cluster: pin and unpin,
-// add and read data, and describe the members and their disk space.
-//
-// It is the top of the core, and stands on the packages members, fetch and status. The other
-// packages below this folder are features. They use the core, and the core never imports
-// them. To follow a pin, read these files:
-//
-//   - pin.go: ChangePin writes a pin to the replicated state, in package crdtstate. From
-//     there, daemon/peer.go passes the change to package gossip, which sends it to the
-//     other members.
-//   - tracker/pinsetchanges.go: each member finds out whether it should hold the pin. In the
-//     same package, run.go starts a worker, and act.go makes the IPFS node fetch the data.
-//   - status/watch.go: each member that has fetched the data tells the peer whose user is waiting.
-//   - status/statusreport.go: each member publishes signed reports of the pins that it holds.
-//   - status/status.go: Status asks the connected members for their copies of a CID, and reads the
-//     reports of the others.
-//   - overview/survey.go: the survey finds the pins with missing copies, and overview.go shows them.
-//
-// The package guarantees:
-//
-//   - An acknowledged pin is on this peer's disk.
-//   - Added data is protected from garbage collection before its CID is returned.
 package cluster
 
 import (

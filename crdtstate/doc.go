@@ -28,4 +28,8 @@
 //
 // Package allocation decides who holds a pin, package gossip exchanges deltas, and
 // package cluster checks the content of pins.
+//
+// QueryPins finds pins by exact name, by owner, by item or by kind without reading the others. It uses
+// an index in memory (index.go), which the first such query fills. All peers choose the same size for a
+// DAG from what the members have published (sizes.go).
 package crdtstate

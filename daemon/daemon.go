@@ -1,13 +1,3 @@
-// Package daemon opens, connects and runs all parts of a peer.
-//
-// The replicated state, the network, the tracker and the IPFS node do not import each
-// other. Each declares small interfaces for what it needs, and this package connects
-// them. The packages below it have the settings (config), the files (datadir), and the
-// process that runs one peer for each cluster (program).
-//
-// New opens everything, so it reports mistakes in the configuration before anything runs.
-// Run blocks until its context ends or a part fails, and closes everything in reverse
-// order.
 package daemon
 
 import (

@@ -1,7 +1,3 @@
-// Package fetch helps this peer's IPFS node to get data from the members. It connects the
-// IPFS nodes, copies the data itself if they cannot transfer it, and publishes the sizes of
-// DAGs. Package tracker decides what to fetch. For users who only read data, package fetch gets
-// the blocks from the members, and stores nothing.
 package fetch
 
 import (

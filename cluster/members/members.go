@@ -1,8 +1,3 @@
-// Package members knows the members of this peer's cluster: who is online, and what each one
-// has last reported. It sends requests to them, and changes the membership and the policy.
-//
-// Every request to another member has a timeout. Only this package writes this peer's member
-// record.
 package members
 
 import (

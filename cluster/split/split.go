@@ -1,15 +1,3 @@
-// Package split keeps pins that are too large for one member in parts.
-//
-// A part is an ordinary recursive pin, so the tracker, the reports and the audit work as they do
-// for other pins. Package internal/parts cuts the DAG, and package status counts the copies.
-//
-//   - handover.go: the parts go through a spool (spool.go) to their holders. A pin gets its
-//     manifest only when all have arrived.
-//   - add.go: data that a user adds goes that way as it is read.
-//   - coverage.go: which files are in the parts that lack copies.
-//   - choose.go: which pins are split, and by whom.
-//   - maintain.go: the parts follow their split pin when it is changed or restored.
-//   - remove.go: the pin of a part goes when no version needs it.
 package split
 
 import (

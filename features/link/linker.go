@@ -1,6 +1,3 @@
-// Package link lets peers of other clusters use this cluster as their IPFS node. It creates
-// and lists the links, and describes the tree of clusters that they form. Package httpproxy
-// answers the requests that arrive through a link.
 package link
 
 import (

@@ -1,10 +1,3 @@
-// Package unlisted looks after data on this peer that no pin of the cluster lists, although
-// nobody has removed it. That happens if the state, the ledger or the whole data directory is
-// lost, or comes from a backup. Such data stays until it is pinned again, or until the person at
-// this computer deletes it.
-//
-// The package also records what the block folder needs in order to be enough by itself: the names
-// of the pins, and the split archives.
 package unlisted
 
 import (

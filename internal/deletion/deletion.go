@@ -1,14 +1,3 @@
-// Package deletion decides whether a peer may delete data.
-//
-// A peer deletes data that it keeps for the cluster for one of three reasons, and for no other:
-//
-//   - The cluster has given it up, and the holder's own time has passed. For fresh trash, that time
-//     ends when its space is needed.
-//   - Others keep it, and have shown that they can read it.
-//   - The person at this computer says so.
-//
-// Every unpin and every garbage collection asks Decide first. The callers find out the facts,
-// and docs/architecture.md lists them.
 package deletion
 
 import "time"

@@ -1,0 +1,17 @@
+// Package fetch helps this peer's IPFS node to get data from the members. It connects the
+// IPFS nodes, copies the data itself if they cannot transfer it, and publishes the sizes of
+// DAGs. Package tracker decides what to fetch. For users who only read data, package fetch gets
+// the blocks from the members, and stores nothing.
+//
+// The IPFS node first fetches a pin itself. If it makes no progress, or if the blocks are small, the
+// tracker stops it, and copy.go takes over: it walks the DAG, asks members for the blocks that the node
+// lacks, and imports them. It goes past blocks that nobody sends (holes.go), and its last source is a
+// gateway that the pin names (gateway.go).
+//
+// A new version is copied beside its base, the latest version that the node has pinned. The walk stops
+// at each link that the base has, so it reads about the change.
+//
+// A block of a pin with an erasure code can be computed from other shards. Readers ask for spans
+// (parity.go), and repairs for whole blocks (rebuild.go). If nobody sends a block although all parts are
+// within reach, the members search their copies for it (missing.go).
+package fetch

@@ -1,0 +1,19 @@
+// Package daemon opens, connects and runs all parts of a peer.
+//
+// The replicated state, the network, the tracker and the IPFS node do not import each
+// other. Each declares small interfaces for what it needs, and this package connects
+// them. The packages below it have the settings (config), the files (datadir), and the
+// process that runs one peer for each cluster (program).
+//
+// New opens everything, so it reports mistakes in the configuration before anything runs.
+// Run blocks until its context ends or a part fails, and closes everything in reverse
+// order.
+//
+// A Daemon is one peer in one cluster, with its own key, ports, ledger and embedded node. It sees the
+// other peers of the computer only through Program; further.go creates one, and space.go checks the
+// lent space of all against their disk.
+//
+// A peer always has a cluster. If nobody could be asked at the first start, firststart.go marks the
+// cluster that it creates, and the web page's answer replaces it. A peer that was misled cannot mend
+// its state, so again.go moves the state away, and signs the peer's unsent pins again.
+package daemon
