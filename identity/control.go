@@ -254,7 +254,7 @@ type Policy struct {
 	Absent       time.Duration `cbor:"-"`       // how long a member must be offline before the other members can vote to remove it
 	Grace        time.Duration `cbor:"-"`       // how long a member keeps a copy that is no longer assigned to it, after enough other members hold the data
 	MassRemoval  uint64        `cbor:"mass"`    // maximum percentage of the pins that one peer may remove within ten minutes, unless the user forces it
-	Retention    time.Duration `cbor:"-"`       // time for which removed pins can be restored
+	Retention    time.Duration `cbor:"-"`       // time for which removed pins are remembered
 	Trash        time.Duration `cbor:"-"`       // how long the holders keep the data of a removed pin
 
 	Public bool `cbor:"public,omitempty"` // whether the members' embedded IPFS nodes give the cluster's data to everybody

@@ -65,7 +65,7 @@ func (h *History) trashTime() time.Duration {
 	return max(h.state.Authority().Policy().Trash, h.cfg.Keep)
 }
 
-// retention is how long removed pins can be restored.
+// retention is how long removed pins are remembered.
 func (h *History) retention() time.Duration {
 	return max(h.state.Authority().Policy().Retention, h.cfg.Keep)
 }

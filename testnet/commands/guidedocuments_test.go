@@ -2,7 +2,9 @@ package commands
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -26,16 +28,28 @@ var notRun = map[string]string{
 	"cluster as an IPFS node": "it is output",
 }
 
-// documents returns the README and the guides in the section "Use pinfold" of docs/README.md.
+// guidesNotRun are the guides whose commands TestGuides does not type. Most need several
+// computers or a server.
+var guidesNotRun = []string{
+	"access-tokens", "audit-and-receipts", "backup", "computer-has-died", "configuration", "everything-else-is-gone",
+	"go-client", "ipfs-cluster-clients", "leave-or-replace", "link-clusters", "members-and-roles", "move-from-ipfs-cluster",
+	"plan-and-balance", "ports-and-routers", "publish-the-state", "rescue-a-list", "reverse-proxy", "rules",
+	"servers-of-others", "upgrade", "volunteer",
+}
+
+// documents returns the README and the guides whose commands are run.
 func documents(t *testing.T) []string {
-	_, section, _ := strings.Cut(read(t, "docs/README.md"), "\n## Use pinfold\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	all := []string{"README.md"}
-	for _, m := range regexp.MustCompile(`\]\((guide/[^)#]+)`).FindAllStringSubmatch(section, -1) {
-		all = append(all, "docs/"+m[1])
+	guides, _ := filepath.Glob(root + "docs/guide/*.md") // the pattern is valid
+	if len(guides) == 0 {
+		t.Fatal("there are no guides in docs/guide")
 	}
-	if len(all) == 1 {
-		t.Fatal("docs/README.md lists no guides below the heading Use pinfold")
+
+	all := []string{"README.md"}
+	for _, guide := range guides {
+		file := filepath.Base(guide)
+		if !slices.Contains(guidesNotRun, strings.TrimSuffix(file, ".md")) {
+			all = append(all, "docs/guide/"+file)
+		}
 	}
 	return all
 }
