@@ -17,7 +17,7 @@ type Removed struct {
 	Pin             pinset.Pin `json:"pin"`
 	By              peer.ID    `json:"removed_by"`       // member that removed the pin
 	At              time.Time  `json:"removed_at"`       // when the responding peer learned that the pin was removed
-	RestorableUntil time.Time  `json:"until"`            // time until which the pin can be restored
+	RestorableUntil time.Time  `json:"until"`            // time until which the pin is remembered; its data usually goes earlier
 	Change          Change     `json:"change,omitempty"` // if set, the pin is still there, and Pin has the options from before this change
 
 	// The list of removed pins also says whether the data is still there.

@@ -78,7 +78,7 @@ func policyKeys() []policyKey {
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Absent }),
 		key("grace", "how long a member keeps an old copy after the new holders have theirs",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Grace }),
-		key("retention", "how long removed pins can be restored",
+		key("retention", "how long the names and options of removed pins are remembered; their data stays only for the time in trash",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Retention }),
 		key("trash", "how long the holders keep the data of a removed pin, so that the removal can be undone; 0s means not at all",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Trash }),
