@@ -142,7 +142,7 @@ func lackOfCopies(o overview.Overview) string {
 	case o.State == overview.SafetyUnknown:
 		return "it is not known whether its pins are safe"
 	case o.State == overview.SafetyNotFound && o.Partial() > 0:
-		return count(o.NotFound+o.Partial(), "pin") + " not found completely"
+		return fmt.Sprintf("%s found only in part, %d not found", count(o.Partial(), "pin"), o.NotFound)
 	case o.State == overview.SafetyNotFound:
 		return count(o.NotFound, "pin") + " not found"
 	case awaited(o) != "":

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -72,6 +73,15 @@ func printAddressLists(c *cli.Context, all []lists.List) {
 		t.Row(append(row, pinset.FormatSize(l.Bytes))...)
 	}
 	t.Flush()
+
+	for _, l := range all {
+		if l.Replication != "" {
+			fmt.Fprintf(c.App.Writer, "copies of %s: %s\n", oneLine(l.Name), l.Replication)
+		}
+		if l.Gateway != "" {
+			fmt.Fprintf(c.App.Writer, "gateway of %s: %s\n", oneLine(l.Name), oneLine(l.Gateway))
+		}
+	}
 }
 
 func addToList(c *cli.Context, running *client.Client) error {
@@ -140,7 +150,13 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 		if r.Kept != nil {
 			state += ", " + r.Kept.String()
 		}
-		t.Row(oneLine(r.Address), state, fmt.Sprint(r.Copies), oneLine(r.Name))
+
+		address := []rune(oneLine(r.Address))
+		if !t.Wide && len(address) > maxCell { // addresses in the same folder differ only at the end
+			const head = 11
+			address = slices.Concat(address[:head], []rune("…"), address[len(address)-(maxCell-head-1):])
+		}
+		t.Row(string(address), state, fmt.Sprint(r.Copies), oneLine(r.Name))
 		return nil
 	})
 	if n > 0 {

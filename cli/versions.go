@@ -174,7 +174,8 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	var removals []pinset.Removal
 	for _, p := range versions {
 		r := pinset.Removal{CID: p.CID, Owner: owner, AllVersions: len(versions) > 1}
-		if isOwnPin(c, p) || !c.IsSet("owner") && strings.HasPrefix(p.Owner, pinset.FollowOwner) {
+		ofSourceOrList := strings.HasPrefix(p.Owner, pinset.FollowOwner) || strings.HasPrefix(p.Owner, pinset.ListOwner)
+		if isOwnPin(c, p) || !c.IsSet("owner") && ofSourceOrList {
 			r.Owner = p.Owner
 		}
 		removals = append(removals, r)
@@ -183,7 +184,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 }
 
 // pinsToRemove returns the pins that a CID stands for in `pinfold pin rm`: all versions with
-// --all-versions, and otherwise one pin. That is a source's pin if nobody else has pinned the CID.
+// --all-versions, and otherwise one pin. That is a source's or a list's pin if nobody else has one.
 func pinsToRemove(c *cli.Context, running *client.Client, id cid.Cid) (pins []pinset.Pin, err error) {
 	var owner *string
 	if c.IsSet("owner") {

@@ -273,9 +273,14 @@ func aliasOf(file, p pinset.Pin) pinset.Pin {
 func aliasName(file pinset.Pin) string { return "another address of " + pinset.CIDText(file.CID) }
 
 // aliasRemovals returns the changes that remove the aliases of a file together with its user's last
-// pin of it. A list is removed as a whole, so it needs none.
-func (c *Cluster) aliasRemovals(ctx context.Context, p pinset.Pin) (ops []pinset.Op, err error) {
-	if !p.NeedsWay() || isInList(p) {
+// pin of it.
+func (c *Cluster) aliasRemovals(ctx context.Context, p pinset.Pin, r pinset.Removal) (ops []pinset.Op, err error) {
+	aliases, mayHaveSome := pinset.PinQuery{Name: aliasName(p)}, p.NeedsWay()
+	if isInList(p) { // these aliases have their own names, so finding them takes a scan
+		aliases = pinset.PinQuery{Kind: pinset.AddressPins, Owner: p.Owner, Owned: true}
+		mayHaveSome = !r.AllVersions // the removal of a whole list includes its aliases
+	}
+	if !mayHaveSome {
 		return nil, nil
 	}
 	existing, err := c.state.PinsOf(ctx, p.CID)
@@ -283,11 +288,11 @@ func (c *Cluster) aliasRemovals(ctx context.Context, p pinset.Pin) (ops []pinset
 		return nil, err
 	}
 
-	for alias, err := range c.state.QueryPins(ctx, pinset.PinQuery{Name: aliasName(p)}) {
+	for alias, err := range c.state.QueryPins(ctx, aliases) {
 		if err != nil {
 			return nil, err
 		}
-		if alias.Owner == pinset.UserOf(p.Owner) && alias.AliasOf().Defined() {
+		if file := alias.AliasOf(); alias.Owner == pinset.UserOf(p.Owner) && file.Defined() && sameCID(file, p.CID) {
 			ops = append(ops, pinset.Op{Key: alias.Key()})
 		}
 	}

@@ -62,7 +62,7 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
 
-	aliases, err := c.aliasRemovals(ctx, p)
+	aliases, err := c.aliasRemovals(ctx, p, r)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}

@@ -132,7 +132,10 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		}
 	case o.State == overview.SafetyNotFound && o.Partial() > 0:
 		incomplete := o.NotFound + o.Partial()
-		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(incomplete, "was", "were")+" not found completely"
+		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(o.Partial(), "was", "were")+" found only in part"
+		if o.NotFound > 0 {
+			a.Title += ", and " + count(o.NotFound) + " not at all"
+		}
 		a.Text = "What exists has its copies. The members keep searching for the rest."
 		a.Actions = []action{{"Show " + these(incomplete), "/web/items?state=partial,failed"}}
 	case o.State == overview.SafetyNotFound:

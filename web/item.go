@@ -25,8 +25,11 @@ type itemData struct {
 	Ready    bool        // whether a member has all data
 	IsHere   bool        // whether this computer has all data
 	Partial  bool        // whether the item is a folder of which the members have only a part
-	IsOwned  bool        // whether the pin belongs to a source or a token, so that the page cannot change it
-	Owners   []string    // owners of the pins, except the default owner
+	IsOwned  bool        // whether the pin belongs to a source, a list or a token, so that the page cannot change it
+	IsLookup bool        // whether the path of Address is not resolved, so that the CID stands for no data
+	Address  string      // address with a path under which the item was added, or ""
+	Lists    []string    // names of the lists that have the item
+	Owners   []string    // owners of the pins, except the default owner and lists
 	SameData []crumb     // other items with the same CID
 	Shares   *sharesData // nil in an isolated cluster
 	Members  []itemMember
@@ -72,7 +75,9 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		if p.Owner == it.Pin.Owner && strings.HasPrefix(p.Owner, pinset.FollowOwner) {
 			continue
 		}
-		if pinset.UserOf(p.Owner) != "" {
+		if list, ok := strings.CutPrefix(p.Owner, pinset.ListOwner); ok {
+			d.Lists = append(d.Lists, list)
+		} else if pinset.UserOf(p.Owner) != "" {
 			d.Owners = append(d.Owners, p.Owner)
 		} else if p.Owner != it.Pin.Owner {
 			d.SameData = append(d.SameData, crumb{nameOf(&p), fileAddress(refOf(&p), "")})
@@ -103,6 +108,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
+	d.IsLookup, d.Address = it.Pin.IsLookup(), it.Pin.Address
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	if it.Archive != nil { // a holder has only a share
 		d.IsHere = slices.Contains(it.Archive.Whole, v.Self.ID)

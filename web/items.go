@@ -317,6 +317,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		removed = append(removed, removedRef(&p))
 	}
 
+	pins = slices.CompactFunc(pins, func(a, b pinset.Pin) bool { return refOf(&a) == refOf(&b) }) // an item can be in several lists
 	text := "Removed " + plural(len(pins), "item")
 	if len(pins) == 1 {
 		text = "Removed " + nameOf(&pins[0])
@@ -324,8 +325,8 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	return &notice{Text: text, Undo: "/web/items/restore", With: map[string]string{"form": "restore", "cid": strings.Join(removed, " ")}}, nil
 }
 
-// selectedPins returns the pins of the items that the user wants to remove. If another
-// owner has pinned one of these items, too, it returns an error and no pins.
+// selectedPins returns the pins of the items that the user wants to remove. That includes
+// their rows in lists. If another owner has pinned one of these items, too, it returns an error and no pins.
 func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 	for _, text := range r.PostForm["cid"] {
 		ref, err := parseRef(text)
@@ -339,12 +340,12 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 		}
 
 		for _, p := range status.Pins {
-			if pinset.UserOf(p.Owner) != "" && ref.Owner == "" {
+			switch {
+			case p.Owner == ref.Owner || ref.Owner == "" && isInList(&p):
+				out = append(out, p)
+			case ref.Owner == "" && pinset.UserOf(p.Owner) != "" && !p.IsDerived():
 				return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(&p), p.Owner).
 					WithHint("to remove that item, too, type: %s", pinset.DoPinRm.With("--owner", p.Owner, ref.CID))
-			}
-			if p.Owner == ref.Owner {
-				out = append(out, p)
 			}
 		}
 	}
@@ -383,14 +384,19 @@ func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 		}
 	}
 
-	if worst.Warning != "" {
-		return &notice{Text: nameOf(&worst.Pin.Pin) + " is in the list again. " + strings.TrimSuffix(sentence(worst.Warning), ".")}, nil
-	}
+	text := "Restored " + plural(len(restored), "item")
 	switch names := slices.Compact(slices.Clone(restored)); len(names) { // versions have the same name
 	case 0:
 		return nil, pinset.NotFound("these items can no longer be restored")
 	case 1:
-		return &notice{Text: "Restored " + restored[0]}, nil
+		text = "Restored " + restored[0]
 	}
-	return &notice{Text: "Restored " + plural(len(restored), "item")}, nil
+	if q.Owner != nil {
+		text = "Restored the list " + strings.TrimPrefix(*q.Owner, pinset.ListOwner) + " with " + plural(len(restored), "item")
+	}
+
+	if worst.Warning != "" {
+		text += ". " + nameOf(&worst.Pin.Pin) + ": " + worst.Warning
+	}
+	return &notice{Text: text}, nil
 }

@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/lists"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -32,6 +34,26 @@ type listsData struct {
 	State  lists.State
 	Rows   []lists.Row
 	More   bool // whether there are further rows
+}
+
+// Ref returns the CID of a row's item.
+func (*listsData) Ref(row lists.Row) string {
+	if a, err := pinset.ParseAddress(row.Address); err == nil && row.CID == "" {
+		return pinset.LookupCID(a.String()).String()
+	}
+	return row.CID
+}
+
+func isInList(p *pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.ListOwner) }
+
+// linkToLists adds a link to an answer about items that were not found, if there are lists.
+func (s *Server) linkToLists(r *http.Request, v *view) {
+	if v.Overview.State != overview.SafetyNotFound {
+		return
+	}
+	if all, err := client.Get(r.Context(), s.API, lists.All); err == nil && len(all) > 0 {
+		v.Answer.Actions = append(v.Answer.Actions, action{"Show lists", "/web/lists"})
+	}
 }
 
 func (s *Server) listPage(r *http.Request, v *view) (_ string, err error) {
@@ -70,6 +92,8 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 			}
 		}
 		return &notice{Text: "The members search again for everything that is missing"}, nil
+	case "options":
+		return s.setListOptions(r, list, lists.Options{Replication: cmp.Or(strings.TrimSpace(form.Get("copies")), "0"), Gateway: new(form.Get("gateway"))})
 	case "links":
 		return s.addLinks(r, list)
 	case "remove", "force":
@@ -126,7 +150,22 @@ func (s *Server) addList(r *http.Request) (*notice, error) {
 	if gateway := r.PostForm.Get("gateway"); gateway != "" {
 		options.Gateway = &gateway
 	}
-	return s.addRecords(r, lists.ByName{Name: r.PostForm.Get("name")}, options, both)
+
+	list := lists.ByName{Name: r.PostForm.Get("name")}
+	n, err := s.addRecords(r, list, options, both)
+	if errors.Is(err, lists.ErrEmpty) && options != (lists.Options{}) {
+		return s.setListOptions(r, list, options)
+	}
+	return n, err
+}
+
+func (s *Server) setListOptions(r *http.Request, list lists.ByName, options lists.Options) (*notice, error) {
+	for _, err := range client.Stream(r.Context(), s.API, lists.Add, lists.AddRequest{ByName: list, Options: options}) {
+		if err != nil {
+			return nil, err
+		}
+	}
+	return &notice{Text: "Changed the list " + list.Name}, nil
 }
 
 // addLinks adds the addresses that the JSON files of a list contain.

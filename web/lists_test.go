@@ -20,7 +20,7 @@ func answerLists(w http.ResponseWriter, r *http.Request) bool {
 	var answer any
 	switch r.Method + " " + r.URL.Path {
 	case "GET /lists":
-		answer = []lists.List{{Name: "art", Total: 10, Counts: map[lists.State]int{lists.Saved: 9, lists.NotFound: 1}, Bytes: gb}}
+		answer = []lists.List{{Name: "art", Total: 10, Counts: map[lists.State]int{lists.Saved: 9, lists.NotFound: 1}, Bytes: gb, Replication: "2"}}
 	case "GET /lists/art":
 		answer = lists.Row{Address: listedCID, CID: listedCID, Name: "Sunrise", State: lists.NotFound}
 	case "GET /lists/art/links":
@@ -51,11 +51,12 @@ func TestListPage(t *testing.T) {
 			}
 		}
 	}
-	expect("/web/lists?open=art&state=not-found", "9 of 10 saved, 1 not found", `max="10" value="9"`, "Sunrise", "Show not found")
+	expect("/web/lists?open=art&state=not-found", "9 of 10 saved, 1 not found", `max="10" value="9"`, "Sunrise", "Show not found", "Copies: 2.")
 	expect("/web/lists/report?list=art", listedCID+",Sunrise,not-found,0,0,\n")
 
+	path := "/web/lists"
 	post := func(kind, body string) (status int, answer string) {
-		r, _ := http.NewRequest("POST", v.base+v.prefix+"/web/lists", strings.NewReader(body))
+		r, _ := http.NewRequest("POST", v.base+v.prefix+path, strings.NewReader(body))
 		r.Header.Set("Content-Type", kind)
 		r.Header.Set("Origin", v.base)
 		r.Header.Set("Sec-Fetch-Site", "same-origin")
@@ -79,11 +80,23 @@ func TestListPage(t *testing.T) {
 		t.Errorf("after adding:\n%s", answer)
 	}
 
-	for _, do := range []string{"links", "remove"} {
+	for _, do := range []string{"links", "options", "remove"} {
 		if status, answer := post("application/x-www-form-urlencoded", "list=art&do="+do); status >= 400 {
 			t.Errorf("%s: status %d:\n%s", do, status, answer)
 		}
 	}
+
+	var row string
+	a.change(func() {
+		a.items[0].Pin.Owner = "list:art"
+		row = a.items[0].Pin.CID.String()
+	})
+	expect("/web/items/"+row, "In the list", "it leaves the list")
+	path = "/web/items/remove"
+	if status, answer := post("application/x-www-form-urlencoded", "cid="+row); status >= 400 || !strings.Contains(a.lastRequest(), "owner=list%3Aart") {
+		t.Errorf("removing a row: status %d after %s:\n%s", status, a.lastRequest(), answer)
+	}
+
 	a.change(func() {
 		if !slices.ContainsFunc(a.requests, func(r string) bool { return strings.HasPrefix(r, "DELETE /lists/art") }) {
 			t.Errorf("requests: %v", a.requests)

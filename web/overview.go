@@ -50,6 +50,8 @@ type fetch struct {
 }
 
 func (s *Server) overview(r *http.Request, v *view) (string, error) {
+	s.linkToLists(r, v)
+
 	v.Title = "Overview"
 	o := &v.Overview
 	d := overviewData{Fetches: fetches(o.Fetching), Reasons: reasons(o, v.Now)}

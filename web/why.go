@@ -100,6 +100,9 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		}
 	case overview.ItemFailed:
 		r.Icon, r.Class, r.Text = "circle-x", "lost", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
+		if it.IsNotFound() && (isInList(&it.Pin) || it.Pin.IsLookup()) {
+			r.Text = "Not found. The members keep searching."
+		}
 		if !m.Retry.IsZero() {
 			r.Text += " Next try at " + m.Retry.Local().Format("15:04") + "."
 		}

@@ -26,6 +26,8 @@ func (s *Splitter) archiveOf(ctx context.Context, k cid.Cid) (*pinset.Archive, e
 		return nil, err
 	case len(sum.Pins) == 0:
 		return nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+	case sum.Archive == nil && sum.Copies == 0:
+		return nil, pinset.Errorf(pinset.KindUnavailable, "%s has no copy now, and it is not known yet which of its files are missing", k).WithHint("%s", pinset.DoStatus.With(k))
 	case sum.Archive == nil:
 		return nil, pinset.Invalid("%s is not kept in parts, so each of its holders has all files", k).WithHint("%s", pinset.DoStatus.With(k))
 	}

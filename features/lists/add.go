@@ -65,10 +65,10 @@ func (k *Keeper) Add(ctx context.Context, r AddRequest) iter.Seq2[Tally, error] 
 	}
 }
 
-// model returns a pin without a CID that has the owner and the options for new pins.
-func (k *Keeper) model(ctx context.Context, r AddRequest) (pinset.Pin, error) {
-	model := pinset.Pin{Owner: r.owner()}
-	for p, err := range k.pins(ctx, r.ByName) {
+// options returns a pin without a CID that has the owner and the options of a list, which need not exist.
+func (k *Keeper) options(ctx context.Context, list ByName) (pinset.Pin, error) {
+	model := pinset.Pin{Owner: list.owner()}
+	for p, err := range k.pins(ctx, list, pinset.ByCID) {
 		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 			return model, err
 		}
@@ -76,7 +76,15 @@ func (k *Keeper) model(ctx context.Context, r AddRequest) (pinset.Pin, error) {
 		model.Gateway = p.Gateway
 		break
 	}
+	return model, nil
+}
 
+// model is like options, but includes the options of a request.
+func (k *Keeper) model(ctx context.Context, r AddRequest) (pinset.Pin, error) {
+	model, err := k.options(ctx, r.ByName)
+	if err != nil {
+		return model, err
+	}
 	if err := k.members.CheckWriter(); err != nil {
 		return model, err
 	}
@@ -127,7 +135,7 @@ func (k *Keeper) sortEntries(ctx context.Context, r AddRequest) (targets []targe
 // addresses returns the CIDs in a list, and the paths that have led to them.
 func (k *Keeper) addresses(ctx context.Context, list ByName) (map[pinset.Address]bool, error) {
 	known := map[pinset.Address]bool{}
-	for p, err := range k.pins(ctx, list) {
+	for p, err := range k.pins(ctx, list, pinset.ByCID) {
 		if pinset.KindOf(err) == pinset.KindNotFound {
 			break
 		}

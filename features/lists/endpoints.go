@@ -98,6 +98,9 @@ type List struct {
 	Total  int           `json:"total"`  // number of addresses
 	Counts map[State]int `json:"counts"` // number of addresses in each state
 	Bytes  uint64        `json:"bytes"`  // total size of those that are saved
+
+	Replication string `json:"replication,omitempty"` // number of copies, as in 3, 2..3 or all; empty for that of the cluster
+	Gateway     string `json:"gateway,omitempty"`     // address of an HTTPS gateway that has the data
 }
 
 // ShowQuery contains the parameters of Show.

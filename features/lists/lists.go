@@ -92,7 +92,7 @@ func (n ByName) Validate() error {
 }
 
 // pins yields the pins of a list. If there are none, it yields an error of KindNotFound.
-func (k *Keeper) pins(ctx context.Context, list ByName) iter.Seq2[pinset.Pin, error] {
+func (k *Keeper) pins(ctx context.Context, list ByName, order pinset.Order) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		if err := list.Validate(); err != nil {
 			yield(pinset.Pin{}, err)
@@ -100,7 +100,7 @@ func (k *Keeper) pins(ctx context.Context, list ByName) iter.Seq2[pinset.Pin, er
 		}
 
 		exists := false
-		for p, err := range k.cfg.Pins.QueryPins(ctx, pinset.PinQuery{Owner: list.owner(), Owned: true, Sized: true}) {
+		for p, err := range k.cfg.Pins.QueryPins(ctx, pinset.PinQuery{Owner: list.owner(), Owned: true, Order: order, Sized: true}) {
 			exists = true
 			if !yield(p, err) {
 				return
@@ -114,7 +114,7 @@ func (k *Keeper) pins(ctx context.Context, list ByName) iter.Seq2[pinset.Pin, er
 
 // keys returns the pins of a list, with only their CIDs and the owner.
 func (k *Keeper) keys(ctx context.Context, list ByName) (pins []pinset.Pin, err error) {
-	for p, err := range k.pins(ctx, list) {
+	for p, err := range k.pins(ctx, list, pinset.ByCID) {
 		if err != nil {
 			return nil, err
 		}
@@ -140,7 +140,22 @@ func stateOf(s overview.Standing) State {
 // Lists returns the summary of each list, sorted by name.
 func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
 	standings, err := k.cfg.Survey.LatestStandings(ctx)
-	return summarise(standings), err
+	if err != nil {
+		return nil, err
+	}
+
+	all := summarise(standings)
+	for i, l := range all {
+		p, err := k.options(ctx, ByName{Name: l.Name})
+		if err != nil && pinset.KindOf(err) != pinset.KindInvalid { // the API for pins can make a list with any name
+			return nil, err
+		}
+		all[i].Gateway = p.Gateway
+		if !p.Replication.IsDefault() {
+			all[i].Replication = p.Replication.String()
+		}
+	}
+	return all, nil
 }
 
 func summarise(standings overview.Standings) []List {
@@ -194,7 +209,7 @@ func (k *Keeper) Health() (findings []health.Finding) {
 	return findings
 }
 
-// Show yields the report about a list, sorted by CID.
+// Show yields the report about a list, sorted by name.
 func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		standings, err := k.cfg.Survey.LatestStandings(ctx)
@@ -207,7 +222,7 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 		}
 
 		isWanted := func(s State) bool { return q.State == "" || s == State(q.State) }
-		for p, err := range k.pins(ctx, q.ByName) {
+		for p, err := range k.pins(ctx, q.ByName, pinset.ByName) {
 			if err != nil {
 				yield(Row{}, err)
 				return
@@ -245,7 +260,7 @@ func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error)
 	began := slices.MinFunc([]time.Time{k.members.Now(), k.members.CorrectedNow()}, time.Time.Compare)
 	removed := RemovedList{Pins: len(pins), Owner: q.owner(), Since: began.UTC().Truncate(time.Second)}
 	unpin := func(ctx context.Context, p pinset.Pin, batch int) error {
-		_, _, err := k.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Batch: uint64(batch), Force: q.Force})
+		_, _, err := k.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Batch: uint64(batch), Force: q.Force, AllVersions: true})
 		switch {
 		case pinset.KindOf(err) == pinset.KindNotFound:
 			return nil

@@ -110,6 +110,9 @@ func TestListFromAddToRestore(t *testing.T) {
 		if got := daemontest.Must(a.Status(t.Context(), dead, true)).Pins[0].Gateway; got != gateway {
 			t.Errorf("the gateway is %q", got)
 		}
+		if l := daemontest.Must(client.Get(t.Context(), a, lists.All))[0]; l.Replication != "2" || l.Gateway != gateway {
+			t.Errorf("the list is %+v", l)
+		}
 		collect(t, client.Stream(t.Context(), a, lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Gateway: new("")}}))
 
 		removed := daemontest.Must(client.Call(t.Context(), a, lists.Remove, lists.RemoveQuery{ByName: art}))
@@ -223,5 +226,9 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 			}
 		}
 		awaitProgress(t, a, progress)
+
+		// No address of a file that is gone may count as saved.
+		daemontest.Must(a.Unpin(t.Context(), pinset.Removal{CID: cid.MustParse(cids["1.png"]), Owner: removed.Owner}))
+		awaitProgress(t, a, "1 of 2 saved, 1 not found")
 	})
 }

@@ -52,6 +52,9 @@ func sniff(r *bufio.Reader) (isJSON bool, err error) {
 	if err != nil && err != io.EOF {
 		return false, err
 	}
+	if header := start[:min(len(start), 16)]; bytes.Contains(header, []byte("\xa2\x65roots")) || bytes.Contains(header, []byte("\xa1\x67version")) {
+		return false, pinset.Invalid("this is a CAR file, which contains data and no list of addresses").WithHint("to import it: %s", pinset.DoPinAdd.With("FILE.car"))
+	}
 	if bytes.IndexByte(start, 0) >= 0 {
 		return false, errBinary()
 	}

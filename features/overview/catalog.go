@@ -67,6 +67,9 @@ func appendRow(rows []pinRow, r pinRow) []pinRow {
 	for i := len(rows) - 1; i >= 0 && rows[i].cid == r.cid; i-- {
 		r.further = true
 		r.hidden = r.hidden || rows[i].furtherOwner() == r.furtherOwner() || strings.HasPrefix(r.owner, pinset.RuleOwner)
+		if rows[i].owner == "" && rows[i].name == "" && strings.HasPrefix(r.owner, pinset.ListOwner) {
+			rows[i].name = r.name
+		}
 	}
 	return append(rows, r)
 }

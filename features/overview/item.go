@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -190,6 +191,11 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 	}
 	out = it.withRemnants(out, now, all)
 	out.Pin = firstItem(it.Pins)
+	for _, p := range it.Pins {
+		if out.Pin.Name == "" && strings.HasPrefix(p.Owner, pinset.ListOwner) { // the item also stands for the rows of lists
+			out.Pin.Name = p.Name
+		}
+	}
 	out.MembersNeeded = max(0, it.Want.Min)
 	if out.Pin.IsLookup() {
 		out.State, out.Missing = lookupState(it.Pins)
