@@ -67,7 +67,7 @@ func listTree(c *cli.Context, running *client.Client, from string) error {
 	}
 
 	return pinset.NotFound("the list is incomplete: %d of the files and directories could not be read", failed).
-		WithHint("see which members are offline: pinfold peers. Then run the command again")
+		WithHint("to see whether the data was never found or its members are offline: pinfold status CID")
 }
 
 func printListed(c *cli.Context, e listed) error {

@@ -30,7 +30,8 @@ func getCommand() *cli.Command {
 			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
 			"If -o names an existing directory, get adds what it lacks, and deletes nothing.\n" +
 			"Files with other content stay and are listed, unless you give --force.\n\n" +
-			"What is neither a file nor a directory is saved as a CAR file.\n\n" +
+			"What is neither a file nor a directory is saved as a CAR file. A CAR file that\n" +
+			"lacks blocks is kept under a name with \"incomplete\" in it.\n\n" +
 			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
 			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
 			"With --bag, get writes a BagIt bag (RFC 8493) into a new directory. It becomes a\n" +
@@ -202,7 +203,7 @@ func incomplete(c *cli.Context, to string, problems []unsaved) error {
 	case lacksData && c.IsSet("disk"):
 		kind, hint = pinset.KindNotFound, "add the disks of other members, each with --disk. Then run the command again, which continues where it stopped"
 	case lacksData:
-		kind, hint = pinset.KindNotFound, "see which members are offline: pinfold peers. Then run the same command again, which continues where it stopped"
+		kind, hint = pinset.KindNotFound, "to see whether the data was never found or its members are offline: pinfold status CID. If you run the same command later, it continues where it stopped"
 	case differs:
 		hint = "to replace the files that have other content, add --force. To keep both, save to another directory"
 	}

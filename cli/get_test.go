@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"iter"
@@ -260,5 +261,37 @@ func TestNameRestoresOnlyTheVersionsThatWereRemovedLast(t *testing.T) {
 	n, err := forEach(removedLast(all), func(history.Removed) error { return nil })
 	if n != 2 || err != nil {
 		t.Errorf("%d versions, want 2; %v", n, err)
+	}
+}
+
+// carData is a data source with one CAR file, which ends with an error if that is set.
+type carData struct {
+	tree
+	content string
+	err     error
+}
+
+func (c carData) CAR(context.Context, string) (io.ReadCloser, error) {
+	return io.NopCloser(io.MultiReader(strings.NewReader(c.content), iotest.ErrReader(cmp.Or(c.err, io.EOF)))), nil
+}
+
+func TestIncompleteCARIsKeptUnderAnotherName(t *testing.T) {
+	to, lost := t.TempDir(), pinset.NotFound("lost")
+	incomplete := "x.incomplete-" + pathTag("x") + ".car"
+	for _, run := range []struct {
+		data          carData
+		name, content string
+	}{
+		{carData{content: "ac", err: lost}, incomplete, "ac"},
+		{carData{content: "a", err: lost}, incomplete, "ac"},
+		{carData{content: "abc"}, "x.car", "abc"},
+	} {
+		r, err := saveOne(t.Context(), run.data, "x", filepath.Join(to, "x.car"), saveOptions{asCAR: true, isNamed: true})
+		if err != nil || len(r.problems) > 0 != (run.data.err != nil) {
+			t.Fatalf("%q: problems %v, error %v", run.data.content, r.problems, err)
+		}
+		if got, _ := os.ReadFile(filepath.Join(to, run.name)); namesIn(to) != run.name || string(got) != run.content {
+			t.Errorf("%q: saved %s with %q", run.data.content, namesIn(to), got)
+		}
 	}
 }

@@ -81,7 +81,7 @@ func (s diskSource) CAR(ctx context.Context, path string) (io.ReadCloser, error)
 	if err != nil {
 		return nil, err
 	}
-	return carfile.Open(ctx, s.dag, root.Cid(), pinset.Recursive), nil
+	return carfile.OpenPastHoles(ctx, s.dag, root.Cid(), pinset.Recursive), nil
 }
 
 func (s diskSource) ListEntry(ctx context.Context, _, id string) iter.Seq2[api.Link, error] {

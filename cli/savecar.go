@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
 
@@ -50,16 +51,33 @@ func nameCARs(entries []entry) {
 	}
 }
 
-// copyCAR is copyContent for a CAR file.
-func (s *saver) copyCAR(to io.Writer, e entry, offset int64) (int64, error) {
+// copyCAR is copyContent for a CAR file. It always starts at the beginning, because the offset of a
+// block depends on which others are missing.
+func (s *saver) copyCAR(to io.Writer, e entry) (int64, error) {
 	body, err := s.source.(carSource).CAR(s.ctx, e.from)
 	if err != nil {
 		return 0, err
 	}
 	defer body.Close()
-
-	if _, err := io.CopyN(io.Discard, body, offset); err != nil && err != io.EOF {
-		return 0, err
-	}
 	return io.Copy(to, body)
+}
+
+// incompleteCAR returns the name of an entry's CAR file that lacks blocks. No run takes it for the whole file.
+func (e entry) incompleteCAR() string {
+	return shorten(portable(strings.TrimSuffix(e.name, ".car")), 150) + ".incomplete-" + pathTag(e.from) + ".car"
+}
+
+// keepIncompleteCAR gives that name to the part file, unless an earlier run has saved more. It returns
+// the error missing, with the name added.
+func (e entry) keepIncompleteCAR(size int64, missing error) (err error) {
+	name := e.incompleteCAR()
+	if old, statErr := e.dir.Lstat(name); statErr == nil && old.Mode().IsRegular() && old.Size() > size {
+		err = e.dir.Remove(e.partName())
+	} else {
+		err = e.dir.Rename(e.partName(), name)
+	}
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w; the other blocks are in %s", missing, name)
 }

@@ -30,6 +30,9 @@ func (s *saver) saveFile(e *entry) error {
 		return err
 	}
 
+	if e.isCAR {
+		_ = e.dir.Remove(e.incompleteCAR()) // there is usually none
+	}
 	s.setName(e, name)
 	s.restoreAttributes(*e)
 	if s.bag != nil {
@@ -89,7 +92,7 @@ func (s *saver) copyContent(to io.Writer, e entry, offset int64) (int64, error) 
 		return bytes.NewReader(e.Content[offset:]).WriteTo(to)
 	}
 	if e.isCAR {
-		return s.copyCAR(to, e, offset)
+		return s.copyCAR(to, e)
 	}
 
 	body, err := s.source.ReadEntry(s.ctx, e.from, e.CID, offset)
@@ -115,7 +118,11 @@ func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error)
 	}
 
 	size, err := s.complete(f, e)
-	if err = cmp.Or(err, f.Close()); err != nil {
+	closeErr := f.Close()
+	if e.isCAR && isLost(err) && size > 0 && closeErr == nil {
+		return "", e.keepIncompleteCAR(size, err)
+	}
+	if err = cmp.Or(err, closeErr); err != nil {
 		if size == 0 {
 			_ = e.dir.Remove(part) // an empty file does no harm if it stays
 		}
@@ -157,7 +164,7 @@ func (s *saver) complete(f *os.File, e entry) (size int64, err error) {
 	if had == 0 {
 		return s.writeFrom(f, e, 0)
 	}
-	if !e.hasContent() && uint64(had) <= e.Size {
+	if !e.hasContent() && !e.isCAR && uint64(had) <= e.Size {
 		s.advance(had)
 		if size, err = s.writeFrom(f, e, had); err != nil {
 			return size, err

@@ -143,8 +143,8 @@ func namedLinks(nd ipld.Node) (links []*ipld.Link) {
 }
 
 // OpenCAR returns the DAG at a path as a CAR file, which always has the same bytes. It reads as
-// Open does. Of a direct pin, it contains only the block. The file ends with an error at the first
-// block that is missing.
+// Open does. Of a direct pin, it contains only the block. It leaves out the blocks that are missing,
+// and then ends with an error.
 func (c *Cluster) OpenCAR(ctx context.Context, path string) (io.ReadCloser, error) {
 	c.NoteRead(path)
 	dag := c.fetcher.Reader(ctx, rootOf(path))
@@ -162,5 +162,5 @@ func (c *Cluster) OpenCAR(ctx context.Context, path string) (io.ReadCloser, erro
 	if len(pins) > 0 && !slices.ContainsFunc(pins, isRecursive) {
 		mode = pinset.Direct
 	}
-	return carfile.Open(ctx, dag, root.Cid(), mode), nil
+	return carfile.OpenPastHoles(ctx, dag, root.Cid(), mode), nil
 }

@@ -37,20 +37,48 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	if len(paths) == 1 && !first.Dir && len(first.Target) == 0 {
+		s.downloadFile(w, r, first)
+		return
+	}
+
 	name := first.name
 	if len(paths) > 1 {
 		name = fmt.Sprintf("%s and %d more", name, len(paths)-1)
 	}
-	if len(paths) == 1 && !first.Dir && len(first.Target) == 0 {
-		zipfile.Attach(w, name)
-		if !first.IsCAR {
-			w.Header().Set("Content-Length", strconv.FormatUint(first.Size, 10))
-		}
-		err = zipfile.Copy(r.Context(), w, s.API, first.Item)
-	} else {
-		zipfile.Attach(w, name+".zip")
-		err = s.writeZIP(r.Context(), w, paths)
+	zipfile.Attach(w, name+".zip")
+	s.endDownload(name, s.writeZIP(r.Context(), w, paths))
+}
+
+// downloadFile sends a file or a CAR file. Data that was sent cannot be taken back, so it first reads
+// a file of an item that was found only in part. A CAR file with holes is sent under another name.
+func (s *Server) downloadFile(w http.ResponseWriter, r *http.Request, d downloadItem) {
+	var err error
+	if d.hasHoles {
+		err = zipfile.Copy(r.Context(), io.Discard, s.API, d.Item)
 	}
+	isIncomplete := isMissing(err)
+	switch {
+	case isIncomplete && d.IsCAR:
+		d.name = strings.TrimSuffix(d.name, ".car") + ".incomplete.car"
+	case isIncomplete:
+		s.fail(w, r, pinset.NotFound("the members have only a part of “%s”", d.name).WithHint("they keep searching. If you have a copy of this file, add it"))
+		return
+	case err != nil:
+		s.fail(w, r, err)
+		return
+	}
+
+	zipfile.Attach(w, d.name)
+	if !d.IsCAR {
+		w.Header().Set("Content-Length", strconv.FormatUint(d.Size, 10))
+	}
+	if err := zipfile.Copy(r.Context(), w, s.API, d.Item); !isIncomplete || !isMissing(err) {
+		s.endDownload(d.name, err)
+	}
+}
+
+func (s *Server) endDownload(name string, err error) {
 	if err != nil {
 		s.Log.Warn("download interrupted", "name", name, "err", err)
 		panic(http.ErrAbortHandler) // closes the connection, so that the browser reports that the file is incomplete
@@ -94,14 +122,15 @@ func (s *Server) document(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Del("Cross-Origin-Opener-Policy") // browsers refuse it together with a sandbox
 	if err := zipfile.CopyFile(r.Context(), w, s.API, d.At); err != nil {
-		panic(http.ErrAbortHandler) // see download
+		panic(http.ErrAbortHandler) // see endDownload
 	}
 }
 
 // downloadItem is a file or folder that the user has selected.
 type downloadItem struct {
 	zipfile.Item
-	name string
+	name     string
+	hasHoles bool // whether the members have only a part of its item
 }
 
 // partialPatience limits the wait for the first block of an item of which no member has a
@@ -126,6 +155,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 			name = nameOf(&it.Pin)
 		}
 		d.name, d.Partial = cmp.Or(zipfile.FileName(name), "_"), !isOnline(&it)
+		d.hasHoles = it.Remnant != nil
 		if len(it.Holders) == 0 {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, partialPatience)

@@ -33,7 +33,8 @@ type preview struct {
 
 // preview returns the file or folder that the query parameter "file" selects.
 func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
-	if len(it.Holders) == 0 || it.Pin.IsPlaceholder() {
+	hasNoData := len(it.Holders) == 0 && it.Remnant == nil
+	if hasNoData || it.Pin.IsPlaceholder() {
 		return &preview{Content: fileview.Content{Away: true}}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), previewTime)

@@ -2,12 +2,14 @@ package fetch
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/unixfs"
@@ -32,22 +34,29 @@ func (ft *Fetcher) Blocks() *Blocks { return ft.blocks }
 // It reads from this peer's IPFS node and from the members, and stores nothing of that. The
 // IPFS node fetches only the blocks that no connected member has. If such a block does not
 // arrive in time, the error is KindNotFound. Only for a root that is not pinned, the service
-// waits until ctx ends.
+// waits until ctx ends. It does not wait at all for what the holders have searched for in vain.
 func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
-	return ft.CountingReader(ctx, root, nil)
+	return unixfs.NewReader(parallelReads, ft.newReading(ctx, root).block)
 }
 
-// CountingReader is like Reader. It calls fetched, from any goroutine, with the size of each
-// block that the IPFS node has fetched and stored. An error of fetched fails the read.
+// CountingReader is like Reader, but also searches for what the holders have not found. It calls
+// fetched, from any goroutine, with the size of each block that the IPFS node has fetched and stored.
+// An error of fetched fails the read. fetched can be nil.
 func (ft *Fetcher) CountingReader(ctx context.Context, root cid.Cid, fetched func(bytes int) error) ipld.DAGService {
-	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root), onFetch: fetched}
+	r := ft.newReading(ctx, root)
+	r.onFetch, r.searches = fetched, true
+	return unixfs.NewReader(parallelReads, r.block)
+}
+
+func (ft *Fetcher) newReading(ctx context.Context, root cid.Cid) *reading {
+	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root)}
 	r.network = sync.OnceValue(func() ipld.DAGService {
 		ft.ConnectForReading(ctx, root)
 		return ft.node.Reader(ctx)
 	})
 	own, _ := ft.nodeOf(ctx, ft.self) // after an error, the members can still send the data
 	r.linked = isLink(own)
-	return unixfs.NewReader(parallelReads, r.block)
+	return r
 }
 
 // OnMembers reports whether a CID is pinned, or whether only other members have its block.
@@ -69,15 +78,36 @@ func (ft *Fetcher) isPinned(ctx context.Context, k cid.Cid) bool {
 	return err == nil && len(pins) > 0
 }
 
+// wasSearchedInVain reports whether no member has ever had all of a pinned DAG, and the holders have
+// searched for it. A holder that is not connected can have some blocks, so it is worth waiting for.
+func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
+	if (pinset.Pin{CID: root}).IsLookup() {
+		return true
+	}
+	pins, err := ft.state.PinsOf(ctx, root)
+	if err != nil || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Size > 0 || p.Split }) {
+		return false
+	}
+	if size, err := ft.state.Size(ctx, root); err != nil || size > 0 {
+		return false
+	}
+
+	connected := ft.members.Connected()
+	searchers := slices.DeleteFunc(slices.Clone(ft.members.IDs()), func(id peer.ID) bool { return !ft.reports.HasNotFound(root, id) })
+	isApart := func(id peer.ID) bool { return id != ft.self && !connected[id] }
+	return len(searchers) > 0 && !slices.ContainsFunc(searchers, isApart)
+}
+
 // reading is one read of a DAG.
 type reading struct {
-	ft      *Fetcher
-	root    cid.Cid
-	pinned  bool
-	linked  bool                   // whether the IPFS node is another cluster
-	network func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
-	onFetch func(bytes int) error  // can be nil
-	missed  atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
+	ft       *Fetcher
+	root     cid.Cid
+	pinned   bool
+	linked   bool                   // whether the IPFS node is another cluster
+	searches bool                   // whether the read also waits for what the holders have searched for in vain
+	network  func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
+	onFetch  func(bytes int) error  // can be nil
+	missed   atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
 }
 
 func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
@@ -114,6 +144,9 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 		case f := <-results:
 			return f.data, f.err
 		case <-unanswered:
+			if r.pinned && !r.linked && !r.searches && r.ft.wasSearchedInVain(ctx, r.root) {
+				return nil, r.ft.errMissing(k) // further searches are the job of package tracker
+			}
 			unanswered, giveUp = nil, r.patience(k)
 			askNode()
 		case <-slow.C:
@@ -122,7 +155,7 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 			}
 		case <-giveUp:
 			r.ft.gaveUp.Store(time.Now().UnixNano())
-			return nil, errMissing(k)
+			return nil, r.ft.errMissing(k)
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -173,7 +206,7 @@ func (r *reading) askNode(ctx context.Context, k cid.Cid) fetched {
 	case err == nil:
 		return fetched{data: nd.RawData()}
 	case ipfsclient.IsLost(err):
-		err = errMissing(k)
+		err = r.ft.errMissing(k)
 	}
 	return fetched{err: err}
 }
@@ -191,7 +224,10 @@ func (r *reading) patience(k cid.Cid) <-chan time.Time {
 	return time.After(pinnedPatience)
 }
 
-func errMissing(k cid.Cid) error {
-	return pinset.NotFound("%w: no member that is online has block %s", pinset.ErrMissing, k).
-		WithHint("try again when more members are online; to see who is: %s", pinset.DoPeers)
+func (ft *Fetcher) errMissing(k cid.Cid) error {
+	err := pinset.NotFound("%w: no member that is online has block %s", pinset.ErrMissing, k)
+	if len(ft.members.Offline()) == 0 {
+		return err.WithHint("all members are online. If you have a copy of the data, add it. Otherwise try again later")
+	}
+	return err.WithHint("try again when more members are online; to see who is: %s", pinset.DoPeers)
 }

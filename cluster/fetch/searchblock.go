@@ -41,7 +41,7 @@ func (ft *Fetcher) SearchBlock(ctx context.Context, p pinset.Pin, k cid.Cid) ([]
 		asking.Go(func() { _ = ft.node.Connect(ctx, p.Origins...) }) // the node can also find the block elsewhere
 	}
 
-	nd, err := ft.Reader(ctx, p.At().Root).Get(ctx, k)
+	nd, err := ft.CountingReader(ctx, p.At().Root, nil).Get(ctx, k)
 	if err == nil {
 		found()
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -13,13 +14,14 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 const maxMetadata = 1 << 20 // size of the largest file that Links reads, in bytes
 
 // Links yields the addresses that the JSON files of a list contain and the list lacks, each once.
-// It reads the files and folders that a member has. It adds nothing, because a stranger's file
+// It reads the files and folders that a member has, also in part. It adds nothing, because a stranger's file
 // would then decide what fills the disk.
 func (k *Keeper) Links(ctx context.Context, list ByName) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
@@ -54,21 +56,33 @@ func (k *Keeper) findLinks(ctx context.Context, list ByName, emit func(Entry) bo
 func (k *Keeper) searchPin(ctx context.Context, f *linkFinder, root cid.Cid) error {
 	s, err := k.cfg.Copies(ctx, root)
 	isWhole := func(p pinset.Pin) bool { return p.Mode == pinset.Recursive }
-	if err != nil || s.Copies == 0 || !slices.ContainsFunc(s.Pins, isWhole) {
+	isPartial := s.Copies == 0 && s.Remnant != nil
+	if err != nil || s.Copies == 0 && !isPartial || !slices.ContainsFunc(s.Pins, isWhole) {
 		return err
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	f.hasHoles = isPartial
 	return f.search(ctx, k.cfg.Reader(ctx, root), root, 0)
 }
 
 // linkFinder is one search for links.
 type linkFinder struct {
-	known   map[pinset.Address]bool
-	visited *cid.Set
-	emit    func(Entry) bool
-	stopped bool // whether emit has returned false
+	known    map[pinset.Address]bool
+	visited  *cid.Set
+	emit     func(Entry) bool
+	stopped  bool // whether emit has returned false
+	hasHoles bool // whether the members have only a part of the pin that is being read
+}
+
+// unlessHole returns err, unless it is about a block that was never found. In a whole pin, a missing
+// block is an error, because the result would lack links that exist.
+func (f *linkFinder) unlessHole(err error) error {
+	if f.hasHoles && errors.Is(err, pinset.ErrMissing) {
+		return nil
+	}
+	return err
 }
 
 // search reads a file, or all files below a folder.
@@ -79,11 +93,11 @@ func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid,
 	}
 	node, err := dag.Get(ctx, k)
 	if err != nil {
-		return err
+		return f.unlessHole(err)
 	}
 
-	if folder, err := uio.NewDirectoryFromNode(dag, node); err == nil {
-		return folder.ForEachLink(ctx, func(l *ipld.Link) error { return f.search(ctx, dag, l.Cid, depth+1) })
+	if l, err := unixfs.StatNode(node, ""); err == nil && l.Dir {
+		return f.searchFolder(ctx, dag, node, depth)
 	}
 	file, err := uio.NewDagReader(ctx, node, dag)
 	if err != nil {
@@ -96,9 +110,19 @@ func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid,
 
 	data, err := io.ReadAll(io.LimitReader(file, maxMetadata))
 	if err != nil {
-		return err
+		return f.unlessHole(err)
 	}
 	return f.searchJSON(bytes.TrimPrefix(data, []byte("\ufeff")))
+}
+
+func (f *linkFinder) searchFolder(ctx context.Context, dag ipld.DAGService, folder ipld.Node, depth int) error {
+	links, missing := unixfs.EntriesOf(ctx, dag, folder)
+	for _, l := range links {
+		if err := f.search(ctx, dag, l.Cid, depth+1); err != nil {
+			return err
+		}
+	}
+	return f.unlessHole(missing)
 }
 
 func (f *linkFinder) searchJSON(data []byte) error {

@@ -3,9 +3,11 @@
 package carfile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -20,18 +22,42 @@ import (
 // are in depth-first order, each once. Reading fails at the first block that is missing. The caller
 // must close the result.
 func Open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode) io.ReadCloser {
+	return open(ctx, dag, root, mode, 0)
+}
+
+// holePatience limits how long OpenPastHoles waits for missing blocks in a row. Without a limit, it would
+// wait for each further block of members that have gone offline.
+const holePatience = time.Minute
+
+// OpenPastHoles is like Open, but leaves out the blocks that are missing. Reading then fails at the end,
+// after a valid CAR file, with the error of the first one.
+func OpenPastHoles(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode) io.ReadCloser {
+	return open(ctx, dag, root, mode, holePatience)
+}
+
+func open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode, patience time.Duration) io.ReadCloser {
 	return ipfsclient.EncodeCAR(root, func(yield func(blocks.Block, error) bool) {
+		var missing error
+		var waited time.Duration // whole seconds, so the holes that cost no wait do not add up
 		err := dagwalk.InOrder(ctx, cid.NewSet().Visit, root, func(k cid.Cid) ([]pinset.Link, error) {
+			began := time.Now()
 			nd, err := dag.Get(ctx, k)
+			waited += time.Since(began).Truncate(time.Second)
+			if errors.Is(err, pinset.ErrMissing) && waited < patience {
+				missing = cmp.Or(missing, err)
+				return nil, nil
+			}
 			if err != nil {
 				return nil, err
 			}
+
+			waited = 0
 			if !yield(nd, nil) || mode == pinset.Direct {
 				return nil, io.ErrClosedPipe
 			}
 			return dagwalk.Links(k, nd.RawData())
 		})
-		if err != nil && !errors.Is(err, io.ErrClosedPipe) {
+		if err = cmp.Or(err, missing); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 			yield(nil, err)
 		}
 	})

@@ -12,6 +12,8 @@ import (
 
 	"github.com/ipfs/boxo/datastore/dshelp"
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/boxo/ipld/merkledag"
+	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	flatfs "github.com/ipfs/go-ds-flatfs"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -189,5 +191,44 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 	wantItem(t, d, root, "photos")
 	if n := readable(t, d, root); n != 0 {
 		t.Errorf("read %d files from parity alone", n)
+	}
+}
+
+func TestWayGivesOnlyTheFilesThatExist(t *testing.T) {
+	dir := t.TempDir()
+	store := func(nd ipld.Node) { put(t, dir, nd.Cid(), nd.RawData()) }
+	kept, folder := merkledag.NewRawNode([]byte("kept")), ft.EmptyDirNode()
+	check(t, folder.AddNodeLink("kept", kept))
+	check(t, folder.AddNodeLink("lost", merkledag.NewRawNode([]byte("lost"))))
+	store(kept)
+	store(folder)
+
+	pins := map[cid.Cid]string{kept.Cid(): "kept"}
+	wrap := func(name string, single ...cid.Cid) {
+		w, err := remnant.Wrap(nil, single)
+		check(t, err)
+		store(w.Blocks[0])
+		pins[w.Root] = name
+	}
+	writeList := func() {
+		check(t, os.WriteFile(filepath.Join(dir, blockdir.ListFile), nil, 0o600))
+		for k, name := range pins {
+			check(t, blockdir.AppendLine(dir, blockdir.Line{CID: k, Name: "pinfold:0123456789abcdef " + name}))
+		}
+	}
+	for _, name := range []string{"kept", "lost"} {
+		address := merkledag.NewRawNode([]byte(pinset.V1(folder.Cid()).String() + "/" + name))
+		store(address)
+		wrap(name, address.Cid(), folder.Cid())
+	}
+
+	wantItem(t, scan(t, dir), kept.Cid(), "")
+	writeList()
+	wantItem(t, scan(t, dir), kept.Cid(), "kept")
+
+	wrap("folder", folder.Cid(), kept.Cid())
+	writeList()
+	if items := scan(t, dir).Items(); len(items) != 2 || items[1].Name != "folder" {
+		t.Errorf("with a remnant of the folder: items %v", items)
 	}
 }

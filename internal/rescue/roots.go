@@ -30,7 +30,9 @@ type block struct {
 	links  []string
 	size   uint64 // size of the DAG in bytes, as the block declares it
 	isDir  bool
-	isPart bool // also for the blocks of a remnant
+	isPart bool // also for the blocks of a remnant or a way
+
+	addressRoot string // if the content is an address with a path, the hash of its root
 }
 
 // Scan reads all blocks once, to find the roots and the parity. It passes the size of each block
@@ -66,7 +68,7 @@ func (d *Disks) scanBlock(hash multihash.Multihash, b *block, progress func(byte
 
 	c, links := blockdir.Identify(hash, data)
 	_, isPart := blockdir.WrapperLinks(data)
-	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
+	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart, addressRoot: addressRoot(data)}
 	for _, l := range links {
 		b.links, b.size = append(b.links, string(l.Cid.Hash())), b.size+l.Size
 	}
@@ -103,11 +105,17 @@ func isDir(c cid.Cid, data []byte) bool {
 // roots of all other files, which usually have no name. Call Scan first.
 func (d *Disks) Items() (items []pinset.Pin) {
 	listed, formerNames := d.listed()
+	roots := d.graph.roots()
+	isRoot := make(map[*block]bool, len(roots))
+	for _, b := range roots {
+		isRoot[b] = true
+	}
+
 	reached, have := map[string]bool{}, map[string]bool{}
 	for _, p := range listed {
 		hash := string(p.CID.Hash())
 		if b := d.graph.blocks[hash]; b != nil && b.isPart {
-			d.graph.passName(hash, formerNames)
+			d.graph.passName(b, formerNames[hash], isRoot, formerNames)
 			continue
 		}
 		if have[hash] {
@@ -118,7 +126,7 @@ func (d *Disks) Items() (items []pinset.Pin) {
 		items = append(items, p)
 	}
 
-	for _, b := range d.graph.roots() {
+	for _, b := range roots {
 		if hash := string(b.cid.Hash()); d.graph.reach(hash, reached) {
 			items = append(items, pinset.Pin{CID: b.cid, Name: formerNames[hash]})
 		}
@@ -147,28 +155,48 @@ func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 	return listed, formerNames
 }
 
-// passName gives the name of a part or a remnant to the blocks that it links to, unless they have one.
-// One of them is the root of the item.
-func (g *graph) passName(hash string, names map[string]string) {
-	for _, l := range g.blocks[hash].links {
+// passName gives the name of a part or a remnant to the roots that it links to, unless they have one.
+// One of them is the root of the item. The name of a way belongs to none of its blocks.
+func (g *graph) passName(part *block, name string, isRoot map[*block]bool, names map[string]string) {
+	if g.isWay(part) {
+		return
+	}
+	for _, l := range part.links {
 		b := g.blocks[l]
-		if b == nil || g.linked[l] || names[l] != "" {
+		if b == nil || g.linked[l] && !isRoot[b] || names[l] != "" {
 			continue
 		}
-		names[l] = names[hash]
+		names[l] = name
 		if b.isPart {
-			g.passName(l, names)
+			g.passName(b, name, isRoot, names)
 		}
 	}
 }
 
-// roots returns the DAGs that are in no other one, the largest first.
+// roots returns the DAGs that are in no other one, the largest first. The blocks of ways do not count.
 func (g *graph) roots() (roots []*block) {
-	for hash, b := range g.blocks {
-		if b.cid.Defined() && !b.isPart && !g.linked[hash] {
+	var todo []string
+	for hash := range g.blocks {
+		if !g.linked[hash] {
+			todo = append(todo, hash)
+		}
+	}
+
+	onlyInWays, seen := g.onlyInWays(), map[string]bool{}
+	for ; len(todo) > 0; todo = todo[1:] {
+		hash := todo[0]
+		b := g.blocks[hash]
+		if b == nil || !b.cid.Defined() || b.isPart || seen[hash] {
+			continue
+		}
+		seen[hash] = true
+		if onlyInWays[hash] && !g.isWholeFolder(hash) {
+			todo = append(todo, b.links...)
+		} else {
 			roots = append(roots, b)
 		}
 	}
+
 	slices.SortFunc(roots, func(a, b *block) int { return cmp.Or(cmp.Compare(b.size, a.size), pinset.CompareCIDs(a.cid, b.cid)) })
 	return roots
 }

@@ -195,7 +195,7 @@ func (b *fileBuffer) Write(p []byte) (int, error) {
 func (z *Writer) Close() error {
 	const (
 		missing = "This download is incomplete. No member that is online has all data of these files\r\n" +
-			"and folders. Download them again when more members are online."
+			"and folders. Members that have it may be offline, or it was never found."
 		changed = "This download has no symbolic links, and no names that some computers cannot hold or\r\n" +
 			"tell apart. The command \"pinfold get\" keeps them where it can."
 	)
