@@ -112,12 +112,14 @@ func (c *Cluster) Measure(ctx context.Context, root cid.Cid, place pinset.Place)
 // AddCAR stores the blocks of a CAR file on the IPFS node, and pins the given roots as Add does,
 // unless opts.NoPin is set. It sets the Size of each root. If a block of a root to pin is neither in
 // the file nor on the node, the error is of kind Invalid. With opts.RenameExisting, as `pin add` sets
-// it, the root is pinned instead, and its other blocks are kept as a remnant.
+// it, the root is pinned instead, and its other blocks are kept as a remnant. If that leaves out blocks
+// of the file, the error is of kind Invalid, too, although the roots are pinned.
 func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
 	if err := c.checkTemplate(template); err != nil {
 		return err
 	}
-	if err := c.node.ImportCAR(ctx, file); err != nil {
+	imported, err := c.importCAR(ctx, file, opts.RenameExisting && !opts.NoPin)
+	if err != nil {
 		return c.addError(err)
 	}
 
@@ -144,7 +146,10 @@ func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Add
 	if opts.NoPin {
 		return nil
 	}
-	return c.addError(c.adopt(ctx, opts, template, whole))
+	if err := c.adopt(ctx, opts, template, whole); err != nil || len(whole) == len(roots) {
+		return c.addError(err)
+	}
+	return c.checkReachable(ctx, roots, imported)
 }
 
 func (c *Cluster) adopt(ctx context.Context, opts pinset.AddOptions, template pinset.Pin, roots []pinset.Added) error {

@@ -2,14 +2,75 @@ package cluster
 
 import (
 	"context"
+	"io"
+	"sync"
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
+	car "github.com/ipld/go-car/v2"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// importCAR stores the blocks of a CAR file. If list is set, it returns their multihashes.
+func (c *Cluster) importCAR(ctx context.Context, file io.Reader, list bool) (hashes map[string]bool, err error) {
+	if !list {
+		return nil, c.node.ImportCAR(ctx, file)
+	}
+
+	hashes = map[string]bool{}
+	r, w := io.Pipe()
+	var listing sync.WaitGroup
+	listing.Go(func() {
+		all, err := car.NewBlockReader(r, car.WithTrustedCAR(true)) // the import checks the file
+		for err == nil {
+			var b blocks.Block
+			if b, err = all.Next(); err == nil {
+				hashes[string(b.Cid().Hash())] = true
+			}
+		}
+		_, _ = io.Copy(io.Discard, r) // a pipe that was closed normally returns no error
+	})
+
+	err = c.node.ImportCAR(ctx, io.TeeReader(file, w))
+	_ = w.Close() // Close always returns nil
+	listing.Wait()
+	return hashes, err
+}
+
+// checkReachable returns an error if the node's blocks do not lead from the roots to all imported
+// ones. No pin keeps the others. It deletes those that it reaches from imported.
+func (c *Cluster) checkReachable(ctx context.Context, roots []pinset.Added, imported map[string]bool) error {
+	var mu sync.Mutex
+	visit := func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+		links, _, err := c.node.LocalLinks(ctx, l.CID)
+		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
+			return nil, nil
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		delete(imported, string(l.CID.Hash()))
+		return links, err
+	}
+
+	total := len(imported)
+	for _, r := range roots {
+		if err := dagwalk.Walk(ctx, r.CID, parallelReads, cid.NewSet().Visit, visit); err != nil {
+			return err
+		}
+	}
+	if len(imported) == 0 {
+		return nil
+	}
+	return pinset.Invalid("the members cannot keep %d of the file's %d blocks, because the blocks that link to them are missing", len(imported), total).
+		WithHint("keep the file, and pin it again when more of the data has turned up. The members keep its other blocks, and search for the rest")
+}
+
+// parallelReads is the number of blocks that checkReachable reads at the same time.
+const parallelReads = 8
 
 // adoptIncomplete pins a DAG of which this peer's IPFS node lacks blocks. The blocks that it has are
 // protected as a remnant, like any added data. The result is their size.
@@ -21,7 +82,7 @@ func (c *Cluster) adoptIncomplete(ctx context.Context, opts pinset.AddOptions, t
 	found, err := remnant.Find(ctx, c.node, root.CID)
 	if err == nil {
 		err = a.keepRemnant(ctx, found, pins[0].Name)
-	} else if pinset.KindOf(err) == pinset.KindNotFound { // even the root is missing
+	} else if pinset.KindOf(err) == pinset.KindNotFound { // even the root is missing; see checkReachable
 		err = nil
 	}
 	if err == nil {

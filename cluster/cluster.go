@@ -121,6 +121,8 @@ type Tracker interface {
 	Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error)
 	// AwaitUnpins waits up to ten seconds until the IPFS node has unpinned all removed pins.
 	AwaitUnpins(ctx context.Context)
+	// KeepFetched pins what has arrived of the items that no member has.
+	KeepFetched(ctx context.Context) error
 	Usage() pinset.Usage
 }
 

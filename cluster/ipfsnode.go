@@ -13,6 +13,10 @@ import (
 func (c *Cluster) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
 		c.tracker.AwaitUnpins(ctx)
+		if err := c.tracker.KeepFetched(ctx); err != nil {
+			yield(cid.Undef, err)
+			return
+		}
 		c.node.GC(ctx)(yield)
 	}
 }

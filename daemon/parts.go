@@ -122,6 +122,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
 		Open: d.servesStrangers, Offers: d.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
 		Spool: spool.Get, ReadFailed: d.readFailed, Missing: d.searchFor,
+		Room: func() uint64 { return d.tracker.Room() },
 		Suspect: func(ctx context.Context, root cid.Cid) {
 			if d.ready.Load() {
 				d.repair.Suspect(ctx, root)
@@ -261,6 +262,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		},
 		PrepareRemnant: func(ctx context.Context, item cid.Cid) (remnant.Found, error) { return d.remnants.Prepare(ctx, item) },
 		AwaitsRemnant:  func(ctx context.Context, item cid.Cid) bool { return d.remnants.Awaits(ctx, item) },
+		KeepCopies:     d.fetcher.KeepCopies,
 		KeepsUnpinned:  d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,

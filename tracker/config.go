@@ -65,6 +65,9 @@ type Config struct {
 	// PrepareRemnant finds the remnant of what the node has of an item, and stores the remnant's own
 	// blocks. The error is KindNotFound if the item has or needs none. If it is nil, this peer makes none.
 	PrepareRemnant func(context.Context, cid.Cid) (remnant.Found, error)
+	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
+	// called. It can be nil.
+	KeepCopies func(root cid.Cid) (end func())
 	// AwaitsRemnant reports whether nobody has an item that is pinned, or a remnant of it that is pinned.
 	// This peer's largest one does not leave the trash meanwhile. It can be nil.
 	AwaitsRemnant func(context.Context, cid.Cid) bool

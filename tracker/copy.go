@@ -309,13 +309,14 @@ func (x *transfer) copyByNode(ctx context.Context) error {
 	defer cancel()
 	err := x.copy(limited, nil)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return errLongAttempt
+		return errPaused
 	}
 	return err
 }
 
 // pinStored pins the item after all its blocks were stored and counted.
 func (x *transfer) pinStored(ctx context.Context) error {
+	x.t.setComplete(x.r)
 	if err := x.checkOwner(ctx); err != nil {
 		return err
 	}

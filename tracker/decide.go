@@ -463,6 +463,8 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		switch {
 		case errors.Is(f.err, errDiskReserve):
 			e.Error = "stopped after " + pinset.FormatSize(f.received) + ": " + errDiskReserve.Error()
+		case f.size > 0 && f.received > f.size:
+			e.Error = "stopped after " + pinset.FormatSize(f.received) + ", although the data declares only " + pinset.FormatSize(f.size) + ": " + f.space.Reason(0)
 		case f.size > 0:
 			e.Error = f.space.Reason(f.size)
 		default:
@@ -470,7 +472,14 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 		}
 		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
 		return e
-	case errors.Is(f.err, errNotSearched), errors.Is(f.err, errLongAttempt): // this does not count as an attempt
+	case errors.Is(f.err, errPaused): // the next attempt does not wait for a turn to search
+		if receivedMore {
+			e.Attempts = 0
+		}
+		e.SetState(pinset.StatusWaiting, now)
+		e.Retry, e.Error = 0, errPaused.Error()
+		return e
+	case errors.Is(f.err, errNotSearched): // this does not count as an attempt
 		e.SetState(pinset.StatusWaiting, now)
 		e.Retry, e.Error = now.UnixMilli(), clip(pinset.Message(f.err))
 		return e

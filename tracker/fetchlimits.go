@@ -228,3 +228,6 @@ func (t *Tracker) cancelFetch(r *run, why error) {
 		r.cancel(why)
 	}
 }
+
+// Room returns how many bytes of the disk quota are neither used nor reserved.
+func (t *Tracker) Room() uint64 { return t.usage.Left() }

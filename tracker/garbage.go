@@ -170,6 +170,11 @@ func (t *Tracker) collectGarbage(ctx context.Context) error {
 	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.wrongNode() != nil {
 		return nil
 	}
+	if err := t.KeepFetched(ctx); err != nil {
+		t.cfg.Log.Warn("cannot collect garbage, will retry", "err", err)
+		return ctx.Err()
+	}
+
 	began := time.Now()
 	if err := t.cfg.CollectGarbage(ctx); err != nil {
 		return t.nodeFailed(err)

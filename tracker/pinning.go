@@ -102,14 +102,17 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		}
 	}
 
+	defer t.watchBlocks(r, g, a)()
 	err = t.pin(ctx, r, g, a)
 	a.entry.MaxPartial = g.stored.MaxPartial // during the fetch, recordMaxPartial can have written a higher value to the ledger
 	switch {
 	case err == nil:
 		t.fetched.Add(1)
 		return true, nil
-	case errors.Is(err, errNotAssigned), errors.Is(err, pinset.ErrPinnedByOwner):
-		return false, nil // the worker inspects the item again
+	case errors.Is(err, errNotAssigned): // the worker inspects the item again
+		return false, t.keepCancelled(ctx, r, g, a)
+	case errors.Is(err, pinset.ErrPinnedByOwner):
+		return false, nil
 	case errors.Is(err, errNearQuota): // the worker tries again, and then checks the disk quota before each block
 		a.entry.Expected, a.entry.Partial = max(a.entry.Expected, r.need), max(a.entry.Partial, t.receivedBytes(ctx, r, g, err))
 		return false, t.write(ctx, g, a.entry)
@@ -134,7 +137,8 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	}
 
 	a.ended = true
-	if errors.Is(err, errStalled) && a.mode == pinset.Recursive {
+	onlyHolesLackRoom := errors.Is(err, errOverQuota) && r.copied && !r.onlyNew && !isEndless
+	if (errors.Is(err, errStalled) || onlyHolesLackRoom) && a.mode == pinset.Recursive {
 		return false, t.keepWhatExists(ctx, r, g, a)
 	}
 	return false, t.write(ctx, g, a.entry)
@@ -211,7 +215,10 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 	if errors.As(context.Cause(ctx), &limited) {
 		return limited
 	}
-	if errors.Is(context.Cause(ctx), errStalled) {
+	if err != nil && errors.Is(context.Cause(ctx), errPaused) {
+		return errPaused
+	}
+	if errors.Is(context.Cause(ctx), errStalled) && !errors.Is(context.Cause(ctx), errPaused) {
 		return t.stalled(r)
 	}
 

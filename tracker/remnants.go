@@ -27,8 +27,6 @@ const (
 	longAttempt = time.Hour       // time after which a fetch past holes stops for a moment to make a remnant
 )
 
-var errLongAttempt = reason{errStalled, "the fetch goes on after pinning what has arrived"}
-
 // Remnant is a remnant that this peer holds.
 type Remnant = space.Remnant
 
@@ -133,7 +131,7 @@ func (t *Tracker) keptOf(k cid.Cid) uint64 {
 	return size
 }
 
-// keepWhatExists records an attempt that has stalled, and pins the item's remnant. If that fails, the
+// keepWhatExists records an attempt that has ended without the whole DAG, and pins the item's remnant. If that fails, the
 // item's Partial still counts, and the next attempt tries again.
 func (t *Tracker) keepWhatExists(ctx context.Context, r *run, g *inspection, a *action) error {
 	if err := t.write(ctx, g, a.entry); err != nil {
@@ -205,6 +203,9 @@ func (t *Tracker) makeRemnant(ctx context.Context, k cid.Cid, e *entry) (remnant
 	defer cancel()
 	handover := change{CID: k, Old: *e, New: *e}
 	handover.New.Partial, handover.New.MaxPartial, handover.New.Growth = 0, 0, 0
+	if e.State == pinset.StatusWaiting { // otherwise each later attempt would reserve the declared size of the holes
+		handover.New.Expected = 0
+	}
 	err = t.pinLocalData(ctx, found.Root, func(g *inspection) error { return t.pinRemnant(ctx, g, found.Bytes, handover) })
 	if err != nil {
 		return found, err

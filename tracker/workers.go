@@ -46,6 +46,7 @@ type run struct {
 	cutShort     bool // the fetch was cancelled before its search, because no slot was free for that
 	withoutPins  bool // the pinset has no pins of the item anymore, so the item will be unpinned
 
+	blocks unpinnedBlocks
 	family cid.Cid // see claimFamily; undefined until the worker fetches
 
 	// Package quota locks the following fields itself.
@@ -223,6 +224,7 @@ func (t *Tracker) endFetch(r *run, ok bool) {
 	}
 	r.slot.Job.Unasked = r.cutShort && r.unanswered
 	r.stallTimer.Stop()
+	r.blocks.stop()
 	r.cancel = nil
 }
 
@@ -305,6 +307,7 @@ func (t *Tracker) progress(r *run, p pinset.Progress) {
 	t.mu.Lock()
 	if p.Blocks > r.progress.Blocks || p.Bytes > r.progress.Bytes {
 		r.progress, r.unanswered = p, false
+		t.pauseWhenStill(r)
 		t.noteActive(r)
 	}
 

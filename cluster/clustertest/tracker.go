@@ -114,9 +114,10 @@ func (f *Tracker) Protect(_ context.Context, c cid.Cid, _ string, size uint64) (
 	}, nil
 }
 
-func (f *Tracker) PinName(name string) string  { return "mark " + name }
-func (f *Tracker) AwaitUnpins(context.Context) {}
-func (f *Tracker) Usage() pinset.Usage         { return pinset.Usage{Used: 42, Queued: 7} }
+func (f *Tracker) PinName(name string) string        { return "mark " + name }
+func (f *Tracker) AwaitUnpins(context.Context)       {}
+func (f *Tracker) KeepFetched(context.Context) error { return nil }
+func (f *Tracker) Usage() pinset.Usage               { return pinset.Usage{Used: 42, Queued: 7} }
 
 func (f *Tracker) Report() pinset.HoldingReport {
 	f.Mu.Lock()

@@ -10,7 +10,6 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/trustless"
@@ -24,7 +23,7 @@ import (
 const (
 	checkWorkers = 8       // number of blocks that are looked up on the IPFS node at the same time
 	nodeWorkers  = 32      // number of blocks that the IPFS node fetches at the same time
-	tightWorkers = 8       // replaces nodeWorkers if space is short, because each worker reserves a block of the maximum size
+	tightWorkers = 8       // replaces nodeWorkers if space is short, because each worker borrows room for a block of the maximum size
 	maxLinks     = 4 << 20 // maximum number of links that wait; only a DAG that was built to do harm needs more
 )
 
@@ -61,17 +60,13 @@ func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ft, root := c.ft, c.root
 	c.sources, c.changed.L = newSources(from), &c.mu
-	c.nearLimit = semaphore.NewWeighted(nodeWorkers)
+	c.lastRoom = make(chan struct{}, 1)
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
 
-	c.keep = func(cid.Cid) {}
-	if node, ok := ft.node.(keeper); ok {
-		var end func()
-		c.keep, end = node.Keep()
-		defer end()
-	}
+	defer ft.KeepCopies(root)()
+	c.keep = ft.kept.of(root)
 
 	c.seen.Add(root)
 	c.base = dagwalk.NewBase(c.opts.Base.CID, ft.node.LocalLinks)
@@ -113,11 +108,6 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	return err
 }
 
-// keeper is an IPFS node that collects garbage by itself when it is nearly full.
-type keeper interface {
-	Keep() (keep func(cid.Cid), end func())
-}
-
 // copier is the state of one call of Copy.
 type copier struct {
 	ft   *Fetcher
@@ -150,7 +140,7 @@ type copier struct {
 	lastBlock   time.Time // when the latest block came
 	lastSilence time.Time // when a request last found that no block had come for holeTime
 
-	nearLimit   *semaphore.Weighted // a worker takes all of it while the node fetches a block into the last free space
+	lastRoom    chan struct{} // held while the node fetches a block into the last free space
 	startImport sync.Once
 	importer    *importer
 }

@@ -319,28 +319,11 @@ func readBlock(r *bufio.Reader) (data []byte, found bool, err error) {
 	return data, true, err
 }
 
-// fetchByNode lets the IPFS node fetch a block. The node stores the block before its size is
-// known. So if there is no space for a block of the maximum size, only one is fetched at a time.
+// fetchByNode lets the IPFS node fetch a block.
 func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, h hole) error {
-	l := h.Link
-	most := uint64(pinset.MaxSentBlock)
-	if err := c.nearLimit.Acquire(ctx, 1); err != nil {
+	l, most := h.Link, h.toReserve()
+	if err := c.meter.Reserve(most); err != nil {
 		return err
-	}
-	if c.meter.Reserve(most) == nil {
-		defer c.nearLimit.Release(1)
-	} else {
-		c.nearLimit.Release(1)
-		if err := c.nearLimit.Acquire(ctx, nodeWorkers); err != nil {
-			return err
-		}
-		defer c.nearLimit.Release(nodeWorkers)
-		if c.opts.OnlyNew { // a version can be smaller than a block; other copies do not trust the sizes in links
-			most = min(cmp.Or(l.Size, pinset.MaxBlock), pinset.MaxBlock)
-		}
-		if err := c.meter.Reserve(most); err != nil {
-			return err
-		}
 	}
 
 	data, err := c.awaitBlock(ctx, network, h)

@@ -30,6 +30,9 @@ type Config struct {
 	// on its IPFS node. The function returns false if it does not have a block. It can be nil.
 	Spool func(cid.Cid) ([]byte, bool)
 
+	// Room returns how many bytes of the disk quota are neither used nor reserved. If it is nil, there is no limit.
+	Room func() uint64
+
 	// Suspect is called when the IPFS node cannot read a block of a DAG. It can be nil.
 	Suspect func(ctx context.Context, root cid.Cid)
 	// ReadFailed is called when the IPFS node has a block, but cannot read it. It can be nil.
@@ -70,6 +73,10 @@ type Fetcher struct {
 	copying sync.Map // maps the ID of each member to a channel that limits the requests of copies to it
 
 	gateways gateways
+	kept     keptDAGs
+
+	room      func() uint64
+	borrowers atomic.Int64 // number of requests that have borrowed space; see awaitRoom
 
 	reported sync.Map // maps the root of each split pin that has lacked a block to the time of the latest report
 }
@@ -81,6 +88,7 @@ func New(ms *members.Members, cfg Config) *Fetcher {
 		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}},
 		stripes:  stripes{limits: newParityLimits(), repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
 		gateways: gateways{client: trustless.New(trustless.PublicTransport()), failures: map[gatewayDAG]gatewayFailure{}},
+		kept:     keptDAGs{byRoot: map[cid.Cid]*keptDAG{}}, room: cfg.Room,
 	}
 	ft.blocks.notSent = ft.noteMissing
 	ft.blocks.rebuild = ft.fromParity

@@ -182,7 +182,7 @@ func (c *copier) orFromGateway(ctx context.Context, from []peer.ID) error {
 	rest.gateway = &gatewayCopy{copier: rest, url: gateway}
 	err := rest.run(ctx, nil)
 	cause := rest.gateway.cause
-	if cause == nil || err != nil && !errors.Is(err, errNoSource) && ctx.Err() == nil {
+	if cause == nil || isPaused(ctx) || err != nil && !errors.Is(err, errNoSource) && ctx.Err() == nil {
 		return err
 	}
 
@@ -191,6 +191,12 @@ func (c *copier) orFromGateway(ctx context.Context, from []peer.ID) error {
 		c.opts.Missing(cause.Error())
 	}
 	return errors.Join(errNoSource, cause)
+}
+
+// isPaused reports whether the caller of Copy has ended it only for a moment. That is no failure of a gateway.
+func isPaused(ctx context.Context) bool {
+	var cause interface{ IsPause() bool }
+	return errors.As(context.Cause(ctx), &cause) && cause.IsPause()
 }
 
 // again returns a copier that walks the same DAG once more, and continues the counts of c.

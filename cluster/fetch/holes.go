@@ -81,27 +81,41 @@ func (c *copier) passOn(s *source, lacking []pinset.Link, failed bool) (holes []
 // hole is a block that the node is to fetch, with the number of its requests that have timed out.
 type hole struct {
 	pinset.Link
-	misses int
+	misses   int
+	borrowed bool // whether its current request has borrowed space; see awaitRoom
 }
 
 // searchByNode lets the node fetch missing blocks, until the copy ends.
 func (c *copier) searchByNode(ctx context.Context, network ipld.NodeGetter) {
-	for {
-		h, ok := c.takeForNode(ctx)
-		if !ok {
+	for c.awaitMissing(ctx) {
+		// The room comes first, so that it goes to the most promising block.
+		borrowed, end, err := c.awaitRoom(ctx)
+		if err != nil {
 			return
 		}
-		if err := c.fetchByNode(ctx, network, h); err != nil {
+		if h, ok := c.takeForNode(); ok {
+			h.borrowed = borrowed
+			err = c.fetchByNode(ctx, network, h)
+		}
+		if err != nil {
 			c.stop(err)
 		}
+		end()
 	}
 }
 
-// takeForNode returns the next block to fetch, or false if the copy has ended. Holes come last.
-func (c *copier) takeForNode(ctx context.Context) (h hole, ok bool) {
+// awaitMissing waits until there is a block to fetch. It returns false if the copy has ended.
+func (c *copier) awaitMissing(ctx context.Context) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.await(ctx, func() bool { return len(c.missing)+len(c.holes) > 0 }) {
+	return c.await(ctx, func() bool { return len(c.missing)+len(c.holes) > 0 })
+}
+
+// takeForNode returns the next block to fetch, or false if other workers have taken all. Holes come last.
+func (c *copier) takeForNode() (h hole, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.missing)+len(c.holes) == 0 {
 		return h, false
 	}
 	if len(c.missing) == 0 {
@@ -135,13 +149,11 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 	defer watching.Wait()
 	request, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if !h.CID.Equals(c.root) {
-		watching.Go(func() {
-			if c.awaitSilence(request, h) {
-				cancel(errHole)
-			}
-		})
-	}
+	watching.Go(func() {
+		if c.awaitSilence(request, h) {
+			cancel(errHole)
+		}
+	})
 
 	// A Bitswap session drops a peer that lacks several blocks in a row. So once there are holes,
 	// each request gets a session of its own.
@@ -166,12 +178,19 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 	return nil, errHole
 }
 
-// awaitSilence waits until a request has had its time, and no block has come for holeTime of it. It
-// returns false if ctx ends first. The first request for a block keeps the copy active,
-// unless too many were in vain.
+// awaitSilence waits until a request has had its time, and no block has come for holeTime of it, or
+// until it has lost its space. It returns false if ctx ends first. The first request for a block
+// keeps the copy active, unless too many were in vain.
 func (c *copier) awaitSilence(ctx context.Context, h hole) bool {
 	began, patience := time.Now(), holeTime<<min(h.misses, maxDoublings)
-	for wait.Sleep(ctx, time.Second/2) == nil {
+	for wait.Sleep(ctx, roomPause) == nil {
+		if h.borrowed && c.ft.isOverdrawn() {
+			return true
+		}
+		if h.CID.Equals(c.root) {
+			continue
+		}
+
 		c.mu.Lock()
 		if time.Since(c.lastBlock) >= holeTime && time.Since(began) >= holeTime {
 			c.lastSilence = time.Now() // the other requests are holes too, even if this worker's next one succeeds

@@ -30,7 +30,8 @@ func (k *Keeper) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, erro
 	if err != nil {
 		return remnant.Found{}, err
 	}
-	if !k.needsRemnant(s) {
+	wasRemoved := len(s.Pins) == 0 // during the fetch, so the remnant is for the trash
+	if !k.needsRemnant(s) && !wasRemoved {
 		return remnant.Found{}, pinset.NotFound("%s needs no remnant", item)
 	}
 

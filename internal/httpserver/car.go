@@ -94,9 +94,16 @@ func (f *CAR) Read(p []byte) (int, error) {
 	case err == io.EOF:
 		return 0, err
 	case err != nil:
-		f.failed.Store(new(error(pinset.Wrap(pinset.KindInvalid, err, "read the CAR file %q", f.Name))))
+		f.failed.Store(new(f.unreadable(err)))
 	case len(b.RawData()) > f.MaxBlock:
 		f.failed.Store(new(error(pinset.Invalid("block %s is larger than %s, so other members could not fetch it", b.Cid(), pinset.FormatSize(uint64(f.MaxBlock))))))
 	}
 	return f.Read(p)
+}
+
+func (f *CAR) unreadable(err error) error {
+	if f.Name == "" {
+		return pinset.Wrap(pinset.KindInvalid, err, "read the CAR file")
+	}
+	return pinset.Wrap(pinset.KindInvalid, err, "read the CAR file %q", f.Name)
 }

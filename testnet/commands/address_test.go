@@ -124,6 +124,8 @@ func TestAnyDataGoesInAndComesOut(t *testing.T) {
 	whole := carOf(tokenOf(other.Cid()), other)
 	run(2, "read the CAR file", "pin", "add", write("damaged.car", append(whole[:len(whole)-1], 0)))
 	run(0, "lacks blocks", "pin", "add", write("half.car", carOf(tokenOf(other.Cid()))))
+	below := merkledag.NewRawNode([]byte("below a missing block"))
+	run(2, "cannot keep 1 of the file's 2 blocks", "pin", "add", write("gap.car", carOf(tokenOf(tokenOf(below.Cid()).Cid()), below)))
 
 	run(0, "unpinned", "pin", "rm", "ipfs://"+image.Cid().String())
 	run(0, image.Cid().String(), "pin", "restore", "ipfs://"+image.Cid().String())

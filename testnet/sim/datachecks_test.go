@@ -34,7 +34,7 @@ func (watchedNode) Connect(context.Context, ...string) error { return nil }
 
 func (n watchedNode) Pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions) error {
 	had := n.Holds(k)
-	err := n.Fake.Pin(ctx, k, opts)
+	err := n.Fake.Pin(ctx, k, n.c.w.withProgress(k, opts))
 	if !had && n.Holds(k) {
 		n.c.checkFetch(k)
 	}

@@ -65,6 +65,28 @@ func (w *world) newHoleyItem(files, size int) *holeyItem {
 	return h
 }
 
+// withProgress makes the pin of a holey item report each block, as real nodes do. The fake reports
+// only the end, but asks for the space of each block.
+func (w *world) withProgress(k cid.Cid, opts pinset.PinOptions) pinset.PinOptions {
+	w.mu.Lock()
+	isHoley := slices.ContainsFunc(w.holey, func(h *holeyItem) bool { return h.cid == k })
+	w.mu.Unlock()
+	if !isHoley || opts.Reserve == nil {
+		return opts
+	}
+
+	reserve, got := opts.Reserve, pinset.Progress{}
+	opts.Reserve = func(bytes uint64) bool {
+		if !reserve(bytes) {
+			return false
+		}
+		got = pinset.Progress{Blocks: got.Blocks + 1, Bytes: bytes}
+		opts.Progress(got)
+		return true
+	}
+	return opts
+}
+
 // put stores the folder's own block and some of its files on a node.
 func (w *world) put(node *ipfsclienttest.Fake, h *holeyItem, files []ipld.Node) {
 	car := ipfsclient.EncodeCAR(h.cid, func(yield func(blocks.Block, error) bool) {
@@ -283,6 +305,95 @@ func TestRemnantTakesOverTheBytesOfItsItem(t *testing.T) {
 		if !slices.Equal(missing, []string{"0", "1"}) {
 			w.t.Errorf("the missing files are %q", missing)
 		}
+	})
+}
+
+// awaitArrival waits until enough nodes have some files, with or without a pin.
+func (w *world) awaitArrival(files []ipld.Node) {
+	w.t.Helper()
+	lacksFile := func(c *computer) bool {
+		return slices.ContainsFunc(files, func(f ipld.Node) bool { return len(c.node.Blocks(f.Cid())) == 0 })
+	}
+	for end := time.Now().Add(settleTime); len(slices.DeleteFunc(slices.Clone(w.computers), lacksFile)) < holeyCopies; {
+		if time.Now().After(end) {
+			w.t.Fatal("the files have not arrived")
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// The source vanishes as soon as the members have its files. Their first attempt then still searches for the rest.
+func TestFetchedBlocksSurviveTheFirstSearch(t *testing.T) {
+	for name, threat := range map[string]func(w *world, h *holeyItem){
+		"the owners collect garbage": func(w *world, h *holeyItem) {
+			time.Sleep(15 * time.Second)
+			w.collectEverywhere(h)
+		},
+		"pinfold collects garbage": func(w *world, _ *holeyItem) {
+			for _, c := range w.computers {
+				_, _, err := c.api.GC(w.t.Context())
+				w.must(err)
+			}
+		},
+		"the pin is removed and restored": func(w *world, h *holeyItem) {
+			a := w.computers[0]
+			w.setPinned(h, false)
+			w.must(a.remove(h.file))
+			time.Sleep(time.Minute)
+			w.collectEverywhere(h)
+			for _, err := range client.Stream(w.t.Context(), a.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{h.cid}}}) {
+				w.must(err)
+			}
+			w.setPinned(h, true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 0, []uint64{50 * mb, 50 * mb}, func(w *world) {
+				h := w.newHoleyItem(4, 10_000)
+				living := h.leaves[:3]
+				w.offer(h, living)
+				w.computers[0].pinHoley(h)
+				w.awaitArrival(living)
+				w.collect(h.source)
+
+				threat(w, h)
+				w.expectFiles(h, living)
+				w.awaitKept(h, len(living))
+			})
+		})
+	}
+}
+
+func TestHolesLeaveTheSpaceToOthers(t *testing.T) {
+	simulate(t, 0, []uint64{30 * mb, 30 * mb}, func(w *world) {
+		a := w.computers[0]
+		for range 4 {
+			h := w.newHoleyItem(12, 200)
+			w.offer(h, h.leaves[:2])
+			a.pinHoley(h)
+		}
+
+		for _, pause := range []time.Duration{8 * time.Second, 12 * time.Second} { // before and after the first remnants
+			time.Sleep(pause)
+			if f := a.add(3*mb, 2, 2); f == nil || !a.node.Holds(f.cid) {
+				w.t.Fatal("the file was not added")
+			}
+		}
+	})
+}
+
+// Beside the files that exist, there is no room for a block of the maximum size.
+func TestHoleWithoutRoomRefusesNothing(t *testing.T) {
+	simulate(t, 0, []uint64{5 * mb, 5 * mb}, func(w *world) {
+		h := w.newHoleyItem(8, mb/2)
+		living := h.leaves[:7]
+		w.offer(h, living)
+		w.computers[0].pinHoley(h)
+		time.Sleep(45 * time.Second)
+		w.collectEverywhere(h)
+		w.expectFiles(h, living)
+		w.awaitKept(h, len(living))
+		w.expectUsed(h)
 	})
 }
 
