@@ -67,7 +67,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 	say := func(text string) { fmt.Fprintln(c.App.Writer, "\n"+wrap(inCluster(c.App, text), 0)) }
 	for _, claim := range s.Claims {
 		if claim.Rival {
-			say(fmt.Sprintf("Other members obey %s. Agree on one steward. The other side then gets an invite from it, and runs: pinfold join --again", claim.Name))
+			say(fmt.Sprintf("Other members obey %s. Agree on one steward. The other side then gets an invite from that member, and runs: pinfold join --again", claim.Name))
 			continue
 		}
 		say(fmt.Sprintf("%s wants to replace %s. %s If you have heard this from %[1]s in person: pinfold steward accept %[1]s", claim.Name, s.Name, acceptedBy(claim)))

@@ -40,9 +40,9 @@ var kinds = []struct {
 	{codeDiskFull, health.Error, 0, "the disk is full, so no changes are possible", pinset.Advise("free some disk space; pinfold then continues by itself")},
 	{codeWritesFail, health.Error, 0, "pinfold cannot write its state, so no changes are possible", pinset.Advise("check the disk of the state directory (mount, dmesg); if the problem stays, restart pinfold")},
 	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", pinset.Advise("update pinfold")},
-	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", pinset.Advise("the changes have no effect; if the author is a member, ask its owner to check the peer, or ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
+	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", pinset.Advise("the changes have no effect; if the author is a member, ask them to check their peer, or ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
 	{codeSendsTooMuch, health.Warning, time.Hour, "%s sends too many changes, so this peer accepts them slowly", pinset.Advise("if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
-	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask its owner to check this, and to join again with a new key")},
+	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask the member to check this, and to join again with a new key")},
 }
 
 // problems stores the current and recent problems of the state.
@@ -155,7 +155,7 @@ func (s *State) compactionFindings() (out []health.Finding) {
 			Code: "state-conflict", Severity: health.Warning,
 			Title:  fmt.Sprintf("the history cannot be compacted, because %s has signed contradictory messages about the compaction", id),
 			Detail: "the member has signed " + conflicts[id] + "; everything else works",
-			Todo: pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask its owner to check this, or ask an admin to remove the member (if all admins are gone: %s)",
+			Todo: pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask the member to check this, or ask an admin to remove the member (if all admins are gone: %s)",
 				pinset.DoSteward),
 		})
 	}

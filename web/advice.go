@@ -54,7 +54,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoStatusFilterShort:    {url: "/web/items?state=short,lost,failed", text: "Show items"},
 	pinset.DoSteward:              {url: "/web/members", text: "Show the members"},
 	pinset.DoStewardClaim:         {url: "/web/members?steward=claim", text: "Become the steward"},
-	pinset.DoStewardGive:          {url: "/web/members", text: "Choose “Hand over to it” in the menu of that member"},
+	pinset.DoStewardGive:          {url: "/web/members", text: "Choose “Hand over to them” in the menu of that member"},
 	pinset.DoTrash:                {url: "/web/items?state=removed", text: "Show removed items"},
 	pinset.DoTrashAccept:          {url: "/", text: "Accept on the overview"},
 	pinset.DoTrashEmpty:           {url: "/web/items?state=removed", text: "Show removed items"},

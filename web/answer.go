@@ -92,7 +92,7 @@ func (a answer) withSources(findings []health.Finding) answer {
 func allRemoved(last *history.Removed) answer {
 	a := answer{
 		State: overview.SafetyUnknown, Icon: "trash-2", Title: "All items were removed", Short: "All removed", AllRemoved: true,
-		Text:    "No member that is online has the last one in its trash.",
+		Text:    "No member who is online has the last one in the trash.",
 		Actions: []action{{"Show removed items", "/web/items?state=removed"}, addFiles},
 	}
 	if len(last.Holders) > 0 {
@@ -214,7 +214,7 @@ func howSafe(items int, o *overview.Overview) string {
 	case copies == 0: // not counted yet
 		return ""
 	case copies == 2:
-		return it + " 2 copies. If any member loses its disk, nothing is lost."
+		return it + " 2 copies. If any one disk breaks, nothing is lost."
 	}
 	return fmt.Sprintf("%s %d copies. If any %d members lose their disks, nothing is lost.", it, copies, copies-1)
 }
@@ -223,7 +223,7 @@ func whyLost(o *overview.Overview, now time.Time) string {
 	for _, b := range o.Obstacles {
 		switch b.Cause {
 		case overview.CauseOffline:
-			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask its owner to switch it on.", b.Name, offline(b.MissingCopy, now))
+			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask them to switch their computer on.", b.Name, offline(b.MissingCopy, now))
 		case overview.CauseDiskAway:
 			return askForDisk(b.Name)
 		case overview.CauseNoProvider:
@@ -234,7 +234,7 @@ func whyLost(o *overview.Overview, now time.Time) string {
 }
 
 func askForDisk(member string) string {
-	return diskAway(isolate(member)) + " Its owner has to start the node, or connect or replace the disk."
+	return diskAway(isolate(member)) + " They have to start the node, or connect or replace the disk."
 }
 
 // whatIsLeft says how bad it is that items lack copies.
@@ -275,10 +275,10 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 		if o.NeedHere() > 0 && !diskIsFull {
 			help, actions = "lend "+size(o.NeedHere())+" more, "+help, []action{lendMore, inviteSomeone}
 		} else if other >= 0 {
-			help = "ask the owner of " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, " + help
+			help = "ask " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, " + help
 		}
 		if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseOffline }); i >= 0 {
-			help = "ask the owner of " + isolate(o.Obstacles[i].Name) + " to switch it on, " + help
+			help = "ask " + isolate(o.Obstacles[i].Name) + " to switch their computer on, " + help
 		}
 		return text + sentence(strings.TrimPrefix(help, "or ")), actions
 	}

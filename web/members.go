@@ -38,7 +38,7 @@ var memberRoles = []struct{ ID, Name, Text string }{
 	{"admin", "Admin", "Adds and removes items, invites people, and changes members."},
 	{"writer", "Writer", "Adds and removes items, and can invite people unless the admins forbid it."},
 	{"keeper", "Storage only", "Keeps copies, but cannot add or remove items."},
-	{"observer", "Read only", "Sees the archive, but keeps no copies. Any that it has move to other members."},
+	{"observer", "Read only", "Sees the archive, but keeps no copies. Any that they have move to other members."},
 }
 
 // members returns all members, sorted by name. Those with a problem come first.
@@ -121,17 +121,17 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 	case offline:
 		return &memberState{"wifi-off", "short", "Offline " + since(p.LastSeen, now)}
 	case p.DiskAway:
-		return &memberState{"hard-drive", "short", "Its IPFS node or its disk does not work"}
+		return &memberState{"hard-drive", "short", "The IPFS node or the disk does not work"}
 	case p.State == "draining":
-		return &memberState{"circle-arrow-down", "busy", "Leaving: others copy its items"}
+		return &memberState{"circle-arrow-down", "busy", "Leaving: others copy the items"}
 	case p.State == "joining":
 		return &memberState{"circle-arrow-down", "busy", "Joins now"}
 	case p.Error != "" && !p.Connected:
-		return &memberState{"triangle-alert", "short", "Online, but this computer cannot reach it"}
+		return &memberState{"triangle-alert", "short", "Online, but this computer cannot reach them"}
 	case p.Error != "":
 		return &memberState{"triangle-alert", "short", message(p.Error)}
 	case p.IPFS.Error != "":
-		return &memberState{"triangle-alert", "short", "Its IPFS node does not answer"}
+		return &memberState{"triangle-alert", "short", "The IPFS node does not answer"}
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func obstacleState(m overview.MissingCopy) *memberState {
 	case overview.CauseFull:
 		return &memberState{"hard-drive", "short", "No disk space left"}
 	case overview.CauseError:
-		return &memberState{"triangle-alert", "short", "Its IPFS node reports an error"}
+		return &memberState{"triangle-alert", "short", "The IPFS node reports an error"}
 	case overview.CausePaused:
 		return &memberState{"pause", "unknown", "Paused"}
 	}
@@ -312,7 +312,7 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, client.Do(r.Context(), s.API, members.Drain, members.ByID{ID: id})
 	},
 	"undrain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: name + " keeps its copies"}, client.Do(r.Context(), s.API, members.Undrain, members.ByID{ID: id})
+		return &notice{Text: name + " keeps their copies"}, client.Do(r.Context(), s.API, members.Undrain, members.ByID{ID: id})
 	},
 	"replace": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		by, err := peer.Decode(r.PostForm.Get("by"))

@@ -106,7 +106,7 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 		return nil
 	}
 	for _, b := range o.Obstacles {
-		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("it " + why(b.MissingCopy, now)), URL: "/web/items?state=short"}
+		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: "/web/items?state=short"}
 		switch b.Cause {
 		case overview.CauseTooFew:
 			r.Title += " for a new member"
@@ -208,8 +208,6 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 		return ""
 	case online < o.MembersNeeded:
 		return "Too few members are online to copy everything from " + names(away) + ". If that lasts for days, invite someone."
-	case len(away) == 1:
-		return "You do not need to do anything about " + away[0] + ". If it stays offline for days, the others replace its copies."
 	}
 	return "You do not need to do anything about " + names(away) + ". If they stay offline for days, the others replace their copies."
 }

@@ -43,7 +43,7 @@ func TestFullDiskCannotLendMore(t *testing.T) {
 	a.free = 0
 	a.goOffline("attic", time.Now().Add(-50*time.Hour))
 	b := open(t, a, "/", desktop)
-	b.sees("Ask the owner of attic to switch it on, or invite someone.")
+	b.sees("Ask attic to switch their computer on, or invite someone.")
 	if strings.Contains(b.text(".answer"), "Lend") {
 		t.Error("the page offers to lend more disk")
 	}
@@ -137,7 +137,7 @@ func TestDiskOfAnotherMemberIsNoProblemOfThisComputer(t *testing.T) {
 	a.findings = []health.Finding{{Code: "member-disk-away", Severity: health.Error, Peer: other.ID, Title: "the disk of " + other.Name + " has failed"}}
 	b := open(t, a, "/", desktop)
 	b.sees("Problems of other members")
-	b.sees("Its IPFS node or its disk does not work")
+	b.sees("The IPFS node or the disk does not work")
 	if strings.Contains(b.text("main"), "Problems on this computer") {
 		t.Error("the page blames this computer")
 	}

@@ -94,7 +94,7 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	switch {
 	case p.Lost > 0:
 		a.State, a.Icon, a.Title = overview.SafetyLost, "octagon-x", items(int(p.Lost), "would be lost", "would be lost")
-		a.Text = "No other member has them. Let " + name + " hand over its copies before it leaves."
+		a.Text = "No other member has them. Let " + name + " hand over their copies before they leave."
 	case d.hasTooFewMembers(p):
 		a.State, a.Icon, a.Title = overview.SafetyShort, "triangle-alert", "There are too few members for "+d.Copies+" copies"
 		a.Text = "Each copy needs a member of its own. Invite someone, or keep fewer copies."

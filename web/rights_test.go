@@ -46,7 +46,7 @@ func TestAdminDecidesAboutGuests(t *testing.T) {
 		t.Error("a group with one admin has to learn the word steward")
 	}
 
-	b.sees("attic has invited it")
+	b.sees("attic has invited them")
 	b.press("Confirm")
 	b.sees("now a confirmed member")
 	a.hasMade(t, members.Change{Action: members.Confirm, Member: testPeer("yuki 雪")})
@@ -85,7 +85,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 		a.outcome.Undone, a.outcome.Invite = []peer.ID{a.members[1].ID}, &pinset.Invite{Text: strings.Repeat("pinfold1again", 90)}
 	})
 	b.press("Actions for bilal-nas")
-	b.press("Its key is lost or stolen")
+	b.press("Their key is lost or stolen")
 	b.sees("Become the steward in place of bilal-nas?")
 	b.enter("[name=since]", "2d")
 	b.press("Show what would change")
@@ -108,7 +108,7 @@ func TestStewardHandsOverAndMemberJoinsAgain(t *testing.T) {
 	b := open(t, a, "/web/members", desktop)
 	b.sees("steward")
 	b.press("Actions for attic")
-	b.press("Hand over to it")
+	b.press("Hand over to them")
 	b.sees("Hand over to attic?")
 	b.press("Hand over")
 	b.sees("has a new steward")

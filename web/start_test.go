@@ -189,7 +189,7 @@ func TestKeepOutFormerMember(t *testing.T) {
 	b.picture("former")
 	b.do(chromedp.Navigate(b.address + "/web/members?former=" + a.former[0].ID.String()))
 	b.views("former-dialog")
-	b.press("Keep it out")
+	b.press("Keep them out")
 	b.sees("old-laptop can no longer return")
 	b.await("!document.getElementById('former')")
 }

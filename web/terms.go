@@ -10,7 +10,7 @@ import (
 // pageTerms has the page's words for those of the terminal; see docs/glossary.md. No term is a single
 // "pin" or "cluster", which can be a verb or part of a name. The actions in advice do not pass through it.
 var pageTerms = map[string]string{
-	"this peer": "this computer", "your peer": "this computer", "the peer": "the computer", "its peer": "its computer", "admin's peer": "admin's computer",
+	"this peer": "this computer", "your peer": "this computer", "the peer": "the computer", "its peer": "its computer", "their peer": "their computer", "admin's peer": "admin's computer",
 	"both peers": "both computers", "two peers": "two computers", "the peers": "the computers",
 	"a cluster": "an archive", "the cluster": "the archive", "this cluster": "this archive", "that cluster": "that archive",
 	"another cluster": "another archive", "other cluster": "other archive", "public cluster": "public archive", "the clusters": "the archives",

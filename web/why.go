@@ -91,7 +91,7 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		case overview.CauseDiskAway:
 			r.Text = "Waits for " + m.Name + ", whose IPFS node or disk does not work."
 		case overview.CauseFull:
-			r.Text = "Waits for " + m.Name + ", which has no disk space left."
+			r.Text = "Waits for " + m.Name + ", who has no disk space left."
 		case overview.CauseTooFew:
 			r.Text = fmt.Sprintf("There are too few members for %d copies.", it.Want)
 			if it.IsCoded() {

@@ -50,8 +50,8 @@ func (ms *Members) changeMember(ctx context.Context, id peer.ID, r recordChange)
 		return err
 	}
 	if !ms.Connected()[id] {
-		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and only it can change its record", ms.NameOf(id)).
-			WithHint("if it is gone for good: %s", pinset.DoPeersEvict.With(ms.NameOf(id)))
+		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and only they can change their record", ms.NameOf(id)).
+			WithHint("if they are gone for good: %s", pinset.DoPeersEvict.With(ms.NameOf(id)))
 	}
 	_, err := Ask(ctx, ms, id, changeRequest, r)
 	return err
@@ -105,7 +105,7 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 		return err
 	}
 	if err := ms.Drain(ctx, old); err != nil {
-		return pinset.Errorf(pinset.KindOf(err), "%s now gets the pins of %s, but the old member does not hand over its data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
+		return pinset.Errorf(pinset.KindOf(err), "%s now gets the pins of %s, but the old member does not hand over their data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
 			WithHint("try again: %s", pinset.DoDrain.With(ms.NameOf(old)))
 	}
 	return nil

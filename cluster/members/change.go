@@ -246,7 +246,7 @@ func (p *plan) evict(ms *Members, c Change) error {
 	if a.IsMember(id) && !(a.IsMember(ms.self) && a.IsAdmin(ms.self)) {
 		votes, voters, _ := a.AbsenceVotes(id, ms.self)
 		return ms.leadToClaim(pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
-			WithHint("ask an admin. Without an admin, %s is evicted when it has been offline for %s and more than half of the members have voted for that. So far: offline for %s, votes of %d of %d members",
+			WithHint("ask an admin. Without an admin, %s is evicted when they have been offline for %s and more than half of the members have voted for that. So far: offline for %s, votes of %d of %d members",
 				ms.NameOf(id), pinset.FormatDuration(a.Policy().Absent), pinset.FormatRoughly(ms.presence.of(id).offline), votes, voters))
 	}
 	if err := p.checkTarget(ms, c); err != nil {

@@ -69,7 +69,7 @@ func (ms *Members) checkOffline() []health.Finding {
 		return nil
 	}
 
-	names, advice := membership.Names(ms.state.Authority(), a.Offline), pinset.Advise("no action is needed if it will be back")
+	names, advice := membership.Names(ms.state.Authority(), a.Offline), pinset.Advise("no action is needed if they will be back")
 	if a.Online == 1 {
 		advice = freshInviteAdvice
 	}
@@ -154,7 +154,7 @@ func (ms *Members) checkDivergence() []health.Finding {
 	}
 	advice, states := pinset.Advise("wait until the pinsets are in sync. If that takes long, run this on the other computer: %s", pinset.DoHealth.Elsewhere()), ms.States()
 	if slices.ContainsFunc(differ, func(id peer.ID) bool { return states[id].Epoch != ms.state.Epoch() }) {
-		advice = pinset.Advise("one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. If that lasts, each member that differs from %s asks it for an invite, and runs: %s",
+		advice = pinset.Advise("one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. If that lasts, each member that differs from %s asks them for an invite, and runs: %s",
 			lastName(ms.state.Authority(), ms.state.Authority().Steward()), pinset.DoJoinAgain.Elsewhere())
 	}
 
@@ -238,8 +238,8 @@ func (ms *Members) checkAbsence() (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "member-absent", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s has been offline for a long time", m.Name),
-			Detail: fmt.Sprintf("%d of %d members have voted to remove it; if more than half do, the member is removed, and others replace its copies", votes, active),
-			Todo:   pinset.Advise("start pinfold on this member's computer if it should stay a member"),
+			Detail: fmt.Sprintf("%d of %d members have voted to remove them; if more than half do, the member is removed, and others replace their copies", votes, active),
+			Todo:   pinset.Advise("start pinfold on this member's computer if they should stay a member"),
 		})
 	}
 	return out

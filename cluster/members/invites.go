@@ -27,7 +27,7 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 	t = identity.Terms{Uses: uint64(o.Uses), Note: o.Note}
 	if t.Role, err = identity.ParseRole(cmp.Or(o.Role, "default")); err != nil || t.Role == identity.RoleAdmin {
 		return t, e, pinset.Invalid("an invite cannot give the role %q", o.Role).
-			WithHint("choose writer, keeper or observer. To make a member an admin after it has joined: %s", pinset.DoPeersRole.With("NAME", "admin"))
+			WithHint("choose writer, keeper or observer. To make a member an admin after they have joined: %s", pinset.DoPeersRole.With("NAME", "admin"))
 	}
 	if o.Uses < 0 || o.ExpireIn < 0 {
 		return t, e, pinset.Invalid("the limits of an invite cannot be negative").WithHint("0 means no limit")

@@ -246,7 +246,7 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 		}
 
 		s = clustertest.DeficitOf(t, p)[clustertest.CID(1)]
-		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: this member reports that it has no space for the pin" {
+		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: this member reports having no space for the pin" {
 			t.Errorf("short by %d: %q", s.Short, s.Reason)
 		}
 

@@ -38,10 +38,10 @@ func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 		}
 		if c.Rival {
 			f.Code, f.Title = "steward-rival", fmt.Sprintf("some members obey %s as the steward, but this peer obeys %s", c.Name, s.Name)
-			f.Todo = pinset.Advise("agree on one steward. The other side then gets an invite from it, and runs: %s", pinset.DoJoinAgain.Elsewhere())
+			f.Todo = pinset.Advise("agree on one steward. The other side then gets an invite from that member, and runs: %s", pinset.DoJoinAgain.Elsewhere())
 		} else if ms.state.Stewards().BeginsWith(c.line) {
-			f.Code, f.Title = "steward-awaited", "this peer has accepted "+c.Name+" as the steward, but has not got its changes yet"
-			f.Todo = pinset.Advise("wait until %s is online. If that does not help, ask it for an invite, and run: %s", c.Name, pinset.DoJoinAgain)
+			f.Code, f.Title = "steward-awaited", "this peer has accepted "+c.Name+" as the steward, but has not got their changes yet"
+			f.Todo = pinset.Advise("wait until %s is online. If that does not help, ask them for an invite, and run: %s", c.Name, pinset.DoJoinAgain)
 		}
 		out = append(out, f)
 	}
@@ -116,7 +116,7 @@ func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 		Code: "steward-away", Severity: health.Warning, Since: s.LastSeen,
 		Title:  s.Name + ", who appoints the admins, has not been seen for a long time",
 		Detail: "without this steward, nobody can change who is an admin",
-		Todo:   pinset.Advise("no action is needed if it will be back; %s", claimAdvice),
+		Todo:   pinset.Advise("no action is needed if they will be back; %s", claimAdvice),
 	}
 	if len(s.Admins) == 0 {
 		f.Detail = "without an admin, nobody can change roles or the policy, or evict a member"
@@ -146,7 +146,7 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 	for _, author := range slices.Sorted(maps.Keys(commands)) {
 		f := health.Finding{
 			Code: "change-void", Severity: health.Warning,
-			Title:  fmt.Sprintf("changes by %s do not count, because it is no longer an admin", lastName(a, author)),
+			Title:  fmt.Sprintf("changes by %s do not count, because they are no longer an admin", lastName(a, author)),
 			Detail: "they came too late, or were undone. A thief may have made them with the member's key",
 			Todo:   pinset.Advise("no action is needed"),
 		}
@@ -156,7 +156,7 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 
 		all := commands[author]
 		if a.IsAdmin(ms.self) {
-			f.Todo = pinset.Advise("%s. Only if the member itself has made them, and you want them, you can repeat them:", f.Todo)
+			f.Todo = pinset.Advise("%s. Only if the member has really made them, and you want them, you can repeat them:", f.Todo)
 			for _, command := range all[:min(len(all), maxVoidShown)] {
 				f.Todo = pinset.Advise("%s\n%s", f.Todo, command)
 			}
@@ -226,7 +226,7 @@ func (ms *Members) checkLongGone() (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "former-member", Severity: health.Info, Since: p.lastSeen,
 			Title: fmt.Sprintf("%s has been gone for over %s, and could still return with the role %s", m.Name, pinset.FormatDuration(longGone), a.Role(m.Peer)),
-			Todo:  pinset.Advise("if it will not be back: %s", pinset.DoPeersEvict.With(m.Peer)),
+			Todo:  pinset.Advise("if they will not be back: %s", pinset.DoPeersEvict.With(m.Peer)),
 		})
 	}
 	return out

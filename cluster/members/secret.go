@@ -165,7 +165,7 @@ func (ms *Members) checkSecret() []health.Finding {
 		return []health.Finding{{
 			Code: "secret-exposed", Severity: health.Warning,
 			Title:  "an evicted member may know the cluster's secret",
-			Detail: "it cannot join or read pins with the secret, but it can look up the addresses of the members",
+			Detail: "they cannot join or read pins with the secret, but they can look up the addresses of the members",
 			Todo:   advice,
 		}}
 	}

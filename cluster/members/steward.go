@@ -230,7 +230,7 @@ func (ms *Members) handOver(ctx context.Context, c Change) (Outcome, error) {
 	if c.DryRun || waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Steward() == c.Member }) {
 		out.Changes = append([]string{name + " becomes the steward"}, out.Changes...)
 	} else {
-		out.Notes = append(out.Notes, name+" becomes the steward as soon as its peer has got this change. Until then, keep this peer running")
+		out.Notes = append(out.Notes, name+" becomes the steward as soon as their peer has got this change. Until then, keep this peer running")
 	}
 	return out, nil
 }
@@ -244,7 +244,7 @@ func (p *plan) handOver(ms *Members, to peer.ID) error {
 	}
 	if slices.Contains(ms.Offline(), to) {
 		return pinset.Errorf(pinset.KindUnavailable, "%s must be online to get the role, but is offline", ms.NameOf(to)).
-			WithHint("try again when it is online. To see who is: %s", pinset.DoPeers)
+			WithHint("try again when they are online. To see who is: %s", pinset.DoPeers)
 	}
 	p.promoted = to
 	return p.setAdmins(ms, append(p.now.AllAdmins(), to), to)
@@ -365,7 +365,7 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 		out.Notes = []string{"the new steward's changes have not arrived yet, so pinfold cannot say what else changes"}
 	}
 	if !before.EverMember(c.Member) {
-		out.Notes = append(out.Notes, "this peer does not know the new steward yet, and anybody can choose a name. Ask whether its peer ID is "+c.Member.String())
+		out.Notes = append(out.Notes, "this peer does not know the new steward yet, and anybody can choose a name. Ask whether their peer ID is "+c.Member.String())
 	}
 	if c.DryRun {
 		return out, nil
@@ -392,7 +392,7 @@ func (ms *Members) claimedLine(id peer.ID) (identity.Line, error) {
 		return nil, pinset.Errorf(pinset.KindConflict, "%s is the steward already", name)
 	case len(claims) == 0:
 		return nil, pinset.NotFound("this peer has not heard that %s claims the role of steward", name).
-			WithHint("wait until %s is online. If it stays offline here, ask it for an invite, and run: %s", name, pinset.DoJoinAgain)
+			WithHint("wait until %s is online. If they stay offline here, ask them for an invite, and run: %s", name, pinset.DoJoinAgain)
 	case claims[i].Rival:
 		return nil, pinset.Errorf(pinset.KindConflict, "this peer has obeyed another steward than %s, so the two have different histories", name).
 			WithHint("ask %s for an invite, and run: %s", name, pinset.DoJoinAgain)

@@ -65,7 +65,7 @@ func (ms *Members) checkSuccessors() (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "successor", Severity: health.Info,
 			Title: fmt.Sprintf("%s has the name of a former member with the role %s", by.Name, a.Role(old.Peer)),
-			Todo:  pinset.Advise("if it is the same person, %s can give it the old place and role: %s", who, pinset.DoPeersReplace.With(old.Peer, membership.Ref(a, by.Peer))),
+			Todo:  pinset.Advise("if it is the same person, %s can give them the old place and role: %s", who, pinset.DoPeersReplace.With(old.Peer, membership.Ref(a, by.Peer))),
 		})
 	}
 	return out

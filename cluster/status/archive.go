@@ -94,13 +94,13 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 
 	switch {
 	case m.Missing > 0 && m.Offline:
-		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all its parts"
+		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all their parts"
 	case m.Missing > 0 && m.DiskAway:
 		h.Status, h.Error = pinset.StatusPinError, cannotServe
 	case m.Missing > 0 || !s.Archive.Complete:
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Archive.Short > 0:
-		h.Status, h.Error = pinset.StatusRefused, "this member has no space for "+pinset.FormatSize(m.Refused)+" of its parts"
+		h.Status, h.Error = pinset.StatusRefused, "this member has no space for "+pinset.FormatSize(m.Refused)+" of their parts"
 	default:
 		h.Status = pinset.StatusPinned
 	}

@@ -156,7 +156,7 @@ func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy
 	case !absent[id] && hasCopy:
 		h.Status = pinset.StatusPinned
 	case slices.Contains(rp.reports.Declined(k), id):
-		h.Status, h.Error = pinset.StatusRefused, "this member reports that it has no space for the pin"
+		h.Status, h.Error = pinset.StatusRefused, "this member reports having no space for the pin"
 	case !absent[id] && rp.reports.HasNotFound(k, id):
 		h.Status, h.Error = pinset.StatusWaiting, "this member has searched for the data, and has not found it"
 	}
@@ -184,7 +184,7 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 		return
 	case h.Status == pinset.StatusRefused, h.Status == pinset.StatusWaiting:
 	case s == nil:
-		h.Error = "this member has never reported what it holds"
+		h.Error = "this member has never reported what they hold"
 	case s.DiskAway:
 		h.Error = cannotServe
 	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID.Hash())):

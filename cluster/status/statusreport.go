@@ -140,7 +140,7 @@ func (rp *Reporter) disksAway() (out []health.Finding) {
 		name := rp.members.NameOf(m.Peer)
 		out = append(out, health.Finding{
 			Code: "member-disk-away", Severity: health.Error, Peer: m.Peer,
-			Title: "the IPFS node or the disk of " + name + " does not work; its copies do not count",
+			Title: "the IPFS node or the disk of " + name + " does not work; their copies do not count",
 			Todo:  pinset.Advise("ask the owner of %s to start the IPFS node, or to mount or replace the disk", name),
 		})
 	}

@@ -55,9 +55,9 @@ func (au *Auditor) Health() (out []health.Finding) {
 		if f, ok := last.(failure); ok && au.members.Now().Sub(f.at) < 24*time.Hour {
 			out = append(out, health.Finding{
 				Code: "failed-challenge", Severity: health.Warning, Since: f.at,
-				Title:  fmt.Sprintf("%s could not send data that it had reported as held", f.Name),
+				Title:  fmt.Sprintf("%s could not send data that they had reported as held", f.Name),
 				Detail: f.Subject() + ": " + f.Error,
-				Todo:   pinset.Advise("its peer repairs the copy by itself. Ask its owner to check all other data: %s", pinset.DoVerify.Elsewhere()),
+				Todo:   pinset.Advise("their peer repairs the copy by itself. Ask them to check all other data: %s", pinset.DoVerify.Elsewhere()),
 			})
 		}
 	}

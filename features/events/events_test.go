@@ -56,7 +56,7 @@ func TestEventsOfCluster(t *testing.T) {
 		clustertest.Must(t, 0, asker.Monitor(t.Context(), 23*time.Hour)) // the test would take long otherwise
 		time.Sleep(3 * time.Hour)
 		want = append(want, "1 pin has too few copies: "+name(h)+" is offline",
-			name(h)+" has been offline for a long time: 1 of 4 members have voted to remove it; if more than half do, the member is removed, and others replace its copies")
+			name(h)+" has been offline for a long time: 1 of 4 members have voted to remove them; if more than half do, the member is removed, and others replace their copies")
 		if got := happened(t, asker, events.Query{}); len(got) != len(want) {
 			t.Errorf("nothing is solved yet, but the events are %q", got)
 		}

@@ -52,7 +52,7 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 			e.Code, e.Text = health.EventJoined, m.Name+" joined the cluster"
 		case m.Away && !was.Away:
 			e.Code, e.Text = health.EventOffline, m.Name+" is offline"
-			e.Todo = pinset.Advise("no action is needed if it will be back. Otherwise: %s", pinset.DoPeersEvict.With(m.Name))
+			e.Todo = pinset.Advise("no action is needed if they will be back. Otherwise: %s", pinset.DoPeersEvict.With(m.Name))
 		case was.Away && !m.Away:
 			e.Code, e.Text = health.EventOnline, m.Name+" is online again"
 		default:

@@ -315,13 +315,13 @@ func (h *History) lateFinding(id peer.ID, a lateAuthor) health.Finding {
 
 	f := health.Finding{
 		Code: LateChangeCode, Severity: health.Warning, Since: since,
-		Title:  "changes by " + name + " have arrived, although it is no longer a writer",
-		Detail: "the peers of writers restore what it has removed or changed. What it has added stays",
-		Todo: pinset.Advise("see what it has done: %s\nIf pins stay removed, a writer can run: %s",
+		Title:  "changes by " + name + " have arrived, although they are no longer a writer",
+		Detail: "the peers of writers restore what they have removed or changed. What they have added stays",
+		Todo: pinset.Advise("see what they have done: %s\nIf pins stay removed, a writer can run: %s",
 			pinset.DoEvents, pinset.DoPinRestore.With("--by", id, "--since", since.Format(time.RFC3339))),
 	}
 	if a.Records {
-		f.Todo = pinset.Advise("%s\nAlso check the share links, sources and rules. A share link that it has ended works again", f.Todo)
+		f.Todo = pinset.Advise("%s\nAlso check the share links, sources and rules. A share link that they have ended works again", f.Todo)
 	}
 	return f
 }

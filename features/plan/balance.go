@@ -74,7 +74,7 @@ func ExplainBalance(a *identity.Authority, view *allocation.View, b Balance) []L
 		case f.Role != "":
 		case f.Fill > 1:
 			add("over-full", lendMore,
-				"%s is assigned %s but lends only %s, so it refuses the rest, and other members keep those copies", f.Name, pinset.FormatSize(f.Assigned.Bytes), pinset.FormatSize(f.Lent))
+				"%s is assigned %s but lends only %s, so they refuse the rest, and other members keep those copies", f.Name, pinset.FormatSize(f.Assigned.Bytes), pinset.FormatSize(f.Lent))
 		case f.Fill > nearlyFull:
 			add("nearly-full", lendMore, "%s is %.0f %% full", f.Name, 100*f.Fill)
 		}

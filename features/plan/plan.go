@@ -46,7 +46,7 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 	out.If, out.Members, out.Below, out.Usable, out.Warnings = changes, sim.Members(diff), below, usable(before, after), sim.Warnings
 	for _, m := range out.Members {
 		if m.After.Bytes > m.Lent.After && m.Lent.After > 0 {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("%s would be assigned %s but lends only %s, so it would refuse the rest",
+			out.Warnings = append(out.Warnings, fmt.Sprintf("%s would be assigned %s but lends only %s, so they would refuse the rest",
 				m.Name, pinset.FormatSize(m.After.Bytes), pinset.FormatSize(m.Lent.After)))
 		}
 	}
@@ -141,7 +141,7 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 		m.Name, m.Lent = r.Name, r.Lent
 		switch {
 		case slices.Contains(refusing, m.Peer):
-			m.Rule += "; this member reports that it has no space for the pin"
+			m.Rule += "; this member reports having no space for the pin"
 		case slices.Contains(temporary, m.Peer):
 			m.Rule += "; this member holds a temporary copy"
 		}
