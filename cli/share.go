@@ -68,6 +68,9 @@ func addShare(c *cli.Context, running *client.Client) error {
 
 	own := made.Shares[0]
 	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), shareEnd(own))
+	if own.Older {
+		fmt.Fprintln(c.App.Writer, olderShare)
+	}
 	for _, s := range made.Shares[1:] {
 		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
 	}
@@ -84,6 +87,8 @@ func shareEnd(s gateway.Share) string {
 }
 
 const brokenShare = "does not work any more, because no version has exactly this content"
+
+const olderShare = "shows an older version; for later changes, share the newest one"
 
 const publicShares = "the cluster is public, so everybody who knows a CID can read it without a share link, and after one has ended"
 
@@ -121,6 +126,9 @@ func printShares(c *cli.Context, list gateway.Shares) {
 			continue
 		}
 		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), shareEnd(s), cmp.Or(s.URL, s.Path))
+		if s.Older {
+			fmt.Fprintln(c.App.Writer, " ", olderShare)
+		}
 	}
 
 	fmt.Fprintln(c.App.Writer)

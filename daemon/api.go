@@ -261,6 +261,7 @@ func (d *Daemon) newWeb(api *client.Client) *web.Server {
 		KeyFile:   "pinfold-" + id[len(id)-8:] + ".key",
 		API:       api,
 		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: hex.EncodeToString(dir[:4]), Log: d.log,
+		InContainer: d.cfg.LacksLocalIP(),
 	})
 }
 
@@ -280,7 +281,7 @@ func (d *Daemon) webAddrs() []string {
 		if host, port, _ := net.SplitHostPort(at); net.ParseIP(host).IsUnspecified() {
 			ip := "127.0.0.1"
 			if scheme == "https" { // the page for phones and other computers
-				ip = config.LocalIP()
+				ip = d.cfg.LocalIP()
 			}
 			addr = scheme + "://" + net.JoinHostPort(ip, port)
 		}

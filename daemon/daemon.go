@@ -240,7 +240,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 		}
 	}
 
-	addrs := d.network.Addrs()
+	addrs := members.WithoutIP(d.network.Addrs(), config.ContainerIP())
 	if other := slices.DeleteFunc(slices.Clone(addrs), manet.IsIPLoopback); len(other) > 0 {
 		addrs = other // leave out loopback addresses, because other computers cannot use them
 	}

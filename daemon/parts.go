@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/features/events"
@@ -99,6 +100,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	d.members, err = members.New(ctx, members.Config{
 		Key: d.key, Secrets: d.secrets, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
 		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log, Clock: d.opts.Clock, PublicNodes: d.network.InviteNodes,
+		ContainerIP: config.ContainerIP(),
 	})
 	return err
 }

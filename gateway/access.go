@@ -3,6 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
+	"html"
 	"maps"
 	"net/http"
 	"net/url"
@@ -167,9 +169,41 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	return g.routeAlbum(v, r, p)
 }
 
+// refusalPage lacks the styles of an album, because refusals have a small upload limit.
+const refusalPage = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>%[1]s</title>
+<link rel="icon" href="data:,">
+<style>main { max-width: 560px; margin: 15vh auto; padding: 0 16px; font: 17px/1.5 system-ui, sans-serif; } h1 { font-size: 28px; line-height: 36px; }</style>
+<main><h1>%[1]s</h1><p>%[2]s</p></main>
+</html>
+`
+
+// refuse returns a handler that sends a text, for browsers as a page. The page depends only on the
+// status and the text, so it does not tell whether a link has ever worked.
 func refuse(status int, text string) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, text, status) })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Add("Vary", "Accept")
+		if !wantsPage(r) {
+			http.Error(w, text, status)
+			return
+		}
+
+		title := "This link does not work"
+		if status >= http.StatusInternalServerError {
+			title += " at the moment"
+		}
+
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		w.WriteHeader(status)
+		_, _ = fmt.Fprintf(w, refusalPage, title, html.EscapeString(text))
+	})
 }
+
+func wantsPage(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
 
 // isEmbedded reports whether a web page has sent a request without showing it as a page of its own.
 // Such reads do not count, or any website could make the members store more copies.

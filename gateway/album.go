@@ -48,6 +48,7 @@ func newAlbums() albums {
 type album struct {
 	albums
 	v     *visit
+	share madeShare
 	title string   // name of the share; "" if it has none
 	below []string // the path inside the share
 }
@@ -60,7 +61,7 @@ func (g *Gateway) routeAlbum(v *visit, r *http.Request, p path.ImmutablePath) ht
 		return g.handler
 	}
 
-	a := &album{albums: g.albums, v: v, title: titleOf(share.Name), below: p.Segments()[2:]}
+	a := &album{albums: g.albums, v: v, share: share, title: titleOf(share.Name), below: p.Segments()[2:]}
 	v.Header().Add("Vary", "Accept")
 	serve := a.handlerFor(r)
 	if serve == nil {
@@ -122,7 +123,7 @@ func (a *album) handlerFor(r *http.Request) func(*http.Request) error {
 	}
 
 	switch {
-	case !strings.Contains(r.Header.Get("Accept"), "text/html"), query.Has("format"), query.Has("download"):
+	case !wantsPage(r), query.Has("format"), query.Has("download"):
 		return nil
 	case strings.HasSuffix(r.URL.Path, "/"):
 		return a.serveFolder

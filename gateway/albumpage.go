@@ -62,6 +62,7 @@ func hashSource(text string) string {
 type albumPage struct {
 	Title   string
 	Problem string
+	IsOlder bool // whether the shared data has changed in the newest version
 	Folder  *folderPage
 	Viewer  *viewerPage
 }
@@ -121,8 +122,12 @@ func (a *album) serveFolder(r *http.Request) error {
 		return err
 	}
 
-	a.render(http.StatusOK, albumPage{Title: a.name(), Folder: a.newFolderPage(page)})
+	a.render(http.StatusOK, albumPage{Title: a.name(), IsOlder: a.isOlder(ctx), Folder: a.newFolderPage(page)})
 	return nil
+}
+
+func (a *album) isOlder(ctx context.Context) bool {
+	return a.v.g.showsOlder(ctx, a.share, listPatience)
 }
 
 // list returns a page of a folder. It marks the entries whose data is missing.
@@ -227,7 +232,7 @@ func (a *album) serveSingle(r *http.Request) error {
 		return err
 	}
 
-	a.render(http.StatusOK, albumPage{Title: a.title, Viewer: viewer})
+	a.render(http.StatusOK, albumPage{Title: a.title, IsOlder: a.isOlder(ctx), Viewer: viewer})
 	return nil
 }
 

@@ -46,6 +46,7 @@ type Share struct {
 	URL      string    `json:"url,omitempty"`      // the link on this peer's gateway; empty if that is off
 	Expires  time.Time `json:"expires,omitzero"`   // absent if the link does not end
 	Unpinned bool      `json:"unpinned,omitempty"` // whether the link does not work, because no version of its item contains the data any more
+	Older    bool      `json:"older,omitempty"`    // whether the newest version of its item has other data at that path, or none
 
 	Maker     peer.ID `json:"maker,omitempty"` // the member who has made the link
 	MakerName string  `json:"maker_name"`

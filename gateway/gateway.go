@@ -52,6 +52,8 @@ type Config struct {
 	NoteRead func(path string)                                       // counts a read for the rules on demand
 	Newest   func(ctx context.Context, name string) (cid.Cid, error) // returns the newest version of a followed /ipns/NAME, or cid.Undef
 	LocalIP  func() string                                           // returns this computer's address in its network
+
+	InContainer bool // whether LocalIP cannot tell that address, because this peer runs in a container
 }
 
 // State is the replicated state.

@@ -85,6 +85,7 @@ func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error
 		share := s.share(s.cid, out.Reach.URL, root.Defined() || mayWork)
 		if root.Defined() {
 			share.Root = root
+			share.Older = g.showsOlder(ctx, s, time.Until(deadline))
 		}
 		share.Maker, share.MakerName = s.maker, g.cfg.Members.LastNameOf(s.maker)
 		out.Shares = append(out.Shares, share)

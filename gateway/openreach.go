@@ -10,7 +10,9 @@ import (
 )
 
 var (
-	adviceToOpen = pinset.Advise("%s", pinset.DoShareOpen)
+	adviceToOpen       = pinset.Advise("%s", pinset.DoShareOpen)
+	adviceForContainer = pinset.Advise("name that address with %q, and restart pinfold. Then publish the port that this command opens: %s",
+		pinset.DoConfigSet.With("network.announce", "/ip4/ADDRESS/tcp/9096"), pinset.DoShareOpen)
 	adviceToMove = pinset.Advise("ask a member who can be reached to run %q. %q there shows your share links with that address",
 		pinset.DoShareOpen.Elsewhere(), pinset.DoShareLs.Elsewhere())
 )
@@ -32,6 +34,10 @@ func (g *Gateway) reach() Reach {
 	case failed != nil && out.Audience != Internet:
 		out.Missing = "the port for others has not opened: " + (*failed).Error()
 	}
+	if g.cfg.InContainer && out.Audience == Computer {
+		out.Missing, out.Todo = "pinfold runs in a container, and does not know the address of this computer", adviceForContainer
+	}
+
 	out.Open, out.Public = open != nil || failed != nil, g.public()
 	return out
 }

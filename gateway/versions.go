@@ -89,6 +89,28 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, patience time.Duratio
 	return g.versions.find(ctx, versions, s.cid, s.Path)
 }
 
+// showsOlder reports whether the newest version of a shared item has other data at the shared path,
+// or none. It reports false if it cannot find that out in the given time.
+func (g *Gateway) showsOlder(ctx context.Context, s madeShare, patience time.Duration) bool {
+	versions, err := g.versionsOf(ctx, s.Items)
+	if err != nil || len(versions) == 0 {
+		return false
+	}
+
+	newest := pinset.V1(versions[len(versions)-1].CID)
+	if newest.String() == s.Root || s.Path == "" {
+		return newest.String() != s.Root
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	link, err := unixfs.Stat(ctx, g.versions.dag, newest.String()+"/"+s.Path)
+	if err != nil {
+		return pinset.KindOf(err) == pinset.KindNotFound
+	}
+	return pinset.V1(link.CID) != s.cid
+}
+
 // versionSearch finds shared data in folders. A folder never changes, so the results stay true, and
 // a new version costs only its new folders. One search runs at a time.
 type versionSearch struct {
@@ -108,7 +130,7 @@ func newVersionSearch(g *Gateway) *versionSearch {
 	dag := unixfs.NewReader(1, func(ctx context.Context, c cid.Cid) ([]byte, error) {
 		b, err := g.block(ctx, c, true) // strangers can cause a search
 		if err != nil {
-			return nil, err
+			return nil, pinset.Wrap(pinset.KindUnavailable, err, "read a version") // a missing block is no missing file
 		}
 		return b.RawData(), nil
 	})

@@ -18,17 +18,18 @@ const phoneNote = " over your network"
 // accessData says whether phones can open the page, and whether pinfold starts with the computer.
 // The templates for it are in access.html.
 type accessData struct {
-	Page      string // path of the page that shows it
-	Remote    bool
-	Problem   *problem
-	Autostart api.Autostart
-	Phone     api.PhoneAccess
-	Dialog    bool          // whether to show the dialog for the phone
-	QR        template.HTML // login link; only in the dialog
+	Page        string // path of the page that shows it
+	Remote      bool
+	InContainer bool // see Config
+	Problem     *problem
+	Autostart   api.Autostart
+	Phone       api.PhoneAccess
+	Dialog      bool          // whether to show the dialog for the phone
+	QR          template.HTML // login link; only in the dialog
 }
 
 func (s *Server) access(r *http.Request, v *view, page string) (d *accessData, err error) {
-	d = &accessData{Page: page, Remote: v.Remote, Problem: v.Problem, Dialog: r.URL.Query().Has("phone") || r.PostForm.Get("form") == "phone"}
+	d = &accessData{Page: page, Remote: v.Remote, InContainer: s.InContainer, Problem: v.Problem, Dialog: r.URL.Query().Has("phone") || r.PostForm.Get("form") == "phone"}
 	if d.Autostart, err = client.Get(r.Context(), s.API, api.GetAutostart); err != nil {
 		return nil, err
 	}

@@ -68,12 +68,16 @@ func (a answer) withRemoval(v *view) answer {
 	}
 }
 
+func (a answer) isReassuring() bool {
+	return a.State == overview.SafetySafe || a.State == overview.SafetyBusy
+}
+
 // withSources replaces a reassuring answer if a source of this computer is not saved, or has lost
 // much at once.
-func (a answer) withSources(findings []health.Finding) answer {
+func (a answer) withSources(findings []health.Finding, inactive *inactiveFolder, now time.Time) answer {
+	a = a.withInactive(inactive, now)
 	i := slices.IndexFunc(findings, follow.IsAlarm)
-	isReassuring := a.State == overview.SafetySafe || a.State == overview.SafetyBusy
-	if i < 0 || !isReassuring {
+	if i < 0 || !a.isReassuring() {
 		return a
 	}
 

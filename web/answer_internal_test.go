@@ -14,13 +14,13 @@ func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 	safe, short := overview.SafetySafe, overview.SafetyShort
 	noDisk := []overview.Obstacle{{MissingCopy: overview.MissingCopy{Cause: overview.CauseDiskAway, Name: "fay"}}}
 	for want, o := range map[string]overview.Overview{
-		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":            {State: safe, Fewest: 3, FewestOnline: 3},
-		"It survives the loss of 2 members.":                                              {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
-		"it survives the loss of 1 more member. It survives 2 when all are back.":         {State: safe, Fewest: 3, FewestOnline: 2, Coded: true},
-		"it does not survive the loss of another member. It survives 1 when all":          {State: safe, Fewest: 2, FewestOnline: 1},
-		"Nothing is lost: it still has 2 copies.":                                         {State: short, Fewest: 2, FewestOnline: 2},
-		"Nothing is lost. The least safe item survives the loss of 1 more member.":        {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
-		"One broken disk destroys it.":                                                    {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
+		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":        {State: safe, Fewest: 3, FewestOnline: 3},
+		"It survives the loss of 2 members.":                                          {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
+		"it survives the loss of 1 more member. It survives 2 when all are back.":     {State: safe, Fewest: 3, FewestOnline: 2, Coded: true},
+		"it does not survive the loss of another member. It survives 1 when all":      {State: safe, Fewest: 2, FewestOnline: 1},
+		"Nothing is lost: it still has 2 copies.":                                     {State: short, Fewest: 2, FewestOnline: 2},
+		"Nothing is lost. The least safe item survives the loss of 1 more member.":    {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
+		"One broken disk destroys it.":                                                {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
 		"does not work. They have to start the node, or connect or replace the disk.": {State: short, Fewest: 1, FewestOnline: 1, Obstacles: noDisk},
 		"does not work.": {State: overview.SafetyLost, Obstacles: noDisk},
 		"Either they are offline, or this computer is.": {State: overview.SafetyUnknown},
@@ -56,11 +56,11 @@ func TestStoppedBackupIsNotGreen(t *testing.T) {
 	safe := answerTo(&overview.Overview{State: overview.SafetySafe, Items: 1, Fewest: 2, FewestOnline: 2}, time.Now(), false)
 	for _, code := range []string{"source-stopped", "source-inactive", "source-failed", "source-overdue", "source-held", "source-incomplete"} {
 		f := health.Finding{Code: code, Title: `source "Photos" is no longer saved`}
-		if a := safe.withSources([]health.Finding{f}); a.State == overview.SafetySafe || a.Title != `Source "Photos" is no longer saved` {
+		if a := safe.withSources([]health.Finding{f}, nil, time.Now()); a.State == overview.SafetySafe || a.Title != `Source "Photos" is no longer saved` {
 			t.Errorf("%s: %+v", code, a)
 		}
 		f.Peer = "bob"
-		if a := safe.withSources([]health.Finding{f}); a.State != overview.SafetySafe {
+		if a := safe.withSources([]health.Finding{f}, nil, time.Now()); a.State != overview.SafetySafe {
 			t.Errorf("%s at another member: %+v", code, a)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/zipfile"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,6 +31,7 @@ type deletedRow struct {
 	Path, Size, Gone string
 	Version          string // see itemRef
 	Address          string // of the file in its version
+	Icon, Cover      string
 }
 
 // deletedFiles returns the newest version of the item in a request, and those of its deleted files
@@ -65,6 +67,18 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster
 
 func exactPath(f cluster.DeletedFile) string { return cmp.Or(string(f.File.RawName), f.File.Name) }
 
+func newDeletedRow(f cluster.DeletedFile, now time.Time) deletedRow {
+	file, version := exactPath(f), refText(f.Pin.CID, f.Pin.Owner)
+	row := deletedRow{Path: file, Size: size(f.File.Size), Gone: when(f.Gone, now), Version: version, Address: fileAddress(version, file), Icon: fileview.FileIcon(file)}
+	if row.Icon == "folder" && !f.File.Dir {
+		row.Icon = "file"
+	}
+	if fileview.HasThumbnail(file) && !f.File.Missing {
+		row.Cover = thumbnailAddress(f.Pin.CID + "/" + file)
+	}
+	return row
+}
+
 func (s *Server) deletedPage(r *http.Request, v *view) (string, error) {
 	newest, found, err := s.deletedFiles(r)
 	if err != nil {
@@ -73,8 +87,7 @@ func (s *Server) deletedPage(r *http.Request, v *view) (string, error) {
 	d := &deletedData{Name: nameOf(&newest), Ref: refOf(&newest), Search: r.URL.Query().Get("q"), Total: len(found.Files), Unread: len(found.Unread),
 		CanRestore: cluster.CheckChangeable(newest, "") == nil, IsFollowed: strings.HasPrefix(newest.Owner, pinset.FollowOwner)}
 	for _, f := range found.Files[:min(len(found.Files), maxDeletedRows)] {
-		version := refText(f.Pin.CID, f.Pin.Owner)
-		d.Rows = append(d.Rows, deletedRow{exactPath(f), size(f.File.Size), when(f.Gone, v.Now), version, fileAddress(version, exactPath(f))})
+		d.Rows = append(d.Rows, newDeletedRow(f, v.Now))
 	}
 	v.Title, v.Data = "Deleted files of "+d.Name, d
 	return "deleted", nil

@@ -9,6 +9,9 @@
 // commands cannot do. To log in, a user opens a link that `pinfold web` prints. The link
 // works once, and gives the browser a cookie with an API token.
 //
+// No page waits for a picture. The browser asks for covers and thumbnails afterwards, and the search
+// for a cover reads only a few blocks; see cover.go.
+//
 // The package guarantees:
 //
 //   - Other websites can neither read nor change anything, nor show the page in a frame.

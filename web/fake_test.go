@@ -64,10 +64,12 @@ type archive struct {
 	overview  overview.Overview
 	items     []overview.Item
 	removed   []overview.Item
-	versions  []cluster.Version // versions of every item
-	onlyFiles cluster.OnlyFiles // of every version
-	files     map[string]string // content of each file by its path in the form CID/name
-	reads     int               // number of reads that count for the rules on demand
+	versions  []cluster.Version    // versions of every item
+	onlyFiles cluster.OnlyFiles    // of every version
+	deleted   cluster.DeletedFiles // of every item
+	files     map[string]string    // content of each file by its path in the form CID/name
+	reads     int                  // number of reads that count for the rules on demand
+	blocks    int                  // number of blocks whose links were read
 	sources   []follow.Source
 	rules     []rules.Listed
 	shares    []gateway.Share
@@ -142,7 +144,7 @@ func harbourStreet() *archive {
 
 // add adds an item with three copies.
 func (a *archive) add(name string, size uint64, created time.Time) *overview.Item {
-	it := overview.Item{Pin: pinset.Pin{CID: testCID(name), Name: name, Created: created}, State: overview.ItemSafe, Size: size, Copies: 3, Want: 3}
+	it := overview.Item{Pin: pinset.Pin{CID: testCID(name), Name: name, Created: created}, State: overview.ItemSafe, Size: size, Copies: 3, Online: 3, Want: 3}
 	for i := range 3 {
 		it.Holders = append(it.Holders, a.members[(len(a.items)+i)%len(a.members)].ID)
 	}
@@ -472,6 +474,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/only") {
 			lines = append(lines, a.onlyFiles)
+		} else if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/deleted") {
+			lines = append(lines, a.deleted)
 		} else if strings.HasPrefix(path, "GET /versions/") {
 			lines = append(lines, append([]cluster.Version{}, a.versions...))
 		} else if strings.HasPrefix(path, "GET /archives/") {
@@ -548,8 +552,15 @@ const otherData = "blocks of dag-cbor"
 func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	path = a.pathOf(path)
 	file, isFile := a.files[path]
 	switch kind := r.URL.Query().Get("type"); {
+	case r.URL.Query().Get("format") == "links":
+		a.blocks++
+		for _, e := range a.folderPage(path, url.Values{"limit": {"1000"}}).Entries {
+			line, _ := api.Marshal(api.Link{Name: e.Name, CID: testCID(path + "/" + e.Name).String(), Size: e.Size})
+			_, _ = w.Write(append(line, '\n'))
+		}
 	case r.URL.Query().Get("format") == "list":
 		for _, name := range slices.Sorted(maps.Keys(a.files)) {
 			if name, found := strings.CutPrefix(name, path+"/"); found {
@@ -577,6 +588,21 @@ func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 		offset, _ := strconv.Atoi(r.URL.Query().Get("offset"))
 		_, _ = io.WriteString(w, file[offset:])
 	}
+}
+
+// pathOf returns the path to which the CID of a link leads. It returns other texts as they are.
+func (a *archive) pathOf(text string) string {
+	if strings.Contains(text, "/") {
+		return text
+	}
+	for file := range a.files {
+		for end := len(file); end > 0; end = strings.LastIndex(file[:end], "/") {
+			if testCID(file[:end]).String() == text {
+				return file[:end]
+			}
+		}
+	}
+	return text
 }
 
 // upload answers like POST /add of the REST API.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"path"
 	"slices"
 	"strconv"
@@ -128,7 +127,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 
 	for _, e := range page.Entries {
 		file := l.pathOf(e)
-		f.Add(e, file, l.entryAddress(e), "/web/thumbnail?"+url.Values{"of": {root + "/" + file}}.Encode())
+		f.Add(e, file, l.entryAddress(e), thumbnailAddress(root+"/"+file))
 	}
 	return f
 }

@@ -48,6 +48,7 @@ type filter struct {
 type itemRow struct {
 	CID, Name, Size, Added, Icon string
 	Ref                          string // see itemRef
+	Cover                        string // address of a picture, or ""
 	Note                         string // such as "3 versions"
 	Copies                       copiesBar
 	Reason                       *itemReason
@@ -56,6 +57,7 @@ type itemRow struct {
 
 type removedRow struct {
 	Ref, Name, Size, Icon, Text string
+	Cover                       string   // address of a picture, or ""
 	Versions                    []string // see removedRef
 }
 
@@ -219,6 +221,9 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now t
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
 		}
+		if len(r.Holders) > 0 {
+			row.Cover = coverAddress(&r.Pin)
+		}
 
 		for _, m := range members {
 			if m.Peer.ID == r.By {
@@ -267,6 +272,10 @@ func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 	if it.Size > 0 {
 		row.Size = size(it.Size)
 	}
+	if isReadable(it) {
+		row.Cover = coverAddress(&it.Pin)
+	}
+
 	if it.Older {
 		row.Note = "older version"
 	} else if it.Versions > 1 {
@@ -277,6 +286,9 @@ func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 	}
 	return row
 }
+
+// isReadable reports whether members who are online have all data of an item.
+func isReadable(it *overview.Item) bool { return it.Online > 0 }
 
 // itemIcon returns the name of the icon for an item. If the item's name has no file
 // extension, the icon is a folder, or a question mark while the size is unknown.

@@ -30,6 +30,7 @@ func troubled() *archive {
 	missing := func(i int, state overview.ItemState, copies int, m ...overview.MissingCopy) {
 		it := &a.items[i]
 		it.State, it.Copies, it.Holders, it.Missing = state, copies, it.Holders[:copies], m
+		it.Online = copies
 		for i := range m {
 			m[i].Peer = testPeer(m[i].Name)
 		}

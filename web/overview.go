@@ -21,6 +21,8 @@ import (
 // those with a problem.
 const maxListed = 20
 
+const maxNewest = 8 // two rows of covers
+
 type overviewData struct {
 	Problems    []health.Finding // problems of this computer, such as a full disk
 	Elsewhere   []health.Finding // problems on the computers of other members
@@ -31,7 +33,7 @@ type overviewData struct {
 	Fetches     []fetch
 	FetchLeft   string
 	MoreFetches int
-	Newest      []overview.Item // items that were added last; set only if nothing is missing and nothing is being fetched
+	Newest      []itemRow // items that were added last
 	Plots       []plot
 	Online      string // number of members that are online
 	Members     []memberBar
@@ -64,12 +66,12 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 
 	d.MoreFetches = max(0, o.Counts[overview.ItemFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
 	if !o.Reading {
-		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: 5})
+		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxNewest})
 		if err != nil {
 			return "", err
 		}
-		if len(d.Fetches) == 0 && len(d.Reasons) == 0 {
-			d.Newest = page.Items
+		for _, it := range page.Items {
+			d.Newest = append(d.Newest, newItemRow(&it, v.Members, v.Now))
 		}
 	}
 

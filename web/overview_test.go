@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"maps"
+	"path"
 	"strings"
 	"testing"
 	"time"
@@ -86,10 +87,15 @@ func TestScreenshots(t *testing.T) {
 	}
 	a, album := withAlbum(10)
 	maps.DeleteFunc(a.files, func(name, _ string) bool { return !strings.Contains(name, "IMG") && !strings.Contains(name, "Evening") })
+	for i, it := range a.items[1:] {
+		if path.Ext(it.Pin.Name) == "" && i != 5 {
+			a.files[it.Pin.CID.String()+"/cover.jpg"] = landscape(3*i + 4)
+		}
+	}
 	b := open(t, a, "/", size{1120, 700, false})
 	for name, path := range map[string]string{"overview": "/", "items": "/web/items", "folder": "/web/items/" + album + "?file=2019/July"} {
 		b.do(chromedp.Navigate(b.address + path))
-		b.await("document.fonts.status === 'loaded' && !loading && [...document.images].every(i => i.complete)")
+		b.await("document.fonts.status === 'loaded' && !loading && [...document.images].every(i => (i.loading = 'eager', i.complete))")
 		b.picture(name)
 	}
 }

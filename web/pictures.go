@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/fileview"
@@ -24,17 +25,27 @@ const keepPicture = "private, max-age=2592000, immutable"
 func (s *Server) thumbnail(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), thumbnailTime)
 	defer cancel()
-	var data []byte
-	file, err := s.pictureFile(ctx, r.URL.Query().Get("of"))
-	if err == nil {
-		data, err = s.thumbnails.Get(ctx, file)
-	}
+	data, err := s.thumbnailOf(ctx, r.URL.Query().Get("of"))
+	sendThumbnail(w, data, err, fileview.NoPicture)
+}
 
+func thumbnailAddress(at string) string { return "/web/thumbnail?" + url.Values{"of": {at}}.Encode() }
+
+func (s *Server) thumbnailOf(ctx context.Context, at string) ([]byte, error) {
+	file, err := s.pictureFile(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	return s.thumbnails.Get(ctx, file)
+}
+
+// sendThumbnail responds with a JPEG file, or after an error with the SVG file in otherwise.
+func sendThumbnail(w http.ResponseWriter, data []byte, err error, otherwise []byte) {
 	h := w.Header()
 	h.Set("Content-Type", "image/jpeg")
 	h.Set("Cache-Control", keepPicture)
 	if err != nil {
-		data = fileview.NoPicture
+		data = otherwise
 		if !errors.Is(err, thumbnail.ErrUnusable) {
 			h.Set("Cache-Control", "no-store") // the data may arrive later
 		}

@@ -23,7 +23,7 @@ func (s *Server) newReachData(r *http.Request, reach gateway.Reach) reachData {
 	d.CanOpen = !isRemote(r) && reach.Audience != gateway.Internet
 	d.CanClose = !isRemote(r) && reach.Open
 	switch {
-	case reach.Open || reach.Audience == gateway.Internet:
+	case reach.Open || reach.Audience == gateway.Internet || s.InContainer:
 	case d.CanOpen:
 		d.Advice = "pinfold can open a port for others, and ask your router to forward it."
 	default:

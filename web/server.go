@@ -30,6 +30,8 @@ type Config struct {
 	KeyFile   string                 // the name under which the browser saves that file
 	Log       *slog.Logger
 
+	InContainer bool // whether pinfold runs in a container, and does not know the address of the computer
+
 	// Clusters returns the names of this computer's clusters, and how commands for this one begin.
 	// Every page calls it, so it must be fast. It may be nil.
 	Clusters func() (all []api.Cluster, program string)
@@ -84,6 +86,7 @@ func New(c Config) *Server {
 	s.action("POST /web/items/{cid}/merge-version", s.item, s.mergeVersion)
 	s.action("POST /web/items/{cid}/remove-file", s.item, s.removeFile)
 	s.routes.HandleFunc("GET /web/thumbnail", s.private(s.thumbnail))
+	s.routes.HandleFunc("GET /web/cover", s.private(s.cover))
 	s.routes.HandleFunc("GET /web/report", s.private(s.report))
 	s.routes.HandleFunc("GET /web/picture", s.private(s.picture))
 	s.routes.HandleFunc("GET /web/pdf/{name}", s.private(s.document))

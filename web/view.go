@@ -189,7 +189,7 @@ func (s *Server) load(r *http.Request, v *view) error {
 		return err
 	}
 
-	v.Answer = v.Answer.withSources(v.Findings).withRemoval(v)
+	v.Answer = v.Answer.withSources(v.Findings, s.inactiveFolder(r.Context(), v.Findings), v.Now).withRemoval(v)
 	if v.Overview.Items == 0 && v.unlistedData() != nil {
 		v.Answer = onlyUnlisted
 	}

@@ -21,6 +21,8 @@ func (ms *Members) OfflineFor(id peer.ID) time.Duration { return ms.presence.of(
 
 func (ms *Members) Woke() { ms.presence.woke(time.Now()) }
 
+func (ms *Members) SetContainerIP(ip string) { ms.cfg.ContainerIP = ip }
+
 const HomeAddr, RelayAddr = home, relay
 
 var ParseAddrs = addrs

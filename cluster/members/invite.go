@@ -2,6 +2,8 @@ package members
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,6 +84,13 @@ func NoAddressError() error {
 // ReachablePeers returns the addresses of this peer and some connected members. The
 // invite contains the same addresses.
 func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo, out pinset.Invite) {
+	// Other containers on this computer can reach a container's address, so it is the last resort.
+	outside := slices.DeleteFunc(WithoutIP(own, ms.cfg.ContainerIP), manet.IsIPLoopback)
+	isHidden := ms.cfg.ContainerIP != "" && len(outside) == 0
+	if !isHidden {
+		own = WithoutIP(own, ms.cfg.ContainerIP)
+	}
+
 	peers := []peer.AddrInfo{{ID: ms.self, Addrs: own}}
 	for _, s := range ms.network.Peers() {
 		if s.Connected && ms.IsMember(s.ID) && len(peers) < invitePeers {
@@ -109,7 +118,21 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 	case !n.PublicNetwork && !public:
 		out.LocalOnly = "this computer has no public address, and does not use the public IPFS network, which could help. To change this, " + localOnlyAdvice(n.Port).Advice
 	}
+	if isHidden && out.LocalOnly != "" {
+		out.LocalOnly += ". " + containerAdvice(ms.network.Connectivity().Port).Advice
+	}
 	return reachable, out
+}
+
+// WithoutIP returns a copy of addrs without those that begin with an IPv4 address.
+func WithoutIP(addrs []ma.Multiaddr, ip string) []ma.Multiaddr {
+	return slices.DeleteFunc(slices.Clone(addrs), func(a ma.Multiaddr) bool { return strings.HasPrefix(a.String(), "/ip4/"+ip+"/") })
+}
+
+// containerAdvice is for a peer in a container that does not know the address of its computer.
+func containerAdvice(port int) pinset.Todo {
+	return pinset.Advise("pinfold runs in a container, so even your local network needs the address of this computer: %s",
+		pinset.DoConfigSet.With("network.announce", fmt.Sprintf("/ip4/ADDRESS/tcp/%d", port)))
 }
 
 // chooseAddrs alternates between public, relayed and local addresses, because any of

@@ -38,6 +38,8 @@ type Config struct {
 	Clock func() time.Time // time.Now by default
 	Log   *slog.Logger
 
+	ContainerIP string // address of this peer's container, which other computers cannot reach; may be ""
+
 	// PublicNodes returns nodes of the public IPFS network for an invite that names the given
 	// members. It may be nil.
 	PublicNodes func(members []peer.AddrInfo) []ma.Multiaddr

@@ -2,6 +2,9 @@ package config
 
 import (
 	"net"
+	"net/netip"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -17,9 +20,57 @@ func (c Config) PublicURL() httpserver.PublicURL {
 	return u
 }
 
-// LocalIP returns this computer's address in its local network, or 127.0.0.1 if it is not
-// connected to a network.
-func LocalIP() string {
+// LocalIP returns this computer's address in its local network, or 127.0.0.1 if it has none. In a
+// container, only the setting network.announce can tell that address.
+func (c Config) LocalIP() string {
+	return localIP(OwnIP(), ContainerIP(), AddrsIn(c.Network.Announce))
+}
+
+func localIP(own, container string, announced []ma.Multiaddr) string {
+	if container == "" {
+		return own
+	}
+
+	for _, a := range announced {
+		text, _ := a.ValueForProtocol(ma.P_IP4) // after an error, the text is no private address
+		if net.ParseIP(text).IsPrivate() {
+			return text
+		}
+	}
+	return loopback
+}
+
+const loopback = "127.0.0.1"
+
+// LacksLocalIP reports whether this program runs in a container, and does not know the computer's address.
+func (c Config) LacksLocalIP() bool { return ContainerIP() != "" && c.LocalIP() == loopback }
+
+// containerNetworks are those in which Docker and Podman put containers. A container with another
+// address shares the computer's network, or has a place of its own in the local one.
+var containerNetworks = []netip.Prefix{netip.MustParsePrefix("172.16.0.0/12"), netip.MustParsePrefix("10.88.0.0/15"), netip.MustParsePrefix("10.0.2.0/24")}
+
+// ContainerIP returns the address of the container in which this program runs, if other computers
+// cannot reach that address. Otherwise it returns "".
+func ContainerIP() string {
+	exists := func(path string) bool {
+		_, err := os.Stat(path)
+		return err == nil
+	}
+	if !exists("/.dockerenv") && !exists("/run/.containerenv") {
+		return ""
+	}
+
+	own := OwnIP()
+	ip, _ := netip.ParseAddr(own) // OwnIP returns a valid address
+	if !slices.ContainsFunc(containerNetworks, func(n netip.Prefix) bool { return n.Contains(ip) }) {
+		return ""
+	}
+	return own
+}
+
+// OwnIP returns the address from which this program reaches the network, or 127.0.0.1. In a
+// container, that is not the address of the computer.
+func OwnIP() string {
 	c, err := net.Dial("udp4", "192.0.2.1:9") // sends nothing; it only finds out which of its addresses this computer uses for the Internet
 	if err != nil {
 		return privateIP()
@@ -28,7 +79,7 @@ func LocalIP() string {
 	return c.LocalAddr().(*net.UDPAddr).IP.String()
 }
 
-// privateIP is LocalIP for a network without a route to the Internet.
+// privateIP is OwnIP for a network without a route to the Internet.
 func privateIP() string {
 	interfaces, _ := net.Interfaces() // after an error, there are none
 	for _, i := range interfaces {
@@ -39,7 +90,7 @@ func privateIP() string {
 			}
 		}
 	}
-	return "127.0.0.1"
+	return loopback
 }
 
 func (c Config) validateGateway() error {

@@ -65,7 +65,7 @@ func makeCertificate(certFile, keyFile string, hosts []string) error {
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, BasicConstraintsValid: true,
 		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
 	}
-	if ip := net.ParseIP(config.LocalIP()); !ip.IsLoopback() { // programs such as rclone check the address for phones
+	if ip := net.ParseIP(config.OwnIP()); !ip.IsLoopback() { // programs such as rclone check the address for phones
 		form.IPAddresses = append(form.IPAddresses, ip)
 	}
 	if name, err := os.Hostname(); err == nil {

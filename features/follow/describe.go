@@ -164,7 +164,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 	} else if s.def.StoppedBy != "" {
 		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
 	} else if why != "" {
-		add(StateInactive, health.Warning, "is inactive", why, s.reviveAdvice(), time.Time{})
+		add(StateInactive, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
 	} else if stalled := s.work.Findings(); len(stalled) > 0 {
 		add(StateOverdue, health.Warning, "is not saved now, because the look at it has stopped", stalled[0].Detail, stalled[0].Todo, stalled[0].Since)
 	} else if seen.err != nil && s.isWatchedHere() {

@@ -1,0 +1,77 @@
+package web
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/health"
+)
+
+// inactiveFolder is a followed folder that no computer saves any more, as after a laptop has died.
+type inactiveFolder struct {
+	name string
+	item overview.Item // the version to bring back
+}
+
+// inactiveFolder returns the first such folder that has a version, or nil. It also returns nil after
+// an error, because the finding about the source still warns the user then.
+func (s *Server) inactiveFolder(ctx context.Context, findings []health.Finding) *inactiveFolder {
+	if !slices.ContainsFunc(findings, isInactiveSource) {
+		return nil
+	}
+
+	sources, _ := client.Get(ctx, s.API, follow.List)
+	i := slices.IndexFunc(sources, func(source follow.Source) bool {
+		return source.State == follow.StateInactive && source.Kind == follow.KindFolder && len(source.Versions) > 0
+	})
+	if i < 0 {
+		return nil
+	}
+
+	// Versions after the last good one can be damaged. Without such a loss, take the newest.
+	versions := sources[i].Versions
+	good := max(0, slices.IndexFunc(versions, func(v follow.SourceVersion) bool { return v.LastGood }))
+	item, err := client.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: versions[good].CID})
+	if err != nil {
+		return nil
+	}
+	return &inactiveFolder{sources[i].Name, item}
+}
+
+func isInactiveSource(f health.Finding) bool {
+	return follow.IsAlarm(f) && f.Code == "source-"+string(follow.StateInactive)
+}
+
+// withInactive says whether the files of a folder are safe, and offers to bring them back. An answer
+// that is more urgent, or that cannot tell, keeps its title.
+func (a answer) withInactive(f *inactiveFolder, now time.Time) answer {
+	if f == nil || !isReadable(&f.item) {
+		return a
+	}
+
+	name := "“" + isolate(f.name) + "”"
+	download := action{"Bring the files back", "/web/download?cid=" + refOf(&f.item.Pin)}
+	if !a.isReassuring() {
+		a.Text = strings.TrimSpace(a.Text + " The archive still has the files of " + name + ", but no computer saves new ones.")
+		a.Actions = slices.Concat(a.Actions[:min(len(a.Actions), 1)], []action{download})
+		return a
+	}
+
+	title := "The files of " + name + " are safe"
+	if f.item.State != overview.ItemSafe || f.item.Copies == 1 {
+		title = "The files of " + name + " are not lost, but have too few copies"
+	}
+
+	saved := date(f.item.Pin.Created, now, "today at 15:04", "on Monday at 15:04", "on 2 Jan 2006")
+	return answer{
+		State: overview.SafetyShort, Icon: "triangle-alert", Title: title, Short: "Check a source",
+		Text: "The archive has them as they were " + saved + ". New files are not saved, because no computer follows the folder now. " +
+			"Download the files, unpack them, and follow the folder again under the same name.",
+		Actions: []action{download, {"Show sources", "/web/sources"}},
+	}
+}
