@@ -69,7 +69,7 @@ func exactPath(f cluster.DeletedFile) string { return cmp.Or(string(f.File.RawNa
 
 func newDeletedRow(f cluster.DeletedFile, now time.Time) deletedRow {
 	file, version := exactPath(f), refText(f.Pin.CID, f.Pin.Owner)
-	row := deletedRow{Path: file, Size: size(f.File.Size), Gone: when(f.Gone, now), Version: version, Address: fileAddress(version, file), Icon: fileview.FileIcon(file)}
+	row := deletedRow{Path: file, Size: size(f.File.Size), Gone: since(f.Gone, now), Version: version, Address: fileAddress(version, file), Icon: fileview.FileIcon(file)}
 	if row.Icon == "folder" && !f.File.Dir {
 		row.Icon = "file"
 	}

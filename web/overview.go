@@ -116,10 +116,13 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 		case overview.CauseNoProvider:
 			r.Title += " for a computer that has the data"
 			r.Text, r.URL = "The members keep trying.", "/web/items?state=lost,failed"
+		default:
+			if b.Name != "" {
+				r.Title += " for " + b.Name
+			}
 		}
 
 		if b.Name != "" {
-			r.Title += " for " + b.Name
 			r.URL = "/web/items?" + url.Values{"peer": {b.Peer.String()}}.Encode()
 		}
 		out = append(out, r)
