@@ -147,8 +147,11 @@ func TestChangeItemWithoutName(t *testing.T) {
 
 	b.do(chromedp.Navigate(b.address + "/web/items/" + a.items[1].Pin.CID.String()))
 	b.await("!document.querySelector('[data-open=change]')")
-	eval[bool](b, "document.getElementById('change').showModal(), true") // as on a page that is out of date
-	b.press("Save")
-	b.sees("Only sailing-club can change Lake house")
+
+	// A page that is out of date still has the form.
+	answer := eval[string](b, "fetch(location.href, { method: 'POST', body: new URLSearchParams({ form: 'change', name: 'Sea' }) }).then(r => r.status + '')")
+	if answer != "422" {
+		t.Errorf("the change of an item that a token owns has the status %s", answer)
+	}
 	b.expectError("422")
 }
