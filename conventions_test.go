@@ -143,3 +143,31 @@ func TestLinksInDocuments(t *testing.T) {
 		}
 	}
 }
+
+// TestDocumentsNameRealTests finds tests that were renamed or moved, although a document relies on them.
+// The documents write "`TestA` in `package`", or "`TestA` and `TestB` in `package`".
+func TestDocumentsNameRealTests(t *testing.T) {
+	testName := regexp.MustCompile("`(Test\\w+)`")
+	inPackage := regexp.MustCompile("`\\s+in\\s+`([^`]+)`")
+	for _, document := range []string{"docs/architecture.md", "docs/past-losses.md"} {
+		text, err := os.ReadFile(document)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, at := range testName.FindAllSubmatchIndex(text, -1) {
+			name, next := string(text[at[2]:at[3]]), inPackage.FindSubmatch(text[at[3]:])
+			if next == nil {
+				t.Errorf("%s does not say in which package %s is", document, name)
+			} else if dir := string(next[1]); !hasTest(t, dir, name) {
+				t.Errorf("%s names %s, but %s has no such test", document, name, dir)
+			}
+		}
+	}
+}
+
+func hasTest(t *testing.T, dir, name string) bool {
+	return slices.ContainsFunc(sources(t), func(s source) bool {
+		return s.test && s.dir == dir && bytes.Contains(s.text, []byte("\nfunc "+name+"("))
+	})
+}

@@ -147,6 +147,46 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 	}
 }
 
+// The owner has added a folder with --nocopy, so Kubo reads its blocks from the owner's files.
+func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
+	t.Parallel()
+	kubo := kubotest.Start(t, kubotest.Set("Experimental.FilestoreEnabled", true))
+	peers := startClusterWith(t, [][]string{nil, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
+	good, bad := peers[0], peers[1]
+
+	// Kubo refers only to files below the parent of its repository.
+	source, text := filepath.Join(filepath.Dir(kubo.Repo), "d"), "a file that is moved"
+	if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(source+"/a", []byte(text), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	kubo.Run("add", "-r", "--nocopy", "--cid-version=1", source)
+	if out, code := good.pinfold("add", "-r", "--cid-version", "1", "--name", "d", source); code != 0 {
+		t.Fatal(out)
+	}
+
+	counts := func() error {
+		if status, _ := bad.pinfold("--json", "status", "--local", "d"); !strings.Contains(status, `"status":"pinned"`) {
+			return errors.New(status)
+		}
+		return nil
+	}
+	kubotest.Eventually(t, patience, "the copy counts", counts)
+	if file := blockFile(kubo.Repo, text); file != "" {
+		t.Fatalf("Kubo has copied the file to %s", file)
+	}
+
+	if err := os.Rename(source+"/a", source+"/moved"); err != nil {
+		t.Fatal(err)
+	}
+	out, _ := bad.pinfold("verify") // a sample can find the loss first, so the exit code varies
+	kubotest.Eventually(t, patience, "Kubo has the block itself", func() error {
+		if blockFile(kubo.Repo, text) == "" {
+			return errors.New(out)
+		}
+		return counts()
+	})
+}
+
 func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 	t.Parallel()
 	kubo := kubotest.Start(t, kubotest.Set("Routing.Type", "dhtclient")) // stores IPNS records
