@@ -172,7 +172,6 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 			return d.ready.Load() && slices.ContainsFunc(d.state.Authority().Members(), func(m identity.Record) bool { return m.IPFSPeer == id })
 		},
 		BlockLost: d.readFailed,
-		Watched:   func(ctx context.Context, c cid.Cid) bool { return d.ready.Load() && d.repair.Watches(ctx, c) },
 		PinsLost: func() {
 			if d.ready.Load() {
 				_ = d.tracker.RecoverAll(context.Background()) // fetches the lost pins again; never returns an error

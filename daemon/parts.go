@@ -220,6 +220,7 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 		cfg.DropReference, cfg.TrustsBlocks, cfg.SampleOften = node.DropReference, true, true
 	case *ipfsnode.Node:
 		cfg.CheckDisk, cfg.FindsLosses = node.CheckDisk, true
+		cfg.BlocksOutside = node.BlocksOutside
 	}
 
 	d.repair, err = repair.New(ctx, cfg)

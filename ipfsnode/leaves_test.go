@@ -60,17 +60,19 @@ func TestRepairReadsKnownLeaves(t *testing.T) {
 	}
 }
 
-func TestScrubLeavesWatchedPinsToTheirWatcher(t *testing.T) {
-	var watched cid.Cid
-	n := testNode(t, func(c *Config) { c.Watched = func(_ context.Context, k cid.Cid) bool { return k == watched } })
-	watched = add(t, n, file(noise(63, 1000)), pinset.AddOptions{}, "watched")
+func TestBlocksOutsideTheChosenPins(t *testing.T) {
+	n := testNode(t)
+	chosen := add(t, n, file(noise(63, 1<<20)), pinset.AddOptions{}, "chosen")
 	other := add(t, n, file(noise(64, 1000)), pinset.AddOptions{}, "other")
-	damageFile(t, n, watched)
-	damageFile(t, n, other)
-	for _, step := range []struct{ done, want int }{{2, 0}, {0, 1}} {
-		check(t, n.scrub(t.Context(), scrubState{Done: step.done}))
-		if n.damage.blocks != step.want {
-			t.Errorf("after %d blocks, it found %d damaged ones, want %d", step.done, n.damage.blocks, step.want)
-		}
+	unpinned := add(t, n, file(noise(65, 1000)), pinset.AddOptions{}, "unpinned")
+	check(t, n.Unpin(t.Context(), unpinned, pinset.Recursive))
+
+	got := map[string]bool{}
+	for k, err := range n.BlocksOutside(t.Context(), func(_ context.Context, k cid.Cid) bool { return pinset.V1(k) == pinset.V1(chosen) }) {
+		check(t, err)
+		got[k.Hash().String()] = true
+	}
+	if len(got) != 2 || !got[other.Hash().String()] || !got[unpinned.Hash().String()] {
+		t.Errorf("blocks %v, want %s and %s", got, other.Hash(), unpinned.Hash())
 	}
 }

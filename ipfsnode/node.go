@@ -55,7 +55,6 @@ type Config struct {
 	Agent      string                              // libp2p agent version that other nodes see
 	PortMap    bool                                // ask the router to forward the node's ports, so that nodes on the Internet can connect
 	BlockLost  func(cid.Cid)                       // called when a block is damaged or unreadable; must return quickly; may be nil
-	Watched    func(context.Context, cid.Cid) bool // reports whether the caller reads the data of a pin each month; may be nil
 	PinsLost   func()                              // called when pins have lost blocks, so that the caller can pin them again
 	Log        *slog.Logger
 
@@ -205,7 +204,7 @@ func (n *Node) Close() error {
 	return errors.Join(errs...)
 }
 
-// Run does the node's background work until ctx ends: it checks the blocks, and collects
+// Run does the node's background work until ctx ends: it checks the pins, and collects
 // garbage when the disk is nearly full. It continues if the disk is full or read-only.
 func (n *Node) Run(ctx context.Context) error {
 	if err := n.store.Recover(ctx); err != nil && ctx.Err() == nil && !store.IsDiskError(err) {
@@ -216,7 +215,6 @@ func (n *Node) Run(ctx context.Context) error {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wg.Go(func() { n.verifySlowly(ctx) })
 	wg.Go(func() {
 		if err := n.searchUnlisted(ctx); err != nil && ctx.Err() == nil {
 			n.cfg.Log.Warn("cannot look for data that no pin lists, will retry before the next garbage collection", "err", err)

@@ -31,7 +31,7 @@ var (
 	unlistedBucket = []byte("found")  // roots of unlisted data, in the same form as pins
 	labelsBucket   = []byte("labels") // see Label; the keys are CIDs
 	gapsBucket     = []byte("gaps")   // the gaps that the unlisted data had after the last search; the keys are CIDs
-	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, scrubKey and staleKey
+	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey and staleKey
 )
 
 func openPins(dir string) (*pins, error) {

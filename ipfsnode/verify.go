@@ -14,6 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -84,6 +85,32 @@ func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
 		return nil
 	}
 	return n.checkPins(ctx)
+}
+
+// BlocksOutside yields the blocks on disk that are in none of the chosen pins, such as those of the
+// MFS and of unlisted data. The order stays the same from call to call.
+func (n *Node) BlocksOutside(ctx context.Context, chosen func(context.Context, cid.Cid) bool) iter.Seq2[cid.Cid, error] {
+	return func(yield func(cid.Cid, error) bool) {
+		inside := store.NewBlockSet()
+		for pin, err := range n.pins.all(ctx) {
+			if err != nil {
+				yield(cid.Undef, err)
+				return
+			}
+			if pin.mode == pinset.Recursive && chosen(ctx, pin.cid) {
+				_, _ = n.mark(ctx, pin.cid, inside.Add, true) // the blocks that this misses count as outside
+			}
+		}
+
+		for c, err := range n.store.All(ctx) {
+			if err == nil && inside.Has(c.Hash()) {
+				continue
+			}
+			if !yield(c, err) {
+				return
+			}
+		}
+	}
 }
 
 // checkPins marks pins that have lost blocks as incomplete, so that they are fetched again.

@@ -2,6 +2,7 @@ package ipfsnode
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -94,7 +95,10 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 	}
 
 	damageFile(t, a, links[3].CID)
-	check(t, a.scrub(t.Context(), scrubState{}))
+	for k, err := range a.BlocksOutside(t.Context(), func(context.Context, cid.Cid) bool { return false }) {
+		check(t, err)
+		_, _ = a.LocalBlock(t.Context(), k) // as the monthly check does
+	}
 	if len(a.Health()) != 1 {
 		t.Error("the background check did not find a damaged block")
 	}

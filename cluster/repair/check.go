@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
 	"github.com/multiformats/go-multihash"
 	"golang.org/x/time/rate"
 
@@ -288,23 +289,22 @@ func (n *Node) checkSlowly(ctx context.Context) {
 		return
 	}
 	n.visitCopies(ctx, func(l pinset.Local) { _ = n.sample(ctx, l.CID, l.Mode, startSample) })
+
 	weekly := rate.Sometimes{Interval: 7 * 24 * time.Hour}
-	for n.awaitRound(ctx) {
+	_ = wait.Loop{Delay: time.Hour, Wake: n.checkNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		if err := wait.Sleep(ctx, firstCheck); err != nil { // after a disk has returned, the tracker must first find its copies
+			return 0, err
+		}
 		n.forgetRemoved(ctx)
 		weekly.Do(func() { n.forgetOldNotes(ctx) })
-		for n.readOldest(ctx) {
-		}
-	}
-}
 
-// awaitRound waits for an hour, or until there is a reason for doubt. It returns false if ctx ends.
-func (n *Node) awaitRound(ctx context.Context) bool {
-	select {
-	case <-time.After(time.Hour):
-	case <-n.checkNow:
-	case <-ctx.Done():
-	}
-	return wait.Sleep(ctx, firstCheck) == nil // after a disk has returned, the tracker must first find its copies
+		more := n.readOldest(ctx)
+		err := n.readOtherBlocks(ctx)
+		if more {
+			return 0, err
+		}
+		return time.Hour, err
+	})
 }
 
 // dueCopy is a copy that the background check should read.
@@ -341,6 +341,37 @@ func (n *Node) readOldest(ctx context.Context) (more bool) {
 		_ = slow.rest(ctx) // fails if ctx ends
 	}
 	return progress && len(due) == maxDue
+}
+
+// readOtherBlocks reads the blocks that are not read as part of a copy, if they are due.
+func (n *Node) readOtherBlocks(ctx context.Context) error {
+	key := ds.RawKey(othersKey)
+	last := n.getReading(ctx, key)
+	if n.cfg.BlocksOutside == nil || last.isWithin(readInterval) {
+		return nil
+	}
+
+	slow := n.slowPass()
+	save := rate.Sometimes{Interval: time.Minute}
+	position := 0
+	for k, err := range n.cfg.BlocksOutside(ctx, n.isReadAsCopy) {
+		if err != nil {
+			return err
+		}
+		position++
+		if position <= last.Passed {
+			continue
+		}
+
+		_, _ = n.LocalBlock(ctx, k) // the node reports damage itself
+		if ctx.Err() == nil {
+			save.Do(func() { _ = n.putReading(ctx, key, reading{Passed: position}) }) // after an error, a restart only repeats some reads
+		}
+		if err := slow.rest(ctx); err != nil {
+			return err
+		}
+	}
+	return n.putReading(ctx, key, reading{At: time.Now()})
 }
 
 // visitCopies calls visit for each copy that counts, and rests in between.

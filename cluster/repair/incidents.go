@@ -12,6 +12,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -92,11 +93,22 @@ type incidentLog struct {
 
 	mu      sync.Mutex
 	open    map[ds.Key]bool // the copies whose latest incident has no repair
-	repairs struct {
-		Count  uint64
-		Latest cid.Cid
-		At     time.Time
-	}
+	repairs repairs
+}
+
+// repairs counts the repairs of all copies.
+type repairs struct {
+	Count  uint64
+	Latest cid.Cid
+	At     time.Time
+}
+
+func (log *incidentLog) storedRepairs() stored.Value[repairs] {
+	return stored.JSON[repairs](log.store, ds.RawKey(repairsKey))
+}
+
+func (log *incidentLog) storedOf(root cid.Cid) stored.Value[[]Incident] {
+	return stored.JSON[[]Incident](log.store, incidentKey(root))
 }
 
 func incidentKey(root cid.Cid) ds.Key {
@@ -109,31 +121,18 @@ func openIncidents(ctx context.Context, store ds.Datastore) (*incidentLog, error
 		if err != nil {
 			return nil, fmt.Errorf("read the list of damage: %w", err)
 		}
-		if list := decodeIncidents(e.Value); len(list) > 0 && list[len(list)-1].Repaired.IsZero() {
+		var list []Incident
+		if json.Unmarshal(e.Value, &list) == nil && len(list) > 0 && list[len(list)-1].Repaired.IsZero() {
 			log.open[ds.RawKey(e.Key)] = true
 		}
 	}
 
-	if raw, err := store.Get(ctx, ds.RawKey(repairsKey)); err == nil {
-		_ = json.Unmarshal(raw, &log.repairs) // after an error, the count begins again
-	}
+	log.repairs, _ = log.storedRepairs().Load(ctx) // after an error, the count begins again
 	return log, nil
 }
 
-// decodeIncidents returns nil for a damaged record.
-func decodeIncidents(raw []byte) (list []Incident) {
-	if json.Unmarshal(raw, &list) != nil {
-		return nil
-	}
-	return list
-}
-
 func (log *incidentLog) of(ctx context.Context, root cid.Cid) ([]Incident, error) {
-	raw, err := log.store.Get(ctx, incidentKey(root))
-	if errors.Is(err, ds.ErrNotFound) {
-		return nil, nil
-	}
-	return decodeIncidents(raw), err
+	return log.storedOf(root).Load(ctx)
 }
 
 func (log *incidentLog) begin(ctx context.Context, root cid.Cid) error {
@@ -151,7 +150,7 @@ func (log *incidentLog) begin(ctx context.Context, root cid.Cid) error {
 
 	log.open[key] = true
 	list = append(list, Incident{Found: time.Now()})
-	return log.put(ctx, key, list[max(0, len(list)-MaxIncidents):])
+	return log.storedOf(root).SaveAndSync(ctx, list[max(0, len(list)-MaxIncidents):])
 }
 
 func (log *incidentLog) end(ctx context.Context, root cid.Cid) error {
@@ -174,13 +173,5 @@ func (log *incidentLog) end(ctx context.Context, root cid.Cid) error {
 	log.repairs.Count++
 	log.repairs.Latest = itemOf(root)
 	log.repairs.At = time.Now()
-	return errors.Join(log.put(ctx, incidentKey(root), list), log.put(ctx, ds.RawKey(repairsKey), log.repairs))
-}
-
-func (log *incidentLog) put(ctx context.Context, key ds.Key, v any) error {
-	raw, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return errors.Join(log.store.Put(ctx, key, raw), log.store.Sync(ctx, key))
+	return errors.Join(log.storedOf(root).SaveAndSync(ctx, list), log.storedRepairs().SaveAndSync(ctx, log.repairs))
 }

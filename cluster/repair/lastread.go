@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"iter"
 	"math/rand/v2"
@@ -12,6 +11,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,6 +19,7 @@ import (
 const (
 	readPrefix   = "/read"
 	notePrefix   = "/intact"
+	othersKey    = "/other-blocks" // the reading of the blocks outside the copies
 	doubtKey     = "/doubt"
 	freshTime    = 24 * time.Hour      // how long a complete read allows this peer to confirm a copy
 	readInterval = 30 * 24 * time.Hour // time after which the background check reads a copy again
@@ -34,6 +35,9 @@ type reading struct {
 	Mode  pinset.Mode `json:",omitzero"` // whether the copy was the whole DAG
 	Epoch uint64      `json:",omitzero"` // the value of Node.epoch at that time, or 0 for a pass
 	Doubt uint64      `json:",omitzero"` // the value of Node.doubts
+
+	// Passed is for the blocks outside the copies. It is how many of them a check has read that has not finished yet.
+	Passed int `json:",omitzero"`
 }
 
 // isWithin reports whether a copy was read within the given time. A date in the future comes
@@ -64,8 +68,8 @@ func (n *Node) forgetOldNotes(ctx context.Context) {
 	}
 }
 
-// Watches reports whether the background check takes care of the data of a pin.
-func (n *Node) Watches(ctx context.Context, root cid.Cid) bool {
+// isReadAsCopy reports whether the background check reads the data of a pin as a copy.
+func (n *Node) isReadAsCopy(ctx context.Context, root cid.Cid) bool {
 	return n.lastReading(ctx, root, pinset.Recursive).isWithin(readInterval + readInterval/2)
 }
 
@@ -85,24 +89,21 @@ func (n *Node) lastReading(ctx context.Context, root cid.Cid, mode pinset.Mode) 
 	return r
 }
 
-func (n *Node) getReading(ctx context.Context, key ds.Key) (r reading) {
-	raw, err := n.cfg.Store.Get(ctx, key)
-	if err != nil || json.Unmarshal(raw, &r) != nil {
-		return reading{}
-	}
+func (n *Node) getReading(ctx context.Context, key ds.Key) reading {
+	r, _ := stored.JSON[reading](n.cfg.Store, key).Load(ctx) // after an error, the data is read again
 	return r
 }
 
 func (n *Node) recordReading(ctx context.Context, root cid.Cid, mode pinset.Mode) error {
-	return n.putReading(ctx, readKey(root), reading{time.Now(), mode, n.epoch.Load(), n.doubts.Load()})
+	return n.putReading(ctx, readKey(root), reading{At: time.Now(), Mode: mode, Epoch: n.epoch.Load(), Doubt: n.doubts.Load()})
 }
 
 func (n *Node) putReading(ctx context.Context, key ds.Key, r reading) error {
-	raw, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return n.cfg.Store.Put(ctx, key, raw)
+	return stored.JSON[reading](n.cfg.Store, key).Save(ctx, r)
+}
+
+func (n *Node) storedDoubts() stored.Value[uint64] {
+	return stored.JSON[uint64](n.cfg.Store, ds.RawKey(doubtKey))
 }
 
 // isFresh reports whether this peer has read all of a copy within a day, and has neither
@@ -123,7 +124,7 @@ func (n *Node) doubt() {
 	id := rand.Uint64()
 	n.epoch.Store(id)
 	n.doubts.Store(id)
-	if err := n.cfg.Store.Put(context.Background(), ds.RawKey(doubtKey), binary.BigEndian.AppendUint64(nil, id)); err != nil {
+	if err := n.storedDoubts().Save(context.Background(), id); err != nil {
 		n.cfg.Log.Warn("cannot record that all copies must be read again", "err", err)
 	}
 	wait.Signal(n.checkNow)

@@ -3,6 +3,9 @@ package repair_test
 import (
 	"context"
 	"fmt"
+	"iter"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -173,5 +176,42 @@ func TestLossCountsForAllCopiesThatShareTheBlock(t *testing.T) {
 		if pin, err := n.PinOf(t.Context(), r.root); err != nil || pin.Incomplete {
 			t.Errorf("a pin without the block: %+v, %v", pin, err)
 		}
+	})
+}
+
+func TestMonthlyCheckReadsTheBlocksOutsideTheCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newVersionsRig(t, 1)
+		trashed, others := r.more[0], slices.Collect(maps.Keys(r.node.reads))
+		r.more = nil
+		r.change = func(cfg *repair.Config) {
+			cfg.Node = r.node
+			cfg.BlocksOutside = func(ctx context.Context, chosen func(context.Context, cid.Cid) bool) iter.Seq2[cid.Cid, error] {
+				if !chosen(ctx, r.root) || chosen(ctx, trashed) {
+					t.Error("the check must leave out exactly the copies that it has read")
+				}
+				return func(yield func(cid.Cid, error) bool) {
+					for _, k := range others {
+						if !yield(k, nil) {
+							return
+						}
+					}
+				}
+			}
+		}
+
+		before := r.runFor(time.Hour + 10*time.Minute)
+		if before == 0 || before > filesPerVersion/2 {
+			t.Errorf("%d reads in ten minutes", before)
+		}
+		const repeated = 3 // the reads since the progress was last saved
+		if sum := before + r.runFor(day); sum < filesPerVersion || sum > filesPerVersion+repeated {
+			t.Errorf("%d reads before and after a restart, want %d", sum, filesPerVersion)
+		}
+
+		time.Sleep(20 * day)
+		r.wantReads("within a month", r.runFor(day), 0)
+		time.Sleep(10 * day)
+		r.wantReads("after a month", r.runFor(day), filesPerVersion)
 	})
 }

@@ -6,11 +6,14 @@
 // the time, so the intact blocks are safe, and a pin of the node's owner does not change.
 //
 // A Node also notices when the whole disk is away, and reads copies before this peer confirms them.
+//
+// The program has one monthly check of blocks, and it is here. It reads the copies, the one that it
+// read longest ago first. On the embedded node, it then reads all other blocks, such as those of the
+// MFS, the trash and unlisted data. It uses the disk for 5 % of the time, and goes on after a restart.
 package repair
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -76,6 +79,9 @@ type Config struct {
 	// CheckDisk returns pinset.ErrDiskAway if the node's disk is away. It is nil if the node
 	// cannot tell.
 	CheckDisk func() error
+	// BlocksOutside yields the blocks of the node that are in none of the chosen pins, always in the
+	// same order. The node must deal with damage itself when it reads such a block. It can be nil.
+	BlocksOutside func(ctx context.Context, chosen func(context.Context, cid.Cid) bool) iter.Seq2[cid.Cid, error]
 	// DiskChanged is called when the result of DiskError has changed.
 	DiskChanged func(ctx context.Context)
 }
@@ -117,9 +123,8 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 		wanted: make(chan cid.Cid, maxSuspects), checkNow: make(chan struct{}, 1), gcFailed: rate.Sometimes{Interval: freshTime},
 		lost: map[cid.Cid]bool{}, searchNow: make(chan struct{}, 1),
 	}
-	if raw, err := cfg.Store.Get(ctx, ds.RawKey(doubtKey)); err == nil && len(raw) == 8 {
-		n.doubts.Store(binary.BigEndian.Uint64(raw))
-	}
+	doubts, _ := n.storedDoubts().Load(ctx) // after an error, the copies are read once more
+	n.doubts.Store(doubts)
 
 	n.epoch.Store(rand.Uint64())
 	for e, err := range ds.QueryIter(ctx, cfg.Store, query.Query{Prefix: storePrefix}) {

@@ -25,22 +25,16 @@ func (n *Node) SearchFor(block cid.Cid) {
 
 // markSharers marks the copies that contain the blocks of SearchFor, until ctx ends.
 func (n *Node) markSharers(ctx context.Context) {
-	for {
-		select {
-		case <-n.searchNow:
-		case <-ctx.Done():
-			return
-		}
-
-		if wait.Sleep(ctx, firstCheck) != nil {
-			return
+	_ = wait.Loop{Delay: wait.UntilWoken, Wake: n.searchNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		if err := wait.Sleep(ctx, firstCheck); err != nil { // the repair has usually replaced the blocks by then
+			return 0, err
 		}
 		began := time.Now()
 		if bad := n.takeStillLost(ctx); len(bad) > 0 {
 			n.search(ctx, bad)
 		}
-		_ = wait.Sleep(ctx, time.Since(began))
-	}
+		return wait.UntilWoken, wait.Sleep(ctx, time.Since(began))
+	})
 }
 
 // takeStillLost returns the multihashes of the blocks of SearchFor that have not been replaced.

@@ -2,13 +2,17 @@ package wait
 
 import (
 	"context"
+	"math"
 	"time"
 )
+
+// UntilWoken is an idle time that only Loop.Wake ends.
+const UntilWoken time.Duration = math.MaxInt64
 
 // Loop repeats work in the background. After each round, it first rests, so that the work leaves
 // time for other things. It then stays idle until the next round is due, or until it is woken.
 type Loop struct {
-	Delay time.Duration // time before the first round
+	Delay time.Duration // idle time before the first round
 
 	Rest       time.Duration // shortest rest after a round
 	RestFactor time.Duration // the rest is at least this many times as long as the round
@@ -22,9 +26,13 @@ type Loop struct {
 // Run calls round until ctx ends, and returns the error of ctx. Each round returns for how long
 // the loop may stay idle, also if it has failed.
 func (l Loop) Run(ctx context.Context, round func(context.Context) (idle time.Duration, err error)) error {
-	if l.Delay > 0 && Sleep(ctx, l.Delay) != nil {
-		return ctx.Err()
+	if l.Delay > 0 {
+		l.pause(ctx, 0, l.Delay)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
 	}
+
 	for {
 		began := time.Now()
 		idle, err := round(ctx)
@@ -45,9 +53,14 @@ func (l Loop) pause(ctx context.Context, rest, idle time.Duration) {
 	if idle <= 0 {
 		return
 	}
+
+	var due <-chan time.Time
+	if idle != UntilWoken {
+		due = time.After(idle)
+	}
 	select {
 	case <-l.Wake:
-	case <-time.After(idle):
+	case <-due:
 	case <-ctx.Done():
 	}
 }

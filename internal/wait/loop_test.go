@@ -51,3 +51,22 @@ func TestLoopRestsAndThenWaits(t *testing.T) {
 		})
 	}
 }
+
+func TestSignalEndsTheDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithTimeout(t.Context(), 24*time.Hour)
+		defer stop()
+		wake := make(chan struct{}, 1)
+		time.AfterFunc(time.Hour, func() { wait.Signal(wake) })
+
+		var got []time.Duration
+		began := time.Now()
+		_ = wait.Loop{Delay: wait.UntilWoken, Wake: wake}.Run(ctx, func(context.Context) (time.Duration, error) {
+			got = append(got, time.Since(began))
+			return wait.UntilWoken, nil
+		})
+		if !slices.Equal(got, []time.Duration{time.Hour}) {
+			t.Errorf("rounds at %v, want one after an hour", got)
+		}
+	})
+}
