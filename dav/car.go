@@ -71,5 +71,5 @@ func (f *carFile) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-func (f *carFile) Close()     { _ = f.content.Close() }
-func (f *carFile) Err() error { return f.err }
+func (f *carFile) Close() error { return f.content.Close() }
+func (f *carFile) Err() error   { return f.err }

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/net/webdav"
 
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -175,9 +176,8 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, owner string) error
 
 // content is an open file. http.ServeContent drops the error of a read, so Err returns it.
 type content interface {
-	io.ReadSeeker
+	io.ReadSeekCloser
 	Err() error
-	Close()
 }
 
 func (s *Server) open(ctx context.Context, e entry) (content, error) {
@@ -185,7 +185,12 @@ func (s *Server) open(ctx context.Context, e entry) (content, error) {
 	if e.kind == kindCAR {
 		return openCAR(ctx, dag, e), nil
 	}
-	return openFile(ctx, dag, e.cid)
+
+	root, err := dag.Get(ctx, e.cid)
+	if err != nil {
+		return nil, err
+	}
+	return unixfs.NewFile(ctx, dag, root)
 }
 
 // propfind reads all that the answer needs before it begins. Package webdav would report a

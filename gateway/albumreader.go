@@ -51,7 +51,7 @@ func (a *album) newReader(missing error, maxLinks int64) *albumReader {
 		}
 		return b.RawData(), nil
 	}
-	r := &albumReader{DAGService: unixfs.NewReader(parallelReads/2, block), limited: stranger}
+	r := &albumReader{DAGService: unixfs.NewReader(readsPerFile, block), limited: stranger}
 	r.left.Store(maxLinks)
 	return r
 }
@@ -105,6 +105,9 @@ func (r *albumReader) ReadFrom(ctx context.Context, at string, offset int64) (io
 	file, ok := node.(io.ReadSeekCloser)
 	if !ok {
 		return nil, errors.Join(pinset.Invalid("%s is not a file", at), node.Close())
+	}
+	if f, ok := node.(*unixfs.File); ok {
+		f.Parallel = readsPerFile
 	}
 	if _, err := file.Seek(offset, io.SeekStart); err != nil {
 		return nil, errors.Join(err, file.Close())

@@ -17,6 +17,9 @@ import (
 // upload limit, at the same time.
 const parallelReads = 16
 
+// readsPerFile keeps one file from taking all of these reads.
+const readsPerFile = parallelReads / 2
+
 // errReadOnly is the error of all methods that would change or list a Blockstore.
 var errReadOnly = errors.New("the blocks of the cluster can only be read, one CID at a time")
 

@@ -1,9 +1,11 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -12,6 +14,7 @@ import (
 	"github.com/ipfs/boxo/blockservice"
 	"github.com/ipfs/boxo/blockstore"
 	boxo "github.com/ipfs/boxo/gateway"
+	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/path"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -58,6 +61,8 @@ type visit struct {
 	links     atomic.Int64 // number of links in the blocks that were read
 	missed    atomic.Bool  // whether a block could not be read
 	replaced  atomic.Bool  // whether boxo's response is dropped, because another one was sent
+
+	latest atomic.Pointer[blocks.Block] // the block that was read last
 }
 
 type visitKey struct{}
@@ -172,6 +177,7 @@ func (e exchange) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, error)
 	if err := v.noteLinks(b); err != nil {
 		return nil, err
 	}
+	v.latest.Store(&b)
 	return b, nil
 }
 
@@ -183,7 +189,7 @@ func (e exchange) GetBlocks(ctx context.Context, cids []cid.Cid) (<-chan blocks.
 	go func() {
 		defer close(out)
 		var group errgroup.Group
-		group.SetLimit(parallelReads / 2)
+		group.SetLimit(readsPerFile)
 		for _, c := range cids {
 			if ctx.Err() != nil {
 				break
@@ -208,12 +214,87 @@ func (exchange) NotifyNewBlocks(context.Context, ...blocks.Block) error { return
 func (exchange) Close() error                                           { return nil }
 
 // backend is boxo's backend on a blockstore that stores nothing.
-type backend struct{ *boxo.BlocksBackend }
+type backend struct {
+	*boxo.BlocksBackend
+	dag ipld.NodeGetter
+}
 
 func newBackend(g *Gateway) (backend, error) {
 	nothing := blockstore.NewIdStore(blockstore.NewBlockstore(ds.NewNullDatastore()))
-	b, err := boxo.NewBlocksBackend(blockservice.New(nothing, exchange{g}))
-	return backend{b}, err
+	service := blockservice.New(nothing, exchange{g})
+	b, err := boxo.NewBlocksBackend(service)
+	return backend{b, merkledag.NewDAGService(service)}, err
+}
+
+// Get lets boxo resolve the path, but reads a file with unixfs.File.
+func (b backend) Get(ctx context.Context, p path.ImmutablePath, ranges ...boxo.ByteRange) (boxo.ContentPathMetadata, *boxo.GetResponse, error) {
+	about, response, err := b.BlocksBackend.Get(ctx, p) // without a range, it reads no further than the first block of a file
+	if err != nil {
+		return about, nil, err
+	}
+	file := b.fileAt(ctx, about.LastSegment.RootCid())
+	if file == nil && len(ranges) == 0 {
+		return about, response, nil
+	}
+
+	_ = response.Close() // it has nothing to write
+	if file == nil {
+		return b.BlocksBackend.Get(ctx, p, ranges...)
+	}
+
+	size, _ := file.Size() // never fails
+	if len(ranges) > 0 {   // boxo answers only the first one
+		if err := seekToRange(file, ranges[0]); err != nil {
+			return about, nil, errors.Join(err, file.Close())
+		}
+	}
+	return about, boxo.NewGetResponseFromReader(file, size), nil
+}
+
+// fileAt returns the file whose first block boxo has just read, or nil if k is something else.
+func (b backend) fileAt(ctx context.Context, k cid.Cid) *unixfs.File {
+	v, ok := ctx.Value(visitKey{}).(*visit)
+	if !ok || k.Type() != cid.DagProtobuf && k.Type() != cid.Raw {
+		return nil
+	}
+	latest := v.latest.Load()
+	if latest == nil || !bytes.Equal((*latest).Cid().Hash(), k.Hash()) {
+		return nil
+	}
+
+	node, err := unixfs.DecodeNode(k, (*latest).RawData())
+	if err != nil {
+		return nil
+	}
+	if link, err := unixfs.StatNode(node, ""); err != nil || link.Target != "" {
+		return nil
+	}
+	file, err := unixfs.NewFile(ctx, b.dag, node)
+	if err != nil {
+		return nil
+	}
+	file.Parallel = readsPerFile
+	return file
+}
+
+// seekToRange moves to the beginning of a range. In the middle of a file, it also reads the block
+// there, so that the response can still get the status of a failure.
+func seekToRange(file *unixfs.File, r boxo.ByteRange) error {
+	if r.From == 0 {
+		return nil
+	}
+	whence := io.SeekStart
+	if r.From < 0 {
+		whence = io.SeekEnd
+	}
+	if _, err := file.Seek(r.From, whence); err != nil {
+		return fmt.Errorf("invalid range: %w", err)
+	}
+
+	if _, err := file.Read(nil); err != io.EOF {
+		return err
+	}
+	return nil
 }
 
 // IsCached reports whether a member has the block at a path.

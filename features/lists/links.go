@@ -10,7 +10,6 @@ import (
 	"iter"
 	"slices"
 
-	uio "github.com/ipfs/boxo/ipld/unixfs/io"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
@@ -99,12 +98,13 @@ func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid,
 	if l, err := unixfs.StatNode(node, ""); err == nil && l.Dir {
 		return f.searchFolder(ctx, dag, node, depth)
 	}
-	file, err := uio.NewDagReader(ctx, node, dag)
-	if err != nil {
-		return nil // it is no file, but for example a symbolic link
+	opened, err := unixfs.OpenNode(ctx, dag, node)
+	file, isFile := opened.(*unixfs.File)
+	if err != nil || !isFile {
+		return nil // it is for example a symbolic link
 	}
 	defer file.Close()
-	if file.Size() > maxMetadata {
+	if size, _ := file.Size(); size > maxMetadata {
 		return nil
 	}
 

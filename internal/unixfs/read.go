@@ -11,9 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/boxo/ipld/unixfs"
-	unixfile "github.com/ipfs/boxo/ipld/unixfs/file"
 	uio "github.com/ipfs/boxo/ipld/unixfs/io"
 	"github.com/ipfs/boxo/path"
 	"github.com/ipfs/boxo/verifcid"
@@ -23,19 +21,6 @@ import (
 
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// Open returns the file or directory at a path.
-func Open(ctx context.Context, dag ipld.DAGService, path string) (files.Node, error) {
-	nd, err := Resolve(ctx, dag, path)
-	if err != nil {
-		return nil, err
-	}
-	f, err := unixfile.NewUnixfsFile(ctx, dag, nd)
-	if err != nil {
-		return nil, pinset.Wrap(pinset.KindInvalid, err, "open %s", path)
-	}
-	return f, nil
-}
 
 var errStopped = errors.New("the caller has stopped the iteration")
 
