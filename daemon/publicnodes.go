@@ -31,13 +31,11 @@ func (d *Daemon) askKuboForNodes(ctx context.Context) error {
 		return nil
 	}
 
-	for {
+	wait.Every(ctx, 10*time.Second, func() {
 		if d.publicNodes.NeedsHints() {
 			addrs, _ := kubo.DialedPeers(ctx) // health reports a Kubo that does not answer
 			d.publicNodes.Hint(publicnodes.FromKubo, addrs)
 		}
-		if wait.Sleep(ctx, 10*time.Second) != nil {
-			return nil
-		}
-	}
+	})
+	return nil
 }

@@ -3,7 +3,6 @@ package dav
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -149,21 +149,21 @@ func itemsOf(all []*item, owner string) (items []*item) {
 // name returns the name of each item. An item that has got a tag keeps it, also when the item with
 // the plain name is removed or loses its old versions. Otherwise a path would lead to other files.
 func (c *catalog) name(ctx context.Context, owner string, items []*item) ([]string, error) {
-	key := ds.NewKey(fmt.Sprintf("/dav/tagged/owner-%x", owner))
-	stored, err := c.store.Get(ctx, key)
-	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+	record := stored.CBOR[[]string](c.store, ds.NewKey(fmt.Sprintf("/dav/tagged/owner-%x", owner)))
+	before, err := record.Load(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("read the names of the items: %w", err)
 	}
 
 	wasTagged := map[string]bool{}
-	for name := range strings.SplitSeq(string(stored), "/") {
+	for _, name := range before {
 		wasTagged[name] = true
 	}
 
 	claims := []claim{{name: versionsFolder}}
 	for _, it := range items {
 		next := claim{name: it.name, id: it.id()}
-		next.tagged = len(stored) > 0 && wasTagged[withTag(next, 0)]
+		next.tagged = len(before) > 0 && wasTagged[withTag(next, 0)]
 		claims = append(claims, next)
 	}
 
@@ -175,8 +175,8 @@ func (c *catalog) name(ctx context.Context, owner string, items []*item) ([]stri
 		}
 	}
 
-	if now := strings.Join(tagged, "/"); now != string(stored) {
-		if err := c.store.Put(ctx, key, []byte(now)); err != nil { // people must be able to read while the disk is full
+	if !slices.Equal(tagged, before) {
+		if err := record.Save(ctx, tagged); err != nil { // people must be able to read while the disk is full
 			c.log.Warn("cannot save the names of the items for WebDAV", "err", err)
 		}
 	}

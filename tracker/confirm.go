@@ -15,7 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -212,18 +212,21 @@ func (t *Tracker) wasBeingRead(k cid.Cid) bool {
 
 func (t *Tracker) confirmationsKey() ds.Key { return ds.NewKey("/tracker/confirmed/" + t.cfg.Cluster) }
 
+func (t *Tracker) storedConfirmations(k cid.Cid) stored.Value[confirmations] {
+	return stored.CBOR[confirmations](t.deps.Ledger, t.confirmationsKey().ChildString(pinset.CIDText(k)))
+}
+
 // collectConfirmations returns the stored confirmations of some items. If ask is set, it first
 // asks the holders. The answers are stored, because the holders may be online on different days.
 func (t *Tracker) collectConfirmations(ctx context.Context, required map[cid.Cid][]requirement, ask bool) (map[cid.Cid]confirmations, error) {
-	got, stored := map[cid.Cid]confirmations{}, map[cid.Cid]confirmations{}
+	got, before := map[cid.Cid]confirmations{}, map[cid.Cid]confirmations{}
 	for k := range required {
-		raw, err := t.deps.Ledger.Get(ctx, t.confirmationsKey().ChildString(pinset.CIDText(k)))
-		if err != nil && !errors.Is(err, ds.ErrNotFound) {
+		list, err := t.storedConfirmations(k).Load(ctx) // if the record is damaged, the members are asked again
+		if err != nil {
 			return nil, fmt.Errorf("read confirmations: %w", err)
 		}
-		var list confirmations
-		if err == nil && cbor.Unmarshal(raw, &list) == nil { // if the record is damaged, the members are asked again
-			got[k], stored[k] = list, maps.Clone(list)
+		if list != nil {
+			got[k], before[k] = list, maps.Clone(list)
 		}
 	}
 
@@ -232,14 +235,10 @@ func (t *Tracker) collectConfirmations(ctx context.Context, required map[cid.Cid
 	}
 	t.askHolders(ctx, required, got)
 	for k, list := range got {
-		if maps.Equal(list, stored[k]) {
+		if maps.Equal(list, before[k]) {
 			continue
 		}
-		raw, err := cbor.Marshal(list)
-		if err == nil {
-			err = t.deps.Ledger.Put(ctx, t.confirmationsKey().ChildString(pinset.CIDText(k)), raw)
-		}
-		if err != nil {
+		if err := t.storedConfirmations(k).Save(ctx, list); err != nil {
 			return nil, fmt.Errorf("store confirmations: %w", err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -51,20 +52,15 @@ func (t *Tracker) watchDownloads(ctx context.Context) error {
 	if !t.awaitPinset(ctx) {
 		return ctx.Err()
 	}
-	for {
-		var retry <-chan time.Time
+	loop := wait.Loop{Wake: t.rescanned, Failed: func(err error) {
+		t.cfg.Log.Debug("cannot look for pins that a snapshot lacks, will retry", "err", err)
+	}}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if err := t.markVanished(ctx); err != nil {
-			t.cfg.Log.Debug("cannot look for pins that a snapshot lacks, will retry", "err", err)
-			retry = time.After(stateRetry)
+			return stateRetry, err
 		}
-
-		select {
-		case <-t.rescanned:
-		case <-retry:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+		return wait.UntilWoken, nil
+	})
 }
 
 // markVanished marks all copies whose pins have vanished with the last downloaded snapshot.

@@ -2,19 +2,19 @@ package tracker
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
+
+	"github.com/pinfold/pinfold/internal/stored"
 )
 
 // uptime is the total time for which this peer has run. The setting tracker.keep is measured
 // with it, because a peer that starts cannot tell a week without power from a wrong clock. A
 // crash loses the time since the last save, and so only keeps data for longer.
 type uptime struct {
-	store   ds.Datastore
+	stored  stored.Value[time.Duration]
 	before  time.Duration // total of the earlier runs
 	started time.Time     // only its monotonic reading is used
 	saved   time.Duration
@@ -25,13 +25,10 @@ const uptimeInterval = 10 * time.Minute // minimum time between two saves while 
 var uptimeKey = ds.NewKey("/tracker/uptime")
 
 func openUptime(ctx context.Context, store ds.Datastore) (*uptime, error) {
-	u := &uptime{store: store, started: time.Now()}
-	raw, err := store.Get(ctx, uptimeKey)
-	if err != nil && !errors.Is(err, ds.ErrNotFound) {
+	u := &uptime{stored: stored.CBOR[time.Duration](store, uptimeKey), started: time.Now()}
+	var err error
+	if u.before, err = u.stored.Load(ctx); err != nil {
 		return nil, fmt.Errorf("read the running time: %w", err)
-	}
-	if len(raw) == 8 {
-		u.before = time.Duration(binary.BigEndian.Uint64(raw))
 	}
 	u.saved = u.before
 	return u, nil
@@ -46,7 +43,7 @@ func (u *uptime) save(ctx context.Context, growth time.Duration) error {
 	if now-u.saved < growth {
 		return nil
 	}
-	if err := u.store.Put(ctx, uptimeKey, binary.BigEndian.AppendUint64(nil, uint64(now))); err != nil {
+	if err := u.stored.Save(ctx, now); err != nil {
 		return fmt.Errorf("store the running time: %w", err)
 	}
 	u.saved = now

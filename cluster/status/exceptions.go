@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -52,23 +53,17 @@ func (rp *Reporter) keepExceptions(ctx context.Context) {
 	defer rp.saveExceptions(context.WithoutCancel(ctx), true)
 
 	pause := firstSetRetry
-	for ctx.Err() == nil {
-		next := latestSetRetry
+	_ = wait.Loop{Wake: rp.reports.NewlyIncomplete()}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		rp.saveExceptions(ctx, false)
 		if rp.fetchAllExceptions(ctx) {
 			pause = firstSetRetry
-		} else {
-			next = pause
-			pause = min(2*pause, latestSetRetry)
+			return latestSetRetry, nil
 		}
 
-		select {
-		case <-rp.reports.NewlyIncomplete():
-		case <-time.After(next):
-		case <-ctx.Done():
-			return
-		}
-		rp.saveExceptions(ctx, false)
-	}
+		next := pause
+		pause = min(2*pause, latestSetRetry)
+		return next, nil
+	})
 }
 
 func (rp *Reporter) saveExceptions(ctx context.Context, all bool) {

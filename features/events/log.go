@@ -18,21 +18,19 @@ const (
 )
 
 func (ev *Log) recordEvents(ctx context.Context) error {
-	for {
-		err := wait.Sleep(ctx, eventInterval)
-		if err != nil {
-			return err
-		}
-		if err = ev.recorder.Flush(ctx, ev.members.Now(), ev.members.LastNameOf, false); err == nil {
+	loop := wait.Loop{Delay: eventInterval, Failed: func(err error) {
+		ev.log.Warn("cannot save events, will retry", "err", err)
+	}}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		err := ev.recorder.Flush(ctx, ev.members.Now(), ev.members.LastNameOf, false)
+		if err == nil {
 			err = ev.recorder.Update(ctx, ev.members.Now(), ev.eventState(ctx))
 		}
 		if err == nil {
 			err = ev.recordSample(ctx)
 		}
-		if err != nil && ctx.Err() == nil {
-			ev.log.Warn("cannot save events, will retry", "err", err)
-		}
-	}
+		return eventInterval, err
+	})
 }
 
 func (ev *Log) eventState(ctx context.Context) State {

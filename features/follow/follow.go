@@ -32,6 +32,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -268,18 +269,13 @@ func (f *Follower) reload(ctx context.Context) (map[string]Definition, error) {
 // do not all look at a name at once.
 func (f *Follower) watch(ctx context.Context, name string, def Definition) {
 	w := f.watcherOf(name)
-	for delay := rand.N(min(def.every(), 10*time.Second)); ; {
-		select {
-		case <-time.After(delay):
-		case <-w.wake:
-		case <-ctx.Done():
-			return
-		}
+	loop := wait.Loop{Delay: rand.N(min(def.every(), 10*time.Second)), Wake: w.wake}
+	_ = loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		unlock, err := w.lock(ctx)
 		if err != nil {
-			return
+			return 0, err
 		}
-		delay = f.source(name, def).step(ctx)
-		unlock()
-	}
+		defer unlock()
+		return f.source(name, def).step(ctx), nil
+	})
 }

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -70,16 +70,17 @@ func (h *History) retention() time.Duration {
 	return max(h.state.Authority().Policy().Retention, h.cfg.Keep)
 }
 
+func (h *History) storedWeakened(key string) stored.Value[weakened] {
+	return stored.CBOR[weakened](h.cfg.Store, weakenedKey(key))
+}
+
 // readWeakened returns the record of a pin, or the zero value if it has no recent one.
 func (h *History) readWeakened(ctx context.Context, key string) (w weakened, err error) {
-	raw, err := h.cfg.Store.Get(ctx, weakenedKey(key))
-	if errors.Is(err, ds.ErrNotFound) {
-		return w, nil
-	}
+	w, err = h.storedWeakened(key).Load(ctx)
 	if err != nil {
 		return w, fmt.Errorf("read the record of removed and changed pins: %w", err)
 	}
-	if cbor.Unmarshal(raw, &w) != nil || h.isOld(w) {
+	if h.isOld(w) {
 		return weakened{}, nil
 	}
 	return w, nil
@@ -130,11 +131,7 @@ func (h *History) putWeakened(ctx context.Context, w weakened, r pinset.Replaced
 		w.Shortener = []byte(by)
 	}
 	w.At = h.members.Now().Unix()
-	raw, err := cbor.Marshal(w)
-	if err != nil {
-		return w, err
-	}
-	return w, h.cfg.Store.Put(ctx, weakenedKey(r.Key), raw)
+	return w, h.storedWeakened(r.Key).Save(ctx, w)
 }
 
 // forgetIfUndone deletes the record of a pin that is as strong as it was.

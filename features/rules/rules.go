@@ -92,32 +92,25 @@ func (rs *Rules) keepApplying(ctx context.Context) error {
 	if rules, err := rs.read(ctx); err != nil || len(rules) > 0 {
 		wait.Signal(rs.wake)
 	}
-	for {
-		select {
-		case <-rs.wake:
-		case <-time.After(time.Hour): // a split can leave pins of a rule that no longer exists
-		case <-ctx.Done():
-			return ctx.Err()
-		}
 
+	const idle = time.Hour // a split can leave pins of a rule that no longer exists
+	return wait.Loop{Delay: idle, Wake: rs.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		// Each writer waits for a random time. Normally, the first one then writes the pins for all.
 		if err := wait.Sleep(ctx, rand.N(time.Duration(max(1, min(rs.members.Count().Online, 10)))*stagger)); err != nil {
-			return err
+			return 0, err
 		}
 		if rs.members.CheckWriter() != nil {
-			continue
+			return idle, nil
 		}
 
-		began := time.Now()
+		began := time.Now() // the random time does not count as work
 		rest := time.Second
 		if err := rs.apply(ctx); err != nil {
 			rest = time.Minute
 			wait.Signal(rs.wake)
 		}
-		if err := wait.Sleep(ctx, max(rest, restFactor*time.Since(began))); err != nil {
-			return err
-		}
-	}
+		return idle, wait.Sleep(ctx, max(rest, restFactor*time.Since(began)))
+	})
 }
 
 // read returns the valid rules by their names.
