@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/save"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -94,8 +93,12 @@ func listDeleted(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	if to := c.String("restore"); to != "" && len(found.Files) > 0 {
-		var result saveResult
-		result, err = saveDeleted(c.Context, running, found.Files, to, options)
+		var files []save.File
+		for _, f := range found.Files {
+			files = append(files, save.File{Root: f.Pin.CID, Link: f.File})
+		}
+		var result save.Result
+		result, err = save.Files(c.Context, running, files, to, options)
 		err = printSaved(c, c.Args().First(), to, result, err)
 	} else {
 		err = show(c, found.Files, printDeleted)
@@ -117,61 +120,4 @@ func printDeleted(c *cli.Context, files []cluster.DeletedFile) {
 		fmt.Fprintf(c.App.Writer, "%s  %10d  %10s  %s\n", f.Gone.Local().Format("2006-01-02 15:04"), f.Version, pinset.FormatSize(f.File.Size), oneLine(f.File.Name))
 	}
 	fmt.Fprintf(c.App.ErrWriter, "to bring %s back: pinfold pin deleted %q --restore DIR\n", count(len(files), "file"), c.Args().First())
-}
-
-// saveDeleted saves files in a directory, each at its path. Its results are those of saveOne.
-func saveDeleted(ctx context.Context, source dataSource, files []cluster.DeletedFile, to string, o saveOptions) (saveResult, error) {
-	dir, err := makeTargetDir(to)
-	if err != nil {
-		return saveResult{}, err
-	}
-	defer dir.Close()
-
-	var entries []entry
-	for _, f := range files {
-		entries = append(entries, entry{Link: f.File, from: f.Pin.CID + "/" + exactName(f.File), name: exactName(f.File)})
-	}
-
-	total := totalSize(entries)
-	if entries, err = nest(ctx, source, entries); err != nil {
-		return saveResult{}, err
-	}
-
-	s := newSaver(ctx, source, o)
-	s.showProgress(total)
-	_ = s.saveEntries(entry{only: entries}, dir) // only a list from the source can fail
-	return s.result(to)
-}
-
-// nest puts entries whose names are paths into directories. A directory is described as in the
-// version of its first entry.
-func nest(ctx context.Context, source dataSource, entries []entry) (nested []entry, err error) {
-	position := map[string]int{} // of each directory in nested
-	for _, e := range entries {
-		name, rest, isBelow := strings.Cut(e.name, "/")
-		if !isBelow {
-			nested = append(nested, e)
-			continue
-		}
-		if _, known := position[name]; !known {
-			position[name] = len(nested)
-			nested = append(nested, entry{from: strings.TrimSuffix(e.from, "/"+rest), name: name})
-		}
-		e.name = rest
-		dir := &nested[position[name]]
-		dir.only = append(dir.only, e)
-	}
-
-	for _, i := range position {
-		dir := &nested[i]
-		stored, err := source.Stat(ctx, dir.from)
-		if err != nil && isFileName(dir.name) && !isLost(err) {
-			return nil, err
-		}
-		dir.Link = api.Link{Dir: true, Mode: stored.Mode, ModTime: stored.ModTime}
-		if dir.only, err = nest(ctx, source, dir.only); err != nil {
-			return nil, err
-		}
-	}
-	return nested, nil
 }

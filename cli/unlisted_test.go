@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/features/unlisted"
+	"github.com/pinfold/pinfold/internal/save"
 )
 
 func TestUnlistedItemsCanBeToldApart(t *testing.T) {
@@ -35,7 +36,7 @@ func TestUnlistedItemsCanBeToldApart(t *testing.T) {
 
 func TestRescueCountsWhatItHasSaved(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range []string{"a", "b", recordName} {
+	for _, name := range []string{"a", "b", save.RecordName} {
 		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, 1000), 0o600); err != nil {
 			t.Fatal(err)
 		}

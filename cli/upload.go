@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/folder"
+	"github.com/pinfold/pinfold/internal/save"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -104,7 +105,7 @@ func newItems(c *cli.Context, ins inputs) (items []newItem) {
 		return []newItem{{NewName: cluster.NewName{Name: c.String("name"), From: cluster.HashPaths("wrap", paths...)}, inputs: ins}}
 	}
 	for _, in := range ins.readable() {
-		name := cmp.Or(c.String("name"), shorten(in.name, pinset.MaxName))
+		name := cmp.Or(c.String("name"), save.Shorten(in.name, pinset.MaxName))
 		items = append(items, newItem{NewName: cluster.NameAt(name, in.path), inputs: inputs{in}})
 	}
 	return items

@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"context"
@@ -10,15 +10,15 @@ import (
 	"github.com/pinfold/pinfold/httpapi/client"
 )
 
-// carSource is a dataSource that can also read what is neither a file nor a directory.
+// carSource is a Source that can also read what is neither a file nor a directory.
 type carSource interface {
 	CAR(ctx context.Context, path string) (io.ReadCloser, error)
 }
 
 // statOrCAR describes the data at a path, or reports that it is to be saved as a CAR file.
-func statOrCAR(ctx context.Context, source dataSource, path string, o saveOptions) (l api.Link, isCAR bool, err error) {
+func statOrCAR(ctx context.Context, source Source, path string, o Options) (l api.Link, isCAR bool, err error) {
 	_, hasCARs := source.(carSource)
-	if hasCARs && o.asCAR {
+	if hasCARs && o.AsCAR {
 		return api.Link{}, true, nil
 	}
 
@@ -64,7 +64,7 @@ func (s *saver) copyCAR(to io.Writer, e entry) (int64, error) {
 
 // incompleteCAR returns the name of an entry's CAR file that lacks blocks. No run takes it for the whole file.
 func (e entry) incompleteCAR() string {
-	return shorten(portable(strings.TrimSuffix(e.name, ".car")), 150) + ".incomplete-" + pathTag(e.from) + ".car"
+	return Shorten(portable(strings.TrimSuffix(e.name, ".car")), 150) + ".incomplete-" + pathTag(e.from) + ".car"
 }
 
 // keepIncompleteCAR gives that name to the part file, unless an earlier run has saved more. It returns

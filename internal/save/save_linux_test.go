@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"bytes"
@@ -44,9 +44,9 @@ func checkAllAreSaved(t *testing.T, data tree, to string, wantRenamed int) {
 	}
 
 	slices.Sort(want)
-	for _, o := range []saveOptions{{}, {intoExisting: true}, {intoExisting: true, overwrite: true}} {
-		r, err := saveOne(t.Context(), data, "x", to, o)
-		if err != nil || len(r.problems) > 0 || len(r.renamed) != wantRenamed {
+	for _, o := range []Options{{}, {IntoExisting: true}, {IntoExisting: true, Overwrite: true}} {
+		r, err := One(t.Context(), data, "x", to, o)
+		if err != nil || len(r.Problems) > 0 || len(r.Renamed) != wantRenamed {
 			t.Fatalf("%+v: %+v, error %v", o, r, err)
 		}
 		if got := contentsOf(t, to); !slices.Equal(got, want) {
@@ -76,8 +76,8 @@ func TestGetKeepsEveryFileOnExFAT(t *testing.T) {
 		dir("x/d", 0), file("x/d/f", 0), dir("x/D", 0), file("x/D/f", 0), dir("x/10:30", 0), file("x/10:30/f", 0)}
 	checkAllAreSaved(t, data, filepath.Join(top, "disk", "saved"), 6)
 
-	r, err := saveOne(t.Context(), tree{dir("x", 0), file("x/key", 0o600), symlink("x/l", "key")}, "x", filepath.Join(top, "disk", "link"), saveOptions{})
-	if err != nil || len(r.problems) != 1 || r.inexact != 1 {
+	r, err := One(t.Context(), tree{dir("x", 0), file("x/key", 0o600), symlink("x/l", "key")}, "x", filepath.Join(top, "disk", "link"), Options{})
+	if err != nil || len(r.Problems) != 1 || r.Inexact != 1 {
 		t.Errorf("a link and permissions: %+v, error %v", r, err)
 	}
 	checkZeros(t, filepath.Join(top, "disk", "zeros"))
@@ -142,13 +142,13 @@ func TestGetTrustsNoFileByItsSize(t *testing.T) {
 		}
 	}
 
-	r, err := saveOne(t.Context(), data, "x", to, saveOptions{intoExisting: true})
-	if got := contentsOf(t, to); err != nil || len(r.problems) != 2 || !slices.Equal(got, []string{"mine", "old", "x/cut"}) {
+	r, err := One(t.Context(), data, "x", to, Options{IntoExisting: true})
+	if got := contentsOf(t, to); err != nil || len(r.Problems) != 2 || !slices.Equal(got, []string{"mine", "old", "x/cut"}) {
 		t.Fatalf("saved %q: %+v, error %v", got, r, err)
 	}
 
-	r, err = saveOne(t.Context(), data, "x", to, saveOptions{intoExisting: true, overwrite: true})
-	if got := contentsOf(t, top); err != nil || len(r.problems) > 0 || !slices.Equal(got, []string{"mine", "x/a", "x/cut", "x/link"}) {
+	r, err = One(t.Context(), data, "x", to, Options{IntoExisting: true, Overwrite: true})
+	if got := contentsOf(t, top); err != nil || len(r.Problems) > 0 || !slices.Equal(got, []string{"mine", "x/a", "x/cut", "x/link"}) {
 		t.Fatalf("saved %q: %+v, error %v", got, r, err)
 	}
 	if st, _ := os.Stat(to); st.Mode().Perm() != 0o700 {
@@ -167,7 +167,7 @@ func TestGetWritesThroughNoLinkWithTheNameOfAPart(t *testing.T) {
 		}
 	}
 
-	r, err := saveOne(t.Context(), tree{dir("x", 0), file("x/a", 0), file("x/b", 0)}, "x", to, saveOptions{intoExisting: true})
+	r, err := One(t.Context(), tree{dir("x", 0), file("x/a", 0), file("x/b", 0)}, "x", to, Options{IntoExisting: true})
 	if got := contentsOf(t, top); err != nil || !slices.Equal(got, []string{"in", "out", "x/a", "x/b"}) {
 		t.Errorf("the files have %q: %+v, error %v", got, r, err)
 	}

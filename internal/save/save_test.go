@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"cmp"
@@ -16,7 +16,6 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -88,9 +87,9 @@ func named(name string) treeEntry { return treeEntry{Link: api.Link{Name: name},
 
 // unpack saves the entry x, and returns the first problem.
 func unpack(t *testing.T, to string, entries ...treeEntry) error {
-	r, err := saveOne(t.Context(), tree(entries), "x", to, saveOptions{})
-	if err == nil && len(r.problems) > 0 {
-		err = pinset.Invalid("%v", r.problems)
+	r, err := One(t.Context(), tree(entries), "x", to, Options{})
+	if err == nil && len(r.Problems) > 0 {
+		err = pinset.Invalid("%v", r.Problems)
 	}
 	return err
 }
@@ -109,15 +108,15 @@ func TestGetSavesWhatExistsAndContinues(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "saved")
 	data := tree{dir("x", 0), file("x/cut", 0o444), file("x/gone", 0), file("x/whole", 0), symlink("x/l", "whole")}
 	data[1].lost, data[2].Missing = 3, true
-	r, err := saveOne(t.Context(), data, "x", to, saveOptions{})
-	problems := r.problems
+	r, err := One(t.Context(), data, "x", to, Options{})
+	problems := r.Problems
 	if err != nil || len(problems) != 2 || problems[0].Path != filepath.Join(to, "cut") || problems[1].Path != filepath.Join(to, "gone") {
 		t.Fatalf("problems %v, error %v", problems, err)
 	}
 	if names := namesIn(to); !strings.HasSuffix(names, ".part,l,whole") || strings.Contains(names, "cut,") {
 		t.Errorf("saved %s", names)
 	}
-	if _, err := saveOne(t.Context(), tree{dir("y", 0)}, "y", to, saveOptions{}); pinset.KindOf(err) != pinset.KindConflict {
+	if _, err := One(t.Context(), tree{dir("y", 0)}, "y", to, Options{}); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("other data into the same directory: %v", err)
 	}
 
@@ -151,13 +150,13 @@ func TestGetAllGivesEachItemItsOwnName(t *testing.T) {
 			yield(p, nil)
 		}
 	}
-	if r, err := saveAll(t.Context(), data[:4], all, to, saveOptions{}); err != nil || len(r.problems) != 1 {
-		t.Fatalf("problems %v, error %v", r.problems, err)
+	if r, err := All(t.Context(), data[:4], all, to, Options{}); err != nil || len(r.Problems) != 1 {
+		t.Fatalf("problems %v, error %v", r.Problems, err)
 	}
 
 	slices.Reverse(pins)
-	r, err := saveAll(t.Context(), data, all, to, saveOptions{})
-	problems := r.problems
+	r, err := All(t.Context(), data, all, to, Options{})
+	problems := r.Problems
 	tag := func(i int) string { return data[i].Name[len(data[i].Name)-8:] }
 	if want := ".pinfold-get,A (" + tag(1) + ").txt,_up,a.txt,lost,mine,mine (" + tag(3) + ")"; err != nil || len(problems) > 0 || namesIn(to) != want {
 		t.Errorf("saved %s, want %s; problems %v, error %v", namesIn(to), want, problems, err)
@@ -250,20 +249,6 @@ func TestNewestVersionGetsItsNameFirst(t *testing.T) {
 	}
 }
 
-func TestNameRestoresOnlyTheVersionsThatWereRemovedLast(t *testing.T) {
-	now := time.Now()
-	all := func(yield func(history.Removed, error) bool) {
-		for i, ago := range []time.Duration{0, time.Second, time.Hour} {
-			yield(history.Removed{Pin: pinset.Pin{CID: ipfsclienttest.CID(uint64(i)), Item: 7}, At: now.Add(-ago)}, nil)
-		}
-	}
-
-	n, err := forEach(removedLast(all), func(history.Removed) error { return nil })
-	if n != 2 || err != nil {
-		t.Errorf("%d versions, want 2; %v", n, err)
-	}
-}
-
 // carData is a data source with one CAR file, which ends with an error if that is set.
 type carData struct {
 	tree
@@ -286,9 +271,9 @@ func TestIncompleteCARIsKeptUnderAnotherName(t *testing.T) {
 		{carData{content: "a", err: lost}, incomplete, "ac"},
 		{carData{content: "abc"}, "x.car", "abc"},
 	} {
-		r, err := saveOne(t.Context(), run.data, "x", filepath.Join(to, "x.car"), saveOptions{asCAR: true, isNamed: true})
-		if err != nil || len(r.problems) > 0 != (run.data.err != nil) {
-			t.Fatalf("%q: problems %v, error %v", run.data.content, r.problems, err)
+		r, err := One(t.Context(), run.data, "x", filepath.Join(to, "x.car"), Options{AsCAR: true, IsNamed: true})
+		if err != nil || len(r.Problems) > 0 != (run.data.err != nil) {
+			t.Fatalf("%q: problems %v, error %v", run.data.content, r.Problems, err)
 		}
 		if got, _ := os.ReadFile(filepath.Join(to, run.name)); namesIn(to) != run.name || string(got) != run.content {
 			t.Errorf("%q: saved %s with %q", run.data.content, namesIn(to), got)

@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"cmp"
@@ -126,7 +126,7 @@ func otherName(stored string) string {
 	if len(extension) > maxExtension || extension == name {
 		extension = ""
 	}
-	return fmt.Sprintf("%s (%s)%s", shorten(strings.TrimSuffix(name, extension), 100), pathTag(stored)[:8], extension)
+	return fmt.Sprintf("%s (%s)%s", Shorten(strings.TrimSuffix(name, extension), 100), pathTag(stored)[:8], extension)
 }
 
 // portable replaces the characters that some systems do not allow in a name, and those that turn
@@ -143,7 +143,7 @@ func portable(name string) string {
 // partName returns the name that a file has until it is complete. It depends on the IPFS path,
 // so that a later run continues only the same file.
 func (e entry) partName() string {
-	return shorten(portable(e.name), 100) + "." + pathTag(e.from) + ".part"
+	return Shorten(portable(e.name), 100) + "." + pathTag(e.from) + ".part"
 }
 
 // pathTag returns a short hash of an IPFS path.

@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"cmp"
@@ -18,54 +18,63 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/schollz/progressbar/v3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// parallelFiles is the number of files, and also of directories, that get reads at the same time.
+// parallelFiles is the number of files, and also of directories, that are read at the same time.
 const parallelFiles = 8
 
-// dataSource contains the methods of client.Client that read data.
-type dataSource interface {
+// Source contains the methods of client.Client that read data.
+type Source interface {
 	Stat(ctx context.Context, path string) (api.Link, error)
 	ListEntry(ctx context.Context, path, id string) iter.Seq2[api.Link, error]
 	ReadEntry(ctx context.Context, path, id string, offset int64) (io.ReadCloser, error)
 }
 
-type saveOptions struct {
-	asked        string // what the user has typed
-	name         string // name of a single file that is saved in an existing directory
-	intoExisting bool   // whether the target may exist
-	overwrite    bool   // whether files with other content are replaced
-	asCAR        bool   // whether files and directories are saved as CAR files, too
-	isNamed      bool   // whether the user has chosen the name of the target
+// Bar shows progress in bytes. Its methods are called from several goroutines.
+type Bar interface {
+	Add64(bytes int64) error
+	Clear() error
+}
+
+// Options says how data is saved.
+type Options struct {
+	Asked        string // what the user has typed
+	Name         string // name of a single file that is saved in an existing directory
+	IntoExisting bool   // whether the target may exist
+	Overwrite    bool   // whether files with other content are replaced
+	AsCAR        bool   // whether files and directories are saved as CAR files, too
+	IsNamed      bool   // whether the user has chosen the name of the target
 
 	bag *bag // nil unless the files are the payload of a bag
 
-	newBar func(total int64) *progressbar.ProgressBar // nil for no progress bar
+	NewBar func(total int64) Bar // nil for no progress bar
 }
 
-// saveResult says what is not exactly as it was stored.
-type saveResult struct {
-	path     string // where the data is
-	problems []unsaved
-	renamed  []renamed
-	inexact  int // number of entries that lack their time or permissions
-	links    int // number of symbolic links that a bag only lists
+// Result says what is not exactly as it was stored.
+type Result struct {
+	Path     string // where the data is
+	Problems []Problem
+	Renamed  []Renamed
+	Inexact  int // number of entries that lack their time or permissions
+	Links    int // number of symbolic links that a bag only lists
 }
 
-// unsaved is a file or directory that get could not save.
-type unsaved struct {
+// Problem is a file or directory that could not be saved.
+type Problem struct {
 	Path   string `json:"path"`
 	Reason string `json:"reason"`
-	err    error
+	Err    error  `json:"-"`
 }
 
-// renamed is a file or directory whose name the disk cannot hold.
-type renamed struct {
+// IsLost reports whether the reason is that the source lacks data.
+func (p Problem) IsLost() bool { return isLost(p.Err) }
+
+// Renamed is a file or directory whose name the disk cannot hold.
+type Renamed struct {
 	Path string `json:"path"` // where it is
 	Name string `json:"name"` // its stored name
 }
@@ -91,28 +100,28 @@ func (e entry) hasContent() bool { return e.Content != nil && uint64(len(e.Conte
 // only below the entries that it is given, and follows no symbolic link. A file gets its name when
 // it is complete. An existing file counts as saved only if its content is right.
 type saver struct {
-	saveOptions
+	Options
 	ctx      context.Context
 	stop     context.CancelCauseFunc
-	source   dataSource
+	source   Source
 	slots    chan struct{} // limits the number of files that are read at the same time
 	dirSlots chan struct{} // limits the number of goroutines for directories
-	bar      *progressbar.ProgressBar
+	bar      Bar
 
 	mu sync.Mutex
-	saveResult
+	Result
 }
 
-func newSaver(ctx context.Context, source dataSource, o saveOptions) *saver {
-	s := &saver{saveOptions: o, source: source, slots: make(chan struct{}, parallelFiles), dirSlots: make(chan struct{}, parallelFiles)}
+func newSaver(ctx context.Context, source Source, o Options) *saver {
+	s := &saver{Options: o, source: source, slots: make(chan struct{}, parallelFiles), dirSlots: make(chan struct{}, parallelFiles)}
 	s.ctx, s.stop = context.WithCancelCause(ctx)
 	return s
 }
 
 // showProgress starts the progress bar, if the options have one.
 func (s *saver) showProgress(total uint64) {
-	if s.newBar != nil {
-		s.bar = s.newBar(int64(min(max(total, 1), math.MaxInt64)))
+	if s.NewBar != nil {
+		s.bar = s.NewBar(int64(min(max(total, 1), math.MaxInt64)))
 	}
 }
 
@@ -123,19 +132,19 @@ func (s *saver) advance(bytes int64) {
 }
 
 // result returns what was not saved, and the error that has stopped the saver, if any.
-func (s *saver) result(to string) (saveResult, error) {
+func (s *saver) result(to string) (Result, error) {
 	defer s.stop(nil)
 	if s.bar != nil {
 		_ = s.bar.Clear()
 	}
-	s.saveResult.path = to
-	slices.SortFunc(s.problems, func(a, b unsaved) int { return cmp.Compare(a.Path, b.Path) })
-	slices.SortFunc(s.renamed, func(a, b renamed) int { return cmp.Compare(a.Path, b.Path) })
+	s.Result.Path = to
+	slices.SortFunc(s.Problems, func(a, b Problem) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(s.Renamed, func(a, b Renamed) int { return cmp.Compare(a.Path, b.Path) })
 	if err := context.Cause(s.ctx); err != nil {
-		return s.saveResult, (&pinset.Error{Kind: pinset.KindOf(err), Msg: to + " is incomplete", Err: err}).
+		return s.Result, (&pinset.Error{Kind: pinset.KindOf(err), Msg: to + " is incomplete", Err: err}).
 			WithHint("%s", pinset.TodoOf(err).Or("run the same command again, which continues where it stopped"))
 	}
-	return s.saveResult, nil
+	return s.Result, nil
 }
 
 // fail records why an entry was not saved. It stops the saver if the other entries would fail
@@ -157,7 +166,7 @@ func (s *saver) fail(e entry, err error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.problems = append(s.problems, unsaved{e.path(), reason, err})
+	s.Problems = append(s.Problems, Problem{e.path(), reason, err})
 }
 
 // isLost reports whether an error says that the source lacks data.
@@ -167,7 +176,7 @@ func isLost(err error) bool { return pinset.KindOf(err) == pinset.KindNotFound }
 func (s *saver) isComplete() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.problems) == 0 && s.ctx.Err() == nil
+	return len(s.Problems) == 0 && s.ctx.Err() == nil
 }
 
 // setName records the name that an entry has on the disk.
@@ -179,7 +188,7 @@ func (s *saver) setName(e *entry, name string) {
 	e.name = name
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.renamed = append(s.renamed, renamed{e.path(), own})
+	s.Renamed = append(s.Renamed, Renamed{e.path(), own})
 }
 
 func (s *saver) save(e entry) {
@@ -233,7 +242,7 @@ func (s *saver) restoreAttributes(e entry) {
 	if err != nil || !e.hasAttributes(st) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.inexact++
+		s.Inexact++
 	}
 }
 
@@ -277,7 +286,8 @@ func (s *saver) replaceByLink(e entry, name string, old fs.FileInfo) error {
 }
 
 var (
-	errDiffers   = errors.New("a file with other content has this name")
+	// ErrDiffers means that a file was not saved because Options.Overwrite is not set.
+	ErrDiffers   = errors.New("a file with other content has this name")
 	errOtherKind = errors.New("another kind of file has this name; move it away")
 )
 
@@ -286,8 +296,8 @@ func (s *saver) checkReplace(old fs.FileInfo) error {
 	switch {
 	case old.Mode().Type()&^fs.ModeSymlink != 0:
 		return errOtherKind
-	case !s.overwrite:
-		return errDiffers
+	case !s.Overwrite:
+		return ErrDiffers
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"bytes"
@@ -65,13 +65,13 @@ func (s *saver) matches(f *os.File, e entry) (bool, error) {
 	}
 	rest := &comparer{io.NewSectionReader(f, 0, int64(e.Size)), nil}
 	n, err := s.copyContent(rest, e, 0)
-	if errors.Is(err, errDiffers) {
+	if errors.Is(err, ErrDiffers) {
 		return false, nil
 	}
 	return uint64(n) == e.Size, err
 }
 
-// comparer fails with errDiffers unless what is written is what comes next in a file.
+// comparer fails with ErrDiffers unless what is written is what comes next in a file.
 type comparer struct {
 	file   io.Reader
 	buffer []byte
@@ -82,7 +82,7 @@ func (c *comparer) Write(p []byte) (int, error) {
 	_, err := io.ReadFull(c.file, c.buffer)
 	isShort := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	if isShort || !bytes.Equal(c.buffer, p) {
-		return 0, errDiffers
+		return 0, ErrDiffers
 	}
 	return len(p), err
 }

@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"crypto/sha256"
@@ -23,9 +23,9 @@ func oddTree(t *testing.T) tree {
 	}
 }
 
-func bagOf(t *testing.T, source tree, to string) (saveResult, error) {
-	return saveBag(t.Context(), "top", to, saveOptions{}, func(to string, o saveOptions) (saveResult, error) {
-		return saveOne(t.Context(), source, "top", to, o)
+func bagOf(t *testing.T, source tree, to string) (Result, error) {
+	return Bag(t.Context(), "top", to, Options{}, func(to string, o Options) (Result, error) {
+		return One(t.Context(), source, "top", to, o)
 	})
 }
 
@@ -33,7 +33,7 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 	source, to := oddTree(t), filepath.Join(t.TempDir(), "bag")
 	isBag := func() bool { return exists(to+"/bagit.txt") || exists(to+"/manifest-sha256.txt") }
 	source[2].lost = 3
-	if r, err := bagOf(t, source, to); err != nil || len(r.problems) != 1 || isBag() {
+	if r, err := bagOf(t, source, to); err != nil || len(r.Problems) != 1 || isBag() {
 		t.Fatalf("with missing data: %+v, %v", r, err)
 	}
 
@@ -47,7 +47,7 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 	if err := os.Remove(to + "/data/stray"); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := bagOf(t, source, to); err != nil || len(r.problems) != 0 || exists(to+"/data/link") {
+	if r, err := bagOf(t, source, to); err != nil || len(r.Problems) != 0 || exists(to+"/data/link") {
 		t.Fatalf("with all data: %+v, %v", r, err)
 	}
 
@@ -56,7 +56,7 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"bagit.txt": bagDeclaration,
-		linksFile:   `"data/link" -> "../../outside"` + "\n",
+		LinksFile:   `"data/link" -> "../../outside"` + "\n",
 		"manifest-sha256.txt": line("-", "-") + line("100%.txt", "100%25.txt") + line("a\nb\r", "a%0Ab%0D") + line(`back\slash`, `back\slash`) +
 			line("latin\xe9", otherName("latin\xe9")) + line("sub/ *x", "sub/ *x"),
 	} {
@@ -72,21 +72,21 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 
 func TestSha256sumAcceptsTheList(t *testing.T) {
 	source, to := oddTree(t), filepath.Join(t.TempDir(), "copy")
-	if _, err := saveOne(t.Context(), source, "top", to, saveOptions{}); err != nil {
+	if _, err := One(t.Context(), source, "top", to, Options{}); err != nil {
 		t.Fatal(err)
 	}
 
 	source[2].lost = 3
 	var list, failed string
-	l := treeLister{ctx: t.Context(), source: source, recursive: true, sums: true, list: source.ListEntry, visit: func(e listed) error {
-		if e.err != nil {
-			failed += e.path
+	l := Lister{Source: source, Recursive: true, Sums: true, List: source.ListEntry, Visit: func(e Listed) error {
+		if e.Err != nil {
+			failed += e.Path
 		} else if e.SHA256 != "" {
-			list += checksumLine(e.SHA256, e.path)
+			list += ChecksumLine(e.SHA256, e.Path)
 		}
 		return nil
 	}}
-	if err := l.run("top", "top"); err != nil || failed != "100%.txt" || strings.Count(list, "\n") != 5 {
+	if err := l.Run(t.Context(), "top", "top"); err != nil || failed != "100%.txt" || strings.Count(list, "\n") != 5 {
 		t.Fatalf("%v, failed: %q\n%s", err, failed, list)
 	}
 	if version, _ := exec.Command("sha256sum", "--version").Output(); !strings.Contains(string(version), "(GNU coreutils) 9") {

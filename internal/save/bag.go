@@ -1,4 +1,4 @@
-package cli
+package save
 
 import (
 	"bytes"
@@ -26,15 +26,15 @@ import (
 
 const (
 	bagDeclaration = "BagIt-Version: 1.0\nTag-File-Character-Encoding: UTF-8\n"
-	linksFile      = "symbolic-links.txt"
+	LinksFile      = "symbolic-links.txt" // the tag file that lists the symbolic links
 	itemsFile      = "pinfold-items.json" // with --all, the name of each CID
 )
 
 // bagEscapes encodes a path in a manifest.
 var bagEscapes = strings.NewReplacer("%", "%25", "\n", "%0A", "\r", "%0D")
 
-// saveFunc saves data in a directory.
-type saveFunc func(to string, o saveOptions) (saveResult, error)
+// Func saves data in a directory.
+type Func func(to string, o Options) (Result, error)
 
 // bag collects what a saver has put into its payload.
 type bag struct {
@@ -43,26 +43,26 @@ type bag struct {
 
 	mu    sync.Mutex
 	files map[string]bool // paths from dir, with slashes
-	links []string        // lines of linksFile
+	links []string        // lines of LinksFile
 }
 
-// saveBag writes a bag to a directory that is new, is empty, or has the beginning of the same bag.
-func saveBag(ctx context.Context, from, to string, o saveOptions, save saveFunc) (saveResult, error) {
+// Bag writes a bag to a directory that is new, is empty, or has the beginning of the same bag.
+func Bag(ctx context.Context, from, to string, o Options, fill Func) (Result, error) {
 	b, err := beginBag(from, to)
 	if err != nil {
-		return saveResult{}, err
+		return Result{}, err
 	}
-	o.bag, o.intoExisting = b, true
-	result, err := save(filepath.Join(b.dir, "data"), o)
-	result.path, result.links = to, len(b.links)
-	if err != nil || len(result.problems) > 0 {
+	o.bag, o.IntoExisting = b, true
+	result, err := fill(filepath.Join(b.dir, "data"), o)
+	result.Path, result.Links = to, len(b.links)
+	if err != nil || len(result.Problems) > 0 {
 		return result, err
 	}
 	return result, b.finish(ctx)
 }
 
 // record returns the name of the file that marks an unfinished bag.
-func (b *bag) record() string { return recordName + "-bag-" + pathTag(b.from) }
+func (b *bag) record() string { return RecordName + "-bag-" + pathTag(b.from) }
 
 func (b *bag) path(name string) string { return filepath.Join(b.dir, filepath.FromSlash(name)) }
 
@@ -83,7 +83,7 @@ func beginBag(from, to string) (b *bag, err error) {
 	if err := os.WriteFile(b.path(b.record()), []byte(from+"\n"), 0o644); err != nil {
 		return nil, err
 	}
-	if err := os.Rename(b.path(itemsFile), b.path("data/"+recordName)); err != nil && !errors.Is(err, fs.ErrNotExist) { // an earlier run has stopped in finish
+	if err := os.Rename(b.path(itemsFile), b.path("data/"+RecordName)); err != nil && !errors.Is(err, fs.ErrNotExist) { // an earlier run has stopped in finish
 		return nil, err
 	}
 	return b, os.MkdirAll(b.path("data"), 0o755)
@@ -143,12 +143,12 @@ func (b *bag) ownTags() (tags map[string][]byte, err error) {
 	tags = map[string][]byte{}
 	if len(b.links) > 0 {
 		slices.Sort(b.links)
-		tags[linksFile] = []byte(strings.Join(b.links, ""))
+		tags[LinksFile] = []byte(strings.Join(b.links, ""))
 	}
 	if b.from != "" {
 		return tags, nil
 	}
-	if err := os.Rename(b.path("data/"+recordName), b.path(itemsFile)); err != nil {
+	if err := os.Rename(b.path("data/"+RecordName), b.path(itemsFile)); err != nil {
 		return nil, err
 	}
 
