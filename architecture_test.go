@@ -111,12 +111,13 @@ func readTable(t *testing.T) map[string]row {
 		t.Fatal(err)
 	}
 
+	tables, _, _ := strings.Cut(string(page), "## Calls against the order") // its rows begin with packages, too
 	rows := map[string]row{}
-	for _, m := range internalRow.FindAllStringSubmatch(string(page), -1) {
+	for _, m := range internalRow.FindAllStringSubmatch(tables, -1) {
 		rows[m[1]] = row{}
 	}
 
-	for _, m := range packageRow.FindAllStringSubmatch(string(page), -1) {
+	for _, m := range packageRow.FindAllStringSubmatch(tables, -1) {
 		imports := strings.Split(strings.ReplaceAll(strings.TrimSpace(m[2]), "`", ""), ", ")
 		if imports[0] == "-" {
 			imports = nil
