@@ -47,6 +47,22 @@ func BenchmarkAccept(b *testing.B) {
 	}
 }
 
+// BenchmarkCopy measures how many pins per second arrive at the Kubos of all five peers.
+func BenchmarkCopy(b *testing.B) {
+	const pins = 3000
+	forEachProgram(b, fmt.Sprint("pins=", pins), func(b *testing.B, c *benchCluster) {
+		c.grow(b, benchPeers)
+		awaitIdle(b)
+
+		began := time.Now()
+		c.pin(b, 16, pins, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
+		for peer := range benchPeers {
+			c.awaitPinned(b, peer)
+		}
+		b.ReportMetric(pins/time.Since(began).Seconds(), "pins/s")
+	})
+}
+
 // BenchmarkWait measures `ipfs pin add` through the IPFS proxy, which answers when the pin
 // has its minimum number of copies.
 func BenchmarkWait(b *testing.B) {
@@ -71,7 +87,7 @@ func BenchmarkHandover(b *testing.B) {
 		c.grow(b, 1)
 		for range pins / part {
 			c.pin(b, 64, part, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
-			c.awaitPinned(b)
+			c.awaitPinned(b, c.peers-1)
 		}
 
 		for b.Loop() {
@@ -82,7 +98,7 @@ func BenchmarkHandover(b *testing.B) {
 			began := time.Now()
 			_, cpu := processorTime()
 			c.grow(b, c.peers+1)
-			c.awaitPinned(b)
+			c.awaitPinned(b, c.peers-1)
 			_, cpuNow := processorTime()
 			b.ReportMetric((cpuNow - cpu).Seconds(), fmt.Sprint("cpu-s/member-", c.peers))
 			b.ReportMetric(time.Since(began).Seconds(), fmt.Sprint("s/member-", c.peers))
@@ -274,10 +290,10 @@ func (c *benchCluster) post(url string) error {
 	return err
 }
 
-// awaitPinned waits until the Kubo of the newest peer has all pins.
-func (c *benchCluster) awaitPinned(b *testing.B) {
+// awaitPinned waits until the Kubo of a peer has all pins. The first peer has the number 0.
+func (c *benchCluster) awaitPinned(b *testing.B, peer int) {
 	kubotest.Eventually(b, time.Hour, "Kubo has all pins", func() error {
-		if n := c.pinned[c.peers-1].Load(); n < c.sent {
+		if n := c.pinned[peer].Load(); n < c.sent {
 			return fmt.Errorf("%d of %d", n, c.sent)
 		}
 		return nil

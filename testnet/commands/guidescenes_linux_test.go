@@ -20,6 +20,7 @@ var scenes = map[string]func(*reader){
 		r.let("pinfold add -r --raid", "pinfold --dir "+r.alice.home+"/six/p2 add -r --raid")
 		r.next()
 		stop()
+		r.bob.run("echo film," + r.bob.add("film.mkv") + " > tokens.csv")
 	},
 	"install":      func(*reader) {},
 	"keep-running": func(*reader) {},
