@@ -257,9 +257,10 @@ func (d *Daemon) newWeb(api *client.Client) *web.Server {
 	id := d.key.ID().String()
 	dir := sha256.Sum256([]byte(d.opts.Dir)) // the key changes when the user restores one, and the browser must stay logged in
 	return web.New(web.Config{
-		Key:       d.downloadKey,
-		KeyFile:   "pinfold-" + id[len(id)-8:] + ".key",
-		API:       api,
+		Key:      d.downloadKey,
+		KeyFile:  "pinfold-" + id[len(id)-8:] + ".key",
+		API:      api,
+		AddToken: apiDaemon{d: d}.AddToken, ClusterLogin: apiDaemon{d: d}.ClusterLogin,
 		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: hex.EncodeToString(dir[:4]), Log: d.log,
 		InContainer: d.cfg.LacksLocalIP(),
 	})

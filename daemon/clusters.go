@@ -95,7 +95,7 @@ func (a apiDaemon) DefaultCluster(_ context.Context, in api.ByCluster) error {
 	return a.d.opts.Dir.SetDefault(in.Cluster)
 }
 
-func (a apiDaemon) ClusterLogin(_ context.Context, in api.ByCluster) ([]string, error) {
+func (a apiDaemon) ClusterLogin(ctx context.Context, in api.ByCluster) ([]string, error) {
 	c, err := a.d.opts.Dir.Find(in.Cluster)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (a apiDaemon) ClusterLogin(_ context.Context, in api.ByCluster) ([]string, 
 	if r.Daemon == nil {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.Name).WithHint("%s", pinset.TodoOf(r.Err).Or("try again in a few seconds"))
 	}
-	return r.Daemon.web.LoginLinks(), nil
+	return r.Daemon.web.LoginLinks(ctx), nil
 }
 
 // safety returns the state in the cluster's overview.

@@ -225,7 +225,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	}
 
 	g.Gateway = d.gateway.URL()
-	if links := d.web.LoginLinks(); len(links) > 0 {
+	if links := d.web.LoginLinks(ctx); len(links) > 0 {
 		g.Web = links[0]
 	}
 

@@ -92,11 +92,11 @@ func (h adminHandlers) setConfig(ctx context.Context, in api.Body[map[string]str
 	return api.SettingsChanged{Warnings: warnings}, err
 }
 
-func (h adminHandlers) loginLinks(context.Context) ([]string, error) {
+func (h adminHandlers) loginLinks(ctx context.Context) ([]string, error) {
 	if h.web == nil {
 		return nil, pinset.NotFound("this peer has no web page")
 	}
-	return h.web.LoginLinks(), nil
+	return h.web.LoginLinks(ctx), nil
 }
 
 func (h adminHandlers) tokens(ctx context.Context) ([]api.Token, error) {

@@ -87,5 +87,5 @@ type Web interface {
 	http.Handler
 	StripPrefix(*http.Request) *http.Request // removes the secret prefix that the paths of a session have
 	Session(*http.Request) (token string)    // returns "" if the browser is not logged in
-	LoginLinks() []string
+	LoginLinks(context.Context) []string     // the rights of a link depend on api.CallerOf
 }

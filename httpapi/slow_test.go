@@ -152,7 +152,7 @@ type webPage func(http.ResponseWriter, *http.Request)
 func (p webPage) ServeHTTP(w http.ResponseWriter, r *http.Request) { p(w, r) }
 func (webPage) Session(*http.Request) string                       { return "" }
 func (webPage) StripPrefix(r *http.Request) *http.Request          { return r }
-func (webPage) LoginLinks() []string                               { return nil }
+func (webPage) LoginLinks(context.Context) []string                { return nil }
 
 // TestClientStopsReading checks that the server stops a list if the client stops reading it.
 func TestClientStopsReading(t *testing.T) {

@@ -69,7 +69,7 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 			'/web/members?do=role&member=PEER', '/web/plan', '/web/computer'].flatMap((path) => {
 		const r = new XMLHttpRequest(); r.open('GET', prefix + path, false); r.send()
 		if (r.status !== 200) return [path + ' fails']
-		return [...new DOMParser().parseFromString(r.responseText, 'text/html').querySelectorAll('form[method=post], a[href*="do="], a[href*="invite"], a[href$="/web/add"]')]
+		return [...new DOMParser().parseFromString(r.responseText, 'text/html').querySelectorAll('form[method=post], a[href*="do="], a[href*="invite"], a[href$="/web/add"], a[href$="/web/follow"]')]
 			.map((e) => (e.getAttribute('action') ?? e.getAttribute('href')).slice(prefix.length))
 	}).filter((to) => !/^.web.(computer|logout)|do=rename|reach$/.test(to)).join(' ')`
 

@@ -115,7 +115,7 @@ func open(t *testing.T, a *archive, path string, s size) *tab {
 		_, err := cdp.Call(ctx, t, network.ClearBrowserCookies, cdp.Empty{})
 		return err
 	}))
-	b.login(page.LoginLinks()[0])
+	b.login(page.LoginLinks(throughSocket(t))[0])
 	b.do(chromedp.Navigate(b.address + path))
 	return b
 }
@@ -268,6 +268,14 @@ func (b *tab) press(text string) {
 	b.focus(fmt.Sprintf(`[...document.querySelectorAll('a, button, summary, input')].findLast(e => e.checkVisibility() && !e.disabled &&
 		(e.innerText.trim() || e.getAttribute('aria-label'))?.replace(/\s+/g, ' ') === %s)`, wanted))
 	b.do(chromedp.KeyEvent(eval[string](b, `document.activeElement.type === 'checkbox' ? ' ' : '\r'`)))
+}
+
+// unfold opens the group with the given ID.
+func (b *tab) unfold(id string) {
+	b.t.Helper()
+	b.focus(fmt.Sprintf("document.querySelector('#%s > summary')", id))
+	b.do(chromedp.KeyEvent(kb.Enter))
+	b.await(fmt.Sprintf("document.getElementById(%q).open", id))
 }
 
 // enter replaces the text in an input field.

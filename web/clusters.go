@@ -36,7 +36,8 @@ func (s *Server) clusterPage(r *http.Request, v *view) (_ string, err error) {
 // there. It answers a link and not a form, because forms may only lead to this server. Other
 // websites cannot use that link, because they do not know the session's prefix.
 func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
-	links, err := client.Call(r.Context(), s.API, api.ClusterLogin, api.ByCluster{Cluster: r.URL.Query().Get("cluster")})
+	ctx := api.WithCaller(r.Context(), api.Caller{Local: s.mayReadFolders(r)}) // the new login may do no more than this one
+	links, err := s.ClusterLogin(ctx, api.ByCluster{Cluster: r.URL.Query().Get("cluster")})
 	if err != nil {
 		s.fail(w, r, err)
 		return

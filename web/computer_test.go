@@ -80,6 +80,10 @@ func TestComputer(t *testing.T) {
 	b := open(t, a, "/web/computer", desktop)
 	b.sees("GB of 1.43 TB")
 	b.sees("900 GB in use")
+	for _, group := range []string{"everyday", "membership", "network", "programs"} {
+		b.unfold(group)
+	}
+	b.sees("for an auditor")
 	b.sees("/dns4/home.example.org/tcp/4012/p2p/")
 	b.sees("Street festival 2026")
 	b.sees("yuki 雪 added 22 items")
@@ -124,6 +128,7 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	b.press("Pause fetching")
 	b.press("For 1 hour")
 	b.sees("Online, but fetches nothing until")
+	b.unfold("network")
 	b.sees("Nothing is fetched until")
 	b.press("Overview")
 	b.sees("of 1.04 TB Paused until")
@@ -138,6 +143,7 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	b.picture("this-computer-open-phone")
 	b.do(chromedp.KeyEvent(kb.Escape))
 	b.await("location.search === '' && !document.querySelector('dialog[open]')")
+	b.unfold("everyday")
 	b.press("Switch access off")
 	b.sees("Access for phones in your network is off")
 }
@@ -149,9 +155,11 @@ func TestChangeOtherSettingsOfComputer(t *testing.T) {
 	b.do(chromedp.KeyEvent(kb.End + kb.Enter)) // lends as much as possible
 	b.await("document.querySelector('input[name=give]').value === '1430'")
 	b.sees("Saved")
+	b.unfold("network")
 	b.enter("input[name='traffic.day']", "5 GB")
 	b.press("Save")
 	b.await("document.querySelector('input[name=\"traffic.day\"]').form.dataset.dirty === undefined")
+	b.unfold("membership")
 	b.enter("input[name=household]", "attic")
 	b.press("Save")
 	b.await("document.querySelector('input[name=household]').form.dataset.dirty === undefined")

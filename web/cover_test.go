@@ -33,7 +33,7 @@ func getter(t *testing.T, a *archive) func(path string) (http.Header, string) {
 		return resp, string(body)
 	}
 
-	first, _ := get(page.LoginLinks()[0])
+	first, _ := get(page.LoginLinks(throughSocket(t))[0])
 	return func(path string) (http.Header, string) {
 		t.Helper()
 		resp, body := get(strings.TrimSuffix(first.Request.URL.String(), "/") + path)

@@ -8,6 +8,7 @@ import (
 func TestCreatePasswordForFileManager(t *testing.T) {
 	a := harbourStreet()
 	b := open(t, a, "/web/computer", desktop)
+	b.unfold("programs")
 	b.enter("input[name=device]", "laptop")
 	b.press("Create a password")
 	b.sees("dav://HOST:PORT/dav/")

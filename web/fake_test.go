@@ -412,6 +412,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var ask follow.SourceRequest
 		_ = json.NewDecoder(r.Body).Decode(&ask)
 		a.sources = append(a.sources, follow.Source{Name: ask.Name, Kind: "name", Source: ask.Source, State: follow.StateSafe})
+		if !strings.HasPrefix(ask.Source, "/ipns/") {
+			added := &a.sources[len(a.sources)-1]
+			added.Kind, added.Source, added.Path, added.Peer = follow.KindFolder, "folder at study-pc", ask.Source, a.members[0].ID
+		}
 		lines = append(lines, a.sources[len(a.sources)-1])
 	case "POST /sources/docs":
 		lines = append(lines, a.sources[len(a.sources)-1])
@@ -686,13 +690,31 @@ func (a *archive) follow(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// throughSocket returns the context of a request of `pinfold web`.
+func throughSocket(t *testing.T) context.Context {
+	return api.WithCaller(t.Context(), api.Caller{Local: true})
+}
+
+// addToken makes the token of a session.
+func (a *archive) addToken(_ context.Context, t api.Token, _ string) (string, api.Token, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t.ID, t.Created = fmt.Sprint("id", len(a.tokens)), time.Now()
+	a.tokens = append(a.tokens, api.MadeToken{Token: t, Text: "secret-" + t.ID})
+	return "secret-" + t.ID, t, nil
+}
+
 // authorise accepts the tokens of all sessions.
 func (a *archive) authorise(_ context.Context, token string) (httpserver.Grant, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range a.tokens {
 		if t.Text == token {
-			return httpserver.Grant{Scopes: []pinset.Scope{pinset.ScopeAdmin}}, nil
+			var grant httpserver.Grant
+			for _, scope := range t.Scopes {
+				grant.Scopes = append(grant.Scopes, pinset.Scope(scope))
+			}
+			return grant, nil
 		}
 	}
 	return httpserver.Grant{}, pinset.Errorf(pinset.KindUnauthorised, "unknown token")
@@ -718,7 +740,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		return strings.Fields(site().URL + " " + a.lan)
 	}
 
-	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, Addrs: addrs, Clusters: a.clusterNames,
+	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: addrs, Clusters: a.clusterNames,
 		Key: func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)

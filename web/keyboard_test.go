@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"testing"
 
@@ -27,9 +28,10 @@ func TestKeyboard(t *testing.T) {
 	})
 	for _, s := range []size{desktop, phone} {
 		b.resize(s)
-		for _, path := range []string{"/", "/web/items", "/web/items/" + a.items[0].Pin.CID.String() + "?file=2019", "/web/add", "/web/members", "/web/computer", "/web/plan", "/web/sources", "/web/rules", "/web/welcome"} {
+		for _, path := range []string{"/", "/web/items", "/web/items/" + a.items[0].Pin.CID.String() + "?file=2019", "/web/add", "/web/follow?folder=" + url.QueryEscape(t.TempDir()), "/web/members", "/web/computer", "/web/plan", "/web/sources", "/web/rules", "/web/welcome"} {
 			b.do(chromedp.Navigate(b.address + path))
 			controls := eval[int](b, `(() => { // a page that updates itself may replace its elements, so remember what they are
+				document.querySelectorAll('details.group').forEach(group => group.open = true)
 				const describe = e => [e.tagName, e.getAttribute('aria-label') ?? e.innerText.trim(), e.getAttribute('href'), e.name, e.type].join(' ')
 				left = new Set([...document.querySelectorAll('a[href], button, input, select, summary, textarea')]
 					.filter(e => e.checkVisibility({ visibilityProperty: true }) && !e.disabled && e.type !== 'hidden' && e.tabIndex >= 0).map(describe))

@@ -41,7 +41,7 @@ func answerLists(w http.ResponseWriter, r *http.Request) bool {
 func TestListPage(t *testing.T) {
 	a := harbourStreet()
 	v, page := newVisitor(t, a)
-	v.login(page.LoginLinks()[0])
+	v.login(page.LoginLinks(throughSocket(t))[0])
 	expect := func(path string, texts ...string) {
 		t.Helper()
 		_, body, _ := v.visit("GET", path, typed...)

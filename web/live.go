@@ -52,7 +52,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-changed:
 		case <-time.After(aliveInterval):
-			if time.Since(updated) < maxPageAge {
+			if time.Since(updated) < maxPageAge && !s.firstPasses.endedAfter(updated) {
 				event = "alive"
 			}
 		case <-ctx.Done():

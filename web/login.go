@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"crypto/rand"
 	"net/http"
 	"slices"
@@ -21,6 +22,10 @@ const (
 	sessionNote = "web page" // a browser that logs in gets an API token, whose note begins with this text
 )
 
+// scopeFolders marks the token of a login that may list and follow the folders of this computer. The
+// REST API does not know this scope, so it neither makes such a token nor allows it anything more.
+const scopeFolders pinset.Scope = "folders"
+
 // logins contains the links with which a browser can log in. Each link works only once.
 type logins struct {
 	mu     sync.Mutex
@@ -29,16 +34,18 @@ type logins struct {
 }
 
 type loginLink struct {
-	code    string
-	expires time.Time
+	code       string
+	expires    time.Time
+	fromSocket bool // whether the user who runs the peer has asked for it, through the unix socket
 }
 
 // LoginLinks returns a new link for each address of this peer. Each link
-// lets one browser log in.
-func (s *Server) LoginLinks() []string {
+// lets one browser log in. That browser may read the folders of this computer only if
+// api.CallerOf(ctx) is local.
+func (s *Server) LoginLinks(ctx context.Context) []string {
 	var out []string
 	for _, addr := range s.Addrs() {
-		out = append(out, addr+"/web/login?code="+s.logins.create())
+		out = append(out, addr+"/web/login?code="+s.logins.create(api.CallerOf(ctx).Local))
 	}
 	return out
 }
@@ -50,7 +57,7 @@ func (l *logins) shared() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !slices.ContainsFunc(l.links, func(k loginLink) bool { return k.code == l.onPage && time.Until(k.expires) > qrTime/2 }) {
-		l.onPage = l.add(qrTime)
+		l.onPage = l.add(loginLink{expires: time.Now().Add(qrTime)})
 	}
 	return l.onPage
 }
@@ -62,30 +69,31 @@ func (l *logins) forget() {
 	l.links = nil
 }
 
-func (l *logins) create() string {
+func (l *logins) create(fromSocket bool) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.add(linkTime)
+	return l.add(loginLink{expires: time.Now().Add(linkTime), fromSocket: fromSocket})
 }
 
 // add stores a new login link and returns its secret code. l.mu must be held.
-func (l *logins) add(valid time.Duration) string {
-	code := rand.Text()
-	l.links = append(l.links[max(0, len(l.links)-maxLinks+1):], loginLink{code, time.Now().Add(valid)})
-	return code
+func (l *logins) add(link loginLink) string {
+	link.code = rand.Text()
+	l.links = append(l.links[max(0, len(l.links)-maxLinks+1):], link)
+	return link.code
 }
 
-// use reports whether a login link with the given code is valid. It also removes the
+// use returns the login link with the given code, if it is valid. It also removes the
 // link, so that nobody can use it again.
-func (l *logins) use(code string) bool {
+func (l *logins) use(code string) (link loginLink, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.links, func(k loginLink) bool { return k.code == code && time.Now().Before(k.expires) })
 	if i < 0 {
-		return false
+		return loginLink{}, false
 	}
+	link = l.links[i]
 	l.links = slices.Delete(l.links, i, i+1)
-	return true
+	return link, true
 }
 
 func (s *Server) cookieName() string { return "pinfold-" + s.ID }
@@ -111,7 +119,8 @@ func (s *Server) cookie(r *http.Request) (id, token string) {
 // login answers a browser that has opened a login link. It creates an API token for the
 // browser and stores it in a cookie.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
-	if !s.logins.use(r.URL.Query().Get("code")) {
+	link, ok := s.logins.use(r.URL.Query().Get("code"))
+	if !ok {
 		if s.loggedIn(r) {
 			redirect(w, r, "/")
 			return
@@ -130,15 +139,25 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 
 	token := api.Token{Note: sessionNote + " in " + browser, Scopes: []string{string(pinset.ScopeAdmin)},
 		Expires: time.Now().Add(sessionTime).UTC().Truncate(time.Second)}
-	made, err := s.API.AddToken(r.Context(), token, "")
+	if link.fromSocket && !isRemote(r) {
+		token.Scopes = append(token.Scopes, string(scopeFolders))
+	}
+	text, made, err := s.AddToken(r.Context(), token, "")
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 
-	prefix := httpserver.PublicURLOf(r).Path + prefixFor(made.Text)
-	s.setCookie(w, r, prefix, made.ID+"."+made.Text, int(sessionTime/time.Second))
+	prefix := httpserver.PublicURLOf(r).Path + prefixFor(text)
+	s.setCookie(w, r, prefix, made.ID+"."+text, int(sessionTime/time.Second))
 	http.Redirect(w, r, prefix+"/", http.StatusSeeOther)
+}
+
+// mayReadFolders reports whether a browser may list and follow the folders of this computer. Its login
+// link must have come through the unix socket, and it must run on this computer.
+func (s *Server) mayReadFolders(r *http.Request) bool {
+	grant, err := s.Authorise(r.Context(), s.Session(r))
+	return err == nil && slices.Contains(grant.Scopes, scopeFolders) && !isRemote(r) // grant.Has is true for every admin
 }
 
 func (s *Server) setCookie(w http.ResponseWriter, r *http.Request, prefix, value string, maxAge int) {

@@ -75,7 +75,7 @@ func newVisitor(t *testing.T, a *archive) (*visitor, *web.Server) {
 	rest := httptest.NewServer(a)
 	t.Cleanup(rest.Close)
 	var address string
-	page := web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, Addrs: func() []string { return []string{address} }, ID: "test", Log: slog.New(slog.DiscardHandler)})
+	page := web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: func() []string { return []string{address} }, ID: "test", Log: slog.New(slog.DiscardHandler)})
 	server, err := httpapi.New(httpapi.Config{Listen: []string{"127.0.0.1:0"}}, httpapi.Deps{Authorise: a.authorise, Web: page})
 	if err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 		t.Errorf("without a session: %d %v\n%s", code, h, body)
 	}
 
-	link := page.LoginLinks()[0]
+	link := page.LoginLinks(throughSocket(t))[0]
 	if code := v.login(link); code != 303 {
 		t.Fatalf("login: %d", code)
 	}
@@ -118,7 +118,7 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 // Another website can link to the page, but it can neither read nor change anything.
 func TestOtherWebsites(t *testing.T) {
 	v, page := newVisitor(t, harbourStreet())
-	v.login(page.LoginLinks()[0])
+	v.login(page.LoginLinks(throughSocket(t))[0])
 	foreign := []string{"Origin: https://evil.example", "Referer: https://evil.example/", "Sec-Fetch-Site: cross-site"}
 	for _, row := range []struct {
 		name, method, path string
@@ -155,7 +155,7 @@ func TestHiddenPageDoesNotListen(t *testing.T) {
 func TestOtherPortsGetNoCookie(t *testing.T) {
 	a := harbourStreet()
 	b := open(t, a, "/", desktop)
-	b.do(chromedp.Navigate(a.server.LoginLinks()[0]))
+	b.do(chromedp.Navigate(a.server.LoginLinks(throughSocket(t))[0]))
 	b.sees("All 12 items are safe")
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if got := r.Header.Get("Cookie") + r.Referer(); strings.Contains(got, "pinfold") || strings.Contains(got, "session") {
@@ -176,7 +176,7 @@ func TestOtherPortsGetNoCookie(t *testing.T) {
 
 func TestCookieWorksOnlyUnderItsPrefix(t *testing.T) {
 	v, page := newVisitor(t, harbourStreet())
-	v.login(page.LoginLinks()[0])
+	v.login(page.LoginLinks(throughSocket(t))[0])
 	for _, v.prefix = range []string{"", "/session/" + strings.Repeat("0", 32)} {
 		for _, path := range []string{"/", "/web/items", "/tokens"} {
 			if code, _, _ := v.visit("GET", path, typed...); code != 401 {

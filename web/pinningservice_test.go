@@ -5,6 +5,7 @@ import "testing"
 func TestCreateTokenForPinningService(t *testing.T) {
 	a := harbourStreet()
 	b := open(t, a, "/web/computer", desktop)
+	b.unfold("programs")
 	b.enter("input[name=app]", "laptop")
 	b.enter("input[name=quota]", "10")
 	b.press("Create a token")

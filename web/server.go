@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path"
+	"strings"
 	"sync/atomic"
 
 	"github.com/pinfold/pinfold/cluster"
@@ -32,6 +34,11 @@ type Config struct {
 
 	InContainer bool // whether pinfold runs in a container, and does not know the address of the computer
 
+	// AddToken and ClusterLogin are like the endpoints with these names, but bypass the REST API. That
+	// refuses scopeFolders, and would count every request of the page as one through the socket.
+	AddToken     func(ctx context.Context, t api.Token, secret string) (text string, made api.Token, err error)
+	ClusterLogin func(ctx context.Context, in api.ByCluster) ([]string, error)
+
 	// Clusters returns the names of this computer's clusters, and how commands for this one begin.
 	// Every page calls it, so it must be fast. It may be nil.
 	Clusters func() (all []api.Cluster, program string)
@@ -42,6 +49,7 @@ type Server struct {
 	Config
 	routes       http.ServeMux
 	logins       logins
+	firstPasses  firstPasses
 	tree         resultCache[[]pinset.TreeCluster]
 	invite       atomic.Pointer[pinset.Invite] // the latest one that the user has created
 	claimInvite  atomic.Pointer[pinset.Invite] // the one from the latest claim of the steward's role
@@ -101,6 +109,9 @@ func New(c Config) *Server {
 	s.page("GET /web/sources", s.sources)
 	s.action("POST /web/sources", s.sources, s.followName)
 	s.action("POST /web/sources/change", s.sources, s.changeSource)
+	s.page("GET "+followPath, s.followPage)
+	s.action("POST "+followPath, s.followPage, s.followFolder)
+	s.action("POST "+followPath+"/cancel", s.sources, s.cancelFirstPass)
 	s.page("GET /web/lists", s.listPage)
 	s.action("POST /web/lists", s.listPage, s.changeLists)
 	s.routes.HandleFunc("GET /web/lists/report", s.private(s.listReport))
@@ -155,11 +166,16 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.routes.ServeHTTP(w, r)
 }
 
-// private refuses browsers that are not logged in.
+// private refuses browsers that are not logged in. It also guards the folders of this computer.
 func (s *Server) private(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !s.loggedIn(r) {
 			s.render(w, r, http.StatusUnauthorized, "login", &view{Title: "Log in"})
+			return
+		}
+		if strings.Contains(r.Pattern, followPath) && !s.mayReadFolders(r) {
+			s.fail(w, r, pinset.Forbidden("this login may not read the folders of the computer").
+				WithHint("use a browser on the computer where pinfold runs, and log in with: %s", pinset.DoWeb))
 			return
 		}
 		next(w, r)

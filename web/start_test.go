@@ -99,7 +99,7 @@ func TestFirstStartRestoresASavedKey(t *testing.T) {
 	}
 
 	b := open(t, a, "/", desktop)
-	b.pick("do", 3)
+	b.pick("do", 2)
 	b.do(chromedp.SetUploadFiles("[name=key]", []string{file}))
 	b.enter("[data-for=restore] [name=invite]", "the invite")
 	b.views("first-start-restore")
@@ -129,10 +129,13 @@ func TestFirstStart(t *testing.T) {
 	b.expectError("422")
 	b.views("first-start-join")
 
-	b.pick("do", 3) // past the volunteer and the saved key, and back to the first
+	b.pick("do", 2) // past the saved key, and back to the first
 	b.enter("[name=name]", "Family photos")
+	b.unfold("more")
+	b.sees("This is permanent, and there is no sharing")
+	b.sees("Help a public archive")
 	b.pick("readers", 1)
-	b.enter("[name=member]", "Alice")
+	b.enter("#more [name=member]", "Alice")
 	b.press("Start the archive")
 	b.sees("You are in Family photos")
 	a.expectCreated(t, api.NewCluster{Name: "Family photos", Isolated: true, Settings: map[string]string{"name": "Alice", "give": "265GB"}})
@@ -205,6 +208,7 @@ func TestAdviceAndLeaving(t *testing.T) {
 	b.sees("Free some disk space, or lend less: Change what you lend.")
 	b.sees("pinfold tries <b>again</b>. Check all blocks: pinfold --cluster harbour verify (in a terminal).")
 	b.picture("advice")
+	eval[string](b, "location.hash = 'leave'") // as the links in advice do
 	b.press("Leave the archive")
 	b.views("leave")
 	b.press("Leave now")

@@ -40,6 +40,9 @@ type view struct {
 	Now       time.Time
 	Data      any
 
+	MayReadFolders bool        // whether this browser may list and follow the folders of this computer
+	FirstPasses    []firstPass // empty if it may not
+
 	Clusters     []api.Cluster // all clusters of this computer
 	Program      string        // beginning of commands for this cluster, such as "pinfold --cluster family"
 	LentToOthers uint64        // bytes that this computer lends to its other clusters
@@ -155,6 +158,10 @@ func returnPath(r *http.Request) string {
 
 func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f pageFunc, failed error) {
 	v := &view{Remote: isRemote(r), Notice: s.takeNotice(w, r), Form: r.PostForm}
+	if v.MayReadFolders = s.mayReadFolders(r); v.MayReadFolders {
+		v.FirstPasses = s.firstPasses.list()
+	}
+
 	err := s.load(r, v)
 	if failed != nil {
 		v.Problem = v.problem(r.PostForm.Get("form"), failed)

@@ -177,6 +177,15 @@ document.addEventListener('keydown', (event) => {
 	if (menu) menu.open = false, menu.firstElementChild.focus()
 })
 
+// A link can lead to a section in a closed group. Not all browsers open the group by themselves.
+function showTarget() {
+	const target = document.querySelector('details:not([open]) :target')
+	target?.closest('details').setAttribute('open', '')
+	target?.scrollIntoView()
+}
+addEventListener('hashchange', showTarget)
+addEventListener('load', showTarget)
+
 addEventListener('popstate', () => load(location.href))
 
 // The server reports every change, and sends a sign of life every few seconds. Hidden pages do

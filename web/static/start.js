@@ -13,6 +13,7 @@
 	}
 	form.addEventListener('change', showChoice)
 	showChoice()
+	form.addEventListener('invalid', ({ target }) => target.closest('details')?.setAttribute('open', ''), true) // a browser cannot point at a hidden field
 
 	// send returns the text of an error, or nothing once the peer runs in its new cluster.
 	const send = async () => {
