@@ -102,13 +102,13 @@ func add(c *cli.Context) error {
 		return err
 	}
 
-	var archives addedArchives
-	if err := printAdded(c, api.Filter(uploadAll(c, running, uploads), archives.note), ins.total(), options); err != nil {
+	var splitPins addedSplitPins
+	if err := printAdded(c, api.Filter(uploadAll(c, running, uploads), splitPins.note), ins.total(), options); err != nil {
 		return err
 	}
 
 	err = ins.printSummary(c)
-	archives.print(c, running)
+	splitPins.print(c, running)
 	return err
 }
 

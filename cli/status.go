@@ -187,8 +187,8 @@ func findsEnoughCopies(o overview.Overview) bool {
 
 // hasNoCopyOnline reports whether a pin has copies, but only on members that do not answer.
 func hasNoCopyOnline(s pinset.Summary) bool {
-	if s.Archive != nil {
-		return s.Copies > 0 && s.Archive.Online == 0 && len(s.Archive.Whole) == 0
+	if s.Split != nil {
+		return s.Copies > 0 && s.Split.Online == 0 && len(s.Split.Whole) == 0
 	}
 	isOnline := func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned && !h.Offline }
 	return s.Copies > 0 && !slices.ContainsFunc(s.Holdings, isOnline)
@@ -365,8 +365,8 @@ func difference(s pinset.AgreeingGroup, names func(peer.ID) string, now time.Tim
 }
 
 func writeSummary(out io.Writer, s pinset.Summary, local bool) {
-	if s.Archive != nil {
-		writeArchive(out, s, local)
+	if s.Split != nil {
+		writeSplit(out, s, local)
 		return
 	}
 
@@ -501,8 +501,8 @@ func isUnknown(s pinset.Summary) bool {
 }
 
 func copyProgress(s pinset.Summary) string {
-	if a := s.Archive; a != nil {
-		return a.Layout(s.ArchiveSize()) + "; " + a.Coverage()
+	if a := s.Split; a != nil {
+		return a.Layout(s.SplitSize()) + "; " + a.Coverage()
 	}
 	out := fmt.Sprintf("%d of %d copies", s.Copies, s.Copies+s.Short)
 	if s.Remnant != nil {

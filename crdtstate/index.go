@@ -84,7 +84,7 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 	if pinset.AddressPins.Includes(p) {
 		terms = append(terms, addressTerm(p.Address))
 	}
-	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.ArchivePins, pinset.RemnantPins, pinset.AddressPins} {
+	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.SplitPins, pinset.RemnantPins, pinset.AddressPins} {
 		if kind.Includes(p) {
 			terms = append(terms, kindTerm(kind))
 		}

@@ -20,7 +20,7 @@ import (
 // checkIndex compares queries for the names, owners and kinds of some pins with a scan.
 func checkIndex(t testing.TB, s *crdtstate.State) {
 	t.Helper()
-	queries := []pinset.PinQuery{{Kind: pinset.ExpiringPins}, {Kind: pinset.ArchivePins}}
+	queries := []pinset.PinQuery{{Kind: pinset.ExpiringPins}, {Kind: pinset.SplitPins}}
 	for p := range s.Pins(t.Context(), "") {
 		if len(queries) > 8 {
 			break
@@ -70,7 +70,7 @@ func TestQueriesDoNotReadAllPins(t *testing.T) {
 	expiring.Name, expiring.ExpireAt = "report", time.Unix(1<<32, 0)
 	c.Commit(s, crdtstatetest.PinOp(part), crdtstatetest.PinOp(expiring), crdtstate.SizeOp(part.CID, 1<<20))
 	for _, q := range []pinset.PinQuery{
-		{Name: "report"}, {Name: "report", Order: pinset.ByDate}, {Owner: part.Owner, Owned: true}, {Kind: pinset.ExpiringPins}, {Kind: pinset.ArchivePins},
+		{Name: "report"}, {Name: "report", Order: pinset.ByDate}, {Owner: part.Owner, Owned: true}, {Kind: pinset.ExpiringPins}, {Kind: pinset.SplitPins},
 	} {
 		if got := listed(t, s, q); len(got) != 1 {
 			t.Errorf("%+v: %q, want one pin", q, got)
@@ -80,7 +80,7 @@ func TestQueriesDoNotReadAllPins(t *testing.T) {
 		}
 	}
 
-	for p, err := range s.QueryPins(t.Context(), pinset.PinQuery{Kind: pinset.ArchivePins, Sized: true}) {
+	for p, err := range s.QueryPins(t.Context(), pinset.PinQuery{Kind: pinset.SplitPins, Sized: true}) {
 		if err != nil || p.Size != 1<<20 {
 			t.Errorf("size %d, error %v; want the published size", p.Size, err)
 		}

@@ -141,7 +141,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	}
 
 	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Recover: d.recoverPaths, Block: d.fetcher.Blocks().Get})
-	d.fetcher.SetArchives(d.status)
+	d.fetcher.SetSplitPins(d.status)
 	d.reporter.Store(d.status)
 	d.remnants = remnants.New(ms, remnants.Config{
 		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Copies: d.status.ReportedCopies, Block: d.fetcher.Blocks().Get,
@@ -250,16 +250,16 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
 		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, d.node.Fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
-		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
-		ConfirmArchive: func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmArchive(ctx, p) },
-		Restored:       d.repair.CheckSoon,
-		Suspect:        d.repair.CheckSoon,
-		Keep:           d.keep(),
-		Stale:          stale,
-		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
-		Readable:       d.repair.Readable,
-		DiskError:      d.repair.DiskError,
-		SweepInterval:  time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
+		TrashPeriod:   func() time.Duration { return d.state.Authority().Policy().Trash },
+		ConfirmSplit:  func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmSplit(ctx, p) },
+		Restored:      d.repair.CheckSoon,
+		Suspect:       d.repair.CheckSoon,
+		Keep:          d.keep(),
+		Stale:         stale,
+		AwaitsParts:   func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
+		Readable:      d.repair.Readable,
+		DiskError:     d.repair.DiskError,
+		SweepInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
 		UnneededParts: func(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
 			return d.status.UnneededParts(ctx)
 		},
@@ -313,7 +313,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
 
-	auditor := audit.New(ms, audit.Config{Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks(), Archives: d.status, OwnNode: d.fetcher.OwnNode, Condition: d.repair.Condition})
+	auditor := audit.New(ms, audit.Config{Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks(), SplitPins: d.status, OwnNode: d.fetcher.OwnNode, Condition: d.repair.Condition})
 	d.links = link.New(ms, link.Config{
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
 	})

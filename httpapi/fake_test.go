@@ -809,7 +809,7 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 // routes returns the declared endpoints of all packages, which the fake answers.
 func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
-		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeArchives{}),
+		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeSplitPins{}),
 		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}), remnants.Routes(fakeRemnants{}),
 		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
 		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
@@ -843,13 +843,13 @@ func (fakeRemnants) Missing(context.Context, cid.Cid) iter.Seq2[remnants.Missing
 	return func(yield func(remnants.MissingFile, error) bool) { yield(remnants.MissingFile{Path: "a"}, nil) }
 }
 
-type fakeArchives struct{}
+type fakeSplitPins struct{}
 
-func (fakeArchives) Parts(context.Context, cid.Cid) iter.Seq2[split.Part, error] {
+func (fakeSplitPins) Parts(context.Context, cid.Cid) iter.Seq2[split.Part, error] {
 	return func(yield func(split.Part, error) bool) { yield(split.Part{Holders: []string{"ann"}}, nil) }
 }
 
-func (fakeArchives) FilesAtRisk(context.Context, cid.Cid) iter.Seq2[split.FileAtRisk, error] {
+func (fakeSplitPins) FilesAtRisk(context.Context, cid.Cid) iter.Seq2[split.FileAtRisk, error] {
 	return func(yield func(split.FileAtRisk, error) bool) { yield(split.FileAtRisk{Path: "a", Copies: 1}, nil) }
 }
 

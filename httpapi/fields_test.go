@@ -27,8 +27,8 @@ func fill(t *testing.T, v reflect.Value) {
 	case pinset.Raid:
 		v.SetUint(4<<8 | 2)
 		return
-	case *pinset.Archive: // Thin and Each are not sent
-		a := &pinset.Archive{Raid: 4<<8 | 2, Parts: 1, Complete: true, Bytes: 1, ByCopies: []uint64{1}, Unreachable: 1, Copies: 1, Short: 1, Online: 1}
+	case *pinset.SplitStatus: // Thin and Each are not sent
+		a := &pinset.SplitStatus{Raid: 4<<8 | 2, Parts: 1, Complete: true, Bytes: 1, ByCopies: []uint64{1}, Unreachable: 1, Copies: 1, Short: 1, Online: 1}
 		fill(t, reflect.ValueOf(&a.Members).Elem())
 		fill(t, reflect.ValueOf(&a.Whole).Elem())
 		v.Set(reflect.ValueOf(a))

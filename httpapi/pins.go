@@ -317,8 +317,8 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 		}
 
 		state = fmt.Sprintf("pinned at %d of %d members", st.Copies, want)
-		if a := st.Archive; a != nil {
-			state = fmt.Sprintf("partly stored (%s; %s)", a.Layout(st.ArchiveSize()), a.Coverage())
+		if a := st.Split; a != nil {
+			state = fmt.Sprintf("partly stored (%s; %s)", a.Layout(st.SplitSize()), a.Coverage())
 		}
 	}
 	return state, ctx.Err()

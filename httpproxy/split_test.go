@@ -135,7 +135,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 	}
 
 	a.must("pin", "rm", "--all-versions", "films")
-	kubotest.Eventually(t, patience, "a new archive that its adder has removed is fresh trash", func() error {
+	kubotest.Eventually(t, patience, "a new split pin that its adder has removed is fresh trash", func() error {
 		if out := b.must("trash"); !strings.Contains(out, "films") || !strings.Contains(out, "fresh") {
 			return errors.New(out)
 		}

@@ -36,8 +36,8 @@ func (w waitLevel) isReached(s pinset.Summary) bool {
 	case waitMin:
 		return s.Stored()
 	}
-	if a := s.Archive; a != nil && w == waitAll {
-		return s.Stored() && !slices.ContainsFunc(a.Members, func(m pinset.ArchiveShare) bool { return m.Missing > 0 })
+	if a := s.Split; a != nil && w == waitAll {
+		return s.Stored() && !slices.ContainsFunc(a.Members, func(m pinset.SplitShare) bool { return m.Missing > 0 })
 	}
 	return s.Copies >= w.copies(s)
 }
@@ -47,7 +47,7 @@ func (w waitLevel) copies(s pinset.Summary) int {
 	switch {
 	case w == waitOne:
 		return 1
-	case w == waitAll && s.Archive == nil || s.Want.Min < 0:
+	case w == waitAll && s.Split == nil || s.Want.Min < 0:
 		return max(1, holders)
 	}
 	return max(1, min(s.Want.Min, holders))
@@ -155,7 +155,7 @@ func fetched(s pinset.Summary) (sum pinset.Progress) {
 		sum.Blocks += h.Progress.Blocks
 		sum.Bytes += h.Progress.Bytes
 	}
-	if a := s.Archive; a != nil && sum.Bytes > 0 { // members do not report the blocks of parts
+	if a := s.Split; a != nil && sum.Bytes > 0 { // members do not report the blocks of parts
 		sum.Blocks = max(sum.Blocks, uint64(a.Parts))
 	}
 	return sum
@@ -181,7 +181,7 @@ func (w waitLevel) missing(s pinset.Summary) string {
 // willSplit reports whether a pin that fits no member is about to be split.
 func (c *call) willSplit(ctx context.Context, s pinset.Summary) bool {
 	p := c.ownPin(s.Pins)
-	return p != nil && s.Archive == nil && c.s.deps.Cluster.WillSplit(ctx, *p)
+	return p != nil && s.Split == nil && c.s.deps.Cluster.WillSplit(ctx, *p)
 }
 
 // cannotComplete returns an error if the pin will not get enough copies.
@@ -193,7 +193,7 @@ func (c *call) cannotComplete(s pinset.Summary, missing string) error {
 	if len(s.Pins) == 0 {
 		return pinset.NotFound("%sthe pin was removed in the meantime", what)
 	}
-	if s.Archive != nil && !s.Archive.Complete {
+	if s.Split != nil && !s.Split.Complete {
 		return nil // the parts that get holders are still being made
 	}
 	if len(s.Allocation) == 0 {

@@ -69,7 +69,7 @@ func (s *Service) progressOf(ctx context.Context, r request, ask bool) (progress
 	}
 
 	at := describe(status)
-	if at.status == failed && status.Archive == nil && s.cfg.Pins.WillSplit(ctx, p) {
+	if at.status == failed && status.Split == nil && s.cfg.Pins.WillSplit(ctx, p) {
 		at.status, at.details = queued, "the data is about to be split into parts"
 	}
 	return s.withQuota(ctx, r, status, at)
@@ -142,7 +142,7 @@ func describe(s pinset.Summary) progress {
 	case s.Stored():
 		at.status = pinned
 	case len(s.Pins) == 0:
-	case s.Archive != nil && !s.Archive.Complete:
+	case s.Split != nil && !s.Split.Complete:
 		at.status = pinning
 	case len(s.Allocation) == 0:
 		at.status, at.details = failed, "no member has enough space. A member will fetch the data when it has"

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Percent returns the share of an archive that has at least the given number of copies. It
+// Percent returns the share of a split pin that has at least the given number of copies. It
 // rounds down, so 100 means all of it.
-func (a *Archive) Percent(copies int) int {
+func (a *SplitStatus) Percent(copies int) int {
 	var bytes uint64
 	for _, n := range a.ByCopies[min(copies, len(a.ByCopies)):] {
 		bytes += n
@@ -18,8 +18,8 @@ func (a *Archive) Percent(copies int) int {
 	return min(99, int(100*float64(bytes)/float64(max(a.Bytes, 1))))
 }
 
-// Levels returns the numbers of copies whose shares describe an archive, the lowest first.
-func (a *Archive) Levels() (copies []int) {
+// Levels returns the numbers of copies whose shares describe a split pin, the lowest first.
+func (a *SplitStatus) Levels() (copies []int) {
 	most := max(1, len(a.ByCopies)-1, a.Copies+a.Short)
 	for n := 1; n <= most; n++ {
 		if n > most-3 || a.Percent(n+1) < 100 {
@@ -29,8 +29,8 @@ func (a *Archive) Levels() (copies []int) {
 	return copies
 }
 
-// Layout says how an archive is stored, as in "412 GB in 6140 parts". size is that of its DAG.
-func (a *Archive) Layout(size uint64) string {
+// Layout says how a split pin is stored, as in "412 GB in 6140 parts". size is that of its DAG.
+func (a *SplitStatus) Layout(size uint64) string {
 	switch {
 	case !a.Complete:
 		return fmt.Sprintf("%s in %s so far", FormatSize(a.Bytes), counted(a.Parts, "part", "parts"))
@@ -40,8 +40,8 @@ func (a *Archive) Layout(size uint64) string {
 	return FormatSize(size) + " in " + counted(a.Parts, "part", "parts")
 }
 
-// Coverage says how safe an archive is, as in "100 % has 1 copy or more, 62 % has 2".
-func (a *Archive) Coverage() string {
+// Coverage says how safe a split pin is, as in "100 % has 1 copy or more, 62 % has 2".
+func (a *SplitStatus) Coverage() string {
 	if !a.Complete {
 		return "not all parts are made yet"
 	}
@@ -60,8 +60,8 @@ func (a *Archive) Coverage() string {
 	return strings.Join(shares, ", ")
 }
 
-// tolerance says how many more members an archive with a code may lose.
-func (a *Archive) tolerance() string {
+// tolerance says how many more members a split pin with a code may lose.
+func (a *SplitStatus) tolerance() string {
 	var offline []string
 	for _, m := range a.Members {
 		if m.Offline && m.Held > 0 {
@@ -112,13 +112,13 @@ func counted(n int, one, several string) string {
 	return fmt.Sprintf("%d %s", n, several)
 }
 
-// ArchiveSize returns the size of a split pin's DAG, or of its parts while that is not known.
-func (s *Summary) ArchiveSize() (size uint64) {
+// SplitSize returns the size of a split pin's DAG, or of its parts while that is not known.
+func (s *Summary) SplitSize() (size uint64) {
 	for _, p := range s.Pins {
 		size = max(size, p.Size)
 	}
 	if size == 0 {
-		return s.Archive.Bytes
+		return s.Split.Bytes
 	}
 	return size
 }

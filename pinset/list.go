@@ -37,7 +37,7 @@ type PinKind uint8
 const (
 	ListedPins   PinKind = iota // the pins that users see, which are all but the derived ones
 	ExpiringPins                // pins with an expiry time, also derived ones
-	ArchivePins                 // split pins and parts
+	SplitPins                   // split pins and parts
 	RemnantPins                 // remnants and ways
 	AddressPins                 // pins that have an Address, without derived ones
 )
@@ -47,7 +47,7 @@ func (k PinKind) Includes(p *Pin) bool {
 	switch k {
 	case ExpiringPins:
 		return !p.ExpireAt.IsZero()
-	case ArchivePins:
+	case SplitPins:
 		return p.Split || p.IsPart()
 	case RemnantPins:
 		return p.HasParent()

@@ -15,8 +15,7 @@ import (
 )
 
 // A pin that is too large for the members is split. Such a pin, the parent, has no holders
-// itself. Its data is in parts, each of which is an ordinary recursive pin. The parent and its
-// parts are an archive.
+// itself. Its data is in parts, each of which is an ordinary recursive pin.
 
 // MaxScale is the highest value of Pin.Scale.
 const MaxScale = 11
@@ -167,8 +166,8 @@ func (p Pin) validateSplit() error {
 	return text("part set", p.PartSet, MaxOwner)
 }
 
-// Archive describes the copies of a split pin's parts, according to the members' reports.
-type Archive struct {
+// SplitStatus describes the copies of a split pin's parts, according to the members' reports.
+type SplitStatus struct {
 	Raid     Raid `json:"raid,omitempty"`
 	Parts    int  `json:"parts"`    // number of parts in the pinset
 	Complete bool `json:"complete"` // whether all parts are made and in the pinset
@@ -179,9 +178,9 @@ type Archive struct {
 	ByCopies    []uint64 `json:"bytes_by_copies"`
 	Unreachable uint64   `json:"unreachable_bytes"` // the part of Bytes that the members who are online cannot provide
 
-	Copies  int            `json:"copies"` // copies of the worst part or stripe; 0 unless the split pin is complete
-	Short   int            `json:"short"`  // number of copies that the worst part or stripe lacks
-	Members []ArchiveShare `json:"members"`
+	Copies  int          `json:"copies"` // copies of the worst part or stripe; 0 unless the split pin is complete
+	Short   int          `json:"short"`  // number of copies that the worst part or stripe lacks
+	Members []SplitShare `json:"members"`
 
 	Online int       `json:"copies_online"`   // like Copies, but only on the members who are online
 	Whole  []peer.ID `json:"whole,omitempty"` // members that have a whole copy, too; the other fields do not count it
@@ -193,8 +192,8 @@ type Archive struct {
 	Thin map[cid.Cid]int `json:"-"`
 }
 
-// ArchiveShare is what one member has of a split pin, in bytes.
-type ArchiveShare struct {
+// SplitShare is what one member has of a split pin, in bytes.
+type SplitShare struct {
 	Peer    peer.ID `json:"peer"`
 	Name    string  `json:"name"`
 	Held    uint64  `json:"held"`

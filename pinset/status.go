@@ -99,16 +99,16 @@ type Holding struct {
 
 // Summary is the state of one CID in the whole cluster.
 type Summary struct {
-	CID        cid.Cid     `json:"-"`
-	Pins       []Pin       `json:"pins"`        // pins of the CID, one for each owner
-	Allocation []peer.ID   `json:"allocations"` // members that should hold the CID, sorted by rank
-	Holdings   []Holding   `json:"-"`           // state of the CID on the assigned members, and on all other members that were asked
-	Want       Replication `json:"-"`
-	Copies     int         `json:"copies"`                 // number of members that hold the CID
-	Short      int         `json:"short"`                  // number of missing copies
-	Reason     string      `json:"short_reason,omitempty"` // why the assigned members cannot hold enough copies, or ""
-	Archive    *Archive    `json:"archive,omitempty"`      // copies of the parts, if a pin of the CID is split
-	Since      time.Time   `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
+	CID        cid.Cid      `json:"-"`
+	Pins       []Pin        `json:"pins"`        // pins of the CID, one for each owner
+	Allocation []peer.ID    `json:"allocations"` // members that should hold the CID, sorted by rank
+	Holdings   []Holding    `json:"-"`           // state of the CID on the assigned members, and on all other members that were asked
+	Want       Replication  `json:"-"`
+	Copies     int          `json:"copies"`                 // number of members that hold the CID
+	Short      int          `json:"short"`                  // number of missing copies
+	Reason     string       `json:"short_reason,omitempty"` // why the assigned members cannot hold enough copies, or ""
+	Split      *SplitStatus `json:"split,omitempty"`        // copies of the parts, if a pin of the CID is split
+	Since      time.Time    `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
 
 	Remnant *Remnant `json:"remnant,omitempty"` // what the members keep of the data, if nobody has all of it
 }
@@ -211,7 +211,7 @@ func (s Summary) DataSize() (size uint64) {
 	for _, p := range s.Pins {
 		size = max(size, p.Size)
 	}
-	if a := s.Archive; a != nil { // a member has only a share, and parity is not part of the data
+	if a := s.Split; a != nil { // a member has only a share, and parity is not part of the data
 		if size > 0 && a.Complete {
 			return size
 		}

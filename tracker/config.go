@@ -45,9 +45,9 @@ type Config struct {
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error
-	// ConfirmArchive reports whether the holders confirm all parts of a split pin, so that a
+	// ConfirmSplit reports whether the holders confirm all parts of a split pin, so that a
 	// whole copy can be deleted. If it is nil, such a copy stays.
-	ConfirmArchive func(context.Context, pinset.Pin) bool
+	ConfirmSplit func(context.Context, pinset.Pin) bool
 	// Restored is called when a copy comes back from the trash, where nothing has checked its
 	// blocks. It must not block, and can be nil.
 	Restored func(cid.Cid)

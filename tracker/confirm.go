@@ -59,7 +59,7 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 			continue
 		}
 		if p.Split {
-			if len(newcomers) > 0 || t.cfg.ConfirmArchive == nil || !t.cfg.ConfirmArchive(ctx, p) {
+			if len(newcomers) > 0 || t.cfg.ConfirmSplit == nil || !t.cfg.ConfirmSplit(ctx, p) {
 				return nil, false, nil
 			}
 			continue

@@ -346,8 +346,8 @@ func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
 	}
 }
 
-// The pins of a restored archive's parts return only when a writer has read its manifest.
-func TestPartsWaitForARestoredArchive(t *testing.T) {
+// The pins of a restored split pin's parts return only when a writer has read its manifest.
+func TestPartsWaitForARestoredSplitPin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var restored atomic.Bool
 		r, whole := keepRig(t, func(r *rig) {
@@ -365,6 +365,6 @@ func TestPartsWaitForARestoredArchive(t *testing.T) {
 		r.wantKept("another pin", whole.CID, false)
 		restored.Store(false)
 		settle(2 * time.Hour)
-		r.wantKept("the part, once no archive waits", part.CID, false)
+		r.wantKept("the part, once no split pin waits", part.CID, false)
 	})
 }

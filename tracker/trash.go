@@ -84,7 +84,7 @@ func withoutRules(pins []pinset.Pin) []pinset.Pin {
 	return slices.DeleteFunc(slices.Clone(pins), isRule)
 }
 
-// isAwaited reports whether an item is a removed part that a restored archive may need.
+// isAwaited reports whether an item is a removed part that a restored split pin may need.
 func (t *Tracker) isAwaited(ctx context.Context, e entry, pins []pinset.Pin) bool {
 	return e.Part && len(pins) == 0 && t.cfg.AwaitsParts != nil && t.cfg.AwaitsParts(ctx)
 }

@@ -35,7 +35,7 @@ func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 
 func TestShardsAreNotCalledCopies(t *testing.T) {
 	for copies, want := range map[int]string{3: "Coded 4+2", 2: "4+2, incomplete"} {
-		it := overview.Item{Copies: copies, Want: 3, Archive: &pinset.Archive{Raid: pinset.UsualRaid}}
+		it := overview.Item{Copies: copies, Want: 3, Split: &pinset.SplitStatus{Raid: pinset.UsualRaid}}
 		if got := newCopiesBar(&it).Text; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -482,7 +482,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			lines = append(lines, a.deleted)
 		} else if strings.HasPrefix(path, "GET /versions/") {
 			lines = append(lines, append([]cluster.Version{}, a.versions...))
-		} else if strings.HasPrefix(path, "GET /archives/") {
+		} else if strings.HasPrefix(path, "GET /split-pins/") {
 			lines = append(lines, split.FileAtRisk{Path: "1998/summer.mkv", Copies: 1, Reachable: true}, split.FileAtRisk{Path: "2003/lake.mkv", Copies: 1})
 		} else if name, found := strings.CutPrefix(path, "GET /items/"); found {
 			for _, it := range a.items {

@@ -102,7 +102,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 	if d.Coverage = s.coverageOf(r, &it); d.Coverage != nil {
 		d.addShares(&it, v.Members, v.Now)
-		d.Ready = len(it.Archive.Whole) > 0 || it.Archive.Copies > 0
+		d.Ready = len(it.Split.Whole) > 0 || it.Split.Copies > 0
 	} else {
 		d.addMembers(&it, v.Members, v.Now)
 	}
@@ -110,8 +110,8 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
 	d.IsLookup, d.Address = it.Pin.IsLookup(), it.Pin.Address
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
-	if it.Archive != nil { // a holder has only a share
-		d.IsHere = slices.Contains(it.Archive.Whole, v.Self.ID)
+	if it.Split != nil { // a holder has only a share
+		d.IsHere = slices.Contains(it.Split.Whole, v.Self.ID)
 	}
 
 	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isFolderWithin(r.Context(), id, previewTime/4)

@@ -95,7 +95,7 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		case overview.CauseTooFew:
 			r.Text = fmt.Sprintf("There are too few members for %d copies.", it.Want)
 			if it.IsCoded() {
-				r.Text = "There are too few members for the code " + it.Archive.Raid.String() + "."
+				r.Text = "There are too few members for the code " + it.Split.Raid.String() + "."
 			}
 		}
 	case overview.ItemFailed:
@@ -115,11 +115,11 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 
 func whyItemIsLost(it *overview.Item, m overview.MissingCopy, now time.Time) string {
 	switch {
-	case m.Cause == overview.CauseDiskAway && it.Archive != nil:
+	case m.Cause == overview.CauseDiskAway && it.Split != nil:
 		return "Some of it cannot be read. " + diskAway(m.Name)
 	case m.Cause == overview.CauseDiskAway:
 		return "No copy can be read. " + diskAway(m.Name)
-	case it.Archive != nil:
+	case it.Split != nil:
 		return "Some of it is only on members that are offline. " + m.Name + " is " + offline(m, now) + "."
 	}
 	return "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
@@ -135,7 +135,7 @@ func offline(m overview.MissingCopy, now time.Time) string {
 
 // whyNoOther explains why no other member replaces the copy of an offline member.
 func whyNoOther(it *overview.Item, members []memberBar) string {
-	if it.Archive != nil {
+	if it.Split != nil {
 		return "" // each part has other holders
 	}
 	others := 0
@@ -200,9 +200,9 @@ func newCopiesBar(it *overview.Item) copiesBar {
 	b := copiesBar{Text: fmt.Sprintf("%d of %d", it.Copies, it.Want), State: it.State}
 	switch { // show "2 of 3" only if copies are missing, because an item can have more copies than it needs
 	case it.IsCoded() && it.Copies < it.Want:
-		b.Text = it.Archive.Raid.String() + ", incomplete"
+		b.Text = it.Split.Raid.String() + ", incomplete"
 	case it.IsCoded():
-		b.Text = "Coded " + it.Archive.Raid.String()
+		b.Text = "Coded " + it.Split.Raid.String()
 	case it.Copies < it.Want:
 	case it.Copies == 1:
 		b.Text = "1 copy"

@@ -204,7 +204,7 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
 	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
-	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks(), Archives: p.Reporter, OwnNode: p.Fetcher.OwnNode, Condition: p.Tracker.Condition})
+	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks(), SplitPins: p.Reporter, OwnNode: p.Fetcher.OwnNode, Condition: p.Tracker.Condition})
 	p.Planner = plan.New(p.Members, state, p.Cluster)
 	p.Linker = link.New(p.Members, link.Config{
 		State: state, Network: net, Items: p.Surveyor, Capacity: p.Capacity,

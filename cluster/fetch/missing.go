@@ -28,7 +28,7 @@ const missingPause = time.Minute
 func (ft *Fetcher) noteMissing(ctx context.Context, root, block cid.Cid) {
 	pins, _ := ft.state.PinsOf(ctx, root) // after an error, the next failed read reports the block
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Split && p.Manifest != "" })
-	if i < 0 || ft.stripes.archives == nil || !ft.mayReport(root) {
+	if i < 0 || ft.stripes.splitPins == nil || !ft.mayReport(root) {
 		return
 	}
 	ft.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
@@ -51,7 +51,7 @@ func (ft *Fetcher) mayReport(root cid.Cid) bool {
 
 // reachesAllParts reports whether each part of a split pin has a connected holder that reports it.
 func (ft *Fetcher) reachesAllParts(ctx context.Context, parent pinset.Pin) bool {
-	cids, err := ft.stripes.archives.PartsOf(ctx, parent)
+	cids, err := ft.stripes.splitPins.PartsOf(ctx, parent)
 	if err != nil || len(cids) < int(parent.Parts) {
 		return false
 	}

@@ -53,7 +53,7 @@ func (l parityLimits) take(ctx context.Context, w wanted, size uint32, raid pins
 	return func() { memory.Release(bytes) }, memory.Acquire(ctx, bytes)
 }
 
-// GetOrRebuild is like Get without a root. If nobody sends a block of a coded archive, it computes
+// GetOrRebuild is like Get without a root. If nobody sends a block of a coded pin, it computes
 // the block from the other shards. It never starts a repair.
 func (b *Blocks) GetOrRebuild(ctx context.Context, k cid.Cid) ([]byte, error) {
 	if data, err := b.stored(ctx, cid.Undef, k); err == nil {
@@ -104,7 +104,7 @@ func (ft *Fetcher) Replacement(ctx context.Context, root, k cid.Cid) ([]byte, er
 
 // fromParity rebuilds a block that no member has sent, if it is in a shard.
 func (ft *Fetcher) fromParity(ctx context.Context, w wanted, in scope) ([]byte, bool) {
-	if ft.stripes.archives == nil {
+	if ft.stripes.splitPins == nil {
 		return nil, false
 	}
 	tried := map[*knownShard]bool{}

@@ -87,7 +87,7 @@ func (ft *Fetcher) indexUntil(ctx context.Context, in scope, done func() bool) {
 	})
 
 	// The block is most likely in a shard whose holder is away. But a holder can also lie. That is
-	// worth the search only if the block is known to be in the archive.
+	// worth the search only if the block is known to be in the split pin.
 	passes := []func(*knownShard) bool{
 		func(shard *knownShard) bool { return ft.isAway(ctx, shard.pin) },
 		func(*knownShard) bool { return in.isInPin },

@@ -16,24 +16,24 @@ import (
 )
 
 // The pinset says which shards form a stripe: their pins have the same owner and place. The block
-// of a shard says what it contains. That block is also in the index of the archive, so the members
+// of a shard says what it contains. That block is also in the index of the split pin, so the members
 // still have it when the shard is lost.
 
 // shardsTime is how long the list of shards and their index stay in memory without being used.
 const shardsTime = 5 * time.Minute
 
-// Archives finds the parts of split pins; see package status.
-type Archives interface {
-	Archives(ctx context.Context) ([]pinset.Pin, error)
+// SplitPins finds the parts of split pins; see package status.
+type SplitPins interface {
+	SplitPins(ctx context.Context) ([]pinset.Pin, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
 }
 
-// SetArchives lets the Fetcher rebuild shards. It must be called before the first copy or read.
-func (ft *Fetcher) SetArchives(a Archives) { ft.stripes.archives = a }
+// SetSplitPins lets the Fetcher rebuild shards. It must be called before the first copy or read.
+func (ft *Fetcher) SetSplitPins(a SplitPins) { ft.stripes.splitPins = a }
 
 // stripes is what this peer remembers about shards.
 type stripes struct {
-	archives  Archives
+	splitPins SplitPins
 	limits    parityLimits
 	repairing chan struct{} // contains a value while a shard is rebuilt, which limits the memory
 	reading   chan struct{} // contains a value while shards are added to the index
@@ -84,7 +84,7 @@ func (ft *Fetcher) CheckCode(p pinset.Pin) error {
 
 // shardPin returns a pin that makes a CID a shard.
 func (ft *Fetcher) shardPin(ctx context.Context, k cid.Cid) (pinset.Pin, bool) {
-	if ft.stripes.archives == nil {
+	if ft.stripes.splitPins == nil {
 		return pinset.Pin{}, false
 	}
 	pins, _ := ft.state.PinsOf(ctx, k) // after an error, the CID counts as an ordinary pin
@@ -97,13 +97,13 @@ func (ft *Fetcher) shardPin(ctx context.Context, k cid.Cid) (pinset.Pin, bool) {
 // shardsOf returns the shards of the split pins with a code for which want returns true.
 func (ft *Fetcher) shardsOf(ctx context.Context, want func(parent pinset.Pin) bool) (out []*knownShard, err error) {
 	s := &ft.stripes
-	parents, err := s.archives.Archives(ctx)
+	parents, err := s.splitPins.SplitPins(ctx)
 	seen := map[cid.Cid]bool{} // versions share shards
 	for _, parent := range parents {
 		if parent.Raid == 0 || !want(parent) {
 			continue
 		}
-		cids, err := s.archives.PartsOf(ctx, parent)
+		cids, err := s.splitPins.PartsOf(ctx, parent)
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ import "github.com/pinfold/pinfold/pinset"
 func (ms *Members) RestsOnGuests(s pinset.Summary) bool {
 	a, guests := ms.state.Authority(), 0
 	for _, h := range s.Holdings {
-		hasData := h.Status == pinset.StatusPinned || s.Archive != nil && h.Progress.Bytes > 0
+		hasData := h.Status == pinset.StatusPinned || s.Split != nil && h.Progress.Bytes > 0
 		if hasData && h.Peer != ms.self && !a.IsConfirmed(h.Peer) {
 			guests++
 		}

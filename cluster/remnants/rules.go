@@ -96,7 +96,7 @@ func (k *Keeper) hasCopy(s pinset.Summary) bool { return s.Copies > 0 && !k.memb
 
 // needsRemnant reports whether an item is pinned, and nobody has all of it.
 func (k *Keeper) needsRemnant(item pinset.Summary) bool {
-	isSplit := item.Archive != nil // its parts keep what exists
+	isSplit := item.Split != nil // its parts keep what exists
 	return len(parentsAmong(item.Pins)) > 0 && !isSplit && !k.hasCopy(item)
 }
 

@@ -185,7 +185,7 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 		return nil
 	}
 	if !s.fitsOnlyInParts(ctx, p, size) {
-		return nil // a part of an archive is of little use, so let it not fill the disks
+		return nil // a part of a split pin is of little use, so let it not fill the disks
 	}
 
 	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{p}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {

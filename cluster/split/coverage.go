@@ -19,24 +19,24 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (s *Splitter) archiveOf(ctx context.Context, k cid.Cid) (*pinset.Archive, error) {
+func (s *Splitter) splitOf(ctx context.Context, k cid.Cid) (*pinset.SplitStatus, error) {
 	sum, err := s.cfg.Status.ReportedCopies(ctx, k)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(sum.Pins) == 0:
 		return nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
-	case sum.Archive == nil && sum.Copies == 0:
+	case sum.Split == nil && sum.Copies == 0:
 		return nil, pinset.Errorf(pinset.KindUnavailable, "%s has no copy now, and it is not known yet which of its files are missing", k).WithHint("%s", pinset.DoStatus.With(k))
-	case sum.Archive == nil:
+	case sum.Split == nil:
 		return nil, pinset.Invalid("%s is not kept in parts, so each of its holders has all files", k).WithHint("%s", pinset.DoStatus.With(k))
 	}
-	return sum.Archive, nil
+	return sum.Split, nil
 }
 
 // Parts yields the parts of a split pin, the fewest copies first.
 func (s *Splitter) Parts(ctx context.Context, k cid.Cid) iter.Seq2[Part, error] {
-	a, err := s.archiveOf(ctx, k)
+	a, err := s.splitOf(ctx, k)
 	if err != nil {
 		return api.Failed[Part](err)
 	}
@@ -61,7 +61,7 @@ func (s *Splitter) Parts(ctx context.Context, k cid.Cid) iter.Seq2[Part, error] 
 // FilesAtRisk yields the files of a split pin that have too few copies, or none online. It
 // ends with an error if it may have missed some.
 func (s *Splitter) FilesAtRisk(ctx context.Context, k cid.Cid) iter.Seq2[FileAtRisk, error] {
-	a, err := s.archiveOf(ctx, k)
+	a, err := s.splitOf(ctx, k)
 	if err == nil && !a.Complete {
 		err = pinset.Errorf(pinset.KindUnavailable, "not all parts are made yet, so the files cannot be checked").WithHint("%s", pinset.DoStatus.With(k))
 	}
@@ -108,7 +108,7 @@ const (
 
 // filesAtRisk reads the DAG with dag. It reads the blocks of parts with block, which must not
 // wait for missing ones.
-func filesAtRisk(ctx context.Context, a *pinset.Archive, root cid.Cid, dag ipld.NodeGetter, block func(context.Context, cid.Cid) ([]byte, error)) iter.Seq2[FileAtRisk, error] {
+func filesAtRisk(ctx context.Context, a *pinset.SplitStatus, root cid.Cid, dag ipld.NodeGetter, block func(context.Context, cid.Cid) ([]byte, error)) iter.Seq2[FileAtRisk, error] {
 	return func(yield func(FileAtRisk, error) bool) {
 		w, unknown := riskWalk{dag, map[string]risk{}, yield}, 0
 		for _, c := range a.Each {

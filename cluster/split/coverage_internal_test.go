@@ -50,7 +50,7 @@ func TestFilesAtRisk(t *testing.T) {
 	must(root.AddNodeLink("dir", folder))
 	must(dag.Add(ctx, root))
 
-	a, blocks := &pinset.Archive{}, map[string][]byte{}
+	a, blocks := &pinset.SplitStatus{}, map[string][]byte{}
 	addPart := func(c pinset.PartCopies, entry cid.Cid) {
 		nd := new(merkledag.ProtoNode)
 		must(nd.AddRawLink("", &ipld.Link{Cid: entry}))

@@ -120,14 +120,14 @@ func (c *coded) collect(p *daemontest.Peer) {
 
 func (c *coded) awaitCopies(n int) {
 	c.T.Helper()
-	kubotest.Eventually(c.T, daemontest.Patience, fmt.Sprintf("the archive survives the loss of %d members", n-1), func() error {
+	kubotest.Eventually(c.T, daemontest.Patience, fmt.Sprintf("the split pin survives the loss of %d members", n-1), func() error {
 		time.Sleep(time.Second)
 		s, err := c.Peers[0].Status(c.T.Context(), c.root, false)
-		if err == nil && s.Archive == nil && s.Copies == n {
+		if err == nil && s.Split == nil && s.Copies == n {
 			return nil
 		}
-		if err == nil && (s.Archive == nil || s.Archive.Copies != n || slices.ContainsFunc(s.Archive.Members, func(m pinset.ArchiveShare) bool { return m.Missing > 0 })) {
-			err = fmt.Errorf("%+v", s.Archive)
+		if err == nil && (s.Split == nil || s.Split.Copies != n || slices.ContainsFunc(s.Split.Members, func(m pinset.SplitShare) bool { return m.Missing > 0 })) {
+			err = fmt.Errorf("%+v", s.Split)
 		}
 		return err
 	})
@@ -305,7 +305,7 @@ func TestReadFindsABlockThatAPartHasLost(t *testing.T) {
 	})
 }
 
-func TestBlockThatAllHaveLostMakesTheArchiveLost(t *testing.T) {
+func TestBlockThatAllHaveLostMakesTheSplitPinLost(t *testing.T) {
 	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	for name, split := range map[string]bool{"whole": false, "split": true} {

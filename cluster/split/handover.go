@@ -91,7 +91,7 @@ func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report f
 // findVersions finds the parts that the unfinished pin can share. While it is in the pinset, no part
 // of its set is removed.
 func (h *handover) findVersions(ctx context.Context) error {
-	all, err := h.cfg.Status.Archives(ctx)
+	all, err := h.cfg.Status.SplitPins(ctx)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 	if s.members.CheckWriter() != nil {
 		return false, nil
 	}
-	parents, err := s.cfg.Status.Archives(ctx)
+	parents, err := s.cfg.Status.SplitPins(ctx)
 	if err != nil {
 		return false, err
 	}

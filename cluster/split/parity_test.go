@@ -115,7 +115,7 @@ func TestBadBlocksAtDifferentOffsetsAreRepaired(t *testing.T) {
 	})
 }
 
-func TestEveryDoorReadsACodedArchiveWithTwoMembersOff(t *testing.T) {
+func TestEveryDoorReadsACodedPinWithTwoMembersOff(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
 	c := &coded{Rig: daemontest.NewOverTCP(t, 0, nil), data: daemontest.Noise(1, 1_500_000)}

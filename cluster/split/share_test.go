@@ -24,7 +24,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestLinkOutlivesItsVersionOfACodedArchive(t *testing.T) {
+func TestLinkOutlivesItsVersionOfACodedPin(t *testing.T) {
 	tiertest.Second(t, "six peers compute parity, again and again")
 	t.Parallel()
 	c := &coded{Rig: daemontest.NewOverTCP(t, 0, nil)}
@@ -64,7 +64,7 @@ func TestLinkOutlivesItsVersionOfACodedArchive(t *testing.T) {
 	}
 }
 
-func TestClusterNodeServesACodedArchiveAfterItsRepair(t *testing.T) {
+func TestClusterNodeServesACodedPinAfterItsRepair(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
 	c := newCodedOn(t, daemontest.NewOverTCP(t, 0, nil), 8, daemontest.AnyPort)
@@ -77,7 +77,7 @@ func TestClusterNodeServesACodedArchiveAfterItsRepair(t *testing.T) {
 }
 
 // The pins of the parts outlast their split pin.
-func TestStrangersGetNoPartsOfARemovedArchive(t *testing.T) {
+func TestStrangersGetNoPartsOfARemovedSplitPin(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
 	c := newCodedOn(t, daemontest.NewOverTCP(t, 0, nil), 6, daemontest.AnyPort)

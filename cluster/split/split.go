@@ -63,9 +63,9 @@ type Status interface {
 	Recover(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
 	HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error)
-	Archives(ctx context.Context) ([]pinset.Pin, error)
+	SplitPins(ctx context.Context) ([]pinset.Pin, error)
 	UnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error)
-	ConfirmArchive(ctx context.Context, parent pinset.Pin) bool
+	ConfirmSplit(ctx context.Context, parent pinset.Pin) bool
 }
 
 // Splitter splits pins, and keeps their parts. It is safe for concurrent use.

@@ -27,7 +27,7 @@ func (rp *Reporter) withAddresses(ctx context.Context, s pinset.Summary) (pinset
 			needed, err = rp.wayOf(ctx, p)
 			needed.Reason = cmp.Or(needed.Reason, "the folders on the path of "+p.Address+" lack copies")
 		case p.AliasOf().Defined():
-			needed, err = rp.archiveOrWhole(ctx, p.AliasOf())
+			needed, err = rp.splitOrWhole(ctx, p.AliasOf())
 			needed.Reason = cmp.Or(needed.Reason, "the file to which "+p.Address+" leads lacks copies")
 		default:
 			continue
@@ -41,12 +41,12 @@ func (rp *Reporter) withAddresses(ctx context.Context, s pinset.Summary) (pinset
 	return s, nil
 }
 
-func (rp *Reporter) archiveOrWhole(ctx context.Context, k cid.Cid) (pinset.Summary, error) {
+func (rp *Reporter) splitOrWhole(ctx context.Context, k cid.Cid) (pinset.Summary, error) {
 	s, err := rp.reportedCopies(ctx, k)
 	if err != nil {
 		return s, err
 	}
-	return rp.withArchive(ctx, s)
+	return rp.withSplit(ctx, s)
 }
 
 // wayOf returns the copies of a pin's way. The result has no pins if there is none yet.

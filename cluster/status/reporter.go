@@ -68,7 +68,7 @@ type Reporter struct {
 	tasks     *wait.Tasks
 	watches   watches
 	feed      Feed
-	archives  archiveIndex
+	splitPins splitIndex
 	manifests manifests
 	fresh     freshReports
 

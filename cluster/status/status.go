@@ -205,7 +205,7 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 // ExplainCopies adds to a result of ReportedCopies why each copy is missing, and which
 // members are offline.
 func (rp *Reporter) ExplainCopies(s *pinset.Summary, offline []peer.ID) {
-	if s.Archive != nil {
+	if s.Split != nil {
 		return // the members' shares are explained already
 	}
 	for i := range s.Holdings {
@@ -277,7 +277,7 @@ func (rp *Reporter) Recover(ctx context.Context, k cid.Cid) (pinset.Summary, err
 	}
 	members.AskConnected(ctx, rp.members, recoverRequest, recoverArgs{k})
 	s, err := rp.Status(ctx, k, false)
-	if err == nil && s.Archive != nil { // one request, instead of one for each of thousands of parts
+	if err == nil && s.Split != nil { // one request, instead of one for each of thousands of parts
 		err = rp.RecoverAll(ctx)
 	}
 	return s, err

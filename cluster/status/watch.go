@@ -167,8 +167,8 @@ func (rp *Reporter) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summa
 			if !yield(s, err) || err != nil {
 				return
 			}
-			if s.Archive != nil || slices.ContainsFunc(s.Pins, pinset.Pin.NeedsWay) { // the parts or the way change, and not the CID itself
-				ticker.Reset(max(archiveInterval, 10*took))
+			if s.Split != nil || slices.ContainsFunc(s.Pins, pinset.Pin.NeedsWay) { // the parts or the way change, and not the CID itself
+				ticker.Reset(max(splitInterval, 10*took))
 			}
 
 			select {

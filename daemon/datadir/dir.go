@@ -34,7 +34,7 @@ import (
 //	public-nodes      nodes of the public IPFS network that this peer remembers
 //	join-failed       exists if the last attempt to join a cluster has failed
 //	ledger/           a list of the pins that pinfold made on the IPFS node
-//	archives.json     the split pins, unless the embedded IPFS node keeps them next to its blocks
+//	split-pins.json   the split pins, unless the embedded IPFS node keeps them next to its blocks
 //	ipfs/             the embedded IPFS node; its blocks are elsewhere if ipfs.path is set
 //	clusters/ID/      founding record, secrets, ticket, addresses of members, ports, state/, members/, follows/
 //	more/NAME/        the data directories of further peers, one for each further cluster

@@ -41,7 +41,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 	}
 
 	view := au.reports.View()
-	sample, archives := sample{size: challenges}, archiveLosses{}
+	sample, splitPins := sample{size: challenges}, splitLosses{}
 	for p, err := range au.state.Pins(ctx, "") {
 		if err != nil {
 			return out, err
@@ -60,7 +60,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 			out.Pins++
 		}
 
-		archives.notePin(p)
+		splitPins.notePin(p)
 		placed := view.Allocate(it)
 		holders := slices.Concat(placed.Holders, placed.Mirrors)
 		for i, id := range holders {
@@ -75,14 +75,14 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 				sample.add(reportedPin{row: row, member: id, pin: p})
 			}
 			if v.Standing == Lost {
-				out.Lost = archives.add(out.Lost, p, LostPromise{
+				out.Lost = splitPins.add(out.Lost, p, LostPromise{
 					CID: p.CID.String(), Pin: p.Name, Owner: p.Owner, Peer: id, Name: out.Members[row].Name, Promised: v.Promised, Lost: v.Lost,
 				})
 			}
 		}
 	}
 
-	archives.name(out.Lost, sample.chosen)
+	splitPins.name(out.Lost, sample.chosen)
 	au.challengeAll(ctx, &out, sample.chosen)
 	slices.SortFunc(out.Members, func(x, y AuditedPeer) int {
 		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Peer, y.Peer))

@@ -23,10 +23,10 @@ import (
 
 // Config contains the parts of the program that an Auditor uses.
 type Config struct {
-	Key      identity.Key
-	State    State
-	Blocks   Blocks
-	Archives Archives
+	Key       identity.Key
+	State     State
+	Blocks    Blocks
+	SplitPins SplitPins
 
 	// OwnNode describes this peer's IPFS node.
 	OwnNode func(context.Context) fetch.NodeInfo
@@ -68,8 +68,8 @@ type Blocks interface {
 	From(ctx context.Context, member peer.ID, root, c cid.Cid) ([]byte, error)
 }
 
-// Archives knows the parts of split pins; see package status.
-type Archives interface {
+// SplitPins knows the parts of split pins; see package status.
+type SplitPins interface {
 	HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
 }

@@ -222,10 +222,10 @@ func (l *itemList) add(ctx context.Context, p pinset.Pin) (err error) {
 
 // addParts returns the positions of a split pin's parts, or nil if some parts are not known.
 func (l *itemList) addParts(ctx context.Context, parent pinset.Pin) (longList[uint32], error) {
-	if complete, err := l.au.cfg.Archives.HasAllParts(ctx, parent); err != nil || !complete {
+	if complete, err := l.au.cfg.SplitPins.HasAllParts(ctx, parent); err != nil || !complete {
 		return nil, err
 	}
-	cids, err := l.au.cfg.Archives.PartsOf(ctx, parent)
+	cids, err := l.au.cfg.SplitPins.PartsOf(ctx, parent)
 	if err != nil {
 		return nil, err
 	}

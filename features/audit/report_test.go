@@ -72,7 +72,7 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 				tc.pin.CID = clustertest.CID(1)
 				cids := []cid.Cid{tc.pin.CID}
 				if tc.parts > 0 {
-					_, cids = r.PinArchive(tc.pin, tc.parts)
+					_, cids = r.PinSplit(tc.pin, tc.parts)
 				} else {
 					r.Peers[0].MustPin(tc.pin)
 				}
@@ -132,7 +132,7 @@ func TestReportCountsNoCopyInDoubt(t *testing.T) {
 func TestReportShowsReadingsAndRepairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
-		_, parts := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films"}, 2)
+		_, parts := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Name: "films"}, 2)
 		early, late := time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
 		hold(r.Peers[0], repair.Condition{LastRead: early}, parts[0])
 		hold(r.Peers[0], repair.Condition{LastRead: late, Incidents: []repair.Incident{{Found: early, Repaired: late}}}, parts[1])

@@ -266,7 +266,7 @@ func (t *tally) item(p pinset.Pin, root uint32, parts []uint32) ReportItem {
 		all = append(all, copies.Part{Pin: pin, Holders: t.holders(i, pinset.Recursive, shares)})
 	}
 
-	it.Copies = max(it.Copies, copies.CountArchive(p, all).Copies)
+	it.Copies = max(it.Copies, copies.CountSplit(p, all).Copies)
 	it.MayLose = max(0, it.Copies-1)
 	for _, w := range t.members {
 		if s := shares[w]; s != nil {

@@ -45,7 +45,7 @@ func (p *folderPass) planMending(ctx context.Context) bool {
 func hasLostData(status pinset.Summary) bool {
 	copies := status.Copies
 	for _, h := range status.Holdings {
-		if status.Archive == nil && h.Offline && h.Status == pinset.StatusPinned {
+		if status.Split == nil && h.Offline && h.Status == pinset.StatusPinned {
 			copies--
 		}
 	}

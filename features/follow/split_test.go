@@ -43,7 +43,7 @@ func TestFollowedFolderIsLargerThanItsMemberLends(t *testing.T) {
 	if len(versions) != 2 || len(syncSource(t, adder, "films").Versions) != 2 {
 		t.Fatalf("versions: %+v", versions)
 	}
-	if s, err := linked.Status(t.Context(), versions[0].CID, false); err != nil || s.Archive == nil || len(s.Pins[0].Include) > 0 {
+	if s, err := linked.Status(t.Context(), versions[0].CID, false); err != nil || s.Split == nil || len(s.Pins[0].Include) > 0 {
 		t.Fatalf("status: %+v, %v", s, err)
 	}
 

@@ -220,8 +220,8 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 			}
 			kubotest.Eventually(t, daemontest.Patience, "the parts have their copies", func() error {
 				s, err := a.Peers[0].Status(t.Context(), root, false)
-				if err == nil && (s.Archive == nil || s.Archive.Copies < 2) {
-					err = fmt.Errorf("%+v", s.Archive)
+				if err == nil && (s.Split == nil || s.Split.Copies < 2) {
+					err = fmt.Errorf("%+v", s.Split)
 				}
 				return err
 			})

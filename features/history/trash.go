@@ -40,9 +40,9 @@ type emptyArgs struct {
 	ask.Items
 	All bool `cbor:"all,omitempty"`
 
-	After   uint64 `cbor:"after,omitempty"` // sequence number of a change by the sender that must have arrived first
-	archive string // key of the split pin whose parts the CIDs are; it is not sent
-	byOwner bool   // whether the person at this computer asks; it is not sent
+	After    uint64 `cbor:"after,omitempty"` // sequence number of a change by the sender that must have arrived first
+	splitPin string // key of the split pin whose parts the CIDs are; it is not sent
+	byOwner  bool   // whether the person at this computer asks; it is not sent
 }
 
 func (h *History) answerTrash(ctx context.Context, _ peer.ID, items ask.Items) (out []pinset.Trashed, err error) {
@@ -189,21 +189,21 @@ func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs,
 			break
 		}
 
-		addEmptied(&out.Freed, done.Freed, r.archive, freed)
-		addEmptied(&out.Waiting, done.Waiting, r.archive, waiting)
+		addEmptied(&out.Freed, done.Freed, r.splitPin, freed)
+		addEmptied(&out.Waiting, done.Waiting, r.splitPin, waiting)
 	}
 	return out
 }
 
-// addEmptied adds the answer to one request to a total. counted contains the archives in the total.
-func addEmptied(total *pinset.Amount, more pinset.Amount, archive string, counted map[string]bool) {
+// addEmptied adds the answer to one request to a total. counted contains the split pins in the total.
+func addEmptied(total *pinset.Amount, more pinset.Amount, splitPin string, counted map[string]bool) {
 	total.Bytes += more.Bytes
 	switch {
-	case archive == "":
+	case splitPin == "":
 		total.Copies += more.Copies
-	case more.Copies > 0 && !counted[archive]: // all parts together count as one pin
+	case more.Copies > 0 && !counted[splitPin]: // all parts together count as one pin
 		total.Copies++
-		counted[archive] = true
+		counted[splitPin] = true
 	}
 }
 

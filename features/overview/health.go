@@ -151,7 +151,7 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	}
 
 	title, reason := "1 pin has too few copies", reasonFor(it)
-	if it.Archive != nil {
+	if it.Split != nil {
 		reason = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), reason)
 	}
 	if short := d.short - d.notFound; short > 1 {

@@ -99,11 +99,11 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 
 // copiesOnline returns how many of an item's copies are on members that are online.
 func copiesOnline(s pinset.Summary, c circumstances) int {
-	if s.Archive == nil {
+	if s.Split == nil {
 		return copies.CountWhole(copies.HoldersOf(s.Pins, s.Holdings, c.offline)).Online
 	}
-	whole := slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !slices.Contains(s.Archive.Whole, h.Peer) })
-	return max(s.Archive.Online, copies.CountWhole(copies.HoldersOf(s.Pins, whole, c.offline)).Online)
+	whole := slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !slices.Contains(s.Split.Whole, h.Peer) })
+	return max(s.Split.Online, copies.CountWhole(copies.HoldersOf(s.Pins, whole, c.offline)).Online)
 }
 
 // missingCopy returns why a member that is online does not have an item.
@@ -184,8 +184,8 @@ func (sv *Surveyor) circumstances(offline map[peer.ID]time.Time) circumstances {
 // item returns the state of the item as users see it. The map all contains the status
 // of the members that are fetching something, and can be nil.
 func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
-	if it.Archive != nil {
-		out = newArchiveItem(it.Summary, it.size, now, all)
+	if it.Split != nil {
+		out = newSplitItem(it.Summary, it.size, now, all)
 	} else {
 		out = it.wholeItem(now, all[pinset.V1(it.CID)])
 	}
@@ -201,7 +201,7 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 		out.State, out.Missing = lookupState(it.Pins)
 	}
 	if out.IsCoded() {
-		out.MembersNeeded = it.Archive.Raid.Shards()
+		out.MembersNeeded = it.Split.Raid.Shards()
 	}
 	return out
 }
@@ -314,7 +314,7 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 	if it.Short > 0 {
 		fetches := sv.currentFetches(ctx, fetchesAge)
 		now.busy = fetches.busy()
-		if it.Archive != nil || it.Remnant != nil {
+		if it.Split != nil || it.Remnant != nil {
 			ofParts = fetches
 		}
 	}
@@ -341,8 +341,8 @@ func (sv *Surveyor) withCircumstances(ctx context.Context, s pinset.Summary, off
 		it.size = max(it.size, p.Size)
 	}
 
-	if s.Archive != nil {
-		it.size = cmp.Or(it.size, s.Archive.Bytes)
+	if s.Split != nil {
+		it.size = cmp.Or(it.size, s.Split.Bytes)
 		return it, nil
 	}
 	if s.Short > 0 {

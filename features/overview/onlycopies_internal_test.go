@@ -10,11 +10,11 @@ import (
 
 func TestItemIsLostWithSeveralMembers(t *testing.T) {
 	split := func(copies int, holders ...[]peer.ID) Item {
-		a := &pinset.Archive{Copies: copies, Members: []pinset.ArchiveShare{{Peer: "a", Held: 1}, {Peer: "b", Held: 1}, {Peer: "c", Held: 1}}}
+		a := &pinset.SplitStatus{Copies: copies, Members: []pinset.SplitShare{{Peer: "a", Held: 1}, {Peer: "b", Held: 1}, {Peer: "c", Held: 1}}}
 		for _, h := range holders {
 			a.Each = append(a.Each, pinset.PartCopies{Holders: h, Copies: copies})
 		}
-		return Item{Archive: a}
+		return Item{Split: a}
 	}
 
 	for name, tc := range map[string]struct {

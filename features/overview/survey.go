@@ -205,7 +205,7 @@ func (sv *Surveyor) latestSurvey(ctx context.Context) (*survey, error) {
 	}
 	if len(recent)+len(s.listed) <= maxRecent {
 		for k, it := range s.listed {
-			if it.Archive == nil || it.Archive.Parts <= maxRecent {
+			if it.Split == nil || it.Split.Parts <= maxRecent {
 				recent[k] = count
 			}
 		}

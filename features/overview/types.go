@@ -89,7 +89,7 @@ type Item struct {
 	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
 
-	Archive *pinset.Archive `json:"archive,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
+	Split *pinset.SplitStatus `json:"split,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
 
 	// Remnant is what the members keep if nobody has all of the item. Unless a member once had it, State,
 	// Size and Missing are then about the remnant.
@@ -107,13 +107,13 @@ type Item struct {
 // The pin of added data contains its size, and members publish the size of every DAG that they
 // have fetched, so an item that has lost its copies has a size.
 func (it *Item) IsNotFound() bool {
-	isWholeDAG := it.Pin.Mode == pinset.Recursive && it.Archive == nil
+	isWholeDAG := it.Pin.Mode == pinset.Recursive && it.Split == nil
 	return (isWholeDAG || it.Pin.IsLookup()) && it.State == ItemFailed && it.Size == 0
 }
 
 // IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole
 // copies would survive the same losses.
-func (it *Item) IsCoded() bool { return it.Archive != nil && it.Archive.Raid != 0 }
+func (it *Item) IsCoded() bool { return it.Split != nil && it.Split.Raid != 0 }
 
 // Obstacle counts the items that lack copies for the same reason. An item can count for
 // several reasons.

@@ -15,9 +15,9 @@ import (
 // counter adds the items of a pinset to a Comparison.
 type counter struct {
 	*Comparison
-	archives map[string]*archive // by the owner of the parts
-	extra    map[extraKey][]pinset.Pin
-	below    []ShortPin
+	splitPins map[string]*splitPin // by the owner of the parts
+	extra     map[extraKey][]pinset.Pin
+	below     []ShortPin
 }
 
 // extraKey is the same for the pins that a rule has made for the versions of an item.
@@ -28,7 +28,7 @@ type extraKey struct {
 
 // addAll adds all items to a comparison. It returns the first ones that lack copies after the change.
 func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error) {
-	n := counter{Comparison: c, archives: map[string]*archive{}, extra: map[extraKey][]pinset.Pin{}}
+	n := counter{Comparison: c, splitPins: map[string]*splitPin{}, extra: map[extraKey][]pinset.Pin{}}
 	hasDerived := false
 	pins := func(yield func(pinset.Pin, error) bool) {
 		for p, err := range pl.state.SizedPins(ctx, "") {
@@ -59,7 +59,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 
 func (n *counter) addDerived(p pinset.Pin) {
 	if p.IsPart() {
-		n.archiveOf(p.Owner).addPart(p, n.move(allocation.ItemOf(p, 0)))
+		n.splitOf(p.Owner).addPart(p, n.move(allocation.ItemOf(p, 0)))
 		return
 	}
 	if p.HasParent() { // it takes space, but is no item
@@ -70,11 +70,11 @@ func (n *counter) addDerived(p pinset.Pin) {
 	n.extra[key] = append(n.extra[key], p)
 }
 
-func (n *counter) archiveOf(owner string) *archive {
-	if n.archives[owner] == nil {
-		n.archives[owner] = &archive{stripes: map[pinset.Place]stripe{}}
+func (n *counter) splitOf(owner string) *splitPin {
+	if n.splitPins[owner] == nil {
+		n.splitPins[owner] = &splitPin{stripes: map[pinset.Place]stripe{}}
 	}
-	return n.archives[owner]
+	return n.splitPins[owner]
 }
 
 // addItem counts some versions as one item.
@@ -88,7 +88,7 @@ func (n *counter) addItem(versions []pinset.Pin) {
 		var m move
 		switch it := allocation.ItemOf(p, 0); {
 		case p.Split:
-			m = n.judgeArchive(*n.archiveOf(p.OwnerOfParts()), p)
+			m = n.judgeSplit(*n.splitOf(p.OwnerOfParts()), p)
 		case hasCopies:
 			m = n.judge(it)
 		default:

@@ -27,7 +27,7 @@ func (k *Keeper) ListUnlisted(ctx context.Context) ([]Item, error) {
 	return append([]Item{}, items...), nil
 }
 
-// PinUnlisted adds pins for the selected items to the cluster. A split archive gets its old
+// PinUnlisted adds pins for the selected items to the cluster. A split pin gets its old
 // options, and other items get those of the policy.
 func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
 	partial := 0
@@ -68,7 +68,7 @@ func (k *Keeper) DeleteUnlisted(ctx context.Context, s Selection) (Result, error
 		if err := s.checkUnique(chosen); err != nil {
 			return err
 		}
-		stays := map[root]bool{} // versions of an archive share parts
+		stays := map[root]bool{} // versions of a split pin share parts
 		for _, it := range others {
 			for _, r := range it.roots {
 				stays[r] = true

@@ -4,7 +4,7 @@
 // this computer deletes it.
 //
 // The package also records what the block folder needs in order to be enough by itself: the names
-// of the pins, and the split archives.
+// of the pins, and the split pins.
 //
 // Three kinds of such data form one list:
 //

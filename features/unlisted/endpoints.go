@@ -19,21 +19,21 @@ var (
 		Doc: "Delete unlisted data for good. Works only on the unix socket."}
 )
 
-// Item is a file, a folder or a split archive that this peer keeps without a pin.
+// Item is a file, a folder or a split pin that this peer keeps without a pin.
 type Item struct {
 	CID      string `json:"cid"`
 	Name     string `json:"name,omitempty"`
 	Size     uint64 `json:"size,omitempty"`      // size on this peer in bytes, 0 if some of the data is missing
-	Parts    int    `json:"parts,omitempty"`     // for a split archive, the number of its parts on this peer
-	AllParts int    `json:"all_parts,omitempty"` // for a split archive, the number of its parts on all members together
-	Fragment bool   `json:"fragment,omitempty"`  // whether it is a part of an unknown archive, or incomplete data without a name
+	Parts    int    `json:"parts,omitempty"`     // for a split pin, the number of its parts on this peer
+	AllParts int    `json:"all_parts,omitempty"` // for a split pin, the number of its parts on all members together
+	Fragment bool   `json:"fragment,omitempty"`  // whether it is a part of an unknown split pin, or incomplete data without a name
 	Pinned   bool   `json:"pinned,omitempty"`    // whether the cluster has a pin again, but this data is incomplete or does not fit into the lent space
 
 	pin   pinset.Pin // the pin that brings it back
 	roots []root
 }
 
-// IsPartial reports whether the item is a split archive that has further parts on other members.
+// IsPartial reports whether the item is a split pin that has further parts on other members.
 func (it Item) IsPartial() bool { return it.Parts < it.AllParts }
 
 // root is a DAG on the IPFS node.

@@ -115,20 +115,20 @@ func (k *Keeper) handOver(ctx context.Context, roots []root) (left []root, err e
 	return left, err
 }
 
-// group makes one item of all parts of a split archive, and one of all roots with the same CID.
+// group makes one item of all parts of a split pin, and one of all roots with the same CID.
 func (k *Keeper) group(ctx context.Context, roots []root) (items []Item) {
 	byCID := map[cid.Cid][]root{}
 	for _, r := range roots {
 		byCID[pinset.V1(r.cid)] = append(byCID[pinset.V1(r.cid)], r)
 	}
 
-	inArchive := map[cid.Cid]bool{}
-	archives, _ := blockdir.ReadArchives(k.cfg.Dir) // without them, the parts are fragments
-	for _, p := range archives {
+	inSplitPin := map[cid.Cid]bool{}
+	splitPins, _ := blockdir.ReadSplitPins(k.cfg.Dir) // without them, the parts are fragments
+	for _, p := range splitPins {
 		it := Item{CID: p.CID.String(), Name: p.Name, AllParts: int(p.Parts), pin: p}
 		for _, part := range k.partsOf(ctx, p) {
 			if found := byCID[part]; found != nil {
-				it.roots, inArchive[part] = append(it.roots, found...), true
+				it.roots, inSplitPin[part] = append(it.roots, found...), true
 				it.Parts++
 			}
 		}
@@ -138,7 +138,7 @@ func (k *Keeper) group(ctx context.Context, roots []root) (items []Item) {
 	}
 
 	for c, same := range byCID {
-		if !inArchive[c] {
+		if !inSplitPin[c] {
 			items = append(items, k.single(ctx, same))
 		}
 	}

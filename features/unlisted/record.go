@@ -28,7 +28,7 @@ func (k *Keeper) keepRecording(ctx context.Context) error {
 	var recorded []pinset.Pin // the split pins that were in the pinset at the last success
 	for changes := (pinset.Changes{Rescan: true}); ; {
 		began := time.Now()
-		err := errors.Join(k.recordNames(ctx, changes), k.recordArchives(ctx, &recorded))
+		err := errors.Join(k.recordNames(ctx, changes), k.recordSplitPins(ctx, &recorded))
 		wait.Signal(k.changed)
 		if err == nil {
 			_ = wait.Sleep(ctx, min(restFactor*time.Since(began), time.Second))
@@ -50,7 +50,7 @@ func (k *Keeper) recordLast(ended context.Context, changes pinset.Changes, recor
 	more, _ := k.cfg.Feed.Next(ended) // an error means that nothing has changed
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ended), lastRecord)
 	defer cancel()
-	_ = k.recordArchives(ctx, recorded)
+	_ = k.recordSplitPins(ctx, recorded)
 	_ = k.recordNames(ctx, pinset.Changes{CIDs: slices.Concat(changes.CIDs, more.CIDs)})
 }
 
@@ -99,10 +99,10 @@ func (k *Keeper) yieldPinsOf(ctx context.Context, cids []cid.Cid, yield func(pin
 	}
 }
 
-// recordArchives writes the finished split pins to the disk, unless they are the same as in
+// recordSplitPins writes the finished split pins to the disk, unless they are the same as in
 // recorded. A pin that is missing from the pinset stays there while the node has its manifest.
-func (k *Keeper) recordArchives(ctx context.Context, recorded *[]pinset.Pin) error {
-	current, err := k.cfg.Archives(ctx)
+func (k *Keeper) recordSplitPins(ctx context.Context, recorded *[]pinset.Pin) error {
+	current, err := k.cfg.SplitPins(ctx)
 	current = slices.DeleteFunc(current, func(p pinset.Pin) bool { return p.Manifest == "" })
 	slices.SortFunc(current, func(a, b pinset.Pin) int { return strings.Compare(a.Key(), b.Key()) })
 	if err != nil || slices.EqualFunc(current, *recorded, func(a, b pinset.Pin) bool { return reflect.DeepEqual(a, b) }) {
@@ -110,7 +110,7 @@ func (k *Keeper) recordArchives(ctx context.Context, recorded *[]pinset.Pin) err
 	}
 
 	byManifest := map[string]pinset.Pin{}
-	earlier, err := blockdir.ReadArchives(k.cfg.Dir)
+	earlier, err := blockdir.ReadSplitPins(k.cfg.Dir)
 	if errors.As(err, new(*fs.PathError)) { // a damaged file is replaced, but not one that the disk may read later
 		return err
 	}
@@ -125,7 +125,7 @@ func (k *Keeper) recordArchives(ctx context.Context, recorded *[]pinset.Pin) err
 		byManifest[p.Manifest] = p
 	}
 	all := slices.SortedFunc(maps.Values(byManifest), func(a, b pinset.Pin) int { return strings.Compare(a.Manifest, b.Manifest) })
-	if err := blockdir.WriteArchives(k.cfg.Dir, all); err != nil {
+	if err := blockdir.WriteSplitPins(k.cfg.Dir, all); err != nil {
 		return err
 	}
 

@@ -36,11 +36,11 @@ type Config struct {
 	Tracker Tracker
 	Node    Node
 	Folder  Folder // nil unless the IPFS node is the embedded one
-	Dir     string // folder in which the split archives are recorded
+	Dir     string // folder in which the split pins are recorded
 	Log     *slog.Logger
 
-	// Archives returns the split pins.
-	Archives func(context.Context) ([]pinset.Pin, error)
+	// SplitPins returns the split pins.
+	SplitPins func(context.Context) ([]pinset.Pin, error)
 	// ChangePins is Cluster.ChangePins.
 	ChangePins func(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	// GC collects garbage on the IPFS node.

@@ -1,5 +1,5 @@
 // Package blockdir reads and writes the files that make a block folder understandable without
-// its data directory: the mark of its owner, the list of its pins, and its split archives.
+// its data directory: the mark of its owner, the list of its pins, and its split pins.
 // docs/protocol.md describes them.
 package blockdir
 
@@ -17,10 +17,10 @@ import (
 
 // Names of the files, which lie next to the blocks.
 const (
-	MarkFile     = "owner.json"
-	ListFile     = "pins.jsonl"
-	ArchivesFile = "archives.json"
-	LockFile     = "owner.lock"
+	MarkFile      = "owner.json"
+	ListFile      = "pins.jsonl"
+	SplitPinsFile = "split-pins.json"
+	LockFile      = "owner.lock"
 )
 
 // Mark says who has last used a block folder.
@@ -39,19 +39,19 @@ func ReadMark(dir string) (m Mark, err error) {
 // WriteMark replaces the mark of a block folder.
 func WriteMark(dir string, m Mark) error { return writeJSON(filepath.Join(dir, MarkFile), m) }
 
-// ReadArchives returns the split pins that are recorded in a folder. The pins of their parts do
+// ReadSplitPins returns the split pins that are recorded in a folder. The pins of their parts do
 // not tell how these belong together.
-func ReadArchives(dir string) (pins []pinset.Pin, err error) {
-	err = readJSON(filepath.Join(dir, ArchivesFile), &pins)
+func ReadSplitPins(dir string) (pins []pinset.Pin, err error) {
+	err = readJSON(filepath.Join(dir, SplitPinsFile), &pins)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return pins, err
 }
 
-// WriteArchives replaces the split pins that are recorded in a folder.
-func WriteArchives(dir string, pins []pinset.Pin) error {
-	return writeJSON(filepath.Join(dir, ArchivesFile), pins)
+// WriteSplitPins replaces the split pins that are recorded in a folder.
+func WriteSplitPins(dir string, pins []pinset.Pin) error {
+	return writeJSON(filepath.Join(dir, SplitPinsFile), pins)
 }
 
 func readJSON(path string, v any) error {

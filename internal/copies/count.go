@@ -12,7 +12,7 @@ import (
 )
 
 // Every number of copies that people or programs see comes from the pure functions in this file
-// and in countarchive.go. Data has n copies if it survives the loss of any n-1 IPFS nodes.
+// and in countsplit.go. Data has n copies if it survives the loss of any n-1 IPFS nodes.
 
 // Holder is a member that has a complete copy of a pin.
 type Holder struct {

@@ -108,8 +108,8 @@ func (tr *trial) stripe(raid pinset.Raid, most int) pieces {
 
 func (tr *trial) raid() pinset.Raid { return pinset.Raid((2+tr.IntN(3))<<8 | (1 + tr.IntN(3))) }
 
-// archive returns the parts of a split pin that wants two copies or has a code.
-func (tr *trial) archive(raid pinset.Raid) (parent pinset.Pin, parts []Part, data []pieces) {
+// splitPin returns the parts of a split pin that wants two copies or has a code.
+func (tr *trial) splitPin(raid pinset.Raid) (parent pinset.Pin, parts []Part, data []pieces) {
 	view, want := allocation.NewView(nil, allocation.Policy{}), pinset.Replication{Min: 2, Max: 2}
 	if raid != 0 {
 		want = pinset.Replication{Min: raid.Parity() + 1, Max: raid.Parity() + 1}
@@ -172,11 +172,11 @@ func TestStripeNeverCountsMoreThanBruteForce(t *testing.T) {
 	}
 }
 
-func TestArchiveMatchesBruteForce(t *testing.T) {
+func TestSplitPinMatchesBruteForce(t *testing.T) {
 	for seed := range tiertest.Seeds(0, uint64(1000)) {
 		tr := newTrial(seed, true)
-		parent, parts, data := tr.archive([]pinset.Raid{0, tr.raid()}[seed%2])
-		a, want := CountArchive(parent, parts), tr.bruteForce(data...)
+		parent, parts, data := tr.splitPin([]pinset.Raid{0, tr.raid()}[seed%2])
+		a, want := CountSplit(parent, parts), tr.bruteForce(data...)
 		if got := (Count{a.Copies, a.Online}); got != want || a.Short != max(0, parent.Replication.Min-want.Copies) {
 			t.Fatalf("seed %d, code %s: got %+v and %d too few, want %+v", seed, parent.Raid, got, a.Short, want)
 		}
@@ -192,8 +192,8 @@ func TestArchiveMatchesBruteForce(t *testing.T) {
 		if !slices.Equal(a.ByCopies, byCopies) {
 			t.Fatalf("seed %d: the bytes by copies are %v, want %v", seed, a.ByCopies, byCopies)
 		}
-		if a := CountArchive(parent, parts[1:]); a.Copies > 0 || a.Online > 0 || a.Short == 0 {
-			t.Fatalf("seed %d: a part is not in the pinset, but the archive is %+v", seed, a)
+		if a := CountSplit(parent, parts[1:]); a.Copies > 0 || a.Online > 0 || a.Short == 0 {
+			t.Fatalf("seed %d: a part is not in the pinset, but the split pin is %+v", seed, a)
 		}
 	}
 }
@@ -201,7 +201,7 @@ func TestArchiveMatchesBruteForce(t *testing.T) {
 func TestSoleHoldersMatchBruteForce(t *testing.T) {
 	for seed := range tiertest.Seeds(0, uint64(500)) {
 		tr := newTrial(seed, false)
-		parent, parts, data := tr.archive([]pinset.Raid{0, tr.raid()}[seed%2])
+		parent, parts, data := tr.splitPin([]pinset.Raid{0, tr.raid()}[seed%2])
 		sole := SoleHolders(parts, parent.Raid)
 		for m := range trialMembers {
 			isNeeded := func(p pieces) bool {
@@ -225,7 +225,7 @@ func TestTwoStripesAtOnePlaceCountAsTheWorse(t *testing.T) {
 func TestFurtherCopiesOfTheIndexDoNotCount(t *testing.T) {
 	tr, view := newTrial(0, false), allocation.NewView(nil, allocation.Policy{})
 	index := pinset.Pin{Owner: pinset.PartOwner, Metadata: map[string]string{pinset.IndexMetadata: "true"}, Size: 1, Replication: pinset.Replication{Min: 2, Max: 3}}
-	a := CountArchive(pinset.Pin{Parts: 1}, []Part{NewPart(view, index, tr.holdings(tr.Perm(trialMembers)), nil)})
+	a := CountSplit(pinset.Pin{Parts: 1}, []Part{NewPart(view, index, tr.holdings(tr.Perm(trialMembers)), nil)})
 	if a.Copies != 3 || !slices.Equal(a.ByCopies, []uint64{0, 0, 0, 1}) {
 		t.Errorf("got %d copies and the bytes by copies %v", a.Copies, a.ByCopies)
 	}

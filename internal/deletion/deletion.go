@@ -34,7 +34,7 @@ type Facts struct {
 	Age       Age
 	Needed    bool // the copy is fresh trash, and its space is needed, which ends Trash and Keep
 	Requested bool // an admin has asked to empty the trash, which ends Trash but not Keep
-	Awaited   bool // a restored archive may need the data, although its pin is not back yet
+	Awaited   bool // a restored split pin may need the data, although its pin is not back yet
 
 	// The following fields matter if the data is pinned.
 	Confirmed bool // the holders that the pin requires have confirmed their copies

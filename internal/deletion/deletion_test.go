@@ -29,8 +29,8 @@ func TestDecide(t *testing.T) {
 		{"an admin ends the policy's time", Facts{Claim: Removed, Requested: true, Age: Age{day, week}}, Verdict{Reason: GivenUp}},
 		{"the owner ends both", Facts{Claim: Removed, Consent: true, Awaited: true}, Verdict{Reason: OwnerSaysSo}},
 		{"fresh trash gives way", Facts{Claim: Removed, Needed: true}, Verdict{Reason: GivenUp}},
-		{"not if a restored archive may need it", Facts{Claim: Removed, Needed: true, Awaited: true}, Verdict{}},
-		{"a part of a restored archive", Facts{Claim: Removed, Age: old, Awaited: true}, Verdict{}},
+		{"not if a restored split pin may need it", Facts{Claim: Removed, Needed: true, Awaited: true}, Verdict{}},
+		{"a part of a restored split pin", Facts{Claim: Removed, Age: old, Awaited: true}, Verdict{}},
 
 		{"pinned, not confirmed", Facts{Claim: Pinned, Age: old, Holders: 5, Consent: true, Needed: true}, Verdict{}},
 		{"moved to its only holder", Facts{Claim: Pinned, Confirmed: true, Holders: 1}, Verdict{Reason: KeptByOthers}},

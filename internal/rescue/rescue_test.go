@@ -186,7 +186,7 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 		}
 	}
 
-	check(t, blockdir.WriteArchives(disks[2], []pinset.Pin{{CID: root, Name: "photos", Split: true}}))
+	check(t, blockdir.WriteSplitPins(disks[2], []pinset.Pin{{CID: root, Name: "photos", Split: true}}))
 	d := scan(t, disks[2])
 	wantItem(t, d, root, "photos")
 	if n := readable(t, d, root); n != 0 {

@@ -101,7 +101,7 @@ func isDir(c cid.Cid, data []byte) bool {
 	return err == nil && fsn.IsDir()
 }
 
-// Items returns what to save: first the pins and archives that the folders list, and then the
+// Items returns what to save: first the pins and split pins that the folders list, and then the
 // roots of all other files, which usually have no name. Call Scan first.
 func (d *Disks) Items() (items []pinset.Pin) {
 	listed, formerNames := d.listed()
@@ -134,13 +134,13 @@ func (d *Disks) Items() (items []pinset.Pin) {
 	return items
 }
 
-// listed returns the pins in the lists of all folders, and the archives whose root is there. It
+// listed returns the pins in the lists of all folders, and the split pins whose root is there. It
 // also returns the names of removed pins by their hashes. Damaged lists cost only names.
 func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 	formerNames = map[string]string{}
 	for _, f := range d.folders {
-		archives, _ := blockdir.ReadArchives(f.dir)
-		archives = slices.DeleteFunc(archives, func(p pinset.Pin) bool { return d.graph.blocks[string(p.CID.Hash())] == nil })
+		splitPins, _ := blockdir.ReadSplitPins(f.dir)
+		splitPins = slices.DeleteFunc(splitPins, func(p pinset.Pin) bool { return d.graph.blocks[string(p.CID.Hash())] == nil })
 		pins := map[cid.Cid]pinset.Pin{}
 		_ = blockdir.ReadList(f.dir, func(l blockdir.Line) {
 			name, isPinfolds := pinset.NameInCluster(l.Name)
@@ -150,7 +150,7 @@ func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 			}
 		})
 		byCID := func(a, b pinset.Pin) int { return pinset.CompareCIDs(a.CID, b.CID) }
-		listed = slices.Concat(listed, archives, slices.SortedFunc(maps.Values(pins), byCID))
+		listed = slices.Concat(listed, splitPins, slices.SortedFunc(maps.Values(pins), byCID))
 	}
 	return listed, formerNames
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The four checks of the data; dataarchivechecks_test.go has more. Each failure begins with the name of its check.
+// The four checks of the data; datasplitchecks_test.go has more. Each failure begins with the name of its check.
 
 // watchedNode checks each copy that a peer fetches or deletes.
 type watchedNode struct {
@@ -82,7 +82,7 @@ func (c *computer) isShortOfSpace() bool {
 		switch {
 		case f.adding:
 			wanted += 2 * f.size // a refused upload asks for twice its size
-		case f.archive == nil || c.node.Holds(f.cid):
+		case f.splitPin == nil || c.node.Holds(f.cid):
 			wanted += f.size
 		}
 	}
@@ -90,14 +90,14 @@ func (c *computer) isShortOfSpace() bool {
 }
 
 // leftTheTrash reports whether a member that was short of space has deleted a part of a removed
-// archive from its trash. w.mu must be held.
-func (w *world) leftTheTrash(archive *file) bool {
+// split pin from its trash. w.mu must be held.
+func (w *world) leftTheTrash(splitPin *file) bool {
 	for _, f := range w.order {
-		if archive.removed.IsZero() || !f.gaveWay {
+		if splitPin.removed.IsZero() || !f.gaveWay {
 			continue
 		}
 		for block := range f.blocks {
-			if archive.blocks[block] > 0 {
+			if splitPin.blocks[block] > 0 {
 				return true
 			}
 		}
@@ -256,7 +256,7 @@ func (w *world) settle() {
 	for pause, end := 20*time.Second, time.Now().Add(settleTime); time.Now().Before(end); pause = min(2*pause, 2*time.Minute) {
 		time.Sleep(pause)
 		all := w.computers[0].checkCounts()
-		if short = append(w.shortItems(w.computers[0].withParts(all)), w.lostArchives(all)...); len(short) == 0 {
+		if short = append(w.shortItems(w.computers[0].withParts(all)), w.lostSplitPins(all)...); len(short) == 0 {
 			break
 		}
 	}

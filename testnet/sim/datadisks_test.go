@@ -88,8 +88,8 @@ func TestCountsAreTrueWhenDisksFail(t *testing.T) {
 				a := w.computers[0]
 				a.add(100_000, 2, 2)
 				a.add(100_000, 3, 3)
-				w.must(a.addArchive(w.newArchive(), split))
-				w.must(a.addArchive(w.newArchive(), coded))
+				w.must(a.addFolder(w.newFolder(), split))
+				w.must(a.addFolder(w.newFolder(), coded))
 				time.Sleep(20 * time.Second)
 
 				var comeBacks []func()
@@ -104,7 +104,7 @@ func TestCountsAreTrueWhenDisksFail(t *testing.T) {
 				}
 
 				for _, f := range w.added {
-					if f.archive != nil {
+					if f.splitPin != nil {
 						w.expectSafe(f)
 					}
 				}

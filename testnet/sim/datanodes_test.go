@@ -140,15 +140,15 @@ func TestOthersStandInForANodeThatDoesNotWork(t *testing.T) {
 
 // TestCountsAreTrueWhenNodesFail lets random nodes fail and return, under whole, split and coded pins.
 func TestCountsAreTrueWhenNodesFail(t *testing.T) {
-	tiertest.Second(t, "it simulates four members with archives")
+	tiertest.Second(t, "it simulates four members with split pins")
 	for seed := range tiertest.Seeds(*dataFrom, seeds(2)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, slices.Repeat([]uint64{4 * mb}, 4), func(w *world) {
 				a := w.computers[0]
 				a.add(100_000, 2, 2)
 				a.add(100_000, 3, 3)
-				w.must(a.addArchive(w.newArchive(), split))
-				w.must(a.addArchive(w.newArchive(), coded))
+				w.must(a.addFolder(w.newFolder(), split))
+				w.must(a.addFolder(w.newFolder(), coded))
 				time.Sleep(20 * time.Second)
 
 				var comeBacks []func()
@@ -171,7 +171,7 @@ func TestCountsAreTrueWhenNodesFail(t *testing.T) {
 func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 	tiertest.Second(t, "it simulates more than half an hour")
 	simulate(t, 0, []uint64{4 * mb, 4 * mb}, func(w *world) {
-		a, f := w.computers[0], w.newArchive()
+		a, f := w.computers[0], w.newFolder()
 		comeBack := w.computers[1].failNode(nodeStops)
 		ended := make(chan error)
 		go func() {

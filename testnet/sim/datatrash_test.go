@@ -79,8 +79,8 @@ func TestFreshShardsGiveWay(t *testing.T) {
 	simulate(t, 0, slices.Repeat([]uint64{mb}, 3), func(w *world) {
 		a := w.computers[0]
 		for range 9 {
-			f := w.newArchive()
-			w.must(a.addArchive(f, coded))
+			f := w.newFolder()
+			w.must(a.addFolder(f, coded))
 			w.expectSafe(f)
 			w.must(a.remove(f))
 			time.Sleep(12 * time.Minute) // until the pins of its parts are removed

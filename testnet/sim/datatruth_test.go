@@ -137,7 +137,7 @@ func (c *computer) claims() (all []claim, o overview.Overview) {
 			continue
 		}
 		all = append(all, claim{"status", s.Pins[0], s.Copies, s.Short == 0})
-		if a := s.Archive; a != nil {
+		if a := s.Split; a != nil {
 			all = append(all, claim{"status of the parts", s.Pins[0], max(a.Copies, a.Online), a.Short == 0})
 		}
 	}
@@ -177,9 +177,9 @@ func (c *computer) wrongCounts(stripes []stripe) (wrong []string) {
 // Three members cannot make four copies, so the final checks see items that are not safe.
 func TestCountsAreTrueWhenCopiesAreMissing(t *testing.T) {
 	simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 3), func(w *world) {
-		a, f := w.computers[0], w.newArchive()
+		a, f := w.computers[0], w.newFolder()
 		a.add(100_000, 4, 4)
-		w.must(a.addArchive(f, split))
+		w.must(a.addFolder(f, split))
 		_, err := a.api.PinWith(w.t.Context(), f.cid.String(), url.Values{"merge": {"true"}, "replication-min": {"4"}, "replication-max": {"4"}})
 		w.must(err)
 	})

@@ -18,18 +18,18 @@ import (
 
 const asVersion = "&from=folder"
 
-// nextVersion returns an archive with the same name, whose last file differs.
+// nextVersion returns a split pin with the same name, whose last file differs.
 func (w *world) nextVersion(f *file) *file {
-	next := w.newArchive(f.archive.contents[:11]...)
+	next := w.newFolder(f.splitPin.contents[:11]...)
 	next.name = f.name
 	return next
 }
 
-// withVersion is like withArchive for an archive that can get more versions.
+// withVersion is like withSplit for a split pin that can get more versions.
 func withVersion(t *testing.T, how string, scenario func(w *world, first *file, a, b *computer)) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		f := w.newArchive()
-		w.must(w.computers[0].addArchive(f, how+asVersion))
+		f := w.newFolder()
+		w.must(w.computers[0].addFolder(f, how+asVersion))
 		w.expectSafe(f)
 		scenario(w, f, w.computers[0], w.computers[1])
 	})
@@ -71,7 +71,7 @@ func TestVersionsShareThePinsOfTheirParts(t *testing.T) {
 			withVersion(t, how, func(w *world, first *file, a, b *computer) {
 				time.Sleep(time.Minute)
 				before, second := a.partPins(), w.nextVersion(first)
-				w.must(a.addArchive(second, how+asVersion))
+				w.must(a.addFolder(second, how+asVersion))
 				w.must(a.pin(first, "merge=true&meta-note=old&"+how))
 				w.expectSafe(second)
 				added := a.partPins()
@@ -101,7 +101,7 @@ func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
 				w.divide(a, b)
 				w.must(c.remove(first))
 				time.Sleep(11 * time.Minute) // a and b stand in for the others
-				w.must(a.addArchive(second, split+asVersion))
+				w.must(a.addFolder(second, split+asVersion))
 				time.Sleep(3 * time.Minute)
 				if left := len(c.partPins()); (left == 0) != (absent == "12m") {
 					t.Errorf("the other side has %d pins of parts", left)
@@ -131,7 +131,7 @@ func TestVersionsWithOtherOptionsKeepTheirCopies(t *testing.T) {
 		}
 
 		second, three := w.nextVersion(first), map[string][]string{"merge": {"true"}, "replication-min": {"3"}, "replication-max": {"3"}}
-		w.must(a.addArchive(second, split+asVersion))
+		w.must(a.addFolder(second, split+asVersion))
 		time.Sleep(5 * time.Second)
 		_, err := b.api.PinWith(w.t.Context(), first.cid.String(), three)
 		w.must(err)
@@ -150,7 +150,7 @@ func TestRemovedVersionKeepsSharedPartsInTheTrash(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {
 		second := w.nextVersion(first)
-		w.must(a.addArchive(second, split+asVersion))
+		w.must(a.addFolder(second, split+asVersion))
 		time.Sleep(5 * time.Second)
 		w.must(b.remove(first))
 		time.Sleep(5 * time.Second)
@@ -168,7 +168,7 @@ func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {
 		second := w.nextVersion(first)
-		w.must(a.addArchive(second, split+asVersion))
+		w.must(a.addFolder(second, split+asVersion))
 		time.Sleep(5 * time.Second)
 		w.must(b.remove(first))
 		w.must(b.remove(second))

@@ -50,7 +50,7 @@ type world struct {
 	members   []*member
 	computers []*computer // one for each member, and then the twins
 	files     map[cid.Cid]*file
-	order     []*file // whole files, archives and parts
+	order     []*file // whole files, split pins and parts
 	added     []*file // the same without the parts; only the test itself uses it
 	holey     []*holeyItem
 	story     []string
@@ -65,9 +65,9 @@ type file struct {
 	removed time.Time // when a user last removed its pin
 	gaveWay bool      // a member that was short of space has deleted its copy while it had no pin
 
-	blocks  map[string]uint64 // sizes by multihash
-	part    bool
-	archive *archive // nil unless the file is a folder that can be split
+	blocks   map[string]uint64 // sizes by multihash
+	part     bool
+	splitPin *splitPin // nil unless the file is a folder that can be split
 }
 
 type member struct {

@@ -261,8 +261,8 @@ func (g *snapshotGroup) year() {
 // The snapshot still has the pins of the parts, because m did not answer when the split pin went.
 func (g *snapshotGroup) partsOutliveTheirPin() {
 	g.steward.does(policy("absent", "1m"))
-	films := g.newArchive()
-	g.must(g.steward.addArchive(films, split))
+	films := g.newFolder()
+	g.must(g.steward.addFolder(films, split))
 	g.expectSafe(films)
 
 	g.m.shutDown()

@@ -36,7 +36,7 @@ const (
 
 // coverageOf returns nil if an item is not split.
 func (s *Server) coverageOf(r *http.Request, it *overview.Item) *coverage {
-	a := it.Archive
+	a := it.Split
 	if a == nil {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (d *itemData) addShares(it *overview.Item, members []memberBar, now time.Ti
 	for _, m := range members {
 		share := it.Share(m.Peer.ID)
 		row, notes := itemMember{ID: m.ID, Name: m.Name, Icon: "check"}, []string{size(share.Held)}
-		if slices.Contains(it.Archive.Whole, m.Peer.ID) {
+		if slices.Contains(it.Split.Whole, m.Peer.ID) {
 			notes[0] = "A whole copy"
 		}
 

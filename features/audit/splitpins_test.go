@@ -10,10 +10,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestAuditNamesTheArchiveOfLostParts(t *testing.T) {
+func TestAuditNamesTheSplitPinOfLostParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		parent, parts := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: 3, Max: 3}}, 5)
+		parent, parts := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: 3, Max: 3}}, 5)
 		for _, p := range r.Peers {
 			p.Says()
 		}

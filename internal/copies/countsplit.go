@@ -73,10 +73,10 @@ func (u unit) count(raid pinset.Raid) (n Count, needed int) {
 	return n, u[0].Needed
 }
 
-// CountArchive returns the figures of a split pin, without the members' shares and whole copies.
+// CountSplit returns the figures of a split pin, without the members' shares and whole copies.
 // It has as many copies as its worst part or stripe, and none while parts are missing in the pinset.
-func CountArchive(parent pinset.Pin, parts []Part) *pinset.Archive {
-	a := &pinset.Archive{
+func CountSplit(parent pinset.Pin, parts []Part) *pinset.SplitStatus {
+	a := &pinset.SplitStatus{
 		Raid: parent.Raid, Parts: len(parts), Complete: parent.Parts > 0 && len(parts) >= int(parent.Parts),
 		Copies: pinset.MaxCopies, Online: pinset.MaxCopies, Thin: map[cid.Cid]int{}, ByCopies: []uint64{0},
 	}
@@ -95,8 +95,8 @@ func CountArchive(parent pinset.Pin, parts []Part) *pinset.Archive {
 	return a
 }
 
-// addPart adds a part to the sums of an archive. n and needed are those of the part's unit.
-func addPart(a *pinset.Archive, p Part, n Count, needed int) {
+// addPart adds a part to the sums of a split pin. n and needed are those of the part's unit.
+func addPart(a *pinset.SplitStatus, p Part, n Count, needed int) {
 	own := CountWhole(p.Holders) // a data shard can be read even if its stripe cannot be rebuilt
 	each := pinset.PartCopies{
 		CID: p.Pin.CID, Size: p.Pin.Size, Shard: p.Pin.Shard,

@@ -18,9 +18,9 @@ type Feed interface {
 	Next(ctx context.Context) (pinset.Changes, error)
 }
 
-// archiveIndex finds the parts of split pins. It is built and updated when somebody asks, so it
+// splitIndex finds the parts of split pins. It is built and updated when somebody asks, so it
 // costs nothing in a cluster without split pins.
-type archiveIndex struct {
+type splitIndex struct {
 	mu      sync.Mutex
 	parents map[cid.Cid][]pinset.Pin      // split pins by their CIDs; nil until the pinset was read
 	parts   map[string]map[cid.Cid]string // for each owner, its parts with their pinset.RootMetadata
@@ -30,7 +30,7 @@ type archiveIndex struct {
 	complete uint64 // value of changes at which no split pin lacked parts; 0 for never
 }
 
-func (x *archiveIndex) add(p pinset.Pin) {
+func (x *splitIndex) add(p pinset.Pin) {
 	k := pinset.V1(p.CID)
 	switch {
 	case p.Split:
@@ -45,7 +45,7 @@ func (x *archiveIndex) add(p pinset.Pin) {
 	}
 }
 
-func (x *archiveIndex) remove(k cid.Cid) {
+func (x *splitIndex) remove(k cid.Cid) {
 	for _, owner := range x.owners[k] {
 		x.changes++
 		delete(x.parts[owner], k)
@@ -57,12 +57,12 @@ func (x *archiveIndex) remove(k cid.Cid) {
 	delete(x.parents, k)
 }
 
-func (x *archiveIndex) allParents() []pinset.Pin {
+func (x *splitIndex) allParents() []pinset.Pin {
 	return slices.Concat(slices.Collect(maps.Values(x.parents))...)
 }
 
 // partsOf is like Reporter.PartsOf. listed is the content of the manifest, or nil.
-func (x *archiveIndex) partsOf(parent pinset.Pin, listed partList) (cids []cid.Cid) {
+func (x *splitIndex) partsOf(parent pinset.Pin, listed partList) (cids []cid.Cid) {
 	pinned := x.parts[parent.OwnerOfParts()]
 	if listed == nil {
 		return slices.Collect(maps.Keys(pinned))
@@ -76,8 +76,8 @@ func (x *archiveIndex) partsOf(parent pinset.Pin, listed partList) (cids []cid.C
 }
 
 // withIndex brings the index up to date, and calls read with it.
-func (rp *Reporter) withIndex(ctx context.Context, read func(*archiveIndex)) error {
-	x := &rp.archives
+func (rp *Reporter) withIndex(ctx context.Context, read func(*splitIndex)) error {
+	x := &rp.splitPins
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err := rp.updateIndex(context.WithoutCancel(ctx), x); err != nil {
@@ -88,7 +88,7 @@ func (rp *Reporter) withIndex(ctx context.Context, read func(*archiveIndex)) err
 	return nil
 }
 
-func (rp *Reporter) updateIndex(ctx context.Context, x *archiveIndex) error {
+func (rp *Reporter) updateIndex(ctx context.Context, x *splitIndex) error {
 	changes := pinset.Changes{Rescan: true}
 	if rp.feed != nil {
 		ended, cancel := context.WithCancel(ctx)
@@ -100,7 +100,7 @@ func (rp *Reporter) updateIndex(ctx context.Context, x *archiveIndex) error {
 	if x.parents == nil || changes.Rescan || fewerThanChanges {
 		x.changes++
 		x.parents, x.parts, x.owners = map[cid.Cid][]pinset.Pin{}, map[string]map[cid.Cid]string{}, map[cid.Cid][]string{}
-		for p, err := range rp.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.ArchivePins, Sized: true}) {
+		for p, err := range rp.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.SplitPins, Sized: true}) {
 			if err != nil {
 				return err
 			}
@@ -132,7 +132,7 @@ func (rp *Reporter) PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, 
 // partsOf also reports whether the result is known to contain only parts of this pin.
 func (rp *Reporter) partsOf(ctx context.Context, parent pinset.Pin) (cids []cid.Cid, exact bool, err error) {
 	listed := rp.manifests.get(ctx, parent)
-	err = rp.withIndex(ctx, func(x *archiveIndex) { cids = x.partsOf(parent, listed) })
+	err = rp.withIndex(ctx, func(x *splitIndex) { cids = x.partsOf(parent, listed) })
 	return cids, listed != nil || parent.PartSet == "", err
 }
 
@@ -142,9 +142,9 @@ func (rp *Reporter) HasAllParts(ctx context.Context, parent pinset.Pin) (bool, e
 	return exact && parent.Manifest != "" && len(cids) >= int(parent.Parts), err
 }
 
-// Archives returns all split pins.
-func (rp *Reporter) Archives(ctx context.Context) (parents []pinset.Pin, err error) {
-	if err = rp.withIndex(ctx, func(x *archiveIndex) { parents = x.allParents() }); err == nil {
+// SplitPins returns all split pins.
+func (rp *Reporter) SplitPins(ctx context.Context) (parents []pinset.Pin, err error) {
+	if err = rp.withIndex(ctx, func(x *splitIndex) { parents = x.allParents() }); err == nil {
 		rp.manifests.keepOnly(parents)
 	}
 	return parents, err
@@ -155,7 +155,7 @@ func (rp *Reporter) Archives(ctx context.Context) (parents []pinset.Pin, err err
 func (rp *Reporter) AwaitsParts(ctx context.Context) bool {
 	var parents []pinset.Pin
 	var changes uint64
-	err := rp.withIndex(ctx, func(x *archiveIndex) {
+	err := rp.withIndex(ctx, func(x *splitIndex) {
 		if changes = x.changes; changes != x.complete {
 			parents = x.allParents()
 		}
@@ -163,7 +163,7 @@ func (rp *Reporter) AwaitsParts(ctx context.Context) bool {
 	if err != nil || slices.ContainsFunc(parents, func(p pinset.Pin) bool { return rp.lacksParts(ctx, p) }) {
 		return true
 	}
-	return rp.withIndex(ctx, func(x *archiveIndex) { x.complete = changes }) != nil
+	return rp.withIndex(ctx, func(x *splitIndex) { x.complete = changes }) != nil
 }
 
 func (rp *Reporter) lacksParts(ctx context.Context, parent pinset.Pin) bool {
@@ -183,7 +183,7 @@ func isComplete(parent pinset.Pin, cids []cid.Cid, exact bool) bool {
 // UnneededParts returns the pins of parts that no finished split pin is known to need, by the set
 // of their owners; see pinset.SetOfOwner.
 func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
-	parents, err := rp.Archives(ctx)
+	parents, err := rp.SplitPins(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -194,7 +194,7 @@ func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.Unne
 	}
 
 	out := map[string][]pinset.UnneededPart{}
-	err = rp.withIndex(ctx, func(x *archiveIndex) {
+	err = rp.withIndex(ctx, func(x *splitIndex) {
 		n := needs{pins: map[partPin]bool{}, elsewhere: map[partPin]bool{}, open: map[string]bool{}, openSets: map[string]bool{}}
 		for _, p := range x.allParents() {
 			n.add(x, p, listed[p.Manifest])
@@ -215,7 +215,7 @@ func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.Unne
 
 // IsListedPart reports whether a split pin is known to contain the data of a part.
 func (rp *Reporter) IsListedPart(ctx context.Context, part pinset.Pin) bool {
-	parents, err := rp.Archives(ctx)
+	parents, err := rp.SplitPins(ctx)
 	if err != nil {
 		return false
 	}
@@ -242,7 +242,7 @@ type needs struct {
 	open, openSets map[string]bool  // owners and sets with a split pin whose parts are not known
 }
 
-func (n needs) add(x *archiveIndex, parent pinset.Pin, listed partList) {
+func (n needs) add(x *splitIndex, parent pinset.Pin, listed partList) {
 	owner := parent.OwnerOfParts()
 	set, isShared := pinset.SetOfOwner(owner)
 	switch {

@@ -7,11 +7,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// archiveLosses lets an audit name split pins instead of their parts. It maps the owner of the
+// splitLosses lets an audit name split pins instead of their parts. It maps the owner of the
 // parts to the newest of their split pins.
-type archiveLosses map[string]pinset.Pin
+type splitLosses map[string]pinset.Pin
 
-func (a archiveLosses) notePin(p pinset.Pin) {
+func (a splitLosses) notePin(p pinset.Pin) {
 	if !p.Split {
 		return
 	}
@@ -22,7 +22,7 @@ func (a archiveLosses) notePin(p pinset.Pin) {
 }
 
 // add appends the loss of a pin to a list. All parts that a member has lost of one split pin share an entry.
-func (archiveLosses) add(list []LostPromise, p pinset.Pin, l LostPromise) []LostPromise {
+func (splitLosses) add(list []LostPromise, p pinset.Pin, l LostPromise) []LostPromise {
 	if p.IsPart() {
 		if i := slices.IndexFunc(list, func(o LostPromise) bool { return o.Owner == l.Owner && o.Peer == l.Peer }); i >= 0 {
 			list[i].Parts++
@@ -37,7 +37,7 @@ func (archiveLosses) add(list []LostPromise, p pinset.Pin, l LostPromise) []Lost
 }
 
 // name replaces parts by their split pins, once notePin has seen all pins.
-func (a archiveLosses) name(lost []LostPromise, challenged []reportedPin) {
+func (a splitLosses) name(lost []LostPromise, challenged []reportedPin) {
 	for i, l := range lost {
 		if p, ok := a[l.Owner]; ok {
 			lost[i].CID, lost[i].Pin, lost[i].Owner = p.CID.String(), p.Title(), p.Owner

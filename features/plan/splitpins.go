@@ -15,9 +15,9 @@ import (
 // A split pin has no holders. Its parts count for the members' disks, and it counts as one pin,
 // which is as safe as its worst part.
 
-// archive is what a Comparison knows about the split pins that share an owner of parts. Each of
+// splitPin is what a Comparison knows about the split pins that share an owner of parts. Each of
 // them counts as if it had all these parts.
-type archive struct {
+type splitPin struct {
 	was, is      allocation.Placement
 	lost, atRisk bool
 	stripes      map[pinset.Place]stripe // the versions of a stripe have the same place and holders
@@ -26,7 +26,7 @@ type archive struct {
 // stripe has a bit for each number of a shard that is in the pinset, and that the change loses.
 type stripe struct{ pinned, lost uint64 }
 
-func (a *archive) addPart(p pinset.Pin, m move) {
+func (a *splitPin) addPart(p pinset.Pin, m move) {
 	a.was, a.is = worse(a.was, m.was), worse(a.is, m.is)
 	if p.Shard == 0 {
 		a.lost, a.atRisk = a.lost || m.lost, a.atRisk || m.atRisk
@@ -48,8 +48,8 @@ func worse(a, b allocation.Placement) allocation.Placement {
 	return a
 }
 
-// judgeArchive says what a change does to a split pin.
-func (c *Comparison) judgeArchive(a archive, parent pinset.Pin) move {
+// judgeSplit says what a change does to a split pin.
+func (c *Comparison) judgeSplit(a splitPin, parent pinset.Pin) move {
 	it := allocation.ItemOf(parent, 0)
 	a.was, a.is = worse(codeShort(c.before, it), a.was), worse(codeShort(c.after, it), a.is)
 	for _, s := range a.stripes {

@@ -22,16 +22,16 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// archive is a folder that is large enough for several parts. w.mu guards the flags.
-type archive struct {
+// splitPin is a folder that is large enough for several parts. w.mu guards the flags.
+type splitPin struct {
 	contents [][]byte
 
 	acknowledged bool // an add has succeeded
 	damaged      bool // a fault has destroyed a copy of one of its blocks
 }
 
-// newArchive makes a folder that no node has yet. It begins with the given contents.
-func (w *world) newArchive(contents ...[]byte) *file {
+// newFolder makes a folder that no node has yet. It begins with the given contents.
+func (w *world) newFolder(contents ...[]byte) *file {
 	random := rand.NewChaCha8([32]byte{byte(len(w.added)), byte(len(w.added) >> 8), 1})
 	for contents = slices.Clone(contents); len(contents) < 12; {
 		data := make([]byte, 25_000)
@@ -39,7 +39,7 @@ func (w *world) newArchive(contents ...[]byte) *file {
 		contents = append(contents, data)
 	}
 
-	f := &file{name: fmt.Sprint("archive", len(w.added)), archive: &archive{contents: contents}}
+	f := &file{name: fmt.Sprint("archive", len(w.added)), splitPin: &splitPin{contents: contents}}
 	f.putOn(w, new(ipfsclienttest.World).Node())
 	w.added = append(w.added, f)
 	w.mu.Lock()
@@ -49,7 +49,7 @@ func (w *world) newArchive(contents ...[]byte) *file {
 	return f
 }
 
-// putOn stores an archive on a node that belongs to no member.
+// putOn stores a split pin on a node that belongs to no member.
 func (f *file) putOn(w *world, node *ipfsclienttest.Fake) {
 	var root pinset.Added
 	for a, err := range node.Add(w.t.Context(), f.folder(nil), pinset.AddOptions{CIDVersion: 1}, "") {
@@ -64,7 +64,7 @@ func (f *file) putOn(w *world, node *ipfsclienttest.Fake) {
 // folder returns the input of an add. If halfway is not nil, reading the tenth file calls it.
 func (f *file) folder(halfway func()) files.Directory {
 	entries := map[string]files.Node{}
-	for i, data := range f.archive.contents {
+	for i, data := range f.splitPin.contents {
 		file := files.NewBytesFile(data)
 		if i == 9 && halfway != nil {
 			file = files.NewReaderFile(io.MultiReader(callingReader(halfway), file))
@@ -90,8 +90,8 @@ func options(query string) url.Values {
 
 const split, coded = "split=true", "raid=2%2B1"
 
-// addArchive adds a folder with the parameters in query.
-func (c *computer) addArchive(f *file, query string) error {
+// addFolder adds a folder with the parameters in query.
+func (c *computer) addFolder(f *file, query string) error {
 	return c.addUntil(c.w.t.Context(), c.api, f, query, nil)
 }
 
@@ -111,7 +111,7 @@ func (c *computer) addUntil(ctx context.Context, api *client.Client, f *file, qu
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	f.adding, f.archive.acknowledged = false, f.archive.acknowledged || refused == nil
+	f.adding, f.splitPin.acknowledged = false, f.splitPin.acknowledged || refused == nil
 	w.noteLocked("%s adds %s with %q: %v", c, f.name, query, refused)
 	if refused == nil && query == split && w.copiesOf(f, true) < 2 {
 		w.fail("readable: the add of %s has ended, but a block has %d copies", f.name, w.copiesOf(f, true))
@@ -156,8 +156,8 @@ func (c *computer) restorePin(f *file) {
 	c.w.note("%s restores %s", c, f.name)
 }
 
-// TestArchivesAreSafe is TestDataIsSafe with split pins, coded pins and network splits.
-func TestArchivesAreSafe(t *testing.T) {
+// TestSplitPinsAreSafe is TestDataIsSafe with split pins, coded pins and network splits.
+func TestSplitPinsAreSafe(t *testing.T) {
 	for seed := range tiertest.Seeds(*dataFrom, seeds(tiertest.Pick[uint64](1, 3))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
@@ -169,7 +169,7 @@ func TestArchivesAreSafe(t *testing.T) {
 			simulate(t, seed, lent, func(w *world) {
 				s := &steps{world: w, snapshots: map[*computer]*snapshot{}}
 				for range 14 {
-					s.nextWithArchives()
+					s.nextWithSplitPins()
 					time.Sleep([]time.Duration{0, 100 * time.Millisecond, 3 * time.Second, 12 * time.Second}[w.rand.IntN(4)])
 					s.running().checkCounts()
 				}
@@ -178,29 +178,29 @@ func TestArchivesAreSafe(t *testing.T) {
 	}
 }
 
-// nextWithArchives makes a random step. Errors are allowed, because members are offline or full.
-func (s *steps) nextWithArchives() {
+// nextWithSplitPins makes a random step. Errors are allowed, because members are offline or full.
+func (s *steps) nextWithSplitPins() {
 	c, n, how := s.running(), s.rand.IntN(100), pick(s.rand, []string{split, coded})
-	archives := slices.DeleteFunc(slices.Clone(s.added), func(f *file) bool { return f.archive == nil })
+	splitPins := slices.DeleteFunc(slices.Clone(s.added), func(f *file) bool { return f.splitPin == nil })
 	switch {
-	case n < 12 || len(archives) == 0:
-		_ = c.addArchive(s.newArchive(), how)
+	case n < 12 || len(splitPins) == 0:
+		_ = c.addFolder(s.newFolder(), how)
 	case n < 20:
-		f := s.newArchive()
-		if c.addArchive(f, "") != nil {
+		f := s.newFolder()
+		if c.addFolder(f, "") != nil {
 			time.Sleep(time.Second) // the peer undoes the add, which it has not acknowledged
 		}
 		time.Sleep(pick(s.rand, []time.Duration{0, 5 * time.Second}))
 		_ = s.running().pin(f, "merge=true&"+how)
 	case n < 26:
-		f := s.newArchive()
+		f := s.newFolder()
 		c.breakOff(f, how, pick(s.rand, []func(){func() {}, c.shutDown}))
 		c.start()
-		_ = c.addArchive(f, how)
+		_ = c.addFolder(f, how)
 	case n < 34:
-		_ = c.pin(pick(s.rand, archives), "merge=true")
+		_ = c.pin(pick(s.rand, splitPins), "merge=true")
 	case n < 42:
-		f, other := pick(s.rand, archives), s.running()
+		f, other := pick(s.rand, splitPins), s.running()
 		s.divide(c)
 		time.Sleep(pick(s.rand, []time.Duration{0, time.Minute}))
 		_ = c.remove(f)
@@ -215,23 +215,23 @@ func (s *steps) nextWithArchives() {
 	}
 }
 
-// withArchive runs a scenario on four members, of whom the first has added an archive.
-func withArchive(t *testing.T, scenario func(w *world, f *file, a, b *computer)) {
+// withSplit runs a scenario on four members, of whom the first has added a split pin.
+func withSplit(t *testing.T, scenario func(w *world, f *file, a, b *computer)) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		f := w.newArchive()
-		w.must(w.computers[0].addArchive(f, split))
+		f := w.newFolder()
+		w.must(w.computers[0].addFolder(f, split))
 		w.expectSafe(f)
 		scenario(w, f, w.computers[0], w.computers[1])
 	})
 }
 
-// Some parts are only on the side that removes the archive. They must stay, even if that side has
+// Some parts are only on the side that removes the split pin. They must stay, even if that side has
 // not noticed the split yet.
-func TestArchiveIsRemovedAndPinnedInNetworkSplit(t *testing.T) {
+func TestSplitPinIsRemovedAndPinnedInNetworkSplit(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	for _, unnoticed := range []time.Duration{0, 2 * time.Minute} {
 		t.Run(unnoticed.String(), func(t *testing.T) {
-			withArchive(t, func(w *world, f *file, a, d *computer) {
+			withSplit(t, func(w *world, f *file, a, d *computer) {
 				w.divide(d)
 				time.Sleep(unnoticed)
 				w.must(errors.Join(a.remove(f), d.pin(f, "merge=true")))
@@ -255,8 +255,8 @@ func TestWholePinIsSplitLater(t *testing.T) {
 
 func splitLater(t *testing.T, how string) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		a, f := w.computers[0], w.newArchive()
-		w.must(a.addArchive(f, ""))
+		a, f := w.computers[0], w.newFolder()
+		w.must(a.addFolder(f, ""))
 		time.Sleep(20 * time.Second)
 		w.must(w.computers[1].pin(f, "merge=true&"+how))
 		w.expectSafe(f)
@@ -270,13 +270,13 @@ func splitLater(t *testing.T, how string) {
 	})
 }
 
-// A member that has not heard of an archive pins its CID whole, and wins. Nobody can take this pin,
+// A member that has not heard of a split pin pins its CID whole, and wins. Nobody can take this pin,
 // so the parts are all that is left.
 func TestPartsStayForWholePinThatWins(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		a, d, f := w.computers[0], w.computers[3], w.newArchive()
-		w.must(a.addArchive(f, split))
+		a, d, f := w.computers[0], w.computers[3], w.newFolder()
+		w.must(a.addFolder(f, split))
 		w.divide(d) // the last change is still on its way
 		for i := range 5 {
 			w.must(d.pin(f, fmt.Sprint("tags=nobody&name=", i)))
@@ -297,7 +297,7 @@ func TestPartsStayForWholePinThatWins(t *testing.T) {
 // The second owner's pin has no copies yet when the first owner's pin is removed.
 func TestPartsStayForAnotherOwner(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
-	withArchive(t, func(w *world, f *file, a, b *computer) {
+	withSplit(t, func(w *world, f *file, a, b *computer) {
 		w.must(b.pin(f, "owner=bob&tags=nobody"))
 		time.Sleep(5 * time.Second)
 		w.must(a.remove(f))
@@ -319,7 +319,7 @@ func TestAddContinues(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-				a, f := w.computers[0], w.newArchive()
+				a, f := w.computers[0], w.newFolder()
 				before := a.snapshot()
 				a.breakOff(f, split, func() { fault(a, before) })
 				if len(w.allFiles()) < 2 {
@@ -328,7 +328,7 @@ func TestAddContinues(t *testing.T) {
 
 				a.start()
 				time.Sleep(time.Minute)
-				w.must(a.addArchive(f, split))
+				w.must(a.addFolder(f, split))
 				w.expectSafe(f)
 				a.expectOnly(f)
 				parts, want, fetches := len(w.allFiles())-1, 0, 0
@@ -354,12 +354,12 @@ func TestAddContinues(t *testing.T) {
 	}
 }
 
-// The adder forgets a finished archive, and adds it again before it meets the others.
+// The adder forgets a finished split pin, and adds it again before it meets the others.
 func TestAdderIsRolledBack(t *testing.T) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		a, f := w.computers[0], w.newArchive()
+		a, f := w.computers[0], w.newFolder()
 		before := a.snapshot()
-		w.must(a.addArchive(f, split))
+		w.must(a.addFolder(f, split))
 		w.divide(a)
 		a.rollBack(before, true)
 		a.start()
@@ -367,17 +367,17 @@ func TestAdderIsRolledBack(t *testing.T) {
 		w.divide()
 		time.Sleep(time.Minute)
 		w.expectSafe(f)
-		w.must(a.addArchive(f, split))
+		w.must(a.addFolder(f, split))
 		w.expectSafe(f)
 		a.expectOnly(f)
 	})
 }
 
 // The old version goes when the new one has its copies, and stays when it is restored.
-func TestArchiveIsUpdated(t *testing.T) {
+func TestSplitPinIsUpdated(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
-	withArchive(t, func(w *world, old *file, a, b *computer) {
-		next, source := w.newArchive(old.archive.contents[:10]...), w.ipfs.Node()
+	withSplit(t, func(w *world, old *file, a, b *computer) {
+		next, source := w.newFolder(old.splitPin.contents[:10]...), w.ipfs.Node()
 		next.putOn(w, source)
 		w.must(b.pin(next, "unpin=true&pin-update="+old.cid.String()))
 		w.expectSafe(next)
@@ -394,10 +394,10 @@ func TestArchiveIsUpdated(t *testing.T) {
 }
 
 // A pin that a user makes while `pin update` waits must stay.
-func TestReplacedArchiveIsPinnedAgain(t *testing.T) {
+func TestReplacedSplitPinIsPinnedAgain(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
-	withArchive(t, func(w *world, old *file, a, b *computer) {
-		next := w.newArchive()
+	withSplit(t, func(w *world, old *file, a, b *computer) {
+		next := w.newFolder()
 		next.putOn(w, w.ipfs.Node())
 		w.must(b.pin(next, "unpin=true&pin-update="+old.cid.String()))
 		w.must(b.pin(old, "merge=true"))
@@ -409,8 +409,8 @@ func TestReplacedArchiveIsPinnedAgain(t *testing.T) {
 // One member after the other loses all that its node has.
 func TestShardsAreRebuilt(t *testing.T) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		f := w.newArchive()
-		w.must(w.computers[0].addArchive(f, coded))
+		f := w.newFolder()
+		w.must(w.computers[0].addFolder(f, coded))
 		for _, c := range w.computers[:3] {
 			for _, part := range slices.DeleteFunc(w.allFiles(), func(f *file) bool { return !c.node.Holds(f.cid) }) {
 				c.lose(part)
@@ -426,8 +426,8 @@ func TestShardsAreRebuilt(t *testing.T) {
 	})
 }
 
-func TestArchiveIsRestored(t *testing.T) {
-	withArchive(t, func(w *world, f *file, a, b *computer) {
+func TestSplitPinIsRestored(t *testing.T) {
+	withSplit(t, func(w *world, f *file, a, b *computer) {
 		w.must(b.remove(f))
 		time.Sleep(2 * time.Minute)
 		a.expectOnly()

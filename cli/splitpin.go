@@ -17,19 +17,19 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// writeArchive is writeSummary for a split pin.
-func writeArchive(out io.Writer, s pinset.Summary, local bool) {
-	a, now := s.Archive, time.Now()
-	fmt.Fprintf(out, "%s: %s\n  %s\n", summaryName(s), a.Layout(s.ArchiveSize()), s.CID)
+// writeSplit is writeSummary for a split pin.
+func writeSplit(out io.Writer, s pinset.Summary, local bool) {
+	a, now := s.Split, time.Now()
+	fmt.Fprintf(out, "%s: %s\n  %s\n", summaryName(s), a.Layout(s.SplitSize()), s.CID)
 	if !local {
-		for _, note := range archiveNotes(s, now) {
+		for _, note := range splitNotes(s, now) {
 			fmt.Fprintf(out, "  %s\n", wrap(note, 2))
 		}
 	}
 
 	t := tableTo(out)
 	for _, h := range s.Holdings {
-		i := slices.IndexFunc(a.Members, func(m pinset.ArchiveShare) bool { return m.Peer == h.Peer })
+		i := slices.IndexFunc(a.Members, func(m pinset.SplitShare) bool { return m.Peer == h.Peer })
 		switch name := "  " + cmp.Or(h.Name, h.Peer.String()); {
 		case slices.Contains(a.Whole, h.Peer):
 			t.Row(name, "a whole copy", holdingNote(h, now))
@@ -44,8 +44,8 @@ func writeArchive(out io.Writer, s pinset.Summary, local bool) {
 	t.Flush()
 }
 
-func archiveNotes(s pinset.Summary, now time.Time) []string {
-	a := s.Archive
+func splitNotes(s pinset.Summary, now time.Time) []string {
+	a := s.Split
 	if s.IsPlaceholder() {
 		return []string{"it is still being added; if that has stopped, add it again to continue"}
 	}
@@ -70,7 +70,7 @@ func archiveNotes(s pinset.Summary, now time.Time) []string {
 
 const diskAwayNote = "its IPFS node or its disk does not work"
 
-func shareNote(m pinset.ArchiveShare, h pinset.Holding, now time.Time) string {
+func shareNote(m pinset.SplitShare, h pinset.Holding, now time.Time) string {
 	var notes []string
 	switch {
 	case m.Missing > 0 && m.Offline:
@@ -103,13 +103,13 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 	n, err := forEach(client.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
 		state := count(f.Copies, "copy")
 		switch {
-		case f.Copies == 0 && s.Archive != nil && s.Archive.Raid != 0:
+		case f.Copies == 0 && s.Split != nil && s.Split.Raid != 0:
 			state = "cannot be rebuilt"
 		case f.Copies == 0:
 			state = "damaged"
 		case !f.Reachable:
 			state = "offline"
-		case s.Archive != nil && s.Archive.Raid != 0:
+		case s.Split != nil && s.Split.Raid != 0:
 			state = "lacks shards"
 		}
 		return printResult(c, f, fmt.Sprintf("%-8s  %s", state, strings.TrimSuffix(summaryName(s)+"/"+oneLine(f.Path), "/")))
@@ -143,28 +143,28 @@ func listParts(c *cli.Context, running *client.Client, cids []cid.Cid) error {
 	return nil
 }
 
-// addedArchives collects the roots that `pinfold add` may have handed over in parts.
-type addedArchives struct {
+// addedSplitPins collects the roots that `pinfold add` may have handed over in parts.
+type addedSplitPins struct {
 	handedOver bool
 	roots      []string
 }
 
 // note always returns true.
-func (s *addedArchives) note(a *api.Added) bool {
+func (s *addedSplitPins) note(a *api.Added) bool {
 	if s.handedOver = s.handedOver || a.Handover != nil; s.handedOver && a.CID != nil && !strings.Contains(a.Name, "/") {
 		s.roots = append(s.roots, fmt.Sprint(*a.CID))
 	}
 	return true
 }
 
-func (s *addedArchives) print(c *cli.Context, running *client.Client) {
+func (s *addedSplitPins) print(c *cli.Context, running *client.Client) {
 	if c.Bool("quiet") || c.Bool("quieter") || c.Bool("json") {
 		return
 	}
 	for _, root := range s.roots {
 		id, _ := cid.Decode(root)
-		if sum, err := running.Status(c.Context, id, true); err == nil && sum.Archive != nil { // the add has succeeded in any case
-			fmt.Fprintf(c.App.ErrWriter, "The members keep %s together: %s.\n", summaryName(sum), sum.Archive.Layout(sum.ArchiveSize()))
+		if sum, err := running.Status(c.Context, id, true); err == nil && sum.Split != nil { // the add has succeeded in any case
+			fmt.Fprintf(c.App.ErrWriter, "The members keep %s together: %s.\n", summaryName(sum), sum.Split.Layout(sum.SplitSize()))
 		}
 	}
 }

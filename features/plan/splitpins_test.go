@@ -10,7 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestCodedArchiveCountsAsOnePin(t *testing.T) {
+func TestCodedPinCountsAsOnePin(t *testing.T) {
 	p := filled(t, 0, 10, 10, 10, 10, 10, 10).Peers[0]
 	parent := p.MustPin(pinset.Pin{CID: clustertest.CID(0), Size: 4e6, Raid: pinset.UsualRaid, Scale: 1, Parts: 6, Manifest: clustertest.CID(99).String()})
 	var shards []pinset.Pin

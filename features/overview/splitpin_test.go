@@ -20,7 +20,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 4)
 			me, other := r.Peers[0], r.IDs.ID(1)
-			parent, parts := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
+			parent, parts := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
 			defer r.Run(t, 0)()
 
 			check := func(when string, want overview.ItemState) {
@@ -69,7 +69,7 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 		me := r.Peers[0]
 		defer r.Run(t, 0)()
 		for n := range 3 {
-			r.PinArchive(pinset.Pin{CID: pinset.PlaceholderCID("films"), Name: "films"}, n+1)
+			r.PinSplit(pinset.Pin{CID: pinset.PlaceholderCID("films"), Name: "films"}, n+1)
 			time.Sleep(40 * time.Minute)
 			if o := clustertest.Value(me.Overview(t.Context())); o.State != overview.SafetyBusy || clustertest.HasProblem(me, "copies-missing") || clustertest.HasProblem(me, "unfinished-add") {
 				t.Errorf("while it grows: %s, %v", o.State, clustertest.Problems(me))
@@ -83,27 +83,27 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 	})
 }
 
-func TestArchiveWithOfflineMembers(t *testing.T) {
+func TestSplitPinWithOfflineMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 6)
-		parent, _ := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Name: "films", Raid: 4<<8 | 2}, 6)
+		parent, _ := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Name: "films", Raid: 4<<8 | 2}, 6)
 		defer r.Run(t, 0)()
 		for _, p := range r.Peers {
 			p.Says()
 		}
 
-		archive := func() *pinset.Archive {
+		splitPin := func() *pinset.SplitStatus {
 			time.Sleep(3 * time.Minute)
-			return clustertest.Value(r.Peers[0].ReportedCopies(t.Context(), parent.CID)).Archive
+			return clustertest.Value(r.Peers[0].ReportedCopies(t.Context(), parent.CID)).Split
 		}
-		archive()
+		splitPin()
 		r.Split(1, 2, 3)
-		if a := archive(); a.Unreachable < 1000 || a.Unreachable > 3000 {
+		if a := splitPin(); a.Unreachable < 1000 || a.Unreachable > 3000 {
 			t.Errorf("three shards of 1000 bytes are offline, but %d bytes are unreachable", a.Unreachable)
 		}
 
 		r.Split(1, 2, 3, 4, 5)
-		for _, m := range archive().Members {
+		for _, m := range splitPin().Members {
 			if m.Offline == (m.Peer == r.IDs.ID(0)) {
 				t.Errorf("on a peer that is alone: %+v", m)
 			}
@@ -125,7 +125,7 @@ func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
 			me := r.Peers[0]
 			c.pin.CID = clustertest.CID(1)
 			if c.pin.Split {
-				r.PinArchive(c.pin, 6)
+				r.PinSplit(c.pin, 6)
 			} else {
 				r.Hold(me.MustPin(c.pin), 0)
 			}
@@ -172,7 +172,7 @@ func TestOverviewCountsTheLeastSafeItem(t *testing.T) {
 		for n := 1; n <= 4; n++ {
 			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Replication: pinset.Replication{Min: n, Max: n}})
 		}
-		r.PinArchive(pinset.Pin{CID: clustertest.CID(5), Replication: pinset.Replication{Min: 4, Max: 4}}, 3)
+		r.PinSplit(pinset.Pin{CID: clustertest.CID(5), Replication: pinset.Replication{Min: 4, Max: 4}}, 3)
 		for _, p := range r.Peers {
 			p.Says()
 		}
@@ -201,7 +201,7 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 			c.pin.CID = clustertest.CID(1)
 			lost := []cid.Cid{c.pin.CID}
 			if c.pin.Split {
-				_, lost = r.PinArchive(c.pin, 30)
+				_, lost = r.PinSplit(c.pin, 30)
 			} else {
 				c.pin.Include = []peer.ID{other}
 				me.MustPin(c.pin)
@@ -230,7 +230,7 @@ func TestMemberThatStopsSoonAfterTheStartDoesNotCountAsOnline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		me := r.Peers[0]
-		parent, _ := r.PinArchive(pinset.Pin{CID: clustertest.CID(1), Raid: 2<<8 | 1}, 3)
+		parent, _ := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Raid: 2<<8 | 1}, 3)
 		defer r.Run(t, 0)()
 
 		time.Sleep(5 * time.Second)

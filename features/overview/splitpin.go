@@ -18,10 +18,10 @@ func isPart(p pinset.Pin) bool {
 	return p.IsPart() || p.HasParent()
 }
 
-// newArchiveItem is newItem for a split pin. Its holders are the members that have some of it.
-func newArchiveItem(s pinset.Summary, size uint64, c circumstances, fetches memberFetches) Item {
-	a := s.Archive
-	it := Item{State: ItemSafe, Size: size, Copies: s.Copies, Online: copiesOnline(s, c), Want: s.Copies + s.Short, Holders: slices.Clone(a.Whole), Archive: a}
+// newSplitItem is newItem for a split pin. Its holders are the members that have some of it.
+func newSplitItem(s pinset.Summary, size uint64, c circumstances, fetches memberFetches) Item {
+	a := s.Split
+	it := Item{State: ItemSafe, Size: size, Copies: s.Copies, Online: copiesOnline(s, c), Want: s.Copies + s.Short, Holders: slices.Clone(a.Whole), Split: a}
 	var offline []MissingCopy
 	for _, m := range a.Members {
 		if m.Held > 0 && !slices.Contains(it.Holders, m.Peer) {
@@ -70,9 +70,9 @@ func newArchiveItem(s pinset.Summary, size uint64, c circumstances, fetches memb
 	return it
 }
 
-// missingShares returns why members lack parts. Progress is that of the whole archive, as a share
-// of size. noProvider is true if a member cannot find a part of a finished archive that has no copy.
-func missingShares(a *pinset.Archive, size uint64, c circumstances, fetches memberFetches) (missing []MissingCopy, noProvider bool) {
+// missingShares returns why members lack parts. Progress is that of the whole split pin, as a share
+// of size. noProvider is true if a member cannot find a part of a finished split pin that has no copy.
+func missingShares(a *pinset.SplitStatus, size uint64, c circumstances, fetches memberFetches) (missing []MissingCopy, noProvider bool) {
 	causes := map[peer.ID]MissingCopy{}
 	var held, all uint64
 	for _, m := range a.Members {
@@ -116,20 +116,20 @@ func missingShares(a *pinset.Archive, size uint64, c circumstances, fetches memb
 }
 
 // Share returns what a member has of a split pin. It is zero for other items.
-func (it *Item) Share(id peer.ID) pinset.ArchiveShare {
-	if it.Archive != nil {
-		for _, m := range it.Archive.Members {
+func (it *Item) Share(id peer.ID) pinset.SplitShare {
+	if it.Split != nil {
+		for _, m := range it.Split.Members {
 			if m.Peer == id {
 				return m
 			}
 		}
 	}
-	return pinset.ArchiveShare{}
+	return pinset.SplitShare{}
 }
 
 // toFetch returns how many bytes a member still has to fetch.
 func (it *Item) toFetch(m MissingCopy) uint64 {
-	if it.Archive != nil {
+	if it.Split != nil {
 		return it.Share(m.Peer).Missing
 	}
 	return it.Size - min(it.Size, m.Progress.Bytes)
@@ -137,7 +137,7 @@ func (it *Item) toFetch(m MissingCopy) uint64 {
 
 // lacking returns the total size of the copies that the item lacks.
 func (it *Item) lacking() (bytes uint64) {
-	a := it.Archive
+	a := it.Split
 	if it.Remnant != nil && it.Remnant.Short > 0 {
 		return it.Remnant.Size * uint64(it.Remnant.Short)
 	}
@@ -150,11 +150,11 @@ func (it *Item) lacking() (bytes uint64) {
 	return bytes
 }
 
-// isArchiveOnlyOn reports whether some data of a split pin would be lost without some members.
+// isSplitOnlyOn reports whether some data of a split pin would be lost without some members.
 // With several members and an erasure code, it can also report true if their shards belong to
 // different stripes.
-func isArchiveOnlyOn(it Item, ids []peer.ID) bool {
-	a := it.Archive
+func isSplitOnlyOn(it Item, ids []peer.ID) bool {
+	a := it.Split
 	if !areAmong(a.Whole, ids) {
 		return false
 	}

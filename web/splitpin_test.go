@@ -10,9 +10,9 @@ import (
 func TestItemThatIsKeptInParts(t *testing.T) {
 	a := harbourStreet()
 	it, slow := &a.items[4], a.members[5]
-	it.Archive = &pinset.Archive{Parts: 1432, Complete: true, Bytes: 100 * gb, ByCopies: []uint64{0, 38 * gb, 22 * gb, 40 * gb}, Copies: 1, Short: 2}
+	it.Split = &pinset.SplitStatus{Parts: 1432, Complete: true, Bytes: 100 * gb, ByCopies: []uint64{0, 38 * gb, 22 * gb, 40 * gb}, Copies: 1, Short: 2}
 	for _, id := range it.Holders {
-		it.Archive.Members = append(it.Archive.Members, pinset.ArchiveShare{Peer: id, Held: 71 * gb, Missing: 25 * gb})
+		it.Split.Members = append(it.Split.Members, pinset.SplitShare{Peer: id, Held: 71 * gb, Missing: 25 * gb})
 	}
 
 	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Peer: slow.ID, Name: slow.Name}}

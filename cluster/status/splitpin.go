@@ -17,51 +17,51 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// archiveInterval is the time between two looks of Watch at a split pin, if a look takes no time.
-const archiveInterval = 250 * time.Millisecond
+// splitInterval is the time between two looks of Watch at a split pin, if a look takes no time.
+const splitInterval = 250 * time.Millisecond
 
 // withParts completes the status of a CID with the copies of its parts, and of what its addresses need.
 func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
-	s, err := rp.withArchive(ctx, s)
+	s, err := rp.withSplit(ctx, s)
 	if err != nil {
 		return s, err
 	}
 	return rp.withAddresses(ctx, s)
 }
 
-// withArchive adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
+// withSplit adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
 // copies from the time before it was split count, too. Each member that has or should have parts
 // gets a Holding for its share, which is pinned once the member has the whole share. For other pins,
-// withArchive adds the remnant.
-func (rp *Reporter) withArchive(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
+// withSplit adds the remnant.
+func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	for _, p := range s.Pins {
 		if !p.Split {
 			continue
 		}
-		a, err := rp.ArchiveOf(ctx, p)
+		a, err := rp.SplitOf(ctx, p)
 		if err != nil {
 			return s, err
 		}
-		if s.Archive == nil || a.Copies > s.Archive.Copies {
-			s.Archive = a
+		if s.Split == nil || a.Copies > s.Split.Copies {
+			s.Split = a
 		}
 	}
 
-	if s.Archive == nil {
+	if s.Split == nil {
 		return rp.withRemnant(ctx, s)
 	}
 	for _, h := range s.Holdings {
 		if h.Status == pinset.StatusPinned && h.Mode == pinset.Recursive {
-			s.Archive.Whole = append(s.Archive.Whole, h.Peer)
+			s.Split.Whole = append(s.Split.Whole, h.Peer)
 		}
 	}
 
-	if a := s.Archive; a.Copies >= s.Copies {
+	if a := s.Split; a.Copies >= s.Copies {
 		s.Copies, s.Short = a.Copies, max(a.Short, s.Short+s.Copies-a.Copies)
 	}
 	s.Holdings = slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !h.Assigned && h.Status != pinset.StatusPinned })
 	s.Allocation = slices.Clip(s.Allocation)
-	for _, m := range s.Archive.Members {
+	for _, m := range s.Split.Members {
 		if !slices.Contains(s.Allocation, m.Peer) {
 			s.Allocation = append(s.Allocation, m.Peer)
 		}
@@ -75,8 +75,8 @@ func (rp *Reporter) withArchive(ctx context.Context, s pinset.Summary) (pinset.S
 // withOwnParts is like withParts for a status that has only this peer's Holding.
 func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	own := s.Holdings
-	s, err := rp.withArchive(ctx, s)
-	if s.Archive == nil {
+	s, err := rp.withSplit(ctx, s)
+	if s.Split == nil {
 		return s, err
 	}
 	if s.Holdings = slices.DeleteFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer != rp.self }); len(s.Holdings) == 0 {
@@ -85,7 +85,7 @@ func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.
 	return s, err
 }
 
-func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset.Holding {
+func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.Holding {
 	h := pinset.Holding{Peer: m.Peer, Name: m.Name, Assigned: true, Required: true, Offline: m.Offline}
 	h.CID, h.Size, h.Progress.Bytes = s.CID, m.Held+m.Missing+m.Refused, m.Held
 	if m.Offline {
@@ -97,9 +97,9 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all their parts"
 	case m.Missing > 0 && m.DiskAway:
 		h.Status, h.Error = pinset.StatusPinError, cannotServe
-	case m.Missing > 0 || !s.Archive.Complete:
+	case m.Missing > 0 || !s.Split.Complete:
 		h.Status = pinset.StatusPinning
-	case m.Refused > 0 && s.Archive.Short > 0:
+	case m.Refused > 0 && s.Split.Short > 0:
 		h.Status, h.Error = pinset.StatusRefused, "this member has no space for "+pinset.FormatSize(m.Refused)+" of their parts"
 	default:
 		h.Status = pinset.StatusPinned
@@ -107,8 +107,8 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.ArchiveShare) pinset
 	return h
 }
 
-// ArchiveOf counts the copies of a split pin's parts, according to the latest status reports.
-func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.Archive, error) {
+// SplitOf counts the copies of a split pin's parts, according to the latest status reports.
+func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.SplitStatus, error) {
 	cids, exact, err := rp.partsOf(ctx, parent)
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 	}
 
 	offline, isolated := rp.members.OfflineSince()
-	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.ArchiveShare{}
+	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.SplitShare{}
 	var all []copies.Part
 	for _, k := range cids {
 		s, err := rp.reportedCopies(ctx, k)
@@ -141,14 +141,14 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 		all = append(all, c)
 	}
 
-	a := copies.CountArchive(parent, all)
+	a := copies.CountSplit(parent, all)
 	for id := range copies.SoleHolders(all, parent.Raid) {
 		m := shares[id]
 		m.Sole = true
 		shares[id] = m
 	}
 
-	a.Members = slices.SortedFunc(maps.Values(shares), func(a, b pinset.ArchiveShare) int {
+	a.Members = slices.SortedFunc(maps.Values(shares), func(a, b pinset.SplitShare) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Peer, b.Peer))
 	})
 	for i := range a.Members {
@@ -157,7 +157,7 @@ func (rp *Reporter) ArchiveOf(ctx context.Context, parent pinset.Pin) (*pinset.A
 	return a, nil
 }
 
-func addToShare(m pinset.ArchiveShare, h pinset.Holding, bytes uint64, offline bool) pinset.ArchiveShare {
+func addToShare(m pinset.SplitShare, h pinset.Holding, bytes uint64, offline bool) pinset.SplitShare {
 	m.Peer, m.Name, m.Offline = h.Peer, h.Name, offline
 	switch h.Status {
 	case pinset.StatusPinned:
@@ -170,11 +170,11 @@ func addToShare(m pinset.ArchiveShare, h pinset.Holding, bytes uint64, offline b
 	return m
 }
 
-// ConfirmArchive reports whether the holders of a split pin's parts confirm at this moment that
+// ConfirmSplit reports whether the holders of a split pin's parts confirm at this moment that
 // each part has its minimum of copies. Only then may a whole copy be deleted. It always asks about
 // all parts, so that the holders begin to read them.
-func (rp *Reporter) ConfirmArchive(ctx context.Context, parent pinset.Pin) bool {
-	if a, err := rp.ArchiveOf(ctx, parent); err != nil || a.Short > 0 {
+func (rp *Reporter) ConfirmSplit(ctx context.Context, parent pinset.Pin) bool {
+	if a, err := rp.SplitOf(ctx, parent); err != nil || a.Short > 0 {
 		return false
 	}
 	cids, exact, err := rp.partsOf(ctx, parent)

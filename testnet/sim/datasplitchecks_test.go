@@ -13,7 +13,7 @@ import (
 )
 
 // For the checks of deletion, quota and minimum, each part is a file. The checks here are about
-// archives as a whole.
+// split pins as a whole.
 
 func isSplit(p pinset.Pin) bool { return p.Split }
 
@@ -33,14 +33,14 @@ func (c *computer) notePart(k cid.Cid) {
 func (w *world) noteDamage(lost *file) {
 	for _, f := range w.order {
 		for hash := range lost.blocks {
-			if f.archive != nil && f.blocks[hash] > 0 {
-				f.archive.damaged = true
+			if f.splitPin != nil && f.blocks[hash] > 0 {
+				f.splitPin.damaged = true
 			}
 		}
 	}
 }
 
-// pinOf returns the user's pin of a CID, or its pin as a part of an archive that is still pinned.
+// pinOf returns the user's pin of a CID, or its pin as a part of a split pin that is still pinned.
 func (c *computer) pinOf(ctx context.Context, api *client.Client, k cid.Cid) (pinset.Pin, error) {
 	c.w.mu.Lock()
 	f := c.w.files[k]
@@ -60,14 +60,14 @@ func (c *computer) pinOf(ctx context.Context, api *client.Client, k cid.Cid) (pi
 	return p, err
 }
 
-// copiesOf returns on how many members the rarest block of an archive is pinned. If orLost is set,
+// copiesOf returns on how many members the rarest block of a split pin is pinned. If orLost is set,
 // copies that a fault has destroyed count, too. w.mu must be held.
 func (w *world) copiesOf(f *file, orLost bool) int {
 	copies := map[string]int{}
 	for _, m := range w.members {
 		has := map[string]bool{}
 		for _, other := range w.order {
-			if (other.part || other.archive != nil) && (orLost && m.lost[other.cid] || w.holds(m, other)) {
+			if (other.part || other.splitPin != nil) && (orLost && m.lost[other.cid] || w.holds(m, other)) {
 				for hash := range other.blocks {
 					has[hash] = true
 				}
@@ -100,7 +100,7 @@ func (c *computer) checkReplacedByParts(f *file, p pinset.Pin) {
 	}
 }
 
-// checkReadable checks that the nodes have all blocks of an archive whose status says that it has
+// checkReadable checks that the nodes have all blocks of a split pin whose status says that it has
 // its copies. After a removal, a member can have deleted parts before c hears of it. w.mu must be held.
 func (c *computer) checkReadable(s pinset.Summary) {
 	f := c.w.files[pinset.V1(s.CID)]
@@ -113,7 +113,7 @@ func (c *computer) checkReadable(s pinset.Summary) {
 	}
 }
 
-// withParts replaces the status of each archive with those of its parts.
+// withParts replaces the status of each split pin with those of its parts.
 func (c *computer) withParts(all []pinset.Summary) []pinset.Summary {
 	all = slices.DeleteFunc(slices.Clone(all), func(s pinset.Summary) bool { return slices.ContainsFunc(s.Pins, isSplit) })
 	for _, f := range c.w.allFiles() {
@@ -129,28 +129,28 @@ func (c *computer) withParts(all []pinset.Summary) []pinset.Summary {
 	return all
 }
 
-// lostArchives describes the pinned archives that once were on the members, and cannot be read
+// lostSplitPins describes the pinned split pins that once were on the members, and cannot be read
 // although no fault or removal explains it.
-func (w *world) lostArchives(all []pinset.Summary) (lost []string) {
+func (w *world) lostSplitPins(all []pinset.Summary) (lost []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range all {
 		f := w.files[pinset.V1(s.CID)]
-		if f != nil && f.archive != nil && f.archive.acknowledged && !f.archive.damaged && !w.leftTheTrash(f) && w.copiesOf(f, false) == 0 {
+		if f != nil && f.splitPin != nil && f.splitPin.acknowledged && !f.splitPin.damaged && !w.leftTheTrash(f) && w.copiesOf(f, false) == 0 {
 			lost = append(lost, fmt.Sprintf("%s is pinned, but no member has one of its blocks; %s", f.name, describe(s)))
 		}
 	}
 	return lost
 }
 
-// expectSafe waits until all running peers say that an archive has its copies, and checks that it is so.
+// expectSafe waits until all running peers say that a split pin has its copies, and checks that it is so.
 func (w *world) expectSafe(f *file) {
 	w.t.Helper()
 	end := time.Now().Add(10 * time.Minute)
 	for _, c := range w.computers {
 		for c.api != nil {
 			s, err := c.api.Status(w.t.Context(), f.cid, false)
-			if err == nil && s.Archive != nil && s.Archive.Complete && s.Archive.Short == 0 {
+			if err == nil && s.Split != nil && s.Split.Complete && s.Split.Short == 0 {
 				w.mu.Lock()
 				if n := w.copiesOf(f, false); n < plainCopies(s.Pins[0]) {
 					w.fail("readable: %s says that %s has its copies, but a block of it has %d", c, f.name, n)
@@ -159,7 +159,7 @@ func (w *world) expectSafe(f *file) {
 				break
 			}
 			if time.Now().After(end) {
-				w.t.Fatalf("%s: %s does not get its copies: %v, %+v, %s", c, f.name, err, s.Archive, describe(s))
+				w.t.Fatalf("%s: %s does not get its copies: %v, %+v, %s", c, f.name, err, s.Split, describe(s))
 			}
 			time.Sleep(3 * time.Second)
 		}

@@ -85,7 +85,7 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 	}
 }
 
-// completeUntil returns until when all data of an archive exists or can be rebuilt, given until
+// completeUntil returns until when all data of a split pin exists or can be rebuilt, given until
 // when each part exists. The result is 0 if some data is gone.
 func completeUntil(listed []parts.Listing, raid pinset.Raid, until map[cid.Cid]int64) int64 {
 	var ends []int64
@@ -108,7 +108,7 @@ func completeUntil(listed []parts.Listing, raid pinset.Raid, until map[cid.Cid]i
 // discardParts removes the parts of the removed split pins that a filter selects, or of all if it
 // is nil. It returns the requests that delete their data, except that of other removed versions.
 func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emptyArgs, err error) {
-	selected, err := h.removedArchives(ctx, *cmp.Or(f, &RemovedFilter{}))
+	selected, err := h.removedSplitPins(ctx, *cmp.Or(f, &RemovedFilter{}))
 	if err != nil || len(selected) == 0 {
 		return nil, err
 	}
@@ -127,13 +127,13 @@ func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emp
 		}
 		listed = slices.DeleteFunc(slices.Clone(listed), func(l parts.Listing) bool { return kept[l.CID] })
 		for group := range slices.Chunk(listed, ask.BatchStatuses) {
-			out = append(out, emptyArgs{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, archive: r.Pin.Key()})
+			out = append(out, emptyArgs{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, splitPin: r.Pin.Key()})
 		}
 	}
 	return out, nil
 }
 
-func (h *History) removedArchives(ctx context.Context, f RemovedFilter) (found []Removed, err error) {
+func (h *History) removedSplitPins(ctx context.Context, f RemovedFilter) (found []Removed, err error) {
 	for r, err := range h.Removed(ctx, f) {
 		if err != nil {
 			return nil, err
@@ -148,7 +148,7 @@ func (h *History) removedArchives(ctx context.Context, f RemovedFilter) (found [
 // partsOfOtherVersions returns the parts of the removed split pins that are not selected, but have
 // the place or the name of a selected one.
 func (h *History) partsOfOtherVersions(ctx context.Context, selected []Removed) (map[cid.Cid]bool, error) {
-	all, err := h.removedArchives(ctx, RemovedFilter{})
+	all, err := h.removedSplitPins(ctx, RemovedFilter{})
 	if err != nil {
 		return nil, err
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// PinArchive writes a split pin and n parts of 1000 bytes. The pin gets a manifest unless it is a
+// PinSplit writes a split pin and n parts of 1000 bytes. The pin gets a manifest unless it is a
 // placeholder. With a code, the parts are shards.
-func (r *Rig) PinArchive(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
+func (r *Rig) PinSplit(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
 	parent.Split = true
 	if !parent.IsPlaceholder() {
 		parent.Parts, parent.Manifest, parent.Size = uint32(n), CID(999).String(), uint64(n)*1000
