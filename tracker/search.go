@@ -40,7 +40,9 @@ func searchLane(e entry, w assignment) queue.Lane {
 	switch {
 	case e.Retry == 0: // somebody has asked for an attempt
 		return queue.NewPin
-	case e.Attempts > 0 && w.neverHad():
+	case !w.neverHad():
+		return queue.HadCopy
+	case e.Attempts > 0:
 		return queue.NoProvider
 	}
 	return queue.Search
@@ -153,7 +155,7 @@ func (t *Tracker) memberReturned(was, away map[peer.ID]bool) {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return j.Lane == queue.Search })
+	t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return j.Lane == queue.HadCopy })
 	wait.Signal(t.dispatchNow)
 
 	t.returned = append(t.returned, back...)

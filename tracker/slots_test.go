@@ -24,6 +24,7 @@ const (
 	partlyThere
 	onMember // the node cannot fetch it, but a member sends it
 	onGateway
+	onBusyMember // like onMember, but the member does not answer in time until busyUntil
 )
 
 // mixedList is a node and a connector for a list of other people's addresses.
@@ -33,6 +34,8 @@ type mixedList struct {
 	turns   chan struct{} // the gateway answers two requests at a time, each after two seconds
 	copied  sync.Map
 	refused sync.Map // what the gateway has said it lacks
+
+	busyUntil time.Time
 }
 
 var partOfFolder = pinset.Progress{Blocks: 298, Bytes: 300_000}
@@ -54,7 +57,10 @@ func (m *mixedList) CopySources(ctx context.Context, c cid.Cid, _ pinset.PinOpti
 	if wait.Sleep(ctx, 300*time.Millisecond) != nil {
 		return nil, true
 	}
-	if m.where[c] == onMember || m.where[c] == partlyThere {
+	if m.where[c] == onBusyMember && time.Now().Before(m.busyUntil) {
+		return nil, true
+	}
+	if m.where[c] == onMember || m.where[c] == onBusyMember || m.where[c] == partlyThere {
 		return []peer.ID{other}, true
 	}
 	if _, refused := m.refused.Load(c); !refused {
@@ -136,6 +142,37 @@ func TestWhatExistsWaitsForNoSearch(t *testing.T) {
 		settle(80 * time.Second)
 		wantPinned(onMember)
 		wantPinned(onGateway)
+	})
+}
+
+// The searches for the dead addresses take a quarter of an hour.
+func TestCopyThatWasMissedWaitsForNoFirstSearch(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		r.world.SimulatedDAG = sized(1024, nil)
+		r.node = r.world.Node()
+		list := &mixedList{Fake: r.node, where: map[cid.Cid]whereabouts{}, busyUntil: time.Now().Add(4 * time.Minute)}
+		r.deps = func(d *Deps) { d.Node, d.Connector = list, list }
+
+		var dead []pinset.Pin
+		for i := range 1000 {
+			dead = append(dead, pinAt(testCID(uint64(i)), "x"))
+			list.where[dead[i].CID] = nowhere
+		}
+		missed := pinAt(testCID(1000), "x")
+		missed.Size = 1024
+		list.where[missed.CID] = onBusyMember
+
+		r.start()
+		defer r.stop()
+		settle(time.Second)
+		r.sets.pin(dead...)
+		settle(3 * time.Minute)
+		r.sets.pin(missed)
+		settle(5 * time.Minute)
+		if l := r.status(missed.CID); l.Status != pinset.StatusPinned {
+			t.Errorf("the item is %s: %s", l.Status, l.Error)
+		}
 	})
 }
 

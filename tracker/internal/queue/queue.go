@@ -26,13 +26,14 @@ const (
 	Extra                  // fetches of copies beyond the pin's minimum number
 	Recheck                // checks of existing copies, and unpinning
 	Unasked                // fetches that have had to end before the members or a gateway have answered
-	Search                 // first searches for a provider, and searches for data that has had a copy
+	HadCopy                // searches for data that has had a copy, which a member probably still has
+	Search                 // first searches for data that no member has ever had
 	NoProvider             // repeated searches for data that no member has ever had
 	NumLanes
 )
 
 func (l Lane) String() string {
-	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "not asked yet", "search", "no provider"}[l]
+	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "not asked yet", "had a copy", "search", "no provider"}[l]
 }
 
 // LaneFor returns the lane for fetching a copy. Extra copies are not required.
@@ -55,7 +56,7 @@ func LaneFor(p pinset.Priority, isNew, required bool) Lane {
 func (l Lane) CanWait() bool { return l != Urgent && l != NewPin && !l.IsSearch() }
 
 // IsSearch reports whether the jobs in the lane wait for a provider.
-func (l Lane) IsSearch() bool { return l == Unasked || l == Search || l == NoProvider }
+func (l Lane) IsSearch() bool { return l >= Unasked }
 
 type phase uint8
 

@@ -226,7 +226,7 @@ func TestFinishedDownloadFreesItsSlot(t *testing.T) {
 
 // Only the allowed lanes get slots.
 func TestAllowedLanes(t *testing.T) {
-	for gate, want := range map[Allowed]int{NoFetches: 1, NoBulk: 6, AllFetches: int(NumLanes)} {
+	for gate, want := range map[Allowed]int{NoFetches: 1, NoBulk: 7, AllFetches: int(NumLanes)} {
 		q := New(Limits{Downloading: 100, Searching: 100, Checking: 100})
 		for l := range NumLanes {
 			q.add("", l, 1)

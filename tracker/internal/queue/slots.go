@@ -81,11 +81,21 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 		if j := q.next(NoProvider); j != nil && q.repeats < maxRepeats {
 			return q.begin(j, Searching)
 		}
-		if j := q.next(Search); j != nil {
-			return q.begin(j, Searching)
+		for _, l := range q.searchOrder() {
+			if j := q.next(l); j != nil {
+				return q.begin(j, Searching)
+			}
 		}
 	}
 	return nil
+}
+
+// searchOrder is like order, for searches. Data that has had a copy comes first.
+func (q *Queue) searchOrder() [2]Lane {
+	if q.started%16 == 15 {
+		return [...]Lane{Search, HadCopy}
+	}
+	return [...]Lane{HadCopy, Search}
 }
 
 // order returns the lanes in the order of their urgency. Now and then, a less urgent one
