@@ -121,7 +121,7 @@ func TestMarkOfTheFormat(t *testing.T) {
 	daemontest.NoError(t, os.WriteFile(formatFile(o.Dir), []byte("1\n"), 0o600))
 	before := contents(t, o.Dir)
 	if err := daemon.SaveSettings(ctx, o); !errors.Is(err, identity.ErrOlder) || !maps.Equal(before, contents(t, o.Dir)) {
-		t.Errorf("a directory whose items have no IDs was accepted or changed: %v", err)
+		t.Errorf("a directory in an earlier format was accepted or changed: %v", err)
 	}
 
 	for _, damaged := range []string{"", "0", "one", "1 unfinished", "1 more"} {

@@ -21,8 +21,8 @@ const (
 )
 
 // firstMark is the content of formatFile for format 1. That format has changed before the first
-// release, and directories from before the change have only the number.
-const firstMark = "1 r2"
+// release, and directories from before the last change have only the number, or another word.
+const firstMark = "1 r3"
 
 // upgrades contains the steps from each format to the next one, beginning with the step from 1
 // to 2. A step runs while the directory is locked, and before anything in it is opened. It must
@@ -55,8 +55,8 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 	switch mark {
 	case firstMark:
 		return dirFormat{number: 1, marked: true}, nil
-	case "1":
-		return dirFormat{}, d.olderError(errNoItemIDs{})
+	case "1", "1 r2":
+		return dirFormat{}, d.olderError(errBeforeRelease{})
 	}
 
 	first, rest, _ := strings.Cut(mark, " ")
@@ -93,13 +93,13 @@ func (d Dir) refuseOlder() error {
 	return nil
 }
 
-// errNoItemIDs is an identity.ErrOlder with another reason.
-type errNoItemIDs struct{}
+// errBeforeRelease is an identity.ErrOlder with another reason.
+type errBeforeRelease struct{}
 
-func (errNoItemIDs) Error() string {
-	return "it is from an early version of pinfold, in which items had no IDs"
+func (errBeforeRelease) Error() string {
+	return "it is from an early version of pinfold, whose formats have changed since"
 }
-func (errNoItemIDs) Unwrap() error { return identity.ErrOlder }
+func (errBeforeRelease) Unwrap() error { return identity.ErrOlder }
 
 func (d Dir) olderError(why error) error {
 	return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, why).
