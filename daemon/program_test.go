@@ -105,7 +105,10 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	page := visit(up["archive"].Web, nil, "Switch to <bdi>family")
 	first := at.String()
 	visit("http://"+at.Host+regexp.MustCompile(`/session/\w+/web/clusters/open[^"]*`).FindString(page), nil, "Switch to <bdi>archive")
-	visit(first+"web/clusters/change", url.Values{"cluster": {"archive"}, "name": {"photos"}}, `href="`+strings.TrimPrefix(first, "http://"+daemontest.Must(url.Parse(first)).Host)+`"><bdi>photos`)
+	renamed := visit(first+"web/clusters/change", url.Values{"cluster": {"archive"}, "name": {"photos"}}, `alt=""><bdi>photos`)
+	if home := daemontest.Must(url.Parse(first)).Path; !strings.Contains(renamed, `class="archive" href="`+home+`"`) {
+		t.Errorf("the name of the archive does not link to %s", home)
+	}
 	visit(first+"web/clusters/change", url.Values{"form": {up["archive"].Cluster}, "cluster": {"photos"}, "name": {"Family"}}, "already has an archive called")
 
 	friend := computerOptions(t, "bob")
