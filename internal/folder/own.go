@@ -1,6 +1,7 @@
 package folder
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -49,13 +50,30 @@ func (own ownData) is(path string, info fs.FileInfo) bool {
 		return true
 	}
 	if !info.IsDir() {
-		return false
+		return isSavedKey(path, info)
 	}
 	has := func(name string) bool {
 		_, err := os.Lstat(filepath.Join(path, name))
 		return err == nil
 	}
 	return info.Name() == blocksDir || slices.ContainsFunc(marks, func(m [2]string) bool { return has(m[0]) && has(m[1]) })
+}
+
+// A saved key is one line; see identity.Key.Save. An editor can change its end.
+const (
+	keyBeginning = "pinfold-key-1 "
+	minKeySize   = 106 // in bytes
+	maxKeySize   = 110
+)
+
+// isSavedKey reports whether a file is a copy of a peer's key, under any name. A browser saves it
+// among the downloads, which people follow, and every member could then act as that peer.
+func isSavedKey(path string, info fs.FileInfo) bool {
+	if !info.Mode().IsRegular() || info.Size() < minKeySize || info.Size() > maxKeySize {
+		return false
+	}
+	text, _ := os.ReadFile(path) // a file that cannot be read is not stored either
+	return bytes.HasPrefix(text, []byte(keyBeginning))
 }
 
 // contains reports whether a path leads to such a file, or into such a directory.
