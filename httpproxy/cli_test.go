@@ -38,7 +38,7 @@ func TestIPFSCommandWithEmbeddedNode(t *testing.T) {
 		"dag export --progress=false " + rootOfD, "dag export --offline " + world, "pin ls", "pin ls --type=indirect", "pin ls " + childOfD,
 		"add --nocopy a.txt", "add --fscache a.txt", "add --to-files=/added a.txt", "add --to-files=/added a.txt", "add -r --to-files=/ d", "files rm -r /added /d",
 		"files ls", "files mkdir /x", "files mkdir /x", "files mkdir -p /x/y/z", "files cp /ipfs/" + hello + " /x/h", "files cp /ipfs/" + rootOfD + " /x/d", "files ls /x", "files ls -l /x", "files read /x/h", "files stat /x", "files stat --hash /x", "files stat --size /x", "files stat --format=<type> /x/h",
-		"files write --create /x/big big", "files write --offset 3 /x/h a.txt", "files read /x/h", "files write /none a.txt", "files mv /x/h /x/moved", "files flush /x", "files chcid --cid-version=1 /x", "files chmod 0644 /x/moved", "files stat /x/moved", "files rm -r /x", "files read /x/h", "files ls"} {
+		"files write --create /x/big big", "files write --offset 3 --count 2 /x/h a.txt", "files read /x/h", "files write --offset 3 /x/h a.txt", "files write /none a.txt", "files mv /x/h /x/moved", "files flush /x", "files chcid --cid-version=1 /x", "files chmod 0644 /x/moved", "files stat /x/moved", "files rm -r /x", "files read /x/h", "files ls"} {
 		all = append(all, invocation{args: args})
 	}
 	all = append(all, invocation{args: "files write --create /stdin", stdin: "from stdin\n"}, invocation{args: "files read /stdin"}, invocation{args: "refs local", loose: true})
