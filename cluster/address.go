@@ -221,7 +221,7 @@ func (c *Cluster) replaceLookup(ctx context.Context, lookup pinset.Pin, file cid
 	items := c.itemsAmong(existing, p.Owner)
 	hasItsName := func(o pinset.Pin) bool { return o.Name == p.Name }
 	isOwnItem := pinset.UserOf(p.Owner) == "" && p.Name != "" && !slices.ContainsFunc(items, hasItsName)
-	stored := p
+	var stored pinset.Pin
 	if len(items) == 0 || isOwnItem && len(existing) < maxItems {
 		if stored, err = c.asNewItem(p, existing); err != nil {
 			return nil, p, err
