@@ -117,8 +117,8 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 		}
 		w.computers[0].start()
 		time.Sleep(20 * time.Second)
-		if o, err := client.Get(t.Context(), w.computers[0].api, overview.Get); err != nil || o.Short != half {
-			t.Errorf("after a restart, %d pins are short, want %d: %v", o.Short, half, err)
+		if o, err := client.Get(t.Context(), w.computers[0].api, overview.Get); err != nil || o.Short != 0 || o.NotFound != half {
+			t.Errorf("after a restart, %d pins are short and %d not found, want 0 and %d: %v", o.Short, o.NotFound, half, err)
 		}
 	})
 }
