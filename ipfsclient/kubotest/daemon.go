@@ -156,7 +156,8 @@ func (d *Daemon) Start() {
 	d.exited = exited
 	cmd := d.cmd
 	go func() {
-		runtime.LockOSThread() // lock the thread, because killWithParent kills the daemon when the thread that has started it ends
+		runtime.LockOSThread()         // killWithParent kills the daemon when this thread ends
+		defer runtime.UnlockOSThread() // otherwise it would end, and with it the children that it has started for others
 		defer close(exited)
 		err := cmd.Start()
 		started <- err

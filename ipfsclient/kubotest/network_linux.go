@@ -3,6 +3,7 @@ package kubotest
 import (
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -37,6 +38,9 @@ func InOwnNetwork(t *testing.T) bool {
 		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
 	}
+
+	runtime.LockOSThread() // the kernel kills the child when this thread ends
+	defer runtime.UnlockOSThread()
 
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
