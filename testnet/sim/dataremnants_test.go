@@ -390,9 +390,10 @@ func TestHoleWithoutRoomRefusesNothing(t *testing.T) {
 		w.offer(h, living)
 		w.computers[0].pinHoley(h)
 		time.Sleep(45 * time.Second)
+		w.collect(h.source)
+		w.awaitKept(h, len(living))
 		w.collectEverywhere(h)
 		w.expectFiles(h, living)
-		w.awaitKept(h, len(living))
 		w.expectUsed(h)
 	})
 }
