@@ -91,6 +91,7 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 	for path, text := range map[string]string{
 		".env": "", ".git/HEAD": "", ".pinfoldignore": "*.[[:digit:]]\n!keep.*\n/cache/\n", "a.1": "", "keep.1": "", "cache/a": "", "sub/cache/a": "",
 		"sub.txt": "", "ipfs/config": "", "ipfs/datastore_spec": "", "disk.img": "",
+		"notes.txt": "pinfold-key-1 " + strings.Repeat("k", 93),
 	} {
 		path = filepath.Join(dir, path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
@@ -116,7 +117,7 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 
 	b.drop(dir)
 	b.sees("Added, but not all of it. Left out 2 hidden entries: “Work/.env”, “Work/.git”.")
-	b.sees("Left out 1 entry with the data or keys of pinfold or IPFS: “Work/ipfs”. Ignored 3 entries")
+	b.sees("Left out 2 entries with the data or keys of pinfold or IPFS: “Work/ipfs”, “Work/notes.txt”. Ignored 3 entries")
 	uploaded("disk.img keep.1 sub/cache/a sub.txt")
 	b.press("Dismiss")
 

@@ -7,6 +7,9 @@ const ignoreFile = '.pinfoldignore'
 // ownMarks contains, for each kind of directory that is never stored, two names by which it is known.
 const ownMarks = [['identity.key', 'config.toml'], ['owner.json', 'owner.lock'], ['datastore_spec', 'config'], ['SHARDING', '_README']]
 
+// isSavedKey reports whether a file is a copy of a peer's key, under any name.
+const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ')
+
 const omissions = {
 	unreadable: (n) => `Could not read ${n('entry', 'entries')}`,
 	hidden: (n) => `Left out ${n('hidden entry', 'hidden entries')}`,
@@ -58,7 +61,7 @@ async function choose(roots, options) {
 		if (entry.file) {
 			const file = await entry.file()
 			await file.slice(0, 1).arrayBuffer() // a file that fails later would end the whole upload
-			return files.push({ path, file })
+			return await isSavedKey(file) ? left.own.push(path) : files.push({ path, file })
 		}
 		const entries = (await entry.list()).sort((a, b) => a.name < b.name ? -1 : 1), named = new Map(entries.map((e) => [e.name, e]))
 		if (entry.name === 'pinfold-blocks' || ownMarks.some((mark) => mark.every((name) => named.has(name)))) return left.own.push(path)
