@@ -218,6 +218,9 @@ func isPathInItem(c *cli.Context, running *client.Client, arg string) (bool, err
 	if strings.HasSuffix(arg, "//") { // a script has put an empty variable between the slashes
 		return false, pinset.Invalid("nothing was removed: %s lacks a name between its last slashes", arg)
 	}
+	if pins, err := pinsAt(c, running, arg); err != nil || len(pins) > 0 {
+		return false, err
+	}
 
 	path, _, err := findVersions(c, running, arg)
 	if err != nil || strings.Contains(path, "/") {

@@ -60,17 +60,12 @@ func severalItems(items []pinset.Pin) error {
 // findItemToChange returns the pin that a name or a CID stands for. It is zero if the default owner
 // has no pin of the CID.
 func findItemToChange(c *cli.Context, running *client.Client, arg string) (pinset.Pin, error) {
-	path, versions, err := findVersions(c, running, arg)
+	id, versions, err := findPinned(c, running, arg)
 	if err != nil {
 		return pinset.Pin{}, err
 	}
 	if n := len(versions); n > 0 {
 		return versions[n-1], checkOnlyItem(c, running, versions[n-1])
-	}
-
-	id, err := onlyCID(arg, path)
-	if err != nil {
-		return pinset.Pin{}, err
 	}
 
 	items := itemsOf(c, running, id)

@@ -57,7 +57,7 @@ func pinCommand() *cli.Command {
 				"show`. For some time, `pinfold pin restore` brings removed pins back.\n" +
 				"A name stands for all versions, and the command asks before it removes several.\n\n" +
 				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
-				"without that file or folder.\n\n" +
+				"without that file or folder. An address that was pinned stands for its pin.\n\n" +
 				"Example: pinfold pin rm CID",
 			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"),
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version with files that no other one has"}},
@@ -144,35 +144,54 @@ func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 	return q, nil
 }
 
-// findCIDs returns the CIDs of a command's arguments. An argument can also be the name of
-// a pin.
+// findCIDs returns the CIDs of a command's arguments; see findPinned.
 func findCIDs(c *cli.Context, running *client.Client) ([]cid.Cid, error) {
-	return findCIDsWith(c, func(arg string) (string, error) { return findPath(c, running, arg) })
-}
-
-func findCIDsWith(c *cli.Context, pathOf func(arg string) (string, error)) ([]cid.Cid, error) {
 	var out []cid.Cid
 	for _, arg := range c.Args().Slice() {
-		path, err := pathOf(arg)
+		id, versions, err := findPinned(c, running, arg)
 		if err != nil {
 			return nil, err
 		}
-		id, err := onlyCID(arg, path)
-		if err != nil {
-			return nil, err
-		}
+		warnOfConflicts(c, running, itemOf(versions))
 		out = append(out, id)
 	}
 	return out, nil
 }
 
-// onlyCID returns the CID of an argument whose path must consist of nothing else.
-func onlyCID(arg, path string) (cid.Cid, error) {
-	id, err := cid.Decode(path)
+// findPinned is like findVersions for a command that works on pins. An address with a path stands
+// for the pin that was made of it, so nothing has to be fetched to find that.
+func findPinned(c *cli.Context, running *client.Client, arg string) (cid.Cid, []pinset.Pin, error) {
+	path, versions, err := findVersions(c, running, arg)
 	if err != nil {
-		return id, pinset.Invalid("%s: this command needs a CID without a path", arg).WithHint("find the CID with: pinfold ls --wide %s", arg)
+		return cid.Undef, nil, err
 	}
-	return id, nil
+	if id := parseCID(path); id.Defined() {
+		return id, versions, nil
+	}
+
+	pins, err := pinsAt(c, running, arg)
+	if err != nil {
+		return cid.Undef, nil, err
+	}
+	if len(pins) == 0 {
+		return cid.Undef, nil, pinset.NotFound("%s has no pin of its own", arg).WithHint("leave out the path, or find the CID with: pinfold ls --wide %s", arg)
+	}
+
+	isChosen := func(p pinset.Pin) bool { return p.Owner == c.String("owner") }
+	p := pins[max(slices.IndexFunc(pins, isChosen), 0)]
+	return p.CID, []pinset.Pin{p}, nil
+}
+
+// pinsAt returns the pins that were made of an address with a path, and none for other arguments.
+func pinsAt(c *cli.Context, running *client.Client, arg string) (pins []pinset.Pin, err error) {
+	if at, err := parseAddress(arg); err != nil || at.Path == "" {
+		return nil, nil
+	}
+	_, err = forEach(running.QueryPins(c.Context, url.Values{"address": {arg}}, nil), func(p pinset.Pin) error {
+		pins = append(pins, p)
+		return nil
+	})
+	return pins, err
 }
 
 // parseAddress is like pinset.ParseAddress, but keeps spaces at the end of a file name.
@@ -376,12 +395,13 @@ func printPinned(c *cli.Context, p api.Pin) error {
 }
 
 func pinUpdate(c *cli.Context, running *client.Client) error {
-	cids, err := findCIDsWith(c, func(arg string) (string, error) {
-		path, _, err := findVersions(c, running, arg)
-		return path, err
-	})
-	if err != nil {
-		return err
+	var cids []cid.Cid
+	for _, arg := range c.Args().Slice() {
+		id, _, err := findPinned(c, running, arg)
+		if err != nil {
+			return err
+		}
+		cids = append(cids, id)
 	}
 
 	options, err := pinOptions(c, running)

@@ -145,12 +145,7 @@ func rename(c *cli.Context, running *client.Client, pins []pinset.Pin) error {
 // findRemovals returns the pins that an argument of `pinfold pin rm` stands for. It asks before it
 // returns several versions.
 func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.Removal, error) {
-	path, versions, err := findVersions(c, running, arg)
-	if err != nil {
-		return nil, err
-	}
-
-	id, err := onlyCID(arg, path)
+	id, versions, err := findPinned(c, running, arg)
 	if err != nil {
 		return nil, err
 	}

@@ -114,6 +114,7 @@ var parameterDocs = map[string]string{
 	"pin-name":            "same as name",
 	"pin-update":          "CID of another pin of the same owner; the new pin takes over its options, except those in the request",
 	"prefix":              "only pins whose names begin with this text",
+	"address":             "only pins that were made of this address with a path",
 	"progress":            "boolean: report the progress of each file",
 	"quiet":               "boolean: no effect",
 	"quieter":             "boolean: no effect",

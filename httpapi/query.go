@@ -218,7 +218,7 @@ func (p params) waitGoal() waitGoal {
 	return w
 }
 
-var filterParams = []string{"name", "prefix", "owner", "tags", "since", "before", "sort", "limit", "cursor"}
+var filterParams = []string{"name", "prefix", "address", "owner", "tags", "since", "before", "sort", "limit", "cursor"}
 
 // pinFilter filters, sorts and limits a list of pins.
 type pinFilter struct {
@@ -241,6 +241,13 @@ func (c *call) pinFilter() (q pinFilter) {
 		q.Order = pinset.ByDate
 	}
 
+	if text := p.Get("address"); text != "" {
+		at, err := parseAddress(text)
+		if err != nil || at.Path == "" {
+			p.bad("address", "an address with a path, such as CID/1.png")
+		}
+		q.Address, q.Kind = at.String(), pinset.AddressPins
+	}
 	if text := p.Get("sort"); text != "" {
 		if q.Order, err = pinset.ParseOrder(text); err != nil {
 			p.bad("sort", "cid, name or date")

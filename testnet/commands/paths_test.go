@@ -99,6 +99,17 @@ func TestAddressesSurviveGarbageCollection(t *testing.T) {
 		t.Errorf("the gateway answers an address that is not pinned with %d", status)
 	}
 
+	// An address stands for its pin, also if nobody can follow its path.
+	dead := tokenOf(merkledag.NewRawNode([]byte("nobody has this")).Cid()).Cid().String() + "/1.png"
+	run("the members look", "pin", "add", dead)
+	for _, address := range []string{"ipfs://" + above + "7.png", dead} {
+		run("", "status", address)
+		run("unpinned", "pin", "rm", address)
+		if code, _, errs := p.Run("status", address); code == 0 || !strings.Contains(errs, "has no pin of its own") {
+			t.Errorf("after its removal, the status of %s ends with %d: %s", address, code, errs)
+		}
+	}
+
 	run("unpinned", "pin", "rm", merkledag.NewRawNode([]byte("picture 1")).Cid().String())
 	if _, out, _ := p.Run("pin", "ls"); strings.Contains(out, "another address") {
 		t.Errorf("an alias has outlived its file:\n%s", out)
