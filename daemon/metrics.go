@@ -13,10 +13,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// countingTime is how long a scrape waits for a new count of the copies. After that, the last count
-// applies, because Prometheus gives up after ten seconds.
-const countingTime = 2 * time.Second
-
 func (d *Daemon) metricList() []metrics.Metric {
 	return []metrics.Metric{
 		{Name: "build_info", Help: "Constant 1, labeled with the version of pinfold.", Labels: []string{"version"},
@@ -66,11 +62,8 @@ func (d *Daemon) metricList() []metrics.Metric {
 			}},
 		{Name: "health", Help: "Health findings by severity.", Labels: []string{"severity"},
 			Read: func(add metrics.Add) {
-				ctx, cancel := context.WithTimeout(context.Background(), countingTime)
-				defer cancel()
-
 				count := map[health.Severity]uint64{}
-				for _, f := range d.health(ctx) {
+				for _, f := range d.health(context.Background()) {
 					count[f.Severity]++
 				}
 				for _, s := range health.Severities() {

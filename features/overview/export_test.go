@@ -1,12 +1,15 @@
 package overview
 
 import (
+	"cmp"
 	"context"
+	"iter"
 	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,6 +20,24 @@ const (
 )
 
 var FewPins = &fewPins
+
+// SlowDown makes each later scan take some time for each pin.
+func (sv *Surveyor) SlowDown(each time.Duration) { sv.state = slowState{sv.state, each} }
+
+type slowState struct {
+	State
+	each time.Duration
+}
+
+func (s slowState) SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		for p, err := range s.State.SizedPins(ctx, after) {
+			if !yield(p, cmp.Or(err, wait.Sleep(ctx, s.each))) {
+				return
+			}
+		}
+	}
+}
 
 type Survey = survey
 

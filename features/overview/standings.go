@@ -59,9 +59,14 @@ func (sv *Surveyor) updateListEntries(ctx context.Context, next *survey, k cid.C
 // Standings returns the result of the last survey. It does not wait.
 func (sv *Surveyor) Standings() Standings { return Standings{sv.survey.Load()} }
 
-// LatestStandings is like Standings, but first updates the survey.
+// LatestStandings is like Standings, but first updates the survey. It waits until all pins are
+// counted, because a list would otherwise be missing, or look saved without its new addresses.
 func (sv *Surveyor) LatestStandings(ctx context.Context) (Standings, error) {
 	s, err := sv.latestSurvey(ctx)
+	if err == nil && sv.state.Summary().Count > s.pins {
+		_, err = sv.updateSurvey(ctx)
+		s = sv.survey.Load()
+	}
 	return Standings{s}, err
 }
 

@@ -93,6 +93,7 @@ func (sv *Surveyor) watchCopies(ctx context.Context) error {
 			sv.log.Warn("cannot list the pins that have too few copies, will retry", "err", err)
 		}
 		took := sv.members.Now().Sub(began)
+		sv.isSlow.Store(took > quickScan)
 		if err := sv.rest(ctx, took); err != nil {
 			return err
 		}
@@ -193,14 +194,37 @@ func (sv *Surveyor) updateSurvey(ctx context.Context) (scanned bool, err error) 
 // maxRecent is the maximum number of items that latestSurvey updates in a large pinset.
 const maxRecent = 500
 
-// latestSurvey returns a survey that includes the latest changes. After too many changes,
+// quickScan is the longest time that a request waits for a scan. Prometheus gives up after ten seconds.
+const quickScan = 3 * time.Second
+
+// scanQuickly updates a survey of few pins, and reports whether that has worked within quickScan.
+// Even few pins take long if they lack copies and the peer is busy fetching them.
+func (sv *Surveyor) scanQuickly(ctx context.Context, last *survey) (ok bool, err error) {
+	if int(last.pins)+last.parts >= fewPins || sv.isSlow.Load() {
+		return false, nil
+	}
+
+	limited, cancel := context.WithTimeout(ctx, quickScan)
+	defer cancel()
+	_, err = sv.updateSurvey(limited)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		sv.isSlow.Store(true)
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// latestSurvey returns a survey that includes the latest changes. If that would take too long,
 // it returns the previous survey instead.
 func (sv *Surveyor) latestSurvey(ctx context.Context) (*survey, error) {
 	wait.Signal(sv.surveyUsed)
 	recent, all, count := sv.changed.list() // read this before the survey, because a new survey removes its changes from sv.changed
 	s := sv.survey.Load()
-	if s == nil || int(s.pins)+s.parts < fewPins {
+	if s == nil {
 		_, err := sv.updateSurvey(ctx)
+		return sv.survey.Load(), err
+	}
+	if ok, err := sv.scanQuickly(ctx, s); ok || err != nil {
 		return sv.survey.Load(), err
 	}
 	if len(recent)+len(s.listed) <= maxRecent {

@@ -3,6 +3,7 @@ package overview_test
 import (
 	"fmt"
 	"math/rand"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -121,6 +122,35 @@ func TestRestBetweenSlowScans(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A long list is added to a small archive, and the peer is too busy to count it at once.
+func TestNobodyWaitsForASlowScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const added = 600
+		r := clustertest.New(t, 2)
+		p := r.Peers[0]
+		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		for i := range added {
+			p.MustPin(pinset.Pin{CID: clustertest.CID(i), Owner: pinset.ListOwner + "art"})
+		}
+		p.ReadFeed()
+		p.SlowDown(time.Second)
+
+		began := time.Now()
+		for range 3 {
+			if o := clustertest.Value(p.Overview(t.Context())); o.Counts[overview.ItemWaiting] != added {
+				t.Errorf("the counts are %v", o.Counts)
+			}
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("three looks have taken %s", took)
+		}
+
+		if listed := slices.Collect(clustertest.Value(p.LatestStandings(t.Context())).InLists()); len(listed) != added {
+			t.Errorf("the list has %d pins", len(listed))
+		}
+	})
 }
 
 // A pin that arrives during a scan is newer than the reports with which the scan began.

@@ -53,6 +53,7 @@ type Surveyor struct {
 	changed    changedItems              // changes that the survey does not contain yet
 	survey     atomic.Pointer[survey]    // nil until the first scan of the pinset
 	confirmed  atomic.Pointer[time.Time] // when the survey was last found to be current
+	isSlow     atomic.Bool               // whether the latest scan has taken longer than quickScan
 	scans      atomic.Uint64             // number of finished scans
 	surveyUsed chan struct{}             // tells watchCopies that somebody looks at the survey
 	fetches    fetches
