@@ -67,7 +67,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	}
 	switch source, isFollowed := strings.CutPrefix(p.Owner, pinset.FollowOwner); {
 	case isFollowed:
-		return refuse(pinset.Advise("add or remove the files at the source"), "this folder follows the source %q, whose next version would undo a change", source)
+		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
 	case pinset.UserOf(p.Owner) != pinset.UserOf(owner) || p.Metadata[pinset.FilesMetadata] != "":
 		return refuse(pinset.Advise("change it there, or download it and add it as a new item"), "this folder belongs to another program or cluster")
 	case p.Split:

@@ -170,7 +170,7 @@ func TestChangeOtherSettingsOfComputer(t *testing.T) {
 
 	a.mu.Unlock()
 	b.press("Log out")
-	b.sees("To get a new one, type this")
+	b.sees("To get a new login link, type this")
 	b.expectError("401")
 }
 

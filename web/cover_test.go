@@ -124,6 +124,20 @@ func afterDeadLaptop() *archive {
 	return a
 }
 
+// Without the key, the dead laptop stays a member, which is only offline.
+func TestNewComputerIsOfferedTheFilesOfItsNamesake(t *testing.T) {
+	a := afterDeadLaptop()
+	old := &a.members[1]
+	a.findings, a.sources[0].State, a.sources[0].Peer = nil, follow.StateOffline, old.ID
+	a.offline = append(a.offline, old.ID)
+	for _, old.Name = range []string{old.Name, a.members[0].Name} {
+		_, page := getter(t, a)("/")
+		if got := strings.Contains(page, "Bring the files back"); got != (old.Name == a.members[0].Name) {
+			t.Errorf("offers the files of %s: %v", old.Name, got)
+		}
+	}
+}
+
 func TestHeadlineAfterADeadLaptop(t *testing.T) {
 	for name, row := range map[string]struct {
 		state   overview.ItemState

@@ -305,7 +305,7 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 		change func()
 		says   string
 	}{
-		{func() { a.items[0].Pin.Owner = pinset.FollowOwner + "photos" }, `follows the source "photos"`},
+		{func() { a.items[0].Pin.Owner = pinset.FollowOwner + "photos" }, `a version of the source "photos"`},
 		{func() { a.items[0].Pin.Owner, a.items[0].Pin.Split = "", true }, "is kept in parts"},
 	} {
 		a.change(row.change)

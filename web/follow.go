@@ -38,6 +38,7 @@ type followData struct {
 	Inside     []diskFolder
 	More       int // number of folders that Inside leaves out
 	Files      int
+	HasHome    bool // whether the folder is the home folder or contains it, and so has all private files
 	Unreadable *problem
 	FollowedAs string // name of the source, if the archive follows this folder already
 }
@@ -70,6 +71,9 @@ func (s *Server) followPage(r *http.Request, v *view) (string, error) {
 	for at := d.Here.Path; filepath.Dir(at) != at; at = filepath.Dir(at) {
 		d.Above = slices.Insert(d.Above, 0, folderAt(filepath.Dir(at)))
 	}
+
+	below, err := filepath.Rel(d.Here.Path, home)
+	d.HasHome = err == nil && filepath.IsLocal(below)
 	if err := d.list(); err != nil {
 		d.Unreadable = v.problem("", err)
 	}
@@ -119,8 +123,7 @@ func leadsToFolder(link string) bool {
 func (s *Server) followedAs(ctx context.Context, path string) (string, error) {
 	all, err := client.Get(ctx, s.API, follow.List)
 	for _, source := range all {
-		isWatched := source.State != follow.StateInactive && source.State != follow.StateStopped
-		if isWatched && source.Kind == follow.KindFolder && source.Path == path {
+		if isWatched(source) && source.Kind == follow.KindFolder && source.Path == path {
 			return source.Name, nil
 		}
 	}

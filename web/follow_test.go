@@ -25,6 +25,9 @@ func TestFollowFolderFromTheEmptyOverview(t *testing.T) {
 	if strings.Contains(b.text("main"), ".ssh") {
 		t.Error("the chooser lists a hidden folder")
 	}
+	if strings.Contains(b.text("main"), "Follow this folder") {
+		t.Error("one click gives the whole home folder to all members")
+	}
 	b.press("Pictures")
 	b.sees("2019 & <b>")
 	b.views("follow")

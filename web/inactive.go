@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -19,15 +21,16 @@ type inactiveFolder struct {
 }
 
 // inactiveFolder returns the first such folder that has a version, or nil. It also returns nil after
-// an error, because the finding about the source still warns the user then.
-func (s *Server) inactiveFolder(ctx context.Context, findings []health.Finding) *inactiveFolder {
-	if !slices.ContainsFunc(findings, isInactiveSource) {
+// an error, because a finding still warns the user then. replaced is the result of view.replaced.
+func (s *Server) inactiveFolder(ctx context.Context, findings []health.Finding, replaced []peer.ID) *inactiveFolder {
+	if len(replaced) == 0 && !slices.ContainsFunc(findings, isInactiveSource) {
 		return nil
 	}
 
 	sources, _ := client.Get(ctx, s.API, follow.List)
 	i := slices.IndexFunc(sources, func(source follow.Source) bool {
-		return source.State == follow.StateInactive && source.Kind == follow.KindFolder && len(source.Versions) > 0
+		isInactive := source.State == follow.StateInactive || slices.Contains(replaced, source.Peer)
+		return isInactive && source.Kind == follow.KindFolder && len(source.Versions) > 0
 	})
 	if i < 0 {
 		return nil
@@ -72,6 +75,6 @@ func (a answer) withInactive(f *inactiveFolder, now time.Time) answer {
 		State: overview.SafetyShort, Icon: "triangle-alert", Title: title, Short: "Check a source",
 		Text: "The archive has them as they were " + saved + ". New files are not saved, because no computer follows the folder now. " +
 			"Download the files, unpack them, and follow the folder again under the same name.",
-		Actions: []action{download, {"Show sources", "/web/sources"}},
+		Actions: []action{download, {"Follow a folder", followPath}, {"Show sources", "/web/sources"}},
 	}
 }

@@ -309,6 +309,9 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	var all []pinset.Pin
 	isWhole := map[pinset.ItemKey]bool{}
 	for _, p := range pins {
+		if err := s.checkNotFollowed(r, p); err != nil {
+			return nil, err
+		}
 		versions, err := s.withOlderVersions(r, p)
 		if err != nil {
 			return nil, err
@@ -351,11 +354,13 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 			return nil, err
 		}
 
-		for _, p := range status.Pins {
+		listed := slices.DeleteFunc(status.Pins, pinset.Pin.IsDerived)
+		for _, p := range listed {
+			isOnlyOfSource := len(listed) == 1 && strings.HasPrefix(p.Owner, pinset.FollowOwner)
 			switch {
-			case p.Owner == ref.Owner || ref.Owner == "" && isInList(&p):
+			case p.Owner == ref.Owner || ref.Owner == "" && (isInList(&p) || isOnlyOfSource):
 				out = append(out, p)
-			case ref.Owner == "" && pinset.UserOf(p.Owner) != "" && !p.IsDerived():
+			case ref.Owner == "" && pinset.UserOf(p.Owner) != "":
 				return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(&p), p.Owner).
 					WithHint("to remove that item, too, type: %s", pinset.DoPinRm.With("--owner", p.Owner, ref.CID))
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -176,6 +177,28 @@ func TestRemoveKeepsPinsOfOthers(t *testing.T) {
 	b.expectError("422")
 	if len(a.removed) > 0 {
 		t.Error("the item was removed")
+	}
+}
+
+func TestRemoveFollowedFolder(t *testing.T) {
+	a := harbourStreet()
+	p := &a.items[0].Pin
+	p.Owner = pinset.FollowOwner + "Photos"
+	a.sources = []follow.Source{{Name: "Photos", Kind: follow.KindFolder, State: follow.StateSafe, Versions: []follow.SourceVersion{{CID: p.CID}}}}
+	b := open(t, a, "/web/items/"+p.CID.String(), phone)
+	b.press("Remove")
+	b.press("Remove for everyone")
+	b.sees("would come back, because the archive follows its source. Choose “Stop following” under Sources, and then remove it.")
+	b.expectError("422")
+
+	a.change(func() { a.sources = nil })
+	b.press("Remove for everyone")
+	b.sees("Removed Street festival 2026")
+}
+
+func TestUnknownAddressGetsAPage(t *testing.T) {
+	if _, page := getter(t, harbourStreet())("/web/nothing"); !strings.Contains(page, "Go to the overview") {
+		t.Errorf("the page is:\n%s", page)
 	}
 }
 

@@ -86,7 +86,7 @@ func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 
-		a = a.withSources(findings, s.inactiveFolder(r.Context(), findings), time.Now()).withRemoval(&view{Findings: findings})
+		a = a.withSources(findings, s.inactiveFolder(r.Context(), findings, nil), time.Now()).withRemoval(&view{Findings: findings})
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		_ = json.NewEncoder(w).Encode(map[string]string{"title": a.Title, "state": string(a.State)})

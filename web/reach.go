@@ -12,7 +12,7 @@ import (
 // reachData says who can open share links, and which buttons change that.
 type reachData struct {
 	Who, Missing, Advice, Note string
-	Public                     bool
+	Public, OnlyHere           bool
 	CanOpen, CanClose          bool
 }
 
@@ -20,6 +20,7 @@ func (s *Server) newReachData(r *http.Request, reach gateway.Reach) reachData {
 	var v view
 	s.addClusters(&v)
 	d := reachData{Who: sentence(reach.Who), Missing: sentence(reach.Missing), Advice: v.plainAdvice(reach.Todo), Note: reach.Note, Public: reach.Public}
+	d.OnlyHere = reach.Audience == gateway.Computer
 	d.CanOpen = !isRemote(r) && reach.Audience != gateway.Internet
 	d.CanClose = !isRemote(r) && reach.Open
 	switch {

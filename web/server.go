@@ -70,6 +70,9 @@ func New(c Config) *Server {
 	s.routes.HandleFunc("GET /web/live", s.private(s.live))
 	s.routes.HandleFunc("GET /web/state", s.private(s.state))
 	s.routes.Handle("GET /web/static/", http.StripPrefix("/web/static/", http.HandlerFunc(serveStatic)))
+	s.routes.HandleFunc("GET /web/", s.private(func(w http.ResponseWriter, r *http.Request) {
+		s.fail(w, r, pinset.NotFound("pinfold has no page with this address"))
+	}))
 	s.page("GET /{$}", s.home)
 	s.routes.HandleFunc("POST /web/start", s.private(s.start))
 	s.routes.HandleFunc("GET /web/start", s.private(s.started))

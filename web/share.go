@@ -87,7 +87,7 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 			return nil, pinset.Wrap(pinset.KindInvalid, err, "end the share link")
 		}
 		_, err = client.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
-		return &notice{Text: "Ended the share link"}, err
+		return &notice{Text: "Ended the share link for others. This computer may still open it"}, err
 	}
 
 	days, err := strconv.ParseUint(r.PostForm.Get("days"), 10, 15)

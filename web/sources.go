@@ -50,6 +50,32 @@ func parseName(text string) string {
 	return strings.TrimPrefix(text, "/ipns/")
 }
 
+// checkNotFollowed returns an error if the next look at a source would bring a removed pin back.
+func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
+	name, isOfSource := strings.CutPrefix(p.Owner, pinset.FollowOwner)
+	if !isOfSource {
+		return nil
+	}
+
+	all, err := client.Get(r.Context(), s.API, follow.List)
+	for _, source := range all {
+		savesIt := source.Name == name
+		if len(source.Versions) > 0 {
+			savesIt = source.Versions[0].CID.Equals(p.CID)
+		}
+		if savesIt && isWatched(source) {
+			return pinset.Errorf(pinset.KindRefused, "%s would come back, because the archive follows its source", nameOf(&p)).
+				WithHint("%s, and then remove it", pinset.DoFollowRm.With(strconv.Quote(source.Name)))
+		}
+	}
+	return err
+}
+
+// isWatched reports whether some computer looks at a source, or will when it is online again.
+func isWatched(source follow.Source) bool {
+	return source.State != follow.StateInactive && source.State != follow.StateStopped
+}
+
 // changeSource looks at a source now, or stops following it.
 func (s *Server) changeSource(r *http.Request) (*notice, error) {
 	name := r.PostForm.Get("source")

@@ -13,10 +13,21 @@ import (
 // successor is an online member with the name of one that is offline or has left. That happens
 // when somebody whose computer has died joins again without the key.
 type successor struct {
-	Name       string
-	Old, New   peer.ID
-	OldHasLeft bool
-	Then       string // the page that asks whether to remove the old key
+	Name         string
+	Old, New     peer.ID
+	OldHasLeft   bool
+	OldIsSteward bool
+	Then         string // the page that asks whether to remove the old key
+}
+
+// replaced returns the members of which this peer is a successor.
+func (v *view) replaced() (old []peer.ID) {
+	for _, m := range v.Members {
+		if m.Offline && m.Peer.Name == v.Self.Name {
+			old = append(old, m.Peer.ID)
+		}
+	}
+	return old
 }
 
 func (s *Server) successors(r *http.Request, v *view) (out []successor, err error) {
@@ -31,7 +42,7 @@ func (s *Server) successors(r *http.Request, v *view) (out []successor, err erro
 		}
 		for _, old := range v.Members {
 			if old.Offline && old.Peer.Name == m.Peer.Name {
-				out = append(out, successor{Name: m.Name, Old: old.Peer.ID, New: m.Peer.ID, Then: removalPage(old)})
+				out = append(out, successor{Name: m.Name, Old: old.Peer.ID, New: m.Peer.ID, OldIsSteward: old.Peer.Steward, Then: removalPage(old)})
 			}
 		}
 

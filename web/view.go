@@ -192,11 +192,14 @@ func (s *Server) load(r *http.Request, v *view) error {
 
 	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
 	s.addClusters(v)
+	if v.Members, err = s.members(r, v); err != nil {
+		return err
+	}
 	if v.Answer, err = s.answer(r, &v.Overview, v.Now, v.DiskIsFull()); err != nil {
 		return err
 	}
 
-	v.Answer = v.Answer.withSources(v.Findings, s.inactiveFolder(r.Context(), v.Findings), v.Now).withRemoval(v)
+	v.Answer = v.Answer.withSources(v.Findings, s.inactiveFolder(r.Context(), v.Findings, v.replaced()), v.Now).withRemoval(v)
 	if v.Overview.Items == 0 && v.unlistedData() != nil {
 		v.Answer = onlyUnlisted
 	}
@@ -207,10 +210,6 @@ func (s *Server) load(r *http.Request, v *view) error {
 	v.Answer.Actions = slices.DeleteFunc(v.Answer.Actions, func(a action) bool {
 		return a == addFiles && !v.Writes() || a == inviteSomeone && !v.MayInvite
 	})
-	if v.Members, err = s.members(r, v); err != nil {
-		return err
-	}
-
 	v.Admins, err = s.adminNeeds(r, v)
 	return err
 }

@@ -119,7 +119,7 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 		out.LocalOnly = "this computer has no public address, and does not use the public IPFS network, which could help. To change this, " + localOnlyAdvice(n.Port).Advice
 	}
 	if isHidden && out.LocalOnly != "" {
-		out.LocalOnly += ". " + containerAdvice(ms.network.Connectivity().Port).Advice
+		out.LocalOnly = containerAdvice(ms.network.Connectivity().Port).Advice + ". Besides, " + out.LocalOnly
 	}
 	return reachable, out
 }

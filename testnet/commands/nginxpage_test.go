@@ -149,7 +149,7 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 
 	b.open(session + "/web/computer")
 	b.check("log out", `document.querySelector('form[action$="/web/logout"] button').click()`)
-	b.sees("To get a new one") // the next address would otherwise cancel the request
+	b.sees("To get a new login link") // the next address would otherwise cancel the request
 	b.open(session + "/")
-	b.sees("To get a new one")
+	b.sees("To get a new login link")
 }
