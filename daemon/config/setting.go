@@ -28,7 +28,11 @@ func (s Setting) Has(option string) bool {
 }
 
 // Settings returns all settings, in the order of the fields of Config.
-func Settings() []Setting {
+func Settings() []Setting { return slices.Clone(settings) }
+
+var settings = readSettings()
+
+func readSettings() []Setting {
 	var out []Setting
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
 		if f.Type.Kind() != reflect.Struct {
