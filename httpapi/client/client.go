@@ -233,7 +233,8 @@ func eachLine[T any](ctx context.Context, c *Client, q request, decode func([]by
 		lines := bufio.NewReaderSize(resp.Body, 128<<10)
 		for {
 			line, err := lines.ReadBytes('\n')
-			if line = bytes.TrimRight(line, "\n"); len(line) > 0 {
+			isWhole := err == nil || err == io.EOF // half a line would hide why the answer has ended
+			if line = bytes.TrimRight(line, "\n"); isWhole && len(line) > 0 {
 				v, err := decode(line)
 				if !yield(v, err) || err != nil {
 					return
