@@ -100,7 +100,7 @@ func worstShare(pi, target []float64) float64 {
 func TestSolvedSharesAreTheTargets(t *testing.T) {
 	const bar = 0.002
 	sizes := []int{5, 10, 40, 100}
-	if !tiertest.All() {
+	if !tiertest.All(t) {
 		sizes = sizes[:2]
 	}
 
@@ -138,7 +138,7 @@ func TestSolvedSharesAreTheTargets(t *testing.T) {
 }
 
 func TestCountedSharesAreTheTargets(t *testing.T) {
-	items := amount(25_000, 250_000, 1_000_000)
+	items := amount(t, 25_000, 250_000, 1_000_000)
 	for _, c := range []struct{ n, r int }{{5, 2}, {5, 4}, {10, 1}, {10, 3}, {30, 3}, {100, 2}, {100, 3}, {100, 4}} {
 		d := dice(c.n*10 + c.r)
 		v := NewView(d.plain(c.n), Policy{})
@@ -219,7 +219,7 @@ func TestMembersAreNotOverfull(t *testing.T) {
 	for _, c := range []struct {
 		n, clusters int
 		cut         bool
-	}{{10, amount(20, 60, 1000), false}, {10, amount(0, 0, 1000), true}, {100, amount(0, 2, 12), false}} {
+	}{{10, amount(t, 20, 60, 1000), false}, {10, amount(t, 0, 0, 1000), true}, {100, amount(t, 0, 2, 12), false}} {
 		if c.clusters == 0 {
 			continue
 		}
@@ -288,7 +288,7 @@ func moved(d *dice, items, r int, a, b *View) (copies, least float64) {
 }
 
 func TestAChangeMovesLittleMoreThanItMust(t *testing.T) {
-	items := amount(10_000, 20_000, 200_000)
+	items := amount(t, 10_000, 20_000, 200_000)
 	for _, c := range []struct {
 		n   int
 		bar float64

@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -54,7 +55,7 @@ func unevenness(v *View, items []Item, copies int) (worst float64) {
 func TestChoicesFillTwentyPeersEvenly(t *testing.T) {
 	const copies, within = 3, 0.05
 	for _, authors := range []int{1, 5, 20} {
-		for seed := range amount(1, 3, 100) {
+		for seed := range amount(t, 1, 3, 100) {
 			d := dice(seed)
 			members := twenty(&d)
 			v := NewView(members, Policy{})
@@ -87,9 +88,10 @@ func TestChoicesFillHouseholdsEvenly(t *testing.T) {
 // If sizes are known, the Balancer counts bytes. A member that received a large item gets
 // fewer items for a while.
 func TestChoicesFitItemsOfKnownSize(t *testing.T) {
+	tiertest.Second(t, "allocates very many pins")
 	const r, fill = 3, 0.85
 	alone, chosen := 0.0, 0.0
-	clusters := amount(4, 10, 400)
+	clusters := amount(t, 4, 10, 400)
 	for seed := range clusters {
 		d := dice(seed)
 		v := NewView(d.plain(10), Policy{})

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math"
+	"testing"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
@@ -17,11 +18,11 @@ var full = flag.Bool("full", false, "property tests at the size of the bars: a m
 
 // amount returns how much work a test does: bar with -full, all in the second tier, and first
 // otherwise.
-func amount(first, all, bar int) int {
+func amount(t testing.TB, first, all, bar int) int {
 	if *full {
 		return bar
 	}
-	return tiertest.Pick(first, all)
+	return tiertest.Pick(t, first, all)
 }
 
 // dice is a small random number generator (splitmix64). Its numbers are the same on every

@@ -49,7 +49,7 @@ func cases(t *testing.T, clusters, items int, f func(d *dice, members []Member, 
 }
 
 func TestAllocateEqualsTheTwin(t *testing.T) {
-	clusters := amount(60, 400, 4000)
+	clusters := amount(t, 60, 400, 4000)
 	cases(t, clusters, 8, func(d *dice, members []Member, p Policy, v *View, it Item) {
 		want := naiveAllocate(members, p, it)
 		if diff := cmp.Diff(want, v.Allocate(it), samePlacement); diff != "" {
@@ -90,7 +90,7 @@ func edges() []float64 {
 }
 
 func TestHoldsEqualsAllocate(t *testing.T) {
-	clusters := amount(60, 300, 3000)
+	clusters := amount(t, 60, 300, 3000)
 	cases(t, clusters, 20, func(d *dice, members []Member, p Policy, v *View, it Item) {
 		checkHolds(t, v, it, v.Members())
 	})

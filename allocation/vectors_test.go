@@ -223,7 +223,7 @@ func rateText(v *View, p *plan) string {
 
 // TestSum logs a hash of many placements, for comparison with other CPUs.
 func TestSum(t *testing.T) {
-	items := strconv.Itoa(amount(1_000, 3_000, 1_000_000))
+	items := strconv.Itoa(amount(t, 1_000, 3_000, 1_000_000))
 	for _, kind := range []string{"plain", "motley"} {
 		t.Logf("sum of %s: %s", kind, sum([]string{kind, "100", items}, func(m []Member, p Policy) func(Item) Placement { return NewView(m, p).Allocate }))
 	}

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package allocation
 
 import (
@@ -11,6 +13,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -529,9 +532,10 @@ func (y *year) judge(t testing.TB) {
 }
 
 func TestAYear(t *testing.T) {
+	tiertest.Second(t, "allocates very many pins")
 	d := dice(2026)
 	y := newYear(&d, 50, 2_000, 2, 0.92)
-	y.run(t, amount(26, 52, 520))
+	y.run(t, amount(t, 26, 52, 520))
 	y.judge(t)
 	if y.tally.refused == 0 {
 		t.Error("nobody was ever full")

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -29,7 +30,7 @@ func TestAddProtectsAndPinsBeforeItReturnsRoots(t *testing.T) {
 	}
 	p.Node.Break(ipfsclienttest.Faults{After: ipfsclienttest.On(noteSync, ipfsclienttest.OpSync)})
 	for e, err := range p.Add(t.Context(), clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{Name: "n"}) {
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		if e.CID.Defined() {
 			r.Shared.Order = append(r.Shared.Order, "tell")
 			pin, err := p.PinOf(t.Context(), e.CID, "")
@@ -72,7 +73,7 @@ func TestAddPinsTheRootsOnly(t *testing.T) {
 
 		var names []string
 		for pin, err := range p.Pins(t.Context()) {
-			clustertest.Must(t, 0, err)
+			memberstest.Must(t, 0, err)
 			names = append(names, pin.Name)
 		}
 
@@ -95,14 +96,14 @@ func TestAddKeepsConcurrentChanges(t *testing.T) {
 	p := r.Peers[0]
 	p.Clock = func() time.Time { return time.Unix(1e9, 0) } // both files are in one commit
 	out, err := clustertest.AddFiles(t, p, clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{})
-	clustertest.Must(t, 0, err)
+	memberstest.Must(t, 0, err)
 	changed := pinset.Pin{CID: out[0].CID, Name: "a", Replication: pinset.Replication{Min: 1, Max: 1}}
 	_, err = clustertest.AddFiles(t, p, files.NewSliceDirectory([]files.DirEntry{
 		files.FileEntry("a", files.NewBytesFile([]byte("content of a"))),
 		files.FileEntry("b", files.NewReaderFile(readerFunc(func() { p.MustPin(changed) }))),
 	}), pinset.AddOptions{RenameExisting: true}, pinset.Pin{})
-	clustertest.Must(t, 0, err)
-	if got := clustertest.Value(p.PinOf(t.Context(), changed.CID, "")); got.Replication != changed.Replication {
+	memberstest.Must(t, 0, err)
+	if got := memberstest.Value(p.PinOf(t.Context(), changed.CID, "")); got.Replication != changed.Replication {
 		t.Errorf("%+v, want %+v", got.Replication, changed.Replication)
 	}
 }
@@ -113,9 +114,9 @@ func TestAddDoesNotShortenExistingPins(t *testing.T) {
 	r := clustertest.New(t, 2)
 	three := pinset.Replication{Min: 3, Max: 3}
 	first, err := clustertest.AddFiles(t, r.Peers[0], clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{Replication: three})
-	clustertest.Must(t, 0, err)
+	memberstest.Must(t, 0, err)
 	_, err = clustertest.AddFiles(t, r.Peers[1], clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{ExpireAt: time.Now().Add(time.Hour)})
-	clustertest.Must(t, 0, err)
+	memberstest.Must(t, 0, err)
 	p, err := r.Peers[0].PinOf(t.Context(), first[0].CID, "")
 	if err != nil || !p.ExpireAt.IsZero() || p.Replication != three {
 		t.Errorf("%+v, %v, want a pin that does not expire and has three copies", p, err)
@@ -134,7 +135,7 @@ func TestAddGroupsManyRoots(t *testing.T) {
 
 	before := len(r.Shared.Commits)
 	out, err := clustertest.AddFiles(t, p, clustertest.Dir(names...), pinset.AddOptions{}, pinset.Pin{})
-	clustertest.Must(t, 0, err)
+	memberstest.Must(t, 0, err)
 	var told []string
 	for _, e := range out {
 		if e.CID.Defined() {
@@ -200,7 +201,7 @@ func TestRepeatedDataIsChargedOnce(t *testing.T) {
 	p := r.Peers[0]
 	zeros := files.NewMapDirectory(map[string]files.Node{"zeros": files.NewBytesFile(make([]byte, 5<<20))})
 	_, err := clustertest.AddFiles(t, p, zeros, pinset.AddOptions{}, pinset.Pin{})
-	clustertest.Must(t, 0, err)
+	memberstest.Must(t, 0, err)
 	if p.Tracker.Charged == 0 || p.Tracker.Charged > 300_000 {
 		t.Errorf("charged %d bytes", p.Tracker.Charged)
 	}
@@ -220,7 +221,7 @@ func TestAddDoesNotWaitForTheSize(t *testing.T) {
 		p.Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Hang, ipfsclienttest.OpDAGSize)})
 		began := time.Now()
 		out, err := clustertest.AddFiles(t, p, clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{})
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		if took := time.Since(began); took > 200*time.Millisecond || len(out) == 0 {
 			t.Errorf("took %s", took)
 		}

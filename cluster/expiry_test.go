@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -21,7 +22,7 @@ func TestExpiredPinsAreRemovedOnce(t *testing.T) {
 		r := clustertest.New(t, 4)
 		began := time.Now()
 		for n := range 90 {
-			p := pinset.Pin{CID: clustertest.CID(n)}
+			p := pinset.Pin{CID: memberstest.CID(n)}
 			switch n % 3 {
 			case 0:
 				p.ExpireAt = began.Add(time.Duration(1+n) * 10 * time.Second)
@@ -32,7 +33,7 @@ func TestExpiredPinsAreRemovedOnce(t *testing.T) {
 		}
 
 		n := r.CommitsNow()
-		stop := r.Run(t, 0, 1, 2, 3)
+		stop := r.RunCore(t, 0, 1, 2, 3)
 		time.Sleep(25 * time.Minute)
 		if _, keys := r.Removals(n); keys != 30 {
 			t.Errorf("%d pins removed, want 30", keys)
@@ -40,7 +41,7 @@ func TestExpiredPinsAreRemovedOnce(t *testing.T) {
 
 		left := 0
 		for p, err := range r.Peers[0].Pins(t.Context()) {
-			clustertest.Must(t, 0, err)
+			memberstest.Must(t, 0, err)
 			left++
 			if p.Expired(time.Now()) {
 				t.Errorf("%s is still there", p.CID)
@@ -58,10 +59,10 @@ func TestExpiredPinsAreRemovedOnce(t *testing.T) {
 func TestPeerThatHearsNobodyRemovesNoExpiredPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(time.Hour)})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(time.Hour)})
 		r.Split(2)
 		n := r.CommitsNow()
-		defer r.Run(t, 2)()
+		defer r.RunCore(t, 2)()
 
 		time.Sleep(5 * time.Hour)
 		if _, keys := r.Removals(n); keys != 0 {
@@ -81,14 +82,14 @@ func TestPeerThatHearsNobodyRemovesNoExpiredPins(t *testing.T) {
 func TestFastClockRemovesNoPinEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(time.Hour)})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(time.Hour)})
 		p := r.Peers[2]
 		for i := range 2 {
 			p.Net.Hears(i, &pinset.PeerState{Connected: true, LastSeen: time.Now().Add(24 * time.Hour), ClockAhead: -5 * time.Hour})
 		}
 
 		n := r.CommitsNow()
-		stop := r.Run(t, 2)
+		stop := r.RunCore(t, 2)
 		defer stop()
 		time.Sleep(5*time.Hour + 50*time.Minute)
 		if _, keys := r.Removals(n); keys != 0 {
@@ -112,7 +113,7 @@ func TestFastClockRemovesNoPinEarly(t *testing.T) {
 func TestJumpingClockRemovesNoPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(5 * time.Hour)})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(5 * time.Hour)})
 		p, jump := r.Peers[2], 10*time.Hour
 		var ahead atomic.Int64
 		p.Clock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
@@ -124,7 +125,7 @@ func TestJumpingClockRemovesNoPins(t *testing.T) {
 
 		hear(0)
 		n := r.CommitsNow()
-		defer r.Run(t, 2)()
+		defer r.RunCore(t, 2)()
 		time.Sleep(time.Hour - 30*time.Second)
 		ahead.Store(int64(jump))
 		time.Sleep(time.Minute) // by now, the peer has noticed that a pin seems to have expired
@@ -149,14 +150,14 @@ func TestExpiryFollowsChangedPins(t *testing.T) {
 	}{
 		{"nothing changes", func(*clustertest.Rig) {}, 1},
 		{"it is prolonged", func(r *clustertest.Rig) {
-			r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(1000 * time.Hour)})
+			r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(1000 * time.Hour)})
 		}, 0},
-		{"it never expires now", func(r *clustertest.Rig) { r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)}) }, 0},
-		{"another owner's pin does not expire", func(r *clustertest.Rig) { r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Owner: "bob"}) }, 1},
+		{"it never expires now", func(r *clustertest.Rig) { r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1)}) }, 0},
+		{"another owner's pin does not expire", func(r *clustertest.Rig) { r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Owner: "bob"}) }, 1},
 		{"a new pin expires sooner", func(r *clustertest.Rig) {
-			r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(2), ExpireAt: time.Now().Add(10 * time.Minute)})
+			r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(2), ExpireAt: time.Now().Add(10 * time.Minute)})
 		}, 2},
-		{"it was unpinned", func(r *clustertest.Rig) { clustertest.Value(unpin(r.Peers[1], 1)) }, 0},
+		{"it was unpinned", func(r *clustertest.Rig) { memberstest.Value(unpin(r.Peers[1], 1)) }, 0},
 		{"no running member may write any more", func(r *clustertest.Rig) {
 			r.GiveRole(1, identity.RoleKeeper)
 		}, 0},
@@ -174,8 +175,8 @@ func TestExpiryFollowsChangedPins(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := clustertest.New(t, 2)
-				r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(time.Hour)})
-				stop := r.Run(t, 1) // the steward is always a writer
+				r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(time.Hour)})
+				stop := r.RunCore(t, 1) // the steward is always a writer
 				time.Sleep(30 * time.Minute)
 				tc.change(r)
 				n := r.CommitsNow()
@@ -190,7 +191,7 @@ func TestExpiryFollowsChangedPins(t *testing.T) {
 }
 
 func unpin(p *clustertest.Peer, n int) (pinset.ChangeID, error) {
-	_, r, err := p.Unpin(context.Background(), pinset.Removal{CID: clustertest.CID(n)})
+	_, r, err := p.Unpin(context.Background(), pinset.Removal{CID: memberstest.CID(n)})
 	return r, err
 }
 
@@ -199,10 +200,10 @@ func TestExpiryOfManyPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 1)
 		for n := range 5000 {
-			clustertest.Value(r.Shared.Write(r.IDs.ID(0), clustertest.PinOpOf(pinset.Pin{CID: clustertest.CID(n), ExpireAt: time.Now().Add(time.Hour)})))
+			memberstest.Value(r.Shared.Write(r.IDs.ID(0), memberstest.PinOpOf(pinset.Pin{CID: memberstest.CID(n), ExpireAt: time.Now().Add(time.Hour)})))
 		}
 		n := r.CommitsNow()
-		stop := r.Run(t, 0)
+		stop := r.RunCore(t, 0)
 		time.Sleep(time.Hour + 10*time.Minute)
 		if deltas, keys := r.Removals(n); keys != 5000 || deltas > 11 {
 			t.Errorf("%d removed in %d deltas", keys, deltas)

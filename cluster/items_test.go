@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -28,13 +29,13 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			r := clustertest.New(t, 6)
 			alice, two := r.Peers[0], pinset.Replication{Min: 2, Max: 2}
-			k := clustertest.Value(clustertest.AddFiles(t, alice, clustertest.Dir("a"), home, pinset.Pin{Name: "Photos", Replication: two}))[0].CID
-			first := clustertest.Value(alice.PinOf(t.Context(), k, ""))
+			k := memberstest.Value(clustertest.AddFiles(t, alice, clustertest.Dir("a"), home, pinset.Pin{Name: "Photos", Replication: two}))[0].CID
+			first := memberstest.Value(alice.PinOf(t.Context(), k, ""))
 			for range 2 {
-				clustertest.Value(clustertest.AddFiles(t, r.Peers[tc.member], clustertest.Dir("a"), tc.opts, pinset.Pin{Name: tc.as, Replication: two}))
+				memberstest.Value(clustertest.AddFiles(t, r.Peers[tc.member], clustertest.Dir("a"), tc.opts, pinset.Pin{Name: tc.as, Replication: two}))
 			}
 
-			items := clustertest.Value(alice.Items(t.Context(), overview.ItemQuery{Limit: 10})).Items
+			items := memberstest.Value(alice.Items(t.Context(), overview.ItemQuery{Limit: 10})).Items
 			isFirst := func(it overview.Item) bool {
 				return it.Pin.Name == "Photos" && it.Pin.Metadata[pinset.FromMetadata] == first.Metadata[pinset.FromMetadata]
 			}
@@ -46,12 +47,12 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 				if got := alice.Allocate(it.Pin); !slices.Equal(got, alice.Allocate(first)) {
 					t.Errorf("%q is on %v, and the first item on %v", it.Pin.Name, got, alice.Allocate(first))
 				}
-				if versions := clustertest.Value(alice.Versions(t.Context(), k, &it.Pin.Owner, 0)); len(versions) != 1 {
+				if versions := memberstest.Value(alice.Versions(t.Context(), k, &it.Pin.Owner, 0)); len(versions) != 1 {
 					t.Errorf("%q has the versions %v", it.Pin.Name, versions)
 				}
 			}
 
-			if p := clustertest.Value(alice.PinOf(t.Context(), k, "")); tc.opts.From == "" && p.Name != tc.as {
+			if p := memberstest.Value(alice.PinOf(t.Context(), k, "")); tc.opts.From == "" && p.Name != tc.as {
 				t.Errorf("the client's pin has the name %q", p.Name)
 			}
 		})
@@ -61,8 +62,8 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 func TestUploadsWithOneNameStayApart(t *testing.T) {
 	alice := clustertest.New(t, 2).Peers[0]
 	for _, photo := range []string{"a", "b"} {
-		added := clustertest.Value(clustertest.AddFiles(t, alice, clustertest.Dir(photo), pinset.AddOptions{From: "web page", NoVersion: true}, pinset.Pin{Name: "IMG_0001.jpg"}))
-		if versions := clustertest.Value(alice.Versions(t.Context(), added[0].CID, nil, 0)); len(versions) != 1 {
+		added := memberstest.Value(clustertest.AddFiles(t, alice, clustertest.Dir(photo), pinset.AddOptions{From: "web page", NoVersion: true}, pinset.Pin{Name: "IMG_0001.jpg"}))
+		if versions := memberstest.Value(alice.Versions(t.Context(), added[0].CID, nil, 0)); len(versions) != 1 {
 			t.Errorf("photo %s has the versions %v", photo, versions)
 		}
 	}
@@ -70,8 +71,8 @@ func TestUploadsWithOneNameStayApart(t *testing.T) {
 
 func TestImportKeepsASecondNameApart(t *testing.T) {
 	alice := clustertest.New(t, 2).Peers[0]
-	first, _, err := alice.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(1), Name: "Photos"})
-	clustertest.Must(t, 0, err)
+	first, _, err := alice.Pin(t.Context(), pinset.Pin{CID: memberstest.CID(1), Name: "Photos"})
+	memberstest.Must(t, 0, err)
 	renamed := first
 	renamed.Name = "Old name"
 	for i, tc := range []struct {
@@ -79,26 +80,26 @@ func TestImportKeepsASecondNameApart(t *testing.T) {
 		added uint64
 	}{{renamed, 0}, {pinset.Pin{CID: first.CID, Name: "Copy"}, 1}, {pinset.Pin{CID: first.CID, Name: "Copy"}, 0}} {
 		lines := func(yield func(pinset.ImportLine, error) bool) { yield(pinset.ImportLine{Pin: tc.line}, nil) }
-		if got := clustertest.Value(alice.Import(t.Context(), lines, pinset.ImportOptions{})); got.Added != tc.added {
+		if got := memberstest.Value(alice.Import(t.Context(), lines, pinset.ImportOptions{})); got.Added != tc.added {
 			t.Errorf("import %d: %+v, want %d added", i, got, tc.added)
 		}
 	}
 
-	if p := clustertest.Value(alice.PinOf(t.Context(), first.CID, "")); p.Name != "Photos" {
+	if p := memberstest.Value(alice.PinOf(t.Context(), first.CID, "")); p.Name != "Photos" {
 		t.Errorf("the first item has the name %q", p.Name)
 	}
 }
 
 func TestOverviewCountsItems(t *testing.T) {
 	alice := clustertest.New(t, 1).Peers[0]
-	last := alice.MustPin(pinset.Pin{CID: clustertest.CID(0), Name: "Photos"})
-	alice.MustPin(clustertest.Value(alice.NextVersion(t.Context(), last, clustertest.CID(1))))
+	last := alice.MustPin(pinset.Pin{CID: memberstest.CID(0), Name: "Photos"})
+	alice.MustPin(memberstest.Value(alice.NextVersion(t.Context(), last, memberstest.CID(1))))
 	twin, _, err := alice.ItemFor(t.Context(), pinset.Pin{CID: last.CID, Name: "Copy"})
-	clustertest.Must(t, 0, err)
+	memberstest.Must(t, 0, err)
 	alice.MustPin(twin)
 
-	page := clustertest.Value(alice.Items(t.Context(), overview.ItemQuery{}))
-	if o := clustertest.Value(alice.Overview(t.Context())); o.Items != page.All {
+	page := memberstest.Value(alice.Items(t.Context(), overview.ItemQuery{}))
+	if o := memberstest.Value(alice.Overview(t.Context())); o.Items != page.All {
 		t.Errorf("the overview counts %d items, and the list %d", o.Items, page.All)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -96,7 +97,7 @@ func TestMirrorsAreCounted(t *testing.T) {
 	var want pinset.Mirror
 	var missing []cid.Cid
 	for i := range pins {
-		pin := p.MustPin(pinset.Pin{CID: clustertest.CID(i), Replication: pinset.Replication{Min: 1, Max: 1}, Size: 100})
+		pin := p.MustPin(pinset.Pin{CID: memberstest.CID(i), Replication: pinset.Replication{Min: 1, Max: 1}, Size: 100})
 		if slices.Contains(p.Allocate(pin), alice) {
 			want.Pins++
 			want.Bytes += 100
@@ -113,7 +114,7 @@ func TestMirrorsAreCounted(t *testing.T) {
 		t.Fatalf("the test places %d of %d pins at alice", want.Pins, pins)
 	}
 	p.Says(missing...)
-	q.Says(clustertest.CID(0), clustertest.CID(1))
+	q.Says(memberstest.CID(0), memberstest.CID(1))
 	got := slices.DeleteFunc(p.MirrorsNow(t), func(m pinset.Mirror) bool { return m.Of == bob.String() })
 	want.Peer, want.Name, want.Self, want.Of, want.OfName = p.ID(), "peer0", true, alice.String(), "peer1"
 	all := pinset.Mirror{Peer: q.ID(), Name: "peer2", Of: pinset.MirrorAll, Pins: pins, Bytes: 100 * pins, Behind: 2, Missing: 200}

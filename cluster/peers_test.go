@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -23,11 +24,11 @@ import (
 func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 5)
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		clustertest.PeersOf(t, r.Peers[0]) // their IPFS nodes are known from then on
-		r.Peers[2].Says(clustertest.CID(1))
+		r.Peers[2].Says(memberstest.CID(1))
 		r.Split(2)
-		r.Peers[0].Net.Set(3, clustertest.Hang)
+		r.Peers[0].Net.Set(3, memberstest.Hang)
 		r.Peers[4].Node.Stop()
 		began := time.Now()
 		got := clustertest.PeersOf(t, r.Peers[0])
@@ -68,7 +69,7 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 
 func TestSelfBeforeJoining(t *testing.T) {
 	r := clustertest.New(t, 2)
-	clustertest.Must(t, 0, r.Peers[1].Leave(t.Context()))
+	memberstest.Must(t, 0, r.Peers[1].Leave(t.Context()))
 	if self := r.Peers[1].Self(t.Context()); self.State != "left" || !self.Self {
 		t.Errorf("%+v", self)
 	}
@@ -92,10 +93,10 @@ func TestAgreement(t *testing.T) {
 		{"all are silent", map[int]pinset.PeerState{1: {}, 2: {}, 3: {}}, 1, 1, 3, nil},
 	} {
 		r := clustertest.New(t, 4)
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		r.Peers[0].Net.Said = tc.said
 		a, err := r.Peers[0].Agreement(t.Context())
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		var behind []peer.ID
 		for _, i := range tc.behind {
 			behind = append(behind, r.IDs.ID(i))
@@ -111,7 +112,7 @@ func TestInviteNeedsAMemberWithAnAddress(t *testing.T) {
 	if _, err := r.Peers[0].Invite(t.Context(), members.DefaultInvite()); pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("no address: %v", err)
 	}
-	clustertest.Must(t, 0, r.Peers[1].Leave(t.Context()))
+	memberstest.Must(t, 0, r.Peers[1].Leave(t.Context()))
 	if _, err := r.Peers[1].Invite(t.Context(), members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("no member: %v", err)
 	}
@@ -203,7 +204,7 @@ func TestSharedIPFSNodeCountsOnce(t *testing.T) {
 	}
 
 	for i := range 50 {
-		if holders := c.Allocate(pinset.Pin{CID: clustertest.CID(i)}); slices.Contains(holders, second) {
+		if holders := c.Allocate(pinset.Pin{CID: memberstest.CID(i)}); slices.Contains(holders, second) {
 			t.Fatalf("item %d is given to the second member on one IPFS node: %v", i, holders)
 		}
 	}
@@ -255,7 +256,7 @@ func TestClaimingAnotherIPFSNodeTakesNoShare(t *testing.T) {
 		})
 		held := map[peer.ID]int{}
 		for i := range 200 {
-			for _, id := range r.Peers[0].Allocate(pinset.Pin{CID: clustertest.CID(i)}) {
+			for _, id := range r.Peers[0].Allocate(pinset.Pin{CID: memberstest.CID(i)}) {
 				held[id]++
 			}
 		}
@@ -287,7 +288,7 @@ func TestBehindCountsUnconfirmedChanges(t *testing.T) {
 	r.Peers[1].Says()
 	r.Split(1)
 	r.Pin0(pinset.Replication{})
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2)})
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2)})
 	got := clustertest.PeersOf(t, r.Peers[0])
 	if p := got[r.IDs.ID(1)]; p.Agrees || p.Behind != 2 {
 		t.Errorf("disconnected: agrees %v, behind by %d; want 2", p.Agrees, p.Behind)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cbor"
@@ -30,37 +31,37 @@ func TestPinValidation(t *testing.T) {
 		kind pinset.Kind
 		say  string // "" for a pin that is taken
 	}{
-		{"plain", 0, pinset.Pin{CID: clustertest.CID(1)}, 0, ""},
-		{"named members", 0, pinset.Pin{CID: clustertest.CID(1), Include: nil}, 0, ""},
+		{"plain", 0, pinset.Pin{CID: memberstest.CID(1)}, 0, ""},
+		{"named members", 0, pinset.Pin{CID: memberstest.CID(1), Include: nil}, 0, ""},
 		{"no cid", 0, pinset.Pin{}, pinset.KindInvalid, "cid"},
-		{"unsorted tags are put in order", 0, pinset.Pin{CID: clustertest.CID(1), Tags: []string{"b", "a", "b"}}, 0, ""},
-		{"a bad tag", 0, pinset.Pin{CID: clustertest.CID(1), Tags: []string{"a b"}}, pinset.KindInvalid, "tag"},
-		{"a long name", 0, pinset.Pin{CID: clustertest.CID(1), Name: strings.Repeat("n", 201)}, pinset.KindInvalid, "name"},
-		{"a long owner", 0, pinset.Pin{CID: clustertest.CID(1), Owner: strings.Repeat("n", 65)}, pinset.KindInvalid, "owner"},
-		{"minimum above maximum", 0, pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 3, Max: 2}}, pinset.KindInvalid, "minimum"},
+		{"unsorted tags are put in order", 0, pinset.Pin{CID: memberstest.CID(1), Tags: []string{"b", "a", "b"}}, 0, ""},
+		{"a bad tag", 0, pinset.Pin{CID: memberstest.CID(1), Tags: []string{"a b"}}, pinset.KindInvalid, "tag"},
+		{"a long name", 0, pinset.Pin{CID: memberstest.CID(1), Name: strings.Repeat("n", 201)}, pinset.KindInvalid, "name"},
+		{"a long owner", 0, pinset.Pin{CID: memberstest.CID(1), Owner: strings.Repeat("n", 65)}, pinset.KindInvalid, "owner"},
+		{"minimum above maximum", 0, pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 3, Max: 2}}, pinset.KindInvalid, "minimum"},
 		{"an IPNS name", 0, pinset.Pin{CID: peer.ToCid(stranger)}, pinset.KindInvalid, "IPNS name"},
-		{"it names a peer that is not a member", 0, pinset.Pin{CID: clustertest.CID(1), Include: []peer.ID{stranger}}, pinset.KindInvalid, "not a member"},
-		{"it names as many members as copies", 0, pinset.Pin{CID: clustertest.CID(1), Include: two, Replication: pinset.Replication{Min: 2, Max: 2}}, 0, ""},
-		{"it names more members than copies", 0, pinset.Pin{CID: clustertest.CID(1), Include: two, Replication: pinset.Replication{Min: 1, Max: 1}}, pinset.KindInvalid, "it names 2 members"},
-		{"it names members, and asks for copies everywhere", 0, pinset.Pin{CID: clustertest.CID(1), Include: two, Replication: pinset.Replication{Min: -1, Max: -1}}, 0, ""},
-		{"more copies than members", 0, pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 50, Max: 50}}, 0, ""},
-		{"a tag that nobody has", 0, pinset.Pin{CID: clustertest.CID(1), Tags: []string{"tape"}}, 0, ""},
-		{"it has expired already", 0, pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(-time.Hour)}, pinset.KindInvalid, "expired already"},
-		{"expires later", 0, pinset.Pin{CID: clustertest.CID(1), ExpireAt: time.Now().Add(time.Hour)}, 0, ""},
-		{"a gateway", 0, pinset.Pin{CID: clustertest.CID(1), Gateway: "https://gateway.example"}, 0, ""},
-		{"a gateway without HTTPS", 0, pinset.Pin{CID: clustertest.CID(1), Gateway: "http://gateway.example"}, pinset.KindInvalid, "https://"},
-		{"an origin", 0, pinset.Pin{CID: clustertest.CID(1), Origins: []string{"/ip4/203.0.113.7/tcp/4001/p2p/" + stranger.String()}}, 0, ""},
-		{"an origin that is no address", 0, pinset.Pin{CID: clustertest.CID(1), Origins: []string{"example.org"}}, pinset.KindInvalid, "origin"},
-		{"an origin without a peer", 0, pinset.Pin{CID: clustertest.CID(1), Origins: []string{"/ip4/203.0.113.7/tcp/4001"}}, pinset.KindInvalid, "origin"},
-		{"by a keeper", 1, pinset.Pin{CID: clustertest.CID(1)}, pinset.KindForbidden, "keeper"},
-		{"by a removed peer", 2, pinset.Pin{CID: clustertest.CID(1)}, pinset.KindForbidden, "removed"},
+		{"it names a peer that is not a member", 0, pinset.Pin{CID: memberstest.CID(1), Include: []peer.ID{stranger}}, pinset.KindInvalid, "not a member"},
+		{"it names as many members as copies", 0, pinset.Pin{CID: memberstest.CID(1), Include: two, Replication: pinset.Replication{Min: 2, Max: 2}}, 0, ""},
+		{"it names more members than copies", 0, pinset.Pin{CID: memberstest.CID(1), Include: two, Replication: pinset.Replication{Min: 1, Max: 1}}, pinset.KindInvalid, "it names 2 members"},
+		{"it names members, and asks for copies everywhere", 0, pinset.Pin{CID: memberstest.CID(1), Include: two, Replication: pinset.Replication{Min: -1, Max: -1}}, 0, ""},
+		{"more copies than members", 0, pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 50, Max: 50}}, 0, ""},
+		{"a tag that nobody has", 0, pinset.Pin{CID: memberstest.CID(1), Tags: []string{"tape"}}, 0, ""},
+		{"it has expired already", 0, pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(-time.Hour)}, pinset.KindInvalid, "expired already"},
+		{"expires later", 0, pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(time.Hour)}, 0, ""},
+		{"a gateway", 0, pinset.Pin{CID: memberstest.CID(1), Gateway: "https://gateway.example"}, 0, ""},
+		{"a gateway without HTTPS", 0, pinset.Pin{CID: memberstest.CID(1), Gateway: "http://gateway.example"}, pinset.KindInvalid, "https://"},
+		{"an origin", 0, pinset.Pin{CID: memberstest.CID(1), Origins: []string{"/ip4/203.0.113.7/tcp/4001/p2p/" + stranger.String()}}, 0, ""},
+		{"an origin that is no address", 0, pinset.Pin{CID: memberstest.CID(1), Origins: []string{"example.org"}}, pinset.KindInvalid, "origin"},
+		{"an origin without a peer", 0, pinset.Pin{CID: memberstest.CID(1), Origins: []string{"/ip4/203.0.113.7/tcp/4001"}}, pinset.KindInvalid, "origin"},
+		{"by a keeper", 1, pinset.Pin{CID: memberstest.CID(1)}, pinset.KindForbidden, "keeper"},
+		{"by a removed peer", 2, pinset.Pin{CID: memberstest.CID(1)}, pinset.KindForbidden, "removed"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := clustertest.New(t, 3)
-			role := clustertest.Must(t, identity.RoleKeeper, nil)
+			role := memberstest.Must(t, identity.RoleKeeper, nil)
 			value, err := role.Encode()
 			_, err2 := r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.RoleKey(r.IDs.ID(1)), Value: value})
-			clustertest.Must(t, 0, errors.Join(err, err2, r.Peers[0].Remove(context.Background(), r.IDs.ID(2))))
+			memberstest.Must(t, 0, errors.Join(err, err2, r.Peers[0].Remove(context.Background(), r.IDs.ID(2))))
 			before := len(r.Shared.Commits)
 			got, receipt, err := r.Peers[tc.peer].Pin(context.Background(), tc.pin)
 			if tc.say == "" {
@@ -82,24 +83,24 @@ func TestPinValidation(t *testing.T) {
 
 func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 	r := clustertest.New(t, 2)
-	p := pinset.Pin{CID: clustertest.CID(1), Name: "a", Size: 77}
+	p := pinset.Pin{CID: memberstest.CID(1), Name: "a", Size: 77}
 	first := r.Peers[0].MustPin(p)
-	second := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "a"})
+	second := r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "a"})
 	if diff := cmp.Diff(first, second, clustertest.Same); diff != "" {
 		t.Error(diff)
 	}
 
 	r.Peers[1].Clock = func() time.Time { return time.Now().Add(time.Hour) }
-	changed := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "b"})
+	changed := r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "b"})
 	if changed.Name != "b" || !changed.Created.Equal(first.Created) || changed.Size != 77 {
 		t.Errorf("a new name: %+v; creation and measured size stay", changed)
 	}
-	if pins := clustertest.Value(r.Peers[0].State.PinsOf(t.Context(), clustertest.CID(1))); len(pins) != 1 {
+	if pins := memberstest.Value(r.Peers[0].State.PinsOf(t.Context(), memberstest.CID(1))); len(pins) != 1 {
 		t.Errorf("%d pins", len(pins))
 	}
 
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Owner: "alice"})
-	if pins := clustertest.Value(r.Peers[0].State.PinsOf(t.Context(), clustertest.CID(1))); len(pins) != 2 {
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Owner: "alice"})
+	if pins := memberstest.Value(r.Peers[0].State.PinsOf(t.Context(), memberstest.CID(1))); len(pins) != 2 {
 		t.Errorf("two owners: %d pins", len(pins))
 	}
 }
@@ -107,14 +108,14 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 // A pin that names a former member can be changed, but no new pin can name it.
 func TestPinMayNameFormerMemberAgain(t *testing.T) {
 	r := clustertest.New(t, 3)
-	p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Include: []peer.ID{r.IDs.ID(2)}})
-	clustertest.Must(t, 0, r.Peers[0].Remove(t.Context(), r.IDs.ID(2)))
+	p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Include: []peer.ID{r.IDs.ID(2)}})
+	memberstest.Must(t, 0, r.Peers[0].Remove(t.Context(), r.IDs.ID(2)))
 	p.Name = "new"
 	got, _, err := r.Peers[0].Pin(t.Context(), p)
 	if err != nil || got.Name != "new" || len(got.Include) != 1 {
 		t.Fatalf("got %+v, %v", got, err)
 	}
-	_, _, err = r.Peers[0].Pin(t.Context(), pinset.Pin{CID: clustertest.CID(2), Include: p.Include})
+	_, _, err = r.Peers[0].Pin(t.Context(), pinset.Pin{CID: memberstest.CID(2), Include: p.Include})
 	if pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("a new pin: %v", err)
 	}
@@ -124,12 +125,12 @@ func TestPinMayNameFormerMemberAgain(t *testing.T) {
 func TestPinKeepsUnknownFields(t *testing.T) {
 	r := clustertest.New(t, 1)
 	value, err := cbor.Marshal(map[string]any{"name": "a", "zone": "attic"})
-	clustertest.Must(t, 0, err)
-	key := pinset.Key(clustertest.CID(1), "")
-	clustertest.Value(r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: key, Value: value}))
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "b"})
+	memberstest.Must(t, 0, err)
+	key := pinset.Key(memberstest.CID(1), "")
+	memberstest.Value(r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: key, Value: value}))
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "b"})
 	var got map[string]any
-	clustertest.Must(t, 0, cbor.Unmarshal(r.Shared.Rows[key].Value, &got))
+	memberstest.Must(t, 0, cbor.Unmarshal(r.Shared.Rows[key].Value, &got))
 	if got["zone"] != "attic" || got["name"] != "b" {
 		t.Errorf("got %v", got)
 	}
@@ -138,7 +139,7 @@ func TestPinKeepsUnknownFields(t *testing.T) {
 func TestUnpin(t *testing.T) {
 	r := clustertest.New(t, 1)
 	p := r.Peers[0]
-	v0 := cid.NewCidV0(clustertest.CID(1).Hash())
+	v0 := cid.NewCidV0(memberstest.CID(1).Hash())
 	p.MustPin(pinset.Pin{CID: v0, Name: "a"})
 	for _, tc := range []struct {
 		name  string
@@ -148,7 +149,7 @@ func TestUnpin(t *testing.T) {
 		ok    bool
 	}{
 		{"another owner's", v0, "bob", pinset.KindNotFound, false},
-		{"another cid", clustertest.CID(2), "", pinset.KindNotFound, false},
+		{"another cid", memberstest.CID(2), "", pinset.KindNotFound, false},
 		{"nothing", cid.Undef, "", pinset.KindInvalid, false},
 		{"by its other version", pinset.V1(v0), "", 0, true},
 		{"again", v0, "", pinset.KindNotFound, false},
@@ -162,10 +163,10 @@ func TestUnpin(t *testing.T) {
 
 func TestUnpinNeedsWriter(t *testing.T) {
 	r := clustertest.New(t, 2)
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 	r.GiveRole(1, identity.RoleKeeper)
 	n := len(r.Shared.Commits)
-	if _, _, err := r.Peers[1].Unpin(t.Context(), pinset.Removal{CID: clustertest.CID(1)}); pinset.KindOf(err) != pinset.KindForbidden || len(r.Shared.Commits) != n {
+	if _, _, err := r.Peers[1].Unpin(t.Context(), pinset.Removal{CID: memberstest.CID(1)}); pinset.KindOf(err) != pinset.KindForbidden || len(r.Shared.Commits) != n {
 		t.Errorf("by a keeper: %v", err)
 	}
 }
@@ -173,7 +174,7 @@ func TestUnpinNeedsWriter(t *testing.T) {
 func TestFailedCommitIsReturned(t *testing.T) {
 	r := clustertest.New(t, 1)
 	r.Shared.Fail = pinset.Errorf(pinset.KindUnavailable, "disk full")
-	if _, _, err := r.Peers[0].Pin(t.Context(), pinset.Pin{CID: clustertest.CID(1)}); pinset.KindOf(err) != pinset.KindUnavailable {
+	if _, _, err := r.Peers[0].Pin(t.Context(), pinset.Pin{CID: memberstest.CID(1)}); pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("got %v", err)
 	}
 }
@@ -185,8 +186,8 @@ func TestSaltSpreadsPinsAndIsKept(t *testing.T) {
 	ctx := context.Background()
 	count, salted := map[peer.ID]int{}, map[uint8]pinset.Pin{}
 	for i := range 500 {
-		p, _, err := r.Peers[0].Pin(ctx, pinset.Pin{CID: clustertest.CID(i), Replication: pinset.Replication{Min: 2, Max: 2}})
-		clustertest.Must(t, 0, err)
+		p, _, err := r.Peers[0].Pin(ctx, pinset.Pin{CID: memberstest.CID(i), Replication: pinset.Replication{Min: 2, Max: 2}})
+		memberstest.Must(t, 0, err)
 		salted[p.Salt] = p
 		for _, id := range r.Peers[0].Allocate(p) {
 			count[id]++
@@ -205,22 +206,22 @@ func TestSaltSpreadsPinsAndIsKept(t *testing.T) {
 	}
 
 	again, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: old.CID, Name: "new", Replication: pinset.Replication{Min: 1, Max: 3}})
-	clustertest.Must(t, 0, err)
+	memberstest.Must(t, 0, err)
 	if again.Salt != old.Salt {
 		t.Errorf("pinned again with another name: salt %d, was %d", again.Salt, old.Salt)
 	}
 
 	for i := 0; i < 50; i++ {
 		p, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: old.CID, Owner: strings.Repeat("x", i+1)})
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		if p.Salt != old.Salt {
 			t.Fatalf("by another owner: salt %d, the first has %d", p.Salt, old.Salt)
 		}
 	}
 
 	for i, salt := range []uint8{0, 7} {
-		p, _, err := r.Peers[0].Pin(ctx, pinset.Pin{CID: clustertest.CID(1000 + i), Salt: salt, Created: time.Unix(1.7e9, 0)})
-		clustertest.Must(t, 0, err)
+		p, _, err := r.Peers[0].Pin(ctx, pinset.Pin{CID: memberstest.CID(1000 + i), Salt: salt, Created: time.Unix(1.7e9, 0)})
+		memberstest.Must(t, 0, err)
 		if p.Salt != salt {
 			t.Errorf("a copy: salt %d, was %d", p.Salt, salt)
 		}
@@ -233,9 +234,9 @@ func TestImportedPinsAreSpreadEvenly(t *testing.T) {
 	for _, foreign := range []bool{false, true} {
 		lines := func(yield func(pinset.ImportLine, error) bool) {
 			for i := range 500 {
-				p := pinset.Pin{CID: clustertest.CID(i), Name: "in", Created: time.Unix(1.7e9, 0), Replication: pinset.Replication{Min: 2, Max: 2}}
+				p := pinset.Pin{CID: memberstest.CID(i), Name: "in", Created: time.Unix(1.7e9, 0), Replication: pinset.Replication{Min: 2, Max: 2}}
 				if foreign {
-					p.CID = clustertest.CID(10_000 + i)
+					p.CID = memberstest.CID(10_000 + i)
 				}
 				if !yield(pinset.ImportLine{Line: uint64(i + 1), Pin: p, Foreign: foreign}, nil) {
 					return
@@ -253,14 +254,14 @@ func TestImportedPinsAreSpreadEvenly(t *testing.T) {
 	}
 
 	for i := range 500 {
-		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(i), "")); p.Salt != 0 {
+		if p := memberstest.Value(r.Peers[0].PinOf(t.Context(), memberstest.CID(i), "")); p.Salt != 0 {
 			t.Fatalf("salt %d, and it had none", p.Salt)
 		}
 	}
 
 	count := map[peer.ID]int{}
 	for i := range 500 {
-		for _, id := range r.Peers[0].Allocate(clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(10_000+i), ""))) {
+		for _, id := range r.Peers[0].Allocate(memberstest.Value(r.Peers[0].PinOf(t.Context(), memberstest.CID(10_000+i), ""))) {
 			count[id]++
 		}
 	}
@@ -276,11 +277,11 @@ func TestImportedPinsAreSpreadEvenly(t *testing.T) {
 // change. The pin only survives if the other side writes it again.
 func TestUnchangedPinIsWrittenAgain(t *testing.T) {
 	r := clustertest.New(t, 1)
-	pin := pinset.Pin{CID: clustertest.CID(1), Name: "photos"}
+	pin := pinset.Pin{CID: memberstest.CID(1), Name: "photos"}
 	key := r.Peers[0].MustPin(pin).Key()
 	imported := func(tags ...string) error {
 		lines := func(yield func(pinset.ImportLine, error) bool) {
-			yield(pinset.ImportLine{Line: 1, Pin: pinset.Pin{CID: clustertest.CID(1), Name: "photos", Tags: tags}}, nil)
+			yield(pinset.ImportLine{Line: 1, Pin: pinset.Pin{CID: memberstest.CID(1), Name: "photos", Tags: tags}}, nil)
 		}
 		_, err := r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{})
 		return err
@@ -298,7 +299,7 @@ func TestUnchangedPinIsWrittenAgain(t *testing.T) {
 		if n := r.CommitsNow(); n != before+1 || r.Shared.Commits[n-1][0].Key != key {
 			t.Errorf("%s: the pin was not written again", name)
 		}
-		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), pin.CID, "")); len(p.Tags) > 0 {
+		if p := memberstest.Value(r.Peers[0].PinOf(t.Context(), pin.CID, "")); len(p.Tags) > 0 {
 			t.Errorf("%s: the pin has changed: %+v", name, p)
 		}
 	}
@@ -308,9 +309,9 @@ func TestUnchangedPinIsWrittenAgain(t *testing.T) {
 // made in the meantime.
 func TestImportKeepsConcurrentChanges(t *testing.T) {
 	r := clustertest.New(t, 1)
-	changed := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "old"})
+	changed := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "old"})
 	lines := func(yield func(pinset.ImportLine, error) bool) {
-		for i, p := range []pinset.Pin{changed, {CID: clustertest.CID(2), Name: "old"}} {
+		for i, p := range []pinset.Pin{changed, {CID: memberstest.CID(2), Name: "old"}} {
 			if !yield(pinset.ImportLine{Line: uint64(i + 1), Pin: p}, nil) {
 				return
 			}
@@ -324,7 +325,7 @@ func TestImportKeepsConcurrentChanges(t *testing.T) {
 	}
 
 	for i := 1; i <= 2; i++ {
-		if p := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(i), "")); p.Name != "new" {
+		if p := memberstest.Value(r.Peers[0].PinOf(t.Context(), memberstest.CID(i), "")); p.Name != "new" {
 			t.Errorf("pin %d has the name %q again", i, p.Name)
 		}
 	}
@@ -347,12 +348,12 @@ func TestRecentPinsDoNotCountAsMassRemoval(t *testing.T) {
 	} {
 		r := clustertest.New(t, 1)
 		for n := range many {
-			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Created: time.Now().Add(-tc.age)})
+			r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(n), Created: time.Now().Add(-tc.age)})
 		}
 
 		removed := 0
 		for batch := tc.batch; removed < many; batch = 0 {
-			if _, _, err := r.Peers[0].Unpin(t.Context(), pinset.Removal{CID: clustertest.CID(removed), Batch: batch}); err != nil {
+			if _, _, err := r.Peers[0].Unpin(t.Context(), pinset.Removal{CID: memberstest.CID(removed), Batch: batch}); err != nil {
 				break
 			}
 			removed++
@@ -367,11 +368,11 @@ func TestRecentPinsDoNotCountAsMassRemoval(t *testing.T) {
 // Two changes of different options of one pin at the same time both take effect.
 func TestConcurrentChangesOfOnePin(t *testing.T) {
 	r := clustertest.New(t, 1)
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 	reading := make(chan struct{})
 	var g sync.WaitGroup
 	g.Go(func() {
-		_, _, err := r.Peers[0].ChangePin(t.Context(), clustertest.CID(1), "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
+		_, _, err := r.Peers[0].ChangePin(t.Context(), memberstest.CID(1), "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
 			close(reading)
 			time.Sleep(20 * time.Millisecond)
 			p.Name = "name"
@@ -383,12 +384,12 @@ func TestConcurrentChangesOfOnePin(t *testing.T) {
 	})
 
 	<-reading
-	_, _, err := r.Peers[0].ChangePin(t.Context(), clustertest.CID(1), "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
+	_, _, err := r.Peers[0].ChangePin(t.Context(), memberstest.CID(1), "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
 		p.Priority = pinset.PriorityHigh
 		return p, nil
 	})
 	g.Wait()
-	p := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(1), ""))
+	p := memberstest.Value(r.Peers[0].PinOf(t.Context(), memberstest.CID(1), ""))
 	if err != nil || p.Name != "name" || p.Priority != pinset.PriorityHigh {
 		t.Errorf("the pin is %+v, %v", p, err)
 	}
@@ -397,8 +398,8 @@ func TestConcurrentChangesOfOnePin(t *testing.T) {
 // A direct pin keeps only the root block, so it must not replace a recursive pin.
 func TestRecursivePinCannotBecomeDirect(t *testing.T) {
 	r := clustertest.New(t, 2)
-	p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "mine"})
-	direct := pinset.Pin{CID: clustertest.CID(1), Mode: pinset.Direct}
+	p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "mine"})
+	direct := pinset.Pin{CID: memberstest.CID(1), Mode: pinset.Direct}
 	if _, _, err := r.Peers[1].Pin(t.Context(), direct); pinset.KindOf(err) != pinset.KindConflict || pinset.HintOf(err) == "" {
 		t.Errorf("pinning: %v", err)
 	}
@@ -409,10 +410,20 @@ func TestRecursivePinCannotBecomeDirect(t *testing.T) {
 	if err != nil || got.Kept != 1 || got.Changed != 0 {
 		t.Errorf("importing: %+v, %v", got, err)
 	}
-	if now := clustertest.Value(r.Peers[0].PinOf(t.Context(), clustertest.CID(1), "")); now.Mode != pinset.Recursive || now.Name != p.Name {
+	if now := memberstest.Value(r.Peers[0].PinOf(t.Context(), memberstest.CID(1), "")); now.Mode != pinset.Recursive || now.Name != p.Name {
 		t.Errorf("the pin is now %+v", now)
 	}
 
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Mode: pinset.Direct})
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2)}) // the other way round is allowed
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2), Mode: pinset.Direct})
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2)}) // the other way round is allowed
+}
+
+func TestIsolatedClusterRefusesGateways(t *testing.T) {
+	policy := identity.DefaultPolicy()
+	policy.Isolated = true
+	p := clustertest.NewWith(t, 1, policy, nil).Peers[0]
+	_, err := p.Import(t.Context(), func(func(pinset.ImportLine, error) bool) {}, pinset.ImportOptions{Gateway: "https://gateway.example"})
+	if err == nil || !strings.Contains(err.Error(), "isolated") {
+		t.Errorf("got %v, want a refusal", err)
+	}
 }

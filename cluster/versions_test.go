@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -17,12 +18,12 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	alice, bob := r.Peers[0], r.Peers[1]
 	add := func(p *clustertest.Peer, file string, o pinset.AddOptions, template pinset.Pin) pinset.Pin {
 		template.Name = "Photos"
-		added := clustertest.Value(clustertest.AddFiles(t, p, clustertest.Dir(file), o, template))
-		return clustertest.Value(p.PinOf(t.Context(), added[len(added)-1].CID, ""))
+		added := memberstest.Value(clustertest.AddFiles(t, p, clustertest.Dir(file), o, template))
+		return memberstest.Value(p.PinOf(t.Context(), added[len(added)-1].CID, ""))
 	}
 
 	conflicts := func(p *clustertest.Peer) int {
-		return len(clustertest.Value(p.NameConflicts(t.Context(), "", []cluster.NewName{{Name: "Photos", From: "home"}})))
+		return len(memberstest.Value(p.NameConflicts(t.Context(), "", []cluster.NewName{{Name: "Photos", From: "home"}})))
 	}
 	home := pinset.AddOptions{From: "home"}
 	first := add(alice, "a", home, pinset.Pin{Replication: pinset.Replication{Min: 2, Max: 2}})
@@ -37,7 +38,7 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	add(alice, "a", home, pinset.Pin{})
 
 	want := []pinset.Pin{second, third, first}
-	versions := clustertest.Value(bob.Versions(t.Context(), second.CID, nil, 0))
+	versions := memberstest.Value(bob.Versions(t.Context(), second.CID, nil, 0))
 	if !slices.EqualFunc(versions, want, func(v cluster.Version, p pinset.Pin) bool { return v.Pin.CID == p.CID }) {
 		t.Fatalf("versions: %v, want %v", versions, want)
 	}
@@ -49,7 +50,7 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	}
 
 	list := func() []overview.Item {
-		return clustertest.Value(alice.Items(t.Context(), overview.ItemQuery{Limit: 10})).Items
+		return memberstest.Value(alice.Items(t.Context(), overview.ItemQuery{Limit: 10})).Items
 	}
 	if got := list(); len(got) != 5 {
 		t.Errorf("without copies, the list has %d items, want every version", len(got))
@@ -68,7 +69,7 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 
 func TestUsersCannotMakePinsOfRules(t *testing.T) {
 	p := clustertest.New(t, 1).Peers[0]
-	pin := pinset.Pin{CID: clustertest.CID(1), Owner: pinset.RuleOwner + "x"}
+	pin := pinset.Pin{CID: memberstest.CID(1), Owner: pinset.RuleOwner + "x"}
 	if _, _, err := p.Pin(t.Context(), pin); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("Pin: %v", err)
 	}
@@ -76,7 +77,7 @@ func TestUsersCannotMakePinsOfRules(t *testing.T) {
 		t.Errorf("Add: %v", err)
 	}
 
-	pin.CID = clustertest.CID(2)
+	pin.CID = memberstest.CID(2)
 	lines := func(yield func(pinset.ImportLine, error) bool) { yield(pinset.ImportLine{Pin: pin}, nil) }
 	if got, err := p.Import(t.Context(), lines, pinset.ImportOptions{}); err != nil || got.Added > 0 {
 		t.Errorf("Import: %+v, %v", got, err)
@@ -88,8 +89,8 @@ func TestSlowAddBecomesTheNewestVersion(t *testing.T) {
 	r := clustertest.New(t, 2)
 	alice, bob := r.Peers[0], r.Peers[1]
 	add := func(p *clustertest.Peer, o pinset.AddOptions, file string) pinset.Pin {
-		added := clustertest.Value(clustertest.AddFiles(t, p, clustertest.Dir(file), o, pinset.Pin{Name: "notes"}))
-		return clustertest.Value(p.PinOf(t.Context(), added[0].CID, ""))
+		added := memberstest.Value(clustertest.AddFiles(t, p, clustertest.Dir(file), o, pinset.Pin{Name: "notes"}))
+		return memberstest.Value(p.PinOf(t.Context(), added[0].CID, ""))
 	}
 
 	home := pinset.AddOptions{From: "home"}
@@ -107,7 +108,7 @@ func TestSlowAddBecomesTheNewestVersion(t *testing.T) {
 	if slow.ID() != first.ID() || slow.Number != bobs.Number+1 {
 		t.Errorf("the slow add is number %d of item %v, want %d of %v", slow.Number, slow.ID(), bobs.Number+1, first.ID())
 	}
-	item := clustertest.Value(pinset.FindItem(t.Context(), alice.State, pinset.ItemKey{ID: first.ID()}))
+	item := memberstest.Value(pinset.FindItem(t.Context(), alice.State, pinset.ItemKey{ID: first.ID()}))
 	if len(item.Conflicts) != 1 || item.Versions[item.Conflicts[0]].CID != bobs.CID {
 		t.Errorf("the conflicts are %v, want only Bob's last version", item.Conflicts)
 	}

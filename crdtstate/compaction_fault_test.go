@@ -19,7 +19,7 @@ func TestCompactionThroughFaults(t *testing.T) {
 	for _, point := range []string{"save", "begin", "clean"} {
 		for _, when := range []string{"before", "after"} {
 			for nth := 1; nth <= 3; nth++ {
-				if nth > 1 && (point != "save" || !tiertest.All()) {
+				if nth > 1 && point != "save" {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s %s %d", when, point, nth), func(t *testing.T) {

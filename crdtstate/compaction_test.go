@@ -306,7 +306,7 @@ func (c *testCluster) remove(p *testPeer) {
 }
 
 // seedsToTry returns the number of random seeds that each test uses.
-func seedsToTry() int { return cmp.Or(*epochSeeds, tiertest.Pick(1, 12)) }
+func seedsToTry(t testing.TB) int { return cmp.Or(*epochSeeds, tiertest.Pick(t, 1, 12)) }
 
 func playHistory(t *testing.T, seed int64, hard bool) (epochs int) {
 	synctest.Test(t, func(t *testing.T) {
@@ -340,12 +340,12 @@ func playHistory(t *testing.T, seed int64, hard bool) (epochs int) {
 // acknowledged.
 func TestCompactionKeepsPins(t *testing.T) {
 	total := 0
-	for seed := range tiertest.Seeds(*epochFrom, seedsToTry()) {
+	for seed := range tiertest.Seeds(*epochFrom, seedsToTry(t)) {
 		total += playHistory(t, int64(seed), false)
 	}
-	t.Logf("%d histories, %d epochs", seedsToTry(), total)
-	if total < seedsToTry() && !tiertest.Searching() {
-		t.Errorf("only %d epochs began in %d histories", total, seedsToTry())
+	t.Logf("%d histories, %d epochs", seedsToTry(t), total)
+	if total < seedsToTry(t) && !tiertest.Searching() {
+		t.Errorf("only %d epochs began in %d histories", total, seedsToTry(t))
 	}
 }
 
@@ -353,8 +353,8 @@ func TestCompactionKeepsPins(t *testing.T) {
 // removed, and come back. No acknowledged change is lost.
 func TestCompactionWithAbsentMembers(t *testing.T) {
 	total := 0
-	for seed := range tiertest.Seeds(*epochFrom+1000, seedsToTry()) {
+	for seed := range tiertest.Seeds(*epochFrom+1000, seedsToTry(t)) {
 		total += playHistory(t, int64(seed), true)
 	}
-	t.Logf("%d histories, %d epochs", seedsToTry(), total)
+	t.Logf("%d histories, %d epochs", seedsToTry(t), total)
 }

@@ -186,12 +186,10 @@ func (l *ledger) number(t *testing.T, seq uint64, c cid.Cid) {
 // each restart, every acknowledged change and every announced head is still there, no
 // sequence number was used twice, and the state matches its log.
 func TestPinsSurviveKill9(t *testing.T) {
+	tiertest.Second(t, "starts and kills processes, as TestAcknowledgedPinsSurviveKill9 does with whole peers")
 	for _, store := range stores {
 		t.Run(store, func(t *testing.T) {
 			rounds := 4
-			if !tiertest.All() {
-				rounds = 2
-			}
 			if *killRounds > 0 {
 				rounds = *killRounds
 			}

@@ -276,7 +276,7 @@ type damage struct {
 func TestDamagedStores(t *testing.T) {
 	for _, store := range stores {
 		for _, killed := range []bool{false, true} {
-			if killed && !tiertest.All() {
+			if killed && !tiertest.All(t) {
 				continue
 			}
 			p := newPair(t, store, killed)

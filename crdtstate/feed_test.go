@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -263,6 +264,7 @@ func TestSizes(t *testing.T) {
 }
 
 func TestOwnersAndPages(t *testing.T) {
+	tiertest.Second(t, "writes thousands of changes")
 	ctx := context.Background()
 	c := crdtstatetest.New(t, 1)
 	s := c.Founded()
@@ -311,6 +313,7 @@ func TestOwnersAndPages(t *testing.T) {
 
 // When a feed returns a vector, it has already reported all changes up to that vector.
 func TestConcurrentFeedMatchesVector(t *testing.T) {
+	tiertest.Second(t, "writes thousands of changes")
 	c := crdtstatetest.New(t, 1)
 	s := c.Founded()
 	f := s.Subscribe()

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // flooder is a member that signs more valid deltas than the limits allow.
@@ -88,6 +89,7 @@ func named(s *crdtstate.State, code, who string) bool {
 // If a member has sent too many bytes, its deltas are delayed. Deltas of other members
 // are not delayed, and neither are the deltas on which other members have built.
 func TestByteLimit(t *testing.T) {
+	tiertest.Second(t, "writes thousands of changes")
 	synctest.Test(t, func(t *testing.T) {
 		c := crdtstatetest.New(t, 3)
 		s := c.All()
@@ -164,6 +166,7 @@ func TestDelayedDeliveryEnds(t *testing.T) {
 // There are more heads than a delta can have parents. After two more deltas, there is
 // only one head.
 func TestMoreHeadsThanParents(t *testing.T) {
+	tiertest.Second(t, "writes thousands of changes")
 	c := crdtstatetest.New(t, 2)
 	s := c.All()
 	s[0].SetLimits(1<<40, 1)

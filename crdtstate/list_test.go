@@ -125,7 +125,7 @@ func someQuery(rng *rand.Rand) pinset.PinQuery {
 // Lists for random queries match the results of plain. Two members write at the same
 // time, so the removal of a value can make an older value visible again.
 func TestListsMatchAScan(t *testing.T) {
-	for seed := range tiertest.Seeds(0, tiertest.Pick[int64](25, 200)) {
+	for seed := range tiertest.Seeds(0, tiertest.Pick[int64](t, 25, 200)) {
 		rng := rand.New(rand.NewSource(seed))
 		c := crdtstatetest.New(t, 2)
 		s := c.All()
@@ -274,6 +274,7 @@ func various(from, to int) (ops []pinset.Op) {
 }
 
 func TestSizedPinsContainPublishedSizes(t *testing.T) {
+	tiertest.Second(t, "writes thousands of changes")
 	c := crdtstatetest.New(t, 1)
 	s := c.Founded()
 	want := map[string]uint64{}

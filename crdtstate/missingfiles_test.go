@@ -58,7 +58,7 @@ func TestRemovedFiles(t *testing.T) {
 		"an older one":    {"CURRENT", func(path string) error { return os.WriteFile(path, []byte("0\n"), 0o600) }},
 	} {
 		for _, store := range stores {
-			if !tiertest.All() && store != "pebble" {
+			if !tiertest.All(t) && store != "pebble" {
 				continue // this test is about the files around the store
 			}
 			t.Run(name+"/"+store, func(t *testing.T) {

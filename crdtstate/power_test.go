@@ -63,7 +63,7 @@ func TestPowerCut(t *testing.T) {
 	}
 
 	rng := rand.New(rand.NewPCG(1, 2))
-	for cut := range tiertest.Pick(8, 25) {
+	for cut := range tiertest.Pick(t, 8, 25) {
 		for range 20 + rng.IntN(20) {
 			turns <- struct{}{} // up to three writes may still be running after the loop
 		}

@@ -27,7 +27,7 @@ func TestStatesAgreeAfterSplit(t *testing.T) {
 	}{
 		{"memory", 5, 400, 6}, {"badger", 3, 120, 1}, {"pebble", 3, 120, 1},
 	} {
-		if !tiertest.All() {
+		if !tiertest.All(t) {
 			tc.steps, tc.in = tc.steps/2, min(tc.in, 2)
 		}
 		for seed := range tc.in {
@@ -158,7 +158,7 @@ func TestOrderOfArrivalDoesNotMatter(t *testing.T) {
 
 	// A delta with a wrong signature is refused at every position in the order.
 	forged := forge(t, c, s[0], func(f *forgery) { f.key = outsiderKey(t) })
-	for round := range 8 {
+	for round := range tiertest.Pick(t, 2, 8) {
 		x := c.Open(1)
 		for _, b := range shuffled(rng, log) {
 			if rng.Intn(20) == 0 {
@@ -212,6 +212,7 @@ func nextRecord(c *crdtstatetest.Cluster) identity.Record {
 // Three members have pinned the same CIDs at the same time. One call of Commit removes
 // all of these pins, even if the tombstones do not fit into one delta.
 func TestRemovalRemovesAllValues(t *testing.T) {
+	tiertest.Second(t, "writes thousands of changes")
 	c := crdtstatetest.New(t, 3)
 	s := c.All()
 	var unpins []pinset.Op

@@ -12,7 +12,12 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/fetch"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode"
 	"github.com/pinfold/pinfold/tracker"
 )
@@ -84,14 +89,23 @@ func writeProfiles(path string) error {
 
 // The following methods are for tests that run peers in their own process; see package daemontest.
 
-// Cut blocks the connections to other peers until Heal is called.
-func (d *Daemon) Cut(ids ...peer.ID) { d.network.Cut(ids...) }
-
-// Heal undoes Cut.
-func (d *Daemon) Heal() { d.network.Heal() }
-
 // Cluster returns the part that adds and removes pins.
 func (d *Daemon) Cluster() *cluster.Cluster { return d.cluster }
 
 // Tracker returns the part that pins and unpins on the IPFS node.
 func (d *Daemon) Tracker() *tracker.Tracker { return d.tracker }
+
+// State returns the replicated state.
+func (d *Daemon) State() *crdtstate.State { return d.state }
+
+// Network returns the connections to the other members.
+func (d *Daemon) Network() *gossip.Network { return d.network }
+
+// Members returns the part that knows who is online.
+func (d *Daemon) Members() *members.Members { return d.members }
+
+// Fetcher returns the part that copies blocks from other members.
+func (d *Daemon) Fetcher() *fetch.Fetcher { return d.fetcher }
+
+// Node returns the IPFS node.
+func (d *Daemon) Node() ipfsclient.Node { return d.node.Node }

@@ -300,7 +300,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	ms := d.members
 	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Observe: d.observe})
 	log, err := events.New(ctx, ms, events.Config{
-		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Collection: d.overview.Collection, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
+		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
 		Findings: func() []health.Finding { return d.findings(d.overview.Health()) },
 		Urgent:   func() []health.Finding { return append(ms.RightsHealth(), d.history.LateHealth()...) },
 	})

@@ -105,7 +105,7 @@ func TestCSRFMatrix(t *testing.T) {
 						// In the first tier, the test covers every route and every combination of headers, but not
 						// every combination of both.
 						combinations++
-						if !tiertest.All() && combinations%13 != 0 {
+						if !tiertest.All(t) && combinations%13 != 0 {
 							continue
 						}
 

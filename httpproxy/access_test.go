@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/kuborpc"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,9 +23,10 @@ func TestWebPagesAreRefused(t *testing.T) {
 	const browser = "Mozilla/5.0 (X11; Linux x86_64)"
 	own := map[string]bool{"http://127.0.0.1:9095": true, "http://localhost:9095": true, "https://good.example": true, companionOrigins[0]: true}
 	pages := []string{"", "http://127.0.0.1:9095", "http://localhost:9095", "https://good.example", companionOrigins[0], "https://evil.example", "null", "http://127.0.0.1:8080"}
+	methods := tiertest.Pick(t, []string{"GET", "POST"}, []string{"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH"})
 	asked := 0
 	for _, path := range slices.Concat(slices.Sorted(maps.Keys(s.commands)), []string{"shutdown", "nothing/there", "../pin/rm", "pin/../pin/rm"}) {
-		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH"} {
+		for _, method := range methods {
 			for _, origin := range pages {
 				for _, referer := range pages {
 					for _, agent := range []string{browser, "curl/8", ""} {

@@ -19,19 +19,19 @@ import (
 
 // This file serves IPFS WebUI, and lets IPFS Desktop use the API.
 
-// webUIPath is the version of IPFS WebUI that belongs to kuboVersion. Pages on this port may
+// WebUIPath is the version of IPFS WebUI that belongs to kuboVersion. Pages on this port may
 // use the API, so it must serve no other IPFS path. Only tests change the variable.
-var webUIPath = "/ipfs/bafybeiciqeyipumpmhxzlxnbqdbbv6u5uij4hy4wax64dmj7kvrhusiq6y"
+var WebUIPath = "/ipfs/bafybeiciqeyipumpmhxzlxnbqdbbv6u5uij4hy4wax64dmj7kvrhusiq6y"
 
 // webUITimeout limits how long the IPFS node can take to fetch one file of IPFS WebUI.
 const webUITimeout = 2 * time.Minute
 
 func isWebUI(r *http.Request) bool {
 	at := path.Clean("/" + r.URL.Path)
-	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && (at == "/webui" || strings.HasPrefix(at+"/", webUIPath+"/"))
+	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && (at == "/webui" || strings.HasPrefix(at+"/", WebUIPath+"/"))
 }
 
-// serveWebUI redirects /webui to webUIPath, and serves the files below that path.
+// serveWebUI redirects /webui to WebUIPath, and serves the files below that path.
 func (c *call) serveWebUI(rules httpserver.Rules) error {
 	if err := rules.Check(c.request); err != nil && !rules.IsNavigation(c.request) {
 		return &textError{http.StatusForbidden, "403 - Forbidden: " + err.Error()}
@@ -43,10 +43,10 @@ func (c *call) serveWebUI(rules httpserver.Rules) error {
 
 	at, isDir := path.Clean("/"+c.request.URL.Path), strings.HasSuffix(c.request.URL.Path, "/")
 	switch {
-	case at == "/webui", at == webUIPath && !isDir:
+	case at == "/webui", at == WebUIPath && !isDir:
 		// The address is relative, so that it also works below a path of a reverse proxy.
 		up := strings.Repeat("../", max(strings.Count(c.request.URL.Path, "/")-1, 0))
-		c.header().Set("Location", up+webUIPath[1:]+"/")
+		c.header().Set("Location", up+WebUIPath[1:]+"/")
 		c.writeHeader(http.StatusFound)
 		return nil
 	case isDir:
@@ -59,9 +59,9 @@ func (c *call) sendWebUIFile(at string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, webUITimeout)
 	defer cancel()
 	nd, err := c.s.deps.Cluster.Open(ctx, at)
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) || err != nil && (pinset.KindOf(err) != pinset.KindNotFound || at == webUIPath+"/index.html") {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) || err != nil && (pinset.KindOf(err) != pinset.KindNotFound || at == WebUIPath+"/index.html") {
 		return &textError{http.StatusServiceUnavailable, fmt.Sprintf("The IPFS node cannot fetch IPFS WebUI: %v\n\n"+
-			"Download the CAR file of %s from the releases of IPFS WebUI, and add it with: ipfs --api ADDRESS dag import FILE", err, path.Base(webUIPath))}
+			"Download the CAR file of %s from the releases of IPFS WebUI, and add it with: ipfs --api ADDRESS dag import FILE", err, path.Base(WebUIPath))}
 	}
 	if err != nil {
 		return errNotFound

@@ -28,7 +28,7 @@ var lives = flag.Int("life.seeds", 0, "random lives of a cluster under attack to
 //	d. After honest commands, the state is what people have asked for, also after a split.
 //	e. After a claim that goes back before a theft, nothing of the thief's counts.
 func TestRightsOverThreeGenerations(t *testing.T) {
-	for seed := range tiertest.Seeds(0, cmp.Or(*lives, tiertest.Pick(2, 6))) {
+	for seed := range tiertest.Seeds(0, cmp.Or(*lives, tiertest.Pick(t, 2, 6))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLife(t, seed)
 			events := slices.Concat(slices.Repeat([]func(){l.command}, 12), []func(){

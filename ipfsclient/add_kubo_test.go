@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package ipfsclient_test
 
 import (

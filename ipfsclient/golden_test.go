@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package ipfsclient_test
 
 import (
@@ -22,7 +24,7 @@ func TestGoldenCIDsMatchIpfsAdd(t *testing.T) {
 	kubo := kubotest.Init(t)
 	golden := ipfsclienttest.Golden()
 	var text strings.Builder
-	text.WriteString("# tree variant root: by ipfs add of Kubo " + kubotest.Version + "; PINFOLD_TEST_ALL=1 go test ./ipfsclient -run Golden -update\n")
+	text.WriteString("# tree variant root: by ipfs add of Kubo " + kubotest.Version + "; go test -tags secondtier ./ipfsclient -run Golden -update\n")
 	for i, tree := range ipfsclienttest.Trees() {
 		dir := t.TempDir()
 		dirs := tree.Make().Entries()

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package ipfsclient_test
 
 import (
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"

@@ -221,7 +221,7 @@ func onlyHash(ctx context.Context, n *Node, b []byte) (c cid.Cid, err error) {
 // garbage.
 func TestPinsSurviveKill9(t *testing.T) {
 	rounds := 6
-	if !tiertest.All() {
+	if !tiertest.All(t) {
 		rounds = 3
 	}
 

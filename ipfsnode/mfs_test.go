@@ -67,7 +67,7 @@ func TestMFSSurvivesKill9(t *testing.T) {
 	dir := t.TempDir()
 	var names []string
 	rounds := 4
-	if !tiertest.All() {
+	if !tiertest.All(t) {
 		rounds = 2
 	}
 

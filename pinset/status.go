@@ -223,3 +223,11 @@ func (s Summary) DataSize() (size uint64) {
 	}
 	return size
 }
+
+// Totals is the size and the safety of all items of a cluster.
+type Totals struct {
+	Items int
+	Safe  int    // items that have their minimum of copies
+	Lost  int    // items without a copy online, except those that no member has ever had
+	Bytes uint64 // without the items of unknown size
+}

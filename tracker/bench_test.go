@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package tracker
 
 import (
@@ -5,49 +7,8 @@ import (
 	"testing"
 	"time"
 
-	ds "github.com/ipfs/go-datastore"
-
-	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/tiertest"
-	"github.com/pinfold/pinfold/pinset"
 )
-
-// untilTime is the timeout of until. It is long enough for a slow and busy machine.
-const untilTime = 15 * time.Minute
-
-// until polls in real time until done returns true.
-func until(tb testing.TB, what string, done func() bool) {
-	tb.Helper()
-	deadline := time.After(untilTime)
-	beat := time.NewTicker(5 * time.Millisecond)
-	defer beat.Stop()
-	for !done() {
-		select {
-		case <-beat.C:
-		case <-deadline:
-			tb.Fatalf("%s: not in %v", what, untilTime)
-		}
-	}
-}
-
-func (r *rig) pinMany(n int) {
-	pins := make([]pinset.Pin, n)
-	for i := range pins {
-		pins[i] = pinAt(testCID(uint64(i)), "x")
-	}
-	r.sets.pin(pins...)
-}
-
-// diskStore returns the same kind of store that the daemon uses for the ledger.
-func diskStore(tb testing.TB) ds.Batching {
-	tb.Helper()
-	store, err := crdtstate.OpenStore(tb.TempDir())
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { store.Close() })
-	return store
-}
 
 func heapBytes() uint64 {
 	runtime.GC()
@@ -59,10 +20,8 @@ func heapBytes() uint64 {
 
 // Items without a job use no memory, and items in the queue use little.
 func TestMemory(t *testing.T) {
+	tiertest.Second(t, "tens of thousands of pins")
 	n := 50_000
-	if !tiertest.All() {
-		n = 10_000
-	}
 
 	for _, tc := range []struct {
 		name string

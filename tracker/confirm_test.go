@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -45,6 +46,7 @@ func TestWrongReportsCostNoCopy(t *testing.T) {
 }
 
 func TestHoldersCanConfirmOnDifferentDays(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		c, online := testCID(1), other
 		r := surplusRig(t, c, func(_ cid.Cid, id peer.ID) (bool, error) {

@@ -120,6 +120,7 @@ func TestCoverThatIsLostStartsTheGraceAnew(t *testing.T) {
 }
 
 func TestGraceSurvivesARestart(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other).start()
 		c := testCID(1)
@@ -185,6 +186,7 @@ func (r *rig) add(name, text string) cid.Cid {
 }
 
 func TestAddedDataIsKeptUntilEnoughHaveIt(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other, third).start()
 		defer r.stop()

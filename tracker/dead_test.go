@@ -58,7 +58,7 @@ func (r *rig) goodTime(dead int, before time.Duration, sizes []uint64) time.Dura
 func TestDeadCIDsDelayGoodOnesByLessThanATenth(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(7, 8))
-	for i := range tiertest.Pick[int64](1, 6) {
+	for i := range tiertest.Pick[int64](t, 1, 6) {
 		before := time.Duration(i * rng.Int64N(int64(2*time.Minute))) // 0 in the first round
 		sizes := make([]uint64, goodOnes)
 		most := 2_000_000 + rng.Int64N(20_000_000)

@@ -154,7 +154,7 @@ func TestEveryEffectFailsBeforeAndAfter(t *testing.T) {
 				t.Run(fmt.Sprintf("%s %s kills=%v", kind, when, kills), func(t *testing.T) {
 					t.Parallel()
 					for n := int64(1); ; n++ {
-						if n > tiertest.Pick[int64](0, lastNewEffect) {
+						if n > lastNewEffect {
 							n += n / 2 // 1, 3, 6, 10, 16 and so on
 						}
 						if struck := failAt(t, &injectedFault{kind: kind, when: when, n: n, kills: kills}); !struck || t.Failed() {

@@ -56,6 +56,7 @@ func (r *rig) empty(choice pinset.TrashChoice) pinset.EmptiedTrash {
 
 // To a peer that starts, a clock that has jumped looks like a long time without power.
 func TestKeepCountsOnlyWhileThePeerRuns(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r, p := keepRig(t, nil)
 		r.sets.unpin(p.CID, "")

@@ -212,7 +212,7 @@ func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
 		dead := map[cid.Cid]bool{}
 		r.world.SimulatedDAG = sized(1024, func(c cid.Cid) bool { return dead[c] })
 		var pins []pinset.Pin
-		many := tiertest.Pick[uint64](500, 10_000)
+		many := tiertest.Pick[uint64](t, 500, 10_000)
 		for i := range many {
 			dead[testCID(i)] = true
 			pins = append(pins, pinAt(testCID(i), "dead"))
@@ -248,6 +248,7 @@ func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
 }
 
 func TestBackoffSurvivesRestart(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
 		var alive atomic.Bool

@@ -310,7 +310,7 @@ func (l *life) end() {
 }
 
 func TestRandomLives(t *testing.T) {
-	seeds := tiertest.Seeds(1, int64(cmp.Or(*modelSeeds, tiertest.Pick(5, 80))))
+	seeds := tiertest.Seeds(1, int64(cmp.Or(*modelSeeds, tiertest.Pick(t, 5, 80))))
 	if *modelSeed != 0 {
 		seeds = tiertest.Seeds(*modelSeed, 1)
 	}

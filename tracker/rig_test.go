@@ -24,6 +24,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -638,4 +639,41 @@ func (s *sets) LastDownload() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.download
+}
+
+// untilTime is the timeout of until. It is long enough for a slow and busy machine.
+const untilTime = 15 * time.Minute
+
+// until polls in real time until done returns true.
+func until(tb testing.TB, what string, done func() bool) {
+	tb.Helper()
+	deadline := time.After(untilTime)
+	beat := time.NewTicker(5 * time.Millisecond)
+	defer beat.Stop()
+	for !done() {
+		select {
+		case <-beat.C:
+		case <-deadline:
+			tb.Fatalf("%s: not in %v", what, untilTime)
+		}
+	}
+}
+
+func (r *rig) pinMany(n int) {
+	pins := make([]pinset.Pin, n)
+	for i := range pins {
+		pins[i] = pinAt(testCID(uint64(i)), "x")
+	}
+	r.sets.pin(pins...)
+}
+
+// diskStore returns the same kind of store that the daemon uses for the ledger.
+func diskStore(tb testing.TB) ds.Batching {
+	tb.Helper()
+	store, err := crdtstate.OpenStore(tb.TempDir())
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { store.Close() })
+	return store
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -59,6 +60,7 @@ func TestTakeOverLeavesOtherPinsAlone(t *testing.T) {
 }
 
 func TestSpareCopyThatWasTakenOverGoesByTheUsualRules(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
 		r.cfg.TrashPeriod = func() time.Duration { return 2 * time.Hour }

@@ -161,6 +161,7 @@ func TestTemporaryCopySurvivesCrash(t *testing.T) {
 // A member that comes back online may have items that no one else provides, so the items
 // that have had a copy are retried at once.
 func TestReturningMemberTriggersRetry(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
 		r.world.SimulatedDAG = nil

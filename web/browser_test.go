@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package web_test
 
 import (
@@ -29,7 +31,7 @@ import (
 
 // pictures is a directory for screenshots. To update those in the documentation:
 //
-//	PINFOLD_TEST_ALL=1 go test ./web -run Screenshots -pictures ../docs/pictures
+//	go test -tags secondtier ./web -run Screenshots -pictures ../docs/pictures
 var pictures = flag.String("pictures", "", "write screenshots of the web page into this `directory`")
 
 // browser returns the context of a running Chromium that all tests share.
@@ -159,15 +161,9 @@ func (b *tab) resize(s size) {
 }
 
 // views checks the page in both widths and both colour schemes, and saves a screenshot of each.
-// CI checks all four combinations.
 func (b *tab) views(name string) {
 	b.t.Helper()
-	all, two := slices.Sorted(maps.Keys(sizes)), []string{"desktop", "phone-dark"}
-	chosen := tiertest.Pick(two, all)
-	if *pictures != "" {
-		chosen = all
-	}
-	for _, s := range chosen {
+	for _, s := range slices.Sorted(maps.Keys(sizes)) {
 		b.resize(sizes[s])
 		b.accessible()
 		b.picture(name + "-" + s)

@@ -1,8 +1,8 @@
+//go:build secondtier
+
 package web_test
 
 import (
-	"encoding/json"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -11,67 +11,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pinfold/pinfold/features/history"
-	"github.com/pinfold/pinfold/gateway"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// computer answers the requests about this computer as the REST API does.
-func (a *archive) computer(r *http.Request) any {
-	self := &a.members[0]
-	switch r.Method + " " + r.URL.Path {
-	case "GET /config":
-		all := []api.Setting{}
-		for key, value := range a.settings {
-			all = append(all, api.Setting{Key: key, Value: value})
-		}
-		return all
-	case "POST /config":
-		var changes map[string]string
-		_ = json.NewDecoder(r.Body).Decode(&changes)
-		for key, value := range changes {
-			a.settings[key] = value
-		}
-		if give, err := pinset.ParseSize(changes["give"]); err == nil {
-			if give > self.Used+a.free {
-				return api.NewProblem(pinset.Invalid("the disk has room for %s at most", pinset.FormatSize(self.Used+a.free)), 0)
-			}
-			self.Lent = give
-		}
-		return api.SettingsChanged{}
-	case "GET /network":
-		return pinset.Connectivity{Online: true, PublicNetwork: true, Reachable: true, PortMapping: true, Members: a.members}
-	case "GET /health":
-		if len(a.removed) >= massRemoval {
-			return api.Health{OK: true, Entries: []health.Finding{{Code: history.MassRemovalCode, Severity: health.Warning, Title: "many pins were removed"}}}
-		}
-		if a.free == 0 {
-			return api.Health{Entries: []health.Finding{{Code: "disk-reserve", Severity: health.Error, Title: "the disk is full"}}}
-		}
-		return api.Health{OK: true, Entries: a.findings}
-	case "GET /node":
-		self := a.members[0].ID
-		return gateway.NodeInfo{ID: self, Public: true, Addresses: []string{"/dns4/home.example.org/tcp/4012/p2p/" + self.String()}}
-	case "GET /disk":
-		return pinset.RepoStat{Used: self.Used, Free: a.free}
-	case "GET /queue":
-		if len(a.items) == 0 {
-			return pinset.Queue{}
-		}
-		return pinset.Queue{PausedUntil: a.paused, Waiting: 4, Running: []pinset.QueueItem{
-			{CID: a.items[0].Pin.CID.String(), Status: "pinning", Bytes: 2.1 * gb, Size: 3.4 * gb, Left: 12 * time.Minute}}}
-	case "POST /pause":
-		d, _ := time.ParseDuration(r.URL.Query().Get("for"))
-		a.paused = time.Now().Add(d)
-		return struct{}{}
-	case "POST /resume":
-		a.paused = time.Time{}
-		return struct{}{}
-	}
-	return a.setup(r)
-}
 
 func TestComputer(t *testing.T) {
 	a := harbourStreet()

@@ -1,20 +1,11 @@
+//go:build secondtier
+
 package web_test
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"image"
-	"image/color"
-	"image/jpeg"
-	"maps"
-	"mime"
-	"net/http"
-	"net/url"
 	"path"
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -23,131 +14,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// answerFolder answers the requests that list or change a folder, and reports whether r was one.
-func (a *archive) answerFolder(w http.ResponseWriter, r *http.Request) bool {
-	root, isFolder := strings.CutPrefix(r.URL.Path, "/folders/")
-	at := path.Join(root, r.URL.Query().Get("path"))
-	var answer any
-	switch {
-	case isFolder && r.Method == http.MethodGet:
-		answer = a.folderPage(at, r.URL.Query())
-	case isFolder && a.refuse != nil:
-		problem := api.NewProblem(a.refuse, 0)
-		w.WriteHeader(problem.Status)
-		answer = problem
-	case isFolder && r.Method == http.MethodDelete:
-		answer = a.newVersion(root, at)
-	case isFolder && strings.Contains(root, "/"): // a new folder or a move
-		answer = a.newVersion(path.Dir(root), "")
-	case isFolder:
-		made := a.newVersion(root, "")
-		parts, _ := r.MultipartReader()
-		for part, err := parts.NextPart(); err == nil; part, err = parts.NextPart() {
-			_, params, _ := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
-			name, _ := url.QueryUnescape(params["filename"])
-			a.files[path.Join(made.CID, r.URL.Query().Get("path"), name)] = "new"
-		}
-		answer = made
-	case strings.HasPrefix(r.URL.Path, "/versions/") && r.Method == http.MethodPost:
-		i := slices.IndexFunc(a.versions, func(v cluster.Version) bool { return strings.Contains(r.URL.Path, v.Pin.CID.String()) })
-		chosen := cluster.Version{Pin: a.versions[i].Pin}
-		a.versions = append(slices.Delete(a.versions, i, i+1), chosen)
-		answer = api.NewVersion{CID: chosen.Pin.CID.String()}
-	default:
-		return false
-	}
-
-	_ = json.NewEncoder(w).Encode(answer)
-	return true
-}
-
-func (a *archive) folderPage(at string, q url.Values) api.FolderPage {
-	entries := map[string]api.Link{}
-	for file, content := range a.files {
-		name, isInside := strings.CutPrefix(file, at+"/")
-		first, _, isDir := strings.Cut(name, "/")
-		if search := q.Get("search"); isInside && search == "" {
-			entries[first] = api.Link{Name: first, Dir: isDir, Size: uint64(len(content))}
-		} else if isInside && strings.Contains(path.Base(name), search) {
-			entries[name] = api.Link{Name: name, Size: uint64(len(content))}
-		}
-	}
-
-	names := slices.Sorted(maps.Keys(entries))
-	offset, _ := strconv.Atoi(q.Get("offset"))
-	limit, _ := strconv.Atoi(q.Get("limit"))
-	if i := slices.Index(names, q.Get("at")); i >= 0 {
-		offset = i - i%limit
-	}
-
-	page := api.FolderPage{Offset: offset, Total: len(names)}
-	for _, name := range names[offset:min(offset+limit, len(names))] {
-		page.Entries = append(page.Entries, entries[name])
-	}
-	return page
-}
-
-// newVersion adds a copy of an item without one file.
-func (a *archive) newVersion(root, without string) api.NewVersion {
-	for _, it := range a.items {
-		if it.Pin.CID.String() == root {
-			if len(a.versions) == 0 {
-				a.versions = []cluster.Version{{Pin: it.Pin}}
-			}
-			it.Pin.CID = testCID(root + without)
-			a.items, a.versions = append(a.items, it), append(a.versions, cluster.Version{Pin: it.Pin})
-		}
-	}
-
-	made := api.NewVersion{CID: testCID(root + without).String(), Before: root}
-	for file, content := range maps.Clone(a.files) {
-		if name, found := strings.CutPrefix(file, root); found && file != without {
-			a.files[made.CID+name] = content
-		}
-	}
-	return made
-}
-
-// landscape returns one of many small JPEG files that show the sun above hills.
-func landscape(n int) string {
-	p := image.NewRGBA(image.Rect(0, 0, 240, 160))
-	for y := range 160 {
-		for x := range 240 {
-			c, dx, dy := color.RGBA{uint8(90 + n*23%140 + y/8), uint8(150 + y/3), uint8(230 - n*17%90), 255}, x-70-n*31%100, y-30-n*7%40
-			if y > 110+(x-n*50%240)*(x-n*50%240)/900 {
-				c = color.RGBA{uint8(30 + n*11%60), uint8(160 - y/2), 60, 255}
-			} else if dx*dx+dy*dy < 200 {
-				c = color.RGBA{255, 240, 190, 255}
-			}
-			p.SetRGBA(x, y, c)
-		}
-	}
-
-	var out bytes.Buffer
-	_ = jpeg.Encode(&out, p, nil)
-	return out.String()
-}
-
-// withAlbum returns an archive with an item whose folder "2019/July" has some photos, and three
-// files that only look like photos.
-func withAlbum(photos int) (a *archive, root string) {
-	a = harbourStreet()
-	root = a.items[0].Pin.CID.String()
-	huge := []byte(landscape(0))
-	copy(huge[bytes.Index(huge, []byte{0xff, 0xc0})+5:], []byte{0xc3, 0x50, 0xc3, 0x50}) // 50,000 × 50,000 pixels
-	july := root + "/2019/July/"
-	a.files = map[string]string{root + "/read me.txt": "Hello", root + "/2020/boat #1?.jpg": landscape(99), july + "Evening/stars.jpg": landscape(98),
-		july + "broken.jpg": landscape(0)[:700], july + "huge.jpg": string(huge), july + "text.png": "no picture", july + "film.mp4": "", july + "diary.txt": "Rain"}
-	for n := range photos {
-		a.files[fmt.Sprintf("%sIMG_%04d.jpg", july, n+1)] = landscape(n % 12)
-	}
-	return a, root
-}
 
 func (b *tab) shows(name string) {
 	b.t.Helper()

@@ -1,9 +1,9 @@
+//go:build secondtier
+
 package web_test
 
 import (
 	"fmt"
-	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,27 +14,6 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// changeMember changes a member as the REST API does.
-func (a *archive) changeMember(r *http.Request, id, change string) error {
-	i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID.String() == id })
-	if change == "replace" && slices.ContainsFunc(a.former, func(m members.FormerMember) bool { return m.ID.String() == id }) {
-		return nil
-	}
-	if i < 0 {
-		return pinset.NotFound("no such member")
-	}
-
-	switch m := &a.members[i]; change {
-	case "role":
-		m.Role = r.URL.Query().Get("role")
-	case "drain":
-		m.State = "draining"
-	case "undrain":
-		m.State = "active"
-	}
-	return nil
-}
 
 func TestMembers(t *testing.T) {
 	a := harbourStreet()

@@ -1,8 +1,9 @@
+//go:build secondtier
+
 package web_test
 
 import (
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,19 +14,6 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-func (a *archive) changeRights(c members.Change) {
-	a.made = c
-	i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID == c.Member })
-	switch {
-	case c.Action == members.Evict && i < 0:
-		a.former = slices.DeleteFunc(a.former, func(m members.FormerMember) bool { return m.ID == c.Member })
-	case c.Action == members.Evict:
-		a.members = slices.Delete(a.members, i, i+1)
-	case c.Action == members.GiveRole:
-		a.members[i].Role = c.Role
-	}
-}
 
 func (a *archive) hasMade(t *testing.T, want members.Change) {
 	t.Helper()

@@ -1,9 +1,9 @@
+//go:build secondtier
+
 package web_test
 
 import (
 	"testing"
-
-	"github.com/pinfold/pinfold/gateway"
 )
 
 func TestShareButtonSaysWhoCanOpenTheLink(t *testing.T) {
@@ -17,13 +17,6 @@ func TestShareButtonSaysWhoCanOpenTheLink(t *testing.T) {
 	b.sees("Copy link")
 	b.sees("Made by attic.")
 	b.views("shared")
-}
-
-func (a *archive) reach() gateway.Reach {
-	if a.reachable {
-		return gateway.Reach{Audience: gateway.Internet, Open: true, Who: "everybody who has the link can open it", Note: "Try the link on a phone without Wi-Fi."}
-	}
-	return gateway.Reach{Who: "only this computer can open the link", Missing: "the gateway has no address"}
 }
 
 func TestOneClickLetsOthersOpenLinks(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package web_test
 
 import (
@@ -9,8 +11,6 @@ import (
 	localfolder "github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-const testKey = "k51qzi5uqu5dkhhwedf1l0s5xi065ku4rb77hzipyrk6cdk58ol5sa7o190nep"
 
 // addSourcesAndRules adds an IPNS name, a folder that is missing, a node and a rule.
 func (a *archive) addSourcesAndRules() {

@@ -1,12 +1,11 @@
+//go:build secondtier
+
 package web_test
 
 import (
-	"encoding/json"
-	"net/http"
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -18,59 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// setup answers the requests that create, join and leave clusters, and those below /computer.
-func (a *archive) setup(r *http.Request) any {
-	switch r.Method + " " + r.URL.Path {
-	case "GET /clusters":
-		return a.clusters
-	case "POST /clusters":
-		a.created = api.NewCluster{}
-		_ = json.NewDecoder(r.Body).Decode(&a.created)
-		first := a.clusters[0].FirstStart
-		a.clusters[0].FirstStart = false
-		if first {
-			a.name, a.clusters[0].Name = a.created.Name, a.created.Name
-		}
-		return api.Joined{Cluster: "fictional", Name: a.created.Name, Restarts: first}
-	case "POST /cluster/join":
-		var join api.Join
-		if json.NewDecoder(r.Body).Decode(&join) == nil && join.Again {
-			return api.Joined{Restarts: true}
-		}
-		a.joined = join
-		if join.Key != "" {
-			a.clusters[0].FirstStart = false
-			return api.Joined{Cluster: "fictional", Restarts: true}
-		}
-		return api.NewProblem(pinset.Invalid("this is not an invite").WithHint("copy the whole long line from your friend’s message"), 0)
-	case "POST /cluster/leave":
-		return pinset.LeaveResult{Needed: a.needed}
-	case "GET /computer/phone":
-		return api.PhoneAccess{Address: a.lan, Fingerprint: strings.Repeat("3fa9c107", 8)}
-	case "POST /computer/phone":
-		a.lan = ""
-		if r.URL.Query().Get("on") == "true" {
-			a.lan = "https://192.168.1.20:9443"
-		}
-		return struct{}{}
-	case "GET /computer/autostart":
-		return api.Autostart{Enabled: a.autostart, Possible: true, Text: "It starts together with this computer."}
-	case "POST /computer/autostart":
-		a.autostart = true
-		return struct{}{}
-	}
-	return nil
-}
-
-func (a *archive) clusterNames() ([]api.Cluster, string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.clusters) > 1 {
-		return slices.Clone(a.clusters), "pinfold --cluster harbour"
-	}
-	return slices.Clone(a.clusters), "pinfold"
-}
 
 func (a *archive) expectCreated(t *testing.T, want api.NewCluster) {
 	t.Helper()

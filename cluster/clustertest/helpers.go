@@ -3,7 +3,6 @@ package clustertest
 import (
 	"bytes"
 	"context"
-	"iter"
 	"slices"
 	"testing"
 	"time"
@@ -12,9 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/identity/identitytest"
-	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -76,12 +73,19 @@ func DeficitOf(t *testing.T, p *Peer) map[cid.Cid]pinset.Summary {
 }
 
 // Run runs some peers until stop is called.
-func (r *Rig) Run(t *testing.T, peers ...int) (stop func()) {
+func (r *Rig) Run(t *testing.T, peers ...int) (stop func()) { return r.run(t, (*Peer).Run, peers) }
+
+// RunCore is like Run, but leaves out the features. Their loops make virtual hours slow.
+func (r *Rig) RunCore(t *testing.T, peers ...int) (stop func()) {
+	return r.run(t, (*Peer).runCore, peers)
+}
+
+func (r *Rig) run(t *testing.T, run func(*Peer, context.Context) error, peers []int) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, len(peers))
 	for _, i := range peers {
-		go func() { done <- r.Peers[i].Run(ctx) }()
+		go func() { done <- run(r.Peers[i], ctx) }()
 	}
 
 	return func() {
@@ -92,109 +96,6 @@ func (r *Rig) Run(t *testing.T, peers ...int) (stop func()) {
 			}
 		}
 	}
-}
-
-// Removals counts the commits since n that remove keys, and the removed keys.
-func (r *Rig) Removals(n int) (deltas, keys int) {
-	r.Shared.Mu.Lock()
-	defer r.Shared.Mu.Unlock()
-	for _, ops := range r.Shared.Commits[n:] {
-		removes := 0
-		for _, op := range ops {
-			if op.Value == nil {
-				removes++
-			}
-		}
-		keys += removes
-		if removes > 0 {
-			deltas++
-		}
-	}
-	return deltas, keys
-}
-
-func (r *Rig) CommitsNow() int {
-	r.Shared.Mu.Lock()
-	defer r.Shared.Mu.Unlock()
-	return len(r.Shared.Commits)
-}
-
-func PinOpOf(p pinset.Pin) pinset.Op {
-	p.Normalise()
-	return pinset.Op{Key: p.Key(), Value: Value(p.Encode())}
-}
-
-func (r *Rig) SizeOps() (n int) {
-	r.Shared.Mu.Lock()
-	defer r.Shared.Mu.Unlock()
-	for _, ops := range r.Shared.Commits {
-		for _, op := range ops {
-			if op.Key[:3] == identity.SizePrefix {
-				n++
-			}
-		}
-	}
-	return n
-}
-
-// ChangeLog is a log that a test writes.
-type ChangeLog struct {
-	Epoch   uint64
-	Entries []pinset.LogEntry
-	after   map[[2]uint64]bool // later, earlier
-}
-
-func (l *ChangeLog) History(_ context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error] {
-	return func(yield func(pinset.LogEntry, error) bool) {
-		if from.Epoch != l.Epoch {
-			from.Block = 0
-		}
-		for _, e := range l.Entries[from.Block:] {
-			if !yield(e, nil) {
-				return
-			}
-		}
-	}
-}
-
-func (l *ChangeLog) DescendsFrom(_ context.Context, later, earlier uint64) (bool, error) {
-	return l.after[[2]uint64{later, earlier}], nil
-}
-
-func (l *ChangeLog) Add(e pinset.LogEntry) {
-	e.Block = uint64(len(l.Entries))
-	e.Next = pinset.LogPosition{Epoch: l.Epoch, Block: e.Block + 1}
-	l.Entries = append(l.Entries, e)
-}
-
-func (r *Rig) GiveRole(i int, role identity.Role) {
-	r.T.Helper()
-	var ops []pinset.Op
-	for _, e := range identitytest.RoleChange(r.T, r.Shared.Current, r.IDs.ID(i), role) {
-		ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
-	}
-	_, err := r.Shared.Write(r.Shared.Current.Steward(), ops...)
-	Must(r.T, 0, err)
-}
-
-// Rewrite changes a member's record.
-func (r *Rig) Rewrite(i int, change func(*identity.Record)) {
-	r.T.Helper()
-	rec, _ := r.Shared.Current.Member(r.IDs.ID(i))
-	rec.Seq = r.Shared.Current.NextSeq(rec.Peer)
-	change(&rec)
-	_, err := r.Shared.Write(rec.Peer, pinset.Op{Key: identity.MemberKey(rec.Peer), Value: r.IDs.Seal(i, rec)})
-	Must(r.T, 0, err)
-}
-
-func (r *Rig) ChangePolicy(change func(*identity.Policy)) {
-	r.T.Helper()
-	p := r.Shared.Current.Policy()
-	change(&p)
-	value, err := p.Encode()
-	Must(r.T, value, err)
-	_, err = r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.PolicyKey, Value: value})
-	Must(r.T, 0, err)
 }
 
 // HolderOf returns the index of a peer that should hold p, but not one of not.
@@ -219,17 +120,7 @@ func (r *Rig) HolderOf(p pinset.Pin, not ...int) int {
 func (p *Peer) MirrorsNow(t *testing.T) []pinset.Mirror {
 	t.Helper()
 	out, err := p.Mirrors(t.Context())
-	return Must(t, out, err)
-}
-
-// Attest lets peers attest who is absent, after some time and in turn.
-func (r *Rig) Attest(after time.Duration, peers ...int) {
-	r.T.Helper()
-	for _, i := range peers {
-		if err := r.Peers[i].Monitor(context.Background(), after); err != nil {
-			r.T.Fatal(err)
-		}
-	}
+	return memberstest.Must(t, out, err)
 }
 
 func Problems(p *Peer) (codes []string) {
@@ -246,7 +137,7 @@ func PeersOf(t *testing.T, p *Peer) map[peer.ID]pinset.Peer {
 	out := map[peer.ID]pinset.Peer{}
 	last := peer.ID("")
 	for row, err := range p.Peers(t.Context()) {
-		Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		if row.ID <= last {
 			t.Errorf("%s after %s", row.ID, last)
 		}
@@ -256,26 +147,9 @@ func PeersOf(t *testing.T, p *Peer) map[peer.ID]pinset.Peer {
 	return out
 }
 
-// Uses changes a member's record to name an IPFS node that has signed for the member.
-func (r *Rig) Uses(i int, node *ipfsclienttest.Fake) {
-	r.T.Helper()
-	sig, err := node.Sign(r.T.Context(), identity.IPFSProofMessage(r.IDs.Founding.ID(), r.IDs.ID(i)))
-	if err != nil {
-		r.T.Fatal(err)
-	}
-	r.Rewrite(i, func(rec *identity.Record) { rec.IPFSPeer, rec.IPFSProof = node.ID(), sig })
-}
-
 // Pin0 pins an item at the first peer.
 func (r *Rig) Pin0(want pinset.Replication) pinset.Pin {
-	return r.Peers[0].MustPin(pinset.Pin{CID: CID(1), Replication: want})
-}
-
-func Value[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
+	return r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: want})
 }
 
 // AwaitCopies returns how long Watch takes to report the given number of copies.

@@ -4,9 +4,7 @@ package clustertest
 
 import (
 	"context"
-	"log/slog"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -19,9 +17,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
@@ -32,7 +30,6 @@ import (
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -41,21 +38,13 @@ import (
 // Rig is a cluster in one process with a fake state, network and trackers. All peers see the
 // same state at once.
 type Rig struct {
-	T      testing.TB
-	IDs    *identitytest.Cluster
-	Shared *SharedState
-	World  *ipfsclienttest.World
-	Peers  []*Peer
-	age    time.Duration // how long ago the peers that Open creates seem to have started
-
-	Mu  sync.Mutex
-	Cut map[[2]int]bool
+	*memberstest.Rig
+	Peers []*Peer
 }
 
 // Peer is a peer of a rig. It has the methods of all parts.
 type Peer struct {
-	*members.Reports
-	*members.Members
+	*memberstest.Peer
 	*fetch.Fetcher
 	*status.Reporter
 	*cluster.Cluster
@@ -66,20 +55,11 @@ type Peer struct {
 	*plan.Planner
 	*link.Linker
 
-	Index   int
-	State   *State
-	Net     *Network
-	Tracker *Tracker
-	Node    *ipfsclienttest.Fake
-	Feed    *Feed // feed of the Surveyor
-	Store   ds.Datastore
-	Record  *members.Record
-	Secrets *identity.Secrets
+	Tracker  *Tracker
+	Feed     *memberstest.Feed // feed of the Surveyor
+	Findings []health.Finding  // problems of other parts, which Health includes
 
-	Clock    func() time.Time // time.Now, unless the test replaces it
-	Findings []health.Finding // problems of other parts, which Health includes
-
-	historyFeed *Feed
+	rig *Rig
 }
 
 func New(t testing.TB, n int) *Rig { return NewWith(t, n, identity.DefaultPolicy(), nil) }
@@ -87,35 +67,25 @@ func New(t testing.TB, n int) *Rig { return NewWith(t, n, identity.DefaultPolicy
 // NewWith returns a cluster of n members. change may change their records.
 func NewWith(t testing.TB, n int, p identity.Policy, change func(i int, r *identity.Record)) *Rig {
 	t.Helper()
-	r := &Rig{T: t, IDs: identitytest.NewWith(t, n, p), World: &ipfsclienttest.World{}, Cut: map[[2]int]bool{}}
-	r.Shared = &SharedState{rig: r, Rows: map[string]fakeRow{}, seqs: map[peer.ID]uint64{}}
-	r.Shared.Current = r.IDs.Authority(0)
-	for i := range n {
-		rec := r.IDs.Record(i)
-		if change != nil {
-			change(i, &rec)
-		}
-		r.Shared.Write(r.IDs.ID(i), pinset.Op{Key: identity.MemberKey(rec.Peer), Value: r.IDs.Seal(i, rec)})
-	}
-
-	for i := range n {
-		r.Peers = append(r.Peers, r.Open(i, dssync.MutexWrap(ds.NewMapDatastore())))
+	r := &Rig{Rig: memberstest.NewWith(t, n, p, change), Peers: make([]*Peer, n)}
+	for _, member := range r.Rig.Peers {
+		r.complete(member)
 	}
 	return r
 }
 
-// Open creates the parts of member i, as after a restart with the given store.
-func (r *Rig) Open(i int, store ds.Datastore) *Peer {
-	r.T.Helper()
-	key := r.IDs.Keys[i]
+// Open replaces member i by a new instance, as after a restart with the given store.
+func (r *Rig) Open(i int, store ds.Datastore) *Peer { return r.complete(r.Rig.Open(i, store)) }
+
+// complete adds the other parts to a member.
+func (r *Rig) complete(member *memberstest.Peer) *Peer {
 	p := &Peer{
-		Index: i, State: &State{SharedState: r.Shared, self: key.ID()}, Node: r.World.Node(), Store: store, Feed: NewFeed(), historyFeed: NewFeed(),
-		Net:     &Network{Connection: pinset.Connectivity{Online: true}, rig: r, self: i, Faults: map[int]Fault{}, Said: map[int]pinset.PeerState{}},
+		Peer: member, Feed: r.Shared.Subscribe(), rig: r,
 		Tracker: &Tracker{Items: map[string]pinset.Local{}, order: &r.Shared.Order},
 	}
-	p.Clock = func() time.Time { return time.Now().Add(-r.age) }
-	p.build(key, r.IDs.Secret, p.State, p.Net, p.Feed, p.historyFeed)
-	p.Clock = time.Now
+	p.build(r.IDs.Keys[p.Index], p.State, p.Net, p.Feed, r.Shared.Subscribe())
+
+	r.Peers[p.Index] = p
 	return p
 }
 
@@ -123,14 +93,16 @@ func (r *Rig) Open(i int, store ds.Datastore) *Peer {
 // members seem to be connected, and cannot be asked. The fields State, Net and Feed are nil.
 func OnState(ids *crdtstatetest.Cluster, state *crdtstate.State) *Peer {
 	p := &Peer{
-		Node: new(ipfsclienttest.World).Node(), Store: dssync.MutexWrap(ds.NewMapDatastore()), Clock: time.Now,
+		Peer:    &memberstest.Peer{Node: new(ipfsclienttest.World).Node(), Store: dssync.MutexWrap(ds.NewMapDatastore()), Clock: time.Now},
 		Tracker: &Tracker{Items: map[string]pinset.Local{}},
 	}
 	net := new(connectedNetwork)
 	for _, key := range ids.Keys[1:] {
 		net.states = append(net.states, pinset.PeerState{ID: key.ID(), Connected: true})
 	}
-	p.build(ids.Keys[0], ids.Secret, sizedState{state}, net, state.Subscribe(), state.Subscribe())
+
+	p.Build(ids.Keys[0], ids.Secret, sizedState{state}, net)
+	p.build(ids.Keys[0], sizedState{state}, net, state.Subscribe(), state.Subscribe())
 	return p
 }
 
@@ -150,7 +122,7 @@ func (n *connectedNetwork) Peers() []pinset.PeerState {
 	return n.states
 }
 
-func (n *connectedNetwork) Connected() []peer.ID { return ConnectedIDs(n.states) }
+func (n *connectedNetwork) Connected() []peer.ID { return memberstest.ConnectedIDs(n.states) }
 
 func (n *connectedNetwork) Excluded() identity.Exclusion { return "" }
 
@@ -163,8 +135,7 @@ func (n *connectedNetwork) Connectivity() pinset.Connectivity {
 }
 
 type anyState interface {
-	members.State
-	members.RecordState
+	memberstest.AnyState
 	fetch.State
 	status.State
 	cluster.State
@@ -181,29 +152,22 @@ type anyNetwork interface {
 	link.Network
 }
 
-// build creates the parts of a peer in the same way as package daemon.
-func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, net anyNetwork, surveyFeed, historyFeed members.Feed) {
+// build creates the parts that stand on the members, in the same way as package daemon.
+func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, surveyFeed, historyFeed members.Feed) {
 	p.Tracker.node = p.Node
-	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
-	p.Reports = Value(members.OpenReports(ctx, p.Store, key, state, log))
-	p.Secrets = identity.NewSecrets(secret)
-	p.Record = members.NewRecord(members.RecordConfig{Key: key, State: state, Log: log})
-	p.Members = Value(members.New(ctx, members.Config{
-		Key: key, Secrets: p.Secrets, State: state, Network: net, Mux: new(ask.Mux), Record: p.Record, Reports: p.Reports, Store: p.Store,
-		Clock: func() time.Time { return p.Clock() }, Log: log,
-	}))
+	ctx := context.Background()
 	p.Fetcher = fetch.New(p.Members, fetch.Config{State: state, Node: p.Node, Network: net})
 	p.Reporter = status.New(p.Members, status.Config{State: state, Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.Fetcher.Blocks().Get})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Exchange: func() *pinset.Exchange { return nil },
 	})
 	p.Surveyor = overview.New(p.Members, overview.Config{State: state, Feed: surveyFeed, Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher})
-	p.Log = Value(events.New(ctx, p.Members, events.Config{
-		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Collection: p.Collection, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
+	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
+		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
-	p.History = Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
+	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
 	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks(), SplitPins: p.Reporter, OwnNode: p.Fetcher.OwnNode, Condition: p.Tracker.Condition})
 	p.Planner = plan.New(p.Members, state, p.Cluster)
 	p.Linker = link.New(p.Members, link.Config{
@@ -214,8 +178,16 @@ func (p *Peer) build(key identity.Key, secret identity.Secret, state anyState, n
 
 // Run runs the background tasks of all parts until ctx ends or one of them fails.
 func (p *Peer) Run(ctx context.Context) error {
+	return runAll(ctx, p.runCore, p.Surveyor.Run, p.Log.Run, p.History.Run)
+}
+
+func (p *Peer) runCore(ctx context.Context) error {
+	return runAll(ctx, p.Members.Run, p.Fetcher.Run, p.Reporter.Run, p.Cluster.Run)
+}
+
+func runAll(ctx context.Context, tasks ...func(context.Context) error) error {
 	g, gctx := errgroup.WithContext(ctx)
-	for _, run := range []func(context.Context) error{p.Members.Run, p.Fetcher.Run, p.Reporter.Run, p.Cluster.Run, p.Surveyor.Run, p.Log.Run, p.History.Run} {
+	for _, run := range tasks {
 		g.Go(func() error { return run(gctx) })
 	}
 	err := g.Wait()
@@ -230,25 +202,6 @@ func (p *Peer) Health(ctx context.Context) []health.Finding { return p.findings(
 
 func (p *Peer) findings(copies []health.Finding) []health.Finding {
 	return p.Present(slices.Concat(p.Findings, p.Members.Health(), p.Fetcher.Health(), p.Reporter.Health(), p.History.Health(), copies))
-}
-
-func (r *Rig) IsCut(a, b int) bool {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	return r.Cut[[2]int{min(a, b), max(a, b)}]
-}
-
-// Split disconnects some peers from all others.
-func (r *Rig) Split(side ...int) {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	for _, i := range side {
-		for j := range r.IDs.Keys {
-			if !slices.Contains(side, j) {
-				r.Cut[[2]int{min(i, j), max(i, j)}] = true
-			}
-		}
-	}
 }
 
 // Holds makes the peer hold all that is assigned to it except missing.
@@ -278,7 +231,7 @@ func (p *Peer) SaysDiskAway(missing ...cid.Cid) {
 	p.Tracker.Mu.Lock()
 	p.Tracker.Holding.DiskAway = true
 	p.Tracker.Mu.Unlock()
-	Must(p.Rig().T, 0, p.Publish(context.Background()))
+	memberstest.Must(p.Rig().T, 0, p.Publish(context.Background()))
 }
 
 func (p *Peer) MustPin(pin pinset.Pin) pinset.Pin {
@@ -290,30 +243,18 @@ func (p *Peer) MustPin(pin pinset.Pin) pinset.Pin {
 	return out
 }
 
-func Must[T any](t testing.TB, v T, err error) T {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return v
-}
-
-func CID(n int) cid.Cid { return ipfsclienttest.CID(uint64(n)) }
-
 var Same = cmp.Options{
 	cmp.Comparer(func(a, b cid.Cid) bool { return a == b }),
 	cmpopts.IgnoreUnexported(pinset.Pin{}),
 }
 
 // Rig returns the rig that the peer belongs to.
-func (p *Peer) Rig() *Rig { return p.Net.rig }
+func (p *Peer) Rig() *Rig { return p.rig }
 
 // RestartedAgo returns a new instance of a peer, which seems to have run for the given time.
 func (p *Peer) RestartedAgo(d time.Duration) *Peer {
-	r := p.Rig()
-	r.age = d
-	defer func() { r.age = 0 }()
-	next := r.Open(p.Index, p.Store)
-	r.Peers[p.Index] = next
+	earlier := func() time.Time { return time.Now().Add(-d) }
+	next := p.rig.complete(p.rig.OpenAt(p.Index, p.Store, earlier))
+	next.Clock = time.Now
 	return next
 }

@@ -6,35 +6,25 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ipfs/boxo/files"
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestInterruptedCopyContinues(t *testing.T) {
-	r := clustertest.New(t, 2)
+	r := newRig(t, 2)
 	from, to := r.Peers[1], r.Peers[0]
 	content := make([]byte, 5_000_000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content) // never fails
-	var file cid.Cid
-	for a, err := range from.Node.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)}), pinset.AddOptions{CIDVersion: 1}, "test") {
-		if err != nil {
-			t.Fatal(err)
-		}
-		file = a.CID
-	}
-
-	from.MustPin(pinset.Pin{CID: file})
+	file := from.add(t, content)
 
 	var first, second uint64
 	copyCounting := func(received *uint64) error {
 		opts := pinset.CopyOptions{PinOptions: pinset.PinOptions{Received: func(bytes uint64) { *received = bytes }}}
 		return to.Copy(t.Context(), file, []peer.ID{r.IDs.ID(1)}, opts)
 	}
-	to.Net.Set(1, clustertest.TornAfter(7))
+	to.Net.Set(1, memberstest.TornAfter(7))
 	if err := copyCounting(&first); err == nil || first == 0 {
 		t.Fatalf("interrupted copy: %d bytes, %v", first, err)
 	}
@@ -51,14 +41,13 @@ func TestInterruptedCopyContinues(t *testing.T) {
 func TestCopyKeepsTheRateLimits(t *testing.T) {
 	for _, limits := range []struct{ send, receive uint64 }{{send: 10_000}, {receive: 10_000}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := clustertest.New(t, 2)
+			r := newRig(t, 2)
 			from, to := r.Peers[1], r.Peers[0]
 			from.LimitRates(limits.send, 0)
 			to.LimitRates(0, limits.receive)
 			content := make([]byte, pinset.MaxSentBlock+3_000_000) // the limits allow a burst of one block
 			_, _ = rand.NewChaCha8([32]byte{}).Read(content)       // never fails
-			dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
-			file := clustertest.Value(clustertest.AddFiles(t, from, dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{}))[0].CID
+			file := from.add(t, content)
 			began := time.Now()
 			err := to.Copy(t.Context(), file, []peer.ID{r.IDs.ID(1)}, pinset.CopyOptions{})
 			if took := time.Since(began); err != nil || took < 300*time.Second || took > 330*time.Second {

@@ -20,8 +20,6 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
-	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -102,7 +100,7 @@ func sendsForEver(first []byte) (int, func(io.Writer)) {
 }
 
 // copyAsTracker makes one attempt, and returns what the status would name as the cause.
-func copyAsTracker(t *testing.T, p *clustertest.Peer, root cid.Cid) (cause string, done bool) {
+func copyAsTracker(t *testing.T, p *member, root cid.Cid) (cause string, done bool) {
 	opts := pinset.PinOptions{Missing: func(reason string) { cause = reason }}
 	from, needed := p.CopySources(t.Context(), root, opts, nil)
 	done = !needed || len(from) > 0 && p.Copy(t.Context(), root, from, pinset.CopyOptions{PinOptions: opts}) == nil
@@ -159,10 +157,10 @@ func TestCopyFromHostileGateways(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+				p, g := newRig(t, 1).Peers[0], newFakeGateway()
 				g.change = c.change
 				p.UseTransport(g)
-				p.MustPin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
+				p.WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
 
 				for range 2 { // the second attempt asks nobody, and still knows the cause
 					cause, done := copyAsTracker(t, p, g.root())
@@ -187,12 +185,12 @@ func TestCopyFromHostileGateways(t *testing.T) {
 
 func TestOneHolderAsksTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, g := clustertest.New(t, 3), newFakeGateway()
+		r, g := newRig(t, 3), newFakeGateway()
 		g.change = func(_ *fakeGateway, _ *http.Request, honest []byte) (int, func(io.Writer)) {
 			time.Sleep(3 * time.Second)
 			return sends(honest)
 		}
-		r.Peers[0].MustPin(pinset.Pin{CID: g.root(), Gateway: gatewayURL, Replication: pinset.Replication{Min: 3, Max: 3}})
+		r.Peers[0].WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL, Replication: pinset.Replication{Min: 3, Max: 3}})
 
 		var holders sync.WaitGroup
 		for _, p := range r.Peers {
@@ -216,9 +214,9 @@ func TestOneHolderAsksTheGateway(t *testing.T) {
 }
 
 func TestGatewayStaysWithinTheQuota(t *testing.T) {
-	p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+	p, g := newRig(t, 1).Peers[0], newFakeGateway()
 	p.UseTransport(g)
-	p.MustPin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
+	p.WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
 
 	opts := pinset.PinOptions{Reserve: func(bytes uint64) bool { return bytes < 50_000 }}
 	from, _ := p.CopySources(t.Context(), g.root(), opts, nil)
@@ -230,20 +228,10 @@ func TestGatewayStaysWithinTheQuota(t *testing.T) {
 	}
 }
 
-func TestIsolatedClusterRefusesGateways(t *testing.T) {
-	policy := identity.DefaultPolicy()
-	policy.Isolated = true
-	p := clustertest.NewWith(t, 1, policy, nil).Peers[0]
-	_, err := p.Import(t.Context(), func(func(pinset.ImportLine, error) bool) {}, pinset.ImportOptions{Gateway: gatewayURL})
-	if err == nil || !strings.Contains(err.Error(), "isolated") {
-		t.Errorf("got %v, want a refusal", err)
-	}
-}
-
 // The tracker ends a copy that is not active, and the gateway would then rest for ten minutes.
 func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+		p, g := newRig(t, 1).Peers[0], newFakeGateway()
 		g.change = func(_ *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer)) {
 			_ = wait.Sleep(r.Context(), 3*time.Second) // the client may hang up
 			return sends(honest)
@@ -253,7 +241,7 @@ func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 		var copies sync.WaitGroup
 		defer copies.Wait()
 		for _, leaf := range g.blocks[1:] {
-			p.MustPin(pinset.Pin{CID: leaf.Cid(), Mode: pinset.Direct, Gateway: gatewayURL})
+			p.WritePin(pinset.Pin{CID: leaf.Cid(), Mode: pinset.Direct, Gateway: gatewayURL})
 			copies.Go(func() {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
@@ -273,7 +261,7 @@ func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 
 func TestPathIsLookedUpAtTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, g := clustertest.New(t, 1).Peers[0], newFakeGateway()
+		p, g := newRig(t, 1).Peers[0], newFakeGateway()
 		p.UseTransport(g)
 		search := func() ([]byte, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -13,7 +13,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -40,12 +40,12 @@ func lying(_ context.Context, frames iter.Seq2[[]byte, error]) iter.Seq2[[]byte,
 }
 
 // addSmall adds a directory of 200 small files, and returns its CID and those of the files.
-func addSmall(t *testing.T, p *clustertest.Peer) (root cid.Cid, blocks []cid.Cid) {
+func addSmall(t *testing.T, p *member) (root cid.Cid, blocks []cid.Cid) {
 	entries := map[string]files.Node{}
 	for i := range 200 {
 		entries[fmt.Sprint(i)] = files.NewBytesFile(fmt.Append(nil, "true ", i))
 	}
-	cids := add(t, p, entries, pinset.AddOptions{})
+	cids := p.addNode(t, files.NewMapDirectory(entries), pinset.AddOptions{})
 	for name := range entries {
 		blocks = append(blocks, cids["d/"+name])
 	}
@@ -53,7 +53,7 @@ func addSmall(t *testing.T, p *clustertest.Peer) (root cid.Cid, blocks []cid.Cid
 }
 
 // readAll reads blocks at the same time, and checks their content.
-func readAll(t *testing.T, p *clustertest.Peer, root cid.Cid, blocks []cid.Cid) {
+func readAll(t *testing.T, p *member, root cid.Cid, blocks []cid.Cid) {
 	var reads sync.WaitGroup
 	defer reads.Wait()
 	for _, k := range blocks {
@@ -68,7 +68,7 @@ func readAll(t *testing.T, p *clustertest.Peer, root cid.Cid, blocks []cid.Cid) 
 
 func TestReadsShareRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 2)
+		r := newRig(t, 2)
 		reader := r.Peers[0]
 		root, blocks := addSmall(t, r.Peers[1])
 		reader.Net.Set(1, far)
@@ -87,10 +87,10 @@ func TestReadsShareRequests(t *testing.T) {
 }
 
 func TestSharedRequestsFallBackToOtherMembers(t *testing.T) {
-	for name, fault := range map[string]clustertest.Fault{"hang": clustertest.Hang, "garbage": clustertest.Garbage, "torn": clustertest.TornAfter(0), "lie": lying} {
+	for name, fault := range map[string]memberstest.Fault{"hang": memberstest.Hang, "garbage": memberstest.Garbage, "torn": memberstest.TornAfter(0), "lie": lying} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := clustertest.New(t, 3)
+				r := newRig(t, 3)
 				reader := r.Peers[0]
 				root, blocks := addSmall(t, r.Peers[1])
 				readAll(t, reader, root, blocks[:1]) // from now on, this member is asked first
@@ -105,7 +105,7 @@ func TestSharedRequestsFallBackToOtherMembers(t *testing.T) {
 
 func TestAReadThatEndsDoesNotEndTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 2)
+		r := newRig(t, 2)
 		reader := r.Peers[0]
 		root, blocks := addSmall(t, r.Peers[1])
 		reader.Net.Set(1, far)
@@ -121,7 +121,7 @@ func TestAReadThatEndsDoesNotEndTheOthers(t *testing.T) {
 
 func TestNodeThatHangsDelaysOnlyTheFirstRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 2)
+		r := newRig(t, 2)
 		reader, holder := r.Peers[0], r.Peers[1]
 		root, blocks := addSmall(t, holder)
 		holder.Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Hang, ipfsclienttest.OpBlock)})

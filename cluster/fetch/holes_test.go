@@ -12,7 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -36,7 +36,7 @@ func newCollection(t *testing.T) collection {
 }
 
 // give stores the root and some of the leaves on a peer's node.
-func (c collection) give(t *testing.T, p *clustertest.Peer, has func(i int) bool) {
+func (c collection) give(t *testing.T, p *member, has func(i int) bool) {
 	t.Helper()
 	car := ipfsclient.EncodeCAR(c.root.Cid(), func(yield func(blocks.Block, error) bool) {
 		more := yield(c.root, nil)
@@ -52,7 +52,7 @@ func (c collection) give(t *testing.T, p *clustertest.Peer, has func(i int) bool
 	}
 }
 
-func (c collection) countOn(t *testing.T, p *clustertest.Peer) (leaves int) {
+func (c collection) countOn(t *testing.T, p *member) (leaves int) {
 	for _, leaf := range c.leaves {
 		if _, err := p.Node.LocalBlock(t.Context(), leaf.Cid()); err == nil {
 			leaves++
@@ -63,13 +63,13 @@ func (c collection) countOn(t *testing.T, p *clustertest.Peer) (leaves int) {
 
 func TestCopyGetsWhatAnyMemberHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c := clustertest.New(t, 4), newCollection(t)
+		r, c := newRig(t, 4), newCollection(t)
 		var from []peer.ID
 		for third := range 3 {
 			c.give(t, r.Peers[third+1], func(i int) bool { return i%3 == third && i >= 2 })
 			from = append(from, r.IDs.ID(third+1))
 		}
-		r.Peers[0].MustPin(pinset.Pin{CID: c.root.Cid()})
+		r.Peers[0].WritePin(pinset.Pin{CID: c.root.Cid()})
 		time.Sleep(time.Minute)
 
 		err := r.Peers[0].Copy(t.Context(), c.root.Cid(), from, pinset.CopyOptions{})
@@ -87,10 +87,10 @@ func TestCopyGetsWhatAnyMemberHas(t *testing.T) {
 
 func TestNodeFetchesPastHoles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c := clustertest.New(t, 2), newCollection(t)
+		r, c := newRig(t, 2), newCollection(t)
 		to, from := r.Peers[0], r.Peers[1]
 		c.give(t, from, func(i int) bool { return i%3 != 0 })
-		id := clustertest.Value(from.Node.Identity(t.Context()))
+		id := memberstest.Value(from.Node.Identity(t.Context()))
 		if err := to.Node.Connect(t.Context(), id.Addresses...); err != nil {
 			t.Fatal(err)
 		}

@@ -8,34 +8,31 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestStrangersLeaveTheMembersHalfOfTheUploadLimit(t *testing.T) {
 	const perSecond, size = 100_000, 10_000_000
-	for name, read := range map[string]func(ctx context.Context, holder, other *clustertest.Peer, block cid.Cid){
-		"at the holder's gateway": func(ctx context.Context, holder, _ *clustertest.Peer, _ cid.Cid) {
+	for name, read := range map[string]func(ctx context.Context, holder, other *member, block cid.Cid){
+		"at the holder's gateway": func(ctx context.Context, holder, _ *member, _ cid.Cid) {
 			_ = holder.Blocks().WaitToSend(ctx, 250_000) // fails at the end of the test
 		},
-		"at another gateway": func(ctx context.Context, _, other *clustertest.Peer, block cid.Cid) {
+		"at another gateway": func(ctx context.Context, _, other *member, block cid.Cid) {
 			_, _ = other.Blocks().GetShared(ctx, block) // the same
 			time.Sleep(31 * time.Second)                // until the block has left the cache
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r, random := clustertest.New(t, 2), rand.NewChaCha8([32]byte{})
+			r, random := newRig(t, 2), rand.NewChaCha8([32]byte{})
 			holder, other := r.Peers[1], r.Peers[0]
 			holder.LimitRates(perSecond, 0)
 			add := func(size int) cid.Cid {
 				content := make([]byte, size)
 				_, _ = random.Read(content) // never fails
-				dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(content)})
-				return clustertest.Value(clustertest.AddFiles(t, holder, dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{}))[0].CID
+				return holder.add(t, content)
 			}
 
 			file := add(size)

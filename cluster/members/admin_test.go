@@ -8,53 +8,18 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/cluster/clustertest"
-	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The disk of a computer has died, and the computer has joined again with a new key.
-func TestComputerTakesThePlaceOfItsOldSelf(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.NewWith(t, 4, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
-			if i > 1 {
-				rec.Name = "attic"
-			}
-		})
-
-		p, old, by := r.Peers[0], r.IDs.ID(2), r.IDs.ID(3)
-		time.Sleep(time.Minute)
-		if clustertest.HasProblem(p, "same-name") {
-			t.Error("health finds a problem while both are online")
-		}
-
-		r.Split(2)
-		time.Sleep(2 * time.Minute)
-		oldEnd, byEnd := old.String()[len(old.String())-6:], by.String()[len(by.String())-6:]
-		want := "pinfold peers replace " + oldEnd + " " + byEnd + "; then pinfold peers evict " + oldEnd
-		found := slices.DeleteFunc(p.Health(t.Context()), func(f health.Finding) bool { return f.Code != "same-name" })
-		if len(found) != 1 || !strings.HasSuffix(found[0].Advice, want) {
-			t.Fatalf("health says %+v, want the advice %q", found, want)
-		}
-
-		clustertest.Must(t, 0, p.Replace(t.Context(), old, by)) // works although the old member is offline
-		clustertest.Must(t, 0, p.Remove(t.Context(), old))
-		if m, _ := r.Shared.Current.Member(by); m.Replaces != old || clustertest.HasProblem(p, "same-name") {
-			t.Errorf("afterwards: %+v, %v", m, clustertest.Problems(p))
-		}
-	})
-}
-
 func TestChangeRecordWritesOnlyChanges(t *testing.T) {
-	r := clustertest.New(t, 2)
+	r := memberstest.New(t, 2)
 	p := r.Peers[1]
 	before := len(r.Shared.Commits)
 	if err := p.ChangeRecord(context.Background(), func(*identity.Record) error { return nil }); err != nil || len(r.Shared.Commits) != before {
@@ -77,7 +42,7 @@ func TestChangeRecordWritesOnlyChanges(t *testing.T) {
 }
 
 func TestConcurrentRecordChangesAreKept(t *testing.T) {
-	r := clustertest.New(t, 1)
+	r := memberstest.New(t, 1)
 	var wg sync.WaitGroup
 	for i := range 8 {
 		wg.Go(func() {
@@ -97,21 +62,21 @@ func TestDrainingMemberTakesNoNewPins(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		by, whom int
-		before   func(*clustertest.Rig)
+		before   func(*memberstest.Rig)
 		kind     pinset.Kind // 0: it works
 	}{
 		{"oneself", 1, 1, nil, 0},
 		{"another, as an admin", 0, 1, nil, 0},
 		{"another, as no admin", 1, 2, nil, pinset.KindForbidden},
-		{"another one, by a new admin", 1, 2, func(r *clustertest.Rig) {
+		{"another one, by a new admin", 1, 2, func(r *memberstest.Rig) {
 			if err := r.Peers[0].SetRole(context.Background(), r.IDs.ID(1), "admin"); err != nil {
 				r.T.Fatal(err)
 			}
 		}, 0},
-		{"an offline member", 0, 1, func(r *clustertest.Rig) { r.Split(1) }, pinset.KindUnavailable},
+		{"an offline member", 0, 1, func(r *memberstest.Rig) { r.Split(1) }, pinset.KindUnavailable},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := clustertest.New(t, 3)
+			r := memberstest.New(t, 3)
 			if tc.before != nil {
 				tc.before(r)
 			}
@@ -129,7 +94,7 @@ func TestDrainingMemberTakesNoNewPins(t *testing.T) {
 			}
 
 			for i := range 50 {
-				if holders := r.Peers[0].View().Allocate(allocation.Item{Hash: clustertest.CID(i).Hash()}).Holders; slices.Contains(holders, m.Peer) {
+				if holders := r.Peers[0].View().Allocate(allocation.Item{Hash: memberstest.CID(i).Hash()}).Holders; slices.Contains(holders, m.Peer) {
 					t.Fatalf("item %d is still given to it: %v", i, holders)
 				}
 			}
@@ -145,7 +110,7 @@ func TestDrainingMemberTakesNoNewPins(t *testing.T) {
 }
 
 func TestOnlyAdminCanDrainOthers(t *testing.T) {
-	r := clustertest.New(t, 3)
+	r := memberstest.New(t, 3)
 	for from, kind := range map[int]pinset.Kind{1: pinset.KindForbidden, 0: 0} {
 		err := r.Peers[2].AskedToDrain(context.Background(), r.IDs.ID(from))
 		if (err != nil) != (kind != 0) || err != nil && pinset.KindOf(err) != kind {
@@ -156,7 +121,7 @@ func TestOnlyAdminCanDrainOthers(t *testing.T) {
 
 // An admin that was told that it is evicted cannot evict others in return.
 func TestEvictedAdminCannotEvictOthers(t *testing.T) {
-	r := clustertest.New(t, 3)
+	r := memberstest.New(t, 3)
 	r.Peers[0].Net.Exclusion = identity.Evicted
 	if err := r.Peers[0].Remove(t.Context(), r.IDs.ID(1)); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("evict: %v, want an error with the kind %v", err, pinset.KindForbidden)
@@ -169,102 +134,12 @@ func TestEvictedAdminCannotEvictOthers(t *testing.T) {
 	}
 }
 
-// recordOwnChange records this peer's latest change in the history, as one that sets the
-// given pins.
-func recordOwnChange(t *testing.T, p *clustertest.Peer, pins ...string) {
-	p.State.Changes = &clustertest.ChangeLog{}
-	p.State.Changes.Add(pinset.LogEntry{Author: p.ID(), Seq: p.State.Vector()[p.ID()].Seq, Set: pins})
-	for range p.Removed(t.Context(), history.RemovedFilter{}) { // reads the log
-	}
-}
-
-// The other members have not reported the peer's member record yet.
-func TestEvictedPeerWithoutOwnPinsGetsNoWarningAboutThem(t *testing.T) {
-	r := clustertest.New(t, 3)
-	r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
-	recordOwnChange(t, r.Peers[0])
-	r.Peers[0].Net.Exclusion = identity.Evicted
-	clustertest.Must(t, 0, r.Peers[0].Monitor(t.Context(), 0))
-	if !clustertest.HasProblem(r.Peers[0], "not-a-member") || clustertest.HasProblem(r.Peers[0], "unshared-pins") {
-		t.Errorf("health: %v", clustertest.Problems(r.Peers[0]))
-	}
-}
-
-// After a restart, an evicted admin still knows that it is evicted, although it is not
-// connected to a member yet. So it can leave, and accepts no pins.
-func TestEvictionIsKnownAfterRestart(t *testing.T) {
-	r := clustertest.New(t, 3)
-	r.GiveRole(1, identity.RoleAdmin)
-	r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
-	recordOwnChange(t, r.Peers[1], pinset.Key(clustertest.CID(1), ""))
-	r.Peers[1].Net.Exclusion = identity.Evicted
-	clustertest.Must(t, 0, r.Peers[1].Monitor(t.Context(), 0))
-	r.Split(1)
-	p := r.Open(1, r.Peers[1].Store)
-	r.Peers[1] = p
-	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(2)}); pinset.KindOf(err) != pinset.KindForbidden {
-		t.Errorf("pinning: %v", err)
-	}
-	if self := p.Self(t.Context()); self.State != "left" {
-		t.Errorf("its state is %s", self.State)
-	}
-	if !clustertest.HasProblem(p, "not-a-member") || !clustertest.HasProblem(p, "unshared-pins") {
-		t.Errorf("health: %v", clustertest.Problems(p))
-	}
-
-	clustertest.Must(t, 0, p.Leave(t.Context()))
-	clear(r.Cut) // it is connected again
-	clustertest.Must(t, 0, p.Monitor(t.Context(), 0))
-	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(2)}); err != nil {
-		t.Errorf("pinning, after the others have said that it is a member: %v", err)
-	}
-}
-
-func TestSetRole(t *testing.T) {
-	r := clustertest.New(t, 3)
-	ctx, bob := context.Background(), r.IDs.ID(1)
-	for _, role := range []string{"keeper", "observer", "writer", "admin", "default"} {
-		if err := r.Peers[0].SetRole(ctx, bob, role); err != nil {
-			t.Fatalf("%s: %v", role, err)
-		}
-		want := role
-		if role == "default" {
-			want = "writer"
-		}
-		if got := r.Shared.Current.Role(bob).String(); got != want {
-			t.Errorf("after %s it is %s", role, got)
-		}
-
-		_, _, err := r.Peers[1].Pin(ctx, pinset.Pin{CID: clustertest.CID(1)})
-		if may := role != "keeper" && role != "observer"; may != (err == nil) {
-			t.Errorf("%s pins: %v", role, err)
-		}
-	}
-
-	for name, tc := range map[string]struct {
-		by   int
-		whom int
-		role string
-		kind pinset.Kind
-		say  string
-	}{
-		"by no admin":    {1, 2, "keeper", pinset.KindForbidden, "only an admin"},
-		"of a typo":      {0, 1, "keepr", pinset.KindInvalid, "keepr"},
-		"of the steward": {0, 0, "writer", pinset.KindConflict, "steward"},
-	} {
-		err := r.Peers[tc.by].SetRole(ctx, r.IDs.ID(tc.whom), tc.role)
-		if pinset.KindOf(err) != tc.kind || !strings.Contains(fmt.Sprint(err), tc.say) || pinset.HintOf(err) == "" {
-			t.Errorf("a role %s: %v, want %v that says %q, with a hint", name, err, tc.kind, tc.say)
-		}
-	}
-}
-
 func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
-	r := clustertest.New(t, 6)
+	r := memberstest.New(t, 6)
 	old, by := r.IDs.ID(2), r.IDs.ID(5)
 	r.Rewrite(5, func(rec *identity.Record) { rec.State = identity.Draining }) // it is not there yet
 	holders := func(i int) []peer.ID {
-		return slices.Sorted(slices.Values(r.Peers[0].View().Allocate(allocation.Item{Hash: clustertest.CID(i).Hash()}).Holders))
+		return slices.Sorted(slices.Values(r.Peers[0].View().Allocate(allocation.Item{Hash: memberstest.CID(i).Hash()}).Holders))
 	}
 	var before [][]peer.ID
 	for i := range 200 {
@@ -302,7 +177,7 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 }
 
 func TestPolicyRoundTrip(t *testing.T) {
-	r := clustertest.New(t, 2)
+	r := memberstest.New(t, 2)
 	ctx, c := context.Background(), r.Peers[0]
 	before, err := c.Policy(ctx)
 	if err != nil {
@@ -348,7 +223,7 @@ func TestPolicyRoundTrip(t *testing.T) {
 // Members with an older version would refuse the policy, and then have another pinset than
 // the others.
 func TestPerRegionNeedsNewVersionOnAllMembers(t *testing.T) {
-	r := clustertest.NewWith(t, 2, identity.DefaultPolicy(), func(i int, m *identity.Record) { m.Level = uint64(2 - i) })
+	r := memberstest.NewWith(t, 2, identity.DefaultPolicy(), func(i int, m *identity.Record) { m.Level = uint64(2 - i) })
 	err := r.Peers[0].SetPolicy(t.Context(), map[string]string{"replication": "per-region"})
 	if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(err.Error(), r.IDs.Record(1).Name) {
 		t.Errorf("an old member: %v", err)
@@ -359,7 +234,7 @@ func TestPerRegionNeedsNewVersionOnAllMembers(t *testing.T) {
 }
 
 func TestInvalidPolicies(t *testing.T) {
-	r := clustertest.New(t, 2)
+	r := memberstest.New(t, 2)
 	for key, tc := range map[string]struct{ value, say string }{
 		"replication": {"3..2", "3..2"}, "absent": {"-1h", "-1h"}, "grace": {"a day", "a day"}, "writers": {"everybody", "everybody"},
 		"mass_removal": {"101", "101"}, "fill_days": {"0", "1 to 36500"}, "retenton": {"1h", "retention"}, "mirrors_count": {"often", "often"},

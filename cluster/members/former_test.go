@@ -5,19 +5,19 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Both of these former members could return without an invite.
 func TestFormerMembersCanBeEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 5)
+		r := memberstest.New(t, 5)
 		admin := r.Peers[0]
 		r.Attest(0, 0)
 		r.Split(4)
 		r.Attest(72*time.Hour, 0, 1, 2, 3)
-		clustertest.Must(t, 0, r.Peers[3].Leave(t.Context()))
+		memberstest.Must(t, 0, r.Peers[3].Leave(t.Context()))
 		for _, i := range []int{3, 4} {
 			id, secret := r.IDs.ID(i), string(r.Shared.Current.SecretHash())
 			if a := r.Shared.Current; a.IsMember(id) || !a.IsAdmitted(id, time.Now()) {

@@ -5,12 +5,12 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestRestsOnGuests(t *testing.T) {
-	r := clustertest.New(t, 2)
+	r := memberstest.New(t, 2)
 	for _, tc := range []struct {
 		holders []peer.ID
 		want    bool

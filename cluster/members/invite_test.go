@@ -1,20 +1,17 @@
 package members_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
-	r := clustertest.New(t, 4)
+	r := memberstest.New(t, 4)
 	for _, p := range r.Peers {
 		p.Net.OwnAddrs = members.ParseAddrs(members.HomeAddr)
 	}
@@ -47,7 +44,7 @@ func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
 
 func TestAddressOfAContainerIsTheLastResortOfAnInvite(t *testing.T) {
 	const container, computer = "/ip4/172.17.0.2/tcp/9096", "/ip4/192.168.1.5/tcp/9096"
-	p := clustertest.New(t, 1).Peers[0]
+	p := memberstest.New(t, 1).Peers[0]
 	p.Members.SetContainerIP("172.17.0.2")
 
 	_, got := p.Members.ReachablePeers(members.ParseAddrs(container, computer))
@@ -59,48 +56,4 @@ func TestAddressOfAContainerIsTheLastResortOfAnInvite(t *testing.T) {
 	if len(got.Addresses) != 1 || !strings.Contains(got.LocalOnly, "runs in a container") {
 		t.Errorf("without it: %+v", got)
 	}
-}
-
-func TestHealthOfAPeerThatFindsNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 3)
-		time.Sleep(time.Minute)
-		r.Split(0)
-		time.Sleep(5 * time.Minute)
-		for online, want := range map[bool]string{true: "pinfold join NEW-INVITE", false: "Wi-Fi"} {
-			r.Peers[0].Net.Connection = pinset.Connectivity{Online: online, NoRoute: !online}
-			found := r.Peers[0].Health(t.Context())
-			if len(found) == 0 || !strings.Contains(found[0].Advice, want) {
-				t.Errorf("online %v: %+v", online, found)
-			}
-		}
-	})
-}
-
-func TestFullClusterInvitesNobodyAndKeepsWorking(t *testing.T) {
-	r := clustertest.New(t, identity.MaxMembers+1)
-	p := r.Peers[identity.MaxMembers]
-	if _, err := p.Invite(t.Context(), members.DefaultInvite()); !errors.Is(err, identity.ErrFull) {
-		t.Errorf("invite: %v", err)
-	}
-	if n := len(p.IDs()); n != identity.MaxMembers+1 {
-		t.Errorf("the cluster has %d members", n)
-	}
-	p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
-}
-
-func TestFounderLearnsThatNoPublicNodeAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := clustertest.New(t, 1).Peers[0]
-		p.Net.Connection = pinset.Connectivity{PublicNetwork: true, Port: 9096}
-		found := p.Health(t.Context())
-		if len(found) == 0 || found[0].Code != "no-public-network" {
-			t.Fatalf("%+v", found)
-		}
-
-		advice := found[0].Advice
-		if strings.Contains(advice, "cable") || !strings.Contains(advice, "port 9096") || !strings.Contains(advice, "pinfold relay") {
-			t.Errorf("advice: %s", advice)
-		}
-	})
 }

@@ -8,14 +8,14 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 3)
-		isLeft := func(p *clustertest.Peer) bool {
+		r := memberstest.New(t, 3)
+		isLeft := func(p *memberstest.Peer) bool {
 			select {
 			case <-p.Left():
 				return true
@@ -24,7 +24,7 @@ func TestLeave(t *testing.T) {
 			}
 		}
 
-		leave := func(name string, p *clustertest.Peer, atLeast, atMost time.Duration) {
+		leave := func(name string, p *memberstest.Peer, atLeast, atMost time.Duration) {
 			t.Helper()
 			began := time.Now()
 			if err := p.Leave(t.Context()); err != nil || !isLeft(p) || r.Shared.Current.IsMember(p.ID()) {
@@ -65,7 +65,7 @@ func TestRemove(t *testing.T) {
 		{"a member removes", 1, 2, pinset.KindForbidden, false},
 		{"removing a peer that is not a member", 0, -1, pinset.KindNotFound, false},
 	} {
-		r := clustertest.New(t, 3)
+		r := memberstest.New(t, 3)
 		id := peer.ID("stranger")
 		if tc.whom >= 0 {
 			id = r.IDs.ID(tc.whom)

@@ -5,20 +5,20 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestOfflineTimesSurviveRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 4)
+		r := memberstest.New(t, 4)
 		p, gone := r.Peers[0], r.IDs.ID(3)
 		r.Split(3)
 		step := func(passed time.Duration) {
 			t.Helper()
 			time.Sleep(passed)
-			clustertest.Must(t, 0, p.Monitor(t.Context(), passed))
+			memberstest.Must(t, 0, p.Monitor(t.Context(), passed))
 		}
 
 		for range 12 {
@@ -28,7 +28,7 @@ func TestOfflineTimesSurviveRestart(t *testing.T) {
 			t.Errorf("offline for %s", got)
 		}
 
-		p.Cluster = r.Open(0, p.Store).Cluster
+		p = r.Open(0, p.Store)
 		if got := p.OfflineFor(gone); got < 2*time.Minute || got > 12*time.Minute {
 			t.Errorf("after a crash: offline for %s", got)
 		}
@@ -46,24 +46,24 @@ func TestOfflineTimesSurviveRestart(t *testing.T) {
 			t.Errorf("it is back: %s", p.OfflineFor(gone))
 		}
 
-		clustertest.Must(t, 0, p.Store.Put(t.Context(), members.PresenceKey(), []byte("garbage")))
+		memberstest.Must(t, 0, p.Store.Put(t.Context(), members.PresenceKey(), []byte("garbage")))
 		r.Open(0, p.Store)
 	})
 }
 
 func TestSleepingMachineSeesNobodyOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := clustertest.New(t, 2).Peers[0]
+		p := memberstest.New(t, 2).Peers[0]
 		p.Net.Hears(1, &pinset.PeerState{LastSeen: time.Now()})
 		time.Sleep(8 * time.Hour)
 		p.Woke()
-		clustertest.Must(t, 0, p.Monitor(t.Context(), 0))
+		memberstest.Must(t, 0, p.Monitor(t.Context(), 0))
 		if away, _, _ := p.Away(); len(away) > 0 {
 			t.Errorf("just after the machine woke up, %v are away", away)
 		}
 
 		time.Sleep(11 * time.Minute)
-		clustertest.Must(t, 0, p.Monitor(t.Context(), 0))
+		memberstest.Must(t, 0, p.Monitor(t.Context(), 0))
 		if away, _, _ := p.Away(); !away[p.Rig().IDs.ID(1)] {
 			t.Error("the member is still offline, and not listed")
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -22,7 +22,7 @@ func TestWhoShouldUpdate(t *testing.T) {
 		{"hostile text", "", "9.0.0+visit.example.org", ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r := clustertest.NewWith(t, 2, identity.DefaultPolicy(), func(i int, rec *identity.Record) { rec.Version = []string{c.own, c.other}[i] })
+			r := memberstest.NewWith(t, 2, identity.DefaultPolicy(), func(i int, rec *identity.Record) { rec.Version = []string{c.own, c.other}[i] })
 			got := ""
 			for _, f := range r.Peers[0].Members.Health() {
 				if f.Code == "update" {
@@ -38,13 +38,13 @@ func TestWhoShouldUpdate(t *testing.T) {
 
 func TestMemberBelowTheFeatureLevelIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.NewWith(t, 3, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
+		r := memberstest.NewWith(t, 3, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
 			if i == 2 {
 				rec.Level, rec.State = 1, identity.Draining
 			}
 		})
 
-		clustertest.Value(r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.FormatKey, Value: clustertest.Value(identity.EncodeFormat(2))}))
+		memberstest.Value(r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.FormatKey, Value: memberstest.Value(identity.EncodeFormat(2))}))
 		var titles []string
 		for _, f := range r.Peers[0].Members.Health() {
 			titles = append(titles, f.Title)

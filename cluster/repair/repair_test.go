@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -112,6 +113,7 @@ func TestDamageOutlastsARestart(t *testing.T) {
 }
 
 func TestBackgroundCheckFindsLostBlocks(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	for _, atStart := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -25,8 +26,8 @@ import (
 func TestSeenCountsMembersWithTheChange(t *testing.T) {
 	r := clustertest.New(t, 5)
 	r.Peers[1].Says()
-	_, receipt, err := r.Peers[0].Pin(t.Context(), pinset.Pin{CID: clustertest.CID(1)})
-	clustertest.Must(t, 0, err)
+	_, receipt, err := r.Peers[0].Pin(t.Context(), pinset.Pin{CID: memberstest.CID(1)})
+	memberstest.Must(t, 0, err)
 	for i := 1; i < 5; i++ { // their last heartbeats are older
 		r.Peers[0].Net.Hears(i, &pinset.PeerState{Connected: true, LastSeen: time.Now(), Digest: [32]byte{byte(i)}})
 	}
@@ -36,7 +37,7 @@ func TestSeenCountsMembersWithTheChange(t *testing.T) {
 		"a report that covers it": func() { r.Peers[1].Says() },
 		"the same pinset":         func() { r.Peers[0].Net.Hears(2, nil) },
 		"the change is its head": func() {
-			r.Peers[0].Net.Hears(3, &pinset.PeerState{LastSeen: time.Now(), Heads: []cid.Cid{clustertest.CID(77), receipt.Head}})
+			r.Peers[0].Net.Hears(3, &pinset.PeerState{LastSeen: time.Now(), Heads: []cid.Cid{memberstest.CID(77), receipt.Head}})
 		},
 	} {
 		more()
@@ -48,7 +49,7 @@ func TestSeenCountsMembersWithTheChange(t *testing.T) {
 }
 
 func TestStatusOfAMember(t *testing.T) {
-	held := pinset.Local{CID: clustertest.CID(1), Status: pinset.StatusPinned, Size: 5}
+	held := pinset.Local{CID: memberstest.CID(1), Status: pinset.StatusPinned, Size: 5}
 	for _, tc := range []struct {
 		name string
 		do   func(r *clustertest.Rig, h int)
@@ -58,37 +59,37 @@ func TestStatusOfAMember(t *testing.T) {
 	}{
 		{"it answers", func(r *clustertest.Rig, h int) { r.Peers[h].Tracker.Set(held) }, pinset.StatusPinned, "", false},
 		{"it answers that it does not have it", func(r *clustertest.Rig, h int) {
-			r.Peers[h].Tracker.Set(pinset.Local{CID: clustertest.CID(1), Status: pinset.StatusPinError, Error: "no \x1b[2J space"})
+			r.Peers[h].Tracker.Set(pinset.Local{CID: memberstest.CID(1), Status: pinset.StatusPinError, Error: "no \x1b[2J space"})
 		}, pinset.StatusPinError, "no  [2J space", false},
 		{"it is offline, and reported that it holds it", func(r *clustertest.Rig, h int) { r.Peers[h].Says(); r.Split(h) }, pinset.StatusPinned, "", true},
-		{"it is offline, and reported that it did not have it", func(r *clustertest.Rig, h int) { r.Peers[h].Says(clustertest.CID(1)); r.Split(h) }, pinset.StatusClusterError, "not fetched the data yet", true},
+		{"it is offline, and reported that it did not have it", func(r *clustertest.Rig, h int) { r.Peers[h].Says(memberstest.CID(1)); r.Split(h) }, pinset.StatusClusterError, "not fetched the data yet", true},
 		{"it is offline, and its report is older", func(r *clustertest.Rig, h int) {
 			r.Peers[h].Says()
 			r.Split(h)
-			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "new"})
+			r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "new"})
 		}, pinset.StatusClusterError, "has not reported since then", true},
 		{"it is offline, and has never reported", func(r *clustertest.Rig, h int) { r.Split(h) }, pinset.StatusClusterError, "never reported", false},
 		{"it hangs, and reported before that it holds it", func(r *clustertest.Rig, h int) {
 			r.Peers[h].Says()
-			r.Peers[0].Net.Set(h, clustertest.Hang)
+			r.Peers[0].Net.Set(h, memberstest.Hang)
 		}, pinset.StatusPinned, "", true},
-		{"it hangs, and has never reported", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, clustertest.Hang) }, pinset.StatusClusterError, "timed out", false},
-		{"it answers garbage", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, clustertest.Garbage) }, pinset.StatusClusterError, "read answer", false},
-		{"it answers nothing", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, clustertest.TornAfter(0)) }, pinset.StatusClusterError, "broke off", false},
+		{"it hangs, and has never reported", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, memberstest.Hang) }, pinset.StatusClusterError, "timed out", false},
+		{"it answers garbage", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, memberstest.Garbage) }, pinset.StatusClusterError, "read answer", false},
+		{"it answers nothing", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, memberstest.TornAfter(0)) }, pinset.StatusClusterError, "broke off", false},
 		{"it answers about another CID", func(r *clustertest.Rig, h int) {
-			r.Peers[h].Tracker.Items[pinset.Key(clustertest.CID(1), "")] = pinset.Local{CID: clustertest.CID(2), Status: pinset.StatusPinned}
+			r.Peers[h].Tracker.Items[pinset.Key(memberstest.CID(1), "")] = pinset.Local{CID: memberstest.CID(2), Status: pinset.StatusPinned}
 		}, pinset.StatusClusterError, "about another CID", false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := clustertest.New(t, 5)
-				p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+				p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 				h := r.HolderOf(p, 0)
 				tc.do(r, h)
 				time.Sleep(time.Minute) // status reports get older
 				began := time.Now()
-				s, err := r.Peers[0].Status(t.Context(), clustertest.CID(1), false)
-				clustertest.Must(t, s, err)
+				s, err := r.Peers[0].Status(t.Context(), memberstest.CID(1), false)
+				memberstest.Must(t, s, err)
 				if took := time.Since(began); took > members.RequestTimeout {
 					t.Errorf("took %s", took)
 				}
@@ -112,11 +113,11 @@ func TestStatusOfAMember(t *testing.T) {
 // had each of them.
 func TestPinnedSinceIsUnknownIfAMemberLacksOtherPins(t *testing.T) {
 	r := clustertest.New(t, 3)
-	h := r.HolderOf(r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)}), 0)
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Include: []peer.ID{r.IDs.ID(h)}})
-	r.Peers[h].Says(clustertest.CID(2))
+	h := r.HolderOf(r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)}), 0)
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2), Include: []peer.ID{r.IDs.ID(h)}})
+	r.Peers[h].Says(memberstest.CID(2))
 	r.Split(h)
-	if s := clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(1), false)), r, h); s.Status != pinset.StatusPinned || !s.Since.IsZero() {
+	if s := clustertest.HoldingOf(memberstest.Value(r.Peers[0].Status(t.Context(), memberstest.CID(1), false)), r, h); s.Status != pinset.StatusPinned || !s.Since.IsZero() {
 		t.Errorf("%s since %s", s.Status, s.Since)
 	}
 }
@@ -124,18 +125,18 @@ func TestPinnedSinceIsUnknownIfAMemberLacksOtherPins(t *testing.T) {
 func TestOfflineSince(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		pin := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		pin := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		h := r.HolderOf(pin, 0)
 		r.Peers[h].Says()
 		time.Sleep(time.Hour)
-		clustertest.Must(t, 0, r.Peers[0].Monitor(t.Context(), time.Minute))
+		memberstest.Must(t, 0, r.Peers[0].Monitor(t.Context(), time.Minute))
 		gone := time.Now()
 		r.Split(h)
 		time.Sleep(time.Hour)
-		clustertest.Must(t, 0, r.Peers[0].Monitor(t.Context(), time.Minute))
-		r.Peers[0].Cluster = r.Open(0, r.Peers[0].Store).Cluster // it still knows after a restart
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Include: []peer.ID{r.IDs.ID(h)}})
-		a := clustertest.Value(r.Peers[0].Agreement(t.Context()))
+		memberstest.Must(t, 0, r.Peers[0].Monitor(t.Context(), time.Minute))
+		r.Open(0, r.Peers[0].Store) // it still knows after a restart
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2), Include: []peer.ID{r.IDs.ID(h)}})
+		a := memberstest.Value(r.Peers[0].Agreement(t.Context()))
 		if last := a.Groups[len(a.Groups)-1]; last.Online || !last.Since.Equal(gone) {
 			t.Errorf("it went offline at %s, but the group is %+v", gone, last)
 		}
@@ -143,12 +144,12 @@ func TestOfflineSince(t *testing.T) {
 			t.Errorf("the list of peers has the time %s, want %s", p.LastSeen, gone)
 		}
 
-		s := clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(1), false)), r, h)
+		s := clustertest.HoldingOf(memberstest.Value(r.Peers[0].Status(t.Context(), memberstest.CID(1), false)), r, h)
 		if s.Status != pinset.StatusPinned || s.Age != time.Hour || s.Error != "" {
 			t.Errorf("a pin that it has: %+v", s)
 		}
 
-		s = clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(2), false)), r, h)
+		s = clustertest.HoldingOf(memberstest.Value(r.Peers[0].Status(t.Context(), memberstest.CID(2), false)), r, h)
 		if s.Status != pinset.StatusClusterError || !s.Since.Equal(gone) {
 			t.Errorf("a pin that it does not know: %+v", s)
 		}
@@ -158,20 +159,20 @@ func TestOfflineSince(t *testing.T) {
 func TestStatusShowsThatAMemberHasJustGoneOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
-		h := r.HolderOf(r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)}), 0)
+		h := r.HolderOf(r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)}), 0)
 		r.Peers[h].Says()
 		gone := time.Now()
-		if s := clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(1), false)), r, h); s.Offline {
+		if s := clustertest.HoldingOf(memberstest.Value(r.Peers[0].Status(t.Context(), memberstest.CID(1), false)), r, h); s.Offline {
 			t.Errorf("while it is online: %+v", s)
 		}
 
 		r.Split(h)
 		time.Sleep(time.Second)
-		s := clustertest.HoldingOf(clustertest.Value(r.Peers[0].Status(t.Context(), clustertest.CID(1), false)), r, h)
+		s := clustertest.HoldingOf(memberstest.Value(r.Peers[0].Status(t.Context(), memberstest.CID(1), false)), r, h)
 		if s.Status != pinset.StatusPinned || !s.Offline || s.Age != time.Second {
 			t.Errorf("after a second: %+v", s)
 		}
-		if groups := clustertest.Value(r.Peers[0].Agreement(t.Context())).Groups; len(groups) != 2 || !groups[1].Since.Equal(gone) {
+		if groups := memberstest.Value(r.Peers[0].Agreement(t.Context())).Groups; len(groups) != 2 || !groups[1].Since.Equal(gone) {
 			t.Errorf("it went offline at %s, but the groups are %+v", gone, groups)
 		}
 	})
@@ -197,12 +198,12 @@ func TestStatusCountsCopies(t *testing.T) {
 		{"more copies than members", pinset.Pin{Replication: pinset.Replication{Min: 9, Max: 9}}, []pinset.Mode{0, 0, 0, 0}, 4, 5},
 	} {
 		r := clustertest.New(t, 4)
-		tc.pin.CID = clustertest.CID(1)
+		tc.pin.CID = memberstest.CID(1)
 		r.Peers[0].MustPin(tc.pin)
 		for i, m := range tc.hold {
-			r.Peers[i].Tracker.Set(pinned(m, clustertest.CID(1)))
+			r.Peers[i].Tracker.Set(pinned(m, memberstest.CID(1)))
 		}
-		s, err := r.Peers[3].Status(t.Context(), clustertest.CID(1), false)
+		s, err := r.Peers[3].Status(t.Context(), memberstest.CID(1), false)
 		if err != nil || s.Copies != tc.copies || s.Short != tc.short {
 			t.Errorf("%s: %d copies, %d short, want %d, %d (%v)", tc.name, s.Copies, s.Short, tc.copies, tc.short, err)
 		}
@@ -211,14 +212,14 @@ func TestStatusCountsCopies(t *testing.T) {
 
 func TestStatusOfUnpinnedCID(t *testing.T) {
 	r := clustertest.New(t, 3)
-	s, err := r.Peers[0].Status(t.Context(), clustertest.CID(7), false)
+	s, err := r.Peers[0].Status(t.Context(), memberstest.CID(7), false)
 	if err != nil || len(s.Pins) != 0 || len(s.Holdings) != 3 || s.Short != 0 {
 		t.Errorf("%+v, %v", s, err)
 	}
 	if _, err := r.Peers[0].Status(t.Context(), cid.Undef, false); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no cid: %v", err)
 	}
-	s, err = r.Peers[0].Status(t.Context(), clustertest.CID(7), true)
+	s, err = r.Peers[0].Status(t.Context(), memberstest.CID(7), true)
 	if err != nil || len(s.Holdings) != 1 || s.Holdings[0].Peer != r.IDs.ID(0) || r.Peers[0].Net.Asked != 2 {
 		t.Errorf("local: %+v, %v; %d asked", s, err, r.Peers[0].Net.Asked)
 	}
@@ -237,18 +238,18 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 
 		for n := range 1 + rnd.Intn(30) {
 			for _, owner := range []string{"", "alice"}[:1+rnd.Intn(2)] {
-				r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Owner: owner, Mode: pinset.Mode(rnd.Intn(2))})
+				r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(n), Owner: owner, Mode: pinset.Mode(rnd.Intn(2))})
 			}
 		}
 
 		for i, p := range r.Peers {
 			for n := range 40 {
 				if rnd.Intn(2) == 0 {
-					p.Tracker.Set(pinset.Local{CID: clustertest.CID(n), Status: pinset.Status(1 + rnd.Intn(12))})
+					p.Tracker.Set(pinset.Local{CID: memberstest.CID(n), Status: pinset.Status(1 + rnd.Intn(12))})
 				}
 			}
 			if rnd.Intn(3) > 0 {
-				p.Says(clustertest.CID(rnd.Intn(30)))
+				p.Says(memberstest.CID(rnd.Intn(30)))
 			}
 			if i > 0 && rnd.Intn(4) == 0 {
 				r.Split(i)
@@ -257,11 +258,11 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 
 		want := map[string]pinset.Summary{}
 		note := func(c cid.Cid) {
-			s := clustertest.Value(r.Peers[0].Status(t.Context(), c, false))
+			s := memberstest.Value(r.Peers[0].Status(t.Context(), c, false))
 			want[pinset.Key(c, "")] = s
 		}
 		for p, err := range r.Peers[0].Pins(t.Context()) {
-			clustertest.Must(t, 0, err)
+			memberstest.Must(t, 0, err)
 			note(p.CID)
 		}
 
@@ -275,7 +276,7 @@ func TestStatusAllEqualsStatusOfEach(t *testing.T) {
 
 		last := ""
 		for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
-			clustertest.Must(t, 0, err)
+			memberstest.Must(t, 0, err)
 			key := pinset.Key(s.CID, "")
 			if key <= last {
 				t.Fatalf("seed %d: out of order", seed)
@@ -323,25 +324,25 @@ func compareSummaries(t *testing.T, r *clustertest.Rig, where string, want, got 
 func TestStatusAllSurvivesBadAnswers(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
-		fault clustertest.Fault
+		fault memberstest.Fault
 		say   string
 	}{
-		{"torn at once", clustertest.TornAfter(0), "broke off"},
-		{"torn after the first frame", clustertest.TornAfter(1), "broke off"},
-		{"garbage", clustertest.Garbage, "read answer"},
+		{"torn at once", memberstest.TornAfter(0), "broke off"},
+		{"torn after the first frame", memberstest.TornAfter(1), "broke off"},
+		{"garbage", memberstest.Garbage, "read answer"},
 	} {
 		r := clustertest.New(t, 3)
 		for n := range 600 {
-			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Replication: pinset.Replication{Min: 3, Max: 3}})
+			r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(n), Replication: pinset.Replication{Min: 3, Max: 3}})
 			for _, p := range r.Peers {
-				p.Tracker.Set(pinset.Local{CID: clustertest.CID(n), Status: pinset.StatusPinned})
+				p.Tracker.Set(pinset.Local{CID: memberstest.CID(n), Status: pinset.StatusPinned})
 			}
 		}
 
 		r.Peers[0].Net.Set(1, tc.fault)
 		n, full, broken := 0, 0, 0
 		for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
-			clustertest.Must(t, 0, err)
+			memberstest.Must(t, 0, err)
 			n++
 			switch h := clustertest.HoldingOf(s, r, 1); {
 			case h.Status == pinset.StatusPinned:
@@ -363,13 +364,13 @@ func TestStatusAllSurvivesBadAnswers(t *testing.T) {
 func TestStatusAllLocalAsksNoMember(t *testing.T) {
 	r := clustertest.New(t, 3)
 	for n := range 5 {
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n)})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(n)})
 	}
 
-	r.Peers[0].Tracker.Set(pinset.Local{CID: clustertest.CID(9), Status: pinset.StatusUnpinning})
+	r.Peers[0].Tracker.Set(pinset.Local{CID: memberstest.CID(9), Status: pinset.StatusUnpinning})
 	n := 0
 	for s, err := range r.Peers[0].StatusAll(t.Context(), true) {
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		n++
 		if len(s.Holdings) != 1 || s.Holdings[0].Peer != r.IDs.ID(0) {
 			t.Errorf("%+v", s)
@@ -385,7 +386,7 @@ func TestStatusAllCanStopEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		for n := range 20 {
-			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n)})
+			r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(n)})
 		}
 
 		for range r.Peers[0].StatusAll(t.Context(), false) {
@@ -405,9 +406,9 @@ func TestStatusAllCanStopEarly(t *testing.T) {
 
 func TestRecoverAsksAllMembers(t *testing.T) {
 	r := clustertest.New(t, 6)
-	r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
-	_, err := r.Peers[0].Recover(t.Context(), clustertest.CID(1))
-	clustertest.Must(t, 0, err)
+	r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
+	_, err := r.Peers[0].Recover(t.Context(), memberstest.CID(1))
+	memberstest.Must(t, 0, err)
 	for i, p := range r.Peers {
 		if n := len(p.Tracker.Recovered); n != 1 {
 			t.Errorf("peer %d: recovered %d CIDs", i, n)
@@ -415,7 +416,7 @@ func TestRecoverAsksAllMembers(t *testing.T) {
 	}
 
 	r.Split(5)
-	clustertest.Must(t, 0, r.Peers[0].RecoverAll(t.Context()))
+	memberstest.Must(t, 0, r.Peers[0].RecoverAll(t.Context()))
 	for i, p := range r.Peers {
 		if want := i != 5; p.Tracker.AllRecovered != 1 == want {
 			t.Errorf("peer %d: all recovered %d times", i, p.Tracker.AllRecovered)
@@ -428,13 +429,13 @@ func TestRecoverAsksAllMembers(t *testing.T) {
 func TestStatusAllSkipsStalledMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		h := r.HolderOf(p, 0)
 		r.Peers[h].Says()
-		r.Peers[0].Net.Set(h, clustertest.Hang)
+		r.Peers[0].Net.Set(h, memberstest.Hang)
 		began, seen := time.Now(), 0
 		for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
-			clustertest.Must(t, s, err)
+			memberstest.Must(t, s, err)
 			if got := clustertest.HoldingOf(s, r, h); got.Status != pinset.StatusPinned || got.Age == 0 {
 				t.Errorf("got %+v, want its last report", got)
 			}
@@ -451,17 +452,17 @@ func TestStatusAllSkipsStalledMember(t *testing.T) {
 func TestFrozenMemberIsAskedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		h := r.HolderOf(p, 0)
-		r.Peers[0].Net.Set(h, clustertest.Hang)
+		r.Peers[0].Net.Set(h, memberstest.Hang)
 		began := time.Now()
 		for range 2 {
 			clustertest.PeersOf(t, r.Peers[0])
 			for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
-				clustertest.Must(t, s, err)
+				memberstest.Must(t, s, err)
 			}
 			s, err := r.Peers[0].Status(t.Context(), p.CID, false)
-			clustertest.Must(t, s, err)
+			memberstest.Must(t, s, err)
 			if got := clustertest.HoldingOf(s, r, h); got.Status == pinset.StatusPinned {
 				t.Errorf("got %+v of a frozen member that never spoke", got)
 			}
@@ -473,7 +474,7 @@ func TestFrozenMemberIsAskedOnce(t *testing.T) {
 		delete(r.Peers[0].Net.Faults, h)
 		time.Sleep(20 * time.Second) // until the member may be asked again
 		s, err := r.Peers[0].Status(t.Context(), p.CID, false)
-		clustertest.Must(t, s, err)
+		memberstest.Must(t, s, err)
 		if got := clustertest.HoldingOf(s, r, h); strings.Contains(got.Error, "not reached") {
 			t.Errorf("got %+v of a member that answers again", got)
 		}
@@ -484,7 +485,7 @@ func TestReportsNameEveryPinWithItsReason(t *testing.T) {
 	const each = 5000
 	var all []cid.Cid
 	for i := range 5 * each {
-		all = append(all, clustertest.CID(i))
+		all = append(all, memberstest.CID(i))
 	}
 
 	with := func(why copies.Reason) []cid.Cid { return all[why*each:][:each] }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -15,7 +16,9 @@ import (
 	dssync "github.com/ipfs/go-datastore/sync"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -32,7 +35,7 @@ func TestStatusReportsAreRateLimited(t *testing.T) {
 		}
 
 		for n := range 100 { // in 10 seconds
-			p.Holds(clustertest.CID(n))
+			p.Holds(memberstest.CID(n))
 			time.Sleep(100 * time.Millisecond)
 		}
 
@@ -72,7 +75,7 @@ func TestFailedStatusReportIsRetriedAndReported(t *testing.T) {
 func TestStatusReportWithAFullDisk(t *testing.T) {
 	r := clustertest.New(t, 2)
 	var full error
-	r.Peers[0] = r.Open(0, failstore.NewFailstore(dssync.MutexWrap(ds.NewMapDatastore()), func(string) error { return full }))
+	r.Open(0, failstore.NewFailstore(dssync.MutexWrap(ds.NewMapDatastore()), func(string) error { return full }))
 	full = syscall.ENOSPC
 	r.Peers[1].Says() // fails if a peer does not accept the report
 	id := r.IDs.ID(1)
@@ -92,26 +95,26 @@ func TestStatusReportsArePublishedWhenChanged(t *testing.T) {
 		{"not ready", func() { p.Tracker.Holding = pinset.HoldingReport{} }, false},
 		{"ready", func() { p.Holds() }, true},
 		{"the same again", func() { p.Holds() }, false},
-		{"something is missing", func() { p.Holds(clustertest.CID(1)) }, true},
-		{"something else is", func() { p.Holds(clustertest.CID(2)) }, true},
-		{"a new change was processed", func() { r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(3)}); p.Holds(clustertest.CID(2)) }, true},
+		{"something is missing", func() { p.Holds(memberstest.CID(1)) }, true},
+		{"something else is", func() { p.Holds(memberstest.CID(2)) }, true},
+		{"a new change was processed", func() { r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(3)}); p.Holds(memberstest.CID(2)) }, true},
 		{"nothing is missing again", func() { p.Holds() }, true},
-		{"a restart", func() { r.Peers[1] = r.Open(1, p.Store); p = r.Peers[1]; p.Holds() }, false},
+		{"a restart", func() { r.Open(1, p.Store); p = r.Peers[1]; p.Holds() }, false},
 		{"a restart after the store was lost", func() {
 			old := p.StatusReport(p.ID())
-			r.Peers[1] = r.Open(1, clustertest.New(t, 1).Peers[0].Store)
+			r.Open(1, clustertest.New(t, 1).Peers[0].Store)
 			p = r.Peers[1]
-			clustertest.Value(p.Accept(t.Context(), old))
+			memberstest.Value(p.Accept(t.Context(), old))
 			p.Holds()
 		}, true},
 		{"after restoring an old disk", func() {
 			ahead := copies.StatusReport{Seq: 99, Vector: pinset.Vector{}}
 			raw, err := ahead.Seal(r.IDs.Keys[1], r.IDs.Founding.ID())
-			clustertest.Must(t, raw, err)
-			clustertest.Value(p.Accept(t.Context(), raw))
+			memberstest.Must(t, raw, err)
+			memberstest.Value(p.Accept(t.Context(), raw))
 		}, true},
 		{"after leaving", func() {
-			clustertest.Must(t, 0, p.Leave(t.Context()))
+			memberstest.Must(t, 0, p.Leave(t.Context()))
 			p.Holds()
 		}, false},
 	}
@@ -119,7 +122,7 @@ func TestStatusReportsArePublishedWhenChanged(t *testing.T) {
 	for _, s := range steps {
 		s.do()
 		before := p.Net.Shares()
-		clustertest.Must(t, 0, p.Publish(t.Context()))
+		memberstest.Must(t, 0, p.Publish(t.Context()))
 		if said := p.Net.Shares() > before; said != s.said {
 			t.Errorf("%s: said %v", s.name, said)
 		}
@@ -147,7 +150,7 @@ func TestStatusReportTellsSinceWhenItIsComplete(t *testing.T) {
 	now := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
 	p.Clock = func() time.Time { return now }
 	word := func(missing ...cid.Cid) *copies.StatusReport {
-		r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: fmt.Sprint(now)})
+		r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: fmt.Sprint(now)})
 		p.Says(missing...)
 		now = now.Add(time.Hour)
 		return p.Reports.Latest(p.ID())
@@ -160,7 +163,7 @@ func TestStatusReportTellsSinceWhenItIsComplete(t *testing.T) {
 	if s := word(); !s.CompleteSince.Equal(first.CompleteSince) {
 		t.Errorf("an hour later: since %s", s.CompleteSince)
 	}
-	if s := word(clustertest.CID(1)); !s.CompleteSince.IsZero() || s.Missing != 1 {
+	if s := word(memberstest.CID(1)); !s.CompleteSince.IsZero() || s.Missing != 1 {
 		t.Errorf("with one missing: %+v", s)
 	}
 	if s := word(); !s.CompleteSince.Equal(now.Add(-time.Hour)) {
@@ -179,12 +182,72 @@ func TestStatusReportHasDigestOnlyIfItFits(t *testing.T) {
 	}
 
 	p.Holds()
-	r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 	p.Tracker.Holding.Items++
-	clustertest.Must(t, 0, p.Publish(t.Context()))
+	memberstest.Must(t, 0, p.Publish(t.Context()))
 	if s := p.Reports.Latest(p.ID()); s.Digest != nil {
 		t.Errorf("digest %x of another state", s.Digest)
 	}
 }
 
 type pid = peer.ID
+
+// A member has no space for a temporary copy. The others then try the next one, and show why
+// the copy is missing.
+func TestRefusedTemporaryCopyIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 4)
+		one := pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}}
+		line := r.Peers[0].View().Ranked(allocation.ItemOf(one, 0))
+		at := func(rank int) *clustertest.Peer {
+			return r.Peers[slices.IndexFunc(r.Peers, func(p *clustertest.Peer) bool { return p.ID() == line[rank] })]
+		}
+		gone, full, p := at(0), at(1), at(2)
+		defer r.Run(t, p.Index)()
+
+		for _, o := range r.Peers {
+			o.Says()
+		}
+		r.Split(gone.Index)
+		p.Net.Hears(gone.Index, &pinset.PeerState{LastSeen: time.Now()})
+		time.Sleep(11 * time.Minute)
+		p.MustPin(one)
+		_, _, changed := p.Away()
+		if got := p.Declined(memberstest.CID(1)); len(got) > 0 {
+			t.Errorf("refused by %v before any report", got)
+		}
+
+		full.Holds()
+		full.Tracker.Mu.Lock()
+		full.Tracker.Holding.RefusedTemporary = []cid.Cid{memberstest.CID(1)}
+		full.Tracker.Mu.Unlock()
+		memberstest.Must(t, 0, full.Publish(t.Context()))
+		full.Tracker.Set(pinset.Local{CID: memberstest.CID(1), Status: pinset.StatusRefused, Error: "all of the 1 GB lent by this peer are used"})
+		time.Sleep(80 * time.Second)
+		if got := p.Declined(memberstest.CID(1)); !slices.Equal(got, []peer.ID{full.ID()}) || len(p.Declined(memberstest.CID(2))) > 0 {
+			t.Errorf("refused by %v, and another CID by %v", got, p.Declined(memberstest.CID(2)))
+		}
+
+		select {
+		case <-changed:
+		default:
+			t.Error("the refusal was not announced")
+		}
+
+		s, err := p.Status(t.Context(), memberstest.CID(1), false)
+		memberstest.Must(t, 0, err)
+		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: all of the 1 GB lent by this peer are used" {
+			t.Errorf("short by %d: %q", s.Short, s.Reason)
+		}
+
+		s = clustertest.DeficitOf(t, p)[memberstest.CID(1)]
+		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: this member reports having no space for the pin" {
+			t.Errorf("short by %d: %q", s.Short, s.Reason)
+		}
+
+		full.Says()
+		if got := p.Declined(memberstest.CID(1)); len(got) > 0 {
+			t.Errorf("still refused by %v, which has space again", got)
+		}
+	})
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/cluster/status"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,13 +20,13 @@ func TestWatchNeedsNoRequestForEachPin(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // wait until the ask.Changes requests have ended
 		r := clustertest.New(t, 5)
 		alice := r.Peers[0]
-		first := alice.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		first := alice.MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		r.Hold(first, time.Millisecond)
 		alice.AwaitCopies(t, first.CID, 3)
 		time.Sleep(2 * time.Second)
 		asked := alice.Net.Questions()
 		for i := range 100 {
-			p := alice.MustPin(pinset.Pin{CID: clustertest.CID(2 + i)})
+			p := alice.MustPin(pinset.Pin{CID: memberstest.CID(2 + i)})
 			r.Hold(p, time.Millisecond)
 			if took := alice.AwaitCopies(t, p.CID, 3); took != time.Millisecond {
 				t.Fatalf("pin %d was seen after %s", i, took)
@@ -50,7 +51,7 @@ func TestWatchKeepsPinnedCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // wait until the ask.Changes requests have ended
 		r := clustertest.New(t, 3)
-		p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		r.Peers[1].Tracker.Set(pinset.Local{CID: p.CID, Status: pinset.StatusPinned})
 		ctx, cancel := context.WithTimeout(t.Context(), 7*status.ChangesTime/2)
 		defer cancel()
@@ -89,13 +90,13 @@ func TestWatchSurvivesFailures(t *testing.T) {
 			clear(r.Cut)
 		}, status.WatchInterval},
 		{"the member fails", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, reset) }, func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, nil) }, status.WatchInterval},
-		{"the member hangs", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, clustertest.Hang) }, func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, nil) }, members.RequestTimeout + time.Second},
+		{"the member hangs", func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, memberstest.Hang) }, func(r *clustertest.Rig, h int) { r.Peers[0].Net.Set(h, nil) }, members.RequestTimeout + time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				t.Cleanup(func() { time.Sleep(time.Minute) }) // wait until the ask.Changes requests have ended
 				r := clustertest.New(t, 5)
-				p := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1)})
+				p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
 				h := r.HolderOf(p, 0)
 				const failure = time.Minute
 				time.AfterFunc(100*time.Millisecond, func() { tc.fail(r, h) })
@@ -121,7 +122,7 @@ func TestWatchDoesNotCountACopyFromBeforeAnUnpin(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // wait until the ask.Changes requests have ended
 		r := clustertest.New(t, 2)
 		a := r.Peers[0]
-		p := a.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		p := a.MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		r.Hold(p, 0)
 		time.Sleep(time.Millisecond)
 		a.AwaitCopies(t, p.CID, 2)

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/copies"
@@ -33,8 +34,8 @@ func TestAuditListsLostPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		everywhere := pinset.Replication{Min: 3, Max: 3}
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "kept", Size: 100, Replication: everywhere})
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Name: "lost", Owner: "bob", Replication: everywhere})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "kept", Size: 100, Replication: everywhere})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2), Name: "lost", Owner: "bob", Replication: everywhere})
 		liar := r.IDs.ID(1)
 		run := func() (audit.Audit, audit.AuditedPeer) {
 			t.Helper()
@@ -48,7 +49,7 @@ func TestAuditListsLostPins(t *testing.T) {
 			t.Errorf("before its report: %+v", m)
 		}
 
-		r.Peers[1].Says(clustertest.CID(2))
+		r.Peers[1].Says(memberstest.CID(2))
 		if a, m := run(); m.Missing != 1 || m.Held != 1 || m.Promised != 1 || m.Bytes != 100 || m.IncompleteSince.IsZero() || a.Broken != 0 {
 			t.Errorf("not there yet: %+v", m)
 		}
@@ -57,18 +58,18 @@ func TestAuditListsLostPins(t *testing.T) {
 		r.Peers[1].Says()
 		promised := time.Now().UTC().Truncate(time.Second)
 		time.Sleep(time.Hour)
-		r.Peers[1].Says(clustertest.CID(2))
+		r.Peers[1].Says(memberstest.CID(2))
 		lost := time.Now().UTC().Truncate(time.Second)
 		time.Sleep(time.Hour)
 		r.Peers[1].Tracker.Holding.Items++ // it goes on speaking
-		clustertest.Must(t, 0, r.Peers[1].Publish(t.Context()))
-		r.Peers[0] = r.Open(0, r.Peers[0].Store) // restart the auditing peer
+		memberstest.Must(t, 0, r.Peers[1].Publish(t.Context()))
+		r.Open(0, r.Peers[0].Store) // restart the auditing peer
 		a, m := run()
 		if m.Lost != 1 || m.Held != 1 || m.Promised != 2 || a.Broken != 1 || len(a.Lost) != 1 || m.Reports != 4 || len(m.Contradictions) != 0 || !m.Online {
 			t.Fatalf("%+v, %+v", a, m)
 		}
 
-		want := audit.LostPromise{CID: clustertest.CID(2).String(), Pin: "lost", Owner: "bob", Peer: liar, Name: m.Name, Promised: promised, Lost: lost}
+		want := audit.LostPromise{CID: memberstest.CID(2).String(), Pin: "lost", Owner: "bob", Peer: liar, Name: m.Name, Promised: promised, Lost: lost}
 		if a.Lost[0] != want {
 			t.Errorf("%+v, want %+v", a.Lost[0], want)
 		}
@@ -78,7 +79,7 @@ func TestAuditListsLostPins(t *testing.T) {
 			t.Errorf("repaired: %+v", m)
 		}
 
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Owner: "bob", Name: "changed", Replication: everywhere})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2), Owner: "bob", Name: "changed", Replication: everywhere})
 		if _, m := run(); m.Unreported != 1 || m.Held != 1 {
 			t.Errorf("changed since: %+v", m)
 		}
@@ -94,7 +95,7 @@ func TestAuditFindsContradictingStatusReports(t *testing.T) {
 			s.PrevHash = h[:]
 		}
 		raw, err := s.Seal(r.IDs.Keys[1], r.IDs.Founding.ID())
-		return clustertest.Must(t, raw, err)
+		return memberstest.Must(t, raw, err)
 	}
 
 	take := func(i int, raws ...[]byte) audit.AuditedPeer {
@@ -104,7 +105,7 @@ func TestAuditFindsContradictingStatusReports(t *testing.T) {
 			}
 		}
 		a, err := r.Peers[i].Audit(t.Context(), time.Hour, 0)
-		clustertest.Must(t, a, err)
+		memberstest.Must(t, a, err)
 		return accountOf(t, a, r.IDs.ID(1))
 	}
 
@@ -122,7 +123,7 @@ func TestAuditFindsContradictingStatusReports(t *testing.T) {
 }
 
 // replacedBy makes a member answer each request for a block with the given data.
-func replacedBy(block []byte) clustertest.Fault {
+func replacedBy(block []byte) memberstest.Fault {
 	return func(context.Context, iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
 		return func(yield func([]byte, error) bool) { yield(cbor.Marshal(block)) }
 	}
@@ -146,7 +147,7 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 			r.Peers[0].Net.Set(1, replacedBy([]byte("else")))
 		}, false, false, true, "does not have block"},
 		{"it is away", []int{0, 1}, func(r *clustertest.Rig) { r.Split(1) }, false, true, false, "not connected"},
-		{"it breaks off", []int{0, 1}, func(r *clustertest.Rig) { r.Peers[0].Net.Set(1, clustertest.TornAfter(0)) }, false, true, false, "broke off"},
+		{"it breaks off", []int{0, 1}, func(r *clustertest.Rig) { r.Peers[0].Net.Set(1, memberstest.TornAfter(0)) }, false, true, false, "broke off"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := clustertest.New(t, 3)
@@ -157,7 +158,7 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 			}
 
 			a, err := r.Peers[0].Audit(t.Context(), 1, 5)
-			clustertest.Must(t, a, err)
+			memberstest.Must(t, a, err)
 			if len(a.Tests) != 1 { // peer 2 has made no status report, and peer 0 does not challenge itself
 				t.Fatalf("%+v", a.Tests)
 			}
@@ -183,7 +184,7 @@ func TestChallengeAcceptsChangedStatusReport(t *testing.T) {
 		return frames
 	})
 	a, err := r.Peers[0].Audit(t.Context(), 1, 1)
-	clustertest.Must(t, a, err)
+	memberstest.Must(t, a, err)
 	if len(a.Tests) != 1 || !a.Tests[0].Inconclusive || a.Broken != 0 {
 		t.Errorf("%+v", a)
 	}
@@ -198,9 +199,9 @@ func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 		want := func(when string, copies, findings int) {
 			t.Helper()
 			reported, err := me.ReportedCopies(t.Context(), p.CID)
-			clustertest.Must(t, reported, err)
+			memberstest.Must(t, reported, err)
 			asked, err := me.Status(t.Context(), p.CID, false)
-			clustertest.Must(t, asked, err)
+			memberstest.Must(t, asked, err)
 			if reported.Copies != copies || asked.Copies != copies || len(me.Auditor.Health()) != findings {
 				t.Errorf("%s: %d copies by reports, %d by answers, %+v", when, reported.Copies, asked.Copies, me.Auditor.Health())
 			}

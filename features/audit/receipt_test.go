@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
@@ -20,30 +21,30 @@ import (
 )
 
 // withReceipt runs f in a cluster of four. The steward, 0, holds nothing. 1 and 2 have said for
-// two hours that they hold clustertest.CID(1), and 3 issues the receipt.
+// two hours that they hold memberstest.CID(1), and 3 issues the receipt.
 func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 4)
 		holders := []peer.ID{r.IDs.ID(1), r.IDs.ID(2)}
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "kept", Size: 100, Replication: pinset.Replication{Min: 2, Max: 2}, Include: holders})
-		if _, err := r.Peers[3].Receipt(t.Context(), clustertest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "kept", Size: 100, Replication: pinset.Replication{Min: 2, Max: 2}, Include: holders})
+		if _, err := r.Peers[3].Receipt(t.Context(), memberstest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("before any report: %v", err)
 		}
 
 		for i := range 4 {
-			r.Peers[i].Says(clustertest.CID(1))
+			r.Peers[i].Says(memberstest.CID(1))
 		}
 		time.Sleep(time.Hour)
 		for n := range uint64(3) {
 			for i := range 4 {
 				r.Peers[i].Holds()
 				r.Peers[i].Tracker.Holding.Items += n // it goes on speaking
-				clustertest.Must(t, 0, r.Peers[i].Publish(t.Context()))
+				memberstest.Must(t, 0, r.Peers[i].Publish(t.Context()))
 			}
 			time.Sleep(time.Hour)
 		}
 
-		doc, err := r.Peers[3].Receipt(t.Context(), clustertest.CID(1))
+		doc, err := r.Peers[3].Receipt(t.Context(), memberstest.CID(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +80,7 @@ func TestReceiptShowsHolders(t *testing.T) {
 		}
 
 		c := got.Claims
-		if c.CID != clustertest.CID(1).String() || c.Cluster != string(r.IDs.Founding.ID()) || c.Issuer != r.IDs.ID(3) || c.Members != 4 || c.Needed != 2 ||
+		if c.CID != memberstest.CID(1).String() || c.Cluster != string(r.IDs.Founding.ID()) || c.Issuer != r.IDs.ID(3) || c.Members != 4 || c.Needed != 2 ||
 			!c.At.Equal(time.Now().Truncate(time.Second)) || len(c.Pins) != 1 || c.Pins[0].Name != "kept" || c.Pins[0].Author != r.IDs.ID(0) {
 			t.Errorf("%+v", c)
 		}
@@ -93,7 +94,7 @@ func TestReceiptShowsHolders(t *testing.T) {
 			}
 		}
 
-		if _, err := r.Peers[3].Receipt(t.Context(), clustertest.CID(9)); pinset.KindOf(err) != pinset.KindNotFound {
+		if _, err := r.Peers[3].Receipt(t.Context(), memberstest.CID(9)); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("of what is not pinned: %v", err)
 		}
 	})
@@ -208,11 +209,11 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			says   string
 		}{
 			{"nothing", func(*audit.Receipt) {}, ""},
-			{"another CID", func(r *audit.Receipt) { r.CID = clustertest.CID(2) }, "the receipt contains a pin of another CID"},
+			{"another CID", func(r *audit.Receipt) { r.CID = memberstest.CID(2) }, "the receipt contains a pin of another CID"},
 			{"no pin", func(r *audit.Receipt) { r.Pins = nil }, "the receipt contains no pin"},
 			{"a pin that is assigned to others", func(x *audit.Receipt) {
 				x.Pins[0].Pin.Include = []peer.ID{r.IDs.ID(1)}
-				x.Pins[0].Value = clustertest.Value(x.Pins[0].Pin.Encode())
+				x.Pins[0].Value = memberstest.Value(x.Pins[0].Pin.Encode())
 			}, "not assigned to this member"},
 			{"a pin made later", func(x *audit.Receipt) { x.Pins[0].By.Seq += 1000 }, "before the pin"},
 			{"a policy made later", func(x *audit.Receipt) { x.PolicyBy = audit.Change{Author: r.IDs.ID(0), Seq: 1000} }, "before the policy"},
@@ -247,7 +248,7 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 				for i := range 4 {
 					if r.IDs.ID(i) == holder {
 						x.Holders[0].Latest = word(i, func(s *copies.StatusReport) {
-							s.Except = copies.NewExceptions(copies.Waiting.Entry(copies.ItemHash(clustertest.CID(1).Hash())))
+							s.Except = copies.NewExceptions(copies.Waiting.Entry(copies.ItemHash(memberstest.CID(1).Hash())))
 						})
 					}
 				}
@@ -284,13 +285,13 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 func TestReceiptNeedsStatusReportOfSteward(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
+		r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
 		r.Peers[1].Says()
-		if _, err := r.Peers[2].Receipt(t.Context(), clustertest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
+		if _, err := r.Peers[2].Receipt(t.Context(), memberstest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("before the steward's report: %v", err)
 		}
 		r.Peers[0].Says()
-		if doc, err := r.Peers[2].Receipt(t.Context(), clustertest.CID(1)); err != nil || !check(t, doc).Valid {
+		if doc, err := r.Peers[2].Receipt(t.Context(), memberstest.CID(1)); err != nil || !check(t, doc).Valid {
 			t.Errorf("after it: %v", err)
 		}
 	})
@@ -299,21 +300,21 @@ func TestReceiptNeedsStatusReportOfSteward(t *testing.T) {
 func TestReceiptOfHolderThatLacksManyPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
-		r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(0), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
+		r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(0), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
 		var missing []cid.Cid
 		for i := range 5000 {
-			missing = append(missing, clustertest.CID(1+i))
+			missing = append(missing, memberstest.CID(1+i))
 		}
 
 		r.Peers[0].Says()
 		r.Peers[1].Says(missing...)
-		if _, err := r.Peers[0].Receipt(t.Context(), clustertest.CID(0)); pinset.KindOf(err) != pinset.KindUnavailable {
+		if _, err := r.Peers[0].Receipt(t.Context(), memberstest.CID(0)); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("before the list of missing pins has arrived: %v", err)
 		}
 
 		defer r.Run(t, 0)()
 		time.Sleep(time.Second)
-		if doc, err := r.Peers[0].Receipt(t.Context(), clustertest.CID(0)); err != nil || !check(t, doc).Valid {
+		if doc, err := r.Peers[0].Receipt(t.Context(), memberstest.CID(0)); err != nil || !check(t, doc).Valid {
 			t.Errorf("after it: %v", err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/internal/copies"
@@ -69,7 +70,7 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := clustertest.New(t, 4)
-				tc.pin.CID = clustertest.CID(1)
+				tc.pin.CID = memberstest.CID(1)
 				cids := []cid.Cid{tc.pin.CID}
 				if tc.parts > 0 {
 					_, cids = r.PinSplit(tc.pin, tc.parts)
@@ -96,7 +97,7 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 }
 
 func TestReportCountsNoCopyInDoubt(t *testing.T) {
-	k := clustertest.CID(1)
+	k := memberstest.CID(1)
 	for name, change := range map[string]func(r *clustertest.Rig){
 		"no answer":        func(r *clustertest.Rig) { r.Split(2) },
 		"only the root":    func(r *clustertest.Rig) { hold(r.Peers[2], repair.Condition{Mode: pinset.Direct}, k) },
@@ -132,7 +133,7 @@ func TestReportCountsNoCopyInDoubt(t *testing.T) {
 func TestReportShowsReadingsAndRepairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
-		_, parts := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Name: "films"}, 2)
+		_, parts := r.PinSplit(pinset.Pin{CID: memberstest.CID(1), Name: "films"}, 2)
 		early, late := time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
 		hold(r.Peers[0], repair.Condition{LastRead: early}, parts[0])
 		hold(r.Peers[0], repair.Condition{LastRead: late, Incidents: []repair.Incident{{Found: early, Repaired: late}}}, parts[1])
@@ -151,11 +152,11 @@ func TestReportShowsReadingsAndRepairs(t *testing.T) {
 func TestChangedReportFailsItsCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: `</script><script type="application/json" id="report">`})
-		hold(r.Peers[1], repair.Condition{}, clustertest.CID(1))
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: `</script><script type="application/json" id="report">`})
+		hold(r.Peers[1], repair.Condition{}, memberstest.CID(1))
 		r.Peers[0].Says()
-		doc := clustertest.Value(r.Peers[0].Report(t.Context(), clustertest.CID(1)))
-		text, page := string(clustertest.Value(json.Marshal(doc))), string(clustertest.Value(audit.Page(doc)))
+		doc := memberstest.Value(r.Peers[0].Report(t.Context(), memberstest.CID(1)))
+		text, page := string(memberstest.Value(json.Marshal(doc))), string(memberstest.Value(audit.Page(doc)))
 		doc.Claims.Report.MayLose = 1
 		for _, tc := range []struct {
 			name, file string
@@ -170,7 +171,7 @@ func TestChangedReportFailsItsCheck(t *testing.T) {
 			{"a word on the page", strings.Replace(page, "never", "today", 1), false},
 			{"the style of the page", strings.Replace(page, "</style>", "td { display: none }</style>", 1), false},
 			{"text after the page", page + "All is well.", false},
-			{"a page of other claims", string(clustertest.Value(audit.Page(doc))), false},
+			{"a page of other claims", string(memberstest.Value(audit.Page(doc))), false},
 		} {
 			read, exact, err := audit.Parse([]byte(tc.file))
 			if got := err == nil && exact && check(t, read).Valid; got != tc.valid {

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/journal"
 	"github.com/pinfold/pinfold/pinset"
@@ -22,16 +21,16 @@ import (
 
 // Config contains the parts of the program that a Log uses.
 type Config struct {
-	Store      ds.Datastore
-	Pin        func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
-	PinsOf     func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
-	Changes    func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
-	Findings   func() []health.Finding                                      // returns the current problems of all parts; only Run calls it
-	Urgent     func() []health.Finding                                      // returns at least the findings that problemKey calls urgent; must be cheap
-	Collection func() (overview.Collection, bool)                           // returns false if the copies have not been counted yet
-	Space      func() (used, lent uint64)                                   // returns the disk space of all members in bytes
-	Notify     func() Notify                                                // returns the settings, which can change at any time
-	Print      func(text string)                                            // called when a member joins, leaves, comes online or goes offline; may be nil
+	Store    ds.Datastore
+	Pin      func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf   func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	Changes  func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
+	Findings func() []health.Finding                                      // returns the current problems of all parts; only Run calls it
+	Urgent   func() []health.Finding                                      // returns at least the findings that problemKey calls urgent; must be cheap
+	Totals   func() (pinset.Totals, bool)                                 // returns false if the copies have not been counted yet
+	Space    func() (used, lent uint64)                                   // returns the disk space of all members in bytes
+	Notify   func() Notify                                                // returns the settings, which can change at any time
+	Print    func(text string)                                            // called when a member joins, leaves, comes online or goes offline; may be nil
 }
 
 // Notify says where to send events.

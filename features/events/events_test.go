@@ -10,8 +10,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/events"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,7 +21,7 @@ import (
 func happened(t *testing.T, p *clustertest.Peer, q events.Query) (texts []string) {
 	t.Helper()
 	for e, err := range p.Events(t.Context(), q) {
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		text := e.Text
 		if e.Detail != "" {
 			text += ": " + e.Detail
@@ -30,12 +32,13 @@ func happened(t *testing.T, p *clustertest.Peer, q events.Query) (texts []string
 }
 
 func TestEventsOfCluster(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 4)
-		one := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "photos", Replication: pinset.Replication{Min: 1, Max: 1}})
+		one := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "photos", Replication: pinset.Replication{Min: 1, Max: 1}})
 		h := r.HolderOf(one)
 		asker := r.Peers[(h+1)%4]
-		clustertest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "25h"}))
+		memberstest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "25h"}))
 		for _, p := range r.Peers {
 			p.Says()
 		}
@@ -53,7 +56,7 @@ func TestEventsOfCluster(t *testing.T) {
 		}
 
 		time.Sleep(15 * time.Minute)
-		clustertest.Must(t, 0, asker.Monitor(t.Context(), 23*time.Hour)) // the test would take long otherwise
+		memberstest.Must(t, 0, asker.Monitor(t.Context(), 23*time.Hour)) // the test would take long otherwise
 		time.Sleep(3 * time.Hour)
 		want = append(want, "1 pin has too few copies: "+name(h)+" is offline",
 			name(h)+" has been offline for a long time: 1 of 4 members have voted to remove them; if more than half do, the member is removed, and others replace their copies")
@@ -77,7 +80,7 @@ func TestEventsOfCluster(t *testing.T) {
 		}
 
 		stop()
-		samples := clustertest.Value(asker.Samples(t.Context()))
+		samples := memberstest.Value(asker.Samples(t.Context()))
 		var safe, lost []int // in each hour, and now
 		for _, s := range samples {
 			safe, lost = append(safe, s.Safe), append(lost, s.Lost)
@@ -96,13 +99,13 @@ func TestFollowedEventsArriveAtOnce(t *testing.T) {
 	defer cancel()
 
 	add := func(text string) {
-		clustertest.Must(t, 0, p.AddEvent(t.Context(), text))
+		memberstest.Must(t, 0, p.AddEvent(t.Context(), text))
 	}
 	add("a")
 	add("b")
 	var got []string
 	for e, err := range p.Events(ctx, events.Query{Last: 1, Follow: true}) {
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		if got = append(got, e.Text); len(got) < 4 {
 			add("new")
 		} else {
@@ -120,7 +123,7 @@ func TestNobodyIsOfflineAfterSleep(t *testing.T) {
 	c := clustertest.New(t, 2).Peers[0].RestartedAgo(time.Minute)
 	c.Net.Connection.Online = true
 	c.Net.Hears(1, &pinset.PeerState{LastSeen: time.Now().Add(-8 * time.Hour)})
-	clustertest.Must(t, 0, c.Monitor(t.Context(), 0))
+	memberstest.Must(t, 0, c.Monitor(t.Context(), 0))
 	if s := c.EventState(t.Context()); len(s.Members) != 1 || s.Members[0].Away || !s.Members[0].Offline {
 		t.Errorf("%+v", s.Members)
 	}
@@ -135,9 +138,9 @@ func TestExpiredVersionIsNotCalledItsItem(t *testing.T) {
 		defer r.Run(t, 0)()
 
 		for _, owner := range []string{pinset.FollowOwner + "photos", ""} {
-			p := pinset.Pin{CID: clustertest.CID(1), Name: "photos", Owner: owner, Place: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
+			p := pinset.Pin{CID: memberstest.CID(1), Name: "photos", Owner: owner, Place: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
 			p.Metadata = map[string]string{pinset.FromMetadata: "alice"}
-			removed := pinset.RemovedKey{Key: p.Key(), Value: clustertest.Value(p.Encode())}
+			removed := pinset.RemovedKey{Key: p.Key(), Value: memberstest.Value(p.Encode())}
 			self.NoteChange(t.Context(), pinset.LogEntry{Removed: []pinset.RemovedKey{removed}}, nil)
 		}
 

@@ -12,9 +12,10 @@ import (
 	dssync "github.com/ipfs/go-datastore/sync"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/events"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // checks stands for the health checks of a peer.
@@ -57,12 +58,12 @@ func (c *checks) takeCalls() int {
 func TestIdlePeerRarelyComputesFindings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c checks
-		log := clustertest.Value(events.New(t.Context(), clustertest.New(t, 1).Peers[0].Members, events.Config{
-			Store:      dssync.MutexWrap(ds.NewMapDatastore()),
-			Findings:   c.all,
-			Urgent:     c.urgent,
-			Collection: func() (overview.Collection, bool) { return overview.Collection{}, false },
-			Notify:     func() events.Notify { return events.Notify{} },
+		log := memberstest.Value(events.New(t.Context(), clustertest.New(t, 1).Peers[0].Members, events.Config{
+			Store:    dssync.MutexWrap(ds.NewMapDatastore()),
+			Findings: c.all,
+			Urgent:   c.urgent,
+			Totals:   func() (pinset.Totals, bool) { return pinset.Totals{}, false },
+			Notify:   func() events.Notify { return events.Notify{} },
 		}))
 
 		var running sync.WaitGroup

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -155,14 +154,14 @@ func (ev *Log) recordSample(ctx context.Context) error {
 // sample returns the current size and health of the pinset. It returns false if the
 // copies have not been counted yet.
 func (ev *Log) sample() (s Sample, ok bool) {
-	all, ok := ev.cfg.Collection()
+	all, ok := ev.cfg.Totals()
 	if !ok {
 		return s, false
 	}
 	used, lent := ev.cfg.Space()
 	return Sample{
-		Time: ev.members.Now().UTC().Truncate(time.Second), Bytes: all.Bytes, Items: all.Items, Safe: all.Counts[overview.ItemSafe],
-		Lost: all.Counts[overview.ItemLost] + all.Counts[overview.ItemFailed] - all.NotFound, Used: used, Lent: lent,
+		Time: ev.members.Now().UTC().Truncate(time.Second), Bytes: all.Bytes, Items: all.Items, Safe: all.Safe,
+		Lost: all.Lost, Used: used, Lent: lent,
 	}, true
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -45,7 +46,7 @@ func tree(t *testing.T, dag ipld.DAGService, file string, depth int) cid.Cid {
 // returns true.
 func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source, *clustertest.Peer) {
 	p := clustertest.New(t, 1).Peers[0]
-	f := clustertest.Value(New(p.Members, Config{
+	f := memberstest.Value(New(p.Members, Config{
 		Dir: t.TempDir(), State: p.State, Pins: p.Cluster,
 		Reader: func(context.Context, cid.Cid) ipld.DAGService { return dag },
 		Status: func(_ context.Context, k cid.Cid, _ bool) (s pinset.Summary, _ error) {
@@ -73,7 +74,7 @@ func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
 	pass(bad)
 	online = true
 	pass(bad)
-	if got := clustertest.Value(p.PinOf(t.Context(), good, s.owner())); !isHeld(got) || !endOf(got).IsZero() {
+	if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); !isHeld(got) || !endOf(got).IsZero() {
 		t.Errorf("the last good version has metadata %v and expires at %v", got.Metadata, got.ExpireAt)
 	}
 }
@@ -85,10 +86,10 @@ func TestVersionIsHeldUntilAllItsFilesAreBack(t *testing.T) {
 		t.Helper()
 		dir := unixfs.EmptyDirNode()
 		for i := first; i <= last; i++ {
-			clustertest.Value(0, dir.AddNodeLink(fmt.Sprint(i), merkledag.NewRawNode(fmt.Append(nil, i))))
+			memberstest.Value(0, dir.AddNodeLink(fmt.Sprint(i), merkledag.NewRawNode(fmt.Append(nil, i))))
 		}
-		clustertest.Value(0, dag.Add(t.Context(), dir))
-		clustertest.Value(0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: dir.Cid()}, nil }))
+		memberstest.Value(0, dag.Add(t.Context(), dir))
+		memberstest.Value(0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: dir.Cid()}, nil }))
 		return dir.Cid()
 	}
 
@@ -103,7 +104,7 @@ func TestVersionIsHeldUntilAllItsFilesAreBack(t *testing.T) {
 		{"all are back", 1, 101, false},
 	} {
 		save(step.first, step.last)
-		if got := clustertest.Value(p.PinOf(t.Context(), good, s.owner())); isHeld(got) != step.held {
+		if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); isHeld(got) != step.held {
 			t.Errorf("%s: metadata %v", step.name, got.Metadata)
 		}
 	}
@@ -125,10 +126,10 @@ func TestRepeatedDirectoriesAreComparedOnce(t *testing.T) {
 func TestOnlyASignedRecordOutdatesAnother(t *testing.T) {
 	key, _, _ := crypto.GenerateEd25519Key(nil)
 	forger, _, _ := crypto.GenerateEd25519Key(nil)
-	name := ipns.NameFromPeer(clustertest.Value(peer.IDFromPrivateKey(key)))
+	name := ipns.NameFromPeer(memberstest.Value(peer.IDFromPrivateKey(key)))
 	for _, signer := range []crypto.PrivKey{key, forger} {
-		ended := clustertest.Value(ipns.NewRecord(signer, path.FromCid(clustertest.CID(1)), 9, time.Now().Add(-time.Hour), 0))
-		stored := base64.StdEncoding.EncodeToString(clustertest.Value(ipns.MarshalRecord(ended)))
+		ended := memberstest.Value(ipns.NewRecord(signer, path.FromCid(memberstest.CID(1)), 9, time.Now().Add(-time.Hour), 0))
+		stored := base64.StdEncoding.EncodeToString(memberstest.Value(ipns.MarshalRecord(ended)))
 		versions := []pinset.Pin{{Metadata: map[string]string{nameKey: name.String(), recordKey: stored}}}
 		if got := isOutdated(ipfsclient.NameRecord{Name: name, Seq: 5}, versions); got != (signer == key) {
 			t.Errorf("signed by the owner: %v, outdated: %v", signer == key, got)
@@ -138,7 +139,7 @@ func TestOnlyASignedRecordOutdatesAnother(t *testing.T) {
 
 func TestWriterCannotChangeHowAFolderIsFollowed(t *testing.T) {
 	s, _ := sourceOn(t, nil, nil)
-	own := clustertest.Value(s.newSource(SourceRequest{Source: t.TempDir(), Name: "photos", Keep: 9, Every: 86400}))
+	own := memberstest.Value(s.newSource(SourceRequest{Source: t.TempDir(), Name: "photos", Keep: 9, Every: 86400}))
 	if err := own.define(t.Context()); err != nil {
 		t.Fatal(err)
 	}

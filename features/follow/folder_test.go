@@ -15,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -24,7 +25,7 @@ import (
 func (m member) settledIndex(n int) (source, index) {
 	s := m.source("Photos", Definition{})
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); m.sync("Photos") {
-		if x := clustertest.Value(s.scanFolder(m.ctx, nil)).last; len(x.Files) == n {
+		if x := memberstest.Value(s.scanFolder(m.ctx, nil)).last; len(x.Files) == n {
 			return s, x
 		}
 	}
@@ -33,22 +34,22 @@ func (m member) settledIndex(n int) (source, index) {
 }
 
 func (m member) fileIn(s Source, name string) cid.Cid {
-	return clustertest.Value(m.cfg.Pins.Stat(m.ctx, "/ipfs/"+s.Versions[0].CID.String()+"/"+name)).CID
+	return memberstest.Value(m.cfg.Pins.Stat(m.ctx, "/ipfs/"+s.Versions[0].CID.String()+"/"+name)).CID
 }
 
 func TestRenamedFilesWithTheSameSizeAndTime(t *testing.T) {
 	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "")
 	at := func(name string) string { return filepath.Join(dir, name) }
 	write := func(name, text string) {
-		clustertest.Must(t, 0, os.WriteFile(at(name), []byte(text), 0o600))
-		clustertest.Must(t, 0, os.Chtimes(at(name), time.Unix(1e9, 0), time.Unix(1e9, 0)))
+		memberstest.Must(t, 0, os.WriteFile(at(name), []byte(text), 0o600))
+		memberstest.Must(t, 0, os.Chtimes(at(name), time.Unix(1e9, 0), time.Unix(1e9, 0)))
 	}
 	write("1", "A")
 	write("2", "B")
 	before := m.add(dir)
 	m.settledIndex(3)
-	clustertest.Must(t, 0, os.Rename(at("2"), at("3")))
-	clustertest.Must(t, 0, os.Rename(at("1"), at("2")))
+	memberstest.Must(t, 0, os.Rename(at("2"), at("3")))
+	memberstest.Must(t, 0, os.Rename(at("1"), at("2")))
 	write("1", "C")
 	after := m.sync("Photos")
 	if m.fileIn(after, "2") != m.fileIn(before, "1") || m.fileIn(after, "3") != m.fileIn(before, "2") || m.fileIn(after, "1") == m.fileIn(before, "1") {
@@ -59,7 +60,7 @@ func TestRenamedFilesWithTheSameSizeAndTime(t *testing.T) {
 func TestChangeWithoutATraceIsFound(t *testing.T) {
 	for _, how := range []string{"--reread", "a month later", "other options"} {
 		m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "right")
-		clustertest.Must(t, 0, os.WriteFile(filepath.Join(dir, "b"), []byte("stale"), 0o600))
+		memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "b"), []byte("stale"), 0o600))
 		right := m.fileIn(m.add(dir), "a")
 		s, x := m.settledIndex(2)
 		a := x.Files["a"]
@@ -73,12 +74,12 @@ func TestChangeWithoutATraceIsFound(t *testing.T) {
 		var got Source
 		switch how {
 		case "--reread":
-			got = clustertest.Value(m.SyncSource(m.ctx, SyncQuery{Name: "Photos", Reread: true}))
+			got = memberstest.Value(m.SyncSource(m.ctx, SyncQuery{Name: "Photos", Reread: true}))
 		case "a month later":
 			m.peer.Clock = func() time.Time { return time.Now().Add(31 * 24 * time.Hour) }
 			got = m.sync("Photos")
 		default: // these give the same blocks
-			got = clustertest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: FolderOptions{Chunker: "size-1000"}}))
+			got = memberstest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: FolderOptions{Chunker: "size-1000"}}))
 		}
 
 		if m.fileIn(got, "a") != right {
@@ -103,8 +104,8 @@ func TestEachPassRereadsASmallPart(t *testing.T) {
 func TestFirstPassKeepsUnreadableContentOfAnAddedVersion(t *testing.T) {
 	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
 	added := files.NewMapDirectory(map[string]files.Node{"Photos": clustertest.Nested()})
-	clustertest.Value(clustertest.AddFiles(t, m.peer, added, pinset.AddOptions{From: cluster.NameAt("Photos", dir).From}, pinset.Pin{}))
-	clustertest.Must(t, 0, os.MkdirAll(filepath.Join(dir, "d", folder.IgnoreFile), 0o700)) // even root cannot read d now
+	memberstest.Value(clustertest.AddFiles(t, m.peer, added, pinset.AddOptions{From: cluster.NameAt("Photos", dir).From}, pinset.Pin{}))
+	memberstest.Must(t, 0, os.MkdirAll(filepath.Join(dir, "d", folder.IgnoreFile), 0o700)) // even root cannot read d now
 	s := m.add(dir)
 	if !m.fileIn(s, "d/b").Defined() || s.State != StateIncomplete || m.warnings() != "source-incomplete" {
 		t.Errorf("the source is %+v", s)
@@ -115,8 +116,8 @@ func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
 	const size = 600_000
 	chmod := func(file string) error { return os.Chmod(file, 0o400) }
 	mount := func(file string) error { // the same file gets another inode
-		modified := clustertest.Value(os.Stat(file)).ModTime()
-		data := clustertest.Value(os.ReadFile(file))
+		modified := memberstest.Value(os.Stat(file)).ModTime()
+		data := memberstest.Value(os.ReadFile(file))
 		return errors.Join(os.WriteFile(file+".new", data, 0o600), os.Chtimes(file+".new", modified, modified), os.Rename(file+".new", file))
 	}
 	edit := func(file string) error { return os.Truncate(file, size-1) }
@@ -139,10 +140,10 @@ func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
 			m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, strings.Repeat("abc", size/3))
 			first := m.add(dir)
 			m.settledIndex(1)
-			clustertest.Must(t, 0, c.change(filepath.Join(dir, "a")))
+			memberstest.Must(t, 0, c.change(filepath.Join(dir, "a")))
 
 			var got Source
-			stored := m.storedBy(func() { got = clustertest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: c.options})) })
+			stored := m.storedBy(func() { got = memberstest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: c.options})) })
 			if (stored > size/2) != c.reads {
 				t.Errorf("the pass has stored %d bytes", stored)
 			}
@@ -150,7 +151,7 @@ func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
 				t.Errorf("IsFirst is %v, and then %v", first.IsFirst, got.IsFirst)
 			}
 
-			want := clustertest.Value(m.SyncSource(m.ctx, SyncQuery{Name: "Photos", Reread: true}))
+			want := memberstest.Value(m.SyncSource(m.ctx, SyncQuery{Name: "Photos", Reread: true}))
 			if got.Versions[0].CID != want.Versions[0].CID {
 				t.Error("reading all files gives another version")
 			}

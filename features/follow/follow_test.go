@@ -14,14 +14,15 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestUnfetchedVersionPushesNothingOut(t *testing.T) {
-	old := withMeta(pinset.Pin{CID: clustertest.CID(1)}, checkedKey, "true")
-	versions := []pinset.Pin{old, {CID: clustertest.CID(2)}}
+	old := withMeta(pinset.Pin{CID: memberstest.CID(1)}, checkedKey, "true")
+	versions := []pinset.Pin{old, {CID: memberstest.CID(2)}}
 	for _, reached := range []bool{false, true} {
 		got, waits := planExpiry(versions, expiryRules{
 			retention: retention{last: 1}, now: time.Now(), corrected: time.Now(), current: func(pinset.Pin) bool { return false },
@@ -36,7 +37,7 @@ func TestUnfetchedVersionPushesNothingOut(t *testing.T) {
 func TestNodeThatLosesManyPinsKeepsThemUntilForced(t *testing.T) {
 	listed := map[string]pinset.NodePin{}
 	for i := range 30 {
-		listed[pinset.Key(clustertest.CID(i), "")] = pinset.NodePin{CID: clustertest.CID(i), Name: fmt.Sprint(i)}
+		listed[pinset.Key(memberstest.CID(i), "")] = pinset.NodePin{CID: memberstest.CID(i), Name: fmt.Sprint(i)}
 	}
 	pins := planNode(nil, listed, pinset.Pin{}, 25, false, time.Now())
 	held := planNode(pins, nil, pinset.Pin{}, 25, false, time.Now())
@@ -57,13 +58,13 @@ func (r oneRecord) PutNameRecord(context.Context, ipns.Name, []byte) error { ret
 func TestOlderAndForgedRecordsAreRefused(t *testing.T) {
 	key, _, _ := crypto.GenerateEd25519Key(nil)
 	forger, _, _ := crypto.GenerateEd25519Key(nil)
-	name := ipns.NameFromPeer(clustertest.Value(peer.IDFromPrivateKey(key)))
+	name := ipns.NameFromPeer(memberstest.Value(peer.IDFromPrivateKey(key)))
 	sign := func(key crypto.PrivKey, seq int) oneRecord {
-		r := clustertest.Value(ipns.NewRecord(key, path.FromCid(clustertest.CID(seq)), uint64(seq), time.Now().Add(time.Hour), 0))
-		return clustertest.Value(ipns.MarshalRecord(r))
+		r := memberstest.Value(ipns.NewRecord(key, path.FromCid(memberstest.CID(seq)), uint64(seq), time.Now().Add(time.Hour), 0))
+		return memberstest.Value(ipns.MarshalRecord(r))
 	}
-	stored := clustertest.Value(ipfsclient.CheckNameRecord(name, sign(key, 5)))
-	version, _ := planVersion(nil, content{root: clustertest.CID(5), record: &stored}, pinset.Pin{})
+	stored := memberstest.Value(ipfsclient.CheckNameRecord(name, sign(key, 5)))
+	version, _ := planVersion(nil, content{root: memberstest.CID(5), record: &stored}, pinset.Pin{})
 	resolve := func(r oneRecord) (ipfsclient.Resolved, error) {
 		return ipfsclient.ResolveName(t.Context(), &bestRecords{Namer: r, versions: []pinset.Pin{version}}, "/ipns/"+name.String())
 	}
@@ -77,7 +78,7 @@ func TestOlderAndForgedRecordsAreRefused(t *testing.T) {
 
 func TestOnlyTheLocalUserChoosesPaths(t *testing.T) {
 	p := clustertest.New(t, 2).Peers[0]
-	f := clustertest.Value(New(p.Members, Config{Dir: t.TempDir(), State: p.State}))
+	f := memberstest.Value(New(p.Members, Config{Dir: t.TempDir(), State: p.State}))
 	for _, text := range []string{KindFolder, KindMFS, KindNode, "/etc", "node:http://localhost:5001"} {
 		if s := f.source("x", Definition{Source: text, Peer: p.Members.ID()}); s.isWatchedHere() || s.abandoned() == "" {
 			t.Errorf("another member's definition of %q is active", text)

@@ -12,7 +12,8 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,7 +35,7 @@ func newAlbum(t *testing.T, files int) *album {
 func (a *album) save() cid.Cid {
 	a.passes++
 	root := a.photos.store(a.t, a.dag, a.passes).Cid()
-	return clustertest.Must(a.t, root, a.passVersions(a.t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
+	return memberstest.Must(a.t, root, a.passVersions(a.t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 }
 
 // ruin makes one pass for each number, in which so many further photos are ruined.
@@ -51,12 +52,13 @@ func (a *album) ruin(perPass ...int) {
 
 // advised returns the CID that the advice says to get, or "".
 func (a *album) advised() string {
-	_, command, _ := strings.Cut(clustertest.Value(a.describe(a.t.Context())).Advice, "pinfold get ")
+	_, command, _ := strings.Cut(memberstest.Value(a.describe(a.t.Context())).Advice, "pinfold get ")
 	root, _, _ := strings.Cut(command, "\n")
 	return root
 }
 
 func TestAdviceLeadsToTheLastGoodVersion(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	add := func(p photos, pass int) { p[fmt.Sprint("new", pass)] = fmt.Sprint("new photo ", pass) }
 	remove := func(p photos, pass int) { delete(p, fmt.Sprint(99-pass)) }
 	for _, c := range []struct {
@@ -83,7 +85,7 @@ func TestAdviceLeadsToTheLastGoodVersion(t *testing.T) {
 			if got := a.advised(); got != good.String() {
 				t.Errorf("the advice is to get %q, want %s", got, good)
 			}
-			for _, v := range clustertest.Value(a.describe(t.Context())).Versions {
+			for _, v := range memberstest.Value(a.describe(t.Context())).Versions {
 				if v.LastGood != (v.CID == good) {
 					t.Errorf("version %+v, but the last good one is %s", v, good)
 				}
@@ -114,8 +116,8 @@ func TestVersionIsGoodOnceItsLossIsAccepted(t *testing.T) {
 	a := newAlbum(t, 100)
 	a.save()
 	a.ruin(50)
-	versions := clustertest.Value(a.pins(t.Context()))
-	clustertest.Must(t, 0, a.acceptLosses(t.Context(), versions))
+	versions := memberstest.Value(a.pins(t.Context()))
+	memberstest.Must(t, 0, a.acceptLosses(t.Context(), versions))
 
 	a.ruin(100)
 	if got, want := a.advised(), versions[1].CID.String(); got != want {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -33,7 +34,7 @@ func TestRetention(t *testing.T) {
 	times := []string{"2023-05-01 10", "2023-12-31 23", "2024-11-30 09", "2024-12-29 08", "2024-12-30 08", "2025-01-01 08", "2025-01-01 09", "2025-01-09 07"}
 	var versions []pinset.Pin
 	for _, text := range times {
-		versions = append(versions, pinset.Pin{Created: clustertest.Value(time.Parse("2006-01-02 15", text))})
+		versions = append(versions, pinset.Pin{Created: memberstest.Value(time.Parse("2006-01-02 15", text))})
 	}
 
 	for _, c := range []struct {
@@ -142,8 +143,8 @@ func TestRestoredVersionGetsItsTimeAgain(t *testing.T) {
 
 func TestVersionThatReturnsKeepsItsYear(t *testing.T) {
 	at := func(year, month int) time.Time { return time.Date(year, time.Month(month), 1, 0, 0, 0, 0, time.UTC) }
-	versions := []pinset.Pin{{CID: clustertest.CID(0), Created: at(2023, 1)}, {CID: clustertest.CID(1), Created: at(2023, 12)}, {CID: clustertest.CID(2), Created: at(2024, 1)}}
-	back, _ := planVersion(versions, content{root: clustertest.CID(1)}, pinset.Pin{}.After(versions, "", at(2024, 2)))
+	versions := []pinset.Pin{{CID: memberstest.CID(0), Created: at(2023, 1)}, {CID: memberstest.CID(1), Created: at(2023, 12)}, {CID: memberstest.CID(2), Created: at(2024, 1)}}
+	back, _ := planVersion(versions, content{root: memberstest.CID(1)}, pinset.Pin{}.After(versions, "", at(2024, 2)))
 	versions = []pinset.Pin{versions[0], versions[2], back, {Created: at(2024, 3)}}
 	if got := (retention{Schedule: Schedule{Yearly: 2}, zone: time.UTC}).keeps(versions, at(2024, 3)); !slices.Equal(got, []bool{false, false, true, true}) {
 		t.Errorf("kept: %v", got)
@@ -173,14 +174,14 @@ func (p photos) store(t *testing.T, dag ipld.DAGService, modified int64) ipld.No
 			continue
 		}
 		file := merkledag.NodeWithData(unixfs.FilePBDataWithStat([]byte(text), uint64(len(text)), 0o600, time.Unix(modified, 0)))
-		clustertest.Must(t, 0, dag.Add(t.Context(), file))
-		clustertest.Must(t, 0, dir.AddNodeLink(name, file))
+		memberstest.Must(t, 0, dag.Add(t.Context(), file))
+		memberstest.Must(t, 0, dir.AddNodeLink(name, file))
 	}
 
 	for name, files := range below {
-		clustertest.Must(t, 0, dir.AddNodeLink(name, files.store(t, dag, modified)))
+		memberstest.Must(t, 0, dir.AddNodeLink(name, files.store(t, dag, modified)))
 	}
-	return clustertest.Must(t, dir, dag.Add(t.Context(), dir))
+	return memberstest.Must(t, dir, dag.Add(t.Context(), dir))
 }
 
 func TestGuard(t *testing.T) {
@@ -224,10 +225,10 @@ func TestGuard(t *testing.T) {
 			p["usb/film"] = film("a")
 			for pass := range c.passes + 1 {
 				root := p.store(t, dag, int64(1000+pass)).Cid()
-				clustertest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
+				memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 				c.change(p, pass)
 			}
-			got := clustertest.Value(s.pins(t.Context()))[0].Metadata[heldKey]
+			got := memberstest.Value(s.pins(t.Context()))[0].Metadata[heldKey]
 			if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 				t.Errorf("held because of %q, want %q", got, c.want)
 			}
@@ -243,9 +244,9 @@ func TestGuardSeesLargeFilesThatAreOverwritten(t *testing.T) {
 			p[fmt.Sprint("usb/", i)] = strings.Repeat(fmt.Sprint(text, i), 60_000)
 		}
 		root := p.store(t, dag, 1000).Cid()
-		clustertest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
+		memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 	}
-	if got := clustertest.Value(s.pins(t.Context()))[0].Metadata[heldKey]; !strings.Contains(got, "in 6 files") {
+	if got := memberstest.Value(s.pins(t.Context()))[0].Metadata[heldKey]; !strings.Contains(got, "in 6 files") {
 		t.Errorf("held because of %q", got)
 	}
 }
@@ -259,7 +260,7 @@ type member struct {
 }
 
 func newMember(t *testing.T, p *clustertest.Peer) member {
-	f := clustertest.Value(New(p.Members, Config{
+	f := memberstest.Value(New(p.Members, Config{
 		Dir: t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node,
 		Reader:    func(ctx context.Context, _ cid.Cid) ipld.DAGService { return p.Node.Reader(ctx) },
 		Room:      func(bool) uint64 { return 1 << 40 },
@@ -273,25 +274,25 @@ func newMember(t *testing.T, p *clustertest.Peer) member {
 
 func newFolder(t *testing.T, text string) string {
 	dir := filepath.Join(t.TempDir(), "Photos")
-	clustertest.Must(t, 0, os.Mkdir(dir, 0o700))
-	return clustertest.Must(t, dir, os.WriteFile(filepath.Join(dir, "a"), []byte(text), 0o600))
+	memberstest.Must(t, 0, os.Mkdir(dir, 0o700))
+	return memberstest.Must(t, dir, os.WriteFile(filepath.Join(dir, "a"), []byte(text), 0o600))
 }
 
 func (m member) add(dir string) Source {
 	m.t.Helper()
 	s, err := m.AddSource(m.ctx, SourceRequest{Source: dir})
-	return clustertest.Must(m.t, s, err)
+	return memberstest.Must(m.t, s, err)
 }
 
 func (m member) sync(name string) Source {
 	m.t.Helper()
 	s, err := m.SyncSource(m.ctx, SyncQuery{Name: name})
-	return clustertest.Must(m.t, s, err)
+	return memberstest.Must(m.t, s, err)
 }
 
 // warnings does what Run does after a change, and returns the codes of this computer's problems.
 func (m member) warnings() (codes string) {
-	defs := clustertest.Value(m.reload(m.ctx))
+	defs := memberstest.Value(m.reload(m.ctx))
 	for name := range m.watchers {
 		m.watchers[name].seen.def = nil
 	}
@@ -325,26 +326,26 @@ func TestWhoCanStopAFolder(t *testing.T) {
 	}
 
 	forged := Definition{Source: KindFolder, Peer: r.IDs.ID(1), StoppedBy: r.IDs.ID(0)}
-	for _, op := range []pinset.Op{Records.Remove("Photos"), clustertest.Value(Records.Set("Photos", forged))} {
-		clustertest.Value(r.Peers[2].State.Commit(t.Context(), op))
+	for _, op := range []pinset.Op{Records.Remove("Photos"), memberstest.Value(Records.Set("Photos", forged))} {
+		memberstest.Value(r.Peers[2].State.Commit(t.Context(), op))
 		expect("a writer has changed the record", "")
 		owner.sync("Photos")
 	}
 
-	clustertest.Must(t, 0, admin.RemoveSource(admin.ctx, RemoveQuery{Name: "Photos"}))
+	memberstest.Must(t, 0, admin.RemoveSource(admin.ctx, RemoveQuery{Name: "Photos"}))
 	expect("an admin has stopped it", "source-stopped")
 	owner.add(dir)
 	expect("it was added again", "")
 
-	pins := clustertest.Value(owner.source("Photos", Definition{}).pins(t.Context()))
-	clustertest.Value(r.Peers[2].State.Commit(t.Context(), pinset.Op{Key: pins[0].Key()}))
+	pins := memberstest.Value(owner.source("Photos", Definition{}).pins(t.Context()))
+	memberstest.Value(r.Peers[2].State.Commit(t.Context(), pinset.Op{Key: pins[0].Key()}))
 	expect("a writer has removed its version", "source-overdue")
 	owner.sync("Photos")
 	expect("it was saved again", "")
 
-	clustertest.Must(t, 0, owner.RemoveSource(owner.ctx, RemoveQuery{Name: "Photos", Unpin: true}))
+	memberstest.Must(t, 0, owner.RemoveSource(owner.ctx, RemoveQuery{Name: "Photos", Unpin: true}))
 	expect("the owner has removed it", "")
-	clustertest.Value(r.Peers[0].Repin(t.Context(), pins))
+	memberstest.Value(r.Peers[0].Repin(t.Context(), pins))
 	expect("its pins were restored", "source-stopped")
 	owner.add(dir)
 	expect("it was added again", "")
@@ -352,7 +353,7 @@ func TestWhoCanStopAFolder(t *testing.T) {
 	if got := newMember(t, r.Peers[1]).warnings(); got != "source-inactive" {
 		t.Errorf("with the same key on a new computer, the owner sees %q", got)
 	}
-	clustertest.Value(r.Peers[2].State.Commit(t.Context(), clustertest.Value(Records.Set("Photos", Definition{Source: KindFolder, Peer: r.IDs.ID(2)}))))
+	memberstest.Value(r.Peers[2].State.Commit(t.Context(), memberstest.Value(Records.Set("Photos", Definition{Source: KindFolder, Peer: r.IDs.ID(2)}))))
 	expect("a writer has taken the name", "source-stopped")
 }
 
@@ -370,7 +371,7 @@ func TestTwoMembersHavePhotos(t *testing.T) {
 		p.Clock = func() time.Time { return later }
 	}
 
-	hers := func() Source { return clustertest.Value(bob.Sources(bob.ctx))[0] }
+	hers := func() Source { return memberstest.Value(bob.Sources(bob.ctx))[0] }
 	if s := hers(); s.State == StateSafe {
 		t.Errorf("after three days without a pass, bob sees %+v", s)
 	}
@@ -395,10 +396,10 @@ func TestAddAndFollowMakeOneItem(t *testing.T) {
 				continue
 			}
 			opts := pinset.AddOptions{From: cluster.NameAt("Photos", dir).From}
-			newest = clustertest.Value(clustertest.AddFiles(t, m.peer, clustertest.Dir(fmt.Sprint("file", i)), opts, pinset.Pin{Name: "Photos"}))[0].CID
+			newest = memberstest.Value(clustertest.AddFiles(t, m.peer, clustertest.Dir(fmt.Sprint("file", i)), opts, pinset.Pin{Name: "Photos"}))[0].CID
 		}
 
-		versions := clustertest.Value(m.peer.Cluster.Versions(t.Context(), newest, nil, 0))
+		versions := memberstest.Value(m.peer.Cluster.Versions(t.Context(), newest, nil, 0))
 		if last := versions[len(versions)-1].Pin; len(versions) != len(steps) || last.CID != newest || last.Owner != "" {
 			t.Errorf("%s: %+v", order, versions)
 		}
@@ -420,7 +421,7 @@ func TestShortSpaceRemovesNoVersion(t *testing.T) {
 	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, strings.Repeat("a", 5000))
 	m.add(dir)
 	m.cfg.Pins = fullDisks{m.peer.Cluster}
-	clustertest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("b"), 0o600))
+	memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("b"), 0o600))
 	if s := m.sync("Photos"); len(s.Versions) != 2 || !s.Versions[1].Expires.IsZero() || m.warnings() != "old-versions" {
 		t.Fatalf("%+v, %+v", s, m.Health())
 	}
@@ -437,21 +438,21 @@ type publisher struct {
 
 func TestPersonAcceptsALowerSequenceNumber(t *testing.T) {
 	key, _, _ := crypto.GenerateEd25519Key(nil)
-	name := ipns.NameFromPeer(clustertest.Value(peer.IDFromPrivateKey(key)))
+	name := ipns.NameFromPeer(memberstest.Value(peer.IDFromPrivateKey(key)))
 	sign := func(seq int, life time.Duration) []byte {
-		return clustertest.Value(ipns.MarshalRecord(clustertest.Value(ipns.NewRecord(key, path.FromCid(clustertest.CID(seq)), uint64(seq), time.Now().Add(life), 0))))
+		return memberstest.Value(ipns.MarshalRecord(memberstest.Value(ipns.NewRecord(key, path.FromCid(memberstest.CID(seq)), uint64(seq), time.Now().Add(life), 0))))
 	}
 	s, p := sourceOn(t, nil, func(cid.Cid) bool { return false })
 	s.def.Source, s.cfg.Node = "/ipns/"+name.String(), publisher{p.Node, sign(0, time.Hour)}
-	ended := content{root: clustertest.CID(9), record: &ipfsclient.NameRecord{Name: name, Seq: 9, Data: sign(9, -time.Hour)}}
-	clustertest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return ended, nil }))
+	ended := content{root: memberstest.CID(9), record: &ipfsclient.NameRecord{Name: name, Seq: 9, Data: sign(9, -time.Hour)}}
+	memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return ended, nil }))
 	if err := s.pass(t.Context(), false); !strings.Contains(pinset.HintOf(err), "ipfs name publish --sequence 10") {
 		t.Errorf("without force: %v, %s", err, pinset.HintOf(err))
 	}
 
 	for _, force := range []bool{true, false} {
 		err := s.pass(t.Context(), force)
-		if versions := clustertest.Value(s.pins(t.Context())); err != nil || len(versions) != 2 || versions[1].CID != clustertest.CID(0) {
+		if versions := memberstest.Value(s.pins(t.Context())); err != nil || len(versions) != 2 || versions[1].CID != memberstest.CID(0) {
 			t.Errorf("force=%v: %v, %+v", force, err, versions)
 		}
 	}
@@ -460,14 +461,14 @@ func TestPersonAcceptsALowerSequenceNumber(t *testing.T) {
 func TestRenamedItemKeepsOneHistory(t *testing.T) {
 	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
 	first := m.add(dir).Versions[0].CID
-	p := clustertest.Value(m.cfg.State.Pin(t.Context(), first, pinset.FollowOwner+"Photos"))
+	p := memberstest.Value(m.cfg.State.Pin(t.Context(), first, pinset.FollowOwner+"Photos"))
 	p.Name = "Pictures"
 	if _, _, err := m.peer.Cluster.Pin(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("edited"), 0o600))
+	memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("edited"), 0o600))
 	m.sync("Photos")
-	if versions := clustertest.Value(m.peer.Cluster.Versions(t.Context(), first, nil, 0)); len(versions) != 2 {
+	if versions := memberstest.Value(m.peer.Cluster.Versions(t.Context(), first, nil, 0)); len(versions) != 2 {
 		t.Errorf("the item has %d versions, want 2", len(versions))
 	}
 }

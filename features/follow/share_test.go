@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -13,14 +13,14 @@ func TestVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
 	items := func(from, to int) *archive {
 		a := &archive{items: map[string]item{}}
 		for i := from; i < to; i++ {
-			a.add(item{cid: clustertest.CID(i), size: 10, manifest: "m"})
+			a.add(item{cid: memberstest.CID(i), size: 10, manifest: "m"})
 		}
 		return a
 	}
 
 	unread := items(50, 100)
 	unread.unread = map[string]bool{"m": true}
-	list := withMeta(pinset.Pin{CID: clustertest.CID(1000)}, totalKey, "50")
+	list := withMeta(pinset.Pin{CID: memberstest.CID(1000)}, totalKey, "50")
 	rules := shareRules{self: "volunteer", space: 500, percent: 20, soon: time.Unix(1, 0), afterHold: time.Unix(2, 0)}
 	before := planShare(items(0, 50), nil, list, rules)
 	for name, tc := range map[string]struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/ipfsclient"
 )
 
@@ -29,7 +30,7 @@ func TestSourceWhosePassHangsIsNotSaved(t *testing.T) {
 		m := newMember(t, clustertest.New(t, 1).Peers[0])
 		dir := newFolder(t, "photo")
 		m.add(dir)
-		clustertest.Must(t, 0, os.WriteFile(filepath.Join(dir, "new"), []byte("new"), 0o600))
+		memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "new"), []byte("new"), 0o600))
 		resume := make(chan struct{})
 		m.cfg.Node = hangingImports{m.cfg.Node, resume}
 		ended := make(chan error)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,7 +24,7 @@ func TestFirstPassThatIsCutOff(t *testing.T) {
 			switch how {
 			case "killed":
 				restarted.Dir = t.TempDir()
-				clustertest.Must(t, 0, os.CopyFS(restarted.Dir, os.DirFS(m.cfg.Dir)))
+				memberstest.Must(t, 0, os.CopyFS(restarted.Dir, os.DirFS(m.cfg.Dir)))
 			case "stopped":
 				stop()
 			}
@@ -33,8 +34,8 @@ func TestFirstPassThatIsCutOff(t *testing.T) {
 			t.Fatalf("%s: the pass has succeeded", how)
 		}
 
-		m.Follower = clustertest.Value(New(m.peer.Members, restarted))
-		if defs := clustertest.Value(m.reload(m.ctx)); len(defs) != want {
+		m.Follower = memberstest.Value(New(m.peer.Members, restarted))
+		if defs := memberstest.Value(m.reload(m.ctx)); len(defs) != want {
 			t.Fatalf("%s: after a restart, the sources are %v", how, defs)
 		}
 		if want == 1 && m.sync("Photos").Pins != 1 {
@@ -47,21 +48,21 @@ func TestPassDoesNotEndAConflict(t *testing.T) {
 	r := clustertest.New(t, 2)
 	m, dir := newMember(t, r.Peers[0]), newFolder(t, "photo")
 	change := func(name string) {
-		clustertest.Must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600))
+		memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600))
 		m.sync("Photos")
 	}
-	clustertest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Keep: 1}))
-	first := clustertest.Value(m.source("Photos", Definition{}).pins(m.ctx))
+	memberstest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Keep: 1}))
+	first := memberstest.Value(m.source("Photos", Definition{}).pins(m.ctx))
 	change("b")
 
 	// The other member has made a version from the first one, too.
-	other := clustertest.Value(clustertest.AddFiles(t, m.peer, clustertest.Dir("his"), pinset.AddOptions{}, pinset.Pin{}))[0].CID
+	other := memberstest.Value(clustertest.AddFiles(t, m.peer, clustertest.Dir("his"), pinset.AddOptions{}, pinset.Pin{}))[0].CID
 	his := pinset.Pin{CID: other, Name: "Photos", Owner: first[0].Owner}.After(first, r.IDs.ID(1), first[0].Created)
-	clustertest.Value(m.peer.Repin(m.ctx, []pinset.Pin{his}))
+	memberstest.Value(m.peer.Repin(m.ctx, []pinset.Pin{his}))
 
 	for _, name := range []string{"c", "d"} {
 		change(name)
-		item := clustertest.Value(pinset.FindItem(m.ctx, m.peer.State, his.ItemKey()))
+		item := memberstest.Value(pinset.FindItem(m.ctx, m.peer.State, his.ItemKey()))
 		if len(item.Conflicts) != 1 {
 			t.Fatalf("after %s, the conflicts are %v", name, item.Conflicts)
 		}

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package follow
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -41,12 +44,12 @@ func describeEntry(mode fs.FileMode, modified time.Time, data []byte) string {
 func entriesOnDisk(t *testing.T, dir string) map[string]string {
 	entries := map[string]string{}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(at string, d fs.DirEntry, err error) error {
-		info := clustertest.Value(os.Stat(filepath.Join(dir, at)))
+		info := memberstest.Value(os.Stat(filepath.Join(dir, at)))
 		data, _ := os.ReadFile(filepath.Join(dir, at)) // a directory has none
 		entries[at] = describeEntry(info.Mode(), info.ModTime(), data)
 		return err
 	})
-	return clustertest.Must(t, entries, err)
+	return memberstest.Must(t, entries, err)
 }
 
 func readBack(t *testing.T, at string, node files.Node, entries map[string]string) {
@@ -56,9 +59,9 @@ func readBack(t *testing.T, at string, node files.Node, entries map[string]strin
 		for it.Next() {
 			readBack(t, path.Join(at, it.Name()), it.Node(), entries)
 		}
-		clustertest.Must(t, 0, it.Err())
+		memberstest.Must(t, 0, it.Err())
 	} else {
-		data = clustertest.Value(io.ReadAll(node.(io.Reader)))
+		data = memberstest.Value(io.ReadAll(node.(io.Reader)))
 	}
 	entries[at] = describeEntry(node.Mode(), node.ModTime(), data)
 }
@@ -99,18 +102,19 @@ func changeAtRandom(dice *rand.Rand, dir string, now time.Time) {
 
 // removeExpired does what the members do with expired pins, and returns the others.
 func (m member) removeExpired(name string) (left []pinset.Pin) {
-	for _, p := range clustertest.Value(m.source(name, Definition{}).pins(m.ctx)) {
+	for _, p := range memberstest.Value(m.source(name, Definition{}).pins(m.ctx)) {
 		if !p.Expired(m.members.Now()) {
 			left = append(left, p)
 			continue
 		}
-		clustertest.Value(m.cfg.State.Commit(m.ctx, pinset.Op{Key: p.Key()}))
-		clustertest.Must(m.t, 0, m.peer.Node.Unpin(m.ctx, p.CID, pinset.Recursive))
+		memberstest.Value(m.cfg.State.Commit(m.ctx, pinset.Op{Key: p.Key()}))
+		memberstest.Must(m.t, 0, m.peer.Node.Unpin(m.ctx, p.CID, pinset.Recursive))
 	}
 	return left
 }
 
 func TestFolderLivesForThreeYears(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	for seed := range tiertest.Seeds(*yearsSeed, 1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { liveForThreeYears(t, seed) })
 	}
@@ -148,7 +152,7 @@ func liveForThreeYears(t *testing.T, seed uint64) {
 
 		changeAtRandom(dice, dir, now)
 		if pass%70 == 0 { // a mistake
-			clustertest.Must(t, 0, os.RemoveAll(filepath.Join(dir, "d0")))
+			memberstest.Must(t, 0, os.RemoveAll(filepath.Join(dir, "d0")))
 		}
 
 		root, entries := m.sync("Photos").Versions[0].CID, entriesOnDisk(t, dir)
@@ -158,11 +162,11 @@ func liveForThreeYears(t *testing.T, seed uint64) {
 	}
 
 	for _, err := range m.peer.Node.GC(m.ctx) {
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 	}
 	for _, s := range promised(all) {
 		got := map[string]string{}
-		readBack(t, ".", clustertest.Value(m.peer.Node.Open(m.ctx, "/ipfs/"+s.root.String())), got)
+		readBack(t, ".", memberstest.Value(m.peer.Node.Open(m.ctx, "/ipfs/"+s.root.String())), got)
 		if !maps.Equal(got, s.entries) {
 			t.Errorf("the version of %v is\n%v, want\n%v", s.at, got, s.entries)
 		}

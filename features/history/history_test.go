@@ -13,16 +13,17 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func keyN(i int) string { return pinset.Key(clustertest.CID(i), "") }
+func keyN(i int) string { return pinset.Key(memberstest.CID(i), "") }
 
 func removedKeys(ids ...int) (out []pinset.RemovedKey) {
 	for _, i := range ids {
-		p := pinset.Pin{CID: clustertest.CID(i), Name: fmt.Sprint("pin ", i)}
+		p := pinset.Pin{CID: memberstest.CID(i), Name: fmt.Sprint("pin ", i)}
 		p.Normalise()
 		value, err := p.Encode()
 		if err != nil {
@@ -43,14 +44,14 @@ const (
 type historyRig struct {
 	*clustertest.Peer
 	t   *testing.T
-	log *clustertest.ChangeLog
+	log *memberstest.ChangeLog
 	at  time.Time
 }
 
 func newHistoryRig(t *testing.T) *historyRig {
 	p := clustertest.New(t, 1).Peers[0]
-	clustertest.Must(t, 0, p.SetPolicy(t.Context(), map[string]string{"retention": "1h"}))
-	w := &historyRig{t: t, Peer: p, log: &clustertest.ChangeLog{}, at: time.Unix(1e9, 0).UTC()}
+	memberstest.Must(t, 0, p.SetPolicy(t.Context(), map[string]string{"retention": "1h"}))
+	w := &historyRig{t: t, Peer: p, log: &memberstest.ChangeLog{}, at: time.Unix(1e9, 0).UTC()}
 	w.open()
 	return w
 }
@@ -69,7 +70,7 @@ func (w *historyRig) apart(id peer.ID, is bool) {
 
 func (w *historyRig) take() {
 	w.t.Helper()
-	clustertest.Must(w.t, 0, w.RecordOnce(w.t.Context(), time.Hour))
+	memberstest.Must(w.t, 0, w.RecordOnce(w.t.Context(), time.Hour))
 }
 
 func (w *historyRig) list() (out []string) {
@@ -143,7 +144,7 @@ func TestOldestRemovalsArePrunedFirst(t *testing.T) {
 		w.log.Add(pinset.LogEntry{Author: ann, Seq: i, Removed: removedKeys(int(i))})
 	}
 	w.take()
-	count := clustertest.Value(w.FillWithOldest(t.Context(), 2))
+	count := memberstest.Value(w.FillWithOldest(t.Context(), 2))
 	if n := len(w.list()); n != 2 || count != 2 {
 		t.Errorf("%d are left, %d counted, want 2", n, count)
 	}
@@ -170,16 +171,16 @@ func TestMergesAreRecorded(t *testing.T) {
 	w.take()
 	at := time.Unix(1e9, 0).UTC()
 	want := []history.Merge{{Began: at, Ended: at, From: []history.MergeSource{{Author: bob, Deltas: 3, Pinned: 3, Removed: 1}}, Contested: []history.ContestedPin{
-		{CID: pinset.CIDText(clustertest.CID(1)), Winner: bob, Others: []peer.ID{w.ID()}},
-		{CID: pinset.CIDText(clustertest.CID(3)), Kept: true, Winner: bob, Others: []peer.ID{w.ID()}},
-		{CID: pinset.CIDText(clustertest.CID(2)), Kept: true, Winner: w.ID(), Others: []peer.ID{bob}},
+		{CID: pinset.CIDText(memberstest.CID(1)), Winner: bob, Others: []peer.ID{w.ID()}},
+		{CID: pinset.CIDText(memberstest.CID(3)), Kept: true, Winner: bob, Others: []peer.ID{w.ID()}},
+		{CID: pinset.CIDText(memberstest.CID(2)), Kept: true, Winner: w.ID(), Others: []peer.ID{bob}},
 	}}}
-	if diff := cmp.Diff(want, clustertest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
+	if diff := cmp.Diff(want, memberstest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 
 	w.open()
-	if diff := cmp.Diff(want, clustertest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
+	if diff := cmp.Diff(want, memberstest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
 		t.Errorf("after a restart (-want +got)\n%s", diff)
 	}
 }
@@ -195,7 +196,7 @@ func TestNewEpochRepeatsNothing(t *testing.T) {
 	w.log.Add(pinset.LogEntry{Author: ann, Seq: 2, Removed: removedKeys(4)})
 	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Set: []string{keyN(3)}}) // after ann's removal, which was folded
 	w.take()
-	if got := clustertest.Value(w.Merges(t.Context())); len(got) != 0 {
+	if got := memberstest.Value(w.Merges(t.Context())); len(got) != 0 {
 		t.Errorf("told as a merge: %+v", got)
 	}
 
@@ -225,7 +226,7 @@ func TestMergesAreBounded(t *testing.T) {
 	w.at = w.at.Add(2 * history.MergeIdle)
 	w.take()
 	w.open()
-	got := clustertest.Value(w.Merges(t.Context()))
+	got := memberstest.Value(w.Merges(t.Context()))
 	if len(got) != history.MaxMerges || len(got[0].Contested) != history.MaxContested || got[0].More != 7 {
 		t.Errorf("%d reports, the last with %d contested and %d more", len(got), len(got[0].Contested), got[0].More)
 	}

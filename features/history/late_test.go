@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/features/history"
@@ -46,7 +47,7 @@ func TestLateChangesAreUndone(t *testing.T) {
 	expired := with(p, func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(-time.Hour).Truncate(time.Second) })
 	pin, unpin := crdtstatetest.PinOp(p), crdtstatetest.UnpinOp(p)
 	part := crdtstatetest.PinOp(parts.Listing{CID: crdtstatetest.CID(3), Size: 9, Place: 1}.Pin(p))
-	rule := clustertest.Value(pinset.RecordKind[string]("rule").Set("a", "b"))
+	rule := memberstest.Value(pinset.RecordKind[string]("rule").Set("a", "b"))
 	for _, tc := range []struct {
 		name string
 		do   func(r *lateRig)
@@ -84,18 +85,18 @@ func TestLateChangesAreUndone(t *testing.T) {
 			peer := clustertest.OnState(c, r.founder)
 			peer.Clock = func() time.Time { return now }
 			tc.do(r)
-			clustertest.Must(t, 0, peer.ReadLog(ctx))
-			clustertest.Must(t, 0, peer.ReopenLateChanges(ctx))
+			memberstest.Must(t, 0, peer.ReadLog(ctx))
+			memberstest.Must(t, 0, peer.ReopenLateChanges(ctx))
 			if !slices.ContainsFunc(peer.History.Health(), func(f health.Finding) bool { return f.Code == history.LateChangeCode }) {
 				t.Error("no warning")
 			}
 
 			for range 2 {
-				clustertest.Must(t, 0, peer.UndoLateChanges(ctx))
+				memberstest.Must(t, 0, peer.UndoLateChanges(ctx))
 				now = now.Add(5 * time.Second)
 			}
 
-			values := clustertest.Value(r.founder.Records(ctx, pinset.RecordPrefix))
+			values := memberstest.Value(r.founder.Records(ctx, pinset.RecordPrefix))
 			for p := range r.founder.Pins(ctx, "") {
 				values[p.Key()] = crdtstatetest.PinOp(p).Value
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
@@ -17,7 +18,7 @@ func TestLinkCannotTakeOverPinsOfAnExistingOwner(t *testing.T) {
 	p := r.Peers[0]
 	p.Net.OwnAddrs = []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/203.0.113.7/tcp/9096")}
 	link := link.ClusterLink{Name: "alice", Scope: identity.LinkPin}
-	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(1), Owner: "alice"}); err != nil {
+	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: memberstest.CID(1), Owner: "alice"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := p.InviteLink(t.Context(), link); pinset.KindOf(err) != pinset.KindConflict {
@@ -29,7 +30,7 @@ func TestLinkCannotTakeOverPinsOfAnExistingOwner(t *testing.T) {
 		if _, err := p.InviteLink(t.Context(), link); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(1), Owner: "south"}); err != nil {
+		if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: memberstest.CID(1), Owner: "south"}); err != nil {
 			t.Fatal(err)
 		}
 		if err := p.RemoveLink(t.Context(), "south"); err != nil {

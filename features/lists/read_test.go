@@ -85,7 +85,7 @@ func TestEndlessJSONStringIsAnError(t *testing.T) {
 }
 
 func TestLongListGoesInBatches(t *testing.T) {
-	pairs, text := tiertest.Pick(25_000, 500_000), cidA+"\nnothing\n"
+	pairs, text := tiertest.Pick(t, 25_000, 500_000), cidA+"\nnothing\n"
 	input := &endless{text: text}
 	sent := 0
 	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
@@ -96,7 +96,7 @@ func TestLongListGoesInBatches(t *testing.T) {
 		return func(yield func(lists.Tally, error) bool) { yield(lists.Tally{Added: len(r.Entries)}, nil) }
 	}
 
-	total, err := lists.AddAll(art, lists.Options{}, lists.Read(io.LimitReader(input, int64(pairs*len(text)))), send)
+	total, err := lists.AddAll(lists.ByName{Name: "art"}, lists.Options{}, lists.Read(io.LimitReader(input, int64(pairs*len(text)))), send)
 	if err != nil || total.Added != pairs || total.Failed != pairs || len(total.Problems) != 1000 {
 		t.Errorf("%s, %d problems, error %v", total.Summary(), len(total.Problems), err)
 	}

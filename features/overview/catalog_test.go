@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/stream"
@@ -27,7 +28,7 @@ func TestItemsEqualAllPins(t *testing.T) {
 	c := r.Peers[0]
 	for step := range 200 {
 		n := rnd.Intn(60)
-		k := clustertest.CID(n)
+		k := memberstest.CID(n)
 		if rnd.Intn(4) == 0 {
 			_, _, _ = c.Unpin(t.Context(), pinset.Removal{CID: k, Force: true})
 		} else {
@@ -35,13 +36,13 @@ func TestItemsEqualAllPins(t *testing.T) {
 				Created: time.Unix(int64(rnd.Intn(20)), 0)})
 		}
 
-		r.Peers[rnd.Intn(3)].Says(clustertest.CID(rnd.Intn(60)))
+		r.Peers[rnd.Intn(3)].Says(memberstest.CID(rnd.Intn(60)))
 		c.ReadFeed()
 		if step%5 > 0 {
 			continue
 		}
 
-		clustertest.Must(t, 0, c.ScanCopies(t.Context()))
+		memberstest.Must(t, 0, c.ScanCopies(t.Context()))
 		q := overview.ItemQuery{
 			Search: []string{"", "name 1", "NAME"}[rnd.Intn(3)], Limit: 1 + rnd.Intn(20), Offset: rnd.Intn(10), Owned: rnd.Intn(3) == 0, Owner: "alice",
 			Order: []overview.ItemOrder{"", overview.ItemsOldest, overview.ItemsByName, overview.ItemsLargest}[rnd.Intn(4)],
@@ -53,7 +54,7 @@ func TestItemsEqualAllPins(t *testing.T) {
 		var want []pinset.Pin
 		all := 0
 		for pins, err := range stream.GroupByCID(c.State.Pins(t.Context(), "")) {
-			clustertest.Must(t, 0, err)
+			memberstest.Must(t, 0, err)
 			if q.Owned {
 				pins = slices.DeleteFunc(pins, func(p pinset.Pin) bool { return p.Owner != "alice" })
 			}
@@ -61,7 +62,7 @@ func TestItemsEqualAllPins(t *testing.T) {
 				continue
 			}
 			all++
-			if s := clustertest.Value(c.ReportedCopies(t.Context(), pins[0].CID)); s.Short == 0 || q.States == nil {
+			if s := memberstest.Value(c.ReportedCopies(t.Context(), pins[0].CID)); s.Short == 0 || q.States == nil {
 				want = append(want, pins[0])
 			}
 		}
@@ -105,18 +106,18 @@ func TestFirstPageWithoutCatalog(t *testing.T) {
 	r := clustertest.New(t, 3)
 	c := r.Peers[0]
 	for i := range 3 * overview.MaxNewest {
-		c.MustPin(pinset.Pin{CID: clustertest.CID(i), Created: time.Unix(int64(i*7919%1000), 0)})
+		c.MustPin(pinset.Pin{CID: memberstest.CID(i), Created: time.Unix(int64(i*7919%1000), 0)})
 	}
 
-	clustertest.Must(t, 0, c.ScanCopies(t.Context()))
+	memberstest.Must(t, 0, c.ScanCopies(t.Context()))
 	for i := range 20 { // some of the newest items are removed, and old ones change
 		newest, _ := c.StoredSurvey().Load().Newest()
 		_, _, _ = c.Unpin(t.Context(), pinset.Removal{CID: newest[i], Force: true})
-		c.MustPin(pinset.Pin{CID: clustertest.CID(i), Name: "changed"})
+		c.MustPin(pinset.Pin{CID: memberstest.CID(i), Name: "changed"})
 	}
 
 	c.ReadFeed()
-	s, q := clustertest.Value(c.LatestSurvey(t.Context())), overview.ItemQuery{Limit: overview.MaxNewest / 2}
+	s, q := memberstest.Value(c.LatestSurvey(t.Context())), overview.ItemQuery{Limit: overview.MaxNewest / 2}
 	got, gotCIDs, ok := c.FirstPage(q, s)
 	want, wantCIDs, err := c.FindItems(t.Context(), q, s)
 	if !ok || err != nil || got.Total != want.Total || len(gotCIDs) != q.Limit || !slices.EqualFunc(gotCIDs, wantCIDs, cid.Cid.Equals) {
@@ -130,13 +131,13 @@ func TestOwnedCountsNewSizesAtOnce(t *testing.T) {
 	defer func(old int) { *overview.FewPins = old }(*overview.FewPins)
 	*overview.FewPins = 0 // also in a large cluster
 	p := clustertest.New(t, 1).Peers[0]
-	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: clustertest.CID(1), Owner: "alice"}); err != nil {
+	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: memberstest.CID(1), Owner: "alice"}); err != nil {
 		t.Fatal(err)
 	}
 
 	for _, size := range []uint64{0, 1000} {
-		p.PublishSize(clustertest.CID(1), size, 1)
-		p.Tracker.Set(pinset.Local{CID: clustertest.CID(1)}) // the tracker tells its subscribers after it has measured a size
+		p.PublishSize(memberstest.CID(1), size, 1)
+		p.Tracker.Set(pinset.Local{CID: memberstest.CID(1)}) // the tracker tells its subscribers after it has measured a size
 		if own, _, err := p.Owned(t.Context(), "alice"); err != nil || own.Bytes != size {
 			t.Errorf("%+v, %v, want %d bytes", own, err, size)
 		}

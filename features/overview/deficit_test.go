@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/stream"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -23,13 +24,13 @@ import (
 func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 4)
-		one := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}})
+		one := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}})
 		h := r.HolderOf(one)
 		asker := r.Peers[(h+1)%4]
-		clustertest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "2h"}))
+		memberstest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "2h"}))
 		defer r.Run(t, asker.Index)()
 
-		r.Peers[h].Tracker.Set(pinset.Local{CID: clustertest.CID(1), Status: pinset.StatusPinned})
+		r.Peers[h].Tracker.Set(pinset.Local{CID: memberstest.CID(1), Status: pinset.StatusPinned})
 		for _, p := range r.Peers {
 			p.Says()
 		}
@@ -38,13 +39,13 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 			t.Helper()
 			asked := asker.Net.Questions()
 			d := clustertest.DeficitOf(t, asker)
-			if s := d[clustertest.CID(1)]; len(d) != short || s.Short != short || short > 0 && (clustertest.HoldingOf(s, r, h).Status != pinset.StatusClusterError || s.Since.IsZero()) {
+			if s := d[memberstest.CID(1)]; len(d) != short || s.Short != short || short > 0 && (clustertest.HoldingOf(s, r, h).Status != pinset.StatusClusterError || s.Since.IsZero()) {
 				t.Errorf("%s: the list is %+v", when, d)
 			}
 			if asker.Net.Questions() != asked {
 				t.Errorf("%s: requests were sent", when)
 			}
-			if s := clustertest.Value(asker.Status(t.Context(), clustertest.CID(1), false)); s.Short != short {
+			if s := memberstest.Value(asker.Status(t.Context(), memberstest.CID(1), false)); s.Short != short {
 				t.Errorf("%s: the status is %+v", when, s)
 			}
 			if clustertest.HasProblem(asker, "copies-missing") != (short > 0) {
@@ -70,14 +71,14 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 // The pin was direct and is now recursive, so the old copy may lack blocks.
 func TestTemporaryCopyOfChangedPinDoesNotCount(t *testing.T) {
 	r := clustertest.New(t, 4)
-	pin := pinset.Pin{CID: clustertest.CID(1), Mode: pinset.Direct, Replication: pinset.Replication{Min: 1, Max: 1}}
+	pin := pinset.Pin{CID: memberstest.CID(1), Mode: pinset.Direct, Replication: pinset.Replication{Min: 1, Max: 1}}
 	h := r.HolderOf(r.Peers[0].MustPin(pin))
 	in, asker := r.Peers[(h+1)%4], r.Peers[(h+2)%4]
 	speak := func() {
 		t.Helper()
 		in.Holds()
 		in.Tracker.Holding.Temporary = []cid.Cid{pin.CID}
-		clustertest.Must(t, 0, in.Publish(t.Context()))
+		memberstest.Must(t, 0, in.Publish(t.Context()))
 	}
 
 	r.Peers[h].Says(pin.CID)
@@ -109,7 +110,7 @@ func scanDeficit(t *testing.T, p *clustertest.Peer) map[cid.Cid]int {
 	out := map[cid.Cid]int{}
 	_, absent, _ := p.Away()
 	for pins, err := range stream.GroupByCID(p.State.Pins(t.Context(), "")) {
-		clustertest.Must(t, 0, err)
+		memberstest.Must(t, 0, err)
 		need, copies := 0, 0
 		for _, pin := range pins {
 			at := p.View().Allocate(allocation.ItemOf(pin, 0))
@@ -147,11 +148,11 @@ func TestDeficitEqualsFullScan(t *testing.T) {
 				for step := range 60 {
 					switch i := rnd.Intn(5); rnd.Intn(8) {
 					case 0, 1:
-						r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(rnd.Intn(40)), Name: fmt.Sprint(step)})
+						r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(rnd.Intn(40)), Name: fmt.Sprint(step)})
 					case 2:
-						_, _, _ = r.Peers[0].Unpin(t.Context(), pinset.Removal{CID: clustertest.CID(rnd.Intn(40)), Force: true})
+						_, _, _ = r.Peers[0].Unpin(t.Context(), pinset.Removal{CID: memberstest.CID(rnd.Intn(40)), Force: true})
 					case 3:
-						missing[i] = append(missing[i], clustertest.CID(rnd.Intn(40)))
+						missing[i] = append(missing[i], memberstest.CID(rnd.Intn(40)))
 						r.Peers[i].Says(missing[i]...)
 					case 4, 5:
 						missing[i] = nil

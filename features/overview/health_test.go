@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -29,14 +30,14 @@ func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
 			}
 		}
 
-		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
-		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		p.MustPin(pinset.Pin{CID: memberstest.CID(1)})
+		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 		time.Sleep(29 * time.Second)
 		want("at first", "", "")
 		time.Sleep(time.Second)
 		want("after half a minute", health.Info, "1 pin has too few copies")
-		p.MustPin(pinset.Pin{CID: clustertest.CID(2)})
-		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		p.MustPin(pinset.Pin{CID: memberstest.CID(2)})
+		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 		want("a second one", health.Info, "2 pins have too few copies")
 		time.Sleep(time.Hour)
 		want("after an hour", health.Warning, "2 pins have too few copies")
@@ -44,7 +45,7 @@ func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
 			o.Says()
 		}
 
-		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 		want("when they have their copies", "", "")
 	})
 }
@@ -55,7 +56,7 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		defer r.Run(t, 0)()
-		pin := r.Peers[1].MustPin(pinset.Pin{CID: clustertest.CID(1), Size: 100}) // as after an add
+		pin := r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Size: 100}) // as after an add
 		for _, p := range r.Peers {
 			p.Says(pin.CID)
 			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning})
@@ -82,7 +83,7 @@ func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		p := r.Peers[0]
-		dead, added := pinset.Pin{CID: clustertest.CID(1)}, pinset.Pin{CID: clustertest.CID(2), Size: 100}
+		dead, added := pinset.Pin{CID: memberstest.CID(1)}, pinset.Pin{CID: memberstest.CID(2), Size: 100}
 		check := func(want overview.Safety, warns bool, missing ...cid.Cid) {
 			t.Helper()
 			for _, o := range r.Peers {
@@ -90,14 +91,14 @@ func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
 				o.Tracker.Mu.Lock()
 				o.Tracker.Holding.NotFound = missing
 				o.Tracker.Mu.Unlock()
-				clustertest.Must(t, 0, o.Publish(t.Context()))
+				memberstest.Must(t, 0, o.Publish(t.Context()))
 			}
 			time.Sleep(time.Second)
-			o := clustertest.Value(p.Overview(t.Context()))
+			o := memberstest.Value(p.Overview(t.Context()))
 			if o.State != want || o.NotFound != 1 || o.Counts[overview.ItemSafe] > 0 {
 				t.Errorf("the overview says %+v, want %s", o, want)
 			}
-			if short := clustertest.Value(p.ShortItems(t.Context())); short != len(missing)-1 || o.Short != short {
+			if short := memberstest.Value(p.ShortItems(t.Context())); short != len(missing)-1 || o.Short != short {
 				t.Errorf("%d items are short, and %d in the overview; want %d", short, o.Short, len(missing)-1)
 			}
 			if hasWarning(t, p) != warns || !clustertest.HasProblem(p, "not-found") {
@@ -119,14 +120,14 @@ func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
 		r := clustertest.New(t, 3)
 		p := r.Peers[0]
 		defer r.Run(t, 0)()
-		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		p.MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		time.Sleep(time.Minute)
 		if !clustertest.HasProblem(p, "copies-missing") {
 			t.Fatalf("no copies, but health says %v", clustertest.Problems(p))
 		}
 
 		for i := range 4 {
-			p.MustPin(pinset.Pin{CID: clustertest.CID(2 + i)})
+			p.MustPin(pinset.Pin{CID: memberstest.CID(2 + i)})
 			for _, o := range r.Peers {
 				o.Says()
 			}
@@ -153,14 +154,14 @@ func TestNothingIsSafeWithTwoOfThreeMembersDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		p := r.Peers[0]
-		p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+		p.MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		for _, o := range r.Peers {
 			o.Says()
 		}
 
 		check := func(when string, state overview.Safety, warns bool) {
 			t.Helper()
-			if o := clustertest.Value(p.Overview(t.Context())); o.State != state {
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != state {
 				t.Errorf("%s: the overview says %s, want %s", when, o.State, state)
 			}
 			if m := itemsInMetrics(p); m[string(state)] != 1 || m["safe"]+m["unknown"] != 1 {
@@ -184,11 +185,11 @@ func TestHealthWarnsAsSoonAsTheOverviewDoes(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, members)
 			p := r.Peers[0]
-			p.MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 3, Max: 3}})
+			p.MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 3, Max: 3}})
 			for _, o := range r.Peers {
 				o.Says()
 			}
-			if o := clustertest.Value(p.Overview(t.Context())); o.State != overview.SafetyShort || !hasWarning(t, p) {
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != overview.SafetyShort || !hasWarning(t, p) {
 				t.Errorf("%d members: the overview says %s, and health %+v", members, o.State, p.Health(t.Context()))
 			}
 		})

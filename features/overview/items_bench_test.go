@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package overview_test
 
 import (
@@ -11,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/features/overview"
@@ -40,7 +43,7 @@ func fillItems(b *testing.B, ids *crdtstatetest.Cluster, state *crdtstate.State)
 	began := time.Now()
 	var ops []pinset.Op
 	for i := range *manyPins {
-		p := pinset.Pin{CID: clustertest.CID(i), Name: fmt.Sprintf("Holiday %d, day %d, all cameras", i%5000, i), Size: uint64(i), Created: began.Add(-time.Duration(i) * time.Minute)}
+		p := pinset.Pin{CID: memberstest.CID(i), Name: fmt.Sprintf("Holiday %d, day %d, all cameras", i%5000, i), Size: uint64(i), Created: began.Add(-time.Duration(i) * time.Minute)}
 		p.Normalise()
 		value, err := p.Encode()
 		if err != nil {
@@ -82,11 +85,11 @@ func manyItems(b *testing.B) (*clustertest.Peer, *crdtstatetest.Cluster) {
 func report(b *testing.B, c *clustertest.Peer, ids *crdtstatetest.Cluster, i int, s copies.StatusReport) {
 	b.Helper()
 	if i == 0 {
-		clustertest.Value(c.Reports.Sign(b.Context(), s))
+		memberstest.Value(c.Reports.Sign(b.Context(), s))
 		return
 	}
-	raw := clustertest.Value(s.Seal(ids.Keys[i], ids.Founding.ID()))
-	clustertest.Value(c.Accept(b.Context(), raw))
+	raw := memberstest.Value(s.Seal(ids.Keys[i], ids.Founding.ID()))
+	memberstest.Value(c.Accept(b.Context(), raw))
 }
 
 // BenchmarkManyItems measures the list of items and the overview of a large collection.
@@ -138,7 +141,7 @@ func BenchmarkManyItems(b *testing.B) {
 
 	for name, q := range map[string]overview.ItemQuery{
 		"search-rare": {Search: "DAY 77777,"}, "search-common": {Search: "Cameras"}, "by-name": {Order: overview.ItemsByName},
-		"search-cid": {Search: clustertest.CID(7).String()[:20]},
+		"search-cid": {Search: memberstest.CID(7).String()[:20]},
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
@@ -177,7 +180,7 @@ func BenchmarkHalfMissing(b *testing.B) {
 	c, ids := manyItems(b)
 	entries := map[peer.ID][]uint64{}
 	for i := 0; i < *manyPins; i += 2 {
-		p := pinset.Pin{CID: clustertest.CID(i)}
+		p := pinset.Pin{CID: memberstest.CID(i)}
 		for _, id := range c.View().Allocate(allocation.ItemOf(p, 0)).Holders {
 			entries[id] = append(entries[id], copies.NotFound.Entry(copies.ItemHash(p.CID.Hash())))
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
@@ -20,8 +21,8 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 		p.Min, p.Max = 2, 2
 		r := clustertest.NewWith(t, 3, p, nil)
 		pins := []pinset.Pin{
-			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "Lake house"}),
-			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(2), Name: "Kyoto", Owner: "alice"}),
+			r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "Lake house"}),
+			r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2), Name: "Kyoto", Owner: "alice"}),
 		}
 		defer r.Run(t, 0)()
 
@@ -51,7 +52,7 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 		}
 
 		for _, peer := range r.Peers {
-			peer.Says(clustertest.CID(1), clustertest.CID(2))
+			peer.Says(memberstest.CID(1), memberstest.CID(2))
 		}
 		check("nobody has the data yet", overview.SafetyBusy, overview.ItemWaiting, overview.ItemWaiting)
 		for _, peer := range r.Peers {
@@ -73,7 +74,7 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 // The overview shows what other members are fetching.
 func TestOverviewShowsProgressOfOthers(t *testing.T) {
 	r := clustertest.New(t, 3)
-	pin := r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "Lake house", Size: 100})
+	pin := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "Lake house", Size: 100})
 	for _, p := range r.Peers {
 		p.Says(pin.CID)
 	}
@@ -95,17 +96,17 @@ func TestOverviewShowsProgressOfOthers(t *testing.T) {
 func TestNewItemIsNotSafe(t *testing.T) {
 	r := clustertest.New(t, 3)
 	c := r.Peers[0]
-	c.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	c.MustPin(pinset.Pin{CID: memberstest.CID(1)})
 	for _, p := range r.Peers {
 		p.Says()
 	}
 
-	clustertest.Must(t, 0, c.ScanCopies(t.Context()))
+	memberstest.Must(t, 0, c.ScanCopies(t.Context()))
 	check := func(when string, want overview.Safety, counts map[overview.ItemState]int) {
 		t.Helper()
 		c.ReadFeed()
-		o := clustertest.Value(c.Overview(t.Context()))
-		page := clustertest.Value(c.Items(t.Context(), overview.ItemQuery{}))
+		o := memberstest.Value(c.Overview(t.Context()))
+		page := memberstest.Value(c.Items(t.Context(), overview.ItemQuery{}))
 		if o.State != want || !cmp.Equal(o.Counts, counts) || !cmp.Equal(page.Counts, counts) {
 			t.Errorf("%s: %s with %v, and the list has %v", when, o.State, o.Counts, page.Counts)
 		}
@@ -113,15 +114,15 @@ func TestNewItemIsNotSafe(t *testing.T) {
 
 	one, two := map[overview.ItemState]int{overview.ItemSafe: 1}, map[overview.ItemState]int{overview.ItemSafe: 1, overview.ItemWaiting: 1}
 	check("before", overview.SafetySafe, one)
-	c.MustPin(pinset.Pin{CID: clustertest.CID(2)})
+	c.MustPin(pinset.Pin{CID: memberstest.CID(2)})
 	check("added", overview.SafetyBusy, two)
-	_, _, err := c.Unpin(t.Context(), pinset.Removal{CID: clustertest.CID(2)})
-	clustertest.Must(t, 0, err)
+	_, _, err := c.Unpin(t.Context(), pinset.Removal{CID: memberstest.CID(2)})
+	memberstest.Must(t, 0, err)
 	check("removed", overview.SafetySafe, one)
-	c.MustPin(pinset.Pin{CID: clustertest.CID(2)})
+	c.MustPin(pinset.Pin{CID: memberstest.CID(2)})
 	check("restored", overview.SafetyBusy, two)
 	c.Rescan() // too many changes to look at each item
-	if o := clustertest.Value(c.Overview(t.Context())); o.State != overview.SafetyBusy || !cmp.Equal(o.Counts, two) {
+	if o := memberstest.Value(c.Overview(t.Context())); o.State != overview.SafetyBusy || !cmp.Equal(o.Counts, two) {
 		t.Errorf("after many changes: %s with %v", o.State, o.Counts)
 	}
 }

@@ -96,6 +96,13 @@ func (sv *Surveyor) Collection() (Collection, bool) {
 	return Collection{t.Items, t.Counts, s.bytes, t.NotFound}, true
 }
 
+// Totals sums up Collection for other features.
+func (sv *Surveyor) Totals() (pinset.Totals, bool) {
+	all, counted := sv.Collection()
+	lost := all.Counts[ItemLost] + all.Counts[ItemFailed] - all.NotFound
+	return pinset.Totals{Items: all.Items, Safe: all.Counts[ItemSafe], Lost: lost, Bytes: all.Bytes}, counted
+}
+
 // ShortItems returns the number of items that have too few copies, without those that no member has ever had.
 func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
 	s, err := sv.latestSurvey(ctx)

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,13 +21,13 @@ func TestSplitPinIsOneItem(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 4)
 			me, other := r.Peers[0], r.IDs.ID(1)
-			parent, parts := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
+			parent, parts := r.PinSplit(pinset.Pin{CID: memberstest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
 			defer r.Run(t, 0)()
 
 			check := func(when string, want overview.ItemState) {
 				t.Helper()
 				time.Sleep(5 * time.Minute)
-				o, page := clustertest.Value(me.Overview(t.Context())), clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Limit: 99}))
+				o, page := memberstest.Value(me.Overview(t.Context())), memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Limit: 99}))
 				if o.Items != 1 || o.Counts[want] != 1 || page.All != 1 || page.Items[0].State != want || page.Items[0].Pin.CID != parent.CID {
 					t.Errorf("%d copies, %s: want one item that is %s, got %v and %v", copies, when, want, o.Counts, page.Counts)
 				}
@@ -48,8 +49,8 @@ func TestSplitPinIsOneItem(t *testing.T) {
 				t.Errorf("owned: %v of %d bytes", own, all)
 			}
 
-			held := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other}))
-			only := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
+			held := memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other}))
+			only := memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
 			if held.Total != 1 || only.Total != 2-copies {
 				t.Errorf("%d copies: a member holds %d items, and %d alone", copies, held.Total, only.Total)
 			}
@@ -71,7 +72,7 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 		for n := range 3 {
 			r.PinSplit(pinset.Pin{CID: pinset.PlaceholderCID("films"), Name: "films"}, n+1)
 			time.Sleep(40 * time.Minute)
-			if o := clustertest.Value(me.Overview(t.Context())); o.State != overview.SafetyBusy || clustertest.HasProblem(me, "copies-missing") || clustertest.HasProblem(me, "unfinished-add") {
+			if o := memberstest.Value(me.Overview(t.Context())); o.State != overview.SafetyBusy || clustertest.HasProblem(me, "copies-missing") || clustertest.HasProblem(me, "unfinished-add") {
 				t.Errorf("while it grows: %s, %v", o.State, clustertest.Problems(me))
 			}
 		}
@@ -86,7 +87,7 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 func TestSplitPinWithOfflineMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 6)
-		parent, _ := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Name: "films", Raid: 4<<8 | 2}, 6)
+		parent, _ := r.PinSplit(pinset.Pin{CID: memberstest.CID(1), Name: "films", Raid: 4<<8 | 2}, 6)
 		defer r.Run(t, 0)()
 		for _, p := range r.Peers {
 			p.Says()
@@ -94,7 +95,7 @@ func TestSplitPinWithOfflineMembers(t *testing.T) {
 
 		splitPin := func() *pinset.SplitStatus {
 			time.Sleep(3 * time.Minute)
-			return clustertest.Value(r.Peers[0].ReportedCopies(t.Context(), parent.CID)).Split
+			return memberstest.Value(r.Peers[0].ReportedCopies(t.Context(), parent.CID)).Split
 		}
 		splitPin()
 		r.Split(1, 2, 3)
@@ -123,7 +124,7 @@ func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, c.members)
 			me := r.Peers[0]
-			c.pin.CID = clustertest.CID(1)
+			c.pin.CID = memberstest.CID(1)
 			if c.pin.Split {
 				r.PinSplit(c.pin, 6)
 			} else {
@@ -136,7 +137,7 @@ func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
 			}
 			for _, online := range []int{3, 2} {
 				time.Sleep(3 * time.Minute)
-				o, it := clustertest.Value(me.Overview(t.Context())), clustertest.Value(me.Item(t.Context(), c.pin.CID))
+				o, it := memberstest.Value(me.Overview(t.Context())), memberstest.Value(me.Item(t.Context(), c.pin.CID))
 				if o.Fewest != 3 || o.FewestOnline != online || o.Coded != (name == "coded") || o.MembersNeeded != c.members {
 					t.Errorf("%s, %d copies online: the overview is %+v", name, online, o)
 				}
@@ -152,7 +153,7 @@ func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
 func TestPinWithNoCopyOnlineIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
 		defer r.Run(t, 0)()
 		for _, p := range r.Peers {
 			p.Says()
@@ -170,13 +171,13 @@ func TestOverviewCountsTheLeastSafeItem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		for n := 1; n <= 4; n++ {
-			r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(n), Replication: pinset.Replication{Min: n, Max: n}})
+			r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(n), Replication: pinset.Replication{Min: n, Max: n}})
 		}
-		r.PinSplit(pinset.Pin{CID: clustertest.CID(5), Replication: pinset.Replication{Min: 4, Max: 4}}, 3)
+		r.PinSplit(pinset.Pin{CID: memberstest.CID(5), Replication: pinset.Replication{Min: 4, Max: 4}}, 3)
 		for _, p := range r.Peers {
 			p.Says()
 		}
-		o := clustertest.Value(r.Peers[0].Overview(t.Context()))
+		o := memberstest.Value(r.Peers[0].Overview(t.Context()))
 		if o.Fewest != 1 || o.FewestOnline != 1 || o.Counts[overview.ItemShort] != 2 {
 			t.Errorf("three members have one to three copies, and two items want four: %+v", o)
 		}
@@ -198,7 +199,7 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 3)
 			me, other := r.Peers[0], r.IDs.ID(1)
-			c.pin.CID = clustertest.CID(1)
+			c.pin.CID = memberstest.CID(1)
 			lost := []cid.Cid{c.pin.CID}
 			if c.pin.Split {
 				_, lost = r.PinSplit(c.pin, 30)
@@ -210,7 +211,7 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 			r.Peers[0].Says()
 			r.Peers[2].Says()
 			r.Peers[1].SaysDiskAway(lost...)
-			o := clustertest.Value(me.Overview(t.Context()))
+			o := memberstest.Value(me.Overview(t.Context()))
 			if o.Counts[c.want] != 1 || o.Missing != 0 || o.NeedSpace != 0 {
 				t.Errorf("%s: want an item that is %s and nothing to fetch, got %+v", name, c.want, o)
 			}
@@ -218,7 +219,7 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 				t.Errorf("%s: the obstacles are %+v", name, o.Obstacles)
 			}
 
-			only := clustertest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
+			only := memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
 			if (only.Total == 1) != (c.want == overview.ItemLost) {
 				t.Errorf("%s: %d items would be lost without the member", name, only.Total)
 			}
@@ -230,7 +231,7 @@ func TestMemberThatStopsSoonAfterTheStartDoesNotCountAsOnline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		me := r.Peers[0]
-		parent, _ := r.PinSplit(pinset.Pin{CID: clustertest.CID(1), Raid: 2<<8 | 1}, 3)
+		parent, _ := r.PinSplit(pinset.Pin{CID: memberstest.CID(1), Raid: 2<<8 | 1}, 3)
 		defer r.Run(t, 0)()
 
 		time.Sleep(5 * time.Second)
@@ -241,8 +242,8 @@ func TestMemberThatStopsSoonAfterTheStartDoesNotCountAsOnline(t *testing.T) {
 		r.Split(1)
 		for range 60 {
 			time.Sleep(time.Second)
-			offline := clustertest.Value(me.Agreement(t.Context())).Offline
-			if it := clustertest.Value(me.Item(t.Context(), parent.CID)); it.Online != 2-len(offline) {
+			offline := memberstest.Value(me.Agreement(t.Context())).Offline
+			if it := memberstest.Value(me.Item(t.Context(), parent.CID)); it.Online != 2-len(offline) {
 				t.Fatalf("%d members are offline, and the item has %d copies online", len(offline), it.Online)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,9 +24,9 @@ func TestUpdatedSurveyEqualsScan(t *testing.T) {
 	rnd := rand.New(rand.NewSource(1))
 	r := clustertest.New(t, 5)
 	p := r.Peers[0]
-	clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+	memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 	for step := range 200 {
-		k := clustertest.CID(rnd.Intn(40))
+		k := memberstest.CID(rnd.Intn(40))
 		if rnd.Intn(4) > 0 {
 			p.MustPin(pinset.Pin{CID: k, Name: fmt.Sprint(step)})
 		} else {
@@ -38,8 +39,8 @@ func TestUpdatedSurveyEqualsScan(t *testing.T) {
 		}
 
 		p.ReadFeed()
-		updated := clustertest.Value(p.LatestSurvey(t.Context()))
-		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		updated := memberstest.Value(p.LatestSurvey(t.Context()))
+		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 		scanned := p.StoredSurvey().Load()
 		got, want := p.Tally(t.Context(), updated), p.Tally(t.Context(), scanned)
 		if diff := cmp.Diff(want.Counts, got.Counts); diff != "" || updated.Short() != scanned.Short() || got.Items != want.Items {
@@ -54,9 +55,9 @@ func TestUpdatedSurveyEqualsScan(t *testing.T) {
 
 func TestSizeOfAllItemsLeavesOutOlderVersions(t *testing.T) {
 	p := clustertest.New(t, 1).Peers[0]
-	first := p.MustPin(pinset.Pin{CID: clustertest.CID(1), Size: 1000})
-	p.MustPin(pinset.Pin{CID: clustertest.CID(2), Size: 1100}.After([]pinset.Pin{first}, "", time.Now()))
-	clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+	first := p.MustPin(pinset.Pin{CID: memberstest.CID(1), Size: 1000})
+	p.MustPin(pinset.Pin{CID: memberstest.CID(2), Size: 1100}.After([]pinset.Pin{first}, "", time.Now()))
+	memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 	if all, _ := p.Collection(); all.Bytes != 1100 {
 		t.Errorf("the item has %d bytes", all.Bytes)
 	}
@@ -71,19 +72,19 @@ func TestLookingUpdatesTheSurvey(t *testing.T) {
 		r := clustertest.New(t, 3)
 		defer r.Run(t, 0)()
 		p := r.Peers[0]
-		p.MustPin(pinset.Pin{CID: clustertest.CID(1), Replication: pinset.Replication{Min: 3, Max: 3}})
+		p.MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 3, Max: 3}})
 		for _, o := range r.Peers {
 			o.Says()
 		}
 
 		time.Sleep(67 * time.Second)
-		r.Peers[1].Says(clustertest.CID(1))
-		if s := clustertest.Value(p.LatestSurvey(t.Context())); s.Short() != 0 {
+		r.Peers[1].Says(memberstest.CID(1))
+		if s := memberstest.Value(p.LatestSurvey(t.Context())); s.Short() != 0 {
 			t.Fatalf("%d items lack copies at the first look, so this test shows nothing", s.Short())
 		}
 
 		time.Sleep(3 * time.Second)
-		if s := clustertest.Value(p.LatestSurvey(t.Context())); s.Short() != 1 {
+		if s := memberstest.Value(p.LatestSurvey(t.Context())); s.Short() != 1 {
 			t.Errorf("%d items lack copies, want 1", s.Short())
 		}
 	})
@@ -107,16 +108,16 @@ func TestRestBetweenSlowScans(t *testing.T) {
 			r := clustertest.New(t, 3)
 			p := r.Peers[0]
 			time.Sleep(time.Minute)
-			clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+			memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 			if tc.cut {
 				r.Split(2)
 			}
 			if tc.looks {
-				clustertest.Value(p.LatestSurvey(t.Context()))
+				memberstest.Value(p.LatestSurvey(t.Context()))
 			}
 
 			began := time.Now()
-			clustertest.Must(t, 0, p.Rest(t.Context(), took))
+			memberstest.Must(t, 0, p.Rest(t.Context(), took))
 			if got := time.Since(began); got != tc.want {
 				t.Errorf("%s: the next scan begins after %s, want %s", tc.name, got, tc.want)
 			}
@@ -130,16 +131,16 @@ func TestNobodyWaitsForASlowScan(t *testing.T) {
 		const added = 600
 		r := clustertest.New(t, 2)
 		p := r.Peers[0]
-		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 		for i := range added {
-			p.MustPin(pinset.Pin{CID: clustertest.CID(i), Owner: pinset.ListOwner + "art"})
+			p.MustPin(pinset.Pin{CID: memberstest.CID(i), Owner: pinset.ListOwner + "art"})
 		}
 		p.ReadFeed()
 		p.SlowDown(time.Second)
 
 		began := time.Now()
 		for range 3 {
-			if o := clustertest.Value(p.Overview(t.Context())); o.Counts[overview.ItemWaiting] != added {
+			if o := memberstest.Value(p.Overview(t.Context())); o.Counts[overview.ItemWaiting] != added {
 				t.Errorf("the counts are %v", o.Counts)
 			}
 		}
@@ -147,7 +148,7 @@ func TestNobodyWaitsForASlowScan(t *testing.T) {
 			t.Errorf("three looks have taken %s", took)
 		}
 
-		if listed := slices.Collect(clustertest.Value(p.LatestStandings(t.Context())).InLists()); len(listed) != added {
+		if listed := slices.Collect(memberstest.Value(p.LatestStandings(t.Context())).InLists()); len(listed) != added {
 			t.Errorf("the list has %d pins", len(listed))
 		}
 	})
@@ -161,7 +162,7 @@ func TestScanDoesNotCountNewerPin(t *testing.T) {
 		o.Says()
 	}
 	reports := p.Reports.Snapshot(t.Context(), nil)
-	pin := p.MustPin(pinset.Pin{CID: clustertest.CID(1)})
+	pin := p.MustPin(pinset.Pin{CID: memberstest.CID(1)})
 	if reports.AllHold(t.Context(), &pin, []peer.ID{r.Peers[1].ID()}) {
 		t.Error("a report covers a pin that was added after it")
 	}
@@ -173,8 +174,8 @@ func TestOldCountsShowTheirAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
 		p := r.Peers[0]
-		age := func() time.Duration { return clustertest.Value(p.Overview(t.Context())).Age }
-		clustertest.Must(t, 0, p.ScanCopies(t.Context()))
+		age := func() time.Duration { return memberstest.Value(p.Overview(t.Context())).Age }
+		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 		r.Peers[1].Says()
 
 		time.Sleep(time.Minute)
@@ -187,7 +188,7 @@ func TestOldCountsShowTheirAge(t *testing.T) {
 		}
 
 		p.ReadFeed()
-		clustertest.Value(p.UpdateSurvey(t.Context()))
+		memberstest.Value(p.UpdateSurvey(t.Context()))
 		time.Sleep(2 * time.Minute)
 		if got := age(); got != 0 {
 			t.Errorf("nothing has changed, but the age is %s", got)

@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
@@ -19,7 +20,7 @@ func filled(t *testing.T, pins int, lent ...uint64) *clustertest.Rig {
 	t.Helper()
 	r := clustertest.NewWith(t, len(lent), identity.DefaultPolicy(), func(i int, rec *identity.Record) { rec.Lent = lent[i] * 1e9 })
 	for i := range pins {
-		r.Peers[0].MustPin(pinset.Pin{CID: clustertest.CID(i), Size: 1e9})
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(i), Size: 1e9})
 	}
 	return r
 }
@@ -49,7 +50,7 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 	p := r.Peers[0]
 	before := map[string]int{}
 	for i := range pins {
-		for _, id := range p.Allocate(clustertest.Value(p.PinOf(t.Context(), clustertest.CID(i), ""))) {
+		for _, id := range p.Allocate(memberstest.Value(p.PinOf(t.Context(), memberstest.CID(i), ""))) {
 			m, _ := r.Shared.Current.Member(id)
 			before[m.Name]++
 		}
@@ -71,7 +72,7 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 
 	after := map[string]int{}
 	for i := range pins {
-		for _, id := range p.Allocate(clustertest.Value(p.PinOf(t.Context(), clustertest.CID(i), ""))) {
+		for _, id := range p.Allocate(memberstest.Value(p.PinOf(t.Context(), memberstest.CID(i), ""))) {
 			m, _ := r.Shared.Current.Member(id)
 			after[m.Name]++
 		}
@@ -134,7 +135,7 @@ func TestOutlookOfEachKindOfChange(t *testing.T) {
 			}
 		}},
 		{[]string{"replication=7"}, func(t *testing.T, o plan.Plan) {
-			if o.Short.After != 40 || len(o.Below) != 40 || o.Below[0].Short != 3 || o.Below[0].CID != clustertest.CID(0).String() && !strings.HasPrefix(o.Below[0].CID, "b") || o.Below[0].Reason == "" {
+			if o.Short.After != 40 || len(o.Below) != 40 || o.Below[0].Short != 3 || o.Below[0].CID != memberstest.CID(0).String() && !strings.HasPrefix(o.Below[0].CID, "b") || o.Below[0].Reason == "" {
 				t.Errorf("%+v", o)
 			}
 		}},
@@ -170,7 +171,7 @@ func TestOutlookWarnings(t *testing.T) {
 	})
 	p := r.Peers[0]
 	for i := range 60 {
-		p.MustPin(pinset.Pin{CID: clustertest.CID(i), Size: 1e9})
+		p.MustPin(pinset.Pin{CID: memberstest.CID(i), Size: 1e9})
 	}
 
 	for ifs, want := range map[string]string{
@@ -234,10 +235,10 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	pin := p.MustPin(pinset.Pin{CID: clustertest.CID(1), Name: "one", Size: 5e9})
-	other := p.MustPin(pinset.Pin{CID: clustertest.CID(1), Owner: "alice", Name: "hers", Include: []peer.ID{r.IDs.ID(3)}, Replication: pinset.Replication{Min: 1, Max: 1}})
-	e, err := p.Explain(t.Context(), clustertest.CID(1))
-	if err != nil || len(e.Pins) != 2 || e.CID != clustertest.CID(1).String() {
+	pin := p.MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "one", Size: 5e9})
+	other := p.MustPin(pinset.Pin{CID: memberstest.CID(1), Owner: "alice", Name: "hers", Include: []peer.ID{r.IDs.ID(3)}, Replication: pinset.Replication{Min: 1, Max: 1}})
+	e, err := p.Explain(t.Context(), memberstest.CID(1))
+	if err != nil || len(e.Pins) != 2 || e.CID != memberstest.CID(1).String() {
 		t.Fatalf("%+v, %v", e, err)
 	}
 
@@ -262,15 +263,15 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 	if got := e.Pins[0]; got.Min != 2 || got.Max != 3 || got.Size != 5e9 || got.Members[5].Role != "mirror" || len(got.Members) != 6 {
 		t.Errorf("%+v", got)
 	}
-	if _, err := p.Explain(t.Context(), clustertest.CID(2)); pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) == "" {
+	if _, err := p.Explain(t.Context(), memberstest.CID(2)); pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) == "" {
 		t.Errorf("an unpinned CID: %v", err)
 	}
 }
 
 func TestExplainSaysWhyCopiesAreMissing(t *testing.T) {
 	p := clustertest.New(t, 3).Peers[0]
-	p.MustPin(pinset.Pin{CID: clustertest.CID(1), Tags: []string{"tape"}})
-	e, err := p.Explain(t.Context(), clustertest.CID(1))
+	p.MustPin(pinset.Pin{CID: memberstest.CID(1), Tags: []string{"tape"}})
+	e, err := p.Explain(t.Context(), memberstest.CID(1))
 	if err != nil || e.Pins[0].Short != 2 || !strings.Contains(e.Pins[0].Reason, "tape") || !strings.Contains(e.Pins[0].Members[0].Rule, "tape") {
 		t.Errorf("%+v, %v", e, err)
 	}
@@ -289,7 +290,7 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 		{"one site larger than all others", []uint64{100, 100, 5000, 100}, nil, nil, []string{"site-too-large", "few-pins"}, "of the 5.3 TB of lent disk space"},
 		{"too few members", []uint64{1000, 1000}, nil, nil, []string{"few-members"}, "3 copies"},
 		{"over full", []uint64{30, 1000, 1000}, nil, nil, []string{"over-full", "site-too-large", "few-pins"}, "peer0 is assigned 40 GB but lends only 30 GB"},
-		{"sizes not known", []uint64{1000, 1000, 1000}, func(r *clustertest.Rig, i int) pinset.Pin { return pinset.Pin{CID: clustertest.CID(i)} }, nil,
+		{"sizes not known", []uint64{1000, 1000, 1000}, func(r *clustertest.Rig, i int) pinset.Pin { return pinset.Pin{CID: memberstest.CID(i)} }, nil,
 			[]string{"size-unknown"}, "pins of unknown size: 40"},
 		{"everywhere", []uint64{100, 1000, 1000}, nil, func(t *testing.T, r *clustertest.Rig) {
 			p := identity.DefaultPolicy()
@@ -310,7 +311,7 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 			}
 
 			for i := range 40 {
-				pin := pinset.Pin{CID: clustertest.CID(i), Size: 1e9}
+				pin := pinset.Pin{CID: memberstest.CID(i), Size: 1e9}
 				if tc.pin != nil {
 					pin = tc.pin(r, i)
 				}
@@ -341,16 +342,16 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 func TestItemCountsWithItsLargestVersion(t *testing.T) {
 	p := filled(t, 0, 10, 10).Peers[0]
 	both := pinset.Replication{Min: 2, Max: 2}
-	last := p.MustPin(pinset.Pin{CID: clustertest.CID(0), Name: "Photos", Size: 1e6, Replication: pinset.Replication{Min: 1, Max: 1}})
+	last := p.MustPin(pinset.Pin{CID: memberstest.CID(0), Name: "Photos", Size: 1e6, Replication: pinset.Replication{Min: 1, Max: 1}})
 	for i, size := range []uint64{3e6, 2e6} {
-		next := clustertest.Value(p.NextVersion(t.Context(), last, clustertest.CID(i+1)))
+		next := memberstest.Value(p.NextVersion(t.Context(), last, memberstest.CID(i+1)))
 		next.Size, next.Replication = size, both
 		last = p.MustPin(next)
 	}
 
 	var lost uint64
 	for _, change := range []string{"leave:peer0", "leave:peer1"} {
-		o := clustertest.Value(p.Outlook(t.Context(), []string{change}))
+		o := memberstest.Value(p.Outlook(t.Context(), []string{change}))
 		if o.Pins != 1 || o.Older != 2 || o.Bytes != 3e6 || o.Members[0].Before.Bytes != 3e6 {
 			t.Errorf("%s: %+v", change, o)
 		}

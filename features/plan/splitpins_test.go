@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/pinset"
@@ -12,10 +12,10 @@ import (
 
 func TestCodedPinCountsAsOnePin(t *testing.T) {
 	p := filled(t, 0, 10, 10, 10, 10, 10, 10).Peers[0]
-	parent := p.MustPin(pinset.Pin{CID: clustertest.CID(0), Size: 4e6, Raid: pinset.UsualRaid, Scale: 1, Parts: 6, Manifest: clustertest.CID(99).String()})
+	parent := p.MustPin(pinset.Pin{CID: memberstest.CID(0), Size: 4e6, Raid: pinset.UsualRaid, Scale: 1, Parts: 6, Manifest: memberstest.CID(99).String()})
 	var shards []pinset.Pin
 	for i := range 6 {
-		shards = append(shards, parts.Listing{CID: clustertest.CID(i + 1), Size: 1e6, Place: 7, Shard: uint8(i + 1)}.Pin(parent))
+		shards = append(shards, parts.Listing{CID: memberstest.CID(i + 1), Size: 1e6, Place: 7, Shard: uint8(i + 1)}.Pin(parent))
 	}
 
 	if err := p.ChangePins(t.Context(), shards, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return shards[i], true }); err != nil {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -15,13 +16,13 @@ func TestWriterCannotChooseTheSequenceNumber(t *testing.T) {
 	r.ChangePolicy(func(p *identity.Policy) { p.Public = true })
 	admin, writer := r.Peers[0], r.Peers[1]
 	pb := New(admin.Members, Config{Key: r.IDs.Keys[0], Cluster: admin.Cluster, Node: admin.Node})
-	first := clustertest.Value(pb.publish(t.Context()))
-	forged := pinset.Pin{CID: clustertest.CID(1), Owner: first.Owner, Name: first.Name, Item: first.Item, Number: math.MaxUint64 - 1, Metadata: map[string]string{
+	first := memberstest.Value(pb.publish(t.Context()))
+	forged := pinset.Pin{CID: memberstest.CID(1), Owner: first.Owner, Name: first.Name, Item: first.Item, Number: math.MaxUint64 - 1, Metadata: map[string]string{
 		recordKey: first.Metadata[recordKey],
 	}}
 	writer.MustPin(forged)
-	writer.MustPin(pinset.Pin{CID: clustertest.CID(2)})
-	if next := clustertest.Value(pb.publish(t.Context())); next.Number <= first.Number || next.Number > first.Number+3600 {
+	writer.MustPin(pinset.Pin{CID: memberstest.CID(2)})
+	if next := memberstest.Value(pb.publish(t.Context())); next.Number <= first.Number || next.Number > first.Number+3600 {
 		t.Errorf("sequence number %d after %d", next.Number, first.Number)
 	}
 }

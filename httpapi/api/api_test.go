@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -109,7 +110,10 @@ func TestEncoderMatchesEncodingJSON(t *testing.T) {
 	r, e := rand.New(rand.NewPCG(1, 2)), &api.Encoder{}
 	for range 5000 {
 		p := randomPin(r)
-		want, err := json.Marshal(p.PlainObject())
+		plain := p.Object()
+		plain.Allocations = append(plain.Allocations, p.Allocations...)
+		plain.Change, plain.Changed = p.Change, p.Changed
+		want, err := json.Marshal(plain)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +125,7 @@ func TestEncoderMatchesEncodingJSON(t *testing.T) {
 
 func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
 	r, e := rand.New(rand.NewPCG(7, 8)), &api.Encoder{}
-	for range 5000 {
+	for range tiertest.Pick(t, 500, 5000) {
 		s := randomSummary(r)
 		if r.IntN(2) == 0 { // the case that the api.Encoder writes itself
 			for i := range s.Pins {
@@ -147,7 +151,7 @@ func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
 
 func TestPinRoundTrip(t *testing.T) {
 	r, e := rand.New(rand.NewPCG(3, 4)), &api.Encoder{}
-	for range 5000 {
+	for range tiertest.Pick(t, 500, 5000) {
 		p := randomPin(r)
 		line := e.Pin(nil, p)
 		var got api.Pin
@@ -162,7 +166,7 @@ func TestPinRoundTrip(t *testing.T) {
 
 func TestStatusRoundTrip(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
-	for range 1000 {
+	for range tiertest.Pick(t, 100, 1000) {
 		want := randomSummary(r)
 		text, err := json.Marshal(api.NewStatus(want))
 		if err != nil {

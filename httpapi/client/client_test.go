@@ -1,6 +1,8 @@
-package client
+package client_test
 
 import (
+	"bufio"
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,7 +31,7 @@ func TestDaemonStopsDuringResponse(t *testing.T) {
 	}{
 		{"before it", "", false},
 		{"in it", head + "5\r\n{\"a\":\r\n", false},
-		{"in a piece of it", head + "50\r\n{\"a\":\r\n", false},
+		{"in a piece of it", head + "50\r\n{\"a\":", false},
 		{"reset before it", "", true},
 		{"reset in it", head + "5\r\n{\"a\":\r\n", true},
 	} {
@@ -47,11 +50,11 @@ func TestDaemonStopsDuringResponse(t *testing.T) {
 			}))
 			defer srv.Close()
 
-			c := New(srv.Listener.Addr().String(), "")
-			var into any
+			c := client.New(srv.Listener.Addr().String(), "")
+			_, asked := c.StateInfo(t.Context())
 			for name, err := range map[string]error{
-				"ask":    c.doJSON(t.Context(), request{method: http.MethodPost, path: "/x"}, &into),
-				"ignore": c.doJSON(t.Context(), request{method: http.MethodPost, path: "/x"}, nil),
+				"ask":    asked,
+				"ignore": c.RemovePeer(t.Context(), "bob"),
 				"lines":  firstError(t, c),
 			} {
 				if pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(err.Error(), "disconnected in the middle") ||
@@ -64,15 +67,19 @@ func TestDaemonStopsDuringResponse(t *testing.T) {
 }
 
 func TestHintWhenUserMayNotOpenTheSocket(t *testing.T) {
-	err := New("/x/api.sock", "").sendError(t.Context(), &net.OpError{Op: "dial", Err: syscall.EACCES})
+	c := client.NewWithDialer("http://peer", func(context.Context, string, string) (net.Conn, error) {
+		return nil, &net.OpError{Op: "dial", Err: syscall.EACCES}
+	})
+
+	_, err := c.StateInfo(t.Context())
 	if pinset.KindOf(err) != pinset.KindForbidden || !strings.Contains(err.Error(), "you may not access") || !strings.Contains(pinset.HintOf(err), "--token") {
 		t.Errorf("%v (hint %q)", err, pinset.HintOf(err))
 	}
 }
 
 // firstError returns the first error in a list.
-func firstError(t *testing.T, c *Client) error {
-	for _, err := range eachLine(t.Context(), c, request{method: http.MethodPost, path: "/x"}, func([]byte) (int, error) { return 0, nil }) {
+func firstError(t *testing.T, c *client.Client) error {
+	for _, err := range c.QueryPins(t.Context(), nil, nil) {
 		if err != nil {
 			return err
 		}
@@ -86,7 +93,7 @@ func TestAddReportsFilesThatCannotBeRead(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 	defer srv.Close()
 	secret := files.NewReaderFile(iotest.ErrReader(&os.PathError{Op: "open", Path: "secret", Err: os.ErrPermission}))
-	for _, err := range New(srv.URL, "").Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"secret": secret}), nil) {
+	for _, err := range client.New(srv.URL, "").Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"secret": secret}), nil) {
 		if pinset.KindOf(err) != pinset.KindInvalid || err.Error() != "read the files to add: open secret: permission denied" {
 			t.Errorf("got %v", err)
 		}
@@ -95,20 +102,25 @@ func TestAddReportsFilesThatCannotBeRead(t *testing.T) {
 	t.Error("no error")
 }
 
-// delayedAnswer is a transport that answers after the given time.
+// delayedAnswer is a peer that answers after the given time.
 type delayedAnswer time.Duration
 
-func (d delayedAnswer) RoundTrip(*http.Request) (*http.Response, error) {
-	time.Sleep(time.Duration(d))
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
+func (d delayedAnswer) dial(context.Context, string, string) (net.Conn, error) {
+	near, far := net.Pipe()
+	go func() {
+		defer far.Close()
+		_, _ = http.ReadRequest(bufio.NewReader(far)) // the client reports any error
+		time.Sleep(time.Duration(d))
+		_, _ = io.WriteString(far, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
+	}()
+	return near, nil
 }
 
 func TestNotifyWhenAnAnswerIsLate(t *testing.T) {
 	for delay, want := range map[time.Duration]int{time.Second: 0, time.Hour: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			calls := 0
-			c := New("http://peer", "")
-			c.http.Transport = delayedAnswer(delay)
+			c := client.NewWithDialer("http://peer", delayedAnswer(delay).dial)
 			c.Notify = func() { calls++ }
 			if _, err := c.StateInfo(t.Context()); err != nil || calls != want {
 				t.Errorf("after %s: %d calls, want %d, error %v", delay, calls, want, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -84,7 +85,7 @@ func TestAddedIsNeverTooLow(t *testing.T) {
 		"missing sizes": func(uint64) uint64 { return 0 },
 		"false sizes":   func(uint64) uint64 { return r.Uint64() >> r.IntN(65) },
 	} {
-		for i := range 10_000 {
+		for i := range tiertest.Pick(t, 1000, 10_000) {
 			g, root, base := randomPair(r, declare)
 			all, old := g.below(root, map[cid.Cid]bool{}), g.below(base, map[cid.Cid]bool{})
 			var least, most uint64

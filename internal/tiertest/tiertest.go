@@ -1,8 +1,11 @@
 // Package tiertest divides the tests into two tiers.
 //
-// The first tier is go test ./... . It needs only Go, and takes a few minutes. The second tier
-// is ./test --all. It adds the tests that are slow, need another program or need root, and it
-// tries more random seeds and larger sizes.
+// The first tier is go test ./... . It needs only Go, and is quick. The second tier is
+// ./test --all, which sets the build tag secondtier. It adds the tests that are slow, need
+// another program or need root, and it tries more random seeds and larger sizes.
+//
+// A file that has only such tests and benchmarks gets the build tag, so that the first tier does
+// not compile it. In a file with tests of both tiers, those of the second call Second.
 package tiertest
 
 import (
@@ -12,16 +15,22 @@ import (
 	"testing"
 )
 
-// Variable is the name of an environment variable. If it is set, both tiers run. It is not a
-// flag, because go test ./... accepts only flags that every package knows.
-const Variable = "PINFOLD_TEST_ALL"
+// Tag is the build tag that adds the second tier.
+const Tag = "secondtier"
 
-// All reports whether both tiers run.
-func All() bool { return os.Getenv(Variable) != "" }
+// SizeAttribute marks, in the output of go test -json, a test that does more in the second tier.
+// Package resttest uses it to run no test twice at the same size.
+const SizeAttribute = "sized-by-tier"
+
+// All reports whether both tiers run, for a test that does more then.
+func All(t testing.TB) bool {
+	t.Attr(SizeAttribute, "true")
+	return Tagged
+}
 
 // Pick returns first in the first tier, and all if both tiers run.
-func Pick[T any](first, all T) T {
-	if All() {
+func Pick[T any](t testing.TB, first, all T) T {
+	if All(t) {
 		return all
 	}
 	return first
@@ -30,7 +39,7 @@ func Pick[T any](first, all T) T {
 // Second puts a test into the second tier. The reason says what the test needs, or why it is slow.
 func Second(t testing.TB, reason string) {
 	t.Helper()
-	if _, isBenchmark := t.(*testing.B); !isBenchmark && !All() {
+	if _, isBenchmark := t.(*testing.B); !isBenchmark && !Tagged {
 		t.Skip("second tier: " + reason)
 	}
 }

@@ -18,7 +18,7 @@ func suiteGolden(t *testing.T, s suite) {
 	golden := Golden()
 	for _, tree := range Trees() {
 		for i, v := range Variants() {
-			if !tiertest.All() && i%4 != 1 {
+			if !tiertest.All(t) && i%4 != 1 {
 				continue
 			}
 			t.Run(tree.Name+" "+v.Name, func(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package kubotest_test
 
 import (
@@ -28,3 +30,6 @@ func TestTwoDaemonsExchangeData(t *testing.T) {
 		t.Error("no RPC address after a restart")
 	}
 }
+
+// The first test that needs Kubo builds it, which takes minutes. Run this one to do only that.
+func TestKuboBuilds(t *testing.T) { kubotest.Binary(t) }

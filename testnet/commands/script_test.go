@@ -74,7 +74,7 @@ func condition(name string) (bool, error) {
 	if name != "all" {
 		return false, fmt.Errorf("unknown condition %q", name)
 	}
-	return tiertest.All(), nil
+	return tiertest.Tagged, nil
 }
 
 // setUpScript sets environment variables that make peers choose free ports and ignore

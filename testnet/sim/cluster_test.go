@@ -273,3 +273,20 @@ func (p *Peer) Stop() error {
 	p.Net, p.State = nil, nil
 	return err
 }
+
+// statusReports contains the sequence numbers of status reports that all members already
+// have.
+type statusReports struct {
+	mu   sync.Mutex
+	seqs map[peer.ID]uint64
+}
+
+func (w *statusReports) Seqs() map[peer.ID]uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.seqs
+}
+
+func (w *statusReports) StatusReport(peer.ID) []byte { return nil }
+
+func (w *statusReports) Accept(context.Context, []byte) (bool, error) { return false, nil }

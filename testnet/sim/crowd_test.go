@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package sim
 
 import (
@@ -228,22 +230,6 @@ func (b *deltaList) summary() pinset.StateSummary {
 	return pinset.StateSummary{Heads: []cid.Cid{b.head}, Count: n, Blocks: n, Height: n, Digest: [32]byte{byte(n)}}
 }
 
-// statusReports contains the sequence numbers of status reports that all members already
-// have.
-type statusReports struct {
-	mu   sync.Mutex
-	seqs map[peer.ID]uint64
-}
-
-func (w *statusReports) Seqs() map[peer.ID]uint64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.seqs
-}
-
-func (w *statusReports) StatusReport(peer.ID) []byte                  { return nil }
-func (w *statusReports) Accept(context.Context, []byte) (bool, error) { return false, nil }
-
 // firstEpoch implements the methods of gossip.Epochs that are called before the first
 // compaction.
 type firstEpoch struct{ gossip.Epochs }
@@ -283,7 +269,7 @@ func (t *byteCounter) LogSentMessageStream(n int64, p protocol.ID, _ peer.ID) {
 // reach all members within two minutes, and announced deltas reach them through pubsub.
 func TestManyIdlePeersSendLittle(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
-	n := tiertest.Pick(12, 40)
+	n := 40
 	if *crowdSize > 0 {
 		n = *crowdSize
 	}

@@ -30,7 +30,7 @@ const mb = 1 << 20
 // back in time, peers run twice, and nodes fail and lose blocks. The seed determines the steps, but
 // not the keys and the order of goroutines, so use -count to repeat a failure.
 func TestDataIsSafe(t *testing.T) {
-	for seed := range tiertest.Seeds(*dataFrom, seeds(tiertest.Pick[uint64](1, 7))) {
+	for seed := range tiertest.Seeds(*dataFrom, seeds(tiertest.Pick[uint64](t, 1, 7))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			lent := make([]uint64, 3+r.IntN(2))

@@ -280,6 +280,7 @@ func (w *world) emptyTrash() {
 // The members lend less than twice what exists. If the remnant's bytes counted beside those of the
 // failed fetch, all would refuse it, and a garbage collection would delete everything.
 func TestRemnantTakesOverTheBytesOfItsItem(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	simulate(t, 0, slices.Repeat([]uint64{30 * mb}, 3), func(w *world) {
 		a, h := w.computers[0], w.newHoleyItem(20, mb)
 		living := h.leaves[2:]
@@ -324,6 +325,7 @@ func (w *world) awaitArrival(files []ipld.Node) {
 
 // The source vanishes as soon as the members have its files. Their first attempt then still searches for the rest.
 func TestFetchedBlocksSurviveTheFirstSearch(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	for name, threat := range map[string]func(w *world, h *holeyItem){
 		"the owners collect garbage": func(w *world, h *holeyItem) {
 			time.Sleep(15 * time.Second)
@@ -433,6 +435,7 @@ func TestRemnantIsRestoredAndCompleted(t *testing.T) {
 
 // The only writer holds nothing, and the two keepers each have other files.
 func TestRemnantsOfKeepersAreJoined(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	simulate(t, 0, []uint64{mb}, func(w *world) {
 		a, h := w.computers[0], w.newHoleyItem(7, 10_000)
 		invite := members.DefaultInvite()

@@ -50,6 +50,7 @@ func TestFreshTrashBlocksNobody(t *testing.T) {
 // A writer adds an old file again on other members, so that it is new to them. It then removes the
 // pin, and fills their disks.
 func TestOldDataNeverBecomesFreshTrash(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	simulate(t, 0, []uint64{mb, mb, mb, mb}, func(w *world) {
 		a, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
 		f := a.add(600_000, 2, 2, a.member, b.member)

@@ -69,7 +69,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 // TestScenariosWithCompaction is like TestScenarios, but peers also compact the history.
 func TestScenariosWithCompaction(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
-	for seed := range seedRange(tiertest.Pick[uint64](1, 30)) {
+	for seed := range seedRange(30) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			s := NewScenario(seed).WithEpochs()
@@ -83,7 +83,7 @@ func TestScenariosWithCompaction(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				err := Run(t.Context(), s, func(i int) string { return filepath.Join(root, fmt.Sprint(i)) }, scenarioLog())
 				if err != nil {
-					t.Errorf("%s\nrun it again: PINFOLD_TEST_ALL=1 go test ./testnet/sim -run TestScenariosWithCompaction -seed %d", Trace(s, err), seed)
+					t.Errorf("%s\nrun it again: go test -tags secondtier ./testnet/sim -run TestScenariosWithCompaction -seed %d", Trace(s, err), seed)
 				}
 			})
 		})

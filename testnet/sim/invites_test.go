@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package sim
 
 import (
@@ -9,12 +11,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // During a split, each side lets a newcomer in with the same invite for one, and evicts a
 // member. Afterwards all agree on the members, and the invites of the evicted are closed.
 func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := startPeers(t, 4, 20*time.Millisecond)

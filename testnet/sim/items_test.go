@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package sim_test
 
 import (
@@ -109,13 +111,13 @@ func (f *family) changeAlbum() {
 }
 
 func (f *family) divide() {
-	f.Peers[0].Daemon.Cut(f.Peers[1].ID(f.t))
-	f.Peers[1].Daemon.Cut(f.Peers[0].ID(f.t))
+	f.Peers[0].Daemon.Network().Cut(f.Peers[1].ID(f.t))
+	f.Peers[1].Daemon.Network().Cut(f.Peers[0].ID(f.t))
 }
 
 func (f *family) heal() {
 	for _, p := range f.Peers {
-		p.Daemon.Heal()
+		p.Daemon.Network().Heal()
 	}
 }
 

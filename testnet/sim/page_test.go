@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package sim_test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // openPage does what an open web page does: it reads the API only when the stream tells it to.
@@ -70,6 +73,7 @@ func expectPages(t *testing.T, pages []*openPage, after time.Duration, event str
 }
 
 func TestOpenPagesAreCurrent(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)

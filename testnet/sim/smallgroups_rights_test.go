@@ -42,7 +42,9 @@ func inCircles(t *testing.T, sizes []int, scenario func(c *circle)) {
 }
 
 // circleSizes returns two, three and four, but only the given size in the first tier.
-func circleSizes(first int) []int { return tiertest.Pick([]int{first}, []int{2, 3, 4}) }
+func circleSizes(t testing.TB, first int) []int {
+	return tiertest.Pick(t, []int{first}, []int{2, 3, 4})
+}
 
 // warning returns the title of the peer's first finding with a code, or "".
 func (c *computer) warning(code string) string {
@@ -76,6 +78,7 @@ func listOfNames(all []*computer) string {
 
 // The steward is away. All other members but one accept Mallory's claim.
 func TestNobodyFollowsAClaimUnasked(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	for name, prepare := range map[string]func(c *circle){
 		"a writer":             func(c *circle) {},
 		"the only other admin": func(c *circle) { c.founder.does(role(c.mallory, "admin")) },
@@ -93,7 +96,7 @@ func TestNobodyFollowsAClaimUnasked(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inCircles(t, circleSizes(3), func(c *circle) {
+			inCircles(t, circleSizes(t, 3), func(c *circle) {
 				prepare(c)
 				c.founder.shutDown()
 				c.mallory.does(members.Change{Action: members.ClaimSteward, Role: "writer"})
@@ -121,7 +124,7 @@ func TestNobodyFollowsAClaimUnasked(t *testing.T) {
 
 // An observer claims the role, evicts everybody, and then meets each of them alone.
 func TestRefusalByAnObserverBlocksNothing(t *testing.T) {
-	inCircles(t, circleSizes(3), func(c *circle) {
+	inCircles(t, circleSizes(t, 3), func(c *circle) {
 		c.founder.does(role(c.mallory, "observer"))
 		honest := append([]*computer{c.founder}, c.friends...)
 		for _, victim := range honest {
@@ -146,7 +149,7 @@ func TestRefusalByAnObserverBlocksNothing(t *testing.T) {
 
 // Mallory is evicted while she is off. The friends only warn her, and the steward convinces her.
 func TestEvictedMemberBelievesTheSteward(t *testing.T) {
-	inCircles(t, circleSizes(2), func(c *circle) {
+	inCircles(t, circleSizes(t, 2), func(c *circle) {
 		c.mallory.shutDown()
 		c.founder.does(eviction(c.mallory))
 		c.founder.shutDown()
@@ -164,7 +167,7 @@ func TestEvictedMemberBelievesTheSteward(t *testing.T) {
 
 // The claim has evicted the old steward, which therefore never gets the new charter.
 func TestOldStewardBelievesTheOneThatItAccepts(t *testing.T) {
-	inCircles(t, circleSizes(2), func(c *circle) {
+	inCircles(t, circleSizes(t, 2), func(c *circle) {
 		c.founder.shutDown()
 		c.mallory.does(takeover())
 		c.founder.start()
@@ -177,7 +180,7 @@ func TestOldStewardBelievesTheOneThatItAccepts(t *testing.T) {
 // The last friend is removed for absence if the others are enough. Mallory then brings in guests,
 // and cuts the steward off.
 func TestWriterAndGuestsCannotRemoveTheSteward(t *testing.T) {
-	inCircles(t, circleSizes(2), func(c *circle) {
+	inCircles(t, circleSizes(t, 2), func(c *circle) {
 		c.founder.does(policy("absent", "1m"))
 		if len(c.friends) > 0 {
 			last := c.friends[len(c.friends)-1]
@@ -201,7 +204,7 @@ func TestWriterAndGuestsCannotRemoveTheSteward(t *testing.T) {
 // The steward dies, and Mallory claims the role while the friends are off. They keep their data
 // while they wait, and catch up once they accept.
 func TestNewStewardSeesWhoMustAccept(t *testing.T) {
-	inCircles(t, circleSizes(3), func(c *circle) {
+	inCircles(t, circleSizes(t, 3), func(c *circle) {
 		everywhere := c.founder.add(20_000, len(c.computers), len(c.computers))
 		c.awaitPins(c.others)
 		for _, friend := range c.friends {
@@ -241,7 +244,7 @@ func (c *computer) hasCopyOf(f *file) error {
 
 // The steward dies. Somebody restores its key on a new computer, and hands over to Mallory.
 func TestSavedKeyHandsOverWithoutQuestions(t *testing.T) {
-	inCircles(t, circleSizes(2), func(c *circle) {
+	inCircles(t, circleSizes(t, 2), func(c *circle) {
 		c.founder.shutDown()
 		restored := c.newComputer(c.founder.member)
 		restored.twin = true
@@ -268,7 +271,7 @@ func TestSavedKeyHandsOverWithoutQuestions(t *testing.T) {
 // Mallory sleeps while the steward dies, and a friend claims the role and hands over to a newcomer.
 // That takes at least three members.
 func TestSleeperIsAskedAboutAName(t *testing.T) {
-	inCircles(t, tiertest.Pick([]int{3}, []int{3, 4}), func(c *circle) {
+	inCircles(t, tiertest.Pick(t, []int{3}, []int{3, 4}), func(c *circle) {
 		c.mallory.shutDown()
 		c.founder.shutDown()
 		claimer := c.friends[0]

@@ -53,7 +53,7 @@ var snapshotCases = []struct {
 
 func TestSnapshotsInSmallGroups(t *testing.T) {
 	for _, tc := range snapshotCases {
-		for size := max(2, tc.least); size <= tiertest.Pick(2, 4); size++ {
+		for size := max(2, tc.least); size <= tiertest.Pick(t, 2, 4); size++ {
 			t.Run(fmt.Sprintf("%s/%d", tc.name, size), func(t *testing.T) {
 				if !tc.first {
 					tiertest.Second(t, "each case takes seconds")

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -55,6 +54,7 @@ func (c *computer) joinsAgain(invite string) {
 
 // A member that has slept through two handovers follows both.
 func TestAllPeersFollowAHandover(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	group(t, 4, func(w *world) {
 		a, b, c, sleeper := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
@@ -74,6 +74,7 @@ func TestAllPeersFollowAHandover(t *testing.T) {
 
 // Until C accepts, it hears of no new pins. So B's copies that belong on C go to another member.
 func TestClaimCountsWhereItIsAccepted(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	group(t, 4, func(w *world) {
 		a, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
@@ -98,114 +99,6 @@ func TestClaimCountsWhereItIsAccepted(t *testing.T) {
 	})
 }
 
-// The thief appoints a puppet, changes the policy and evicts D. It then gets C alone, and hands
-// over to the puppet, so that C cannot accept B's claim.
-func TestGroupRecoversFromATheft(t *testing.T) {
-	tiertest.Second(t, "many peers run for a long virtual time")
-	t.Parallel()
-	group(t, 4, func(w *world) {
-		thief, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
-		b.mustAdd()
-		time.Sleep(3 * time.Minute)
-		want, stolen := b.rights(), time.Now()
-
-		puppet := w.join(mb)
-		thief.does(role(puppet, "admin"))
-		thief.does(policy("replication", "1"))
-		thief.does(eviction(d))
-		w.divide(thief, puppet, c)
-		thief.does(handover(puppet))
-		w.awaitAdmins([]*computer{c}, puppet, thief)
-		c.mustAdd()
-
-		invite := b.does(members.Change{Action: members.ClaimSteward, Since: time.Since(stolen) + time.Minute}).Invite
-		w.divide(thief, puppet)
-		c.awaitFinding("steward-rival")
-		c.refuses(acceptance(b), pinset.KindConflict)
-		c.joinsAgain(invite.Text)
-		d.shutDown()
-		d.node.Start()
-		_, err := daemon.JoinAgain(w.t.Context(), d.options(newPipeListener()), invite.Text)
-		w.must(err)
-		d.start()
-
-		honest := []*computer{b, c, d}
-		w.divide()
-		time.Sleep(3 * time.Minute)
-		w.awaitAdmins(honest, b)
-		w.awaitMembers(honest)
-		w.awaitPins(honest)
-		w.awaitCopies(honest)
-		for _, at := range honest {
-			if got := at.rights().policy; !slices.Equal(got, want.policy) {
-				w.t.Errorf("%s has the policy %v", at, got)
-			}
-		}
-
-		c.mustAdd()
-		d.mustAdd()
-		w.awaitPins(honest)
-	})
-}
-
-func TestUndoneEvictionLetsThePeerReturn(t *testing.T) {
-	tiertest.Second(t, "many peers run for a long virtual time")
-	t.Parallel()
-	group(t, 4, func(w *world) {
-		a, admin, victim := w.computers[0], w.computers[1], w.computers[2]
-		a.does(role(admin, "admin"))
-		admin.does(eviction(victim))
-		victim.awaitFinding("not-a-member")
-		time.Sleep(5 * time.Minute)
-		victim.shutDown()
-		victim.start()
-		a.mustAdd()
-
-		a.does(members.Change{Action: members.Evict, Member: admin.id, Since: time.Hour})
-		rest := []*computer{a, victim, w.computers[3]}
-		w.awaitMembers(rest)
-		victim.mustAdd()
-		w.awaitPins(rest)
-	})
-}
-
-func TestGuestLosesItsPlaceAndReturns(t *testing.T) {
-	tiertest.Second(t, "many peers run for a long virtual time")
-	for name, bringBack := range map[string]func(admin, guest *computer){
-		"confirm": func(admin, guest *computer) {
-			admin.does(members.Change{Action: members.Confirm, Member: guest.id})
-		},
-		"new invite": func(admin, guest *computer) { guest.joinsAgain(admin.invite(members.DefaultInvite())) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			group(t, 2, func(w *world) {
-				admin, writer := w.computers[0], w.computers[1]
-				guest := w.joinWith(writer, members.DefaultInvite(), 50*mb)
-				w.awaitRole(w.computers, guest, "writer guest")
-				guest.mustAdd()
-				if _, err := client.Call(w.t.Context(), guest.api, members.Invite, members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
-					w.t.Errorf("a guest invites: %v", err)
-				}
-
-				demotion := role(writer, "keeper")
-				admin.refuses(demotion, pinset.KindConflict)
-				demotion.Guests = members.DropGuests
-				admin.does(demotion)
-				w.awaitMembers(w.computers[:2])
-				guest.awaitFinding("not-a-member")
-				time.Sleep(5 * time.Minute)
-
-				bringBack(admin, guest)
-				w.awaitRole(w.computers, guest, "writer")
-				w.awaitMembers(w.computers)
-				guest.mustAdd()
-				w.awaitPins(w.computers)
-			})
-		})
-	}
-}
-
 func TestNewcomerOfAnAdminIsConfirmedAtOnce(t *testing.T) {
 	t.Parallel()
 	group(t, 1, func(w *world) {
@@ -220,6 +113,7 @@ func TestNewcomerOfAnAdminIsConfirmedAtOnce(t *testing.T) {
 
 // B's peer confirms its newcomer by itself, while A demotes her on the other side of a split.
 func TestConfirmationDoesNotUndoADemotion(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	group(t, 2, func(w *world) {
 		a, b := w.computers[0], w.computers[1]

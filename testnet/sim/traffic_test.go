@@ -47,7 +47,7 @@ func (p *simulation) end(t *testing.T) {
 func TestIdlePeersSendLittle(t *testing.T) {
 	t.Parallel()
 	peers, span := 10, 15*time.Minute
-	if !tiertest.All() {
+	if !tiertest.All(t) {
 		peers, span = 4, 5*time.Minute
 	}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // filled returns a log of n blocks with random parents. They were written in several
@@ -80,7 +81,7 @@ func closure(all []*Block, tops []cid.Cid) map[cid.Cid]bool {
 
 func TestMissing(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
-	for range 60 {
+	for range tiertest.Pick(t, 10, 60) {
 		l, all := filled(t, rng, 1+rng.Intn(700))
 		pick := func(n int) (out []cid.Cid) {
 			for range n {

@@ -2,31 +2,33 @@ package epoch_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-ds-crdt/pb"
 
-	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // bench is a cluster with one member. Its tests use the member's epoch directly.
 type bench struct {
 	t *testing.T
-	*crdtstatetest.Cluster
+	*identitytest.Cluster
 	old *epoch.Epoch
 }
 
 func (b bench) open(db store.DB) *epoch.Epoch {
 	b.t.Helper()
-	cfg := b.Config(0)
-	e, err := epoch.Open(db, identity.NewAuthority(cfg.Founding))
+	e, err := epoch.Open(db, identity.NewAuthority(b.Founding))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -41,13 +43,12 @@ func (b bench) open(db store.DB) *epoch.Epoch {
 // sign signs the member's next block.
 func (b bench) sign(d *pb.Delta) blocklog.Checked {
 	b.t.Helper()
-	cfg := b.Config(0)
 	var parents []cid.Cid
 	d.Priority = 1
 	for _, h := range b.old.Heads() {
 		parents, d.Priority = append(parents, h.CID), max(d.Priority, h.Height+1)
 	}
-	blk, err := blocklog.Sign(string(cfg.Founding.ID()), cfg.Key.Private(), blocklog.Envelope{Author: cfg.Key.ID(), Seq: b.old.Seq(cfg.Key.ID()) + 1}, d, parents)
+	blk, err := blocklog.Sign(string(b.Founding.ID()), b.Keys[0].Private(), blocklog.Envelope{Author: b.Keys[0].ID(), Seq: b.old.Seq(b.Keys[0].ID()) + 1}, d, parents)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -112,16 +113,19 @@ func (b bench) compact(heads []cid.Cid, also ...compaction.Tombstone) *epoch.Epo
 }
 
 func newBench(t *testing.T, db store.DB) bench {
-	b := bench{t, crdtstatetest.New(t, 1), nil}
+	b := bench{t, identitytest.New(t, 1), nil}
 	b.old = b.open(db)
 	b.admit(b.sign(&pb.Delta{Elements: []*pb.Element{{Key: identity.MemberKey(b.ID(0)), Value: b.Seal(0, b.Record(0))}}}))
 	return b
 }
 
 func pinned(n int, name string) *pb.Delta {
-	p := crdtstatetest.Pin(n)
-	p.Name = name
-	return &pb.Delta{Elements: []*pb.Element{{Key: p.Key(), Value: crdtstatetest.PinOp(p).Value}}}
+	p := pinset.Pin{CID: blocks.NewBlock(fmt.Append(nil, n)).Cid(), Name: name, Created: identitytest.Start()}
+	value, err := p.Encode()
+	if err != nil {
+		panic(err) // the pin is valid
+	}
+	return &pb.Delta{Elements: []*pb.Element{{Key: p.Key(), Value: value}}}
 }
 
 // A new block is admitted if its parent is in the snapshot. This is also true if the
@@ -149,7 +153,7 @@ func TestAdmitBlockOnDroppedParent(t *testing.T) {
 
 	again := above.Block
 	again.Seq = 99 // a new sequence number, which the snapshot does not cover
-	blk, err := blocklog.Sign(string(b.Config(0).Founding.ID()), b.Config(0).Key.Private(), again.Envelope, again.Delta, again.Parents)
+	blk, err := blocklog.Sign(string(b.Founding.ID()), b.Keys[0].Private(), again.Envelope, again.Delta, again.Parents)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +186,7 @@ func TestSnapshotMustProveItsControlEntries(t *testing.T) {
 	}
 
 	delta := &pb.Delta{Priority: 1, Elements: []*pb.Element{{Key: identity.PolicyKey, Value: policy}}}
-	c := crdtstatetest.New(t, 2)
+	c := identitytest.New(t, 2)
 	signed := func(key int) *blocklog.Block {
 		b, err := blocklog.Sign(string(c.Founding.ID()), c.Keys[key].Private(), blocklog.Envelope{Author: c.ID(0), Seq: 1}, delta, nil)
 		if err != nil {

@@ -125,7 +125,7 @@ func testKey(n int) string {
 // writes no unknown keys. This test fails if an update of the library changes its
 // behaviour.
 func TestCellsMatchLibrary(t *testing.T) {
-	for seed := range tiertest.Seeds(0, tiertest.Pick(3, 12)) {
+	for seed := range tiertest.Seeds(0, tiertest.Pick(t, 3, 12)) {
 		l := history(t, rand.New(rand.NewSource(int64(seed))), 120)
 		db := storetest.NewMemory()
 		m, err := New(db, l, nil, 0)

@@ -53,7 +53,7 @@ func (r *runner) compile(ctx context.Context, p *testPackage) error {
 
 	// Windows needs the ending .exe, and other systems do not mind it.
 	binary := filepath.Join(r.binaries, strings.ReplaceAll(p.path, "/", "-")+".test.exe")
-	args := []string{"test", "-c", "-vet=off", "-o", binary}
+	args := []string{"test", "-c", "-tags", tiertest.Tag, "-vet=off", "-o", binary}
 	if p.fuzz {
 		// go test -fuzz would pass this flag for all dependencies too, and compile them again.
 		args = append(args, "-gcflags="+module+"/...=-d=libfuzzer")
@@ -84,7 +84,7 @@ func (r *runner) takeTurn(ctx context.Context, t *target, length time.Duration) 
 	} else {
 		seeds := t.newSeeds(length)
 		what = "seeds " + seeds
-		env = []string{tiertest.Variable + "=1", tiertest.SeedsVariable + "=" + seeds}
+		env = []string{tiertest.SeedsVariable + "=" + seeds}
 	}
 	cmd.Env = append(cmd.Environ(), env...)
 
@@ -148,7 +148,7 @@ func repeatCommand(t *target, env []string, out string) string {
 		pattern += "/" + m[1]
 	}
 
-	command := fmt.Sprintf("go test ./%s -run '%s'", t.pkg.path, pattern)
+	command := fmt.Sprintf("go test -tags %s ./%s -run '%s'", tiertest.Tag, t.pkg.path, pattern)
 	return strings.Join(append(env, command), " ")
 }
 

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 const module = "github.com/pinfold/pinfold"
@@ -44,7 +46,7 @@ type testPackage struct {
 // findTargets reads the test files that are compiled on this system.
 func findTargets(ctx context.Context) ([]*target, error) {
 	const format = "{{.ImportPath}}\t{{.Dir}}{{range .TestGoFiles}}\t{{.}}{{end}}{{range .XTestGoFiles}}\t{{.}}{{end}}"
-	list, err := goCommand(ctx, "list", "-f", format, module+"/...")
+	list, err := goCommand(ctx, "list", "-tags", tiertest.Tag, "-f", format, module+"/...")
 	if err != nil {
 		return nil, err
 	}

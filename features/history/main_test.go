@@ -1,9 +1,0 @@
-package history_test
-
-import (
-	"testing"
-
-	"github.com/pinfold/pinfold/daemon/daemontest"
-)
-
-func TestMain(m *testing.M) { daemontest.Main(m) }

@@ -1,0 +1,176 @@
+package repotest
+
+import (
+	"bytes"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestDependenciesHaveAReason requires a reason in docs/adr/0006-dependencies.md for
+// each module that this one imports.
+func TestDependenciesHaveAReason(t *testing.T) {
+	mod, err := os.ReadFile("go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	reasons, err := os.ReadFile("docs/adr/0006-dependencies.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	missing := map[string]string{} // module to a file that imports it
+	for _, m := range regexp.MustCompile(`(?m)^\t(\S+) v\S+$`).FindAllSubmatch(mod, -1) {
+		name := string(m[1])
+		for _, s := range sources(t) {
+			if slices.ContainsFunc(s.imports(), func(imp string) bool { return imp == name || strings.HasPrefix(imp, name+"/") }) {
+				missing[name] = s.path
+			}
+		}
+		if regexp.MustCompile(`[ |]` + regexp.QuoteMeta(name) + `[ ,|]`).Match(reasons) {
+			delete(missing, name)
+		}
+	}
+
+	for name, file := range missing {
+		t.Errorf("%s imports %s: give a reason in docs/adr/0006-dependencies.md", file, name)
+	}
+}
+
+// TestTestsDoNotSleep finds sleeping tests in packages that do not use virtual time. They are slow, and
+// fail on a busy machine. Wait in the virtual time of testing/synctest, or poll with a deadline.
+func TestTestsDoNotSleep(t *testing.T) {
+	virtual := map[string]bool{"testnet/peers": true} // its benchmarks measure real time
+	for _, s := range sources(t) {
+		virtual[s.dir] = virtual[s.dir] || slices.Contains(s.imports(), "testing/synctest")
+	}
+
+	for _, s := range sources(t) {
+		if !s.test || virtual[s.dir] || bytes.Contains(s.text, []byte("daemontest.Simulated(")) {
+			continue
+		}
+		ast.Inspect(s.tree, func(n ast.Node) bool {
+			if sel, ok := n.(*ast.SelectorExpr); ok && sel.Sel.Name == "Sleep" {
+				if pkg, ok := sel.X.(*ast.Ident); ok && pkg.Name == "time" {
+					t.Errorf("%s:%d: time.Sleep in real time", s.path, s.line(n.Pos()))
+				}
+			}
+			return true
+		})
+	}
+}
+
+// TestIfOnlyPreparesItsCondition finds statements that hide inside an if, as in
+// "if c.open--; mode != direct".
+func TestIfOnlyPreparesItsCondition(t *testing.T) {
+	for _, s := range sources(t) {
+		for n := range ast.Preorder(s.tree) {
+			if stmt, ok := n.(*ast.IfStmt); ok && stmt.Init != nil && !prepares(stmt.Init, stmt.Cond) {
+				t.Errorf("%s:%d: the statement in this if does not prepare its condition; give it a line of its own", s.path, s.line(n.Pos()))
+			}
+		}
+	}
+}
+
+// prepares reports whether init is a plain assignment to something that cond reads.
+func prepares(init ast.Stmt, cond ast.Expr) bool {
+	assignment, ok := init.(*ast.AssignStmt)
+	if !ok || assignment.Tok != token.DEFINE && assignment.Tok != token.ASSIGN {
+		return false
+	}
+
+	assigned := map[string]bool{}
+	for _, e := range assignment.Lhs {
+		assigned[types.ExprString(e)] = true
+	}
+
+	for n := range ast.Preorder(cond) {
+		if e, ok := n.(ast.Expr); ok && assigned[types.ExprString(e)] {
+			return true
+		}
+	}
+	return false
+}
+
+// TestNoMachinePaths finds folders and hosts in committed files that exist only where the
+// file was written.
+func TestNoMachinePaths(t *testing.T) {
+	// The pieces are apart so that this file does not match itself.
+	folders := strings.Join([]string{"wor" + "k", "roo" + "t", "tm" + "p", "hom" + "e/[a-z]+"}, "|")
+	hosts := strings.Join([]string{"proxy.golang" + `\.org`, "sum.golang" + `\.org`, "registry.npmjs" + `\.org`, "pypi" + `\.org`}, "|")
+	pattern := regexp.MustCompile(`(?:^|[^A-Za-z0-9_.~*}\]-])/(?:` + folders + `)(?:/|\b)|(?:` + hosts + `)`)
+	files, err := exec.Command("git", "ls-files", "-z").Output()
+	if err != nil {
+		t.Skip("not a git checkout: ", err)
+	}
+
+	for file := range strings.SplitSeq(strings.TrimRight(string(files), "\x00"), "\x00") {
+		text, err := os.ReadFile(file)
+		if err != nil || file == "go.sum" || bytes.IndexByte(text[:min(len(text), 8000)], 0) >= 0 {
+			continue // deleted, written by the go command, or binary
+		}
+		for i, line := range strings.Split(string(text), "\n") {
+			if !strings.Contains(line, "/") && !strings.Contains(line, ".org") {
+				continue // the pattern is slow
+			}
+			if m := pattern.FindString(line); m != "" {
+				t.Errorf("%s:%d: %q exists only on one machine", file, i+1, m)
+			}
+		}
+	}
+}
+
+// TestLinksInDocuments finds links and pictures that point to a file that does not exist.
+func TestLinksInDocuments(t *testing.T) {
+	link := regexp.MustCompile(`\]\(([^)#:\s]+)[)#]`)
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+		documents, _ := filepath.Glob(pattern) // the patterns are valid
+		for _, document := range documents {
+			text, err := os.ReadFile(document)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range link.FindAllSubmatch(text, -1) {
+				if _, err := os.Stat(filepath.Join(filepath.Dir(document), string(m[1]))); err != nil {
+					t.Errorf("%s: %v", document, err)
+				}
+			}
+		}
+	}
+}
+
+// TestDocumentsNameRealTests finds tests that were renamed or moved, although a document relies on them.
+// The documents write "`TestA` in `package`", or "`TestA` and `TestB` in `package`".
+func TestDocumentsNameRealTests(t *testing.T) {
+	testName := regexp.MustCompile("`(Test\\w+)`")
+	inPackage := regexp.MustCompile("`\\s+in\\s+`([^`]+)`")
+	for _, document := range []string{"docs/architecture.md", "docs/past-losses.md"} {
+		text, err := os.ReadFile(document)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, at := range testName.FindAllSubmatchIndex(text, -1) {
+			name, next := string(text[at[2]:at[3]]), inPackage.FindSubmatch(text[at[3]:])
+			if next == nil {
+				t.Errorf("%s does not say in which package %s is", document, name)
+			} else if dir := string(next[1]); !hasTest(t, dir, name) {
+				t.Errorf("%s names %s, but %s has no such test", document, name, dir)
+			}
+		}
+	}
+}
+
+func hasTest(t *testing.T, dir, name string) bool {
+	return slices.ContainsFunc(sources(t), func(s source) bool {
+		return s.test && s.dir == dir && bytes.Contains(s.text, []byte("\nfunc "+name+"("))
+	})
+}

@@ -1,0 +1,74 @@
+package repotest
+
+import (
+	"go/ast"
+	"go/token"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// retiredWords are those for which docs/glossary.md has another one.
+var retiredWords = []struct {
+	word, instead string
+	in            string // beginning of the paths to which this applies
+}{
+	{word: `\b(the|whole|your|a|this) collection\b|collection_`, instead: "cluster, or items"},
+	{word: `network splits?\b|network is split|split the network`, instead: "network partition"},
+	{word: `(split|coded) archive`, instead: "split pin"},
+	{word: `signed reports?\b`, instead: "status report, or audit report"},
+	{word: `(a|the) published state`, instead: "published list"},
+	{word: `(this|that|your|one|another|other|new) machines?\b`, instead: "computer"},
+	{word: `different homes|homes? or region`, instead: "household"},
+	{word: `members? (can |must )?takes? over`, instead: "become the steward, or get the copies"},
+	{word: `\b(a|the|this) (cluster|peer|pin)\b|>cluster\b|\bpinset\b`, instead: "archive, computer or item", in: "web/templates/"},
+}
+
+func TestTextsHaveNoRetiredWords(t *testing.T) {
+	texts := textsForUsers(t)
+	for _, r := range retiredWords {
+		word := regexp.MustCompile(`(?i)` + r.word)
+		for path, text := range texts {
+			if found := word.FindString(text); found != "" && strings.HasPrefix(path, r.in) {
+				t.Errorf("%s has %q; the word is: %s", path, found, r.instead)
+			}
+		}
+	}
+}
+
+// textsForUsers returns the guides, the templates of the page and the strings of the program, by their path.
+func textsForUsers(t *testing.T) map[string]string {
+	texts := map[string]string{}
+	for _, s := range sources(t) {
+		if !s.test && !strings.HasSuffix(s.dir, "test") {
+			texts[s.path] = stringsIn(s.tree)
+		}
+	}
+
+	for _, pattern := range []string{"README.md", "SECURITY.md", "docs/README.md", "docs/glossary.md", "docs/goals.md", "docs/guide/*.md", "docs/monitoring/*", "web/templates/*"} {
+		files, _ := filepath.Glob(pattern)
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			texts[filepath.ToSlash(file)] = strings.Join(strings.Fields(string(text)), " ")
+		}
+	}
+
+	texts["web/templates/clusters.html"] = strings.Replace(texts["web/templates/clusters.html"], "guides call it a cluster", "", 1)
+	return texts
+}
+
+func stringsIn(file *ast.File) string {
+	var all strings.Builder
+	ast.Inspect(file, func(n ast.Node) bool {
+		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
+			all.WriteString(lit.Value)
+		}
+		return true
+	})
+	return all.String()
+}

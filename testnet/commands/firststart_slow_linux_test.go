@@ -1,0 +1,116 @@
+//go:build secondtier
+
+package commands
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/cookiejar"
+	"strings"
+	"testing"
+)
+
+// submit fills in a form, and presses one of its buttons.
+func (b browser) submit(button string, fields map[string]string) {
+	b.t.Helper()
+	values, _ := json.Marshal(fields)
+	b.check(button, fmt.Sprintf(`
+		const button = document.querySelector(%q)
+		for (const [name, value] of Object.entries(%s ?? {})) {
+			const field = button.form.elements[name] // a list if several choices have a field with this name
+			for (const f of field instanceof RadioNodeList && field[0].type !== 'radio' ? field : [field]) f.value = value
+		}
+		button.form.dispatchEvent(new Event('change'))
+		setTimeout(() => button.click())`, button, values))
+}
+
+func TestFirstStartNeedsOnlyThePage(t *testing.T) {
+	t.Parallel()
+
+	b := newBrowser(t)
+	alice, bob := newFreshComputer(t), newFreshComputer(t)
+
+	b.open(alice.pinfold("web")) // the command has ended, and the peer goes on
+	b.sees("Welcome to pinfold")
+	b.submit("#start button", map[string]string{"name": "Family", "readers": "isolated", "member": "Alice", "give": "2", "unit": "GB"})
+	b.sees("You are in Family")
+	if all := alice.pinfold("--json", "cluster", "ls"); strings.Count(all, `"id"`) != 1 || !strings.Contains(all, `"isolated":true`) || !strings.Contains(all, `"lends":2000000000`) {
+		t.Errorf("Alice's clusters: %s", all)
+	}
+
+	testPhone(t, b, alice)
+
+	up := bob.command("up") // as a service manager starts it
+	if err := up.Start(); err != nil {
+		t.Fatal(err)
+	}
+
+	go func() { _ = up.Wait() }()
+	bob.prints(`"first_start":true`, "--json", "cluster", "ls")
+	b.open(bob.pinfold("web"))
+	b.sees("Welcome to pinfold")
+	b.submit("#start button", map[string]string{"do": "join", "invite": alice.pinfold("invite"), "member": "Bob", "give": "1", "unit": "GB"})
+	b.sees("You are in Family")
+	alice.prints("Bob", "peers")
+
+	page, _ := b.run("return location.href.replace('/welcome', '')")
+	b.open(page + "/clusters")
+	b.submit("#volunteer button", map[string]string{"archive": "/ipns/archive.example.org", "give": "1"})
+	bob.prints(`"volunteer":true`, "--json", "cluster", "ls")
+	b.open(page + "/computer")
+	b.submit("#leave-dialog .danger", nil)
+	b.sees("You have left the archive")
+}
+
+// testPhone begins on the second page of the first start.
+func testPhone(t *testing.T, b browser, c freshComputer) {
+	page, _ := b.run("return location.href")
+	jar, _ := cookiejar.New(nil)
+	phone := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	get := func(address string) (status int, final string) {
+		resp, err := phone.Get(address)
+		if err != nil {
+			return 0, ""
+		}
+		defer resp.Body.Close()
+		return resp.StatusCode, resp.Request.URL.String()
+	}
+
+	switchOn := func() (link string) {
+		b.open(page + "?phone")
+		b.submit("[value=on]", nil)
+		b.sees("Open this page on your phone")
+		c.prints("https://", "--json", "web")
+		var out struct{ Links []string }
+		if err := json.Unmarshal([]byte(c.pinfold("--json", "web")), &out); err != nil {
+			t.Fatal(err)
+		}
+		return out.Links[1]
+	}
+
+	status, session := get(switchOn())
+	if status != http.StatusOK {
+		t.Fatalf("the phone's login: status %d", status)
+	}
+
+	c.pinfold("down")
+	b.open(c.pinfold("web"))
+	b.sees("The archive is empty")
+	if status, _ := get(session); status != http.StatusOK {
+		t.Errorf("after a restart, the phone gets status %d", status)
+	}
+
+	b.open(page)
+	b.submit("[value=off]", nil)
+	b.sees("Access for phones in your network is off")
+	if status, _ := get(session); status != 0 {
+		t.Errorf("without access, the phone gets status %d", status)
+	}
+
+	switchOn()
+	if status, _ := get(session); status == http.StatusOK {
+		t.Error("the phone is still logged in")
+	}
+}

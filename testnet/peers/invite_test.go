@@ -1,0 +1,179 @@
+package peers_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func createInvite(t *testing.T, p *daemontest.Peer, o members.InviteOptions) pinset.Invite {
+	t.Helper()
+	invite, err := client.Call(t.Context(), p, members.Invite, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return invite
+}
+
+func TestInvitesEnd(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		alice, bob := r.Peers[0], r.Peers[1]
+		join := func(p *daemontest.Peer, invite pinset.Invite, want error) {
+			t.Helper()
+			if _, err := daemon.Join(t.Context(), p.Options(), invite.Text); !errors.Is(err, want) {
+				t.Fatalf("join: got %v, want %v", err, want)
+			}
+		}
+
+		once := createInvite(t, bob, members.InviteOptions{Uses: 1, Role: "keeper"})
+		if once.OnlyHere {
+			t.Error("the other writer does not know the invite")
+		}
+
+		carol, mallory := r.Prepare(nil), r.Prepare(nil)
+		join(carol, once, nil)
+		r.Start(carol)
+		eventuallyAt(t, alice, carol, "it is bob's keeper", func(m pinset.Peer) bool { return m.Role == "keeper" && m.InvitedBy == bob.ID(t) })
+		join(mallory, once, identity.ErrInviteUsedUp)
+		if _, err := client.Call(t.Context(), carol, members.Invite, members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
+			t.Errorf("a keeper invites: %v", err)
+		}
+
+		short, closed, ofBob := createInvite(t, alice, members.InviteOptions{ExpireIn: time.Second}), createInvite(t, alice, members.InviteOptions{}), createInvite(t, bob, members.InviteOptions{})
+		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
+			t.Errorf("a writer closes the invite of another: %v", err)
+		}
+
+		daemontest.NoError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
+		changeAt(t, alice, members.Change{Action: members.Evict, Member: bob.ID(t), Guests: members.KeepGuests})
+		time.Sleep(3 * time.Second)
+		r.End(bob)
+		join(mallory, short, identity.ErrInviteExpired)
+		join(mallory, closed, identity.ErrInviteClosed)
+		join(mallory, ofBob, identity.ErrInviteClosed)
+	})
+}
+
+func TestNewcomerWaitsForAWriter(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
+		maker, writer := r.Peers[0], r.Peers[1]
+		if err := client.Do(t.Context(), maker, members.SetRole, members.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
+			t.Fatal(err)
+		}
+
+		invite := createInvite(t, maker, members.DefaultInvite())
+		time.Sleep(time.Second)
+		r.End(maker)
+		r.End(writer)
+		o := r.Prepare(nil).Options()
+		if _, err := daemon.Join(t.Context(), o, invite.Text); err == nil || !strings.Contains(err.Error(), "only a writer") {
+			t.Fatalf("with only a keeper online: %v", err)
+		}
+
+		o.KeepTrying = true
+		done := make(chan error)
+		go func() { _, err := daemon.Join(t.Context(), o, invite.Text); done <- err }()
+		time.Sleep(2 * time.Minute)
+		r.Peers = slices.Delete(r.Peers, 1, 2)
+		r.Start(writer)
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		alice, bob := r.Peers[0], r.Peers[1]
+		invite := createInvite(t, alice, members.DefaultInvite())
+		carol, dave := r.Prepare(map[string]string{"name": "carol"}), r.Prepare(map[string]string{"name": "dave"})
+		r.End(bob)
+		_, first := daemon.Join(t.Context(), carol.Options(), invite.Text)
+		r.End(alice)
+		r.Peers = nil
+		r.Start(bob)
+		_, second := daemon.Join(t.Context(), dave.Options(), invite.Text)
+		if err := errors.Join(first, second); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, p := range []*daemontest.Peer{alice, carol, dave} {
+			r.Start(p)
+		}
+		awaitFinding := func(want bool) {
+			kubotest.Eventually(t, daemontest.Patience, "health changes", func() error {
+				_, findings, err := alice.Health(t.Context())
+				if err == nil && strings.Contains(fmt.Sprint(findings), "an invite for 1: carol, dave") != want {
+					err = fmt.Errorf("%v", findings)
+				}
+				return err
+			})
+		}
+
+		awaitFinding(true)
+		if err := client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: invite.ID}); err != nil {
+			t.Fatal(err)
+		}
+		awaitFinding(false)
+	})
+}
+
+// Somebody has run "pinfold join", and starts the peer only much later.
+func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	for name, c := range map[string]struct {
+		invite members.InviteOptions
+		rotate bool
+	}{
+		"the invite expires": {invite: members.InviteOptions{Uses: 1, ExpireIn: time.Minute}},
+		"the secret changes": {invite: members.InviteOptions{Uses: 1}, rotate: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 1, nil)
+				alice, late := r.Peers[0], r.Prepare(nil)
+				_, err := daemon.Join(t.Context(), late.Options(), newInvite(t, alice, c.invite))
+				daemontest.NoError(t, err)
+				time.Sleep(2 * time.Minute)
+				if c.rotate {
+					daemontest.NoError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
+				}
+
+				r.Run(late)
+				time.Sleep(time.Minute)
+				if a, err := client.Get(t.Context(), alice, members.GetAgreement); err != nil || a.Members != 1 {
+					t.Fatalf("want 1 member: %+v, %v", a, err)
+				}
+				if !late.WarnsOf(t, "invite-ended") {
+					t.Errorf("the peer does not say why it stays outside: %+v", late.Warnings(t))
+				}
+
+				r.End(late)
+				_, err = daemon.Join(t.Context(), late.Options(), newInvite(t, alice, members.DefaultInvite()))
+				daemontest.NoError(t, err)
+				r.Start(late)
+				daemontest.AwaitMembers(t, alice, 2)
+			})
+		})
+	}
+}

@@ -1,0 +1,118 @@
+package peers_test
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+var update = flag.Bool("update", false, "write the table of metrics into the guide")
+
+// metricTable returns a table of the metrics in a response of GET /metrics.
+func metricTable(page string) string {
+	var rows []string
+	for _, m := range regexp.MustCompile(`# HELP (pinfold_\w+) (.*)\n# TYPE \w+ (\w+)\n[^{ ]*({.*})? `).FindAllStringSubmatch(page, -1) {
+		var labels []string
+		for _, l := range regexp.MustCompile(`(\w+)="`).FindAllStringSubmatch(m[4], -1) {
+			if l[1] != "le" { // all histograms have this label
+				labels = append(labels, "`"+l[1]+"`")
+			}
+		}
+		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", m[1], m[3], strings.Join(labels, ", "), m[2]))
+	}
+	slices.Sort(rows)
+	return "| metric | type | labels | meaning |\n|---|---|---|---|\n" + strings.Join(rows, "")
+}
+
+// TestMonitoringPage compares the table in docs/guide/monitoring.md with the metrics of a
+// running peer. It also checks that the dashboard, the alert rules and the table for
+// users of ipfs-cluster use only these metrics.
+func TestMonitoringPage(t *testing.T) {
+	t.Parallel()
+	r := &daemontest.Rig{T: t}
+	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "proxy.listen": "127.0.0.1:0"})
+	resp, err := http.Post(p.Daemon.StartInfo(t.Context()).Proxy[0]+"/api/v0/version", "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	resp.Body.Close()
+	api := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", p.Dir.Socket())
+	}}}
+	defer api.CloseIdleConnections()
+
+	var metrics string
+	kubotest.Eventually(t, daemontest.Patience, "the IPFS node has counted its blocks", func() error {
+		resp, err := api.Get("http://pinfold/metrics")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		raw, err := io.ReadAll(resp.Body)
+		if metrics = string(raw); err == nil && !strings.Contains(metrics, "pinfold_blocks_bytes_total{") {
+			err = errors.New("not yet")
+		}
+		return err
+	})
+
+	const page = "../../docs/guide/monitoring.md"
+	raw, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	before, rest, _ := strings.Cut(string(raw), "| metric |")
+	_, after, _ := strings.Cut(rest, "\n\n")
+	want := before + metricTable(metrics) + "\n" + after
+	if *update {
+		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if diff := cmp.Diff(string(raw), want); diff != "" {
+		t.Errorf("update it with: go test ./testnet/peers -run MonitoringPage -update\n%s", diff)
+	}
+
+	files, _ := filepath.Glob("../../docs/monitoring/*")
+	if len(files) != 2 {
+		t.Errorf("the dashboard or the alert rules are missing: %q", files)
+	}
+
+	for _, file := range append(files, "../../docs/guide/ipfs-cluster-clients.md") {
+		raw, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range regexp.MustCompile(`pinfold_\w+`).FindAllString(string(raw), -1) {
+			family := regexp.MustCompile(`_seconds_(bucket|sum|count)$`).ReplaceAllString(name, "_seconds")
+			if !strings.Contains(metrics, "# TYPE "+family+" ") {
+				t.Errorf("%s uses %s, which does not exist", filepath.Base(file), name)
+			}
+		}
+	}
+}
+
+// TestAlertRules checks with Prometheus' own program that each alert fires when it should.
+func TestAlertRules(t *testing.T) {
+	promtool := tiertest.Program(t, "promtool")
+	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

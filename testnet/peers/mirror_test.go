@@ -1,0 +1,89 @@
+package peers_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// pinOnce pins the i-th CID with one copy, and returns the holder.
+func pinOnce(r *daemontest.Rig, p *daemontest.Peer, i int) peer.ID {
+	r.T.Helper()
+	pin := daemontest.PinNumber(i)
+	pin.Replication = pinset.Replication{Min: 1, Max: 1}
+	if _, err := clienttest.Pin(r.T.Context(), p, pin, ""); err != nil {
+		r.T.Fatal(err)
+	}
+	_, holders, err := p.PinOf(r.T.Context(), pin.CID, "")
+	if err != nil || len(holders) != 1 {
+		r.T.Fatalf("pin %d is allocated to %v, %v", i, holders, err)
+	}
+	return holders[0]
+}
+
+// setMirror waits until the mirror has the expected state.
+func setMirror(t *testing.T, p *daemontest.Peer, what string, want func(pinset.Mirror) bool) {
+	t.Helper()
+	kubotest.Eventually(t, daemontest.Patience, what, func() error {
+		all, err := client.Get(t.Context(), p, cluster.ListMirrors)
+		if err == nil && (len(all) != 1 || !want(all[0])) {
+			err = fmt.Errorf("the mirrors are %+v", all)
+		}
+		return err
+	})
+}
+
+// TestMirrorFollowsMember expects the mirror to hold everything that alice holds,
+// including new pins, and nothing else.
+func TestMirrorFollowsMember(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "1s"})
+		alice, mirror := r.Peers[0].ID(t), r.Peers[2]
+		self := mirror.ID(t)
+		if err := client.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
+			t.Fatal(err)
+		}
+
+		setMirror(t, r.Peers[0], "the mirrored member sees the mirror", func(m pinset.Mirror) bool { return m.Peer == self && m.OfName == "p1" && !m.Self })
+		hers, pins := 0, 0
+		for ; pins < 12 || hers == 0 || hers == pins; pins++ { // the allocation depends on the keys, which are random
+			i := pins
+			want := []peer.ID{pinOnce(r, r.Peers[0], i)}
+			if want[0] == alice {
+				want = append(want, self)
+				hers++
+			}
+			r.Holders(i, want...)
+		}
+
+		caught := func(m pinset.Mirror) bool { return m.Pins == uint64(hers) && m.Behind == 0 && !m.Changed.IsZero() }
+		setMirror(t, mirror, "the mirror is complete", func(m pinset.Mirror) bool { return m.Self && caught(m) })
+		setMirror(t, r.Peers[1], "the others know the state of the mirror", caught)
+		if err := client.Do(t.Context(), mirror, members.RemoveMirror, members.Mirrored{Of: "p1"}); err != nil {
+			t.Fatal(err)
+		}
+
+		kubotest.Eventually(t, daemontest.Patience, "the mirror unpins what is not assigned to it", func() error {
+			for i := range pins {
+				s, err := mirror.Status(t.Context(), daemontest.SimulatedCID(i), true)
+				if err != nil {
+					return err
+				}
+				if h := s.Holdings[0]; !h.Assigned && h.Status == pinset.StatusPinned {
+					return fmt.Errorf("pin %d is still here: %+v", i, h)
+				}
+			}
+			return nil
+		})
+	})
+}

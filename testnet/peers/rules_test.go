@@ -1,0 +1,59 @@
+//go:build secondtier
+
+package peers_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/rules"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "10s"})
+		r.SetPolicy("replication", "1")
+		a, b, rule := r.Peers[0], r.Peers[1], rules.ByID{ID: "news"}
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		expect := func(when string, copies int) {
+			t.Helper()
+			time.Sleep(3 * time.Minute)
+			if r.NodePins() != copies {
+				t.Fatalf("%s: %d copies, want %d", when, r.NodePins(), copies)
+			}
+		}
+
+		add := rules.Change{ByID: rule, Rule: rules.Rule{Name: "news/*", Min: 3, Max: 3}}
+		must(client.Call(t.Context(), a, rules.Set, add))
+		for i, name := range []string{"news/today", "other"} {
+			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: daemontest.SimulatedCID(i), Name: name}, "pinned"))
+		}
+
+		expect("with the rule", 4)
+		r.AwaitPins(2)
+		must(client.Call(t.Context(), b, rules.Remove, rule))
+		expect("after its removal", 2)
+		for removed := range client.Stream(t.Context(), a, history.ListRemoved, history.Query{}) {
+			t.Errorf("removed: %+v", removed)
+		}
+
+		must(client.Call(t.Context(), a, rules.Set, add))
+		expect("with the rule again", 4)
+		must(b.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0)}))
+		expect("with the removed pin in the trash", 4)
+	})
+}

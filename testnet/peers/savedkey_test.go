@@ -1,0 +1,103 @@
+package peers_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// deadLaptop makes a member called laptop with the role keeper, stops it, and returns its key.
+func deadLaptop(t *testing.T, admin *client.Client) (key string, was pinset.Peer) {
+	o := computerOptions(t, "laptop")
+	daemontest.Must(daemon.Join(t.Context(), o, inviteFrom(t, admin)))
+	d := daemontest.Must(daemon.New(t.Context(), o))
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan error)
+	go func() { done <- d.Run(ctx) }()
+	defer func() { stop(); <-done }()
+
+	file := filepath.Join(t.TempDir(), "key")
+	id, _, err := o.Dir.SaveKey(file)
+	daemontest.NoError(t, err)
+	kubotest.Eventually(t, time.Minute, "the laptop is a keeper", func() error {
+		return client.Do(t.Context(), admin, members.SetRole, members.RoleChange{ID: id, Role: "keeper"})
+	})
+	return string(daemontest.Must(os.ReadFile(file))), pinset.Peer{ID: id, Name: "laptop", Role: "keeper"}
+}
+
+func TestPageRestoresASavedKey(t *testing.T) {
+	t.Parallel()
+	for name, isInUse := range map[string]bool{"on a new computer": false, "as a further cluster": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			friend := computerOptions(t, "bob")
+			runComputer(t, friend, "choir")
+			admin := client.New(friend.Dir.Socket(), "")
+			key, want := deadLaptop(t, admin)
+
+			o := computerOptions(t, "")
+			delete(o.Flags, "name")
+			up := runComputer(t, o, "mine")
+			own := client.New(o.Dir.Socket(), "")
+			before := daemontest.Must(own.Self(t.Context())).ID
+			if isInUse {
+				daemontest.Must(clienttest.Pin(t.Context(), own, daemontest.PinNumber(1), ""))
+			}
+
+			browser := &http.Client{Jar: daemontest.Must(cookiejar.New(nil))}
+			defer browser.CloseIdleConnections()
+			home := daemontest.Must(browser.Get(up["mine"].Web))
+			home.Body.Close()
+			send := func(key, invite, want string) {
+				t.Helper()
+				r := daemontest.Must(browser.PostForm(home.Request.URL.String()+"web/start", url.Values{"do": {"restore"}, "key": {key}, "invite": {invite}, "give": {"0.01"}}))
+				defer r.Body.Close()
+				if got := string(daemontest.Must(io.ReadAll(r.Body))); !strings.Contains(got, want) {
+					t.Fatalf("the page answers %q, want %q", got, want)
+				}
+			}
+
+			send("a photo", inviteFrom(t, admin), "This file is not a key")
+			send(key, "hello", "Copy the whole long line")
+			if now := daemontest.Must(own.Self(t.Context())).ID; now != before {
+				t.Fatalf("a failed attempt has changed the key")
+			}
+
+			send(key, inviteFrom(t, admin), "/web/start?")
+
+			restored := client.New(daemontest.Must(o.Dir.Select("choir")).Socket(), "")
+			kubotest.Eventually(t, time.Minute, "the new computer is the old member", func() error {
+				got, err := restored.Self(t.Context())
+				if err == nil && (got.ID != want.ID || got.Name != want.Name || got.Role != want.Role) {
+					err = fmt.Errorf("it is %s %s with the role %s", got.ID, got.Name, got.Role)
+				}
+				return err
+			})
+			if isInUse && daemontest.Must(own.Self(t.Context())).ID != before {
+				t.Error("the first cluster has lost its key")
+			}
+
+			_, err := client.Call(t.Context(), restored, api.JoinCluster, api.BodyOf(api.Join{Invite: inviteFrom(t, admin), Key: key}))
+			if pinset.KindOf(err) != pinset.KindConflict {
+				t.Errorf("a second peer with the same key: %v", err)
+			}
+		})
+	}
+}

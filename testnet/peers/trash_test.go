@@ -1,0 +1,238 @@
+package peers_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/events"
+	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A writer removes everything. All members notice, and the admin gets all data back.
+func TestMassRemovalCanBeUndone(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		const pins = 12
+		r := daemontest.New(t, 3, nil)
+		admin, writer := r.Peers[0], r.Peers[1]
+		for i := range pins {
+			if _, err := clienttest.Pin(t.Context(), admin, pinset.Pin{CID: daemontest.SimulatedCID(i)}, "pinned:3"); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		remove := func(by *daemontest.Peer) {
+			for i := range pins {
+				if _, err := by.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i), Force: true}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.AwaitPins(0)
+			time.Sleep(2 * time.Minute)
+		}
+
+		remove(writer)
+		r.End(admin)
+		r.Run(admin)
+		time.Sleep(time.Minute)
+		for i, p := range r.Peers {
+			if f := daemontest.Finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 pins") {
+				t.Errorf("peer %d warns: %+v", i, f)
+			}
+		}
+
+		notified := false
+		for e := range client.Stream(t.Context(), r.Peers[2], events.List, events.Query{Severity: health.Warning}) {
+			notified = notified || e.Problem == history.MassRemovalCode
+		}
+
+		if n := r.NodePins(); n != 3*pins || !notified {
+			t.Fatalf("%d copies are left, want %d; notified: %v", n, 3*pins, notified)
+		}
+		for g, err := range client.Stream(t.Context(), admin, history.ListRemoved, history.Query{}) {
+			if err != nil || len(g.Holders) != 3 || time.Until(g.DataUntil) < 6*24*time.Hour {
+				t.Fatalf("%+v, %v", g, err)
+			}
+		}
+
+		mass, err := client.Get(t.Context(), admin, history.ListMassRemovals)
+		if err != nil || len(mass) != 1 {
+			t.Fatalf("%+v, %v", mass, err)
+		}
+
+		for range client.Stream(t.Context(), admin, history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
+		}
+		r.AwaitPins(pins)
+		time.Sleep(time.Minute)
+		if f := daemontest.Finding(t, writer, history.MassRemovalCode); f != nil {
+			t.Errorf("after the undo: %+v", f)
+		}
+
+		remove(writer)
+		if _, err := client.Call(t.Context(), writer, history.EmptyTrash, history.EmptyQuery{All: true}); pinset.KindOf(err) != pinset.KindForbidden {
+			t.Errorf("a writer empties the trash: %v", err)
+		}
+
+		for _, step := range []struct {
+			q    history.EmptyQuery
+			left int
+		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{daemontest.SimulatedCID(0)}}}, pins - 1}, {history.EmptyQuery{All: true}, 0}} {
+			others := r.NodePins() * 2 / 3
+			if _, err := client.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.NodePins() != others+step.left {
+				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.NodePins(), others+step.left)
+			}
+
+			for _, p := range r.Peers[1:] {
+				if daemontest.Finding(t, p, pinset.TrashRequestCode) == nil || daemontest.Finding(t, p, history.MassRemovalCode) == nil {
+					t.Error("a member does not see the request, or no longer sees the removal")
+				}
+				if _, err := client.Get(t.Context(), p, history.AcceptEmptying); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			if n := r.NodePins(); n != 3*step.left {
+				t.Errorf("%+v: %d copies are left after all have accepted, want %d", step.q, n, 3*step.left)
+			}
+		}
+
+		if f := daemontest.Finding(t, writer, history.MassRemovalCode); f != nil {
+			t.Errorf("after the trash was emptied: %+v", f)
+		}
+	})
+}
+
+// Somebody who tries pinfold out can undo a removal, and alarms nobody.
+func TestOwnNewPinsAreFreshTrash(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		for i := range 6 {
+			if _, err := clienttest.Pin(t.Context(), r.Peers[1], pinset.Pin{CID: daemontest.SimulatedCID(i)}, "pinned:2"); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		for i := range 6 {
+			if _, err := r.Peers[1].Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		r.AwaitPins(0)
+		if n, f := r.NodePins(), daemontest.Finding(t, r.Peers[0], history.MassRemovalCode); n != 12 || f != nil {
+			t.Errorf("%d copies are left; %+v", n, f)
+		}
+
+		for g, err := range client.Stream(t.Context(), r.Peers[1], history.ListRemoved, history.Query{}) {
+			if err != nil || !g.Fresh || len(g.Holders) != 2 {
+				t.Errorf("the list does not say that both have it as fresh trash: %+v, %v", g, err)
+			}
+		}
+	})
+}
+
+// restoreBy undoes what a member has done, and returns the pins that are back.
+func restoreBy(t *testing.T, at *daemontest.Peer, by peer.ID) (back []history.Restored) {
+	t.Helper()
+	for r, err := range client.Stream(t.Context(), at, history.Restore, history.RestoreQuery{Query: history.Query{By: by}}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		back = append(back, r)
+	}
+	return back
+}
+
+// A writer who may not remove data for good tries other changes with the same effect.
+func TestWeakeningPinsCanBeUndone(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	const pins = 6
+	for name, tc := range map[string]struct {
+		change func(p *pinset.Pin)
+		title  string
+	}{
+		"one copy":         {func(p *pinset.Pin) { p.Replication = pinset.Replication{Min: 1, Max: 1} }, "has left only one copy of 6 of 6 pins"},
+		"expiry next week": {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(200 * time.Hour) }, "has brought forward the expiry of 6 of 6 pins"},
+		"expiry at once":   {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 pins"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 3, map[string]string{"tracker.grace": "1s"})
+				admin, writer := r.Peers[0], r.Peers[1]
+				pinAll := func(by *daemontest.Peer, change func(*pinset.Pin), wait string) {
+					for i := range pins {
+						p := pinset.Pin{CID: daemontest.SimulatedCID(i)}
+						change(&p)
+						if _, err := clienttest.Pin(t.Context(), by, p, wait); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+
+				pinAll(admin, func(*pinset.Pin) {}, "pinned:3")
+				pinAll(writer, tc.change, "seen:3")
+				r.End(writer) // so another member removes the expired pins
+				time.Sleep(8 * time.Minute)
+				r.Run(writer)
+				time.Sleep(2 * time.Minute)
+				self, err := writer.Self(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+
+				f := daemontest.Finding(t, admin, history.MassRemovalCode)
+				if n := r.NodePins(); n != 3*pins || f == nil || !strings.Contains(f.Title, tc.title) || !strings.Contains(f.Advice, self.ID.String()) {
+					t.Fatalf("%d copies are left; %+v", n, f)
+				}
+
+				back := restoreBy(t, admin, self.ID)
+				for _, b := range back {
+					if p := b.Pin.Pin; !p.Replication.IsDefault() || !p.ExpireAt.IsZero() || b.Warning != "" {
+						t.Errorf("restored %+v", b)
+					}
+				}
+
+				time.Sleep(time.Minute)
+				if f := daemontest.Finding(t, admin, history.MassRemovalCode); len(back) != pins || f != nil || len(restoreBy(t, admin, self.ID)) > 0 {
+					t.Errorf("%d pins are back; %+v", len(back), f)
+				}
+			})
+		})
+	}
+}
+
+func TestPolicyOfOneCopyCanBeUndone(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, map[string]string{"tracker.grace": "1s"})
+		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: daemontest.SimulatedCID(0)}, "pinned:2"); err != nil {
+			t.Fatal(err)
+		}
+
+		r.SetPolicy("replication", "1")
+		time.Sleep(3 * time.Minute)
+		f := daemontest.Finding(t, r.Peers[1], history.MassRemovalCode)
+		if n := r.NodePins(); n != 2 || f == nil || !strings.Contains(f.Advice, "policy set replication=2..3") {
+			t.Fatalf("%d copies are left; %+v", n, f)
+		}
+
+		r.SetPolicy("replication", "2..3")
+		time.Sleep(time.Minute)
+		if f := daemontest.Finding(t, r.Peers[1], history.MassRemovalCode); f != nil {
+			t.Errorf("after the undo: %+v", f)
+		}
+	})
+}

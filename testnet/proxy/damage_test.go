@@ -1,0 +1,221 @@
+//go:build secondtier
+
+package proxy_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+// blockFile returns the file below a directory that contains a block with the given text.
+func blockFile(dir, text string) (found string) {
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		if strings.HasSuffix(path, ".data") {
+			if data, _ := os.ReadFile(path); bytes.Contains(data, []byte(text)) {
+				found = path
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+func TestLostBlocksAreRepaired(t *testing.T) {
+	tiertest.Second(t, "waits for four repairs in real time")
+	for _, node := range []string{"embedded", "kubo", "owner"} {
+		t.Run(node, func(t *testing.T) {
+			t.Parallel()
+			var kubo *kubotest.Daemon
+			var set []string
+			if node != "embedded" {
+				kubo = kubotest.Start(t)
+				set = []string{"ipfs.node=kubo", "ipfs.api=" + kubo.API}
+			}
+
+			peers := startClusterWith(t, [][]string{nil, set})
+			good, bad := peers[0], peers[1]
+			blocks, text := string(bad.dir), "a block that gets lost"
+			source := filepath.Join(t.TempDir(), "d")
+			if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(source+"/a", []byte(text), 0o644), os.WriteFile(source+"/b", []byte("intact"), 0o644)); err != nil {
+				t.Fatal(err)
+			}
+			if kubo != nil {
+				blocks = kubo.Repo
+			}
+			if node == "owner" {
+				kubo.Run("add", "-r", "--pin-name=mine", source)
+			}
+			if out, code := good.pinfold("add", "-r", "--name", "d", source); code != 0 {
+				t.Fatal(out)
+			}
+
+			repaired := func(what string) {
+				t.Helper()
+				kubotest.Eventually(t, 30*time.Second, what, func() error {
+					status, _ := bad.pinfold("--json", "status", "--local", "d")
+					health, _ := bad.pinfold("health")
+					if blockFile(blocks, text) == "" || !strings.Contains(status, `"pinned"`) || strings.Contains(health, "do not count") {
+						return errors.New(status + health)
+					}
+					return nil
+				})
+			}
+
+			rot := func() error { return os.WriteFile(blockFile(blocks, text), []byte("rotten"), 0o600) }
+			vanish := func() error { return os.Remove(blockFile(blocks, text)) }
+			repaired("the first copy")
+			for _, c := range []struct {
+				lose    func() error
+				command string
+				code    int
+			}{{vanish, "verify", 1}, {rot, "verify", 1}, {rot, "cat d/a", 0}} {
+				if err := c.lose(); err != nil {
+					t.Fatal(err)
+				}
+				if out, code := bad.pinfold(strings.Fields(c.command)...); code != c.code {
+					t.Fatalf("%s: exit code %d: %s", c.command, code, out)
+				}
+				repaired("the repair after " + c.command)
+			}
+
+			if err := vanish(); err != nil {
+				t.Fatal(err)
+			}
+			kubotest.Eventually(t, 30*time.Second, "a challenge meets the lost block", func() error {
+				out, _ := good.pinfold("audit", "--challenge", "1")
+				if blockFile(blocks, text) == "" {
+					return errors.New(out)
+				}
+				return nil
+			})
+
+			repaired("the repair after a challenge")
+			for _, p := range peers {
+				kubotest.Eventually(t, 30*time.Second, "the repairs are among the events", func() error {
+					if out, _ := p.pinfold("events"); !strings.Contains(out, "repaired damaged data") {
+						return errors.New(out)
+					}
+					return nil
+				})
+			}
+
+			report := filepath.Join(t.TempDir(), "report.html")
+			page, _ := good.pinfold("audit", "report", "--html")
+			if err := os.WriteFile(report, []byte(page), 0o644); err != nil {
+				t.Fatal(err)
+			}
+			if out, code := good.pinfold("audit", "verify", report); code != 0 || strings.Count(out, "damaged at") != 4 {
+				t.Errorf("the report does not show four repairs: %s", out)
+			}
+			if node == "owner" {
+				if pins := kubo.Run("pin", "ls", "--names", "--type=recursive"); !strings.Contains(pins, "mine") {
+					t.Errorf("the owner's pin has changed: %s", pins)
+				}
+				return
+			}
+
+			// Without an intact block anywhere, the copy does not count.
+			if err := errors.Join(vanish(), os.Remove(blockFile(string(good.dir), text))); err != nil {
+				t.Fatal(err)
+			}
+
+			bad.pinfold("verify")
+			kubotest.Eventually(t, 30*time.Second, "the copy stops counting", func() error {
+				status, _ := bad.pinfold("--json", "status", "--local", "d")
+				if health, _ := bad.pinfold("health"); strings.Contains(status, `"status":"pinned"`) || !strings.Contains(health, "do not count") {
+					return errors.New(status + health)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// The owner has added a folder with --nocopy, so Kubo reads its blocks from the owner's files.
+func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
+	t.Parallel()
+	kubo := kubotest.Start(t, kubotest.Set("Experimental.FilestoreEnabled", true))
+	peers := startClusterWith(t, [][]string{nil, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
+	good, bad := peers[0], peers[1]
+
+	// Kubo refers only to files below the parent of its repository.
+	source, text := filepath.Join(filepath.Dir(kubo.Repo), "d"), "a file that is moved"
+	if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(source+"/a", []byte(text), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	kubo.Run("add", "-r", "--nocopy", "--cid-version=1", source)
+	if out, code := good.pinfold("add", "-r", "--cid-version", "1", "--name", "d", source); code != 0 {
+		t.Fatal(out)
+	}
+
+	counts := func() error {
+		if status, _ := bad.pinfold("--json", "status", "--local", "d"); !strings.Contains(status, `"status":"pinned"`) {
+			return errors.New(status)
+		}
+		return nil
+	}
+	kubotest.Eventually(t, patience, "the copy counts", counts)
+	if file := blockFile(kubo.Repo, text); file != "" {
+		t.Fatalf("Kubo has copied the file to %s", file)
+	}
+
+	if err := os.Rename(source+"/a", source+"/moved"); err != nil {
+		t.Fatal(err)
+	}
+	out, _ := bad.pinfold("verify") // a sample can find the loss first, so the exit code varies
+	kubotest.Eventually(t, patience, "Kubo has the block itself", func() error {
+		if blockFile(kubo.Repo, text) == "" {
+			return errors.New(out)
+		}
+		return counts()
+	})
+}
+
+func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
+	t.Parallel()
+	kubo := kubotest.Start(t, kubotest.Set("Routing.Type", "dhtclient")) // stores IPNS records
+	peers := startClusterWith(t, [][]string{{"name=holder"}, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
+	source, text := t.TempDir(), "data of another member"
+	if err := os.WriteFile(source+"/a", []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	out, code := peers[0].pinfold("add", "-r", "-Q", "--name", "d", "--replication", "1", "--on", "holder", source)
+	if code != 0 {
+		t.Fatal(out)
+	}
+
+	root, to := strings.Fields(out)[0], filepath.Join(t.TempDir(), "all")
+	kubotest.Eventually(t, patience, "get --all saves the item", func() error {
+		out, _ := peers[1].pinfold("get", "--all", "-o", to)
+		if got, _ := os.ReadFile(to + "/d/a"); string(got) != text {
+			return fmt.Errorf("%q: %s", got, out)
+		}
+		return nil
+	})
+
+	name := strings.TrimSpace(kubo.Run("name", "publish", "-Q", "--allow-offline", "--resolve=false", root))
+	if r := ask(t, peers[1].api, request{path: "cat", files: []file{{data: root + "/a\n"}}}); r.body != text {
+		t.Errorf("cat with the path on standard input: %d %q", r.status, r.body)
+	}
+
+	for _, path := range []string{"cat?arg=/ipns/" + name + "/a", "cat?arg=" + root + "/a", "get?arg=" + root, "dag/export?arg=" + root, "block/get?arg=" + root + "/a"} {
+		if r := ask(t, peers[1].api, request{path: path}); !strings.Contains(r.body, text) {
+			t.Errorf("%s: %d %q", path, r.status, r.body)
+		}
+	}
+
+	if file := blockFile(kubo.Repo, text); file != "" {
+		t.Errorf("Kubo has stored %s", file)
+	}
+}
