@@ -9,7 +9,8 @@
 // for a set of members and a number of copies, so that each member gets its share of the
 // data. The weights differ from the capacities, because small members would otherwise get
 // too much data as soon as there is more than one copy. If there are enough failure
-// domains, such as households or regions, each gets at most one copy.
+// domains, such as households or regions, each gets at most one copy. Mirrors and the off-site copy
+// are appended to the result of this draw, and never change it.
 //
 // When a member leaves, only its own pins move. When it returns, it gets them again.
 //

@@ -40,13 +40,16 @@ func (v *View) groupsBy(members []int32, idOf func(int32) string) []group {
 	return out
 }
 
-// domain returns the path of a member's failure domain at a level, or nil if it has none.
+// domain returns the path of a member's failure domain at a level, or nil if it has none. A finer
+// domain stands in for a missing one, so a household without a region stays together.
 func (v *View) domain(i int32, level int) []string {
 	d := v.members[i].Domains
-	if level < 0 || level >= len(d) || d[level] == "" {
-		return nil
+	for ; level >= 0 && level < len(d); level++ {
+		if d[level] != "" {
+			return d[:level+1]
+		}
 	}
-	return d[:level+1]
+	return nil
 }
 
 func (v *View) groupID(i int32, level int) string {
@@ -64,8 +67,8 @@ func (v *View) groupID(i int32, level int) string {
 }
 
 // strictGroups divides the members into groups that get at most one copy of each pin. It
-// uses the largest failure domains that waste little disk space, and also returns their
-// level.
+// uses the largest failure domains that leave half of the disk space usable, and also returns
+// their level.
 func (v *View) strictGroups(members []int32, copies int) ([]group, int) {
 	single := v.groupsAt(members, -1)
 	depth := 0
@@ -82,7 +85,7 @@ func (v *View) strictGroups(members []int32, copies int) ([]group, int) {
 		if len(g) < copies {
 			continue
 		}
-		if 100*float64(usable(g, copies)) >= float64(most)*float64(v.policy.StrictShare) || v.perRegion() {
+		if 2*usable(g, copies) >= most || v.perRegion() {
 			return g, level
 		}
 	}
@@ -146,7 +149,6 @@ const (
 	notExcluded exclusion = iota
 	hasLeft
 	draining
-	isMirror
 	nothingLent
 	tagsMissing
 	tooSmall
@@ -160,16 +162,6 @@ func (v *View) exclusion(i int32, q *query) exclusion {
 		return hasLeft
 	case m.State == Draining:
 		return draining
-	case m.isMirror():
-		return isMirror
-	}
-	return v.mismatch(i, q)
-}
-
-// mismatch returns the reason why the lent disk space or the tags of a member do not suit
-// a pin, or notExcluded.
-func (v *View) mismatch(i int32, q *query) exclusion {
-	switch m := &v.members[i]; {
 	case v.effective[i] == 0:
 		return nothingLent
 	case !m.hasTags(q.tags):
@@ -187,8 +179,6 @@ func (q *query) text(r exclusion) string {
 		return "gone"
 	case draining:
 		return "draining"
-	case isMirror:
-		return "used as a mirror, for extra copies only"
 	case nothingLent:
 		return "without free capacity"
 	case tagsMissing:

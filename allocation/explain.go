@@ -2,7 +2,6 @@ package allocation
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -13,7 +12,8 @@ const (
 	Required  = "required" // holds a copy that counts towards the minimum
 	Extra     = "extra"    // holds an extra copy, beyond the pin's minimum
 	Spare     = "spare"    // holds no copy, but can replace a holder that leaves
-	Mirroring = "mirror"   // copies all pins, or all pins that certain members hold
+	Mirroring = "mirror"   // holds an extra copy, because it mirrors all pins or another member
+	OffSite   = "off-site" // holds an extra copy, because the other holders share a household
 	None      = "none"     // cannot hold the pin
 )
 
@@ -32,7 +32,7 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 	done := make([]bool, len(v.members))
 	add := func(i int32, role, why string) {
 		done[i] = true
-		rows = append(rows, pinset.RankedMember{Peer: v.members[i].ID, Role: role, Site: strings.Join(v.domain(i, p.level), "/"), Rule: why})
+		rows = append(rows, pinset.RankedMember{Peer: v.members[i].ID, Role: role, Site: Site(v.domain(i, p.level)), Rule: why})
 	}
 	total := 0.0 // sum of the ranked members' effective capacities, in MiB
 	for at, id := range ranked {
@@ -42,7 +42,7 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 			add(i, Named, "the user chose this member for the pin")
 		case at < placed.Required:
 			add(i, Required, p.why(i, at-len(q.include), "chosen at random; more capacity means a higher chance"))
-		case at < len(placed.Holders):
+		case at < len(placed.Chosen()):
 			add(i, Extra, p.why(i, at-len(q.include), "chosen at random; more capacity means a higher chance"))
 		default:
 			add(i, Spare, p.why(i, at-len(q.include), "gets a copy if a holder leaves"))
@@ -59,20 +59,32 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 		v.explainShard(&q, &it, rows)
 	}
 
-	for _, id := range placed.Mirrors {
-		why := "mirrors a member that holds the pin"
-		if v.members[v.index[id]].Mirror {
-			why = "mirrors everything"
-		}
-		add(v.index[id], Mirroring, why)
-	}
-
 	for i := range v.members {
 		if !done[i] && v.members[i].State != Left {
 			add(int32(i), None, v.whyNot(int32(i), &q))
 		}
 	}
+
+	v.explainAppended(&q, &it, rows)
 	return rows
+}
+
+// explainAppended corrects the rows of Explain for the appended holders.
+func (v *View) explainAppended(q *query, it *Item, rows []pinset.RankedMember) {
+	chosen := v.choose(q, it)
+	offSite, hasOffSite := v.offSite(q, it, chosen)
+	for _, i := range v.appendHolders(*q, it, chosen)[len(chosen):] {
+		m := &v.members[i]
+		row := &rows[slices.IndexFunc(rows, func(r pinset.RankedMember) bool { return r.Peer == m.ID })]
+		switch {
+		case hasOffSite && i == offSite:
+			row.Role, row.Rule = OffSite, "the other holders share a household"
+		case m.Mirror:
+			row.Role, row.Rule = Mirroring, "mirrors everything"
+		default:
+			row.Role, row.Rule = Mirroring, "mirrors a member that holds the pin, or has added it"
+		}
+	}
 }
 
 // why explains a member's position in the ranking for a pin. The rank is 0 for the first
@@ -89,13 +101,7 @@ func (p *plan) why(member int32, rank int, defaultReason string) string {
 
 func (v *View) whyNot(i int32, q *query) string {
 	r := v.exclusion(i, q)
-	if r == isMirror {
-		r = v.mismatch(i, q)
-	}
-	switch {
-	case r == notExcluded && v.mirrorsMembers(i):
-		return "mirrors other members, but none of them holds the pin"
-	case r == notExcluded:
+	if r == notExcluded {
 		return "in the same household or region as a member that the user chose for the pin"
 	}
 	return q.text(r)

@@ -25,7 +25,7 @@ func TestExplainAgreesWithAllocate(t *testing.T) {
 			switch r.Role {
 			case Named, Required, Extra:
 				holders = append(holders, r.Peer)
-			case Mirroring:
+			case Mirroring, OffSite:
 				mirrors = append(mirrors, r.Peer)
 			}
 
@@ -38,9 +38,9 @@ func TestExplainAgreesWithAllocate(t *testing.T) {
 			t.Fatalf("rows in line %v, Ranked %v", ranked, v.Ranked(it))
 		}
 		pl := v.Allocate(it)
-		slices.Sort(pl.Mirrors)
+		appended := sortedSet(pl.Holders[len(pl.Chosen()):])
 		slices.Sort(mirrors)
-		if diff := cmp.Diff([][]peer.ID{pl.Holders, pl.Mirrors}, [][]peer.ID{holders, mirrors}, cmpopts.EquateEmpty()); diff != "" || binding != pl.Required {
+		if diff := cmp.Diff([][]peer.ID{pl.Chosen(), appended}, [][]peer.ID{holders, mirrors}, cmpopts.EquateEmpty()); diff != "" || binding != pl.Required {
 			t.Fatalf("binding %d, want %d: %s", binding, pl.Required, diff)
 		}
 
@@ -60,7 +60,7 @@ func TestExplainSaysWhy(t *testing.T) {
 	}
 
 	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
-	members[4].Cap = 4096
+	members[1].Cap, members[4].Cap = 4096, 4096
 	members[6].Cap, members[7].Cap = 1<<21, 1<<21 // site d has half of the capacity
 	it := Item{Hash: d.hash(), Size: 1 << 30, Include: []peer.ID{members[8].ID}}
 	v := NewView(members, Policy{})

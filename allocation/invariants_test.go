@@ -101,12 +101,13 @@ func TestHoldersAreDistinctEligibleAndAsManyAsThereCanBe(t *testing.T) {
 		q := v.query(&it)
 		eligible := v.eligible(&q)
 		pl := v.Allocate(it)
-		all := slices.Concat(pl.Holders, pl.Mirrors)
+		all := slices.Clone(pl.Holders)
 		slices.Sort(all)
-		if len(slices.Compact(all)) != len(pl.Holders)+len(pl.Mirrors) {
+		if len(slices.Compact(all)) != len(pl.Holders) {
 			t.Fatalf("somebody is named twice: %+v", pl)
 		}
 
+		pl.Holders = pl.Chosen()
 		named := 0
 		for _, id := range pl.Holders {
 			i := v.index[id]
@@ -185,17 +186,18 @@ func TestDomainsAreIgnoredIfTheyCostTooMuchCapacity(t *testing.T) {
 	}
 
 	members[0].Domains, members[1].Domains = []string{"small"}, []string{"small"}
-	for share, strict := range map[uint64]bool{0: true, 50: true, 66: true, 67: false, 100: false} {
-		v := NewView(members, Policy{StrictShare: share})
+	for small, strict := range map[uint64]bool{102_400: true, 68_267: true, 68_266: false, 1: false} {
+		members[0].Cap, members[1].Cap = small, small
+		v := NewView(members, Policy{})
 		if _, level := v.strictGroups(v.eligible(&query{}), 2); (level == 0) != strict {
-			t.Errorf("share %d %%: copies are apart at level %d, strict is %v", share, level, strict)
+			t.Errorf("%d MiB: copies are apart at level %d, strict is %v", small, level, strict)
 		}
-		want := uint64(307_200)
+		want := 204_800 + small
 		if strict {
-			want = 204_800
+			want = 2 * small
 		}
 		if got := v.Usable(2); got != want {
-			t.Errorf("share %d %%: %d MiB usable, want %d", share, got, want)
+			t.Errorf("%d MiB: %d MiB usable, want %d", small, got, want)
 		}
 	}
 }
@@ -248,38 +250,28 @@ func TestUnusedTagsDoNotMatter(t *testing.T) {
 	})
 }
 
-func TestDrainingAndMirrorsAreNotChosen(t *testing.T) {
+func TestDrainingAndEmptyMembersHoldNothingUnlessNamed(t *testing.T) {
 	var d dice
 	members := d.flat(10)
 	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
+	members[0].Mirror, members[2].Mirror = true, true
 	v := NewView(members, Policy{})
 	for range 300 {
 		it := Item{Hash: d.hash(), Replication: pinset.Replication{Min: 2, Max: 5}}
 		pl := v.Allocate(it)
-		for _, m := range members[:3] {
+		for _, m := range []Member{members[0], members[2]} {
 			if slices.Contains(pl.Holders, m.ID) {
 				t.Fatalf("%+v was chosen", m)
 			}
 		}
 
-		if !slices.Equal(pl.Mirrors, []peer.ID{members[1].ID}) || !v.Holds(members[1].ID, it) {
-			t.Fatalf("mirrors %v", pl.Mirrors)
+		if !slices.Contains(pl.Holders, members[1].ID) || !v.Holds(members[1].ID, it) {
+			t.Fatalf("the mirror is not among %v", pl.Holders)
 		}
 		it.Include = []peer.ID{members[0].ID, members[1].ID}
-		if pl = v.Allocate(it); len(pl.Holders) != 5 || !slices.Contains(pl.Holders, members[0].ID) || len(pl.Mirrors) != 0 {
+		if pl = v.Allocate(it); len(pl.Holders) != 5 || !slices.Contains(pl.Holders, members[0].ID) || pl.Appended != 0 {
 			t.Fatalf("a draining member and a mirror that were named: %+v", pl)
 		}
-	}
-}
-
-func TestMirrorsCountWhereThePolicySaysSo(t *testing.T) {
-	var d dice
-	members := d.flat(6)
-	members[0].Mirror = true
-	it := Item{Hash: d.hash()}
-	on, off := NewView(members, Policy{MirrorsCount: true}).Allocate(it), NewView(members, Policy{}).Allocate(it)
-	if len(on.Holders) != 2 || on.Required != 1 || len(off.Holders) != 3 || off.Required != 2 {
-		t.Errorf("with counting %+v, without %+v", on, off)
 	}
 }
 
@@ -369,7 +361,7 @@ func TestShortageIsExplained(t *testing.T) {
 	members[0].State, members[1].State, members[2].Mirror = Left, Draining, true
 	members[3].Cap, members[4].Cap, members[5].Tags = 4096, 0, []string{"eu"}
 	got := NewView(members, Policy{}).Allocate(Item{Hash: d.hash(), Size: 1 << 30, Tags: []string{"eu"}})
-	const want = `1 of 5 members can hold the pin; 1 draining; 1 used as a mirror, for extra copies only; 1 without free capacity; 1 without the tags eu`
+	const want = `1 of 5 members can hold the pin; 1 draining; 1 without free capacity; 2 without the tags eu`
 	if got.Reason != want || got.Short != 1 || len(got.Holders) != 1 {
 		t.Errorf("got %d holders, short %d, %q\nwant %q", len(got.Holders), got.Short, got.Reason, want)
 	}
@@ -418,8 +410,8 @@ func TestExtremeRecordsAreSurvived(t *testing.T) {
 				}
 			}
 
-			if len(pl.Holders) != min(r, want) {
-				t.Errorf("%d: %d copies asked, %d holders", caps, r, len(pl.Holders))
+			if len(pl.Chosen()) != min(r, want) {
+				t.Errorf("%d: %d copies asked, %d holders", caps, r, len(pl.Chosen()))
 			}
 		}
 	}

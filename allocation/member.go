@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -30,10 +31,10 @@ type Member struct {
 	ID          peer.ID
 	Cap         uint64   // capacity in MiB, as configured
 	DailyCap    uint64   // MiB that the member can fetch per day, 0 means no limit
-	Domains     []string // failure domains from coarse to fine, such as region and household
+	Domains     []string // failure domains from coarse to fine, such as region and household; the last is the household, and any can be ""
 	Tags        []string
 	Mirror      bool      // whether the member holds extra copies of everything
-	Mirrors     []peer.ID // members whose pins this member also holds, as extra copies
+	Mirrors     []peer.ID // peers whose pinsets this member also holds, as extra copies
 	State       State
 	Incarnation uint64  // increases each time the member rejoins
 	Replaces    peer.ID // former member whose pins this member takes over, or empty
@@ -59,6 +60,18 @@ func (m *Member) effective(fillDays uint64) uint64 {
 	return lent
 }
 
+// location returns the member's domains, up to the finest one that it has.
+func (m *Member) location() []string {
+	d := m.Domains
+	for len(d) > 0 && d[len(d)-1] == "" {
+		d = d[:len(d)-1]
+	}
+	return d
+}
+
+// Site returns failure domains as one text, such as "fr/home3".
+func Site(domains []string) string { return strings.Trim(strings.Join(domains, "/"), "/") }
+
 func (m *Member) in(path []string) bool {
 	return len(m.Domains) >= len(path) && slices.Equal(m.Domains[:len(path)], path)
 }
@@ -74,18 +87,13 @@ func (m *Member) hasTags(tags []string) bool {
 
 // Policy has the fields of the cluster's policy that affect which members hold a pin.
 type Policy struct {
-	FillDays     uint64             // number of days in which a member must be able to fetch everything assigned to it, default 30
-	StrictShare  uint64             // copies go to different failure domains only if at least this percentage of the disk space stays usable; default 50
-	MirrorsCount bool               // whether copies on members that mirror everything count towards a pin's number of copies
-	Replication  pinset.Replication // minimum and maximum number of copies of a pin, default 2..3, or pinset.PerRegion; each pin can override them
+	FillDays    uint64             // number of days in which a member must be able to fetch everything assigned to it, default 30
+	Replication pinset.Replication // minimum and maximum number of copies of a pin, default 2..3, or pinset.PerRegion; each pin can override them
 }
 
 func (p Policy) withDefaults() Policy {
 	if p.FillDays == 0 {
 		p.FillDays = 30
-	}
-	if p.StrictShare == 0 {
-		p.StrictShare = 50
 	}
 	p.Replication = p.Replication.Or(pinset.Replication{Min: 2, Max: 3})
 	return p

@@ -1,6 +1,7 @@
 package allocation
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"math"
 	"math/big"
@@ -349,6 +350,39 @@ func naiveFits(m Member, it Item, days uint64) bool {
 
 // naiveAllocate is the naive implementation of Allocate.
 func naiveAllocate(members []Member, p Policy, it Item) Placement {
+	out, _ := naiveChoose(members, p, it)
+	chosen := len(out.Holders)
+	members = normalised(members)
+	it.Size = 0
+
+	homes := map[peer.ID]string{}
+	for _, m := range members {
+		homes[m.ID] = cmp.Or(strings.Join(m.Domains, "/"), string(m.ID))
+	}
+	isElsewhere := func(id peer.ID) bool { return homes[id] != homes[out.Holders[0]] }
+	isDrawn := func(id peer.ID) bool { return !slices.Contains(it.Include, id) }
+	if chosen > 1 && !slices.ContainsFunc(out.Holders, isElsewhere) && slices.ContainsFunc(out.Holders, isDrawn) {
+		_, order := naiveChoose(members, p, it)
+		if i := slices.IndexFunc(order, isElsewhere); i >= 0 {
+			out.Holders = append(out.Holders, order[i])
+		}
+	}
+
+	holds := func(id peer.ID) bool { return slices.Contains(out.Holders, id) }
+	for range members { // each pass follows the chains of mirrors by one more link
+		for _, m := range members {
+			if m.State == Active && naiveFits(m, it, 30) && !holds(m.ID) && (m.Mirror || slices.ContainsFunc(m.Mirrors, holds)) {
+				out.Holders = append(out.Holders, m.ID)
+			}
+		}
+	}
+
+	out.Appended = len(out.Holders) - chosen
+	return out
+}
+
+// naiveChoose returns the named and drawn holders, and the order of all candidates.
+func naiveChoose(members []Member, p Policy, it Item) (Placement, []peer.ID) {
 	days, want := p.FillDays, it.Replication
 	if days == 0 {
 		days = 30
@@ -361,7 +395,7 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 	}
 
 	every := want.Min == -1
-	var inc, mirrors, rest, apart []Member
+	var inc, rest, apart []Member
 	named := map[peer.ID]bool{}
 	for _, m := range members {
 		if slices.Contains(it.Include, m.ID) && m.State != Left {
@@ -373,20 +407,12 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 	for _, m := range members {
 		switch {
 		case named[m.ID] || m.State != Active || !naiveFits(m, it, days):
-		case m.Mirror:
-			mirrors = append(mirrors, m)
-		case len(m.Mirrors) > 0: // such a member can only hold an extra copy
 		default:
 			rest = append(rest, m)
 			if !slices.ContainsFunc(inc, func(n Member) bool { return naiveSharesFinest(n, m) }) {
 				apart = append(apart, m)
 			}
 		}
-	}
-
-	if p.MirrorsCount && !every {
-		want.Max = max(0, want.Max-len(mirrors))
-		want.Min = max(0, want.Min-len(mirrors))
 	}
 
 	copies := max(0, want.Max-len(inc))
@@ -398,7 +424,7 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 
 	rows, _ := naivePlan(rest, max(1, copies), days)
 	order := naiveOrder(rows, it)
-	out := Placement{Holders: naiveIDs(inc), Mirrors: naiveIDs(mirrors)}
+	out := Placement{Holders: naiveIDs(inc)}
 	cut := min(copies, len(order))
 	out.Holders = append(out.Holders, order[:cut]...)
 	if every {
@@ -407,20 +433,7 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 
 	out.Required = min(want.Min, len(out.Holders))
 	out.Short = max(0, want.Min-len(out.Holders))
-	have := append(slices.Clone(out.Holders), out.Mirrors...)
-	var followers []Member
-	for range members { // each pass follows the chains of mirrors by one more link
-		for _, m := range members {
-			if m.State == Active && !m.Mirror && naiveFits(m, it, days) && !slices.Contains(have, m.ID) &&
-				slices.ContainsFunc(m.Mirrors, func(id peer.ID) bool { return slices.Contains(have, id) }) {
-				have = append(have, m.ID)
-				followers = append(followers, m)
-			}
-		}
-	}
-
-	out.Mirrors = naiveIDs(append(mirrors, followers...))
-	return out
+	return out, order
 }
 
 func naiveSharesFinest(named, m Member) bool {

@@ -22,7 +22,6 @@ type query struct {
 	shards   int // number of shards in the stripe, if the pin is a shard
 	tags     []string
 	include  []int32 // members that the user chose for the pin, as indexes in View.members, in ascending order
-	mirrors  []int32
 }
 
 func (v *View) eligible(q *query) []int32 {
@@ -46,7 +45,7 @@ func (v *View) candidates(q *query, copies int) []int32 {
 	rest = slices.DeleteFunc(rest, func(i int32) bool { return slices.Contains(q.include, i) })
 	apart := slices.DeleteFunc(slices.Clone(rest), func(i int32) bool {
 		return slices.ContainsFunc(q.include, func(named int32) bool {
-			path := v.members[named].Domains
+			path := v.members[named].location()
 			return len(path) > 0 && v.members[i].in(path)
 		})
 	})

@@ -3,7 +3,6 @@ package allocation
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -154,7 +153,7 @@ func (v *View) temporaryForShard(q *query, it *Item, away map[peer.ID]bool) []pe
 func (v *View) explainShard(q *query, it *Item, rows []pinset.RankedMember) {
 	ranked, free := v.rankForShard(q, it)
 	for at, i := range ranked {
-		switch rows[at].Site = strings.Join(v.members[i].Domains, "/"); {
+		switch rows[at].Site = Site(v.members[i].Domains); {
 		case at == 0:
 			rows[at].Rule = "chosen at random, so that the shards of a stripe are on different members and in different households"
 		case at < free:

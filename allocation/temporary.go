@@ -17,12 +17,7 @@ func (v *View) TemporaryHolders(it Item, away map[peer.ID]bool) []peer.ID {
 		return v.temporaryForShard(&q, &it, away)
 	}
 
-	missing := q.min
-	if v.policy.MirrorsCount {
-		missing -= v.countReachable(q.mirrors, away)
-	}
-
-	missing -= v.countReachable(q.include, away)
+	missing := q.min - v.countReachable(q.include, away)
 	p := v.plan(&q)
 	copies := q.copies()
 	var out []peer.ID

@@ -18,19 +18,12 @@ func naiveTemporaryHolders(v *View, it Item, away map[peer.ID]bool) []peer.ID {
 	pl := v.Allocate(it)
 	q := v.query(&it)
 	near := 0
-	if v.policy.MirrorsCount {
-		for _, id := range pl.Mirrors {
-			if v.members[v.index[id]].Mirror && !away[id] {
-				near++
-			}
-		}
-	}
 
 	var out []peer.ID
 	for at, id := range v.Ranked(it) {
 		if near < q.min && !away[id] && !q.every {
 			near++
-			if at >= len(pl.Holders) {
+			if at >= len(pl.Chosen()) {
 				out = append(out, id)
 			}
 		}
@@ -123,8 +116,8 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 	got := [][]string{fields(Member{}), fields(Item{}), fields(Policy{})}
 	want := [][]string{
 		{"ID", "Cap", "DailyCap", "Domains", "Tags", "Mirror", "Mirrors", "State", "Incarnation", "Replaces"},
-		{"Hash", "Salt", "Place", "Replication", "Tags", "Include", "Size", "Split", "Raid", "Shard", "Index"},
-		{"FillDays", "StrictShare", "MirrorsCount", "Replication"},
+		{"Hash", "Salt", "Place", "Replication", "Tags", "Include", "By", "Size", "Split", "Raid", "Shard", "Index"},
+		{"FillDays", "Replication"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("an input that is none of the function's?\n%s", diff)

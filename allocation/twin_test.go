@@ -36,7 +36,7 @@ func cases(t *testing.T, clusters, items int, f func(d *dice, members []Member, 
 			members = d.regions(n)
 		}
 
-		p := Policy{MirrorsCount: seed%4 == 1}
+		p := Policy{}
 		if seed%5 == 4 {
 			p.FillDays = uint64(1 + d.below(60))
 		}
@@ -109,7 +109,7 @@ func checkHolds(t *testing.T, v *View, it Item, members []Member) {
 	t.Helper()
 	pl := v.Allocate(it)
 	for _, m := range members {
-		want := slices.Contains(pl.Holders, m.ID) || slices.Contains(pl.Mirrors, m.ID)
+		want := slices.Contains(pl.Holders, m.ID)
 		if got := v.Holds(m.ID, it); got != want {
 			t.Fatalf("%d members, item %+v: Holds(%s) = %v, Allocate says %v", len(members), it, m.ID, got, want)
 		}

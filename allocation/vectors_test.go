@@ -71,8 +71,8 @@ func (r *vectorReader) read(f []string) {
 		r.members, r.view = nil, nil
 	case "policy":
 		r.policy = Policy{
-			FillDays: number(f[2], 10), MirrorsCount: f[3] == "true",
-			Replication: replication(f[4]),
+			FillDays:    number(f[2], 10),
+			Replication: replication(f[3]),
 		}
 	case "member":
 		r.members = append(r.members, parseMember(f[1:]))
@@ -194,8 +194,8 @@ func (r *vectorReader) placementText(p Placement) string { return placementText(
 
 // placementText formats a placement. It refers to members by their position in the file.
 func placementText(p Placement, members []Member) string {
-	return fmt.Sprintf("holders %s binding %d mirrors %s short %d",
-		places(p.Holders, members), p.Required, places(p.Mirrors, members), p.Short)
+	return fmt.Sprintf("holders %s binding %d appended %d short %d",
+		places(p.Holders, members), p.Required, p.Appended, p.Short)
 }
 
 func places(ids []peer.ID, members []Member) string {
@@ -254,7 +254,7 @@ func writeVectors() string {
 #
 # log     number, its negative natural logarithm (IEEE 754 bits, hex)
 # solve   copies, shares of groups, their weights (IEEE 754 bits, hex): to the last bit
-# policy  algo, days to fill, do mirrors count, default copies
+# policy  algo, days to fill, default copies
 # member  id (hex), MiB lent, MiB/day in, domains, tags (_ for a space), mirror, state, incarnation
 # mirrors a member and those it mirrors (members by their number from 0)
 # digest  M
@@ -279,7 +279,7 @@ func writeVectors() string {
 		if seed%3 == 1 {
 			members = d.plain(n)
 		}
-		p := Policy{FillDays: 30, MirrorsCount: seed%5 == 4, Replication: pinset.Replication{Min: 2, Max: 3}}
+		p := Policy{FillDays: 30, Replication: pinset.Replication{Min: 2, Max: 3}}
 		writeCluster(&b, members, p, func() Item { return d.item(members) })
 	}
 
@@ -318,7 +318,7 @@ func writeVectors() string {
 
 func writeCluster(b *strings.Builder, members []Member, p Policy, item func() Item) {
 	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(string(a.ID), string(b.ID)) })
-	fmt.Fprintf(b, "\ncluster %d\npolicy %d %d %v %d..%d\n", len(members), 1, p.FillDays, p.MirrorsCount,
+	fmt.Fprintf(b, "\ncluster %d\npolicy %d %d %d..%d\n", len(members), 1, p.FillDays,
 		p.Replication.Min, p.Replication.Max)
 	for _, m := range members {
 		fmt.Fprintln(b, "member", memberText(m))
@@ -346,7 +346,7 @@ func writeCluster(b *strings.Builder, members []Member, p Policy, item func() It
 func naiveRateText(members []Member, r int, tags string) string {
 	var eligible []Member
 	for _, m := range members {
-		if m.State == Active && !m.Mirror && len(m.Mirrors) == 0 && naiveFits(m, Item{Tags: list(tags, ",")}, 30) {
+		if m.State == Active && naiveFits(m, Item{Tags: list(tags, ",")}, 30) {
 			eligible = append(eligible, m)
 		}
 	}

@@ -20,6 +20,7 @@ type Item struct {
 	Replication pinset.Replication  // minimum and maximum number of copies; zero means the policy's default
 	Tags        []string            // only members with all of these tags can hold the pin
 	Include     []peer.ID           // members that the user chose for the pin
+	By          pinset.Adders       // members that have added the pin
 	Size        uint64              // size in bytes, 0 if unknown
 	Split       bool                // the pin itself has no holders, because the data is in parts or not known yet
 	Raid        pinset.Raid         // erasure code of a split pin or a shard
@@ -30,7 +31,7 @@ type Item struct {
 // ItemOf returns the Item of a pin. size is the published size of the DAG, or 0. It replaces the
 // size in the pin, which nobody may have measured.
 func ItemOf(p pinset.Pin, size uint64) Item {
-	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, Size: cmp.Or(size, p.Size),
+	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Size: cmp.Or(size, p.Size),
 		Split: p.Split || p.IsLookup(), Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
 }
 
@@ -42,28 +43,35 @@ func PlaceOf(p pinset.Pin) pinset.Place {
 
 // Placement lists the members that hold a pin.
 type Placement struct {
-	// Holders starts with the members that the user chose. The others follow, best first.
+	// Holders starts with the members that the user chose. The drawn ones follow, best first,
+	// and then the appended ones.
 	Holders []peer.ID
+	// Appended is how many Holders have the off-site copy, or are there as mirrors.
+	Appended int
 	// Required is how many Holders the pin needs for its minimum number of copies. The
 	// others, at the end of the list, hold extra copies.
 	Required int
-	Mirrors  []peer.ID // members that hold an extra copy because they mirror all pins or a certain member
-	Short    int       // number of copies that are missing to reach the minimum
-	Reason   string    // explains why copies are missing; empty if none are missing
+	Short    int    // number of copies that are missing to reach the minimum
+	Reason   string // explains why copies are missing; empty if none are missing
 }
+
+// Chosen returns the holders without the appended ones. Nothing waits for those.
+func (p Placement) Chosen() []peer.ID { return slices.Clip(p.Holders[:len(p.Holders)-p.Appended]) }
 
 // View allocates pins to a fixed set of members. It is immutable.
 type View struct {
-	policy        Policy
-	members       []Member // sorted by ID
-	effective     []uint64 // amount of data that each member wants to hold, in MiB
-	keys          []uint64 // hashes of the members' IDs
-	fullMirrors   []int32  // active members that mirror everything
-	memberMirrors []memberMirror
-	replication   pinset.Replication // default number of copies
-	index         map[peer.ID]int32
-	digest        [32]byte
-	plans         *lru.Cache[planKey, *plan]
+	policy      Policy
+	members     []Member // sorted by ID
+	effective   []uint64 // amount of data that each member wants to hold, in MiB
+	keys        []uint64 // hashes of the members' IDs
+	mirrors     []mirror
+	replication pinset.Replication // default number of copies
+	index       map[peer.ID]int32
+	digest      [32]byte
+	plans       *lru.Cache[planKey, *plan]
+
+	household          []int // for each member, a number that it shares with the others in its household
+	hasSharedHousehold bool
 }
 
 // NewView returns a view of the given members. Their order does not matter.
@@ -76,12 +84,10 @@ func NewView(members []Member, p Policy) *View {
 		v.effective = append(v.effective, m.effective(v.policy.FillDays))
 		v.keys = append(v.keys, key(memberDomain, m.placementID()))
 		v.index[m.ID] = int32(i)
-		if m.Mirror && m.State == Active {
-			v.fullMirrors = append(v.fullMirrors, int32(i))
-		}
 	}
 
-	v.findMemberMirrors()
+	v.findMirrors()
+	v.findHouseholds()
 	v.replication = v.policy.Replication
 	if v.perRegion() {
 		regions := max(1, len(v.groupsAt(v.eligible(&query{}), 0)))
@@ -137,26 +143,33 @@ func (v *View) Allocate(it Item) Placement {
 		return Placement{Short: max(1, v.CopiesOf(it).Min)}
 	}
 	q := v.query(&it)
-	out := Placement{Holders: v.ids(q.include)}
-	p, copies := v.plan(&q), q.copies()
+	chosen := v.choose(&q, &it)
+	out := Placement{Holders: v.ids(v.appendHolders(q, &it, chosen))}
+	out.Appended = len(out.Holders) - len(chosen)
+
+	least := q.min
 	if q.every {
-		copies = len(p.members)
+		least = max(1, len(chosen))
 	}
-
-	var drawn []int32
-	if q.shards > 0 {
-		drawn = v.shardHolder(&q, &it)
-	} else {
-		drawn = p.order(it.key(), copies)
-	}
-
-	out.Holders = append(out.Holders, v.ids(drawn)...)
-	out.Mirrors = v.ids(v.mirrorsOf(&q, drawn))
-	q.countRequired(&out, v.policy.MirrorsCount && q.shards == 0)
+	out.Required = min(least, len(chosen))
+	out.Short = least - out.Required
 	if out.Short > 0 {
 		out.Reason = v.reason(&q)
 	}
 	return out
+}
+
+// choose returns the holders that the user has named, and then the drawn ones.
+func (v *View) choose(q *query, it *Item) []int32 {
+	if q.shards > 0 {
+		return v.shardHolder(q, it)
+	}
+
+	p, copies := v.plan(q), q.copies()
+	if q.every {
+		copies = len(p.members)
+	}
+	return slices.Insert(p.order(it.key(), copies), 0, q.include...)
 }
 
 // CopiesOf returns the number of copies that a pin asks for. For a split pin with an erasure
@@ -168,7 +181,7 @@ func (v *View) CopiesOf(it Item) pinset.Replication {
 	return it.Replication.Or(v.replication)
 }
 
-// Ranked returns the members that can hold the pin, best first. Mirrors are not included.
+// Ranked returns the members that can hold the pin, best first.
 func (v *View) Ranked(it Item) []peer.ID {
 	q := v.query(&it)
 	if q.shards > 0 {
@@ -179,7 +192,7 @@ func (v *View) Ranked(it Item) []peer.ID {
 	return append(v.ids(q.include), v.ids(p.order(it.key(), len(p.members)))...)
 }
 
-// Holds reports whether a member should hold the pin, as a holder or a mirror.
+// Holds reports whether a member should hold the pin.
 func (v *View) Holds(id peer.ID, it Item) bool {
 	i, ok := v.index[id]
 	if !ok || it.Split {
@@ -188,10 +201,10 @@ func (v *View) Holds(id peer.ID, it Item) bool {
 
 	q := v.query(&it)
 	switch {
-	case slices.Contains(q.include, i) || slices.Contains(q.mirrors, i):
+	case slices.Contains(q.include, i):
 		return true
-	case v.mirrorsMembers(i):
-		return slices.Contains(v.Allocate(it).Mirrors, id)
+	case v.hasSharedHousehold || v.members[i].isMirror():
+		return slices.Contains(v.appendHolders(q, &it, v.choose(&q, &it)), i)
 	case q.shards > 0:
 		return slices.Contains(v.shardHolder(&q, &it), i)
 	case !q.every && q.copies() == 0:
@@ -234,15 +247,6 @@ func (v *View) query(it *Item) query {
 		q = query{min: 1, max: 1, tags: it.Tags, shards: max(it.Raid.Shards(), int(it.Shard))}
 	}
 	slices.Sort(q.include)
-	for _, i := range v.fullMirrors {
-		if v.mismatch(i, &q) == notExcluded && !slices.Contains(q.include, i) {
-			q.mirrors = append(q.mirrors, i)
-		}
-	}
-
-	if v.policy.MirrorsCount && !q.every && q.shards == 0 {
-		q.max = max(0, q.max-len(q.mirrors))
-	}
 	if it.Index && q.copies() > 0 { // any member can get a part, so each gets an extra copy of the index
 		q.max = max(q.max, len(v.members))
 	}
@@ -251,18 +255,6 @@ func (v *View) query(it *Item) query {
 
 // copies returns how many copies the pin needs besides those on the chosen members.
 func (q *query) copies() int { return max(0, q.max-len(q.include)) }
-
-// countRequired sets the fields Required and Short of a placement.
-func (q *query) countRequired(out *Placement, mirrorsCount bool) {
-	least := q.min
-	if q.every {
-		least = max(1, len(out.Holders))
-	} else if mirrorsCount {
-		least = max(0, least-len(q.mirrors))
-	}
-	out.Required = min(least, len(out.Holders))
-	out.Short = least - out.Required
-}
 
 func (v *View) plan(q *query) *plan {
 	k := planKey{copies: max(q.copies(), q.shards), stripe: q.shards > 0, class: q.class}

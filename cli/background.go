@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -167,6 +168,9 @@ func spawn(c *cli.Context, options daemon.Options, ended chan<- struct{}) error 
 
 	cmd := exec.Command(program, "--dir", home, "service", "run")
 	cmd.Dir, cmd.SysProcAttr = home, detached()
+	if secret := config.FromEnvironment()["secret"]; secret != "" { // this process is the peer itself
+		cmd.Env = append(cmd.Environ(), config.EnvName("secret")+"="+secret)
+	}
 	if err := cmd.Start(); err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "start pinfold in the background")
 	}

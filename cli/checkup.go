@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/overview"
@@ -165,7 +166,7 @@ func isProblem(f health.Finding) bool { return f.Severity.AtLeast(health.Warning
 
 // isWorthMention reports whether `status` shows a finding.
 func isWorthMention(f health.Finding) bool {
-	return isProblem(f) || follow.IsAlarm(f) || slices.Contains([]string{codeOtherCluster, codeOneCopy, codeNotCounted}, f.Code)
+	return isProblem(f) || follow.IsAlarm(f) || slices.Contains([]string{codeOtherCluster, codeOneCopy, codeNotCounted, overview.CodeOneHousehold}, f.Code)
 }
 
 // print writes the problems, and then the verdict. more is the command that tells more.
@@ -173,6 +174,9 @@ func (k checkup) print(out io.Writer, more string) {
 	for _, f := range k.findings {
 		if isWorthMention(f) {
 			fmt.Fprintln(out, wrap(string(f.Severity)+": "+f.Title, 2))
+		}
+		if f.Code == daemon.CodeOwnPins { // an offer, which does not change the verdict
+			fmt.Fprintf(out, "%s\n  %s\n", wrap(f.Title, 2), f.Advice)
 		}
 	}
 	fmt.Fprintf(out, "\n%s\n", k.verdict(more))

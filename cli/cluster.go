@@ -110,6 +110,9 @@ func newCluster(c *cli.Context) error {
 
 // anyPeer returns a client of one of the running peers in dir's home directory, or nil.
 func anyPeer(dir datadir.Dir) *client.Client {
+	if socket := dir.Socket(); len(dir.Clusters()) == 0 && listening(socket) { // it waits for the other hosts
+		return client.New(socket, "")
+	}
 	for _, k := range dir.Clusters() {
 		if socket := datadir.Dir(k.Directory).Socket(); listening(socket) {
 			return client.New(socket, "")

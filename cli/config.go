@@ -156,7 +156,7 @@ func savedText(change api.ConfigChange) string {
 	case err != nil:
 		return "The setting is saved."
 	case size == 0:
-		return "This peer now lends all the space that the other cluster gives it. See how much with: pinfold peers"
+		return "This peer now lends nothing, and hands its copies over to the other members."
 	}
 	return "This peer now lends " + pinset.FormatSize(size) + "."
 }

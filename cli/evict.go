@@ -18,7 +18,7 @@ func evictCommand() *cli.Command {
 	return &cli.Command{
 		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
 		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
-			"with are closed, and the cluster's secret changes. Its guests lose their place,\n" +
+			"with are closed, and so is a shared secret. Its guests lose their place,\n" +
 			"unless you keep them. Its share links end. Only the steward can evict an admin.\n\n" +
 			"You do not need this for members that are offline for long: the others remove\n" +
 			"them by themselves, and let them return. To keep such a member out, or one\n" +
@@ -48,7 +48,7 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	}
 
 	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
-	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the secret.", name)
+	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the rendezvous key.", name)
 	return done.print(c, text+closedInvites(before, after, name)+endedShares(c, running, shares)+stillLetIn(c, running, after, id, name))
 }
 

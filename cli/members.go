@@ -60,8 +60,12 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 
 	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
 	titles := []string{"NAME", "STATE", "CONNECTION", "USED", "LENDS", "ROLE"}
+	hasHouseholds := slices.ContainsFunc(peers, func(p pinset.Peer) bool { return p.Household != "" })
+	if hasHouseholds {
+		titles = append(titles, "HOUSEHOLD")
+	}
 	if wide {
-		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "LOCATION", "INVITED BY", "VERSION", "IPFS NODE", "PEER ID")
+		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "REGION", "INVITED BY", "VERSION", "IPFS NODE", "PEER ID")
 	}
 
 	t := newTable(c, append(titles, "NOTE")...)
@@ -72,10 +76,13 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		offline := slices.Contains(agreement.Offline, p.ID)
 		cells := []string{p.Name, memberState(p, offline, now),
 			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p.RoundTrip)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), markedRole(p, peers, wide)}
+		if hasHouseholds {
+			cells = append(cells, p.Household)
+		}
 		if wide {
 			cells = append(cells, percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
 				nonzero(p.Queued, fmt.Sprint(p.Queued)), nonzero(p.Behind, count(p.Behind, "change")),
-				strings.Join(p.Domains, "/"), invitedBy(p, names), p.Version, p.IPFS.Agent, p.ID.String())
+				p.Region, invitedBy(p, names), p.Version, p.IPFS.Agent, p.ID.String())
 		}
 		t.Row(append(cells, memberNote(p, names, offline, wide))...)
 	}
@@ -228,6 +235,7 @@ func drainCommand() *cli.Command {
 		Name: "drain", Usage: "hand over all data before leaving", ArgsUsage: "[NAME]",
 		Description: "The peer takes no new pins and keeps its data until other members have it.\n" +
 			"`pinfold status` tells you when you can leave.\n" +
+			"A pin that names the peer stays until you move it: pin add --on NAME CID\n" +
 			"An admin can drain another member by its name.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new pins again"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
@@ -359,15 +367,16 @@ func mirrorCommand() *cli.Command {
 	}
 
 	return &cli.Command{
-		Name: "mirror", Usage: "keep extra copies of all that another member holds",
-		Description: "A mirror holds only these extra copies. Other members get the pins that it\n" +
-			"held before. It never uses more disk space than it lends.\n\nExample: pinfold mirror add bob",
+		Name: "mirror", Usage: "also keep all that another member holds or has added",
+		Description: "A mirror keeps its own share, and these copies in addition. They count like all\n" +
+			"others. If the space that it lends is used up, they give way to needed copies.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
 			change("add", "mirror a member, or with --all the whole cluster", "mirror all pins of the cluster",
-				"This peer now makes the copies. `pinfold mirror ls` shows the progress.", members.AddMirror),
+				"This peer now makes the copies that fit. `pinfold mirror ls` shows the progress.\n"+
+					"A member's own pins on Kubo are included only after that member has typed:\n  pinfold follow add node", members.AddMirror),
 			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows(cluster.ListMirrors, printMirrors)},
 			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all pins of the cluster",
-				"This peer deletes the extra copies after the grace period.", members.RemoveMirror),
+				"This peer keeps its own share. It deletes the other copies once their holders\nhave confirmed theirs.", members.RemoveMirror),
 		},
 	}
 }

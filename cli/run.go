@@ -23,6 +23,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -37,6 +38,7 @@ type Streams struct {
 
 // Main runs the command line of this process and returns its exit code.
 func Main() int {
+	config.TakeSecret()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return Run(ctx, os.Args, Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr})

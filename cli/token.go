@@ -44,7 +44,7 @@ func tokenCommand() *cli.Command {
 				&cli.StringFlag{Name: "prefix", Usage: "allow changes only to pins whose name begins with `TEXT`"},
 				&cli.StringFlag{Name: "peer", Usage: "let the member `NAME` use `pinfold bridge` without entering a token"},
 				optionalDurationFlag("expire-in", "never", "expire after this `TIME`, as in 30d"),
-				&cli.StringFlag{Name: "secret", Usage: "use this `SECRET`, in the form bearer:TEXT or basic:USER:TEXT", EnvVars: []string{"PINFOLD_SECRET"}},
+				&cli.StringFlag{Name: "secret", Usage: "use this `SECRET`, in the form bearer:TEXT or basic:USER:TEXT", EnvVars: []string{"PINFOLD_TOKEN_SECRET"}},
 			},
 			Action: withPeer(tokenAdd),
 		}, {

@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -33,6 +34,8 @@ func upCommand() *cli.Command {
 			"to the default cluster, or to the one in --cluster.\n\n" +
 			"If the variable PINFOLD_INVITE contains an invite, the peer first joins that\n" +
 			"cluster, unless it is a member already.\n\n" +
+			"With PINFOLD_SECRET and PINFOLD_PEERS, a new peer forms one cluster with those\n" +
+			"hosts. It waits until they answer.\n\n" +
 			"If you have installed the service, this starts the service and returns.\n\n" +
 			"With --verbose, it also prints the addresses of the peer, its APIs and gateway.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
@@ -105,6 +108,9 @@ func initCommand() *cli.Command {
 			}
 
 			done := fmt.Sprintf("created cluster %s\nin %s", made.Cluster, dir)
+			if made.Cluster == "" {
+				done = fmt.Sprintf("saved the settings in %s\nthe peer joins or founds its cluster when it starts", dir.Config())
+			}
 			if made.Known {
 				done = fmt.Sprintf("saved the settings in %s\nalready in cluster %s", dir.Config(), made.Cluster)
 			}
@@ -135,6 +141,8 @@ func foundingOptions(c *cli.Context) (daemon.Options, error) {
 // namingOptions is like daemonOptions, for commands that can make a cluster. If no cluster has
 // the name in --cluster, it selects the default one, and sets ClusterName.
 func namingOptions(c *cli.Context) (daemon.Options, error) {
+	warnOfVariables(c)
+
 	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), Ask: asker(c), AskText: textAsker(c)}
 	more, err := keyValues("--set", c.StringSlice("set"))
 	if err != nil {
@@ -151,6 +159,19 @@ func namingOptions(c *cli.Context) (daemon.Options, error) {
 		o.Dir, err = home.Select("")
 	}
 	return o, err
+}
+
+// warnOfVariables names the variables that have no effect, once for each command.
+func warnOfVariables(c *cli.Context) {
+	const done = "warned of variables"
+	if c.App.Metadata[done] != nil {
+		return
+	}
+
+	c.App.Metadata[done] = true
+	for _, warning := range config.IgnoredVariables(os.Environ()) {
+		printProblem(c.App.ErrWriter, "warning", warning)
+	}
 }
 
 func logger(c *cli.Context) *slog.Logger {

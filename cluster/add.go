@@ -252,7 +252,7 @@ func (a *adder) placeOf(ctx context.Context, p pinset.Pin) (pinset.Place, error)
 
 // newPin returns the pin of an added root, without its size.
 func (a *adder) newPin(e pinset.Added) pinset.Pin {
-	p := a.template
+	p := a.template.AddedBy(a.c.members.AsAdder())
 	p.CID, p.Mode = e.CID, pinset.Recursive
 	// Without a name, e.Path is the CID, which is no useful name for a pin.
 	if p.Name == "" && !a.opts.Unnamed && e.Path != e.CID.String() {
@@ -337,7 +337,7 @@ func (a *adder) write(ctx context.Context, pins []pinset.Pin, finish func(pinset
 		if err != nil {
 			return op, err
 		}
-		op, p, err = a.c.pinOp(finish(p), existing)
+		op, p, err = a.c.pinOp(finish(p).AddedBy(a.c.members.AsAdder()), existing)
 		pins[i].Owner, earlier[k] = p.Owner, append([]pinset.Pin{p}, earlier[k]...)
 		return op, err
 	})

@@ -244,7 +244,7 @@ func isInList(p pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.List
 // it has none, but not in a list, whose report would then lack the plain CID.
 func joinAddress(items []pinset.Pin, p pinset.Pin) pinset.Pin {
 	i := slices.IndexFunc(items, func(o pinset.Pin) bool { return o.HasAddress(p.Address) })
-	item := items[max(i, 0)]
+	item := items[max(i, 0)].AddedBy(p.By)
 	item.Mode = min(item.Mode, p.Mode)
 	item.Replication = item.Replication.Or(p.Replication)
 	if p.ExpireAt.IsZero() || !item.ExpireAt.IsZero() && p.ExpireAt.After(item.ExpireAt) {
@@ -260,7 +260,7 @@ func joinAddress(items []pinset.Pin, p pinset.Pin) pinset.Pin {
 func aliasOf(file, p pinset.Pin) pinset.Pin {
 	alias := pinset.Pin{
 		Owner: pinset.UserOf(p.Owner), Name: p.Name, Address: p.Address, Place: allocation.PlaceOf(file), Created: p.Created, ExpireAt: p.ExpireAt,
-		Replication: p.Replication, Tags: p.Tags, Include: p.Include, Priority: p.Priority, Gateway: p.Gateway,
+		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, Gateway: p.Gateway,
 		Metadata: map[string]string{pinset.FileMetadata: file.CID.String()},
 	}
 	if !isInList(alias) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/internal/membership"
@@ -20,18 +21,37 @@ func (c *Cluster) Mirrors(ctx context.Context) ([]pinset.Mirror, error) {
 		return nil, nil
 	}
 
+	view := c.reports.View()
+	isMirrored := make([]func(pinset.Pin) bool, len(mirrors))
+	for i, m := range mirrors {
+		isMirrored[i] = mirroredBy(view, m)
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
 	defer cancel()
 	for pins, err := range stream.GroupByCID(c.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
 		}
-		a := copies.Assign(c.reports.View(), pins, 0) // size 0, because pins from SizedPins already contain their size
+		a := copies.Assign(view, pins, 0) // size 0, because pins from SizedPins already contain their size
 		for i := range mirrors {
-			c.countMirrored(ctx, &mirrors[i], a)
+			if a.Includes(mirrors[i].Peer) && slices.ContainsFunc(pins, isMirrored[i]) {
+				c.countMirrored(ctx, &mirrors[i], a)
+			}
 		}
 	}
 	return mirrors, nil
+}
+
+// mirroredBy returns a function that reports whether a mirror's setting covers a pin.
+func mirroredBy(view *allocation.View, m pinset.Mirror) func(pinset.Pin) bool {
+	of, err := peer.Decode(m.Of)
+	if err != nil {
+		return func(pinset.Pin) bool { return m.Of == pinset.MirrorAll }
+	}
+
+	contains := view.InPinsetOf(of)
+	return func(p pinset.Pin) bool { return contains(allocation.ItemOf(p, 0)) }
 }
 
 func (c *Cluster) mirrorSettings() []pinset.Mirror {
@@ -41,8 +61,8 @@ func (c *Cluster) mirrorSettings() []pinset.Mirror {
 		for _, setting := range r.Mirrors {
 			m := pinset.Mirror{Peer: r.Peer, Name: r.Name, Self: r.Peer == c.self, Of: setting, Idle: membership.WhyMirrorIdle(a, r, setting)}
 			if of, err := peer.Decode(setting); err == nil {
-				rec, _ := a.Member(of)
-				m.OfName = rec.Name
+				rec := membership.Mirrored(a, of)
+				m.Of, m.OfName = rec.Peer.String(), rec.Name
 			}
 			if s := c.reports.Latest(r.Peer); s != nil {
 				m.LastReport = s.At
@@ -57,11 +77,8 @@ func (c *Cluster) mirrorSettings() []pinset.Mirror {
 	return out
 }
 
-// countMirrored adds one CID to the totals of a mirror, if the mirror should hold it.
+// countMirrored adds one CID to the totals of a mirror.
 func (c *Cluster) countMirrored(ctx context.Context, m *pinset.Mirror, a copies.Assignment) {
-	if of, err := peer.Decode(m.Of); !a.Includes(m.Peer) || err == nil && !a.Includes(of) {
-		return
-	}
 	size := a.Size
 	for _, p := range a.Pins {
 		size = max(size, p.Size)

@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -64,7 +67,7 @@ func TestAddAndRemoveMirror(t *testing.T) {
 	}
 }
 
-// It is removed by the id that pinfold mirror ls shows.
+// It is removed by the name that pinfold mirror ls shows.
 func TestMirrorOfFormerMemberCanBeRemoved(t *testing.T) {
 	r := clustertest.New(t, 3)
 	if err := r.Peers[0].AddMirror(t.Context(), "peer1"); err != nil {
@@ -75,10 +78,10 @@ func TestMirrorOfFormerMemberCanBeRemoved(t *testing.T) {
 	}
 
 	rows := r.Peers[0].MirrorsNow(t)
-	if len(rows) != 1 || rows[0].Idle != "the mirrored peer is no longer a member" || rows[0].OfName != "" {
-		t.Errorf("mirrors %+v, want one that is idle", rows)
+	if len(rows) != 1 || rows[0].Idle != "" || rows[0].OfName != "peer1" {
+		t.Errorf("mirrors %+v, want one that goes on", rows)
 	}
-	if err := r.Peers[0].RemoveMirror(t.Context(), rows[0].Of); err != nil {
+	if err := r.Peers[0].RemoveMirror(t.Context(), rows[0].OfName); err != nil {
 		t.Error(err)
 	}
 }
@@ -127,5 +130,39 @@ func TestMirrorsAreCounted(t *testing.T) {
 		if m.Changed.IsZero() || m.LastReport.IsZero() {
 			t.Errorf("%s: changed %v, heard %v", m.Name, m.Changed, m.LastReport)
 		}
+	}
+}
+
+func TestOnlyUsersBecomeAddersOfAPin(t *testing.T) {
+	r := clustertest.New(t, 3)
+	ctx, k, janitor := t.Context(), memberstest.CID(1), r.Peers[2]
+	both := pinset.AddersOf(r.IDs.ID(0), r.IDs.ID(1))
+	expect := func(what string, p pinset.Pin) {
+		t.Helper()
+		if !slices.Equal(p.By, both) {
+			t.Errorf("%s has the adders %v, want %v", what, p.By, both)
+		}
+	}
+
+	r.Peers[0].MustPin(pinset.Pin{CID: k})
+	pin := r.Peers[1].MustPin(pinset.Pin{CID: k})
+	expect("a pin that was added twice", pin)
+
+	rename := func(int, pinset.Pin, bool) (pinset.Pin, bool) { return pinset.Pin{Name: "new"}, true }
+	memberstest.Must(t, 0, janitor.ChangePins(ctx, []pinset.Pin{pin}, rename))
+	expect("a pin after maintenance", memberstest.Value(janitor.PinOf(ctx, k, "")))
+
+	expect("the next version", pinset.Pin{}.After([]pinset.Pin{pin}, janitor.ID(), janitor.Now()))
+	expect("a part", parts.Listing{}.Pin(pin))
+	expect("a remnant", pin.Remnant(k, 1, 1, pinset.Kept{}))
+	expect("a way", pin.Way(k, 1, 1))
+
+	removed, _, err := janitor.Unpin(ctx, pinset.Removal{CID: k})
+	memberstest.Must(t, removed, err)
+	expect("a restored pin", memberstest.Value(janitor.Repin(ctx, []pinset.Pin{removed}))[0])
+
+	var asked pinset.Pin
+	if err := json.Unmarshal(fmt.Appendf(nil, `{"cid": %q, "by": [1], "By": [2]}`, k), &asked); err != nil || asked.By != nil {
+		t.Errorf("a request has set the adders %v: %v", asked.By, err)
 	}
 }

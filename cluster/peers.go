@@ -53,7 +53,8 @@ func (c *Cluster) recordedPeer(id peer.ID) pinset.Peer {
 	}
 
 	return pinset.Peer{
-		Held: held, ID: id, Name: m.Name, Role: a.Role(id).String(), InvitedBy: a.InvitedBy(id), State: string(m.State), Tags: m.Tags, Domains: m.Domains,
+		Held: held, ID: id, Name: m.Name, Role: a.Role(id).String(), InvitedBy: a.InvitedBy(id), State: string(m.State), Tags: m.Tags,
+		Region: m.Region, Household: m.Household, Mirrored: c.members.IsMirrorOf(m),
 		Lent: m.Lent, InPerDay: m.InPerDay, IPFS: pinset.NodeID{Peer: m.IPFSPeer}, Share: t.Share(m), SharesIPFS: t.Shared.Others(id),
 		Steward: a.Steward() == id, Guest: a.IsGuest(id),
 		DiskAway: c.members.DiskAway(id), ServesStrangers: a.ServesStrangers(m), Version: ask.Clean(m.Version), UpdateTo: members.UpdateTo(m, t.NewestVersion),

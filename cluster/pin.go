@@ -26,7 +26,7 @@ func (c *Cluster) Pin(ctx context.Context, p pinset.Pin) (pinset.Pin, pinset.Cha
 }
 
 // ChangePin replaces one owner's pin of a CID with the result of edit, and returns once
-// the new pin is on this peer's disk.
+// the new pin is on this peer's disk. It is for a user's request, so this member has then added the pin.
 func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
 	return c.ChangePinWith(ctx, k, owner, nil, edit)
 }
@@ -55,7 +55,7 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 			return op, pinset.Invalid("pin %s: it names %d members but asks for at most %d copies", p.CID, len(p.Include), n).
 				WithHint("name fewer members, or ask for more copies")
 		}
-		op, p, err = c.pinOp(p, existing)
+		op, p, err = c.pinOp(p.AddedBy(c.members.AsAdder()), existing)
 		return op, err
 	}, records...)
 	if err == nil && further != "" {
@@ -69,7 +69,8 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 
 // ChangePins is like ChangePin for many pins, of which only the CID and the owner matter. For
 // each one, edit receives its index and the current pin. If edit returns false, the pin stays as
-// it is. No pin may occur twice. After an error, some pins may have changed.
+// it is. No pin may occur twice. After an error, some pins may have changed. Maintenance uses it
+// too, so it adds nobody to the field By.
 func (c *Cluster) ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error {
 	for first := 0; first < len(pins); first += maxOps {
 		group := pins[first:min(first+maxOps, len(pins))]
@@ -328,7 +329,8 @@ func (c *Cluster) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pi
 	return c.state.QueryPins(ctx, q)
 }
 
-// Allocate returns the members that should hold a pin, first those that the pin names.
+// Allocate returns the members that should hold a pin, first those that the pin names. It leaves out
+// mirrors and the off-site copy.
 func (c *Cluster) Allocate(p pinset.Pin) []peer.ID {
-	return c.reports.View().Allocate(allocation.ItemOf(p, 0)).Holders
+	return c.reports.View().Allocate(allocation.ItemOf(p, 0)).Chosen()
 }

@@ -86,6 +86,7 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 	p := pinset.Pin{CID: memberstest.CID(1), Name: "a", Size: 77}
 	first := r.Peers[0].MustPin(p)
 	second := r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "a"})
+	first.By = pinset.AddersOf(r.IDs.ID(0), r.IDs.ID(1))
 	if diff := cmp.Diff(first, second, clustertest.Same); diff != "" {
 		t.Error(diff)
 	}

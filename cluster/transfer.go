@@ -184,12 +184,12 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	old, exists := pinBy(pins, l.Pin.Owner)
 	unchanged := pinset.Op{Key: old.Key()}
 	if exists {
-		if unchanged.Value, err = old.Encode(); err != nil {
+		if unchanged.Value, err = old.AddedBy(c.members.AsAdder()).Encode(); err != nil {
 			return op, err
 		}
 	}
 
-	p := c.withoutFormerMembers(l.Pin)
+	p := c.withoutFormerMembers(l.Pin).AddedBy(c.members.AsAdder())
 	if o.Gateway != "" || c.members.Authority().Policy().Isolated { // an isolated cluster imports pins without their gateways
 		p.Gateway = o.Gateway
 	}

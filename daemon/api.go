@@ -142,9 +142,6 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	if parsed, err := identity.ParseInvite(invite); err == nil && parsed.Cluster != d.dir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)
 	}
-	if err := d.checkGive(ctx, settings); err != nil {
-		return api.Joined{}, err
-	}
 	if !d.replacing.TryLock() {
 		return api.Joined{}, errReplacing()
 	}

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"net"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk"
-	"github.com/pinfold/pinfold/ipfsnode"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,85 +23,23 @@ func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error
 	}
 	defer o.Dir.LockConfig(ctx)()
 
-	lock, err := o.Dir.Lock()
+	lock, err := o.lockDir()
 	if err != nil {
 		return err
 	}
 	defer lock.Unlock()
 
+	if err := o.checkChange(ctx, change, next); err != nil {
+		return err
+	}
 	for _, s := range config.Touched(change) {
-		if err := o.checkStart(ctx, s, next); err != nil {
-			return err
-		}
-		if err := o.checkStopped(s, next); err != nil {
+		if err := checkPortIsFree(s, next); err != nil {
 			return err
 		}
 	}
 
 	_, err = o.Dir.SaveChange(change)
 	return err
-}
-
-// checkStart returns an error if this computer lacks the port, folder, file or disk space that a
-// setting names.
-func (o Options) checkStart(ctx context.Context, s config.Setting, next config.Config) error {
-	value := s.Text(&next)
-	switch {
-	case value == "":
-	case config.IsListenSetting(s) && slices.ContainsFunc(strings.Split(value, ","), config.PortInUse):
-		return pinset.Errorf(pinset.KindConflict, "%s %s: another program uses this port", s.Key, value).WithHint("stop that program, or choose another port")
-	case config.IsListenSetting(s) && !strings.HasPrefix(value, "/"):
-		return checkHost(s.Key, value)
-	case s.Key == "ipfs.path", s.Key == "proxy.certificate", s.Key == "proxy.certificate_key":
-		if _, err := os.Stat(value); err != nil {
-			return pinset.Invalid("%s: %w", s.Key, err).WithHint("check the path, and whether its disk is connected")
-		}
-		return o.Dir.CheckOwnBlocks(next)
-	case s.Key == "give" && next.Give > 0:
-		return o.checkGive(ctx, next)
-	}
-	return nil
-}
-
-// checkStopped returns the errors that a running peer finds by trying to start with a setting.
-func (o Options) checkStopped(s config.Setting, next config.Config) error {
-	switch s.Key {
-	case "ipfs.path":
-		if next.NodeKind().BuiltIn {
-			return ipfsnode.CheckFolder(o.Dir.IPFS(), o.Dir.Blocks(next))
-		}
-	case "api.listen", "pinning.listen", "api.allow_remote":
-		if !next.API.AllowRemote {
-			return checkLoopback("api.allow_remote", next.API.Listen, next.Pinning.Listen)
-		}
-	case "proxy.listen", "proxy.allow_remote", "proxy.tls":
-		if !next.Proxy.AllowRemote && !next.Proxy.TLS {
-			return checkLoopback("proxy.allow_remote", next.Proxy.Listen)
-		}
-	}
-	return nil
-}
-
-// checkLoopback returns an error if other computers can reach one of the addresses. Its hint
-// names the setting that allows this.
-func checkLoopback(allow string, addrs ...string) error {
-	for _, addr := range addrs {
-		if at, err := net.ResolveTCPAddr("tcp", addr); addr != "" && err == nil && !at.IP.IsLoopback() {
-			return pinset.Errorf(pinset.KindConflict, "address %s: without TLS, everybody on the network could read the tokens", addr).
-				WithHint("use 127.0.0.1, or allow it: %s", pinset.DoConfigSet.With(allow, "true"))
-		}
-	}
-	return nil
-}
-
-// checkHost returns an error if no program can listen at an address such as HOST:PORT.
-func checkHost(key, addr string) error {
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return pinset.Invalid("%s: this computer cannot listen at %s", key, addr).
-			WithHint("use one of its addresses, such as 127.0.0.1, and a port from 1024 to 65535")
-	}
-	return l.Close()
 }
 
 // ChangeConfig changes settings of the daemon. If one of them needs a restart, the peer stops
@@ -129,10 +64,10 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 	if d.opts.Program == nil {
 		return api.ConfigChanged{}, pinset.Errorf(pinset.KindConflict, "this change needs a restart, but another program runs this peer")
 	}
-	if err := d.checkGive(ctx, change.Set); err != nil {
+	if err := d.opts.checkChange(ctx, change, next); err != nil {
 		return api.ConfigChanged{}, err
 	}
-	if err := d.checkOptionalPorts(ctx, change, next); err != nil {
+	if err := d.checkOptionalPorts(change, next); err != nil {
 		return api.ConfigChanged{}, err
 	}
 	if !d.replacing.TryLock() {
@@ -146,14 +81,14 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 
 // checkOptionalPorts returns an error if a change moves a listener such as the gateway to a port
 // of another program. The peer would start without that listener, so no old value would return.
-func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange, next config.Config) error {
+func (d *Daemon) checkOptionalPorts(change api.ConfigChange, next config.Config) error {
 	now := d.settings.config()
 	for _, s := range config.Touched(change) {
 		_, stopsStart := config.OtherPorts[s.Key]
 		if !config.IsListenSetting(s) || stopsStart || maps.Equal(config.PortsIn(s.Text(&next)), config.PortsIn(s.Text(&now))) {
 			continue
 		}
-		if err := d.opts.checkStart(ctx, s, next); err != nil {
+		if err := checkPortIsFree(s, next); err != nil {
 			return err
 		}
 	}
@@ -162,7 +97,7 @@ func (d *Daemon) checkOptionalPorts(ctx context.Context, change api.ConfigChange
 
 // needsRestart reports whether a change applies only when the peer starts.
 func (d *Daemon) needsRestart(change api.ConfigChange, next config.Config) bool {
-	if next.Give == 0 && !next.NodeKind().Remote { // the start chooses the size
+	if !next.Give.IsSet && !next.NodeKind().Remote { // the start chooses the size
 		return true
 	}
 	now := d.settings.config() // differs from d.cfg after `pinfold share open`, or if the user has edited the file

@@ -19,7 +19,7 @@ import (
 
 // openClusterNode returns the part that offers the cluster as one IPFS node.
 func (d *Daemon) openClusterNode() (part, error) {
-	key, err := d.secrets.First().NodeKey()
+	key, err := d.rendezvousKeys.First().NodeKey()
 	if err != nil {
 		return part{}, err
 	}

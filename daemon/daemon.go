@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,6 +74,8 @@ type Options struct {
 
 	undone error // why the peer could not start with the last change of its settings, or nil
 
+	daemon *Daemon // whose options these are, or were copied from; nil for a peer that does not run
+
 	Program Program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 
 	// Tests use these fields to replace the network and the listener of the API.
@@ -122,23 +125,25 @@ type Daemon struct {
 	key      identity.Key
 	node     *ipfsNode
 
-	publicNodes *publicnodes.List // nil if this peer stays out of the public IPFS network
+	publicNodes *publicnodes.List  // nil if this peer stays out of the public IPFS network
+	movedPorts  []config.MovedPort // by this start
+	ownPins     *ownPins
 
-	dir      datadir.Cluster
-	founding *identity.Founding
-	secrets  *identity.Secrets
-	state    *crdtstate.State
-	stewards *identity.Stewards
-	timed    *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
-	record   *members.Record
-	store    ds.Datastore // stores status reports, offline times, events and the history
-	network  *gossip.Network
-	members  *members.Members
-	fetcher  *fetch.Fetcher
-	repair   *repair.Node
-	tracker  *tracker.Tracker
-	pinned   *gateway.PinnedBlocks
-	ready    atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
+	dir            datadir.Cluster
+	founding       *identity.Founding
+	rendezvousKeys *identity.RendezvousKeys
+	state          *crdtstate.State
+	stewards       *identity.Stewards
+	timed          *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
+	record         *members.Record
+	store          ds.Datastore // stores status reports, offline times, events and the history
+	network        *gossip.Network
+	members        *members.Members
+	fetcher        *fetch.Fetcher
+	repair         *repair.Node
+	tracker        *tracker.Tracker
+	pinned         *gateway.PinnedBlocks
+	ready          atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
 
 	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
 	paths    atomic.Pointer[paths.Finder]
@@ -195,7 +200,13 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	if d.cfg, err = o.configure(ctx); err != nil {
 		return nil, err
 	}
-	if err := d.cfg.CheckPorts(o.Dir.Program()); err != nil {
+	if err := o.checkNodeChange(ctx, d.cfg); err != nil {
+		return nil, err
+	}
+	if err := d.choosePorts(); err != nil {
+		return nil, err
+	}
+	if err := o.findClusterBySecret(ctx, &d.cfg); err != nil {
 		return nil, err
 	}
 
@@ -209,7 +220,28 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 			return nil, err
 		}
 	}
+
+	d.opts.daemon = d
+	d.recordNode()
 	return d, nil
+}
+
+// choosePorts returns an error if ports are in use. The first start replaces those that the user has not chosen.
+func (d *Daemon) choosePorts() (err error) {
+	if !d.opts.Dir.Has(nodeFile) { // no start has succeeded yet
+		if d.movedPorts, err = d.opts.Dir.ReplaceBusyPorts(&d.cfg); err != nil {
+			return err
+		}
+	}
+	return d.cfg.CheckPorts(d.opts.Dir.Program())
+}
+
+func movedPortsNote(moved []config.MovedPort) string {
+	var each []string
+	for _, m := range moved {
+		each = append(each, fmt.Sprintf("%d in place of %d (%s)", m.To, m.From, m.Key))
+	}
+	return "some of the usual ports are in use, so this peer keeps these: " + strings.Join(each, ", ")
 }
 
 // StartInfo describes this peer and the problems that were found when it started.
@@ -229,11 +261,19 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 		g.Web = links[0]
 	}
 
-	repo, _ := d.node.RepoStat(ctx)                     // ignore the error, because checkLent accepts an unknown disk size
-	if err := checkLent(d.cfg.Give, repo); err != nil { // the disk can have less space than at the last start, because of other programs
+	repo, _ := d.node.RepoStat(ctx)                           // ignore the error, because checkLent accepts an unknown disk size
+	if err := checkLent(d.cfg.Give.Bytes, repo); err != nil { // the disk can have less space than at the last start, because of other programs
 		g.Notes = append(g.Notes, fmt.Sprintf("%v. The cluster stores the rest of the data on other members", err))
 	}
 
+	if len(d.movedPorts) > 0 {
+		g.Notes = append(g.Notes, movedPortsNote(d.movedPorts))
+	}
+
+	d.ownPins.update(ctx)
+	for _, h := range d.ownPins.health() {
+		g.Notes = append(g.Notes, h.Title+"\n  "+h.Advice)
+	}
 	for _, h := range d.health(ctx) {
 		if h.Severity == health.Error {
 			g.Notes = append(g.Notes, fmt.Sprintf("problem: %s\n  what to do: %s", h.Title, h.Advice))

@@ -81,9 +81,6 @@ func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Join
 	if err := o.Dir.CheckName(o.ClusterName, o.Dir); err != nil {
 		return api.Joined{}, err
 	}
-	if err := d.checkGive(ctx, o.Flags); err != nil {
-		return api.Joined{}, err
-	}
 	if !d.replacing.TryLock() {
 		return api.Joined{}, errReplacing()
 	}
@@ -118,7 +115,7 @@ func errReplacing() error {
 }
 
 // PrepareFirstStart makes sure that a computer without a cluster can start a peer, and so show the
-// web page. It writes a missing configuration, with other ports if the usual ones are in use.
+// web page. It writes a missing configuration.
 func PrepareFirstStart(ctx context.Context, o Options) error {
 	if len(o.Dir.LocalClusters()) > 0 {
 		return nil
@@ -129,16 +126,5 @@ func PrepareFirstStart(ctx context.Context, o Options) error {
 	}
 
 	o.Ask, o.AskText = nil, nil
-	if err := SaveSettings(ctx, o); err != nil {
-		return err
-	}
-
-	cfg, err := o.Dir.SavedConfig()
-	if err != nil || cfg.CheckPorts(o.Dir.Program()) == nil {
-		return err
-	}
-	if err := cfg.PickPorts(map[int]bool{}); err != nil {
-		return err
-	}
-	return o.Dir.SaveConfig(cfg)
+	return SaveSettings(ctx, o)
 }

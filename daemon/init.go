@@ -25,6 +25,14 @@ func (o Options) lock() (*flock.Flock, error) {
 	if _, err := o.Dir.LoadConfig(o.Flags); err != nil {
 		return nil, err
 	}
+	return o.lockDir()
+}
+
+// lockDir is like lock, whatever the configuration is.
+func (o Options) lockDir() (*flock.Flock, error) {
+	if n := o.Dir.TakeGroupRights(); n > 0 {
+		o.Logger().Warn("took the group's rights from pinfold's files, because they contain keys", "directory", o.Dir, "files", n)
+	}
 	return o.Dir.Lock()
 }
 
@@ -56,55 +64,23 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 	if err := o.Dir.CheckOwnBlocks(cfg); err != nil {
 		return cfg, err
 	}
-	if cfg.Give == 0 && !cfg.NodeKind().Remote {
-		if cfg.Give, err = o.chooseGive(ctx, cfg); err != nil {
+	if !cfg.Give.IsSet && !cfg.NodeKind().Remote {
+		give, err := o.chooseGive(ctx, cfg)
+		if err != nil {
 			return cfg, err
 		}
+		cfg.Give = config.SizeOf(give)
 		saved.Give = cfg.Give
 	}
 	if err := ctx.Err(); err != nil && o.AskText != nil { // the user has pressed Ctrl-C instead of answering
 		return cfg, err
 	}
-	if _, ok := o.Flags["give"]; ok && o.Node == nil {
-		if err := o.checkGive(ctx, cfg); err != nil {
-			return cfg, err
-		}
-	}
-	return cfg, o.Dir.SaveConfig(saved)
-}
 
-// checkGive returns an error if the user wants to lend more than the free disk space plus
-// the size of the IPFS node's data.
-func (o Options) checkGive(ctx context.Context, cfg config.Config) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	var repo pinset.RepoStat // without this information, checkLent accepts any size, so errors are ignored below
-	if cfg.IPFS.Node == "kubo" {
-		_, kubo, err := openKubo(ctx, cfg, "")
-		if err != nil {
-			return err
-		}
-		defer kubo.Close()
-		repo, _ = kubo.RepoStat(ctx)
-	} else if cfg.NodeKind().BuiltIn {
-		repo.Free, _ = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
+	asked := api.ConfigChange{Set: o.Flags}
+	if err := o.checkChange(ctx, asked, cfg); err != nil {
+		return cfg, err
 	}
-
-	before, err := o.Dir.SavedConfig()
-	lendsNoMore := err == nil && cfg.Give <= before.Give && o.Dir.ClusterName() != ""
-	if cfg.NodeKind().BuiltIn && cfg.Give > repo.Free && disk.Exists(o.Dir.Blocks(cfg)) {
-		if lendsNoMore {
-			return nil // a peer whose command line has --give must also start on a disk that has filled up
-		}
-		repo.Used = sizeOfFiles(o.Dir.Blocks(cfg))
-	}
-	if err := checkLent(cfg.Give, repo); err != nil {
-		return err
-	}
-	if lendsNoMore {
-		return nil // lending less always helps the other clusters
-	}
-	return o.sharedDisk(ctx, cfg).check(cfg.Give)
+	return cfg, o.Dir.SaveAsked(saved, asked)
 }
 
 // askText asks until check accepts the answer. It returns the suggestion if it cannot ask.
@@ -162,14 +138,14 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, err
 
 	give := max(stored+free/2, config.MinGive)
 	o.askText("Disk space to lend", sizeArgument(give), func(text string) (err error) {
-		if cfg.Give, err = pinset.ParseSize(text); err == nil && cfg.Give < config.MinGive {
-			err = pinset.Invalid("%s is too little: type a size with a unit, as in 500GB", text)
+		if err = cfg.Apply(map[string]string{"give": text}); err == nil {
+			err = cfg.Validate()
 		}
 		if err == nil {
-			err = o.checkGive(ctx, cfg)
+			err = o.checkGive(ctx, 0, cfg)
 		}
 		if err == nil {
-			give = cfg.Give
+			give = cfg.Give.Bytes
 		}
 		return err
 	})
@@ -209,6 +185,10 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 // createCluster founds a cluster. If the name is "", it asks for one or uses the usual one. It
 // also writes the given files into the cluster's directory.
 func (o Options) createCluster(ctx context.Context, name string, cfg config.Config, files map[string][]byte) (datadir.Cluster, error) {
+	if _, isFirstHost := files[foundedBySecretFile]; usesSecret(cfg) && !isFirstHost {
+		return datadir.Cluster{}, pinset.Errorf(pinset.KindConflict, "a peer with the settings secret or peers gets its cluster together with the other hosts, when it starts").
+			WithHint("%s up", o.Dir.Program())
+	}
 	if name == "" {
 		name = o.askText("Name of the new cluster", o.Dir.FreeName(defaultClusterName(cfg.Name)), func(name string) error { return o.Dir.CheckName(name, o.Dir) })
 		if err := ctx.Err(); err != nil {
@@ -224,11 +204,6 @@ func (o Options) createCluster(ctx context.Context, name string, cfg config.Conf
 		policy.Public = true
 	case o.Volunteer != "":
 		policy.Public, policy.Min, policy.Max, policy.Trash = true, 1, 1, 0
-	case o.Ask != nil && len(cfg.Network.Bootstrap) > 0:
-		policy.Public = !o.Ask(membersOnlyQuestion(cfg))
-		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
-			return datadir.Cluster{}, err
-		}
 	}
 
 	key, err := o.Dir.LoadKey()
@@ -236,28 +211,19 @@ func (o Options) createCluster(ctx context.Context, name string, cfg config.Conf
 		return datadir.Cluster{}, err
 	}
 
-	secret, err := identity.NewSecret()
+	rendezvous, err := identity.NewRendezvousKey()
 	if err != nil {
 		return datadir.Cluster{}, err
 	}
 
-	f, err := identity.FoundCluster(key, name, secret, policy, time.Now())
+	f, err := identity.FoundCluster(key, name, rendezvous, policy, time.Now())
 	if err != nil {
 		return datadir.Cluster{}, err
 	}
 	if o.Volunteer != "" {
 		files[volunteerFile] = []byte(o.Volunteer)
 	}
-	return o.createClusterDir(f, identity.NewSecrets(secret), files)
-}
-
-func membersOnlyQuestion(cfg config.Config) string {
-	who := "A member who uses Kubo"
-	if cfg.IPFS.Node == "kubo" {
-		who = "Your Kubo, and that of any other member,"
-	}
-	return "Should only members be able to fetch the files of this cluster?\nOtherwise everyone on the Internet can, and you cannot take back what they\nhave fetched.\n" +
-		who + " still serves everyone who knows a CID.\nFor secret files, use: pinfold cluster new NAME --isolated"
+	return o.createClusterDir(f, identity.NewRendezvousKeys(rendezvous), files)
 }
 
 // SaveSettings saves the settings in the flags and the environment, for a peer that will
@@ -275,7 +241,8 @@ func SaveSettings(ctx context.Context, o Options) error {
 	return err
 }
 
-// Init creates a peer without starting it, or saves the settings of one that exists.
+// Init creates a peer without starting it, or saves the settings of one that exists. A peer with a
+// shared secret gets no cluster before it starts.
 func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error) {
 	lock, err := o.lock()
 	if err != nil {
@@ -300,6 +267,9 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 	}
 	if known {
 		return api.Joined{Cluster: string(have[0].ID), Known: true}, nil
+	}
+	if usesSecret(cfg) && clusterName == "" {
+		return api.Joined{Directory: string(o.Dir)}, nil
 	}
 
 	c, err := o.createCluster(ctx, clusterName, cfg, map[string][]byte{})

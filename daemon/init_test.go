@@ -73,8 +73,8 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 	os.Unsetenv("PINFOLD_GIVE")
 	os.Unsetenv("PINFOLD_NETWORK_BOOTSTRAP")
 	cfg, err := dir.LoadConfig(nil)
-	if err != nil || cfg.Name != "attic" || cfg.Give != 2e9 || len(cfg.Network.Bootstrap) > 0 {
-		t.Errorf("name %q, give %d, bootstrap %q, %v; want the settings of the terminal", cfg.Name, cfg.Give, cfg.Network.Bootstrap, err)
+	if err != nil || cfg.Name != "attic" || cfg.Give.Bytes != 2e9 || len(cfg.Network.Bootstrap) > 0 {
+		t.Errorf("name %q, give %d, bootstrap %q, %v; want the settings of the terminal", cfg.Name, cfg.Give.Bytes, cfg.Network.Bootstrap, err)
 	}
 }
 
@@ -117,8 +117,8 @@ func TestUnchangedFlagKeepsConfigFile(t *testing.T) {
 	}
 
 	cfg, err := dir.LoadConfig(nil)
-	if err != nil || cfg.Give != 2e9 {
-		t.Errorf("give is %d, %v; want 2 GB", cfg.Give, err)
+	if err != nil || cfg.Give.Bytes != 2e9 {
+		t.Errorf("give is %d, %v; want 2 GB", cfg.Give.Bytes, err)
 	}
 }
 
@@ -161,16 +161,16 @@ func TestInitOfExistingPeer(t *testing.T) {
 	}
 }
 
-// openToGroup does what chmod -R g+rwX does.
-func openToGroup(dir string) error {
+// openToAll does what chmod -R a+rwX does.
+func openToAll(dir string) error {
 	return filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
 		if err != nil {
 			return err
 		}
 		if info.IsDir() {
-			return os.Chmod(path, info.Mode()|0o070)
+			return os.Chmod(path, info.Mode()|0o077)
 		}
-		return os.Chmod(path, info.Mode()|0o060)
+		return os.Chmod(path, info.Mode()|0o066)
 	})
 }
 
@@ -181,8 +181,8 @@ func TestBadDataDirectory(t *testing.T) {
 		spoil func(dir string) error
 		hint  string
 	}{
-		"other users can write to it": {func(dir string) error { return os.Chmod(dir, 0o775) }, "chmod -R go-rwx "},
-		"chmod -R g+rwX":              {openToGroup, "chmod -R go-rwx "},
+		"other users can write to it": {func(dir string) error { return os.Chmod(dir, 0o777) }, "chmod -R go-rwx "},
+		"chmod -R a+rwX":              {openToAll, "chmod -R go-rwx "},
 		"the node's key is cut":       {func(dir string) error { return os.Truncate(filepath.Join(dir, "ipfs", "key"), 20) }, filepath.FromSlash("/ipfs/key away")},
 		"the list of tokens is empty": {func(dir string) error { return os.Truncate(filepath.Join(dir, "tokens"), 0) }, filepath.FromSlash("/tokens away")},
 	} {

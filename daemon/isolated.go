@@ -36,8 +36,8 @@ const anonymousKey = "proxy.anonymous"
 
 // createClusterDir stores a cluster that this peer has founded or joined. An isolated cluster
 // does not take over a proxy.anonymous or api.anonymous that the user has chosen for another cluster.
-func (o Options) createClusterDir(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (datadir.Cluster, error) {
-	c, err := o.Dir.CreateCluster(f, secrets, files)
+func (o Options) createClusterDir(f *identity.Founding, rendezvousKeys *identity.RendezvousKeys, files map[string][]byte) (datadir.Cluster, error) {
+	c, err := o.Dir.CreateCluster(f, rendezvousKeys, files)
 	if err != nil || !f.Isolated() {
 		return c, err
 	}

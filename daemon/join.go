@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -151,7 +150,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		files[replacedMember] = []byte(f.Namesake.String())
 	}
 
-	_, err = o.createClusterDir(f.Founding, identity.NewSecrets(f.Secrets[0], f.Secrets[1:]...), files)
+	_, err = o.createClusterDir(f.Founding, identity.NewRendezvousKeys(f.RendezvousKeys[0], f.RendezvousKeys[1:]...), files)
 	return joined, err
 }
 
@@ -254,8 +253,8 @@ func newJoinRecord(cfg config.Config, key identity.Key, cluster identity.Cluster
 func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipfs peer.ID) identity.Record {
 	r := have
 	r.Peer, r.Name = key.ID(), cfg.Name
-	r.Lent, r.Tags = cfg.Give, cfg.Tags
-	r.Domains = slices.DeleteFunc([]string{cfg.Region, cfg.Household}, func(d string) bool { return d == "" })
+	r.Lent, r.Tags = cfg.Give.Bytes, cfg.Tags
+	r.Region, r.Household = cfg.Region, strings.ToLower(cfg.Household)
 	r.Level = identity.OwnLevel
 	r.OpenNode = cfg.NodeKind().IgnoresPolicy
 	limits, _ := cfg.TrafficLimits() // there is no error, because the configuration was validated

@@ -21,7 +21,7 @@ func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	f, secret, err := c.Load()
+	f, rendezvous, err := c.Load()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestJoinWaitsUntilThePeerHasLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	_, err = Join(t.Context(), o, identity.Invite{Cluster: f.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: secret.First()}.String())
+	_, err = Join(t.Context(), o, identity.Invite{Cluster: f.ID(), Name: "test", Key: identitytest.Key(t, 9), RendezvousKey: rendezvous.First()}.String())
 	if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(pinset.HintOf(err), "up") {
 		t.Errorf("%v, hint %q", err, pinset.HintOf(err))
 	}

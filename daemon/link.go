@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/gossip"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/publicnodes"
@@ -220,17 +221,21 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 	if err != nil {
 		return link.UsedCluster{}, err
 	}
-	if o.Flags["give"] == "" {
-		o.Flags["give"] = "0"
-	}
 
 	o.Flags["ipfs.node"] = "link"
 	if err := o.Dir.WriteLink(invite, roundSpace(used.Used+used.Free)); err != nil {
 		return *used, err
 	}
 
-	_, err = o.configure(ctx)
-	return *used, err
+	if _, err := o.configure(ctx); err != nil || o.Flags["give"] != "" {
+		return *used, err
+	}
+
+	saved, err := o.Dir.SavedConfig()
+	if err != nil {
+		return *used, err
+	}
+	return *used, o.Dir.SaveAsked(saved, api.ConfigChange{Unset: []string{"give"}})
 }
 
 // tryLink connects to the cluster in the invite, and checks that this peer can use it as
@@ -265,6 +270,10 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 		if slices.ContainsFunc(own, func(c datadir.Cluster) bool { return string(c.ID) == b.Cluster }) {
 			return nil, pinset.Errorf(pinset.KindConflict, "loop: cluster %q already uses %q, directly or through other clusters, so %[2]q cannot use %[1]q", invite.Name, b.Name)
 		}
+	}
+
+	if err := o.checkLeavingNode(ctx, o.withLastNode(cfg), idOf(ctx, l.client)); err != nil {
+		return nil, err
 	}
 
 	saved, _, err := o.Dir.ReadLink()

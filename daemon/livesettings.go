@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -31,11 +30,13 @@ func (o *liveSettings) config() config.Config {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	cfg := o.cfg
-	cfg.Give = cmp.Or(cfg.Give, o.linkSpace)
+	if !cfg.Give.IsSet {
+		cfg.Give.Bytes = o.linkSpace
+	}
 	return cfg
 }
 
-func (o *liveSettings) lent() uint64 { return o.config().Give }
+func (o *liveSettings) lent() uint64 { return o.config().Give.Bytes }
 
 // updateLinkSpace returns how much of the given space to lend. It ignores a new size
 // until two calls in a row agree on it.
@@ -101,7 +102,11 @@ func (a apiDaemon) Set(ctx context.Context, changes map[string]string) (warnings
 // warning if the peer lends less disk space than it already uses, or more than it can
 // fill within its traffic limit.
 func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warnings []string, err error) {
-	if err := d.checkGive(ctx, change.Set); err != nil {
+	_, next, err := d.opts.Dir.Changed(change)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.opts.checkChange(ctx, change, next); err != nil {
 		return nil, err
 	}
 	if err := d.settings.change(change); err != nil {
@@ -126,28 +131,6 @@ func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warni
 			pinset.FormatSize(give), pinset.FormatSize(perDay), pinset.FormatSize(perDay*days), days))
 	}
 	return warnings, nil
-}
-
-// checkGive returns an error if the disk is too small for the space that the user wants
-// to lend.
-func (d *Daemon) checkGive(ctx context.Context, settings map[string]string) error {
-	give, err := pinset.ParseSize(settings["give"])
-	if err != nil {
-		return nil
-	}
-	repo, _ := d.node.RepoStat(ctx)                                            // ignore the error, because checkLent accepts an unknown disk size
-	if err := checkLent(give, repo); err != nil || give <= d.settings.lent() { // lending less always helps the other clusters
-		return err
-	}
-	return d.opts.sharedDisk(ctx, d.settings.config()).check(give)
-}
-
-func checkLent(give uint64, repo pinset.RepoStat) error {
-	if most := repo.Used + repo.Free; repo.Free > 0 && give > most {
-		return pinset.Invalid("cannot lend %s: the disk has space for %s at most", pinset.FormatSize(give), pinset.FormatSize(most)).
-			WithHint("lend less, such as %s", sizeArgument(most/2))
-	}
-	return nil
 }
 
 var forGood = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/ask"
@@ -38,6 +39,7 @@ import (
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -77,8 +79,9 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		cfg.Listen = d.dir.LastPorts(configured)
 	}
 
-	cfg.Founding, cfg.Secrets, cfg.Bootstrap = d.founding, d.secrets, d.dir.KnownPeers()
+	cfg.Founding, cfg.RendezvousKeys, cfg.Bootstrap = d.founding, d.rendezvousKeys, d.dir.KnownPeers()
 	cfg.Stewards = d.stewards
+	cfg.Secret, cfg.Hosts = d.cfg.SharedSecret(), d.cfg.Hosts()
 	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
 	cfg.Ticket, _ = os.ReadFile(d.dir.Path(datadir.TicketFile)) // a founder has none
 	if cfg.Record, err = d.joinRecord(); err != nil {
@@ -87,7 +90,8 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	if d.network, err = gossip.New(cfg, gossip.Deps{
 		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority, Commit: d.timed.Commit,
 		StatusReports: reports, Answerer: mux, Epochs: d.state, NodeAddrs: d.node.addrs,
-		Refused: isSendersFault,
+		Refused:      isSendersFault,
+		SecretInvite: func(own []ma.Multiaddr) (identity.SecretState, string, error) { return d.members.SecretInvite(own) },
 	}); err != nil {
 		return err
 	}
@@ -98,9 +102,9 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	}
 
 	d.members, err = members.New(ctx, members.Config{
-		Key: d.key, Secrets: d.secrets, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
+		Key: d.key, RendezvousKeys: d.rendezvousKeys, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
 		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log, Clock: d.opts.Clock, PublicNodes: d.network.InviteNodes,
-		ContainerIP: config.ContainerIP(),
+		ContainerIP: config.ContainerIP(), Secret: cfg.Secret, FoundedBySecret: d.dir.Has(foundedBySecretFile),
 	})
 	return err
 }
@@ -339,10 +343,12 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Survey: d.overview, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
 	finder := paths.New(ms, paths.Config{State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Block: d.fetcher.SearchBlock})
 	d.paths.Store(finder)
+	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
 	d.parts = append(d.parts, []part{
 		{name: "shared disk", run: d.disk.run, health: d.disk.health},
+		{name: "own pins", run: d.ownPins.run, health: d.ownPins.health},
 		{name: "other clusters", health: d.otherClusters},
 		{name: "program", health: thisProgram.health},
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},

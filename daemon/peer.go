@@ -46,7 +46,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 			WithHint("keep one of these directories, and add .old to the names of the others. If %q then shows the wrong cluster, choose another one", pinset.DoStatus)
 	}
 
-	if d.founding, d.secrets, err = d.dir.Load(); err != nil {
+	if d.founding, d.rendezvousKeys, err = d.dir.Load(); err != nil {
 		return err
 	}
 	if client, ok := d.node.Node.(*ipfsclient.Client); ok {

@@ -51,7 +51,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		d.node.notes = append(d.node.notes, "the IPFS proxy uses TLS. SHA-256 fingerprint of its certificate: "+fingerprint)
 	}
 
-	nodeKey, err := d.secrets.First().NodeKey()
+	nodeKey, err := d.rendezvousKeys.First().NodeKey()
 	if err != nil {
 		return err
 	}

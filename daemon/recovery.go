@@ -127,10 +127,8 @@ func (d *Daemon) fillSettings(old identity.Record) error {
 	if cfg.Name == config.Defaults().Name && cfg.Name != old.Name {
 		changes["name"] = old.Name
 	}
-	if cfg.Region == "" && cfg.Household == "" {
-		for i, key := range []string{"region", "household"}[:min(2, len(old.Domains))] {
-			changes[key] = old.Domains[i]
-		}
+	if cfg.Region == "" && cfg.Household == "" && old.Domains() != nil {
+		changes["region"], changes["household"] = old.Region, old.Household
 	}
 	if len(cfg.Tags) == 0 && len(old.Tags) > 0 {
 		changes["tags"] = strings.Join(old.Tags, ",")

@@ -75,7 +75,7 @@ func (o Options) sharedDisk(ctx context.Context, cfg config.Config) (s sharedDis
 			}
 			counted[node], s.room = true, s.room+repo.Used
 		}
-		s.others += cfg.Give
+		s.others += cfg.Give.Bytes
 	}
 	return s
 }

@@ -9,7 +9,7 @@ import (
 func (d *Daemon) openUnlisted() part {
 	cfg := unlisted.Config{
 		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Dir: string(d.opts.Dir), Log: d.log,
-		SplitPins: d.status.SplitPins, ChangePins: d.cluster.ChangePins, GC: d.cluster.GC,
+		SplitPins: d.status.SplitPins, ChangePins: d.cluster.ChangePins, AsAdder: d.members.AsAdder, GC: d.cluster.GC,
 	}
 	if node, ok := d.node.Node.(*ipfsnode.Node); ok {
 		cfg.Folder, cfg.Dir = node, d.opts.Dir.Blocks(d.cfg)

@@ -24,7 +24,7 @@ func TestClosedInviteStopsPeerThatStayedConnected(t *testing.T) {
 
 		e := identity.CloseInvite(c.inviteKey.ID())
 		c.write(a.ID(), e.Key, e.Value)
-		if resp := a.joinResponse(t.Context(), spare.ID(), req); len(resp.Secrets)+len(resp.Addresses) > 0 {
+		if resp := a.joinResponse(t.Context(), spare.ID(), req); len(resp.RendezvousKeys)+len(resp.Addresses) > 0 {
 			t.Error("the peer still gets secrets and addresses")
 		}
 		if s := a.gater.Status(spare.ID()); s != unknownPeer {

@@ -18,14 +18,17 @@ import (
 
 // Config configures a Network, which connects the members of one cluster.
 type Config struct {
-	Key      identity.Key
-	Secrets  *identity.Secrets // newcomers get them, and the members publish their addresses with the newest one
-	Founding *identity.Founding
-	Stewards *identity.Stewards // whom this peer obeys; by default, only the founder
+	Key            identity.Key
+	RendezvousKeys *identity.RendezvousKeys // newcomers get them, and the members publish their addresses with the newest one
+	Founding       *identity.Founding
+	Stewards       *identity.Stewards // whom this peer obeys; by default, only the founder
 
 	Listen    []ma.Multiaddr
 	Announce  []ma.Multiaddr  // further addresses of this peer that libp2p cannot find out, such as a DNS name
 	Bootstrap []peer.AddrInfo // peers from the invite, and addresses of members that were saved in the last run
+
+	Secret *identity.Secret // lets those join who know it; nil if there is none
+	Hosts  []string         // HOST:PORT of peers with the same Secret, whose IDs are not known in advance
 
 	MDNS    bool // find members on the local network with mDNS
 	PortMap bool // ask the router to forward a port (UPnP or NAT-PMP)
@@ -155,6 +158,9 @@ type Deps struct {
 
 	// Commit writes the admission of a newcomer to the replicated state.
 	Commit func(context.Context, ...pinset.Op) (pinset.ChangeID, error)
+
+	// SecretInvite returns the state of Config.Secret, and its invite if it is open.
+	SecretInvite func(own []ma.Multiaddr) (identity.SecretState, string, error)
 
 	// Refused reports whether an error of Blocks.Receive means that a delta is invalid.
 	// Health then names the member that has sent it.

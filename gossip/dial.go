@@ -302,6 +302,8 @@ func plainDialCause(err error) string {
 	switch text := err.Error(); {
 	case errors.Is(err, swarm.ErrGaterDisallowedConnection):
 		return "not dialed, because network.bootstrap is empty and network.relays does not name it"
+	case errors.As(err, new(*net.DNSError)):
+		return "its name is not known"
 	case strings.Contains(text, "refused"):
 		return "nothing listens there"
 	case strings.Contains(text, "peer id mismatch"):
@@ -377,16 +379,23 @@ func (n *Network) startMDNS(ctx context.Context) (io.Closer, error) {
 	}
 	sum := sha256.Sum256([]byte("pinfold/mdns/1\x00" + string(n.cfg.Founding.ID())))
 	s := mdns.NewMdnsService(n.host, "_pf-"+hex.EncodeToString(sum[:5])+"._udp", peerFoundFunc(func(p peer.AddrInfo) {
-		if ctx.Err() != nil || n.gater.Status(p.ID) != memberPeer {
-			return
+		if ctx.Err() == nil {
+			n.foundAt(p)
 		}
-		n.host.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
-		n.peers.update(p.ID, func(info *peerInfo) { info.nextDial = time.Time{} })
 	}))
 	if err := s.Start(); err != nil {
 		return nil, fmt.Errorf("start mdns: %w", err)
 	}
 	return s, nil
+}
+
+// foundAt makes this peer dial a member soon, also at the given addresses. It ignores strangers.
+func (n *Network) foundAt(p peer.AddrInfo) {
+	if p.ID == n.ID() || n.gater.Status(p.ID) != memberPeer {
+		return
+	}
+	n.host.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
+	n.peers.update(p.ID, func(info *peerInfo) { info.nextDial = time.Time{} })
 }
 
 type peerFoundFunc func(peer.AddrInfo)

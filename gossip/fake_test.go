@@ -280,11 +280,11 @@ func (r *fakeRecords) Accept(_ context.Context, raw []byte) (bool, error) {
 
 // testCluster is a cluster for tests. All peers share one Authority.
 type testCluster struct {
-	t         testing.TB
-	secret    identity.Secret
-	founding  *identity.Founding
-	keys      []identity.Key
-	inviteKey identity.Key // key of an invite without limits
+	t          testing.TB
+	rendezvous identity.RendezvousKey
+	founding   *identity.Founding
+	keys       []identity.Key
+	inviteKey  identity.Key // key of an invite without limits
 
 	net   *sim.MemoryNetwork // nil if the peers use real sockets
 	hosts atomic.Int64       // number of hosts in net
@@ -315,10 +315,10 @@ func newTestClusterOverTCP(t testing.TB, members int) *testCluster {
 	}
 
 	var err error
-	if c.secret, err = identity.NewSecret(); err != nil {
+	if c.rendezvous, err = identity.NewRendezvousKey(); err != nil {
 		t.Fatal(err)
 	}
-	if c.founding, err = identity.FoundCluster(c.keys[0], "test", c.secret, identity.DefaultPolicy(), time.Now()); err != nil {
+	if c.founding, err = identity.FoundCluster(c.keys[0], "test", c.rendezvous, identity.DefaultPolicy(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -420,7 +420,7 @@ type testPeer struct {
 
 func (c *testCluster) config(k identity.Key) Config {
 	cfg := Config{
-		Key: k, Secrets: identity.NewSecrets(c.secret), Founding: c.founding, Heartbeat: 2 * time.Second,
+		Key: k, RendezvousKeys: identity.NewRendezvousKeys(c.rendezvous), Founding: c.founding, Heartbeat: 2 * time.Second,
 		Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")},
 	}
 	cfg.Ticket, _ = c.invite().Ticket(k.ID())

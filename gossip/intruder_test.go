@@ -153,17 +153,17 @@ func TestIntrudersGetNowhere(t *testing.T) {
 func TestRelayServesOnlyPeersWithItsSecret(t *testing.T) {
 	t.Parallel()
 	relay := startRelay(t, newTestClusterOverTCP(t, 1).key())
-	for _, secret := range []string{"", "guess", relaySecret} {
+	for _, rendezvous := range []string{"", "guess", relaySecret} {
 		h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.DisableMetrics())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer h.Close()
-		if secret != "" {
-			answerRelays(h, map[peer.ID]string{relay.ID: secret})
+		if rendezvous != "" {
+			answerRelays(h, map[peer.ID]string{relay.ID: rendezvous})
 		}
-		if _, err := client.Reserve(t.Context(), h, relay); (err == nil) != (secret == relaySecret) {
-			t.Errorf("reservation with the secret %q: %v", secret, err)
+		if _, err := client.Reserve(t.Context(), h, relay); (err == nil) != (rendezvous == relaySecret) {
+			t.Errorf("reservation with the secret %q: %v", rendezvous, err)
 		}
 	}
 }

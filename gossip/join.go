@@ -61,7 +61,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	if req.Cluster != string(n.cfg.Founding.ID()) {
 		return wire.JoinResponse{Refused: "the peer that was asked belongs to another cluster"}
 	}
-	a := n.deps.Authority() // before the checks, so that they know every eviction for which a secret was made
+	a := n.deps.Authority() // before the checks, so that they know every eviction for which a rendezvous key was made
 	var resp wire.JoinResponse
 	rec, err := n.deps.Authority().CheckRecord(req.Record)
 	if err == nil && !n.deps.Authority().EverMember(p) {
@@ -85,7 +85,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	}
 
 	resp.Founding, resp.Addresses = n.cfg.Founding.Marshal(), n.allSignedAddrs()
-	resp.Secrets = n.cfg.Secrets.Export(a)
+	resp.RendezvousKeys = n.cfg.RendezvousKeys.Export(a)
 	return resp
 }
 
@@ -156,11 +156,11 @@ func requestJoin(ctx context.Context, h host.Host, p peer.ID, req wire.JoinReque
 // Welcome is the answer of a member that lets this peer join.
 type Welcome struct {
 	*identity.Founding
-	Secrets      []identity.Secret // all secrets of the cluster, oldest first; never empty
-	Ticket       []byte            // for Config.Ticket
-	From         peer.AddrInfo     // member that has answered; it may not be in the invite
-	Namesake     peer.ID           // offline member with the same name as this peer, or ""
-	NamesakeSeen time.Time         // time at which this offline member was last seen; zero if unknown
+	RendezvousKeys []identity.RendezvousKey // all rendezvous keys of the cluster, oldest first; never empty
+	Ticket         []byte                   // for Config.Ticket
+	From           peer.AddrInfo            // member that has answered; it may not be in the invite
+	Namesake       peer.ID                  // offline member with the same name as this peer, or ""
+	NamesakeSeen   time.Time                // time at which this offline member was last seen; zero if unknown
 }
 
 // FetchFounding asks the peers in an invite to let this peer join, and returns the first
@@ -221,7 +221,7 @@ type joiner struct {
 func (j *joiner) askPublished(ctx context.Context) {
 	public := newPublicNetwork(j.cfg.Public)
 	for wait.Sleep(ctx, invitePause) == nil {
-		found, err := publishedPeers(ctx, public, j.invite.Secret)
+		found, err := publishedPeers(ctx, public, j.invite.RendezvousKey)
 		if err == nil {
 			j.askAll(ctx, found)
 		} else if ctx.Err() == nil {
@@ -356,8 +356,8 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 	}
 
 	w := &Welcome{Founding: f, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake)}
-	if w.Secrets, err = identity.ImportSecrets(resp.Secrets); err != nil || f.CheckSecret(w.Secrets[0]) != nil {
-		return nil, fmt.Errorf("secret from %s: %w", p.ID, identity.ErrSecret)
+	if w.RendezvousKeys, err = identity.ImportRendezvousKeys(resp.RendezvousKeys); err != nil || f.CheckRendezvousKey(w.RendezvousKeys[0]) != nil {
+		return nil, fmt.Errorf("rendezvous key from %s: %w", p.ID, identity.ErrRendezvousKey)
 	}
 	if resp.NamesakeSeen > 0 {
 		w.NamesakeSeen = time.Now().Add(-time.Duration(resp.NamesakeSeen) * time.Second)

@@ -20,7 +20,7 @@ import (
 )
 
 func (c *testCluster) invite(ps ...*testPeer) identity.Invite {
-	i := identity.Invite{Cluster: c.founding.ID(), Name: "test", Key: c.inviteKey, Secret: c.secret}
+	i := identity.Invite{Cluster: c.founding.ID(), Name: "test", Key: c.inviteKey, RendezvousKey: c.rendezvous}
 	for _, p := range ps {
 		i.Peers = append(i.Peers, p.info())
 	}

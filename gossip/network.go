@@ -207,7 +207,7 @@ func (n *Network) Run(ctx context.Context) (err error) {
 	loops.Go(func() { n.restoreSubscriptions(ctx, topic) })
 	loops.Go(func() { n.awaitSubscriptions(ctx, topic) })
 	loops.Go(func() { n.watchConnections(ctx, events) })
-	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.reserveAtMembers} {
+	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.findAtHosts, n.publishForSecret, n.reserveAtMembers} {
 		loops.Go(func() { loop(ctx) })
 	}
 
@@ -238,7 +238,7 @@ func (n *Network) begin() bool {
 
 func (n *Network) serve(ctx context.Context) {
 	for proto, handle := range map[protocol.ID]func(context.Context, wire.TimedStream) error{
-		syncProtocol: n.serveSync, joinProtocol: n.serveJoin, askProtocol: n.serveAsk,
+		syncProtocol: n.serveSync, joinProtocol: n.serveJoin, askProtocol: n.serveAsk, secretProtocol: n.serveSecret,
 	} {
 		n.host.SetStreamHandler(proto, func(s network.Stream) {
 			if !n.begin() {

@@ -10,38 +10,38 @@ import (
 	"github.com/pinfold/pinfold/identity"
 )
 
-// A member that was off while the secret changed still publishes its addresses under the names
-// of an old secret. The other members read these names and dial it. They never publish there,
+// A member that was off while the rendezvous key changed still publishes its addresses under the names
+// of an old rendezvous key. The other members read these names and dial it. They never publish there,
 // because evicted peers can read these names, too.
 
-// oldSecretsRead is the number of old secrets whose names one lookup reads.
-const oldSecretsRead = 3
+// oldKeysRead is the number of old rendezvous keys whose names one lookup reads.
+const oldKeysRead = 3
 
-// oldSecrets returns the secrets for the lookup with the given number. all ends with the newest
-// secret, which is left out. If there are too many, the oldest ones take turns.
-func oldSecrets(all []identity.Secret, lookup int) []identity.Secret {
+// oldKeys returns the rendezvous keys for the lookup with the given number. all ends with the newest
+// rendezvous key, which is left out. If there are too many, the oldest ones take turns.
+func oldKeys(all []identity.RendezvousKey, lookup int) []identity.RendezvousKey {
 	old := all[:len(all)-1]
-	if len(old) <= oldSecretsRead {
+	if len(old) <= oldKeysRead {
 		return old
 	}
-	oldest := len(old) - oldSecretsRead + 1
+	oldest := len(old) - oldKeysRead + 1
 	return append(slices.Clone(old[oldest:]), old[oldest-1-lookup%oldest])
 }
 
 // missesSomebody reports whether a lookup could find a member, or a peer that was removed for
-// its absence. Such a peer finds the members by itself, unless the secret has changed.
+// its absence. Such a peer finds the members by itself, unless the rendezvous key has changed.
 func (n *Network) missesSomebody() bool {
-	return n.hasLostMember() || len(n.cfg.Secrets.All()) > 1 && n.deps.Authority().AnyMayReturn()
+	return n.hasLostMember() || len(n.cfg.RendezvousKeys.All()) > 1 && n.deps.Authority().AnyMayReturn()
 }
 
-// findSleepers reads the names of old secrets.
+// findSleepers reads the names of old rendezvous keys.
 func (n *Network) findSleepers(ctx context.Context, lookup int) {
 	var reads sync.WaitGroup
-	for _, secret := range oldSecrets(n.cfg.Secrets.All(), lookup) {
+	for _, rendezvous := range oldKeys(n.cfg.RendezvousKeys.All(), lookup) {
 		reads.Go(func() {
-			addrs, _, err := readPublishedAddrs(ctx, n.public, secret)
+			addrs, _, err := readPublishedAddrs(ctx, n.public, rendezvous)
 			if err != nil {
-				n.log.Debug("no member has published addresses under an old secret", "err", err)
+				n.log.Debug("no member has published addresses under an old rendezvous key", "err", err)
 			}
 			n.storeAddrs(false, addrs...)
 			n.dialAbsent(ctx, addrs)
@@ -72,12 +72,12 @@ func (n *Network) dialAbsent(ctx context.Context, addrs [][]byte) {
 	}
 }
 
-// addrsToPublish returns the signed peer records for the name of a secret, under which the given
-// ones are published now. If an evicted peer may know the secret, this peer adds only its own.
-func (n *Network) addrsToPublish(ctx context.Context, secret identity.Secret, published [][]byte) [][]byte {
+// addrsToPublish returns the signed peer records for the name of a rendezvous key, under which the given
+// ones are published now. If an evicted peer may know the rendezvous key, this peer adds only its own.
+func (n *Network) addrsToPublish(ctx context.Context, rendezvous identity.RendezvousKey, published [][]byte) [][]byte {
 	all := n.allSignedAddrs() // first, because a member's heads arrive before the addresses that it sends
 	if n.hasHeadsOfConnected(ctx) {
-		if a := n.deps.Authority(); a.IsCurrentSecret(secret) && !a.SecretExposed() {
+		if a := n.deps.Authority(); a.IsCurrentRendezvousKey(rendezvous) && !a.RendezvousExposed() {
 			return all
 		}
 	}

@@ -13,14 +13,14 @@ import (
 )
 
 func TestEveryOldSecretGetsItsTurn(t *testing.T) {
-	var all []identity.Secret
+	var all []identity.RendezvousKey
 	for i := range 7 {
-		all = append(all, identity.Secret{byte(i)})
-		read := map[identity.Secret]bool{}
+		all = append(all, identity.RendezvousKey{byte(i)})
+		read := map[identity.RendezvousKey]bool{}
 		for lookup := range max(1, i-2) {
-			old := oldSecrets(all, lookup)
-			if len(old) != min(i, oldSecretsRead) || slices.Contains(old, all[i]) || i > 0 && !slices.Contains(old, all[i-1]) {
-				t.Errorf("lookup %d with %d old secrets reads the wrong ones", lookup, i)
+			old := oldKeys(all, lookup)
+			if len(old) != min(i, oldKeysRead) || slices.Contains(old, all[i]) || i > 0 && !slices.Contains(old, all[i-1]) {
+				t.Errorf("lookup %d with %d old rendezvous keys reads the wrong ones", lookup, i)
 			}
 			for _, s := range old {
 				read[s] = true
@@ -28,7 +28,7 @@ func TestEveryOldSecretGetsItsTurn(t *testing.T) {
 		}
 
 		if len(read) != i {
-			t.Errorf("%d of %d old secrets were read", len(read), i)
+			t.Errorf("%d of %d old rendezvous keys were read", len(read), i)
 		}
 	}
 }
@@ -44,10 +44,10 @@ func localDHT(t *testing.T, c *testCluster) *publicNetwork {
 	return newPublicNetwork(publicnodes.New(peer.AddrInfo{ID: h.ID(), Addrs: h.Addrs()}))
 }
 
-// startWithSecrets starts a peer with its own secrets and Authority.
-func (c *testCluster) startWithSecrets(i int, secrets *identity.Secrets, a *identity.Authority, public *publicNetwork) *testPeer {
+// startWithSecrets starts a peer with its own rendezvous keys and Authority.
+func (c *testCluster) startWithSecrets(i int, rendezvousKeys *identity.RendezvousKeys, a *identity.Authority, public *publicNetwork) *testPeer {
 	return c.start(c.keys[i], func(cfg *Config, deps *Deps) {
-		cfg.Secrets, cfg.Public, cfg.Record = secrets, public.nodes, c.joinRecord(c.keys[i])
+		cfg.RendezvousKeys, cfg.Public, cfg.Record = rendezvousKeys, public.nodes, c.joinRecord(c.keys[i])
 		deps.Authority = func() *identity.Authority { return a }
 	})
 }
@@ -55,7 +55,7 @@ func (c *testCluster) startWithSecrets(i int, secrets *identity.Secrets, a *iden
 func (p *testPeer) publishNow(t *testing.T) {
 	t.Helper()
 	eventually(t, "the peer has signed its addresses", func() bool { return p.signedAddrs(p.ID()) != nil })
-	own := publication{periodStart: time.Now().Truncate(publishInterval), secret: p.cfg.Secrets.Newest()}
+	own := publication{periodStart: time.Now().Truncate(publishInterval), rendezvous: p.cfg.RendezvousKeys.Newest()}
 	if _, err := p.exchangePublicAddrs(t.Context(), true, own); err != nil {
 		t.Fatal(err)
 	}
@@ -66,10 +66,10 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 	for name, absent := range map[string]bool{"a member": false, "removed for its absence": true} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestClusterOverTCP(t, 3)
-			public, before, secret := localDHT(t, c), c.Authority(), identity.Secret{2}
+			public, before, rendezvous := localDHT(t, c), c.Authority(), identity.RendezvousKey{2}
 			admin, sleeperID := c.keys[0].ID(), c.keys[1].ID()
 			c.remove(c.keys[2].ID())
-			e, err := c.Authority().SecretChange(secret)
+			e, err := c.Authority().RendezvousChange(rendezvous)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -80,7 +80,7 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 				now = now.With(identity.Entry{Author: admin, Key: identity.RemovalKey(sleeperID, 0, admin), Value: vote})
 			}
 
-			found := func(s identity.Secret) (ids []peer.ID) {
+			found := func(s identity.RendezvousKey) (ids []peer.ID) {
 				peers, _ := publishedPeers(t.Context(), public, s)
 				for _, p := range peers {
 					ids = append(ids, p.ID)
@@ -88,13 +88,13 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 				return ids
 			}
 
-			awake := c.startWithSecrets(0, identity.NewSecrets(c.secret, secret), now, public)
+			awake := c.startWithSecrets(0, identity.NewRendezvousKeys(c.rendezvous, rendezvous), now, public)
 			awake.publishNow(t)
-			if old, newest := found(c.secret), found(secret); len(old) > 0 || !slices.Equal(newest, []peer.ID{admin}) {
-				t.Fatalf("the old secret shows %v, the new one %v", old, newest)
+			if old, newest := found(c.rendezvous), found(rendezvous); len(old) > 0 || !slices.Equal(newest, []peer.ID{admin}) {
+				t.Fatalf("the old rendezvous key shows %v, the new one %v", old, newest)
 			}
 
-			sleeper := c.startWithSecrets(1, identity.NewSecrets(c.secret), before, public)
+			sleeper := c.startWithSecrets(1, identity.NewRendezvousKeys(c.rendezvous), before, public)
 			sleeper.publishNow(t)
 			eventually(t, "the sleeper is missed", awake.missesSomebody)
 			awake.findSleepers(t.Context(), 0)
@@ -103,7 +103,7 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 	}
 }
 
-// A member that has not got the new secret yet must not show the others to an evicted peer.
+// A member that has not got the new rendezvous key yet must not show the others to an evicted peer.
 func TestOnlyOwnAddressesGoUnderAnExposedSecret(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
@@ -111,12 +111,12 @@ func TestOnlyOwnAddressesGoUnderAnExposedSecret(t *testing.T) {
 		a.log.write([]byte("a change"))
 		b := c.start(c.keys[1], bootstrap(a))
 		awaitAgreement(t, a, b)
-		eventually(t, "it publishes both members", func() bool { return len(b.addrsToPublish(t.Context(), c.secret, nil)) == 2 })
+		eventually(t, "it publishes both members", func() bool { return len(b.addrsToPublish(t.Context(), c.rendezvous, nil)) == 2 })
 		c.remove(c.keys[2].ID())
-		if got := b.addrsToPublish(t.Context(), c.secret, nil); len(got) != 1 {
+		if got := b.addrsToPublish(t.Context(), c.rendezvous, nil); len(got) != 1 {
 			t.Errorf("it publishes the addresses of %d members", len(got))
 		}
-		if got := b.addrsToPublish(t.Context(), c.secret, a.allSignedAddrs()); len(got) != 2 {
+		if got := b.addrsToPublish(t.Context(), c.rendezvous, a.allSignedAddrs()); len(got) != 2 {
 			t.Errorf("it keeps %d of 2 members that are published anyway", len(got))
 		}
 	})

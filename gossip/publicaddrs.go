@@ -24,7 +24,7 @@ import (
 
 // Members whose addresses have changed find each other again through the public IPFS
 // network. The cluster publishes an IPNS record there, under a different name each day.
-// The key of the name is derived from the newest secret and the date. The record
+// The key of the name is derived from the newest rendezvous key and the date. The record
 // contains the encrypted addresses of members.
 
 const (
@@ -45,8 +45,8 @@ type dailyName struct {
 	seal cipher.AEAD // encrypts the addresses
 }
 
-func newDailyName(secret identity.Secret, day time.Time) (n dailyName, err error) {
-	n.sign, _, err = crypto.KeyPairFromStdKey(new(ed25519.NewKeyFromSeed(secret.AddressKey("sign", day))))
+func newDailyName(rendezvous identity.RendezvousKey, day time.Time) (n dailyName, err error) {
+	n.sign, _, err = crypto.KeyPairFromStdKey(new(ed25519.NewKeyFromSeed(rendezvous.AddressKey("sign", day))))
 	if err != nil {
 		return n, err
 	}
@@ -57,7 +57,7 @@ func newDailyName(secret identity.Secret, day time.Time) (n dailyName, err error
 	}
 
 	n.Name = ipns.NameFromPeer(id)
-	block, err := aes.NewCipher(secret.AddressKey("encrypt", day))
+	block, err := aes.NewCipher(rendezvous.AddressKey("encrypt", day))
 	if err != nil {
 		return n, err
 	}
@@ -136,7 +136,7 @@ func (n *Network) findMembers(ctx context.Context) {
 	var next time.Time
 	delay, lookups := minLookup, 0
 	for wait.Sleep(ctx, jitter(minLookup*5/4)) == nil {
-		own := publication{string(n.signedAddrs(n.ID())), time.Now().UTC().Truncate(publishInterval), n.cfg.Secrets.Newest()}
+		own := n.publicationUnder(n.cfg.RendezvousKeys.Newest())
 		publish := own != published && n.deps.Authority().IsMember(n.ID()) // a joining peer does not know all members, so it would remove the addresses of others
 		misses := n.missesSomebody()
 		if own != tried || !publish && !misses {
@@ -165,7 +165,11 @@ func (n *Network) findMembers(ctx context.Context) {
 type publication struct {
 	addrs       string    // this peer's signed peer record
 	periodStart time.Time // start of the current publishInterval
-	secret      identity.Secret
+	rendezvous  identity.RendezvousKey
+}
+
+func (n *Network) publicationUnder(key identity.RendezvousKey) publication {
+	return publication{string(n.signedAddrs(n.ID())), time.Now().UTC().Truncate(publishInterval), key}
 }
 
 // exchangePublicAddrs reports whether the IPNS record contains this peer's current
@@ -174,19 +178,19 @@ type publication struct {
 func (n *Network) exchangePublicAddrs(ctx context.Context, publish bool, own publication) (found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*lookupTimeout)
 	defer cancel()
-	addrs, seq, err := readPublishedAddrs(ctx, n.public, own.secret)
+	addrs, seq, err := readPublishedAddrs(ctx, n.public, own.rendezvous)
 	n.storeAddrs(false, addrs...)
 	found = seq >= uint64(own.periodStart.Unix()) && isPublished(addrs, n.signedAddrs(n.ID()))
 	if found || !publish {
 		return found, err
 	}
 
-	name, err := newDailyName(own.secret, time.Now())
+	name, err := newDailyName(own.rendezvous, time.Now())
 	if err != nil {
 		return false, err
 	}
 
-	record, err := name.encode(n.addrsToPublish(ctx, own.secret, addrs), max(seq+1, uint64(time.Now().Unix())))
+	record, err := name.encode(n.addrsToPublish(ctx, own.rendezvous, addrs), max(seq+1, uint64(time.Now().Unix())))
 	if err != nil {
 		return false, err
 	}
@@ -209,12 +213,12 @@ func isPublished(addrs [][]byte, own []byte) bool {
 
 // readPublishedAddrs returns the signed peer records that members have published today.
 // If there are none, it returns those of yesterday.
-func readPublishedAddrs(ctx context.Context, network *publicNetwork, secret identity.Secret) (addrs [][]byte, seq uint64, err error) {
+func readPublishedAddrs(ctx context.Context, network *publicNetwork, rendezvous identity.RendezvousKey) (addrs [][]byte, seq uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	for _, day := range []time.Time{time.Now(), time.Now().Add(-24 * time.Hour)} {
 		var name dailyName
-		if name, err = newDailyName(secret, day); err != nil {
+		if name, err = newDailyName(rendezvous, day); err != nil {
 			return nil, 0, err
 		}
 		var record []byte
@@ -230,8 +234,8 @@ func (n *Network) hasLostMember() bool {
 }
 
 // publishedPeers finds members through the public IPFS network.
-func publishedPeers(ctx context.Context, network *publicNetwork, secret identity.Secret) ([]peer.AddrInfo, error) {
-	addrs, _, err := readPublishedAddrs(ctx, network, secret)
+func publishedPeers(ctx context.Context, network *publicNetwork, rendezvous identity.RendezvousKey) ([]peer.AddrInfo, error) {
+	addrs, _, err := readPublishedAddrs(ctx, network, rendezvous)
 	var out []peer.AddrInfo
 	for _, raw := range addrs {
 		if r, _, err := openPeerRecord(raw); err == nil && len(out) < wire.MaxAddresses {

@@ -13,13 +13,13 @@ import (
 )
 
 func TestPublishedAddressesAreForMembersOnly(t *testing.T) {
-	secret, err := identity.NewSecret()
+	rendezvous, err := identity.NewRendezvousKey()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	today := time.Now()
-	n, err := newDailyName(secret, today)
+	n, err := newDailyName(rendezvous, today)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestPublishedAddressesAreForMembersOnly(t *testing.T) {
 		t.Errorf("%q, sequence number %d, %v", got, seq, err)
 	}
 
-	other, err := newDailyName(secret, today.Add(24*time.Hour))
+	other, err := newDailyName(rendezvous, today.Add(24*time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}

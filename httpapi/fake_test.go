@@ -197,8 +197,8 @@ func (f *fake) Change(_ context.Context, c members.Change) (members.Outcome, err
 	return members.Outcome{}, f.recordCall("change", c.Member)
 }
 
-func (f *fake) Undrain(_ context.Context, id peer.ID) error { return f.recordCall("undrain", id) }
-func (f *fake) RotateSecret(context.Context) error          { return nil }
+func (f *fake) Undrain(_ context.Context, id peer.ID) error           { return f.recordCall("undrain", id) }
+func (f *fake) RotateSecret(context.Context) (members.Rotated, error) { return members.Rotated{}, nil }
 
 func (f *fake) SetRole(_ context.Context, id peer.ID, role string) error {
 	return f.recordCall("role "+role, id)

@@ -24,6 +24,8 @@ func fill(t *testing.T, v reflect.Value) {
 	case time.Time:
 		v.Set(reflect.ValueOf(time.Now().Add(time.Hour).UTC().Truncate(time.Second)))
 		return
+	case pinset.Adders: // only stored, and never sent
+		return
 	case pinset.Raid:
 		v.SetUint(4<<8 | 2)
 		return
@@ -88,6 +90,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 		}
 	}
 
+	want.By = pinset.AddersOf(testPeer("x"))
 	value, err := want.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -98,6 +101,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	got, err = pinset.Decode(want.CID, want.Owner, value)
 	check("stored value in a list", got, err)
 
+	want.By = nil // no request can set it
 	got = pinset.Pin{}
 	err = api.SetOptions(&got, clienttest.Options(want))
 	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address") // the server sets these fields

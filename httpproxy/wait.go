@@ -37,7 +37,7 @@ func (w waitLevel) isReached(s pinset.Summary) bool {
 		return s.Stored()
 	}
 	if a := s.Split; a != nil && w == waitAll {
-		return s.Stored() && !slices.ContainsFunc(a.Members, func(m pinset.SplitShare) bool { return m.Missing > 0 })
+		return s.Stored() && !slices.ContainsFunc(a.Members, func(m pinset.SplitShare) bool { return m.Awaited })
 	}
 	return s.Copies >= w.copies(s)
 }

@@ -50,7 +50,14 @@ type Terms struct {
 	Uses   uint64    // how many peers can join, or 0 for any number
 	Expire time.Time // in whole seconds; zero if the invite does not expire
 	Note   string    // all members can read it
+
+	// Rendezvous is set only if a Secret stands for the invite. It is the Hash of the rendezvous key with
+	// which the invite ends.
+	Rendezvous string
 }
+
+// IsSecret reports whether a Secret stands for the invite.
+func (t Terms) IsSecret() bool { return t.Rendezvous != "" }
 
 // Unlimited reports whether any number of peers can join at any time.
 func (t Terms) Unlimited() bool { return t.Uses == 0 && t.Expire.IsZero() }
@@ -63,12 +70,13 @@ type termsRecord struct {
 	Uses   uint64 `cbor:"uses,omitempty"`
 	Expire uint64 `cbor:"expire,omitempty"` // in Unix seconds
 	Note   string `cbor:"note,omitempty"`
+	Secret []byte `cbor:"secret,omitempty"` // Terms.Rendezvous
 	Closed bool   `cbor:"closed,omitempty"`
 }
 
 // Element returns the change that creates the invite with the given key.
 func (t Terms) Element(key peer.ID) (Element, error) {
-	r := termsRecord{Role: t.Role.String(), Uses: t.Uses, Note: t.Note}
+	r := termsRecord{Role: t.Role.String(), Uses: t.Uses, Note: t.Note, Secret: []byte(t.Rendezvous)}
 	if !t.Expire.IsZero() {
 		r.Expire = uint64(max(t.Expire.Unix(), 1))
 	}
@@ -94,7 +102,7 @@ func decodeTerms(value []byte) (t Terms, closed bool, err error) {
 		return t, true, nil
 	}
 
-	t = Terms{Uses: r.Uses, Note: r.Note}
+	t = Terms{Uses: r.Uses, Note: r.Note, Rendezvous: string(r.Secret)}
 	if t.Role, err = parseNewcomerRole(r.Role); err != nil {
 		return t, false, err
 	}
@@ -102,6 +110,8 @@ func decodeTerms(value []byte) (t Terms, closed bool, err error) {
 	switch {
 	case len(r.Note) > maxNote || !utf8.ValidString(r.Note) || strings.ContainsFunc(r.Note, unicode.IsControl):
 		return t, false, fmt.Errorf("the note of an invite must be one line of at most %d bytes", maxNote)
+	case t.IsSecret() && len(r.Secret) != sha256.Size:
+		return t, false, fmt.Errorf("the invite of a secret needs a hash of %d bytes", sha256.Size)
 	case r.Expire > maxUnix:
 		return t, false, errors.New("an invite must expire before the year 10000")
 	case r.Expire > 0:
@@ -272,6 +282,8 @@ func (a *Authority) checkInvite(author peer.ID, e Element) error {
 	case err != nil:
 	case !closed && exists:
 		err = errors.New("an invite cannot be changed")
+	case terms.IsSecret() && a.Role(author) != RoleAdmin:
+		err = errors.New("only an admin can open a secret")
 	case !closed:
 		err = a.CheckInviter(author, terms.Role)
 	case !exists:
@@ -359,6 +371,9 @@ func (a *Authority) Invites() (out []InviteState) {
 		slices.Sort(joined[key])
 		s := InviteState{Terms: i.terms, Key: key, Maker: i.maker, Joined: slices.Compact(joined[key]), Removed: i.closed}
 		s.Closed = i.closed || !i.counts || slices.ContainsFunc(s.Joined, a.IsEvicted)
+		if s.IsSecret() && !s.Closed {
+			s.Closed = a.hasOutlivedItsKey(i)
+		}
 		out = append(out, s)
 	}
 
@@ -421,7 +436,7 @@ func (a *Authority) OwnGuests(admin peer.ID, now time.Time) (out []peer.ID) {
 }
 
 // IsAdmitted reports whether a peer can join without using an invite. Until the peer has
-// joined, its admission ends when its invite expires or is closed, when the secret changes, or
+// joined, its admission ends when its invite expires or is closed, when the rendezvous key changes, or
 // when the admitting writer is evicted.
 func (a *Authority) IsAdmitted(id peer.ID, now time.Time) bool {
 	if a.EverMember(id) || !a.IsGuest(id) {
@@ -431,12 +446,14 @@ func (a *Authority) IsAdmitted(id peer.ID, now time.Time) bool {
 		j := g.what.(admission)
 		s, _ := a.invite(j.Invite)
 		ended := s.Closed || s.expired(now)
-		return !ended && !a.predatesSecret(g) && a.admissionCounts(g.Author, j)
+		return !ended && !a.predatesRendezvousKey(g) && a.admissionCounts(g.Author, j)
 	})
 }
 
-// predatesSecret reports whether the secret has changed since an admission, which may be nil.
-func (a *Authority) predatesSecret(g *grant) bool { return g != nil && g.Priority < a.secret.priority }
+// predatesRendezvousKey reports whether the rendezvous key has changed since an admission, which may be nil.
+func (a *Authority) predatesRendezvousKey(g *grant) bool {
+	return g != nil && g.Priority < a.rendezvous.priority
+}
 
 // MayRejoin reports whether a peer is a former member that needs no invite to join again. It
 // has left, or was removed for absence.
@@ -478,7 +495,7 @@ func (a *Authority) checkTicket(newcomer peer.ID, t Ticket, now time.Time) (Invi
 	if !ok {
 		return s, ErrInviteUnknown
 	}
-	if a.IsMember(newcomer) || !a.predatesSecret(a.admission(newcomer)) { // otherwise, the newcomer's earlier use is lost
+	if a.IsMember(newcomer) || !a.predatesRendezvousKey(a.admission(newcomer)) { // otherwise, the newcomer's earlier use is lost
 		s.Joined = slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return id == newcomer })
 	}
 	return s, s.Check(now)

@@ -244,18 +244,16 @@ const (
 
 // Policy contains the settings of the whole cluster, which only admins may change.
 type Policy struct {
-	Writers      Writers       `cbor:"writers"`
-	Min          int           `cbor:"min"`     // default minimum number of copies of a pin, -1 for a copy at every member
-	Max          int           `cbor:"max"`     // default maximum number of copies of a pin, -1 for a copy at every member
-	Algo         uint32        `cbor:"algo"`    // version of the allocation algorithm, always 1
-	FillDays     uint64        `cbor:"fill"`    // number of days in which a member must be able to download everything assigned to it
-	StrictShare  uint64        `cbor:"strict"`  // copies go to different locations only if this percentage of the disk space remains usable
-	MirrorsCount bool          `cbor:"mirrors"` // true if copies at mirrors (see Record.Mirrors) count towards Min
-	Absent       time.Duration `cbor:"-"`       // how long a member must be offline before the other members can vote to remove it
-	Grace        time.Duration `cbor:"-"`       // how long a member keeps a copy that is no longer assigned to it, after enough other members hold the data
-	MassRemoval  uint64        `cbor:"mass"`    // maximum percentage of the pins that one peer may remove within ten minutes, unless the user forces it
-	Retention    time.Duration `cbor:"-"`       // time for which removed pins are remembered
-	Trash        time.Duration `cbor:"-"`       // how long the holders keep the data of a removed pin
+	Writers     Writers       `cbor:"writers"`
+	Min         int           `cbor:"min"`  // default minimum number of copies of a pin, -1 for a copy at every member
+	Max         int           `cbor:"max"`  // default maximum number of copies of a pin, -1 for a copy at every member
+	Algo        uint32        `cbor:"algo"` // version of the allocation algorithm, always 1
+	FillDays    uint64        `cbor:"fill"` // number of days in which a member must be able to download everything assigned to it
+	Absent      time.Duration `cbor:"-"`    // how long a member must be offline before the other members can vote to remove it
+	Grace       time.Duration `cbor:"-"`    // how long a member keeps a copy that is no longer assigned to it, after enough other members hold the data
+	MassRemoval uint64        `cbor:"mass"` // maximum percentage of the pins that one peer may remove within ten minutes, unless the user forces it
+	Retention   time.Duration `cbor:"-"`    // time for which removed pins are remembered
+	Trash       time.Duration `cbor:"-"`    // how long the holders keep the data of a removed pin
 
 	Public bool `cbor:"public,omitempty"` // whether the members' embedded IPFS nodes give the cluster's data to everybody
 
@@ -270,7 +268,7 @@ type Policy struct {
 // DefaultPolicy returns the policy of a new cluster.
 func DefaultPolicy() Policy {
 	return Policy{
-		Writers: AllMembers, Min: 2, Max: 3, Algo: 1, FillDays: 30, StrictShare: 50,
+		Writers: AllMembers, Min: 2, Max: 3, Algo: 1, FillDays: 30,
 		Absent: 72 * time.Hour, Grace: 24 * time.Hour, MassRemoval: 20, Retention: 30 * 24 * time.Hour, Trash: defaultTrash,
 	}
 }
@@ -340,8 +338,8 @@ func (p Policy) Validate() error {
 		return fmt.Errorf("the policy is %w", ErrNewer)
 	case p.FillDays == 0 || p.FillDays > 36500:
 		return fmt.Errorf("policy: fill_days is %d: want 1 to 36500", p.FillDays)
-	case p.StrictShare > 100 || p.MassRemoval > 100:
-		return fmt.Errorf("policy: strict_share is %d %% and mass_removal is %d %%: want at most 100 %%", p.StrictShare, p.MassRemoval)
+	case p.MassRemoval > 100:
+		return fmt.Errorf("policy: mass_removal is %d %%: want at most 100 %%", p.MassRemoval)
 	}
 
 	for _, d := range []time.Duration{p.Absent, p.Grace, p.Retention, p.Trash} {

@@ -1,5 +1,5 @@
 // Package identity proves which peers belong to a cluster and what they may do. It
-// contains keys, the cluster secret, invites, signed member records, roles, the policy,
+// contains keys, the rendezvous key, invites, signed member records, roles, the policy,
 // and the API tokens of a daemon.
 //
 // Member records, the policy, roles and removals are entries of the replicated state,
@@ -14,5 +14,5 @@
 //
 // Every signed value has exactly one encoding. Signatures are libp2p signed envelopes
 // that name the cluster and the kind of value, so a signature cannot be reused elsewhere.
-// Secrets do not appear in logs, and files with secrets have mode 0600.
+// RendezvousKeys do not appear in logs, and files with rendezvous keys have mode 0600.
 package identity

@@ -28,7 +28,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 func fullRecord(c *identitytest.Cluster) identity.Record {
 	r := c.Record(1)
-	r.Name, r.InPerDay, r.Domains, r.Tags, r.Mirrors = "böb", 5e9, []string{"fr", "household-12"}, []string{"eu", "ssd"}, []string{"alice"}
+	r.Name, r.InPerDay, r.Region, r.Household, r.Tags, r.Mirrors = "böb", 5e9, "fr", "household-12", []string{"eu", "ssd"}, []string{"alice"}
 	r.State, r.Incarnation, r.IPFSPeer, r.Seq, r.Level = identity.Draining, 2, c.ID(2), 7, 1
 	return r
 }
@@ -36,7 +36,7 @@ func fullRecord(c *identitytest.Cluster) identity.Record {
 func testInvite(t testing.TB) identity.Invite {
 	c := identitytest.New(t, 3)
 	addr := func(s string) ma.Multiaddr { a, err := ma.NewMultiaddr(s); return must(t, a, err) }
-	return identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), Secret: c.Secret, Peers: []peer.AddrInfo{
+	return identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), RendezvousKey: c.RendezvousKey, Peers: []peer.AddrInfo{
 		{ID: c.ID(0), Addrs: []ma.Multiaddr{addr("/ip4/203.0.113.7/tcp/9096"), addr("/dns4/archive.example.org/tcp/9096")}},
 		{ID: c.ID(1)},
 	}}
@@ -47,7 +47,7 @@ func testInvite(t testing.TB) identity.Invite {
 func TestGoldenFormats(t *testing.T) {
 	c := identitytest.New(t, 3)
 	policy := identity.DefaultPolicy()
-	policy.Writers, policy.MirrorsCount, policy.Min, policy.Max = identity.ListedWriters, true, -1, -1
+	policy.Writers, policy.Min, policy.Max = identity.ListedWriters, -1, -1
 	open := identity.DefaultPolicy()
 	open.Public = true
 	sealed, err := identity.Seal(c.Keys[1], "statement", c.Founding.ID(), []byte{0xa0})
@@ -101,11 +101,11 @@ func TestFoundingRoundTrip(t *testing.T) {
 	if diff := cmp.Diff(identity.DefaultPolicy(), identity.NewAuthority(f).Policy(), recordEqual); diff != "" {
 		t.Error(diff)
 	}
-	if err := f.CheckSecret(c.Secret); err != nil {
+	if err := f.CheckRendezvousKey(c.RendezvousKey); err != nil {
 		t.Error(err)
 	}
-	if err := f.CheckSecret(identity.Secret{1}); !errors.Is(err, identity.ErrSecret) {
-		t.Errorf("another secret: %v", err)
+	if err := f.CheckRendezvousKey(identity.RendezvousKey{1}); !errors.Is(err, identity.ErrRendezvousKey) {
+		t.Errorf("another rendezvous key: %v", err)
 	}
 
 	raw := c.Founding.Marshal()
@@ -131,7 +131,7 @@ func TestInvalidClusterNames(t *testing.T) {
 		{"not UTF-8", "a\xff", "name"},
 		{"space at the end", "a ", "space"},
 	} {
-		_, err := identity.FoundCluster(c.Keys[0], tc.cluster, c.Secret, identity.DefaultPolicy(), time.Unix(0, 0))
+		_, err := identity.FoundCluster(c.Keys[0], tc.cluster, c.RendezvousKey, identity.DefaultPolicy(), time.Unix(0, 0))
 		if err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: got %v, want %q", tc.name, err, tc.want)
 		}
@@ -144,7 +144,7 @@ func TestInvalidPolicies(t *testing.T) {
 		"no copies":             func(p *identity.Policy) { p.Min, p.Max = 0, 0 },
 		"half everywhere":       func(p *identity.Policy) { p.Min, p.Max = -1, 3 },
 		"no algorithm":          func(p *identity.Policy) { p.Algo = 0 },
-		"a share above 100":     func(p *identity.Policy) { p.StrictShare = 101 },
+		"a share above 100":     func(p *identity.Policy) { p.MassRemoval = 101 },
 		"mass above 100":        func(p *identity.Policy) { p.MassRemoval = 101 },
 		"a negative time":       func(p *identity.Policy) { p.Grace = -time.Second },
 		"a time for ever":       func(p *identity.Policy) { p.Retention = 1 << 62 },
@@ -180,16 +180,16 @@ func TestRecordRoundTrip(t *testing.T) {
 func TestInvalidRecords(t *testing.T) {
 	c := identitytest.New(t, 2)
 	for name, change := range map[string]func(*identity.Record){
-		"no name":            func(r *identity.Record) { r.Name = "" },
-		"no seq":             func(r *identity.Record) { r.Seq = 0 },
-		"no level":           func(r *identity.Record) { r.Level = 0 },
-		"last incarnation":   func(r *identity.Record) { r.Incarnation = identity.LastIncarnation },
-		"tags out of order":  func(r *identity.Record) { r.Tags = []string{"b", "a"} },
-		"a repeated tag":     func(r *identity.Record) { r.Tags = []string{"a", "a"} },
-		"a tag with a comma": func(r *identity.Record) { r.Tags = []string{"a,b"} },
-		"an empty domain":    func(r *identity.Record) { r.Domains = []string{""} },
-		"too many mirrors":   func(r *identity.Record) { r.Mirrors = make([]string, 99) },
-		"an unknown state":   func(r *identity.Record) { r.State = "asleep" },
+		"no name":                  func(r *identity.Record) { r.Name = "" },
+		"no seq":                   func(r *identity.Record) { r.Seq = 0 },
+		"no level":                 func(r *identity.Record) { r.Level = 0 },
+		"last incarnation":         func(r *identity.Record) { r.Incarnation = identity.LastIncarnation },
+		"tags out of order":        func(r *identity.Record) { r.Tags = []string{"b", "a"} },
+		"a repeated tag":           func(r *identity.Record) { r.Tags = []string{"a", "a"} },
+		"a tag with a comma":       func(r *identity.Record) { r.Tags = []string{"a,b"} },
+		"a household of two words": func(r *identity.Record) { r.Household = "a b" },
+		"too many mirrors":         func(r *identity.Record) { r.Mirrors = make([]string, 99) },
+		"an unknown state":         func(r *identity.Record) { r.State = "asleep" },
 	} {
 		r := c.Record(1)
 		change(&r)
@@ -253,16 +253,16 @@ func TestSignatureIsValidForOneKindAndCluster(t *testing.T) {
 
 func TestSecretsAreNotPrinted(t *testing.T) {
 	i := testInvite(t)
-	plain := []string{hex.EncodeToString(i.Secret[:]), fmt.Sprint(i.Secret[:]), i.String(), string(i.Secret[:])}
+	plain := []string{hex.EncodeToString(i.RendezvousKey[:]), fmt.Sprint(i.RendezvousKey[:]), i.String(), string(i.RendezvousKey[:])}
 	var log bytes.Buffer
-	slog.New(slog.NewJSONHandler(&log, nil)).Info("x", "secret", i.Secret, "invite", i)
-	slog.New(slog.NewTextHandler(&log, nil)).Info("x", "secret", i.Secret, "invite", i)
-	asJSON, err := json.Marshal(struct{ S identity.Secret }{i.Secret})
+	slog.New(slog.NewJSONHandler(&log, nil)).Info("x", "secret", i.RendezvousKey, "invite", i)
+	slog.New(slog.NewTextHandler(&log, nil)).Info("x", "secret", i.RendezvousKey, "invite", i)
+	asJSON, err := json.Marshal(struct{ S identity.RendezvousKey }{i.RendezvousKey})
 	must(t, asJSON, err)
-	out := log.String() + string(asJSON) + fmt.Sprintf("%v %+v %#v %s %q %x", i.Secret, i.Secret, i.Secret, i.Secret, i.Secret, i.Secret) + fmt.Sprintf("%#v", i)
+	out := log.String() + string(asJSON) + fmt.Sprintf("%v %+v %#v %s %q %x", i.RendezvousKey, i.RendezvousKey, i.RendezvousKey, i.RendezvousKey, i.RendezvousKey, i.RendezvousKey) + fmt.Sprintf("%#v", i)
 	for _, p := range plain {
 		if strings.Contains(out, p) {
-			t.Errorf("%q shows the secret", out)
+			t.Errorf("%q shows the rendezvous key", out)
 		}
 	}
 }
@@ -271,7 +271,7 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 	dir := t.TempDir()
 	k, err := identity.NewKey()
 	must(t, k, err)
-	s, err := identity.NewSecret()
+	s, err := identity.NewRendezvousKey()
 	must(t, s, err)
 	for _, tc := range []struct {
 		name string
@@ -280,7 +280,7 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 		want any
 	}{
 		{"key", k.Save, func(p string) (any, error) { k, err := identity.LoadKey(p); return k.ID(), err }, k.ID()},
-		{"secret", identity.NewSecrets(s).Save, func(p string) (any, error) { return loadSecret(p) }, s},
+		{"secret", identity.NewRendezvousKeys(s).Save, func(p string) (any, error) { return loadSecret(p) }, s},
 	} {
 		path := filepath.Join(dir, tc.name)
 		if _, err := tc.load(path); !errors.Is(err, os.ErrNotExist) {
@@ -322,7 +322,7 @@ func TestFilesWithSecretsArePrivate(t *testing.T) {
 }
 
 func loadSecret(path string) (any, error) {
-	s, err := identity.LoadSecrets(path)
+	s, err := identity.LoadRendezvousKeys(path)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ type Founding struct {
 	founder   peer.ID
 	name      string
 	policy    Policy
-	admission []byte // hash that identifies the cluster secret; see Secret.admissionHash
+	admission []byte // hash that identifies the rendezvous key; see RendezvousKey.admissionHash
 	file      []byte // result of Marshal
 }
 
@@ -67,7 +67,7 @@ type foundingFile struct {
 }
 
 // FoundCluster creates the founding record of a new cluster with the policy p.
-func FoundCluster(k Key, name string, s Secret, p Policy, now time.Time) (*Founding, error) {
+func FoundCluster(k Key, name string, s RendezvousKey, p Policy, now time.Time) (*Founding, error) {
 	if err := checkName("cluster", name); err != nil {
 		return nil, fmt.Errorf("found cluster: %w", err)
 	}
@@ -128,7 +128,7 @@ func ParseFounding(raw []byte) (*Founding, error) {
 		return nil, fmt.Errorf("decode founding record: %w", err)
 	}
 	if checkPeer(r.Founder) != nil || len(r.Admission) != 32 || r.Created > maxUnix {
-		return nil, errors.New("decode founding record: the founder, the hash of the cluster secret or the time is invalid")
+		return nil, errors.New("decode founding record: the founder, the hash of the rendezvous key or the time is invalid")
 	}
 
 	id, err := clusterID(file.Record)
@@ -162,10 +162,10 @@ func (f *Founding) Founder() peer.ID { return f.founder }
 // Name returns the name of the cluster.
 func (f *Founding) Name() string { return f.name }
 
-// CheckSecret returns ErrSecret if s is not the secret of this cluster.
-func (f *Founding) CheckSecret(s Secret) error {
+// CheckRendezvousKey returns ErrRendezvousKey if s is not the rendezvous key of this cluster.
+func (f *Founding) CheckRendezvousKey(s RendezvousKey) error {
 	if subtle.ConstantTimeCompare(s.admissionHash(), f.admission) != 1 {
-		return ErrSecret
+		return ErrRendezvousKey
 	}
 	return nil
 }

@@ -30,12 +30,12 @@ var (
 
 // Invite is what a peer needs to join a cluster. It must be kept secret.
 type Invite struct {
-	Cluster ClusterID
-	Name    string
-	Key     Key             // proves that a peer has the invite; see Ticket
-	Secret  Secret          // only finds the addresses of members
-	Peers   []peer.AddrInfo // members to connect to first
-	Nodes   []ma.Multiaddr  // nodes of the public IPFS network, in case the bootstrap nodes are gone
+	Cluster       ClusterID
+	Name          string
+	Key           Key             // proves that a peer has the invite; see Ticket
+	RendezvousKey RendezvousKey   // only finds the addresses of members
+	Peers         []peer.AddrInfo // members to connect to first
+	Nodes         []ma.Multiaddr  // nodes of the public IPFS network, in case the bootstrap nodes are gone
 
 	// The newcomer trusts the maker of its invite, and so takes these from it.
 	Stewards Line   // the stewards after the founder
@@ -63,11 +63,11 @@ func inviteEncoding() *base32.Encoding {
 
 // inviteBody is the encoded form of an Invite or a LinkInvite.
 type inviteBody struct {
-	Cluster cid.Cid      `cbor:"c"`
-	Name    string       `cbor:"n"`
-	Secret  []byte       `cbor:"s,omitempty"`
-	Seed    []byte       `cbor:"k,omitempty"` // seed of the invite's key
-	Peers   []invitePeer `cbor:"p"`
+	Cluster       cid.Cid      `cbor:"c"`
+	Name          string       `cbor:"n"`
+	RendezvousKey []byte       `cbor:"s,omitempty"`
+	Seed          []byte       `cbor:"k,omitempty"` // seed of the invite's key
+	Peers         []invitePeer `cbor:"p"`
 
 	Nodes    []ma.Multiaddr `cbor:"b,omitempty"`
 	Stewards Line           `cbor:"o,omitempty"`
@@ -81,7 +81,7 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	body := inviteBody{Name: i.Name, Secret: i.Secret[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes}
+	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes}
 	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
@@ -126,8 +126,8 @@ func ParseInvite(text string) (Invite, error) {
 		text = text[at[0]:]
 	}
 	i, body, err := parseInvite(text, inviteWord, ErrNotInvite)
-	if err == nil && len(body.Secret) != len(i.Secret) {
-		err = fmt.Errorf("read invite: its secret has %d bytes, want %d", len(body.Secret), len(i.Secret))
+	if err == nil && len(body.RendezvousKey) != len(i.RendezvousKey) {
+		err = fmt.Errorf("read invite: its rendezvous key has %d bytes, want %d", len(body.RendezvousKey), len(i.RendezvousKey))
 	}
 	if err != nil {
 		return Invite{}, err
@@ -139,11 +139,11 @@ func ParseInvite(text string) (Invite, error) {
 		return Invite{}, fmt.Errorf("read invite: %w", err)
 	}
 
-	i.Secret, i.Nodes, i.Stewards, i.Snapshot = Secret(body.Secret), body.Nodes, body.Stewards, body.Snapshot
+	i.RendezvousKey, i.Nodes, i.Stewards, i.Snapshot = RendezvousKey(body.RendezvousKey), body.Nodes, body.Stewards, body.Snapshot
 	return i, nil
 }
 
-// parseInvite decodes the text of an Invite or a LinkInvite. It leaves i.Key and i.Secret empty.
+// parseInvite decodes the text of an Invite or a LinkInvite. It leaves i.Key and i.RendezvousKey empty.
 func parseInvite(text, prefix string, errWrongPrefix error) (i Invite, body inviteBody, err error) {
 	rest, ok := strings.CutPrefix(cleanInvite(text), prefix)
 	switch {

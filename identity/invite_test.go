@@ -19,7 +19,7 @@ var inviteEqual = cmp.Options{
 	cmp.Comparer(func(a, b ma.Multiaddr) bool { return a.Equal(b) }),
 	cmp.Comparer(func(a, b peer.ID) bool { return a == b }),
 	cmp.Comparer(func(a, b identity.Key) bool { return a.Private().Equals(b.Private()) }),
-	cmp.Comparer(func(a, b identity.Secret) bool { return a == b }),
+	cmp.Comparer(func(a, b identity.RendezvousKey) bool { return a == b }),
 }
 
 func TestInviteChangedByChatPrograms(t *testing.T) {

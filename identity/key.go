@@ -2,9 +2,7 @@ package identity
 
 import (
 	"bytes"
-	"crypto/hkdf"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -12,7 +10,6 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"time"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -195,52 +192,3 @@ func (s *envelope) Domain() string                 { return s.domain }
 func (s *envelope) Codec() []byte                  { return []byte(payloadType) }
 func (s *envelope) MarshalRecord() ([]byte, error) { return s.payload, nil }
 func (s *envelope) UnmarshalRecord(b []byte) error { s.payload = b; return nil }
-
-// ErrSecret means that a secret does not belong to the cluster.
-var ErrSecret = errors.New("not the secret of this cluster")
-
-// Secret is the cluster secret, which only members know. A key for each purpose is
-// derived from it with HKDF-SHA256.
-type Secret [32]byte
-
-const (
-	admissionInfo = "pinfold/admission/1"
-	hidden        = "[secret]"
-)
-
-// NewSecret generates a random secret of 32 bytes.
-func NewSecret() (Secret, error) {
-	var s Secret
-	if _, err := rand.Read(s[:]); err != nil {
-		return Secret{}, fmt.Errorf("make secret: %w", err)
-	}
-	return s, nil
-}
-
-// AddressKey derives the key with which members sign or encrypt their published addresses
-// on the given day. The purpose is "sign" or "encrypt".
-func (s Secret) AddressKey(purpose string, day time.Time) []byte {
-	return s.derive("pinfold/addresses/1/" + purpose + "/" + day.UTC().Format(time.DateOnly))
-}
-
-// String, GoString, LogValue and MarshalText return a fixed text, so that nothing prints
-// the secret by mistake.
-func (Secret) String() string               { return hidden }
-func (Secret) GoString() string             { return hidden }
-func (Secret) LogValue() slog.Value         { return slog.StringValue(hidden) }
-func (Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
-
-func (s Secret) derive(info string) []byte {
-	key, err := hkdf.Key(sha256.New, s[:], nil, info, sha256.Size)
-	if err != nil {
-		panic(err) // cannot happen, because HKDF can derive far more than 32 bytes
-	}
-	return key
-}
-
-// admissionHash returns a hash that identifies the cluster secret without revealing it.
-// The founding record contains this hash.
-func (s Secret) admissionHash() []byte {
-	h := sha256.Sum256(s.derive(admissionInfo))
-	return h[:]
-}

@@ -125,9 +125,9 @@ func ParseLinkInvite(text string) (LinkInvite, error) {
 	return LinkInvite{Cluster: i.Cluster, Name: i.Name, Key: key, Peers: i.Peers}, err
 }
 
-// NodeKey derives a key from the cluster's first secret. All members use this key when they
+// NodeKey derives a key from the cluster's first rendezvous key. All members use this key when they
 // act as an IPFS node for another cluster.
-func (s Secret) NodeKey() (Key, error) { return keyFromSeed(s.derive("pinfold/node/1")) }
+func (s RendezvousKey) NodeKey() (Key, error) { return keyFromSeed(s.derive("pinfold/node/1")) }
 
 // seed returns the argument for keyFromSeed, or nil for the zero Key.
 func (k Key) seed() []byte {

@@ -46,9 +46,10 @@ const (
 type Record struct {
 	Peer        peer.ID     `cbor:"peer"`
 	Name        string      `cbor:"name"`
-	Lent        uint64      `cbor:"lent"`              // disk space that the member lends to the cluster, in bytes
-	InPerDay    uint64      `cbor:"in,omitempty"`      // maximum download per day, in bytes; 0 means no limit
-	Domains     []string    `cbor:"domains,omitempty"` // location of the member, from the largest area to the smallest, such as a region and a home
+	Lent        uint64      `cbor:"lent"`         // disk space that the member lends to the cluster, in bytes
+	InPerDay    uint64      `cbor:"in,omitempty"` // maximum download per day, in bytes; 0 means no limit
+	Region      string      `cbor:"region,omitempty"`
+	Household   string      `cbor:"home,omitempty"`    // in lower case; a member without one is a household of its own
 	Tags        []string    `cbor:"tags,omitempty"`    // labels of the member; sorted, without duplicates
 	Mirrors     []string    `cbor:"mirrors,omitempty"` // members whose pins this member also keeps; sorted, without duplicates
 	State       MemberState `cbor:"state"`
@@ -62,6 +63,15 @@ type Record struct {
 	Version     string      `cbor:"ver,omitempty"`       // version of pinfold, such as 1.0.0; only for people, and it can be any text
 
 	extra cbor.Extra
+}
+
+// Domains returns the member's region and household, of which one can be "". It returns nil if the
+// member has neither.
+func (r Record) Domains() []string {
+	if r.Region == "" && r.Household == "" {
+		return nil
+	}
+	return []string{r.Region, r.Household}
 }
 
 // Seal validates and signs the record, so that it can be stored under MemberKey.
@@ -162,7 +172,8 @@ func (r Record) Validate() error {
 		return fmt.Errorf("state %q: want active or draining", r.State)
 	}
 
-	if err := checkWords("domain", r.Domains, false); err != nil {
+	places := slices.DeleteFunc(r.Domains(), func(name string) bool { return name == "" })
+	if err := checkWords("region or household", places, false); err != nil {
 		return err
 	}
 	if err := checkWords("tag", r.Tags, true); err != nil {

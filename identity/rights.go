@@ -61,8 +61,8 @@ func decodeSetting(author peer.ID, e Element) (target peer.ID, what any, err err
 	case e.Key == PolicyKey:
 		what, err = DecodePolicy(e.Value)
 		return "", what, err
-	case e.Key == SecretKey:
-		r, err := decodeSecretRecord(e.Value)
+	case e.Key == RendezvousHashKey:
+		r, err := decodeRendezvousRecord(e.Value)
 		r.author = author
 		return "", r, err
 	case e.Key == FormatKey:
@@ -98,12 +98,12 @@ type rights struct {
 	grants   []*grant // sorted by compareGrants
 	counting []*grant // the entries of admins that count, in the same order
 
-	charter charter
-	line    Line
-	policy  register[Policy]
-	secret  register[secretRecord]
-	level   uint64
-	links   map[peer.ID]Link
+	charter    charter
+	line       Line
+	policy     register[Policy]
+	rendezvous register[rendezvousRecord]
+	level      uint64
+	links      map[peer.ID]Link
 
 	given        map[peer.ID]Role
 	confirmed    map[peer.ID]*grant
@@ -184,8 +184,8 @@ func (r *rights) apply(g *grant) {
 	switch v := g.what.(type) {
 	case Policy:
 		r.policy.update(v, g.Entry)
-	case secretRecord:
-		r.secret.update(v, g.Entry)
+	case rendezvousRecord:
+		r.rendezvous.update(v, g.Entry)
 	case featureLevel:
 		r.level = max(r.level, uint64(v))
 	case Link:

@@ -172,11 +172,9 @@ func (n *Node) nearlyFull() bool {
 	used, limit := n.store.Taken(), n.cfg.StorageMax()
 	if free, err := n.store.Free(); err == nil {
 		available := used + free - min(free, n.cfg.KeepFree)
-		if limit == 0 || available < limit {
-			limit = available
-		}
+		limit = min(limit, available)
 	}
-	return limit > 0 && used >= limit-limit/10
+	return used > 0 && used >= limit-limit/10
 }
 
 // noteGarbage records that a failed operation has left unused blocks.
@@ -226,7 +224,7 @@ func (n *Node) makeSpaceForBlock(ctx context.Context) {
 
 // isFull reports whether a large block would exceed StorageMax, or leave less than KeepFree.
 func (n *Node) isFull() bool {
-	if limit := n.cfg.StorageMax(); limit > 0 && n.store.Taken()+pinset.MaxSentBlock > limit {
+	if n.store.Taken()+pinset.MaxSentBlock > n.cfg.StorageMax() {
 		return true
 	}
 	free, err := n.store.Free()

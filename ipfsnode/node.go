@@ -39,7 +39,7 @@ type Config struct {
 	Member     string                              // name of the member, for the mark in Blocks
 	Peer       string                              // peer ID of the member; if it changes, all pins become unlisted data
 	Listen     []ma.Multiaddr                      // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
-	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take, where 0 means no limit; called before each new block is stored
+	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take; called before each new block is stored
 	MakeRoom   func(context.Context)               // called when data from a user has reached StorageMax or KeepFree; it can unpin data, which is then collected; may be nil
 	KeepFree   uint64                              // disk space in bytes that must stay free for other programs
 	SendRate   uint64                              // limit for sending blocks, in bytes per second; 0 means no limit
@@ -170,6 +170,19 @@ func (p *pins) checkNone(blocks string) error {
 	return pinset.Errorf(pinset.KindUnavailable, "the IPFS node has pins, but its blocks are not in %s", blocks).
 		WithHint("mount the disk with the blocks. To use a new place, stop the peer, and move its folder of blocks to that path first. "+
 			"Only if they are lost, remove %s, and pinfold fetches what other members have", p.db.Path())
+}
+
+// StoppedID returns the peer ID of the stopped node in dir. It returns "" if the node has never run,
+// or has lost its key or its folder of blocks.
+func StoppedID(dir, blocks string) peer.ID {
+	raw, _ := os.ReadFile(filepath.Join(dir, "key")) // after an error, this is no key
+	key, err := crypto.UnmarshalPrivateKey(raw)
+	if err != nil || !store.Exists(blocks) {
+		return ""
+	}
+
+	id, _ := peer.IDFromPrivateKey(key)
+	return id
 }
 
 // CheckFolder returns the error with which the stopped node in dir would refuse to start, if

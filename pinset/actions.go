@@ -79,6 +79,7 @@ const (
 	DoTokenAdd             ActionKind = "token add"
 	DoTokenLs              ActionKind = "token ls"
 	DoTokenRm              ActionKind = "token rm"
+	DoSecretRotate         ActionKind = "cluster secret rotate"
 	DoTrash                ActionKind = "trash"
 	DoTrashAccept          ActionKind = "trash accept"
 	DoTrashEmpty           ActionKind = "trash empty"

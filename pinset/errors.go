@@ -169,6 +169,12 @@ var (
 // ErrDiskAway means that an IPFS node can read none of its blocks.
 var ErrDiskAway = errors.New("the disk with the data is not mounted, or has failed")
 
+// NothingLent returns the error of a peer that lends no space, and is asked to store data.
+func NothingLent() error {
+	return Errorf(KindRefused, "this peer lends no disk space, so it cannot store the data").
+		WithHint("add it at another member, or lend some space: %s", DoConfigSetGive.With("SIZE"))
+}
+
 // Isolated returns the error for something that an isolated cluster refuses. action continues the
 // sentence "an isolated cluster cannot".
 func Isolated(action string) error {

@@ -184,7 +184,9 @@ type Peer struct {
 	Role       string    `json:"role,omitempty"`       // admin, writer, keeper or observer, which determines what the member may do
 	InvitedBy  peer.ID   `json:"invited_by,omitempty"` // member who has let this one in; missing for the founder
 	Tags       []string  `json:"tags,omitempty"`
-	Domains    []string  `json:"domains,omitempty"`    // region and household of the member
+	Region     string    `json:"region,omitempty"`
+	Household  string    `json:"household,omitempty"`  // in lower case; a member without one is a household of its own
+	Mirrored   bool      `json:"mirrored,omitempty"`   // whether the peer that answers mirrors this member
 	Lent       uint64    `json:"lent"`                 // disk space that the member lends to the cluster, in bytes
 	InPerDay   uint64    `json:"in_per_day,omitempty"` // maximum number of bytes that the member fetches per day, 0 for no limit
 	Traffic    string    `json:"traffic,omitempty"`    // how much of its traffic limits the member has used, as text; "" if there are no limits
@@ -474,7 +476,7 @@ type Mirror struct {
 	Name   string  `json:"name"`
 	Self   bool    `json:"self,omitempty"`
 	Of     string  `json:"of"`             // peer ID of the mirrored member, or MirrorAll
-	OfName string  `json:"of_name"`        // name of the mirrored member, "" for MirrorAll and for former members
+	OfName string  `json:"of_name"`        // name of the mirrored member, "" for MirrorAll
 	Idle   string  `json:"idle,omitempty"` // reason why the mirror has no effect at the moment, or ""
 
 	Pins       uint64    `json:"pins"`                 // number of mirrored pins

@@ -182,6 +182,7 @@ type Pin struct {
 	Replication Replication       `cbor:"-" json:"-"`
 	Tags        []string          `cbor:"tags,omitempty" json:"tags,omitempty" query:"tags"`          // only members that have all of these tags hold the pin
 	Include     []peer.ID         `cbor:"include,omitempty" json:"-" query:"user-allocations"`        // members that always hold the pin
+	By          Adders            `cbor:"by,omitempty" json:"-"`                                      // members that have added the pin; no request can set it
 	Size        uint64            `cbor:"size,omitempty" json:"size,omitempty"`                       // size in bytes, with repeated blocks counted once; 0 if not known
 	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                       // number that influences which members hold the pin; set when the CID is pinned for the first time
 	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                     // selects the holders in place of CID and salt; all versions of an item have the same one
@@ -263,7 +264,7 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	}
 
 	p.Salt, p.extra = old.Salt, old.extra
-	return p
+	return p.AddedBy(old.By)
 }
 
 // Expired reports whether the pin's expiry time has been reached.
@@ -306,6 +307,9 @@ func (p Pin) Validate() error {
 	}
 	if !slices.IsSorted(p.Include) || hasRepeats(p.Include) {
 		return Invalid("pin %s: named members must be sorted and distinct", p.CID)
+	}
+	if !slices.IsSorted(p.By) || hasRepeats(p.By) {
+		return Invalid("pin %s: the members that have added it must be sorted and distinct", p.CID)
 	}
 
 	for k, v := range p.Metadata {
@@ -364,7 +368,7 @@ func text(field, s string, limit int) error {
 	return nil
 }
 
-func sortedSet[T ~string](in []T) []T {
+func sortedSet[T cmp.Ordered](in []T) []T {
 	if len(in) == 0 {
 		return nil
 	}

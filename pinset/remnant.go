@@ -78,7 +78,7 @@ func (p Pin) Way(c cid.Cid, size uint64, place Place) Pin {
 func (p Pin) child(owner string, c cid.Cid, size uint64, place Place) Pin {
 	return Pin{
 		CID: c, Owner: owner, Size: size, Place: place, Name: p.Name, Created: p.Created,
-		Replication: p.Replication, Tags: p.Tags, Include: p.Include, Priority: p.Priority,
+		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority,
 		Metadata: map[string]string{ParentMetadata: CIDText(p.CID)},
 	}
 }

@@ -185,6 +185,8 @@ type SplitStatus struct {
 	Online int       `json:"copies_online"`   // like Copies, but only on the members who are online
 	Whole  []peer.ID `json:"whole,omitempty"` // members that have a whole copy, too; the other fields do not count it
 
+	OneHousehold bool `json:"one_household,omitempty"` // whether the loss of one household would lose a part or a stripe
+
 	Each []PartCopies `json:"-"` // all parts, in no particular order
 
 	// Thin contains the parts that have too few copies or none online, with their number of
@@ -199,6 +201,7 @@ type SplitShare struct {
 	Held    uint64  `json:"held"`
 	Missing uint64  `json:"missing"` // parts that the member should hold and has not reported yet, without the refused ones
 	Refused uint64  `json:"refused"` // parts that the member should hold, but has no space for
+	Awaited bool    `json:"-"`       // whether the member is a named or drawn holder of a missing part
 	Offline bool    `json:"offline,omitempty"`
 	Sole    bool    `json:"sole,omitempty"` // whether some data would be lost without the member
 

@@ -37,6 +37,10 @@ func (p Pin) After(versions []Pin, by peer.ID, now time.Time) Pin {
 		return p.AsNewItem(p.Item)
 	}
 
+	for _, v := range versions {
+		p = p.AddedBy(v.By)
+	}
+
 	newest := versions[len(versions)-1]
 	p = p.AsNewItem(newest.ID())
 	p.Number = max(newest.Number, newest.Number+1) // any writer can have stored the highest number

@@ -146,7 +146,7 @@ func TestHomes(t *testing.T) {
 			"otherSecret": func(ts *testscript.TestScript, _ bool, args []string) {
 				invite, err := identity.ParseInvite(ts.Getenv(args[0]))
 				ts.Check(err)
-				invite.Secret, err = identity.NewSecret()
+				invite.RendezvousKey, err = identity.NewRendezvousKey()
 				ts.Check(err)
 				invite.Key, err = identity.NewKey()
 				ts.Check(err)
@@ -238,14 +238,14 @@ func until(ts *testscript.TestScript, text string, command ...string) {
 }
 
 func sameSecret(ts *testscript.TestScript, differ bool, homes []string) {
-	newest := func(home string) identity.Secret {
-		found, _ := filepath.Glob(filepath.Join(ts.Getenv("P"), home+".home", "pinfold", "clusters", "*", "secret"))
+	newest := func(home string) identity.RendezvousKey {
+		found, _ := filepath.Glob(filepath.Join(ts.Getenv("P"), home+".home", "pinfold", "clusters", "*", "rendezvous"))
 		if len(found) != 1 {
 			ts.Fatalf("%s has the files %v, want one with secrets", home, found)
 		}
-		secrets, err := identity.LoadSecrets(found[0])
+		rendezvousKeys, err := identity.LoadRendezvousKeys(found[0])
 		ts.Check(err)
-		return secrets.Newest()
+		return rendezvousKeys.Newest()
 	}
 
 	start := time.Now()

@@ -58,7 +58,7 @@ func (p *Peer) startKubo(ctx context.Context, public []string) (api string, err 
 // has the given address, or the embedded IPFS node if the address is empty.
 func (p *Peer) configure(give, kubo string, public []string) (err error) {
 	cfg := config.Defaults()
-	if cfg.Give, err = pinset.ParseSize(give); err != nil {
+	if err := cfg.Apply(map[string]string{"give": give}); err != nil {
 		return err
 	}
 
@@ -98,7 +98,7 @@ func (p *Peer) Start(ctx context.Context) error {
 	defer log.Close()
 
 	cmd := p.command(p.exe, "--dir", p.Dir, "up")
-	cmd.Env = append(os.Environ(), daemon.ControlEnv+"="+p.controlFile())
+	cmd.Env = append(os.Environ(), daemon.ControlEnv+"="+p.controlFile(), "PINFOLD_PEERS=")
 	cmd.Env = append(cmd.Env, p.env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if p.pinfold, err = startProcess(cmd); err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
@@ -47,12 +48,12 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 
 		at := view.Allocate(it)
 		rank := slices.Index(at.Holders, t.cfg.Self)
-		if rank >= 0 && (w.rank < 0 || rank < w.rank) {
+		if w.rank < 0 || rank < w.rank {
 			w.rank = rank
 		}
 
-		needed = needed || rank < at.Required || rank < len(p.Include) || t.takesOver(ctx, p, at, rank)
-		w.required = w.required || rank >= 0 && rank < at.Required
+		needed = needed || rank < at.Required || slices.Contains(p.Include, t.cfg.Self) || t.takesOver(ctx, p, at, rank)
+		w.required = w.required || rank < at.Required
 		if w.extent == nothing || p.Priority.Before(w.priority) {
 			w.owner, w.priority = p.Owner, p.Priority
 		}
@@ -79,12 +80,14 @@ func (t *Tracker) assignmentOf(ctx context.Context, view *allocation.View, pins 
 // takesOver reports whether a pin needs this peer's copy for its minimum, although this peer is
 // ranked after the required holders. That is so if some of these refuse it, or are absent.
 func (t *Tracker) takesOver(ctx context.Context, p pinset.Pin, at allocation.Placement, rank int) bool {
+	return len(t.ableHolders(ctx, p, at.Holders[:rank])) < at.Required
+}
+
+// ableHolders returns those of some holders that neither refuse a pin nor are absent.
+func (t *Tracker) ableHolders(ctx context.Context, p pinset.Pin, holders []peer.ID) []peer.ID {
 	_, absent, _ := t.deps.Absence.Away()
-	refusing, able := t.deps.Coverage.Declined(p.CID), 0
-	for _, id := range at.Holders[:rank] {
-		if !absent[id] && !(slices.Contains(refusing, id) && t.deps.Coverage.Refuses(ctx, p, id)) {
-			able++
-		}
-	}
-	return able < at.Required
+	refusing := t.deps.Coverage.Declined(p.CID)
+	return slices.DeleteFunc(slices.Clone(holders), func(id peer.ID) bool {
+		return absent[id] || slices.Contains(refusing, id) && t.deps.Coverage.Refuses(ctx, p, id)
+	})
 }

@@ -43,7 +43,7 @@ type requirement struct {
 	among []peer.ID // the members whose copies count, without this peer and guests
 	need  int       // how many of them must hold the pin
 
-	isWitness bool // see witnessFor; members with temporary copies cannot stand in
+	isWitness bool // see witnessFor and outsideEachHousehold; members with temporary copies cannot stand in
 }
 
 // requirementsOf returns a requirement for each pin that needs more of the DAG than is assigned
@@ -73,14 +73,14 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 		it := allocation.ItemOf(p, size)
 		at := view.Allocate(it)
 		among, need, short := at.Holders, at.Required, at.Short > 0
-		switch {
-		case !view.Has(t.cfg.Self):
-			among, need, short = slices.Concat(at.Holders, at.Mirrors), max(1, at.Required), false
+		if p.Shard > 0 { // a mirror can have the other shards of the stripe, too
+			among = at.Chosen()
+		}
+		if !view.Has(t.cfg.Self) {
+			short = false
 			if view.Everywhere(it) {
 				need = min(need, enoughCopies)
 			}
-		case f.entry.Temporary > nothing:
-			among = slices.Concat(at.Holders, at.Mirrors)
 		}
 
 		if short {
@@ -89,8 +89,32 @@ func (t *Tracker) requirementsOf(ctx context.Context, view *allocation.View, f *
 		others := slices.DeleteFunc(slices.Sorted(slices.Values(among)), func(id peer.ID) bool { return id == t.cfg.Self })
 		r := t.withoutGuests(requirement{pin: p, among: slices.Compact(others), need: max(need, 1)})
 		out = append(append(out, r), t.witnessFor(r, newcomers)...)
+
+		for _, elsewhere := range outsideEachHousehold(view, t.cfg.Self, others, r.need) {
+			if len(t.ableHolders(ctx, p, elsewhere)) > 0 {
+				out = append(out, t.withoutGuests(requirement{pin: p, among: elsewhere, need: 1, isWitness: true}))
+			}
+		}
 	}
 	return out, true, nil
+}
+
+// outsideEachHousehold finds the households whose holders alone could confirm enough copies, and
+// returns for each the holders outside it. This peer may have the last copy outside such a household,
+// so it waits for one of them.
+func outsideEachHousehold(view *allocation.View, self peer.ID, holders []peer.ID, need int) (out [][]peer.ID) {
+	for i, id := range holders {
+		isThere := func(other peer.ID) bool { return view.SameHousehold(id, other) }
+		if isThere(self) || slices.IndexFunc(holders, isThere) < i {
+			continue
+		}
+
+		elsewhere := slices.DeleteFunc(slices.Clone(holders), isThere)
+		if len(holders)-len(elsewhere) >= max(2, need) {
+			out = append(out, elsewhere)
+		}
+	}
+	return out
 }
 
 // isCovered reports whether the status reports of enough other members say that they hold an

@@ -93,7 +93,7 @@ func isRemoved(e *entry, pins []pinset.Pin) bool { return pinnedExtent(pins) < m
 func optionsHash(pins []pinset.Pin) uint32 {
 	texts := make([]string, len(pins))
 	for i, p := range pins {
-		texts[i] = fmt.Sprint(uint64(allocation.PlaceOf(p)), p.Replication.Min, p.Replication.Max, p.Tags, p.Include, p.Split, p.Raid, p.Shard)
+		texts[i] = fmt.Sprint(uint64(allocation.PlaceOf(p)), p.Replication.Min, p.Replication.Max, p.Tags, p.Include, p.By, p.Split, p.Raid, p.Shard)
 	}
 	slices.Sort(texts)
 	return shortHash(fmt.Sprint(slices.Compact(texts)))

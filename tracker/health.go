@@ -113,8 +113,9 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(refused > 0, health.Finding{Code: "refused", Severity: health.Warning,
 		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Todo: pinset.Advise("see the reasons: %s", pinset.DoStatus.With("--filter", "refused"))})
 	add(s.Used > s.Lent+s.Lent/100, health.Finding{Code: "quota-exceeded", Severity: health.Warning,
-		Title: fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
-		Todo:  pinset.Advise("wait until other members have copies, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))})
+		Title:  fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
+		Detail: "a pin that names this member stays here until it names another one",
+		Todo:   pinset.Advise("wait until other members have copies, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))})
 	add(s.Trash.Bytes > t.usage.Totals().Fresh.Bytes && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
 		Title: fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Todo:  pinset.Advise("see what is in it: %s\nAn admin can delete that data for good: %s", pinset.DoTrash, pinset.DoTrashEmpty)})

@@ -6,9 +6,11 @@ import (
 	"iter"
 
 	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // nodeKey stores the peer ID of the IPFS node that has the pins.
@@ -90,4 +92,32 @@ func (t *Tracker) wrongNode() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.problems.Identity.Err
+}
+
+// HeldCopies reads the ledger of a stopped peer. It returns how many copies the peer holds for a cluster,
+// including the trash, and on which IPFS node. If that node has never told its ID, it returns none.
+func HeldCopies(ctx context.Context, store ds.Batching, cluster string) (node peer.ID, copies int, err error) {
+	known, err := store.Get(ctx, nodeKey)
+	if errors.Is(err, ds.ErrNotFound) {
+		return "", 0, nil
+	}
+	if err != nil {
+		return "", 0, err
+	}
+
+	l, err := ledger.Open(ctx, store, cluster)
+	if err != nil {
+		return "", 0, err
+	}
+	for it, err := range l.All(ctx) {
+		if err != nil {
+			return "", 0, err
+		}
+		if it.Entry.Exists() && it.Entry.Held() > nothing {
+			copies++
+		}
+	}
+
+	node, err = peer.Decode(string(known))
+	return node, copies, err
 }

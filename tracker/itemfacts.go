@@ -224,13 +224,9 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	switch {
 	case err == nil:
 		e.Size = max(size.Distinct, 1) // in the ledger, 0 means that the size is unknown
-		rank := g.assigned.rank
 		if g.node.extent == wholeDAG && g.assigned.extent > nothing {
-			if rank < 0 { // a mirror is the only one that measures, if the holders rely on their owners' pins
-				rank = 1
-			}
 			if isExact := size.Size == 0; isExact || !pinset.IsAbout(g.assigned.size, size.LikelySize()) { // otherwise the size would creep up
-				t.deps.Sizes.PublishSize(c, size.LikelySize(), rank)
+				t.deps.Sizes.PublishSize(c, size.LikelySize(), g.assigned.rank)
 			}
 			t.subscribers.notify(c)
 		}

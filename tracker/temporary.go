@@ -28,7 +28,7 @@ func (t *Tracker) holdsTemporarily(ctx context.Context, view *allocation.View, i
 	}
 
 	at := view.Allocate(it)
-	holders := slices.Concat(at.Holders, at.Mirrors)
+	holders := at.Holders
 	missing := make(map[peer.ID]bool, len(away)+len(full))
 	maps.Copy(missing, away)
 	for _, id := range holders {

@@ -91,6 +91,10 @@ func (u *Upload) start() error {
 	if u.unprepared != nil {
 		return u.unprepared
 	}
+	if u.ctx.Value(markerUpload{}) == nil && u.t.cfg.Lent() == 0 {
+		return pinset.NothingLent()
+	}
+
 	left, uploading := u.t.usage.Left(), u.t.uploading.Load()
 	u.left = left - min(left, uploading)
 	held, fetches := u.t.usage.Held()

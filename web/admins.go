@@ -103,8 +103,11 @@ func (s *Server) rename(r *http.Request, _ peer.ID, _ string) (*notice, error) {
 
 // mayChange reports whether this peer's role allows an action of memberActions.
 func (v *view) mayChange(m memberBar, do string) bool {
-	if do == "rename" {
+	switch do {
+	case "rename":
 		return m.Self
+	case "mirror", "unmirror":
+		return !m.Self
 	}
 	return v.IsAdmin()
 }

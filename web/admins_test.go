@@ -73,7 +73,7 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 		if (r.status !== 200) return [path + ' fails']
 		return [...new DOMParser().parseFromString(r.responseText, 'text/html').querySelectorAll('form[method=post], a[href*="do="], a[href*="invite"], a[href$="/web/add"], a[href$="/web/follow"]')]
 			.map((e) => (e.getAttribute('action') ?? e.getAttribute('href')).slice(prefix.length))
-	}).filter((to) => !/^.web.(computer|logout)|do=rename|reach$/.test(to)).join(' ')`
+	}).filter((to) => !/^.web.(computer|logout)|do=rename|do=mirror|reach$/.test(to)).join(' ')`
 
 	offers := func(role string) string {
 		a.change(func() { a.members[0].Role = role })

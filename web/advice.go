@@ -55,6 +55,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoSteward:              {url: "/web/members", text: "Show the members"},
 	pinset.DoStewardClaim:         {url: "/web/members?steward=claim", text: "Become the steward"},
 	pinset.DoStewardGive:          {url: "/web/members", text: "Choose “Hand over to them” in the menu of that member"},
+	pinset.DoSecretRotate:         {url: "/web/members?do=secret", text: "Change the secret"},
 	pinset.DoTrash:                {url: "/web/items?state=removed", text: "Show removed items"},
 	pinset.DoTrashAccept:          {url: "/", text: "Accept on the overview"},
 	pinset.DoTrashEmpty:           {url: "/web/items?state=removed", text: "Show removed items"},

@@ -283,6 +283,9 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 			continue
 		}
 		value := strings.TrimSpace(r.PostForm.Get(o.Key))
+		if o.Key == "give" && value == "" {
+			continue // an empty field must not hand over all copies
+		}
 		if o.Key == "give" || o.Key == "traffic.day" || o.Key == "traffic.month" {
 			if _, err := strconv.ParseFloat(value, 64); err == nil { // a number without a unit, which the form sends separately
 				value += cmp.Or(r.PostForm.Get("unit"), "GB")

@@ -125,7 +125,7 @@ func harbourStreet() *archive {
 		{"Oma’s living room", "Lübeck", "keeper", 300 * gb, 260 * gb}, {"Café Zwölf 📷", "Kiel", "writer", 200 * gb, 150 * gb},
 	} {
 		a.members = append(a.members, pinset.Peer{ID: testPeer(m.name), Name: m.name, Self: len(a.members) == 0, Connected: true, Agrees: true,
-			State: "active", Role: m.role, Connection: pinset.ConnectionDirect, IPFS: pinset.NodeID{Agent: "kubo/0.40.1/"}, Domains: []string{m.place}, Lent: m.lent, Used: m.used, LastSeen: time.Now()})
+			State: "active", Role: m.role, Connection: pinset.ConnectionDirect, IPFS: pinset.NodeID{Agent: "kubo/0.40.1/"}, Household: m.place, Lent: m.lent, Used: m.used, LastSeen: time.Now()})
 	}
 
 	for i, row := range []struct {
@@ -392,8 +392,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.invites = []members.ListedInvite{{ID: "a3f9ab", By: "study-pc", Role: "writer", Uses: uses, State: "open", MayClose: true}}
 		lines = append(lines, pinset.Invite{ID: "a3f9ab", Text: "pinfold1" + strings.Repeat("mz4kq7d2xw", 200), Short: "pinfold1" + strings.Repeat("mz4kq7d2xw", 60), LocalOnly: a.isolated})
 	case "POST /cluster/secret/rotate":
-		w.WriteHeader(http.StatusNoContent)
-		return
+		lines = append(lines, members.Rotated{})
 	case "GET /events":
 		for i := range 20 {
 			if limit := r.URL.Query().Get("limit"); limit == "" || i >= 4 {
@@ -513,6 +512,12 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		if id, found := strings.CutPrefix(path, "DELETE /tokens/"); found {
 			a.tokens = slices.DeleteFunc(a.tokens, func(t api.MadeToken) bool { return t.ID == id })
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
+		if id, found := strings.CutPrefix(r.URL.Path, "/mirrors/"); found {
+			i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID.String() == id })
+			a.members[i].Mirrored = r.Method == http.MethodPost
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}

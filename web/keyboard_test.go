@@ -63,7 +63,7 @@ func TestHostileMemberNames(t *testing.T) {
 	a := harbourStreet()
 	a.members = a.members[:1]
 	for _, name := range hostileNames {
-		a.members = append(a.members, pinset.Peer{ID: testPeer(name), Name: name, Connected: true, Agrees: true, State: "active", Role: "writer", Domains: []string{name}, Lent: tb})
+		a.members = append(a.members, pinset.Peer{ID: testPeer(name), Name: name, Connected: true, Agrees: true, State: "active", Role: "writer", Household: name, Lent: tb})
 	}
 	b := open(t, a, "/web/members", phone)
 	for _, path := range []string{"/web/members", "/", "/web/plan"} {

@@ -90,7 +90,7 @@ func (s *Server) addPause(r *http.Request, all []memberBar, now time.Time) error
 func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 	m := memberBar{
 		ID: p.ID.String(), Name: visible(p.Name, p.ID.String()), Amount: part(p.Used, p.Lent), Self: p.Self, Here: p.Self && !v.Remote, Offline: offline,
-		Place: strings.Join(p.Domains, ", "), Items: int(p.Held), Peer: p,
+		Place: strings.Trim(p.Region+", "+p.Household, ", "), Items: int(p.Held), Peer: p,
 	}
 
 	for _, r := range memberRoles {
@@ -310,6 +310,12 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 	"drain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		undo := map[string]string{"do": "undrain", "member": id.String(), "name": name}
 		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, client.Do(r.Context(), s.API, members.Drain, members.ByID{ID: id})
+	},
+	"mirror": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
+		return &notice{Text: "This computer now mirrors " + name}, client.Do(r.Context(), s.API, members.AddMirror, members.Mirrored{Of: id.String()})
+	},
+	"unmirror": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
+		return &notice{Text: "This computer no longer mirrors " + name}, client.Do(r.Context(), s.API, members.RemoveMirror, members.Mirrored{Of: id.String()})
 	},
 	"undrain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		return &notice{Text: name + " keeps their copies"}, client.Do(r.Context(), s.API, members.Undrain, members.ByID{ID: id})

@@ -162,3 +162,19 @@ func TestRemovalNamesWhatOnlyGuestsHave(t *testing.T) {
 	b.sees("attic and dora have the only copies of 1 item")
 	b.sees("Lose these items")
 }
+
+func TestMirrorAMember(t *testing.T) {
+	b := open(t, harbourStreet(), "/web/members", desktop)
+	b.press("Actions for attic")
+	b.press("Mirror them")
+	b.sees("holds or has added")
+	b.accessible()
+	b.press("Start mirroring")
+	b.sees("This computer mirrors them")
+
+	b.press("Actions for attic")
+	b.press("Stop mirroring them")
+	b.sees("This computer keeps its own share")
+	b.press("Stop mirroring")
+	b.sees("This computer no longer mirrors")
+}

@@ -26,6 +26,7 @@ const maxNewest = 8 // two rows of covers
 type overviewData struct {
 	Problems    []health.Finding // problems of this computer, such as a full disk
 	Elsewhere   []health.Finding // problems on the computers of other members
+	Notes       []health.Finding // worth knowing, although nothing is wrong
 	Removals    []history.MassRemoval
 	Request     *health.Finding // an admin's request to empty the trash, or nil
 	Unlisted    *health.Finding
@@ -94,6 +95,8 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 func (d *overviewData) addProblems(findings []health.Finding) {
 	for _, f := range findings {
 		switch {
+		case f.Code == overview.CodeOneHousehold:
+			d.Notes = append(d.Notes, f)
 		case f.Severity != health.Error:
 		case f.Peer != "":
 			d.Elsewhere = append(d.Elsewhere, f)

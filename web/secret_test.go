@@ -14,8 +14,8 @@ func TestChangeSecret(t *testing.T) {
 	b.sees("Invites without limits stop working")
 	b.accessible()
 	b.picture("members-secret")
-	b.press("Make a new secret")
-	b.sees("The archive has a new secret")
+	b.press("Make a new key")
+	b.sees("The archive has a new rendezvous key")
 	if got := a.lastRequest(); !strings.Contains(got, "/cluster/secret/rotate") {
 		t.Errorf("the page has sent %s", got)
 	}

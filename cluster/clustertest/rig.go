@@ -101,7 +101,7 @@ func OnState(ids *crdtstatetest.Cluster, state *crdtstate.State) *Peer {
 		net.states = append(net.states, pinset.PeerState{ID: key.ID(), Connected: true})
 	}
 
-	p.Build(ids.Keys[0], ids.Secret, sizedState{state}, net)
+	p.Build(ids.Keys[0], ids.RendezvousKey, sizedState{state}, net)
 	p.build(ids.Keys[0], sizedState{state}, net, state.Subscribe(), state.Subscribe())
 	return p
 }

@@ -246,7 +246,7 @@ func (ft *Fetcher) ConnectForReading(ctx context.Context, k cid.Cid) {
 	ft.tasks.Go(ctx, func(ctx context.Context) {
 		var holders []peer.ID
 		if a, err := ft.reports.AssignmentOf(ctx, k); err == nil {
-			holders = a.All()
+			holders = a.Holders
 		}
 		// Stop the copy after a while, because it takes the whole DAG, and the user may need
 		// only a part.

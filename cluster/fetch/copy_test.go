@@ -29,8 +29,11 @@ func TestInterruptedCopyContinues(t *testing.T) {
 		t.Fatalf("interrupted copy: %d bytes, %v", first, err)
 	}
 
+	// A copy sends a member two requests at once. When one breaks off, the other may have received a
+	// block that it has not stored yet.
+	const inFlight = 256 << 10
 	to.Net.Set(1, nil)
-	if err := copyCounting(&second); err != nil || first+second > 5_010_000 {
+	if err := copyCounting(&second); err != nil || first+second > 5_010_000+inFlight {
 		t.Errorf("%d and %d bytes, %v, want each block once", first, second, err)
 	}
 	if size, err := to.Node.DAGSize(t.Context(), file, pinset.Recursive); err != nil || size.Bytes < uint64(len(content)) {

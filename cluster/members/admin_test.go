@@ -197,13 +197,13 @@ func TestPolicyRoundTrip(t *testing.T) {
 	}
 	if err := c.SetPolicy(ctx, map[string]string{
 		"writers": "list", "replication": "1..4", "absent": "96h", "grace": "1h", "retention": "0s", "trash": "48h",
-		"mass_removal": "5", "fill_days": "7", "strict_share": "60", "mirrors_count": "true",
+		"mass_removal": "5", "fill_days": "7",
 	}); err != nil {
 		t.Fatal(err)
 	}
 
 	want := identity.Policy{
-		Writers: identity.ListedWriters, Min: 1, Max: 4, Algo: 1, FillDays: 7, StrictShare: 60, MirrorsCount: true,
+		Writers: identity.ListedWriters, Min: 1, Max: 4, Algo: 1, FillDays: 7,
 		Absent: 96 * time.Hour, Grace: time.Hour, Trash: 48 * time.Hour, MassRemoval: 5,
 	}
 	if got := r.Peers[1].State.Authority().Policy(); fmt.Sprint(got) != fmt.Sprint(want) {
@@ -237,9 +237,9 @@ func TestInvalidPolicies(t *testing.T) {
 	r := memberstest.New(t, 2)
 	for key, tc := range map[string]struct{ value, say string }{
 		"replication": {"3..2", "3..2"}, "absent": {"-1h", "-1h"}, "grace": {"a day", "a day"}, "writers": {"everybody", "everybody"},
-		"mass_removal": {"101", "101"}, "fill_days": {"0", "1 to 36500"}, "retenton": {"1h", "retention"}, "mirrors_count": {"often", "often"},
+		"mass_removal": {"101", "101"}, "fill_days": {"0", "1 to 36500"}, "retenton": {"1h", "retention"}, "only_admins_invite": {"often", "often"},
 	} {
-		err := r.Peers[0].SetPolicy(context.Background(), map[string]string{key: tc.value, "strict_share": "10"})
+		err := r.Peers[0].SetPolicy(context.Background(), map[string]string{key: tc.value, "trash": "10h"})
 		if pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(fmt.Sprint(err)+pinset.HintOf(err), tc.say) {
 			t.Errorf("%s=%s: %v (%s)", key, tc.value, err, pinset.HintOf(err))
 		}

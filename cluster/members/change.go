@@ -79,12 +79,12 @@ type Guest struct {
 
 // plan is a Change as a block.
 type plan struct {
-	now       *identity.Authority
-	base      *identity.Authority // now, without what Change.Since undoes
-	elems     []identity.Element
-	newSecret bool
-	promoted  peer.ID // peer that becomes an admin, or ""
-	notes     []string
+	now      *identity.Authority
+	base     *identity.Authority // now, without what Change.Since undoes
+	elems    []identity.Element
+	newKey   bool
+	promoted peer.ID // peer that becomes an admin, or ""
+	notes    []string
 }
 
 // Change makes a change of rights. The error has KindConflict if an answer is missing.
@@ -126,8 +126,8 @@ func (ms *Members) change(ctx context.Context, c Change) (Outcome, error) {
 	if err := ms.raiseLevelFor(ctx, p.now.After(ms.self, p.elems...).Policy()); err != nil {
 		return out, err
 	}
-	if p.newSecret {
-		return out, ms.commitWithNewSecret(ctx, p.elems...)
+	if p.newKey {
+		return out, ms.commitWithNewKey(ctx, p.elems...)
 	}
 	return out, ms.commit(ctx, p.elems...)
 }
@@ -198,6 +198,9 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 
 	after := p.now.After(self, p.elems...)
 	out.Changes = differences(p.now, after)
+	if !p.newKey {
+		out.Notes = append(out.Notes, openSecretNote(p.now, after)...)
+	}
 	if c.Action == ClaimSteward {
 		out.Notes = append(out.Notes, mustAcceptNote(after)...)
 	}
@@ -252,7 +255,7 @@ func (p *plan) evict(ms *Members, c Change) error {
 	if err := p.checkTarget(ms, c); err != nil {
 		return err
 	}
-	p.newSecret = true
+	p.newKey = true
 	return p.takeRights(ms, c, identity.RoleWriter, identity.Eviction(id, ms.self))
 }
 

@@ -35,7 +35,7 @@ func (ms *Members) doDuties(ctx context.Context) error {
 	if !ms.IsMember(ms.self) || ms.IsEvicted() {
 		return noted
 	}
-	return errors.Join(noted, ms.beginTerm(ctx), ms.confirmOwnGuests(ctx), ms.dismissDeparted(ctx))
+	return errors.Join(noted, ms.beginTerm(ctx), ms.keepSecrets(ctx), ms.confirmOwnGuests(ctx), ms.dismissDeparted(ctx))
 }
 
 // beginTerm writes the first charter of this peer, if the steward has handed over to it.

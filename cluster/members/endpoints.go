@@ -22,8 +22,8 @@ var (
 		Doc: "Change the role of a member. This peer must be an admin."}
 	Replace = api.Endpoint[Replacement, api.None]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin,
 		Doc: "Move the copies of this member to another one. The old member then drains."}
-	RotateSecret = api.Endpoint[api.None, api.None]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin,
-		Doc: "Give the cluster a new secret, and close the invites without limits. This peer must be an admin."}
+	RotateSecret = api.Endpoint[api.None, Rotated]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin,
+		Doc: "Give the cluster a new rendezvous key, and close the invites without limits. If this peer's shared secret is new, open it. This peer must be an admin."}
 	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the cluster's policy."}
 	SetPolicy = api.Endpoint[api.Body[map[string]string], []pinset.Rule]{Method: "POST", Path: "/policy", Scope: pinset.ScopeAdmin,
@@ -87,7 +87,7 @@ type service interface {
 	Replace(ctx context.Context, old, by peer.ID) error
 	Change(ctx context.Context, c Change) (Outcome, error)
 	Steward(ctx context.Context) (Steward, error)
-	RotateSecret(ctx context.Context) error
+	RotateSecret(ctx context.Context) (Rotated, error)
 	Policy(ctx context.Context) ([]pinset.Rule, error)
 	SetPolicy(ctx context.Context, rules map[string]string) error
 	AddMirror(ctx context.Context, of string) error
@@ -107,7 +107,7 @@ func Routes(s service) []api.Route {
 		api.Act(Replace, func(ctx context.Context, in Replacement) error { return s.Replace(ctx, in.ID, in.By) }),
 		api.Handle(ChangeRights, func(ctx context.Context, in api.Body[Change]) (Outcome, error) { return s.Change(ctx, in.Value) }),
 		api.Answer(GetSteward, s.Steward),
-		api.Act(RotateSecret, func(ctx context.Context, _ api.None) error { return s.RotateSecret(ctx) }),
+		api.Answer(RotateSecret, s.RotateSecret),
 		api.Answer(GetPolicy, s.Policy),
 		api.Handle(SetPolicy, func(ctx context.Context, in api.Body[map[string]string]) ([]pinset.Rule, error) {
 			if err := s.SetPolicy(ctx, in.Value); err != nil {

@@ -19,7 +19,7 @@ func TestFormerMembersCanBeEvicted(t *testing.T) {
 		r.Attest(72*time.Hour, 0, 1, 2, 3)
 		memberstest.Must(t, 0, r.Peers[3].Leave(t.Context()))
 		for _, i := range []int{3, 4} {
-			id, secret := r.IDs.ID(i), string(r.Shared.Current.SecretHash())
+			id, rendezvous := r.IDs.ID(i), string(r.Shared.Current.RendezvousHash())
 			if a := r.Shared.Current; a.IsMember(id) || !a.IsAdmitted(id, time.Now()) {
 				t.Fatalf("peer %d is not a former member", i)
 			}
@@ -29,8 +29,8 @@ func TestFormerMembersCanBeEvicted(t *testing.T) {
 			if err := admin.Remove(t.Context(), id); err != nil {
 				t.Errorf("evict peer %d: %v", i, err)
 			}
-			if a := r.Shared.Current; a.IsAdmitted(id, time.Now()) || a.MayReturn(id) || string(a.SecretHash()) == secret {
-				t.Errorf("peer %d can return, or knows the secret", i)
+			if a := r.Shared.Current; a.IsAdmitted(id, time.Now()) || a.MayReturn(id) || string(a.RendezvousHash()) == rendezvous {
+				t.Errorf("peer %d can return, or knows the rendezvous key", i)
 			}
 			if err := admin.Remove(t.Context(), id); pinset.KindOf(err) != pinset.KindNotFound {
 				t.Errorf("evict peer %d again: %v", i, err)

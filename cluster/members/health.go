@@ -17,7 +17,7 @@ import (
 // Health returns the problems with members, and with this peer's membership.
 func (ms *Members) Health() []health.Finding {
 	return slices.Concat(ms.checkOffline(), ms.checkNamesakes(), ms.checkDivergence(), ms.checkMembership(), ms.checkClock(), ms.checkAbsence(), ms.checkDraining(), ms.checkStrangers(),
-		ms.RightsHealth(), ms.checkSuccessors(), ms.checkInvites(), ms.checkSecret(), ms.checkLinksOfEvicted(), ms.checkVersions())
+		ms.RightsHealth(), ms.checkSuccessors(), ms.checkInvites(), ms.checkRendezvousKey(), ms.checkSecret(), ms.checkLateGuests(), ms.checkLinksOfEvicted(), ms.checkVersions())
 }
 
 // Present prepares findings for users. It sorts them, most severe first, and replaces the IDs

@@ -50,12 +50,8 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 		return out, NoAddressError()
 	}
 
-	invite := identity.Invite{Cluster: ms.state.Authority().Founding().ID(), Name: ms.state.Authority().Founding().Name(), Key: key, Secret: ms.cfg.Secrets.Newest(), Peers: peers}
-	invite.Stewards = ms.state.Authority().Line()[1:]
-	if ms.cfg.PublicNodes != nil {
-		invite.Nodes = ms.cfg.PublicNodes(peers)
-	}
-	if invite.Snapshot, err = ms.state.SnapshotHash(); err != nil {
+	invite, err := ms.inviteWith(key, peers)
+	if err != nil {
 		return pinset.Invite{}, err
 	}
 	if out.Text = invite.String(); out.Text == "" {
@@ -73,6 +69,21 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 	out.ID, out.Role, out.Uses, out.Expires = identity.InviteID(key.ID()), roleGiven(ms.state.Authority(), terms), terms.Uses, terms.Expire
 	out.OnlyHere = !waitForWriter || !ms.waitForWriter(ctx, change.Head)
 	return out, nil
+}
+
+// inviteWith returns an invite with the current stewards and snapshot.
+func (ms *Members) inviteWith(key identity.Key, peers []peer.AddrInfo) (invite identity.Invite, err error) {
+	a := ms.state.Authority()
+	invite = identity.Invite{
+		Cluster: a.Founding().ID(), Name: a.Founding().Name(), Stewards: a.Line()[1:],
+		Key: key, RendezvousKey: ms.cfg.RendezvousKeys.Newest(), Peers: peers,
+	}
+	if ms.cfg.PublicNodes != nil {
+		invite.Nodes = ms.cfg.PublicNodes(peers)
+	}
+
+	invite.Snapshot, err = ms.state.SnapshotHash()
+	return invite, err
 }
 
 // NoAddressError returns the error for an invite without an address.

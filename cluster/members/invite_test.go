@@ -36,7 +36,7 @@ func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
 			t.Errorf("%s: %+v, %v", tc.name, got, err)
 		}
 		i, err := identity.ParseInvite(got.Text)
-		if err != nil || i.Cluster != r.IDs.Founding.ID() || i.Secret != r.IDs.Secret || i.Name != "test" || len(i.Peers) != 2 || len(got.Addresses) != 2 {
+		if err != nil || i.Cluster != r.IDs.Founding.ID() || i.RendezvousKey != r.IDs.RendezvousKey || i.Name != "test" || len(i.Peers) != 2 || len(got.Addresses) != 2 {
 			t.Errorf("%s: %+v, %v", tc.name, i, err)
 		}
 	}

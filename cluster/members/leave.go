@@ -92,7 +92,7 @@ func (ms *Members) followEvictions(ctx context.Context) error {
 	return nil
 }
 
-// Remove evicts a member from the cluster, and changes the secret. Only an admin can evict members.
+// Remove evicts a member from the cluster, and changes the rendezvous key. Only an admin can evict members.
 // A former member can be evicted too, so that it cannot return.
 func (ms *Members) Remove(ctx context.Context, id peer.ID) error {
 	if id == ms.self {

@@ -22,8 +22,11 @@ import (
 
 // Config configures Members. Zero durations mean the default.
 type Config struct {
-	Key     identity.Key
-	Secrets *identity.Secrets
+	Key            identity.Key
+	RendezvousKeys *identity.RendezvousKeys
+
+	Secret          *identity.Secret // from the settings; nil if there is none
+	FoundedBySecret bool             // whether this peer has founded the cluster as the first host
 
 	State   State
 	Network Network
@@ -59,7 +62,7 @@ type Members struct {
 	arrivals   *arrivals
 	changing   sync.Mutex // held while a change of rights is computed and committed
 	probes     probes
-	secret     secretState
+	rendezvous rendezvousState
 	timeouts   sync.Map // maps each member to the time at which a request to it last timed out
 	total      atomic.Pointer[Totals]
 	wasEvicted atomic.Bool // whether this peer was evicted when followEvictions last ran; also stored on disk
@@ -93,7 +96,7 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	ms.wasEvicted.Store(evicted)
 	ms.left, ms.leave = context.WithCancel(context.Background())
 	ask.Handle(cfg.Mux, changeRequest, ms.answerChange)
-	ask.Handle(cfg.Mux, secretRequest, func(_ context.Context, from peer.ID, _ ask.None) ([][]byte, error) { return ms.answerSecret(from) })
+	ask.Handle(cfg.Mux, keysRequest, func(_ context.Context, from peer.ID, _ ask.None) ([][]byte, error) { return ms.answerKeys(from) })
 	return ms, nil
 }
 

@@ -67,7 +67,7 @@ func TestRecordsBecomeAllocationInput(t *testing.T) {
 		{"bytes are rounded down to MiB", func(r *identity.Record) { r.Lent = 5<<20 + 1<<20 - 1 }, 0, func(m *allocation.Member) { m.Cap = 5 }},
 		{"a very small traffic limit", func(r *identity.Record) { r.InPerDay = 1000 }, 0, func(m *allocation.Member) { m.DailyCap = 1 }},
 		{"a limit a day", func(r *identity.Record) { r.InPerDay = 7 << 20 }, 0, func(m *allocation.Member) { m.DailyCap = 7 }},
-		{"domains and tags", func(r *identity.Record) { r.Domains, r.Tags = []string{"fr", "h1"}, []string{"ssd"} }, 0,
+		{"domains and tags", func(r *identity.Record) { r.Region, r.Household, r.Tags = "fr", "h1", []string{"ssd"} }, 0,
 			func(m *allocation.Member) { m.Domains, m.Tags = []string{"fr", "h1"}, []string{"ssd"} }},
 		{"a mirror of the whole pinset", func(r *identity.Record) { r.Mirrors = []string{pinset.MirrorAll} }, 0, func(m *allocation.Member) { m.Mirror = true }},
 		{"a mirror of a member", func(r *identity.Record) { r.Mirrors = []string{r.Peer.String()} }, 0, func(m *allocation.Member) { m.Mirrors = []peer.ID{m.ID} }},
@@ -99,7 +99,7 @@ func TestRecordsBecomeAllocationInput(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: %s", tc.name, diff)
 		}
-		if policy != (allocation.Policy{FillDays: 30, StrictShare: 50, Replication: pinset.Replication{Min: 2, Max: 3}}) {
+		if policy != (allocation.Policy{FillDays: 30, Replication: pinset.Replication{Min: 2, Max: 3}}) {
 			t.Errorf("%s: policy %+v", tc.name, policy)
 		}
 	}

@@ -17,8 +17,8 @@ type newcomerCache struct {
 	list []pinset.Newcomer
 }
 
-// Newcomers returns the peers that other admins have confirmed since this peer's first sync. The
-// caller must not change the slice.
+// Newcomers returns the peers that other admins have confirmed since this peer's first sync, and
+// those who came with a shared secret, because nobody has chosen them. The caller must not change the slice.
 func (ms *Members) Newcomers() []pinset.Newcomer {
 	a, c := ms.state.Authority(), &ms.newcomers
 	c.mu.Lock()
@@ -33,7 +33,9 @@ func (ms *Members) Newcomers() []pinset.Newcomer {
 		if old, known := first[v.Peer]; !known || n.At.Before(old.At) {
 			first[v.Peer] = n
 		}
-		ownChoice[v.Peer] = ownChoice[v.Peer] || v.Author == ms.self && !v.InCharter
+		if v.Author == ms.self && !v.InCharter && !a.CameWithSecret(v.Peer) {
+			ownChoice[v.Peer] = true
+		}
 	}
 
 	c.of, c.list = a, nil

@@ -300,7 +300,7 @@ func (ms *Members) Unable() map[peer.ID]bool {
 
 const monitorInterval = 10 * time.Second
 
-// Run records which members are offline, votes to evict absent ones, and keeps the secret up to
+// Run records which members are offline, votes to evict absent ones, and keeps the rendezvous key up to
 // date.
 func (ms *Members) Run(ctx context.Context) error {
 	defer ms.tasks.Stop()
@@ -351,5 +351,5 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	if err := ms.voteOnAbsence(ctx); err != nil {
 		return err
 	}
-	return errors.Join(ms.doDuties(ctx), ms.followSecret(ctx))
+	return errors.Join(ms.doDuties(ctx), ms.followRendezvousKey(ctx))
 }

@@ -1,190 +1,140 @@
 package members
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"sync"
-	"sync/atomic"
-	"time"
+	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// An admin changes the secret with each eviction, so that the evicted peer no longer finds the
-// members. The replicated state contains only the hash of the new secret. Each member sees
-// this hash, and asks the others for the secret.
+// secretNote is the note of the invite for which a shared secret stands.
+const secretNote = "the shared secret"
 
-// secretRequest asks for a member's secrets; see identity.Secrets.Export.
-const secretRequest ask.Kind[ask.None, [][]byte] = "secret"
-
-// secretPatience is how long this peer asks connected members for the current secret before it
-// considers the secret lost.
-const secretPatience = 2 * time.Minute
-
-// secretState is what Members needs to keep the secret up to date.
-type secretState struct {
-	change  sync.Mutex                    // held while this peer changes its secrets
-	missing atomic.Pointer[missingSecret] // nil unless the connected members lack the current secret, too
+// Rotated is the result of RotateSecret.
+type Rotated struct {
+	// Secret is "open" if the secret in this peer's settings was new. It is "closed" if that secret was
+	// used before, or if the change has closed another one. Otherwise it is empty.
+	Secret identity.SecretState `json:"secret,omitempty"`
 }
 
-type missingSecret struct {
-	hash  []byte
-	since time.Time
-}
-
-// RotateSecret gives the cluster a new secret, and closes the invites without limits. Only an
-// admin can do this.
-func (ms *Members) RotateSecret(ctx context.Context) error {
+// RotateSecret gives the cluster a new rendezvous key, and closes the invites without limits. If
+// this peer has a secret that the cluster has never had, it opens that. Only an admin can do this.
+func (ms *Members) RotateSecret(ctx context.Context) (Rotated, error) {
+	ms.changing.Lock()
+	defer ms.changing.Unlock()
 	if err := ms.CheckAdmin(ms.self); err != nil {
-		return err
+		return Rotated{}, err
 	}
+
+	a := ms.state.Authority()
 	var closings []identity.Element
-	for _, i := range ms.state.Authority().Invites() {
+	for _, i := range a.Invites() {
 		if i.Unlimited() && !i.Removed {
 			closings = append(closings, identity.CloseInvite(i.Key))
 		}
 	}
-	return ms.commitWithNewSecret(ctx, closings...)
+
+	switch secret := ms.cfg.Secret; {
+	case secret != nil && a.StateOf(secret) == identity.SecretUnopened:
+		return Rotated{identity.SecretOpen}, ms.changeKey(ctx, secret, closings)
+	case secret != nil || a.HasOpenSecret():
+		return Rotated{identity.SecretClosed}, ms.commitWithNewKey(ctx, closings...)
+	}
+	return Rotated{}, ms.commitWithNewKey(ctx, closings...)
 }
 
-// commitWithNewSecret commits the given changes together with the hash of a new secret. So no
-// member gets the secret from a peer that does not know these changes.
-func (ms *Members) commitWithNewSecret(ctx context.Context, elems ...identity.Element) error {
-	ms.secret.change.Lock()
-	defer ms.secret.change.Unlock()
-	after := ms.state.Authority().After(ms.self, elems...)
-	secret, err := ms.cfg.Secrets.Prepare()
-	if err != nil {
-		return pinset.Wrap(pinset.KindUnavailable, err, "change the secret")
-	}
-
-	e, err := after.SecretChange(secret)
-	if err != nil {
-		return err
-	}
-	if err := ms.commit(ctx, append(elems, e)...); err != nil {
-		return err
-	}
-
-	ms.cfg.Log.Info("changed the secret of the cluster")
-	return pinset.Wrap(pinset.KindUnavailable, ms.cfg.Secrets.Confirm(ms.state.Authority()), "change the secret")
-}
-
-// followSecret fetches the current secret if this peer lacks it. An admin's peer makes a new
-// secret if an evicted peer may know the current one, or if no member has it.
-func (ms *Members) followSecret(ctx context.Context) error {
-	if !ms.IsMember(ms.self) || ms.IsEvicted() {
+// keepSecrets opens the secret with which this peer has founded the cluster. It also makes the
+// end of a secret final, whose maker could otherwise get the right to invite back.
+func (ms *Members) keepSecrets(ctx context.Context) error {
+	ms.changing.Lock()
+	defer ms.changing.Unlock()
+	a := ms.state.Authority()
+	if !a.IsAdmin(ms.self) {
 		return nil
 	}
-	if err := ms.fetchSecret(ctx); err != nil {
-		return err
-	}
-	a := ms.state.Authority()
-	isUndone := a.SecretHash() == nil && !a.IsCurrentSecret(ms.cfg.Secrets.Newest()) // its author is no admin now
-	if a.IsAdmin(ms.self) && (a.SecretExposed() || isUndone || ms.lostSecret() != nil) {
-		return ms.commitWithNewSecret(ctx)
-	}
-	return nil
-}
 
-func (ms *Members) fetchSecret(ctx context.Context) error {
-	ms.secret.change.Lock()
-	a := ms.state.Authority()
-	err := ms.cfg.Secrets.Confirm(a) // this peer may have stopped right after it committed the hash
-	has := a.SecretHash() == nil || a.IsCurrentSecret(ms.cfg.Secrets.Newest())
-	ms.secret.change.Unlock()
-	if err != nil || has {
-		ms.secret.missing.Store(nil)
-		return err
+	isJustFounded := ms.cfg.FoundedBySecret && a.RendezvousHash() == nil
+	if isJustFounded && ms.cfg.Secret != nil && a.StateOf(ms.cfg.Secret) == identity.SecretUnopened {
+		return ms.changeKey(ctx, ms.cfg.Secret, nil)
 	}
 
-	answers := AskConnected(ctx, ms, secretRequest, ask.None{})
-	for _, raw := range answers {
-		if theirs, err := identity.ImportSecrets(raw); err == nil && a.IsCurrentSecret(theirs[len(theirs)-1]) {
-			return ms.adoptSecrets(theirs)
+	var closings []identity.Element
+	for _, i := range a.Invites() {
+		if i.IsSecret() && i.Closed && !i.Removed {
+			closings = append(closings, identity.CloseInvite(i.Key))
 		}
 	}
-
-	switch m := ms.secret.missing.Load(); {
-	case len(answers) == 0: // the others may well have the secret, and would not find this peer under a new one
-		ms.secret.missing.Store(nil)
-	case m == nil || !bytes.Equal(m.hash, a.SecretHash()):
-		ms.secret.missing.Store(&missingSecret{a.SecretHash(), ms.Now()})
-	}
-	return nil
+	return ms.commit(ctx, closings...)
 }
 
-func (ms *Members) adoptSecrets(theirs []identity.Secret) error {
-	ms.secret.change.Lock()
-	defer ms.secret.change.Unlock()
-	ms.secret.missing.Store(nil)
-	return ms.cfg.Secrets.Adopt(ms.state.Authority(), theirs)
-}
-
-// lostSecret returns nil unless this peer has asked for the current secret in vain for
-// secretPatience.
-func (ms *Members) lostSecret() *missingSecret {
-	m := ms.secret.missing.Load()
-	if m == nil || ms.Now().Sub(m.since) < secretPatience || !bytes.Equal(m.hash, ms.state.Authority().SecretHash()) {
-		return nil
-	}
-	return m
-}
-
-func (ms *Members) answerSecret(from peer.ID) ([][]byte, error) {
+// SecretInvite returns the state of this peer's secret, which must be set. If it is open, it also
+// returns the text of its invite, with the given addresses for this peer.
+func (ms *Members) SecretInvite(own []ma.Multiaddr) (identity.SecretState, string, error) {
 	a := ms.state.Authority()
-	if !a.IsMember(from) {
-		return nil, pinset.Forbidden("only members get the secret")
+	if ms.IsEvicted() {
+		return identity.SecretClosed, "", nil // the state may lack the eviction
 	}
-	return ms.cfg.Secrets.Export(a), nil
+	if state := a.StateOf(ms.cfg.Secret); state != identity.SecretOpen {
+		return state, "", nil
+	}
+
+	self := peer.AddrInfo{ID: ms.self, Addrs: chooseAddrs(own, inviteAddrs)}
+	invite, err := ms.inviteWith(ms.cfg.Secret.InviteKey(a.Founding().ID()), []peer.AddrInfo{self})
+	return identity.SecretOpen, invite.String(), err
 }
 
+// checkSecret reports a secret in the settings with which nobody can join.
 func (ms *Members) checkSecret() []health.Finding {
 	a := ms.state.Authority()
-	if !a.IsMember(ms.self) || ms.IsEvicted() {
+	if ms.cfg.Secret == nil || !a.IsMember(ms.self) || ms.IsEvicted() {
 		return nil
 	}
 
-	advice := pinset.Advise("an admin's peer makes a new secret by itself, so make sure that one is online. To see who is an admin: %s", pinset.DoPeers)
-	if lost := ms.lostSecret(); lost != nil {
-		return []health.Finding{{
-			Code: "secret-missing", Severity: health.Warning, Since: lost.since,
-			Title:  membership.Ref(a, a.SecretAuthor()) + " has changed the cluster's secret, but no member that is online has the new one",
-			Detail: "this peer still uses the old secret, with which a former member can look up its address",
-			Todo:   advice,
-		}}
+	f := health.Finding{Code: "secret-not-open", Severity: health.Warning}
+	switch a.StateOf(ms.cfg.Secret) {
+	case identity.SecretOpen:
+		return nil
+	case identity.SecretClosed:
+		f.Severity = health.Info
+		f.Title = "the shared secret is closed, so nobody can join with it"
+		f.Detail = "each eviction closes it for good; the members stay"
+		f.Todo = pinset.Advise("to let further peers in, set a new secret, restart pinfold, and run this as an admin: %s", pinset.DoSecretRotate)
+	case identity.SecretUnopened:
+		f.Title = "the shared secret is not open in this cluster, so nobody can join with it"
+		f.Detail = "this peer had its cluster before it got the secret, and a secret never moves it to another one"
+		f.Todo = pinset.Advise("to open it here, run this as an admin who has the same secret: %s", pinset.DoSecretRotate)
 	}
-	if a.SecretExposed() {
-		return []health.Finding{{
-			Code: "secret-exposed", Severity: health.Warning,
-			Title:  "an evicted member may know the cluster's secret",
-			Detail: "they cannot join or read pins with the secret, but they can look up the addresses of the members",
-			Todo:   advice,
-		}}
-	}
-	return nil
+	return []health.Finding{f}
 }
 
-// checkLinksOfEvicted reports links whose invite an evicted admin has seen. They stay, because
-// another cluster may keep its data here.
-func (ms *Members) checkLinksOfEvicted() (out []health.Finding) {
+// openSecretNote warns if a change lowers a role that a new key would get back with the secret.
+func openSecretNote(before, after *identity.Authority) []string {
+	isLowered := func(m identity.Record) bool { return after.Role(m.Peer) < before.Role(m.Peer) }
+	if !after.HasOpenSecret() || !slices.ContainsFunc(after.Members(), isLowered) {
+		return nil
+	}
+	return []string{pinset.Advise("whoever knows the shared secret can still join again, with the role %s. To close it: %s", after.Role(""), pinset.DoSecretRotate).Advice}
+}
+
+// checkLateGuests asks the admins to decide about each guest who came with a closed secret.
+func (ms *Members) checkLateGuests() (out []health.Finding) {
 	a := ms.state.Authority()
-	for _, l := range a.Links() {
-		if a.IsEvicted(l.Author) {
-			out = append(out, health.Finding{
-				Code: "link-exposed", Severity: health.Warning,
-				Title:  fmt.Sprintf("the link %q was made by an admin who has been evicted", l.Name),
-				Detail: "with the link's invite, that person can still use the cluster",
-				Todo:   pinset.Advise("run this as an admin: %s. If the other cluster still needs the link: %s", pinset.DoLinkRm.With(l.Name), pinset.DoLinkInvite.With(l.Name)),
-			})
-		}
+	if !a.IsAdmin(ms.self) {
+		return nil
+	}
+
+	for _, id := range a.GuestsOfClosedSecrets() {
+		out = append(out, health.Finding{
+			Code: "closed-secret-used", Severity: health.Warning,
+			Title:  ms.NameOf(id) + " has joined with a shared secret that is closed now",
+			Detail: "a member that had not heard of an eviction may have let the evicted person in again",
+			Todo:   pinset.Advise("if you do not know them: %s. Otherwise: %s", pinset.DoPeersEvict.With(id), pinset.DoPeersConfirm.With(id)),
+		})
 	}
 	return out
 }

@@ -314,7 +314,7 @@ func (p *plan) claim(ms *Members, roleName string) error {
 			p.elems = append(p.elems, identity.Confirmation(id, identity.RoleWriter))
 		}
 		if roleName == "" {
-			p.elems, p.newSecret = append(p.elems, identity.Eviction(id, ms.self)), true
+			p.elems, p.newKey = append(p.elems, identity.Eviction(id, ms.self)), true
 		} else {
 			p.elems = append(p.elems, identity.RoleChange(id, identity.RoleWriter))
 		}

@@ -33,14 +33,14 @@ func follow(pins, children []pinset.Pin) (changed, orphans []pinset.Pin) {
 			place = allocation.PlaceOf(p)
 		}
 		sameHolders := c.Place == place && c.Replication == p.Replication && slices.Equal(c.Tags, p.Tags) && slices.Equal(c.Include, p.Include)
-		if sameHolders && c.Name == p.Name && c.Priority == p.Priority {
+		if sameHolders && c.By.Includes(p.By) && c.Name == p.Name && c.Priority == p.Priority {
 			continue
 		}
 
 		c.Place, c.Replication = place, p.Replication
 		c.Tags, c.Include = p.Tags, p.Include
 		c.Name, c.Priority = p.Name, p.Priority
-		changed = append(changed, c)
+		changed = append(changed, c.AddedBy(p.By))
 	}
 	return changed, orphans
 }

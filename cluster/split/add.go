@@ -73,7 +73,7 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 	holder := pinset.Pin{
 		CID: pinset.PlaceholderCID(fmt.Sprintf("%s %q %q %s", s.members.ID(), p.Name, in.From, p.Raid)), Owner: p.Owner,
 		Name: p.Name, Item: p.Item,
-		Replication: p.Replication, Tags: p.Tags, Include: p.Include, Priority: p.Priority, ExpireAt: s.members.Now().Add(placeholderLife),
+		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, ExpireAt: s.members.Now().Add(placeholderLife),
 		Split: true, Raid: p.Raid, Scale: ScaleOf(s.members.Reports().View(), p),
 	}
 

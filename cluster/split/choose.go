@@ -29,7 +29,7 @@ func TooLarge(view *allocation.View, p pinset.Pin, size uint64) bool {
 	large := small
 	large.Size = size
 	asSmall, asLarge := view.Allocate(small), view.Allocate(large)
-	if len(asLarge.Holders) < len(asSmall.Holders) {
+	if len(asLarge.Chosen()) < len(asSmall.Chosen()) {
 		return true
 	}
 	if len(view.Ranked(small)) <= asSmall.Required || len(p.Include) >= asSmall.Required { // the same members would get all parts

@@ -294,6 +294,22 @@ func (h *handover) countArrived(ctx context.Context, unit []parts.Listing) {
 	h.update(func(p *pinset.Handover) { p.Bytes, p.WaitsFor = p.Bytes+bytes, nil })
 }
 
+// awaitedHolders returns the named and drawn holders that lack a part.
+func awaitedHolders(s pinset.Summary) []pinset.Holding {
+	return slices.DeleteFunc(slices.Clone(s.Holdings), func(m pinset.Holding) bool {
+		return !slices.Contains(s.Allocation, m.Peer) || m.Status == pinset.StatusPinned
+	})
+}
+
+// hasArrived reports whether a part has its minimum of copies. A mirror can have all shards of a
+// stripe, so a shard also waits for its own holder, as long as that one can take it.
+func hasArrived(s pinset.Summary) bool {
+	isComing := func(m pinset.Holding) bool {
+		return !m.Offline && m.Status != pinset.StatusRefused && m.Status != pinset.StatusPinError
+	}
+	return s.Stored() && (s.Pins[0].Shard == 0 || !slices.ContainsFunc(awaitedHolders(s), isComing))
+}
+
 // awaitPart waits until a part has its minimum of copies. If maySkip is set, it returns false
 // instead of waiting for holders who are offline.
 func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arrived bool, err error) {
@@ -305,11 +321,11 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			return false, err
 		case len(s.Pins) == 0:
 			return false, pinset.NotFound("the pin was removed while it was being split")
-		case s.Stored():
+		case hasArrived(s):
 			return true, nil
 		}
 
-		awaited := slices.DeleteFunc(slices.Clone(s.Holdings), func(m pinset.Holding) bool { return !m.Assigned || m.Status == pinset.StatusPinned })
+		awaited := awaitedHolders(s)
 		for _, m := range awaited {
 			if m.Progress.Bytes > fetched {
 				fetched = m.Progress.Bytes
@@ -320,10 +336,9 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			return false, nil
 		}
 
-		mayCome := func(m pinset.Holding) bool {
-			return m.Status == pinset.StatusPinning || m.Assigned && m.Status != pinset.StatusPinned && m.Status != pinset.StatusRefused
-		}
-		if slices.ContainsFunc(s.Holdings, mayCome) {
+		isFetching := func(m pinset.Holding) bool { return m.Status == pinset.StatusPinning }
+		isWilling := func(m pinset.Holding) bool { return m.Status != pinset.StatusRefused }
+		if slices.ContainsFunc(s.Holdings, isFetching) || slices.ContainsFunc(awaited, isWilling) {
 			fullSince = time.Now()
 		} else if time.Since(fullSince) > fullTime {
 			return false, pinset.Errorf(pinset.KindRefused, "the members have no room for a part: %s", s.Reason).
@@ -392,5 +407,5 @@ func always(_, _ pinset.Pin) bool { return true }
 
 // differs compares two pins of a part in what their owner does not decide.
 func differs(current, want pinset.Pin) bool {
-	return current.Name != want.Name || !maps.Equal(current.Metadata, want.Metadata)
+	return current.Name != want.Name || !maps.Equal(current.Metadata, want.Metadata) || !current.By.Includes(want.By)
 }

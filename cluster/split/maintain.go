@@ -93,7 +93,7 @@ func (s *Splitter) workFor(ctx context.Context, p pinset.Pin) (func(context.Cont
 		return nil, err
 	case !hasAll:
 		return s.restoreParts, nil
-	case p.PartSet == "" && s.hasStaleParts(ctx, p): // after a crash, or after changes on both sides of a network split
+	case p.PartSet == "" && s.hasStaleParts(ctx, p), s.partsLackAdders(ctx, p): // after a crash, or after changes on both sides of a network split
 		return s.Written, nil
 	case p.Metadata[pinset.ReplacedByMetadata] != "":
 		return s.removeIfReplaced, nil
@@ -214,13 +214,23 @@ func (s *Splitter) Written(ctx context.Context, parent pinset.Pin) error {
 // isInStep reports whether the parts of a finished pin have its options and its name. The pin of
 // the manifest stands for the names of all, because other versions do not share it.
 func (s *Splitter) isInStep(ctx context.Context, parent pinset.Pin) bool {
-	k, _ := cid.Decode(parent.Manifest) // Validate has checked it
-	manifest, err := s.cfg.State.Pin(ctx, k, parent.OwnerOfParts())
-	if err != nil || manifest.Name != parent.Name {
+	manifest, err := s.manifestPin(ctx, parent)
+	if err != nil || manifest.Name != parent.Name || !manifest.By.Includes(parent.By) {
 		return false
 	}
 	hasAll, err := s.cfg.Status.HasAllParts(ctx, parent)
 	return hasAll && err == nil
+}
+
+// partsLackAdders reports whether a member has added a finished pin, but not yet its parts.
+func (s *Splitter) partsLackAdders(ctx context.Context, parent pinset.Pin) bool {
+	manifest, err := s.manifestPin(ctx, parent)
+	return err == nil && !manifest.By.Includes(parent.By)
+}
+
+func (s *Splitter) manifestPin(ctx context.Context, parent pinset.Pin) (pinset.Pin, error) {
+	k, _ := cid.Decode(parent.Manifest) // Validate has checked it
+	return s.cfg.State.Pin(ctx, k, parent.OwnerOfParts())
 }
 
 // rewriteOwnParts writes all parts of a split pin without a PartSet again, so that they win together

@@ -135,13 +135,16 @@ func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.Spl
 		for _, h := range s.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {
 				_, isOffline := offline[h.Peer]
-				shares[h.Peer] = addToShare(shares[h.Peer], h, c.Pin.Size, isOffline || isolated && h.Peer != rp.self)
+				share := addToShare(shares[h.Peer], h, c.Pin.Size, isOffline || isolated && h.Peer != rp.self)
+				share.Awaited = share.Awaited || slices.Contains(c.Awaited, h.Peer) && slices.Contains(s.Allocation, h.Peer)
+				shares[h.Peer] = share
 			}
 		}
 		all = append(all, c)
 	}
 
 	a := copies.CountSplit(parent, all)
+	a.OneHousehold = copies.RestsOnOneHousehold(view, all, parent.Raid)
 	for id := range copies.SoleHolders(all, parent.Raid) {
 		m := shares[id]
 		m.Sole = true
@@ -170,6 +173,15 @@ func addToShare(m pinset.SplitShare, h pinset.Holding, bytes uint64, offline boo
 	return m
 }
 
+// isConfirmed reports whether the members that have just confirmed a part are enough. For a shard,
+// mirrors do not count, because they can have the other shards of the stripe, too.
+func isConfirmed(a copies.Assignment, k cid.Cid, kept []pinset.Holding) bool {
+	if len(a.Pins) > 0 && a.Pins[0].Shard > 0 {
+		kept = slices.DeleteFunc(kept, func(h pinset.Holding) bool { return a.Includes(h.Peer) && !slices.Contains(a.Chosen, h.Peer) })
+	}
+	return a.Summary(k, kept).Copies >= max(a.Needed, 1)
+}
+
 // ConfirmSplit reports whether the holders of a split pin's parts confirm at this moment that
 // each part has its minimum of copies. Only then may a whole copy be deleted. It always asks about
 // all parts, so that the holders begin to read them.
@@ -182,7 +194,7 @@ func (rp *Reporter) ConfirmSplit(ctx context.Context, parent pinset.Pin) bool {
 	for group := range slices.Chunk(cids, ask.BatchStatuses) {
 		kept := rp.askKept(ctx, group)
 		for _, k := range group {
-			if a, err := rp.reports.AssignmentOf(ctx, k); err != nil || a.Summary(k, kept[k]).Copies < max(a.Needed, 1) {
+			if a, err := rp.reports.AssignmentOf(ctx, k); err != nil || !isConfirmed(a, k, kept[k]) {
 				confirmed = false
 			}
 		}

@@ -45,7 +45,7 @@ const askAllLimit = 48
 // reported the status.
 func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, w *watch) []pinset.Holding {
 	connected := rp.members.Connected()
-	ids := a.All()
+	ids := slices.Clone(a.Holders)
 	for _, id := range rp.members.IDs() {
 		if !slices.Contains(ids, id) && (id == rp.self || connected[id] && len(connected) <= askAllLimit) {
 			ids = append(ids, id)
@@ -242,7 +242,7 @@ func (rp *Reporter) reportedCopies(ctx context.Context, k cid.Cid) (pinset.Summa
 
 	k = a.Pins[0].CID
 	var holdings []pinset.Holding
-	assigned := a.All()
+	assigned := a.Holders
 	covers := rp.reports.Covering(ctx, a, assigned...)
 	for _, id := range assigned {
 		holdings = append(holdings, rp.reported(k, a, id, covers[id]))

@@ -136,7 +136,7 @@ func nextCID(pins *stream.Reader[pinset.Pin], lists []memberList) (k cid.Cid, er
 // appendHoldings appends each member's status for k to out. It takes the status of connected
 // members from lists, and the status of other members from their last status reports.
 func (rp *Reporter) appendHoldings(ctx context.Context, out []pinset.Holding, k cid.Cid, a copies.Assignment, lists []memberList, local bool) []pinset.Holding {
-	ids := a.All()
+	ids := slices.Clone(a.Holders)
 	for _, l := range lists {
 		if !a.Includes(l.peer) {
 			ids = append(ids, l.peer)

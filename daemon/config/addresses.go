@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"os"
@@ -93,17 +94,19 @@ func privateIP() string {
 	return loopback
 }
 
-func (c Config) validateGateway() error {
-	if _, _, err := net.SplitHostPort(c.Gateway.Listen); c.Gateway.Listen != "" && err != nil {
-		return pinset.Invalid("gateway.listen %q: want host:port, such as 127.0.0.1:8081", c.Gateway.Listen)
+func (c Config) validateListeners() error {
+	for _, s := range settings {
+		addr, isHostPort := s.value(&c).Interface().(string)
+		if !IsListenSetting(s) || !isHostPort || addr == "" {
+			continue
+		}
+		if _, _, err := net.SplitHostPort(addr); err != nil {
+			return pinset.Invalid("%s %q: want host:port, such as %s", s.Key, addr, cmp.Or(OtherPorts[s.Key], "127.0.0.1:8081"))
+		}
 	}
-	if _, _, err := net.SplitHostPort(c.Share.Listen); c.Share.Listen != "" && err != nil {
-		return pinset.Invalid("share.listen %q: want host:port, such as 0.0.0.0:8082", c.Share.Listen)
-	}
-	if _, err := httpserver.ParsePublicURL(c.Gateway.URL); err != nil {
-		return pinset.Wrap(pinset.KindInvalid, err, "gateway.url")
-	}
-	return nil
+
+	_, err := httpserver.ParsePublicURL(c.Gateway.URL)
+	return pinset.Wrap(pinset.KindInvalid, err, "gateway.url")
 }
 
 // AddrsIn returns the multiaddresses in a setting of a valid configuration.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/pinfold/pinfold/httpapi/api"
 )
 
 // The owner's comments in config.toml stay when a setting is saved.
@@ -41,8 +43,8 @@ listen = [ # my ports
 			t.Fatal(err)
 		}
 
-		cfg.Give, cfg.Tracker.Concurrency, cfg.IPFS.Listen, cfg.IPFS.Public = 5e9, 8, []string{"/ip4/0.0.0.0/tcp/2"}, false
-		if err := Save(path, Defaults(), cfg, nil); err != nil {
+		cfg.Give, cfg.Tracker.Concurrency, cfg.IPFS.Listen, cfg.IPFS.Public = SizeOf(5e9), 8, []string{"/ip4/0.0.0.0/tcp/2"}, false
+		if err := Save(path, Defaults(), cfg, api.ConfigChange{}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -54,7 +56,7 @@ listen = [ # my ports
 	}
 
 	got := save()
-	want := strings.NewReplacer("\n\n# the big", "\n# disk space that this peer lends to the cluster\ngive = 5000000000\n\n# the big", "concurrency = 3", "concurrency = 8",
+	want := strings.NewReplacer("\n\n# the big", "\n# disk space that this peer lends to the cluster; with '0', it stores nothing\ngive = 5000000000\n\n# the big", "concurrency = 3", "concurrency = 8",
 		"listen = [ # my ports\n  \"/ip4/0.0.0.0/tcp/1\", # the first\n]", "listen = [\"/ip4/0.0.0.0/tcp/2\"] # my ports # the first\n# let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this peer, not even from Kubo\npublic = false").Replace(text)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -34,11 +35,14 @@ import (
 // A client with an admin token can change settings with "live" or "token", so these must never
 // run a program, name a file, open a port or protect data.
 type Config struct {
-	Name      string   `key:"name" default:"name of the computer" options:"live" doc:"name of this peer, as other members see it"`
-	Give      uint64   `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this peer lends to the cluster"`
-	Tags      []string `key:"tags" options:"live,sorted" doc:"words that describe this peer, such as 'ssd'; pins can require peers with certain tags"`
-	Region    string   `key:"region" options:"live" doc:"region in which this peer is; copies are spread over regions"`
-	Household string   `key:"household" options:"live" doc:"household in which this peer is; copies are kept in different households where possible"`
+	Name      string       `key:"name" default:"name of the computer" options:"live" doc:"name of this peer, as other members see it"`
+	Give      OptionalSize `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this peer lends to the cluster; with '0', it stores nothing"`
+	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this peer, such as 'ssd'; pins can require peers with certain tags"`
+	Region    string       `key:"region" options:"live" doc:"region in which this peer is; copies are spread over regions"`
+	Household string       `key:"household" options:"live" doc:"household in which this peer is; copies are kept in different households where possible"`
+
+	Secret string   `key:"secret" options:"secret" doc:"shared secret with which this peer joins or founds its cluster, and lets others join; 'openssl rand -hex 32' makes one"`
+	Peers  []string `key:"peers" doc:"hosts that have the same secret, each as HOST or HOST:PORT; the first one founds the cluster"`
 
 	IPFS struct {
 		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise"`
@@ -142,6 +146,15 @@ type Config struct {
 	}
 }
 
+// OptionalSize is a size for which zero differs from not being set.
+type OptionalSize struct {
+	Bytes uint64
+	IsSet bool
+}
+
+// SizeOf returns a size that is set.
+func SizeOf(bytes uint64) OptionalSize { return OptionalSize{bytes, true} }
+
 // Defaults returns the settings of a new peer.
 func Defaults() Config {
 	var c Config
@@ -206,8 +219,8 @@ func (c Config) Validate() error {
 	if c.IPFS.Path != "" && !filepath.IsAbs(c.IPFS.Path) {
 		return pinset.Invalid("ipfs.path %q: want a path that begins with /", c.IPFS.Path)
 	}
-	if c.Give > 0 && c.Give < MinGive {
-		return pinset.Invalid("setting \"give\": %s is too little: want at least %s, with a unit as in 500GB", pinset.FormatSize(c.Give), pinset.FormatSize(MinGive))
+	if give := c.Give.Bytes; give > 0 && give < MinGive {
+		return pinset.Invalid("setting \"give\": %s is too little: want at least %s, with a unit as in 500GB, or 0", pinset.FormatSize(give), pinset.FormatSize(MinGive))
 	}
 	if c.Tracker.Concurrency < 0 || c.Tracker.Concurrency > 256 {
 		return pinset.Invalid("tracker.concurrency %d: want 1 to 256, or 0 for the default of the IPFS node", c.Tracker.Concurrency)
@@ -239,7 +252,7 @@ func (c Config) Validate() error {
 	if u, err := url.Parse(c.Notify.Webhook); c.Notify.Webhook != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 		return pinset.Invalid("notify.webhook: want a URL, such as https://ntfy.sh/your-topic")
 	}
-	if err := c.validateGateway(); err != nil {
+	if err := cmp.Or(c.validateListeners(), c.validateSecret()); err != nil {
 		return err
 	}
 	if _, err := httpserver.ParsePublicURL(c.API.URL); err != nil {

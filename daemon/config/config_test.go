@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,7 +36,7 @@ func TestConfigPrecedence(t *testing.T) {
 	}
 
 	want := Defaults()
-	want.Name, want.Give, want.Tags = "attic", 1e12, []string{"eu", "ssd"}
+	want.Name, want.Give, want.Tags = "attic", SizeOf(1e12), []string{"eu", "ssd"}
 	want.Network.MDNS, want.Network.Heartbeat = false, 5*time.Second
 	want.Tracker.Concurrency, want.IPFS.Auth = 5, "bearer:secret"
 	if diff := cmp.Diff(want, cfg); diff != "" {
@@ -120,10 +121,10 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 func TestSaveAndLoadConfig(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.toml")
 	cfg := Defaults()
-	cfg.Name, cfg.Give, cfg.Tags, cfg.Household = `the "attic" \ \u`, 123456789, []string{"a\x1b\a\v\x7f\u00ad", "ssd"}, "home-3é"
+	cfg.Name, cfg.Give, cfg.Tags, cfg.Household = `the "attic" \ \u`, SizeOf(123456789), []string{"a\x1b\a\v\x7f\u00ad", "ssd"}, "home-3é"
 	cfg.IPFS.Node, cfg.IPFS.Auth, cfg.Network.Listen = "embedded", "basic:u:p", []string{"/ip4/127.0.0.1/tcp/0"}
 	cfg.Tracker.Grace, cfg.API.Listen = time.Minute, ""
-	if err := Save(path, Defaults(), cfg, nil); err != nil {
+	if err := Save(path, Defaults(), cfg, api.ConfigChange{}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -67,6 +67,9 @@ func ReadFile(path string) (map[string]string, error) {
 		if os.IsNotExist(err) {
 			return nil, nil
 		}
+		if bad, ok := errors.AsType[toml.ParseError](err); ok && bad.LastKey == "secret" { // the error would quote it
+			return nil, pinset.Invalid("read %s: line %d: want the secret in quotes", path, bad.Position.Line)
+		}
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "read %s", path)
 	}
 	delete(raw, "version") // ignore this setting, which pinfold wrote in the past
@@ -104,8 +107,9 @@ func flatten(path, prefix string, in map[string]any, out map[string]string) erro
 }
 
 // Save writes the settings in which cfg differs from the file and the defaults, and leaves the
-// rest of the file as it is. It also removes the settings with the given keys from the file.
-func Save(path string, defaults, cfg Config, unset []string) error {
+// rest of the file as it is. It also removes what the user has unset. A port that the user has set
+// is written even if it is the default, so that the first start does not replace it.
+func Save(path string, defaults, cfg Config, asked api.ConfigChange) error {
 	file, err := ReadFile(path)
 	if err != nil {
 		return err
@@ -126,7 +130,7 @@ func Save(path string, defaults, cfg Config, unset []string) error {
 
 	lines := strings.Split(strings.TrimRight(string(raw), "\n"), "\n")
 	for _, s := range Settings() {
-		if slices.Contains(unset, s.Key) {
+		if slices.Contains(asked.Unset, s.Key) {
 			lines = s.remove(lines)
 			continue
 		}
@@ -135,7 +139,10 @@ func Save(path string, defaults, cfg Config, unset []string) error {
 			return fmt.Errorf("write setting %s: %w", s.Key, err)
 		}
 		before, err := s.toml(&old)
-		if _, saved := file[s.Key]; err != nil || before != value || s.Key == "name" && !saved {
+		_, saved := file[s.Key]
+		_, isAsked := asked.Set[s.Key]
+		belongsInFile := s.Key == "name" || isAsked && IsListenSetting(s)
+		if err != nil || before != value || belongsInFile && !saved {
 			lines = s.replace(lines, value)
 		}
 	}

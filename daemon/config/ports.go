@@ -34,11 +34,10 @@ func (c Config) CheckPorts(program string) error {
 	var used, instead []string
 	for _, s := range Settings() {
 		other, hasPorts := OtherPorts[s.Key]
-		if !hasPorts || s.Key == "ipfs.listen" && !c.NodeKind().BuiltIn {
+		if !hasPorts {
 			continue
 		}
-		addrs := slices.DeleteFunc(strings.Split(s.Text(&c), ","), func(addr string) bool { return !PortInUse(addr) })
-		if len(addrs) > 0 {
+		if addrs := c.busyAddrs(s); len(addrs) > 0 {
 			used = append(used, s.Key+" "+strings.Join(addrs, ", "))
 			instead = append(instead, s.Key+" "+unusedFrom(other))
 		}
@@ -64,24 +63,47 @@ func unusedFrom(addrs string) string {
 // PortInUse reports whether another program listens at an address. libp2p would share the
 // port with it (SO_REUSEPORT), and each would get some of the other's connections.
 func PortInUse(addr string) bool {
-	network, at := "tcp", addr
-	if a, err := ma.NewMultiaddr(addr); err == nil {
-		network, at, _ = manet.DialArgs(a)
-	}
-
-	var l io.Closer
-	var err error
-	if strings.HasPrefix(network, "udp") {
-		l, err = net.ListenPacket(network, at)
-	} else {
-		l, err = net.Listen(network, at)
-	}
+	l, err := listen(addr)
 	if err == nil {
 		l.Close()
 	}
 
 	const windowsInUse = syscall.Errno(10048)
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse)
+}
+
+// ReservePorts occupies the ports of all listeners except the members', until release is called. So
+// another peer on this computer does not choose them while this one waits for its cluster.
+func (c *Config) ReservePorts() (release func()) {
+	var held []io.Closer
+	for _, s := range settings {
+		if !IsListenSetting(s) || s.Key == "network.listen" {
+			continue
+		}
+		for _, addr := range c.listenAddrs(s) {
+			if l, err := listen(addr); err == nil { // the real listener reports an error
+				held = append(held, l)
+			}
+		}
+	}
+
+	return func() {
+		for _, l := range held {
+			l.Close()
+		}
+	}
+}
+
+func listen(addr string) (io.Closer, error) {
+	network, at := "tcp", addr
+	if a, err := ma.NewMultiaddr(addr); err == nil {
+		network, at, _ = manet.DialArgs(a)
+	}
+
+	if strings.HasPrefix(network, "udp") {
+		return net.ListenPacket(network, at)
+	}
+	return net.Listen(network, at)
 }
 
 // IsListenSetting reports whether a setting contains addresses to listen on.
@@ -103,28 +125,71 @@ func PortsIn(addrs string) map[int]bool {
 // PickPorts moves all listeners to ports that are neither taken nor in use, in steps of ten.
 // A listener that is off, or that has port 0, stays as it is.
 func (c *Config) PickPorts(taken map[int]bool) error {
-	for _, s := range Settings() {
-		addrs := s.Text(c)
-		if !IsListenSetting(s) || len(PortsIn(addrs)) == 0 {
+	for _, s := range settings {
+		if !IsListenSetting(s) || len(PortsIn(s.Text(c))) == 0 {
 			continue
 		}
-
-		port := slices.Min(slices.Collect(maps.Keys(PortsIn(addrs))))
-		for tries := 0; taken[port] || tries == 0 || slices.ContainsFunc(strings.Split(addrs, ","), PortInUse); tries++ {
-			if tries == 1000 {
-				return pinset.Errorf(pinset.KindUnavailable, "found no free port for %s", s.Key).WithHint("stop some of the programs on this computer")
-			}
-			port += 10
-			if port > 65535 {
-				port -= 50000
-			}
-			addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
-		}
-
-		taken[port] = true
-		if err := s.Set(c, addrs); err != nil {
+		if _, err := c.movePort(s, taken); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// MovedPort describes a listener whose default port was in use.
+type MovedPort struct {
+	Setting
+	From, To int
+}
+
+// ReplaceBusyDefaults is like PickPorts, but moves only listeners whose port is in use, and whose keys
+// are not among the chosen ones. With the setting peers, the others expect the members' port, so it stays.
+func (c *Config) ReplaceBusyDefaults(chosen map[string]string, taken map[int]bool) (moved []MovedPort, err error) {
+	for _, s := range settings {
+		_, isChosen := chosen[s.Key]
+		isExpected := s.Key == "network.listen" && len(c.Peers) > 0
+		if !IsListenSetting(s) || isChosen || isExpected || len(c.busyAddrs(s)) == 0 {
+			continue
+		}
+
+		m, err := c.movePort(s, taken)
+		if err != nil {
+			return nil, err
+		}
+		moved = append(moved, m)
+	}
+	return moved, nil
+}
+
+// listenAddrs returns the addresses of a listener that the peer would open.
+func (c *Config) listenAddrs(s Setting) []string {
+	if s.Text(c) == "" || s.Key == "ipfs.listen" && !c.NodeKind().BuiltIn {
+		return nil
+	}
+	return strings.Split(s.Text(c), ",")
+}
+
+// busyAddrs returns those of listenAddrs that are in use.
+func (c *Config) busyAddrs(s Setting) []string {
+	return slices.DeleteFunc(c.listenAddrs(s), func(addr string) bool { return !PortInUse(addr) })
+}
+
+// movePort gives a listener the next free port, and marks that as taken.
+func (c *Config) movePort(s Setting, taken map[int]bool) (MovedPort, error) {
+	addrs := s.Text(c)
+	from := slices.Min(slices.Collect(maps.Keys(PortsIn(addrs))))
+	port := from
+	for range 1000 {
+		port += 10
+		if port > 65535 {
+			port -= 50000
+		}
+
+		addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
+		if !taken[port] && !slices.ContainsFunc(strings.Split(addrs, ","), PortInUse) {
+			taken[port] = true
+			return MovedPort{s, from, port}, s.Set(c, addrs)
+		}
+	}
+	return MovedPort{}, pinset.Errorf(pinset.KindUnavailable, "found no free port for %s", s.Key).WithHint("stop some of the programs on this computer")
 }

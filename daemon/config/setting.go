@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"strconv"
@@ -35,7 +34,7 @@ var settings = readSettings()
 func readSettings() []Setting {
 	var out []Setting
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
-		if f.Type.Kind() != reflect.Struct {
+		if f.Tag.Get("key") != "" {
 			out = append(out, Setting{f.Tag.Get("key"), f.Tag.Get("doc"), f.Tag.Get("options"), f.Index})
 			continue
 		}
@@ -46,10 +45,17 @@ func readSettings() []Setting {
 	return out
 }
 
+func (s Setting) value(c *Config) reflect.Value {
+	return reflect.ValueOf(c).Elem().FieldByIndex(s.field)
+}
+
+// Copy gives the setting in one configuration its value in another.
+func (s Setting) Copy(to, from *Config) { s.value(to).Set(s.value(from)) }
+
 // Set parses a value that a user has typed, such as "500GB" or "1h", and stores it in the
 // setting's field of the configuration.
 func (s Setting) Set(c *Config, text string) (err error) {
-	switch v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Addr().Interface().(type) {
+	switch v := s.value(c).Addr().Interface().(type) {
 	case *string:
 		*v = text
 	case *[]string:
@@ -73,6 +79,9 @@ func (s Setting) Set(c *Config, text string) (err error) {
 		}
 	case *uint64:
 		*v, err = pinset.ParseSize(text)
+	case *OptionalSize:
+		v.Bytes, err = pinset.ParseSize(text)
+		v.IsSet = true
 	case *time.Duration:
 		if *v, err = pinset.ParseDuration(text); err != nil || *v < 0 {
 			return fmt.Errorf("%q: want a time such as 30s, 15m, 12h or 7d", text)
@@ -83,11 +92,16 @@ func (s Setting) Set(c *Config, text string) (err error) {
 
 // Text returns the setting's value in the form in which users type it, such as "500GB".
 func (s Setting) Text(c *Config) string {
-	switch v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Interface().(type) {
+	switch v := s.value(c).Interface().(type) {
 	case []string:
 		return strings.Join(v, ",")
 	case uint64:
 		return pinset.FormatSize(v)
+	case OptionalSize:
+		if !v.IsSet {
+			return ""
+		}
+		return pinset.FormatSize(v.Bytes)
 	default:
 		return fmt.Sprint(v)
 	}
@@ -100,29 +114,21 @@ func (s Setting) Same(a, b *Config) bool {
 	return first == second
 }
 
+// toml returns the value as it is written in the file, or "" if it is not set.
 func (s Setting) toml(c *Config) (string, error) {
-	v := reflect.ValueOf(c).Elem().FieldByIndex(s.field).Interface()
+	v := s.value(c).Interface()
 	if list, ok := v.([]string); ok {
 		v = append([]string{}, list...) // the TOML library omits a nil list, and then the default would apply
 	}
+	if size, ok := v.(OptionalSize); ok {
+		if !size.IsSet {
+			return "", nil
+		}
+		v = size.Bytes
+	}
+
 	line, err := toml.Marshal(map[string]any{"x": v})
 	return strings.TrimSpace(strings.ToValidUTF8(strings.TrimPrefix(string(line), "x = "), "\uFFFD")), err
-}
-
-// EnvName returns, for example, PINFOLD_IPFS_API for the setting "ipfs.api".
-func EnvName(key string) string {
-	return "PINFOLD_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
-}
-
-// FromEnvironment returns the settings in the environment variables of this process.
-func FromEnvironment() map[string]string {
-	out := map[string]string{}
-	for _, s := range Settings() {
-		if text, ok := os.LookupEnv(EnvName(s.Key)); ok {
-			out[s.Key] = text
-		}
-	}
-	return out
 }
 
 // Apply stores values that a user has typed, by key. An unknown key or a value of the wrong

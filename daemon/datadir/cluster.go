@@ -84,7 +84,7 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 
 // CreateCluster creates the files of a new cluster. After a crash, either all of them exist or
 // none.
-func (d Dir) CreateCluster(f *identity.Founding, secrets *identity.Secrets, files map[string][]byte) (Cluster, error) {
+func (d Dir) CreateCluster(f *identity.Founding, rendezvousKeys *identity.RendezvousKeys, files map[string][]byte) (Cluster, error) {
 	c := Cluster{d, f.ID()}
 	if disk.Exists(c.Path()) {
 		return c, pinset.Errorf(pinset.KindConflict, "this peer is already a member of cluster %s", f.ID())
@@ -97,7 +97,7 @@ func (d Dir) CreateCluster(f *identity.Founding, secrets *identity.Secrets, file
 	if err := os.MkdirAll(newDir, 0o700); err != nil {
 		return c, err
 	}
-	if err := secrets.Save(filepath.Join(newDir, "secret")); err != nil {
+	if err := rendezvousKeys.Save(filepath.Join(newDir, "rendezvous")); err != nil {
 		return c, err
 	}
 
@@ -120,19 +120,19 @@ func (d Dir) CreateCluster(f *identity.Founding, secrets *identity.Secrets, file
 	return c, err
 }
 
-// Load reads the cluster's founding record and secrets. Its errors have the kind Invalid.
-func (c Cluster) Load() (*identity.Founding, *identity.Secrets, error) {
-	f, secrets, err := c.read()
+// Load reads the cluster's founding record and rendezvous keys. Its errors have the kind Invalid.
+func (c Cluster) Load() (*identity.Founding, *identity.RendezvousKeys, error) {
+	f, rendezvousKeys, err := c.read()
 	if errors.Is(err, identity.ErrExposed) {
 		err = pinset.Invalid("%w", err).WithHint("chmod -R go-rwx %s", c.Dir)
 	} else if err != nil {
 		err = pinset.Invalid("read %s: %w", c.Path(), err).
 			WithHint("restore the file from a backup, or join again: %s", pinset.DoWithDir.With("OTHER", "join"))
 	}
-	return f, secrets, err
+	return f, rendezvousKeys, err
 }
 
-func (c Cluster) read() (*identity.Founding, *identity.Secrets, error) {
+func (c Cluster) read() (*identity.Founding, *identity.RendezvousKeys, error) {
 	raw, err := os.ReadFile(c.Path("founding"))
 	if err != nil {
 		return nil, nil, err
@@ -146,11 +146,11 @@ func (c Cluster) read() (*identity.Founding, *identity.Secrets, error) {
 		return nil, nil, fmt.Errorf("the founding record belongs to another cluster, %s", f.ID())
 	}
 
-	secrets, err := identity.LoadSecrets(c.Path("secret"))
+	rendezvousKeys, err := identity.LoadRendezvousKeys(c.Path("rendezvous"))
 	if err != nil {
 		return nil, nil, err
 	}
-	return f, secrets, pinset.Wrap(pinset.KindInvalid, f.CheckSecret(secrets.First()), "check the cluster's secret")
+	return f, rendezvousKeys, pinset.Wrap(pinset.KindInvalid, f.CheckRendezvousKey(rendezvousKeys.First()), "check the cluster's rendezvous key")
 }
 
 // Authority returns the members of a cluster, or nil if its state cannot be opened.
@@ -231,4 +231,10 @@ func (d Dir) WasIn(id identity.ClusterID) bool {
 		}
 	}
 	return false
+}
+
+// HasLeft reports whether the peer in d has left any cluster.
+func (d Dir) HasLeft() bool {
+	entries, _ := os.ReadDir(d.Path("clusters")) // a new peer has no such folder
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return d.Has("clusters", e.Name(), "left") })
 }

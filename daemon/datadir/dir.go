@@ -33,10 +33,11 @@ import (
 //	link              the invite for the cluster that this peer uses as its IPFS node, and the space there
 //	public-nodes      nodes of the public IPFS network that this peer remembers
 //	join-failed       exists if the last attempt to join a cluster has failed
+//	node              the settings of the IPFS node at the last start
 //	ledger/           a list of the pins that pinfold made on the IPFS node
 //	split-pins.json   the split pins, unless the embedded IPFS node keeps them next to its blocks
 //	ipfs/             the embedded IPFS node; its blocks are elsewhere if ipfs.path is set
-//	clusters/ID/      founding record, secrets, ticket, addresses of members, ports, state/, members/, follows/
+//	clusters/ID/      founding record, rendezvous keys, ticket, addresses of members, ports, state/, members/, follows/
 //	more/NAME/        the data directories of further peers, one for each further cluster
 //	default           the ID of the cluster that commands use without --cluster
 //	up.lock           locked while `pinfold up` runs the peers
@@ -172,6 +173,50 @@ func (d Dir) alreadyRunning() error {
 
 func (d Dir) flock() *flock.Flock { return flock.New(d.Path("lock")) }
 
+// TakeGroupRights undoes what fsGroup of Kubernetes does at each start: it takes the group's rights
+// from the files that this user owns, and returns their number. It leaves a directory alone that
+// everybody could write, or that this version refuses. Lock reports what remains.
+func (d Dir) TakeGroupRights() (changed int) {
+	has := func(path string, rights fs.FileMode) bool {
+		info, err := os.Stat(path)
+		return err == nil && info.Mode().Perm()&rights != 0
+	}
+	isShared := has(string(d), 0o020) || has(d.KeyFile(), 0o070)
+	if !isShared || has(string(d), 0o002) || d.checkFormat() != nil {
+		return 0
+	}
+
+	take := func(path string) {
+		info, err := os.Stat(path)
+		uid, known := disk.Owner(path)
+		isOwn := err == nil && known && uid == os.Geteuid()
+		if isOwn && info.Mode()&0o070 != 0 && os.Chmod(path, info.Mode().Perm()&^0o070) == nil {
+			changed++
+		}
+	}
+
+	// A directory without a key can be any folder of the user, whose other files are not pinfold's.
+	if !disk.Exists(d.KeyFile()) {
+		take(d.Config())
+		take(string(d))
+		return changed
+	}
+
+	_ = fs.WalkDir(os.DirFS(string(d)), ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || name == "." || e.Type()&fs.ModeSymlink != 0 {
+			return nil
+		}
+		take(d.Path(name))
+		if e.IsDir() && e.Name() == "blocks" { // millions of files, which their folder protects
+			return fs.SkipDir
+		}
+		return nil
+	})
+
+	take(string(d)) // last, so that the next start finishes a walk that was interrupted
+	return changed
+}
+
 // checkPermissions returns an error if other users could replace the keys.
 func (d Dir) checkPermissions() error {
 	_ = os.Chmod(d.Path("lock"), 0o600)  // undoes a chmod -R, so that the mode tells whether the file system has permissions
@@ -190,7 +235,9 @@ func (d Dir) checkPermissions() error {
 	case lock.Mode().Perm()&0o077 != 0:
 		return pinset.Invalid("%s is on a file system without permissions and sockets, such as exFAT or FAT", d).
 			WithHint("store only the IPFS data on this disk, and pinfold's keys on another one: %s", pinset.DoConfigSet.With("ipfs.node", "embedded", "ipfs.path", d))
-	case dir.Mode().Perm()&0o022 != 0:
+	case dir.Mode().Perm()&0o022 == 0o020: // TakeGroupRights could not change it
+		return pinset.Invalid("other users can change the files in %s", d).WithHint("use a folder of your own inside it: %s", pinset.DoWithDir.With(d.Path("pinfold"), "up"))
+	case dir.Mode().Perm()&0o002 != 0:
 		return pinset.Invalid("other users can change the files in %s", d).WithHint("chmod -R go-rwx %s", d)
 	}
 	return nil

@@ -45,7 +45,7 @@ func (d Dir) Discard() {
 func (d Dir) blocksFolder() string { return "pinfold-more-" + filepath.Base(string(d)) }
 
 // notInherited lists the settings that a further peer does not take from the first one.
-var notInherited = []string{"api.anonymous", "api.url", "gateway.url", "give", "ipfs.path", "metrics.listen", "pinning.listen", "network.announce", "node.listen", "node.announce", "node.private_kubo", "proxy.socket", "proxy.origins", "proxy.keep_files", "traffic.paused_until"}
+var notInherited = []string{"api.anonymous", "api.url", "gateway.url", "give", "secret", "peers", "ipfs.path", "metrics.listen", "pinning.listen", "network.announce", "node.listen", "node.announce", "node.private_kubo", "proxy.socket", "proxy.origins", "proxy.keep_files", "traffic.paused_until"}
 
 // Inherit returns the configuration of the further peer in d: that of the first peer, with
 // ports and a place for blocks of its own. The flags are those that the caller will apply.
@@ -53,9 +53,7 @@ func (d Dir) Inherit(first config.Config, flags map[string]string) (config.Confi
 	cfg, defaults := first, config.Defaults()
 	for _, s := range config.Settings() {
 		if slices.Contains(notInherited, s.Key) {
-			if err := s.Set(&cfg, s.Text(&defaults)); err != nil {
-				return cfg, err
-			}
+			s.Copy(&cfg, &defaults)
 		}
 	}
 

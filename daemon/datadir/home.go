@@ -147,7 +147,7 @@ func (d Dir) Clusters() []api.Cluster {
 	for i, c := range d.LocalClusters() {
 		cfg, _ := c.LoadConfig(nil)                      // the start of the peer reports a mistake in the file
 		isolated, _ := AnyIsolated([]Cluster{c.Cluster}) // and a damaged founding record
-		out = append(out, api.Cluster{Isolated: isolated, Name: c.Name, ID: string(c.ID), Directory: string(c.Dir), Default: i == 0, State: "stopped", Lends: cfg.Give})
+		out = append(out, api.Cluster{Isolated: isolated, Name: c.Name, ID: string(c.ID), Directory: string(c.Dir), Default: i == 0, State: "stopped", Lends: cfg.Give.Bytes})
 	}
 	return out
 }

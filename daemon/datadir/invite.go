@@ -114,17 +114,17 @@ const TicketFile = "ticket"
 // SaveInvitePeers saves the addresses and the ticket of an invite for a cluster that this peer has
 // already joined. It refuses an invite that may be forged.
 func (c Cluster) SaveInvitePeers(invite identity.Invite) error {
-	_, secrets, err := c.Load()
+	_, rendezvousKeys, err := c.Load()
 	if err != nil {
 		return err
 	}
-	if invite.Secret != secrets.Newest() { // the secret may have changed while this peer was off, but the invite may also be forged
+	if invite.RendezvousKey != rendezvousKeys.Newest() { // the rendezvous key may have changed while this peer was off, but the invite may also be forged
 		known := c.KnownPeers()
 		invite.Peers = slices.DeleteFunc(slices.Clone(invite.Peers), func(p peer.AddrInfo) bool {
 			return !slices.ContainsFunc(known, func(k peer.AddrInfo) bool { return k.ID == p.ID })
 		})
 		if len(invite.Peers) == 0 {
-			return pinset.Invalid("this invite may be forged: it contains neither the secret nor a member that this peer knows of your cluster %q", invite.Name).
+			return pinset.Invalid("this invite may be forged: it contains neither the rendezvous key nor a member that this peer knows of your cluster %q", invite.Name).
 				WithHint("if this peer cannot connect to the cluster, ask for an invite from a member that it has met before")
 		}
 	}

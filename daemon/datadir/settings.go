@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"net"
-	"strings"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -49,33 +47,29 @@ func (d Dir) Changed(change api.ConfigChange) (saved, next config.Config, err er
 	if err := next.Apply(d.Environment()); err != nil {
 		return saved, next, err
 	}
-	return saved, next, d.checkChange(change, saved, next)
+	return saved, next, checkEffect(change, saved, next)
 }
 
-// checkChange returns an error if a valid change would have no effect, or would keep a peer
-// from starting.
-func (d Dir) checkChange(change api.ConfigChange, saved, next config.Config) error {
+// checkEffect returns an error if the environment would override a change.
+func checkEffect(change api.ConfigChange, saved, next config.Config) error {
 	for _, s := range config.Touched(change) {
 		if !s.Same(&saved, &next) {
 			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.Key, config.EnvName(s.Key)).
 				WithHint("change the variable, and restart pinfold")
 		}
-		if err := cmp.Or(d.checkAddresses(s, next), d.checkStore(s, next)); err != nil {
-			return err
-		}
 	}
+	return nil
+}
 
-	if _, ok := change.Set["give"]; ok && next.Give == 0 && !next.NodeKind().Remote {
-		return pinset.Invalid("setting \"give\": want at least %s", pinset.FormatSize(config.MinGive)).
-			WithHint("to lend nothing, become an observer: %s", pinset.DoPeersRole.With("NAME", "observer"))
-	}
-	if node, ok := change.Set["ipfs.node"]; ok && node != "embedded" {
+// CheckSetting returns an error if the new value of a setting does not suit what the directory contains.
+func (d Dir) CheckSetting(s config.Setting, next config.Config) error {
+	if s.Key == "ipfs.node" && next.NodeKind().IgnoresPolicy {
 		current, _, _ := d.ReadClusters() // after an error, the peer does not start
 		if isolated, _ := AnyIsolated(current); isolated {
 			return pinset.Errorf(pinset.KindConflict, "this cluster is isolated, so it can only use the embedded IPFS node")
 		}
 	}
-	return nil
+	return cmp.Or(d.checkAddresses(s, next), d.checkStore(s, next))
 }
 
 // checkStore returns an error if the setting names another database than the one that has the state.
@@ -91,15 +85,12 @@ func (d Dir) checkStore(s config.Setting, next config.Config) error {
 	return nil
 }
 
-// checkAddresses returns an error if a listener has no port, or one of another cluster. That
+// checkAddresses returns an error if a listener has a port of another cluster. That
 // cluster may not run now, and would fail at its next start.
 func (d Dir) checkAddresses(s config.Setting, next config.Config) error {
 	addrs := s.Text(&next)
 	if !config.IsListenSetting(s) || addrs == "" {
 		return nil
-	}
-	if _, _, err := net.SplitHostPort(addrs); err != nil && !strings.HasPrefix(addrs, "/") {
-		return pinset.Invalid("%s %q: want host:port, such as 127.0.0.1:9104", s.Key, addrs)
 	}
 
 	for _, other := range d.LocalClusters() {
@@ -133,7 +124,7 @@ func (d Dir) SaveChange(change api.ConfigChange) (config.Config, error) {
 	if err != nil {
 		return next, err
 	}
-	return next, config.Save(d.Config(), d.defaults(), saved, change.Unset)
+	return next, config.Save(d.Config(), d.defaults(), saved, change)
 }
 
 // defaults returns the default settings of the peer in d. In an isolated cluster, Kubo clients
@@ -176,7 +167,37 @@ func (d Dir) loadOver(cfg config.Config, changes ...map[string]string) (config.C
 // SaveConfig writes the settings that have changed to the configuration file, and leaves the
 // rest of the file as it is.
 func (d Dir) SaveConfig(cfg config.Config) error {
-	return config.Save(d.Config(), d.defaults(), cfg, nil)
+	return d.SaveAsked(cfg, api.ConfigChange{})
+}
+
+// SaveAsked is like SaveConfig, for a configuration that contains a change by the user.
+func (d Dir) SaveAsked(cfg config.Config, asked api.ConfigChange) error {
+	return config.Save(d.Config(), d.defaults(), cfg, asked)
+}
+
+// ReplaceBusyPorts moves listeners away from default ports that are in use, in cfg and in the file.
+// The flags must be saved already.
+func (d Dir) ReplaceBusyPorts(cfg *config.Config) ([]config.MovedPort, error) {
+	file, err := config.ReadFile(d.Config())
+	if err != nil {
+		return nil, err
+	}
+	chosen := d.Environment()
+	maps.Copy(chosen, file)
+
+	taken := d.takenPorts()
+	maps.Copy(taken, d.ports())
+	moved, err := cfg.ReplaceBusyDefaults(chosen, taken)
+	if err != nil || len(moved) == 0 {
+		return nil, err
+	}
+
+	change := api.ConfigChange{Set: map[string]string{}}
+	for _, m := range moved {
+		change.Set[m.Key] = m.Text(cfg)
+	}
+	_, err = d.SaveChange(change)
+	return moved, err
 }
 
 // Settings lists all settings, and says where each value comes from.

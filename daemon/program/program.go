@@ -163,8 +163,8 @@ func (p *program) run(o daemon.Options, r *runningPeer, online func()) error {
 	var change *api.ConfigChange
 	for restarts := false; ; restarts = true {
 		d, err := daemon.NewAfter(p.ctx, o, change)
-		if restarts && p.ctx.Err() != nil && errors.Is(err, context.Canceled) {
-			return nil // the user has stopped a running peer, and cannot know that it was restarting
+		if restarts && p.ctx.Err() != nil && errors.Is(err, context.Canceled) || errors.Is(err, daemon.ErrStoppedWaiting) {
+			return nil // the user has stopped a running peer, and cannot know that it was restarting or waiting
 		}
 		if err != nil {
 			return err

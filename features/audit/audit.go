@@ -62,7 +62,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 
 		splitPins.notePin(p)
 		placed := view.Allocate(it)
-		holders := slices.Concat(placed.Holders, placed.Mirrors)
+		holders := placed.Holders
 		for i, id := range holders {
 			row, ok := rows[id]
 			if !ok || slices.Contains(holders[:i], id) {

@@ -153,7 +153,7 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 	var holders []peer.ID
 	for _, p := range r.Pins {
 		placed := view.Allocate(allocation.ItemOf(p.Pin, r.Size))
-		holders = append(append(holders, placed.Holders...), placed.Mirrors...)
+		holders = append(holders, placed.Holders...)
 	}
 
 	slices.Sort(holders)

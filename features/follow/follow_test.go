@@ -109,7 +109,8 @@ func TestVersionWaitsForTheMirror(t *testing.T) {
 	alice := pinset.Holding{Peer: r.IDs.ID(1), Assigned: true, Local: pinset.Local{Status: pinset.StatusPinned}}
 	mirror := pinset.Holding{Peer: "bob", Assigned: true, Local: pinset.Local{Status: pinset.StatusQueued}}
 	for _, holdings := range [][]pinset.Holding{{alice}, {alice, mirror}} {
-		status := pinset.Summary{Allocation: []peer.ID{alice.Peer}, Holdings: holdings, Want: pinset.Replication{Min: 2, Max: 3}, Copies: 1, Short: 1}
+		drawn := []peer.ID{alice.Peer, mirror.Peer}[:len(holdings)] // a mirror takes its normal share
+		status := pinset.Summary{Allocation: drawn, Holdings: holdings, Want: pinset.Replication{Min: 2, Max: 3}, Copies: 1, Short: 2 - len(drawn)}
 		s := source{Follower: &Follower{members: r.Peers[0].Members, cfg: Config{Pins: fixedHolders{holders: status.Allocation},
 			Status: func(context.Context, cid.Cid, bool) (pinset.Summary, error) { return status, nil }}}}
 		if got, err := s.copiesOf(t.Context(), pinset.Pin{}); err != nil || got != (copies{exist: true, reached: len(holdings) == 1}) {

@@ -108,7 +108,7 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 			return nil, template, fmt.Errorf("list the pins of the IPFS node: %w", err)
 		}
 		// A new Kubo has pinned the empty directory by itself.
-		if strings.HasPrefix(p.Name, "pinfold:") || p.CID.Type() == cid.Libp2pKey || p.Name == "" && isEmpty(p.CID) {
+		if !IsOwnersPin(p) {
 			continue
 		}
 		key := pinset.Key(p.CID, s.owner()) // the same for both versions of a CID
@@ -214,4 +214,11 @@ func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template 
 		changed = append(changed, p)
 	}
 	return changed
+}
+
+// IsOwnersPin reports whether a source takes a pin of an IPFS node: the node's owner has made it,
+// and not pinfold or Kubo itself.
+func IsOwnersPin(p pinset.NodePin) bool {
+	isKubos := p.Name == "" && isEmpty(p.CID)
+	return !isKubos && !strings.HasPrefix(p.Name, "pinfold:") && p.CID.Type() != cid.Libp2pKey
 }

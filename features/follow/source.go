@@ -215,6 +215,7 @@ func (s source) template(here bool) (pinset.Pin, error) {
 	if here {
 		p.Include = append(p.Include, s.members.ID())
 	}
+	p.By = s.members.AsAdder()
 	p.Normalise()
 	return withMeta(p, pinset.FromMetadata, s.at.From), err
 }

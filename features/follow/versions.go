@@ -192,8 +192,10 @@ func (s source) copiesOf(ctx context.Context, v pinset.Pin) (copies, error) {
 	status, err := s.cfg.Status(ctx, v.CID, false)
 	v.Size = 0 // a version that is too large for some members has fewer holders than the others
 	hasAllHolders := len(status.Allocation) >= len(s.cfg.Pins.Allocate(v))
-	if slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool { return h.Assigned && h.Status != pinset.StatusPinned }) {
-		hasAllHolders = false // Stored does not wait for mirrors
+	if slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool {
+		return slices.Contains(status.Allocation, h.Peer) && h.Status != pinset.StatusPinned
+	}) {
+		hasAllHolders = false // Stored also counts the copies of others
 	}
 	stored := status.Stored() && !s.members.RestsOnGuests(status)
 	safe := stored && status.Short == 0

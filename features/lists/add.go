@@ -151,6 +151,8 @@ func (k *Keeper) addresses(ctx context.Context, list ByName) (map[pinset.Address
 
 // store pins targets, and counts those that cannot be pinned.
 func (k *Keeper) store(ctx context.Context, model pinset.Pin, targets []target) (o Tally, err error) {
+	model.By = k.members.AsAdder()
+
 	var pins []pinset.Pin
 	index := map[string]int{}
 	for _, t := range targets {
@@ -176,7 +178,7 @@ func (k *Keeper) store(ctx context.Context, model pinset.Pin, targets []target) 
 		}
 		o.Existed++
 		current.Mode = min(current.Mode, pins[i].Mode)
-		return current, true // writing it again protects it from a concurrent removal
+		return current.AddedBy(model.By), true // writing it again protects it from a concurrent removal
 	})
 	return o, err
 }

@@ -27,7 +27,7 @@ func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
 }
 
 func (sv *Surveyor) check(s *survey, asked bool) []health.Finding {
-	return slices.Concat(sv.checkCopies(s, asked), checkNotFound(s), checkPartial(s), sv.checkOnline(s), sv.checkUnfinished(s), checkConflicts(s))
+	return slices.Concat(sv.checkCopies(s, asked), checkNotFound(s), checkPartial(s), sv.checkOnline(s), sv.checkUnfinished(s), checkConflicts(s), checkHouseholds(s))
 }
 
 // checkNotFound counts the items that no member has ever had. Nothing was lost, so this is no warning.

@@ -285,9 +285,9 @@ func (sv *Surveyor) spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 // that their copies no longer count.
 func (sv *Surveyor) absentHolders(ctx context.Context, s pinset.Summary, size uint64) (out []peer.ID) {
 	_, absent, _ := sv.members.Away()
-	for _, id := range s.Allocation {
-		if absent[id] && sv.reports.CoversAll(ctx, copies.Assignment{Pins: s.Pins, Size: size}, id) {
-			out = append(out, id)
+	for _, h := range s.Holdings {
+		if h.Assigned && absent[h.Peer] && sv.reports.CoversAll(ctx, copies.Assignment{Pins: s.Pins, Size: size}, h.Peer) {
+			out = append(out, h.Peer)
 		}
 	}
 	return out

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/stream"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -41,6 +42,8 @@ type survey struct {
 	inListsSince []listEntry // pins of lists whose CIDs were counted since
 
 	conflicts []pinset.Item // items with conflicts at the last scan, sorted by name
+
+	oneHousehold []health.Finding // about the last scan
 
 	parts, partsHere int // number of parts of split pins at the last scan, and of those that this peer has
 }
@@ -329,6 +332,7 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 	}
 
 	slices.Sort(next.scanned)
+	next.oneHousehold = s.households.findings()
 	if err := sv.surveyVersions(ctx, next, versioned); err != nil {
 		return err
 	}
@@ -359,6 +363,7 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 	if isHalfFull {
 		if it := sv.inspectQuickly(ctx, s, pins); it != nil {
 			if state := it.item(s.now, nil); isFull || state.State == ItemSafe {
+				s.households.add(pins, &state)
 				next.addUnlisted(it, state)
 				return nil
 			}
@@ -371,6 +376,7 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 	}
 
 	state := it.item(s.now, nil)
+	s.households.add(pins, &state)
 	it.state = state.State
 	it.isNotFound = state.IsNotFound()
 	switch {
@@ -428,6 +434,8 @@ type scan struct {
 	now     circumstances
 	holders []copies.Holder // reused for each item
 
+	households *householdCount
+
 	parents map[cid.Cid]bool // see hasRemnants
 
 	listsAll bool // whether survey.listed may grow beyond maxIncomplete
@@ -443,6 +451,7 @@ func (sv *Surveyor) newScan(ctx context.Context) *scan {
 		}
 	}
 	s := &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except), except: except}
+	s.households = newHouseholdCount(s.view)
 	s.offline, _ = sv.members.OfflineSince()
 	s.now = sv.circumstances(s.offline)
 	return s
@@ -456,12 +465,6 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) worst {
 	}
 	placed := s.view.Allocate(allocation.ItemOf(pins[0], 0))
 	holders := placed.Holders
-	for _, id := range placed.Mirrors {
-		if !slices.Contains(holders, id) {
-			holders = append(holders, id)
-		}
-	}
-
 	if placed.Short > 0 || !s.reports.AllHold(ctx, &pins[0], holders) {
 		return worst{}
 	}
@@ -471,6 +474,7 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) worst {
 		s.holders = append(s.holders, copies.Holder{Member: id, Offline: isOffline})
 	}
 
+	s.households.add(pins, &Item{Holders: holders})
 	n := copies.CountWhole(s.holders)
 	return worst{exists: n.Online > 0, count: n, members: placed.Required}
 }

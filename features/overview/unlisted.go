@@ -50,7 +50,7 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 
 	a := copies.Assign(s.view, pins, p.Size)
 	var holdings []pinset.Holding
-	for _, id := range a.All() {
+	for _, id := range a.Holders {
 		if s.except[id] {
 			return nil
 		}

@@ -15,7 +15,7 @@ import (
 // much of it their data already uses.
 func MemberFill(a *identity.Authority, m identity.Record, assigned pinset.Amount, used uint64) Fill {
 	f := Fill{
-		Peer: m.Peer, Name: m.Name, Site: Site(m.Domains), Lent: m.Lent, Assigned: assigned, Used: used,
+		Peer: m.Peer, Name: m.Name, Site: allocation.Site(m.Domains()), Lent: m.Lent, Assigned: assigned, Used: used,
 		Fill: ratio(assigned.Bytes, m.Lent), UsedFill: ratio(used, m.Lent),
 	}
 	switch {
@@ -37,7 +37,7 @@ func ratio(part, whole uint64) float64 {
 }
 
 // spreadOf returns how full the emptiest and the fullest member are, and the average. It
-// leaves out members that get no share of the pins.
+// leaves out members that do not get just their share of the pins.
 func spreadOf(members []Fill) Spread {
 	s := Spread{Least: math.Inf(1)}
 	var assigned, lent uint64

@@ -167,7 +167,7 @@ func TestOutlookOfEachKindOfChange(t *testing.T) {
 
 func TestOutlookWarnings(t *testing.T) {
 	r := clustertest.NewWith(t, 3, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
-		rec.Domains, rec.Lent = []string{"fr", "home" + fmt.Sprint(i)}, 100e9
+		rec.Region, rec.Household, rec.Lent = "fr", "home"+fmt.Sprint(i), 100e9
 	})
 	p := r.Peers[0]
 	for i := range 60 {
@@ -228,7 +228,7 @@ func TestOutlookRefusesInvalidChanges(t *testing.T) {
 
 func TestExplainAgreesWithAllocation(t *testing.T) {
 	r := clustertest.NewWith(t, 6, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
-		rec.Domains = []string{"home" + fmt.Sprint(i/2)}
+		rec.Household = "home" + fmt.Sprint(i/2)
 	})
 	p := r.Peers[0]
 	if err := r.Peers[5].AddMirror(t.Context(), pinset.MirrorAll); err != nil {
@@ -260,8 +260,11 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 		}
 	}
 
-	if got := e.Pins[0]; got.Min != 2 || got.Max != 3 || got.Size != 5e9 || got.Members[5].Role != "mirror" || len(got.Members) != 6 {
+	if got := e.Pins[0]; got.Min != 2 || got.Max != 3 || got.Size != 5e9 || len(got.Members) != 6 {
 		t.Errorf("%+v", got)
+	}
+	if got := e.Pins[1].Members[1]; got.Peer != r.IDs.ID(5) || got.Role != "mirror" { // for the first pin, it was drawn
+		t.Errorf("after the named holder: %+v", got)
 	}
 	if _, err := p.Explain(t.Context(), memberstest.CID(2)); pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) == "" {
 		t.Errorf("an unpinned CID: %v", err)

@@ -86,7 +86,7 @@ func (s *Simulation) domains(home string) []string {
 	}
 	var known []string
 	for _, m := range s.members {
-		if n := len(m.Domains); n > 0 && (m.Domains[n-1] == home || Site(m.Domains) == home) {
+		if n := len(m.Domains); n > 0 && (strings.EqualFold(m.Domains[n-1], home) || strings.EqualFold(allocation.Site(m.Domains), home)) {
 			return slices.Clone(m.Domains)
 		}
 		known = append(known, m.Domains...)
@@ -98,6 +98,10 @@ func (s *Simulation) domains(home string) []string {
 		if near := pinset.Nearest(d, known); near != "" && near != d {
 			s.Warnings = append(s.Warnings, fmt.Sprintf("no member lives at %q; did you mean %s?", d, near))
 		}
+	}
+
+	if len(out) == 1 {
+		return []string{"", home}
 	}
 	return out
 }
@@ -229,23 +233,20 @@ func (c *Comparison) judge(it allocation.Item) move {
 		is = c.after.Allocate(it)
 	}
 
-	had := slices.Concat(was.Holders, was.Mirrors)
-	left, counted := 0, 0 // number of existing copies that remain after the change, and how many of them count towards the minimum
+	had := was.Holders
+	left := 0 // number of existing copies that remain after the change
 	for _, id := range had {
 		if c.after.Has(id) {
 			left++
-			if !slices.Contains(is.Mirrors, id) {
-				counted++
-			}
 		}
 	}
-	return move{was, is, left == 0 && len(had) > 0, counted < is.Required+is.Short}
+	return move{was, is, left == 0 && len(had) > 0, left < is.Required+is.Short}
 }
 
 // move is like judge, and counts the copies of the pin for its members.
 func (c *Comparison) move(it allocation.Item) move {
 	m := c.judge(it)
-	had, has := slices.Concat(m.was.Holders, m.was.Mirrors), slices.Concat(m.is.Holders, m.is.Mirrors)
+	had, has := m.was.Holders, m.is.Holders
 	for _, id := range had {
 		c.members[id].Before.Add(it.Size)
 		if !slices.Contains(has, id) {
@@ -299,7 +300,7 @@ func (s *Simulation) Members(c *Comparison) []PlannedMember {
 
 func (s *Simulation) describe(id peer.ID, p *PlannedMember) {
 	if r, ok := s.authority.Member(id); ok {
-		p.Name, p.Site, p.Lent.Before = r.Name, Site(r.Domains), r.Lent
+		p.Name, p.Site, p.Lent.Before = r.Name, allocation.Site(r.Domains()), r.Lent
 	} else {
 		p.Peer, p.Name, p.Note = "", fmt.Sprintf("joiner %d", 1+slices.Index(s.joiners, id)), "joins"
 	}
@@ -316,11 +317,8 @@ func (s *Simulation) describe(id peer.ID, p *PlannedMember) {
 	case m.Mirror || len(m.Mirrors) > 0:
 		p.Note = "mirror"
 	}
-	p.Site, p.Lent.After = Site(s.members[i].Domains), s.lent[id]
+	p.Site, p.Lent.After = allocation.Site(s.members[i].Domains), s.lent[id]
 }
-
-// Site returns a member's domains as one text such as "fr/home3".
-func Site(domains []string) string { return strings.Join(domains, "/") }
 
 // usable returns how much data fits into the cluster with one to five copies of each pin,
 // before and after a change.

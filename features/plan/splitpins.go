@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/bits"
-	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -79,7 +78,7 @@ func (pl *Planner) explainSplit(ctx context.Context, parent pinset.Pin, out *Exp
 		}
 		placed := view.Allocate(allocation.ItemOf(p, 0))
 		worst = worse(worst, placed)
-		for _, id := range slices.Concat(placed.Holders, placed.Mirrors) {
+		for _, id := range placed.Holders {
 			share := shares[id]
 			share.Add(p.Size)
 			shares[id] = share

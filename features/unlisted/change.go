@@ -35,7 +35,7 @@ func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
 		var pins []pinset.Pin
 		seen := map[string]bool{}
 		for _, it := range chosen {
-			if p := pinAgain(it.pin); !seen[p.Key()] {
+			if p := pinAgain(it.pin).AddedBy(k.cfg.AsAdder()); !seen[p.Key()] {
 				pins, seen[p.Key()] = append(pins, p), true
 			}
 			if it.IsPartial() {

@@ -43,6 +43,7 @@ type Config struct {
 	SplitPins func(context.Context) ([]pinset.Pin, error)
 	// ChangePins is Cluster.ChangePins.
 	ChangePins func(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	AsAdder    func() pinset.Adders // see members.Members.AsAdder
 	// GC collects garbage on the IPFS node.
 	GC func(context.Context) iter.Seq2[cid.Cid, error]
 }

@@ -196,7 +196,7 @@ func TestGolden(t *testing.T) {
 		{Local: pinset.Local{Status: pinset.StatusPinned, Since: at, Size: 1234}, Peer: id, Name: "home", IPFS: testPeer("ipfs"), Assigned: true, Required: true},
 		{Local: pinset.Local{Status: pinset.StatusPinError, Since: at, Attempts: 2, Retry: at, Error: "no provider"}, Peer: other, Name: "bob", Age: time.Minute}}}
 	member := pinset.Peer{ID: id, Name: "home", Self: true, Connected: true, Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}, IPFS: pinset.NodeID{Peer: testPeer("ipfs"), Agent: "kubo/0.42.0"},
-		Version: "0.1.0", State: "active", Role: "admin", Tags: []string{"eu"}, Domains: []string{"cz"}, Lent: 100, Used: 5, LastSeen: at, Pins: 3, Agrees: true, Exchange: &pinset.Exchange{FromMembers: 900, FromOthers: 100}}
+		Version: "0.1.0", State: "active", Role: "admin", Tags: []string{"eu"}, Region: "cz", Lent: 100, Used: 5, LastSeen: at, Pins: 3, Agrees: true, Exchange: &pinset.Exchange{FromMembers: 900, FromOthers: 100}}
 	added := pinset.Added{Path: "a/b", CID: pin.CID, Size: 9}
 	for name, v := range map[string]any{
 		"pin":      pin,

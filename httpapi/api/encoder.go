@@ -128,6 +128,7 @@ func (e *Encoder) holding(b []byte, h pinset.Holding) []byte {
 
 func (e *Encoder) hasRareFields(p pinset.Pin) bool {
 	p.CID, p.Name, p.Replication, p.Include, p.ExpireAt, p.Created, p.Owner, p.Tags, p.Size, p.Salt = cid.Undef, "", pinset.Replication{}, nil, time.Time{}, time.Time{}, "", nil, 0, 0
+	p.By = nil // is not in the JSON
 	e.rest = p
 	return !reflect.ValueOf(&e.rest).Elem().IsZero()
 }

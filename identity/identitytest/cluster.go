@@ -35,10 +35,10 @@ func Key(t testing.TB, n int) identity.Key {
 
 // Cluster is a founding record with the keys of future members. Keys[0] is the founder's.
 type Cluster struct {
-	T        testing.TB
-	Founding *identity.Founding
-	Secret   identity.Secret
-	Keys     []identity.Key
+	T             testing.TB
+	Founding      *identity.Founding
+	RendezvousKey identity.RendezvousKey
+	Keys          []identity.Key
 }
 
 // New returns a cluster with n keys and the default policy.
@@ -47,11 +47,11 @@ func New(t testing.TB, n int) *Cluster { return NewWith(t, n, identity.DefaultPo
 // NewWith returns a cluster with n keys and the given policy.
 func NewWith(t testing.TB, n int, p identity.Policy) *Cluster {
 	t.Helper()
-	c := &Cluster{T: t, Secret: identity.Secret(sha256.Sum256([]byte("pinfold test secret")))}
+	c := &Cluster{T: t, RendezvousKey: identity.RendezvousKey(sha256.Sum256([]byte("pinfold test secret")))}
 	for i := range n {
 		c.Keys = append(c.Keys, Key(t, i))
 	}
-	f, err := identity.FoundCluster(c.Keys[0], "test", c.Secret, p, Start())
+	f, err := identity.FoundCluster(c.Keys[0], "test", c.RendezvousKey, p, Start())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ type Assignment struct {
 	Reason      string // why fewer copies than Needed are assigned, "" if there are enough
 	Holders     []peer.ID
 	Required    []peer.ID // holders whose copies count towards the minimum
-	Mirrors     []peer.ID
+	Chosen      []peer.ID // holders that are not only appended; see allocation.Placement
 }
 
 // Assign returns the members that should hold a CID with the given pins. The size is 0 if
@@ -33,11 +33,11 @@ func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 		placed := view.Allocate(it)
 		a.Holders = union(a.Holders, placed.Holders)
 		a.Required = union(a.Required, placed.Holders[:min(placed.Required, len(placed.Holders))])
-		a.Mirrors = union(a.Mirrors, placed.Mirrors)
+		a.Chosen = union(a.Chosen, placed.Chosen())
 		if placed.Short > 0 && a.Reason == "" {
 			a.Reason = placed.Reason
 		}
-		if needed := minimumOf(view, it, placed); needed > a.Needed || a.Replication.IsDefault() {
+		if needed := placed.Required + placed.Short; needed > a.Needed || a.Replication.IsDefault() {
 			a.Needed = max(needed, a.Needed)
 			a.Replication = view.CopiesOf(it)
 		}
@@ -46,12 +46,6 @@ func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 		}
 	}
 	return a
-}
-
-// minimumOf returns how many copies a pin needs. The placement leaves out those of the mirrors
-// that count, but these must exist too.
-func minimumOf(view *allocation.View, it allocation.Item, placed allocation.Placement) int {
-	return max(placed.Required+placed.Short, view.CopiesOf(it).Min)
 }
 
 // union returns the IDs in a, followed by the IDs in b that are not in a. The result
@@ -69,17 +63,12 @@ func union(a, b []peer.ID) []peer.ID {
 	return a
 }
 
-// Includes reports whether a member should hold the CID, as a holder or a mirror.
-func (a Assignment) Includes(id peer.ID) bool {
-	return slices.Contains(a.Holders, id) || slices.Contains(a.Mirrors, id)
-}
-
-// All returns all members that should hold the CID: first Holders, then Mirrors.
-func (a Assignment) All() []peer.ID { return union(a.Holders, a.Mirrors) }
+// Includes reports whether a member should hold the CID.
+func (a Assignment) Includes(id peer.ID) bool { return slices.Contains(a.Holders, id) }
 
 // Summary counts the copies of a CID, given its status at each member.
 func (a Assignment) Summary(k cid.Cid, holdings []pinset.Holding) pinset.Summary {
-	s := pinset.Summary{CID: k, Pins: a.Pins, Allocation: a.Holders, Want: a.Replication, Holdings: holdings}
+	s := pinset.Summary{CID: k, Pins: a.Pins, Allocation: a.Chosen, Want: a.Replication, Holdings: holdings}
 	s.Copies = CountWhole(HoldersOf(a.Pins, holdings, nil)).Copies
 	s.Short = max(0, a.Needed-s.Copies)
 	if s.Reason = a.Reason; s.Short > 0 && s.Reason == "" {

@@ -233,7 +233,7 @@ func TestFurtherCopiesOfTheIndexDoNotCount(t *testing.T) {
 
 func TestMirrorThatCountsMustHaveItsCopy(t *testing.T) {
 	members := []allocation.Member{{ID: "a", Cap: 1000}, {ID: "b", Cap: 1000}, {ID: "mirror", Cap: 1000, Mirror: true}}
-	view := allocation.NewView(members, allocation.Policy{MirrorsCount: true})
+	view := allocation.NewView(members, allocation.Policy{})
 	for _, want := range []int{1, 2} {
 		pin := pinset.Pin{CID: pinset.PlaceholderCID("x"), Replication: pinset.Replication{Min: want, Max: want}}
 		if s := Assign(view, []pinset.Pin{pin}, 0).Summary(pin.CID, nil); s.Short != want {

@@ -23,7 +23,15 @@ type Part struct {
 // NewPart returns the Part for the pin of a part and its status at the members.
 func NewPart(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, offline map[peer.ID]time.Time) Part {
 	it, pins := allocation.ItemOf(p, 0), []pinset.Pin{p}
-	part := Part{Pin: p, Needed: max(1, minimumOf(view, it, view.Allocate(it))), Holders: HoldersOf(pins, holdings, offline)}
+	placed := view.Allocate(it)
+	part := Part{Pin: p, Needed: max(1, placed.Required+placed.Short), Holders: HoldersOf(pins, holdings, offline)}
+
+	// CountStripe credits a shard to its first holder, and a mirror can have all shards.
+	isChosen := func(h Holder) bool { return slices.Contains(placed.Chosen(), h.Member) }
+	if i := slices.IndexFunc(part.Holders, isChosen); i > 0 {
+		part.Holders[0], part.Holders[i] = part.Holders[i], part.Holders[0]
+	}
+
 	if p.IsIndex() { // its further copies say nothing about how safe the data is
 		part.Limit = max(0, view.CopiesOf(it).Max)
 	}

@@ -144,7 +144,7 @@ func MirroredMembers(settings []string) []peer.ID {
 // WhyMirrorIdle returns why a member cannot hold extra copies of another member's pins,
 // or "".
 func WhyMirrorIdle(a *identity.Authority, r identity.Record, setting string) string {
-	of, err := peer.Decode(setting)
+	_, err := peer.Decode(setting)
 	switch {
 	case a.Role(r.Peer) == identity.RoleObserver:
 		return "an observer stores nothing"
@@ -156,10 +156,21 @@ func WhyMirrorIdle(a *identity.Authority, r identity.Record, setting string) str
 		return ""
 	case err != nil:
 		return "set by a newer version: update pinfold"
-	case !a.IsMember(of):
-		return "the mirrored peer is no longer a member"
 	}
 	return ""
+}
+
+// Mirrored returns the member that has replaced a mirrored peer, or else that peer's last record.
+func Mirrored(a *identity.Authority, id peer.ID) identity.Record {
+	for _, m := range a.Members() {
+		if m.Replaces == id {
+			return m
+		}
+	}
+
+	m, _ := a.LastRecord(id)
+	m.Peer = id
+	return m
 }
 
 // FindMirror finds the mirror setting for the member that a user names.
@@ -167,9 +178,14 @@ func FindMirror(a *identity.Authority, settings []string, text string) (string, 
 	if slices.Contains(settings, text) {
 		return text, nil
 	}
-	if m, err := Find(a, text); err == nil && slices.Contains(settings, m.Peer.String()) {
-		return m.Peer.String(), nil
+
+	named, _ := Find(a, text) // the member may be gone
+	for _, id := range MirroredMembers(settings) {
+		if m := Mirrored(a, id); id == named.Peer || m.Peer == named.Peer || m.Name == text {
+			return id.String(), nil
+		}
 	}
+
 	if len(settings) == 0 {
 		return "", pinset.NotFound("mirror %q: this peer mirrors no member", text).WithHint("%s", pinset.DoMirrorAdd.With("NAME"))
 	}

@@ -20,7 +20,7 @@ func AllocationInput(a *identity.Authority) ([]allocation.Member, allocation.Pol
 	shared := FindSharedNodes(a)
 	for _, r := range a.Members() {
 		m := allocation.Member{
-			ID: r.Peer, Cap: r.Lent >> 20, Domains: r.Domains, Tags: r.Tags,
+			ID: r.Peer, Cap: r.Lent >> 20, Domains: r.Domains(), Tags: r.Tags,
 			Mirror: slices.Contains(r.Mirrors, pinset.MirrorAll), Mirrors: MirroredMembers(r.Mirrors), Incarnation: r.Incarnation, Replaces: r.Replaces,
 		}
 		if r.InPerDay > 0 {
@@ -37,7 +37,7 @@ func AllocationInput(a *identity.Authority) ([]allocation.Member, allocation.Pol
 
 	p := a.Policy()
 	return out, allocation.Policy{
-		FillDays: p.FillDays, MirrorsCount: p.MirrorsCount, StrictShare: p.StrictShare,
+		FillDays:    p.FillDays,
 		Replication: pinset.Replication{Min: p.Min, Max: p.Max},
 	}
 }

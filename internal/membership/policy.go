@@ -86,12 +86,8 @@ func policyKeys() []policyKey {
 			number, parseNumber, func(p *identity.Policy) *uint64 { return &p.MassRemoval }),
 		key("fill_days", "number of days in which a member with a daily traffic limit must be able to fetch all data assigned to it",
 			number, parseNumber, func(p *identity.Policy) *uint64 { return &p.FillDays }),
-		key("strict_share", "copies of a pin go to different regions or households if at least this percentage of the disk space then stays usable; lower is safer, higher leaves more space",
-			number, parseNumber, func(p *identity.Policy) *uint64 { return &p.StrictShare }),
 		key("public", "whether everyone on the Internet can fetch the data of the cluster; data that others have already fetched stays public",
 			"true or false", strconv.ParseBool, func(p *identity.Policy) *bool { return &p.Public }),
-		key("mirrors_count", "whether copies at mirrors count towards the minimum number of copies",
-			"true or false", strconv.ParseBool, func(p *identity.Policy) *bool { return &p.MirrorsCount }),
 	}
 }
 

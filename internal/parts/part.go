@@ -123,7 +123,7 @@ func isInline(k cid.Cid) bool { return k.Prefix().MhType == multihash.IDENTITY }
 func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 	p := pinset.Pin{
 		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, Place: l.Place, Shard: l.Shard, Name: parent.Name, Created: parent.Created,
-		Replication: parent.Replication, Tags: parent.Tags, Include: parent.Include, Priority: parent.Priority, Origins: parent.Origins, Gateway: parent.Gateway,
+		Replication: parent.Replication, Tags: parent.Tags, Include: parent.Include, By: parent.By, Priority: parent.Priority, Origins: parent.Origins, Gateway: parent.Gateway,
 	}
 	if l.Index {
 		p.Metadata = map[string]string{pinset.IndexMetadata: "true"}

@@ -17,7 +17,6 @@ var notAdvice = map[string][]string{
 	"crdtstate/internal/epoch/dir.go": {"pinfold state 1"},
 	"daemon/config/file.go":           {"# pinfold's configuration"},
 	"daemon/datadir/dir.go":           {"pinfold --dir "},
-	"daemon/init.go":                  {"For secret files"},
 	"daemon/node.go":                  {"what to do: "},
 	"identity/invite.go":              {"<>*_|"},
 	"internal/zipfile/zipfile.go":     {"keeps them where it can"},

@@ -32,11 +32,11 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 		value    []byte
 		check    func([]byte) error
 	}{
-		{reflect.TypeFor[pinset.Pin](), "name tags include size salt place item n seen origins gateway addr meta prio split raid scale parts manifest partset shard", []byte{0xa0},
+		{reflect.TypeFor[pinset.Pin](), "name tags include by size salt place item n seen origins gateway addr meta prio split raid scale parts manifest partset shard", []byte{0xa0},
 			func(b []byte) error { _, err := pinset.Check(key, b); return err }},
-		{reflect.TypeFor[identity.Policy](), "writers min max algo fill strict mirrors mass public admininvite isolated", policy,
+		{reflect.TypeFor[identity.Policy](), "writers min max algo fill mass public admininvite isolated", policy,
 			func(b []byte) error { _, err := identity.DecodePolicy(b); return err }},
-		{reflect.TypeFor[identity.Record](), "peer name lent in domains tags mirrors state inc ipfs seq level replaces ipfsproof open ver", record,
+		{reflect.TypeFor[identity.Record](), "peer name lent in region home tags mirrors state inc ipfs seq level replaces ipfsproof open ver", record,
 			func(b []byte) error {
 				sealed, err := identity.Seal(ids.Keys[0], "member", ids.Founding.ID(), b)
 				if err == nil {

@@ -61,7 +61,7 @@ func TestTheProtocolsExamplesAreTrue(t *testing.T) {
 	invite, err := identity.ParseInvite(strings.Join(ex["invite"], "\n"))
 	if err != nil || invite.Cluster != id {
 		t.Errorf("invite: to %s, %v", invite.Cluster, err)
-	} else if err := founding.CheckSecret(invite.Secret); err != nil {
+	} else if err := founding.CheckRendezvousKey(invite.RendezvousKey); err != nil {
 		t.Error("the invite's secret:", err)
 	}
 	if pin, err := pinset.Check(ex["pin"][0], fromHex(t, ex["pin"][1:])); err != nil || pin.Name != "my archive" {

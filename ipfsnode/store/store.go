@@ -34,7 +34,7 @@ import (
 type Config struct {
 	Dir      string
 	PinsFile string        // the database that lists the pins in Dir, for messages
-	Limit    func() uint64 // returns the maximum total size of all blocks in bytes, where 0 means no limit; called before each new block is stored
+	Limit    func() uint64 // returns the maximum total size of all blocks in bytes; called before each new block is stored
 	KeepFree uint64        // disk space in bytes that must stay free for other programs
 
 	// CountOverhead makes the limit apply to the disk space that the blocks take, and not to their sizes.

@@ -166,7 +166,10 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	if _, exists := u.shards[shardOf(key)]; !exists && s.cfg.CountOverhead {
 		taken += u.unit
 	}
-	if limit > 0 && uint64(taken) > limit {
+	if limit == 0 {
+		return pinset.NothingLent()
+	}
+	if uint64(taken) > limit {
 		return pinset.Errorf(pinset.KindRefused, "disk limit of %s reached: %s", pinset.FormatSize(limit), u.describe()).
 			WithHint("lend more disk space with %q, or remove something and then run: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoGC)
 	}

@@ -58,7 +58,7 @@ func needPrograms(t *testing.T, commands []string) {
 
 	for _, command := range commands {
 		name, _, _ := strings.Cut(command, " ")
-		if slices.Contains([]string{"curl", "rclone", "restic"}, name) {
+		if slices.Contains([]string{"curl", "openssl", "rclone", "restic"}, name) {
 			tiertest.Program(t, name)
 		}
 	}

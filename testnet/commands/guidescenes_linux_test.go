@@ -3,6 +3,8 @@
 package commands
 
 import (
+	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -17,12 +19,28 @@ var scenes = map[string]func(*reader){
 		r.at = r.bob
 		r.through("pinfold up")
 		r.bob.await("pinfold status holiday")
+		r.before("pinfold up")
+		r.withKubo()
+		r.withSecret()
+		r.alice.run("pinfold config set name alice")
+		r.bob.await("pinfold peers | grep alice")
+		r.at = r.bob
+		r.through("pinfold mirror ls")
 		r.before("pinfold add -r --raid")
 		stop := r.alice.start("pinfold testnet --peers 6 --keep $HOME/six", "adding sample files")
 		r.let("pinfold add -r --raid", "pinfold --dir "+r.alice.home+"/six/p2 add -r --raid")
 		r.next()
 		stop()
 		r.bob.run("echo film," + r.bob.add("film.mkv") + " > tokens.csv")
+	},
+	"shared-secret": func(r *reader) {
+		r.at = r.withSecret()
+	},
+	"mirrors": func(r *reader) {
+		r.alice.up()
+		r.alice.add("holiday")
+		r.bobJoins()
+		r.at = r.bob
 	},
 	"install":      func(*reader) {},
 	"keep-running": func(*reader) {},
@@ -181,4 +199,37 @@ var scenes = map[string]func(*reader){
 		r.alice.up()
 		r.alice.add("holiday")
 	},
+}
+
+// withKubo runs the README's commands for a computer that has a Kubo with a pin. Alice's peer has
+// the usual ports, so this one must find others.
+func (r *reader) withKubo() {
+	r.at = r.newComputer(filepath.Dir(r.alice.home), "carol")
+	r.at.startKubo()
+	r.at.run("ipfs add -Qr holiday")
+	r.through("pinfold up")
+	r.find(`Kubo has 1 pin(?s:.*)follow add node`, r.at.run("pinfold status"))
+	r.through("pinfold follow add node")
+	r.at.stopPeer()
+}
+
+// withSecret runs the commands for a shared secret on three new computers, and returns the first.
+func (r *reader) withSecret() *computer {
+	r.let("=SECRET", "="+r.through("openssl rand"))
+	r.let("peer0,peer1,peer2", "localhost:7000,localhost:7001,localhost:7002")
+
+	commands := r.left
+	for i := 2; i >= 0; i-- {
+		r.at = r.newComputer(filepath.Dir(r.alice.home), fmt.Sprint("peer", i))
+		r.at.env = append(r.at.env, fmt.Sprint("PINFOLD_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/", 7000+i), "PINFOLD_IPFS_NODE=embedded")
+		r.left = commands
+		r.before("pinfold up")
+		if i > 0 {
+			r.at.start(r.left[0], "waiting for")
+		}
+	}
+
+	r.next()
+	r.at.await("pinfold peers | grep '3 members'")
+	return r.at
 }

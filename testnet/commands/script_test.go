@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -35,7 +36,7 @@ const scriptPatience = 5 * time.Minute
 //	interrupt DIR         stops the peer that runs in the background, as Ctrl-C does
 //
 // The variable $P contains a directory for peers. Its path is short, because the path of
-// a Unix socket has a maximum length.
+// a Unix socket has a maximum length. $PORT1 and $PORT2 are free, and $SECRET1 and $SECRET2 are valid.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 
@@ -88,6 +89,8 @@ func setUpScript(t *testing.T, e *testscript.Env) error {
 
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	for name, value := range map[string]string{
+		"PORT1": testnettest.FreePort(t), "PORT2": testnettest.FreePort(t),
+		"SECRET1": hex.EncodeToString(testnettest.Random(32)), "SECRET2": hex.EncodeToString(testnettest.Random(33)[1:]),
 		"P": dir, "TMPDIR": dir, "IPFS_PATH": filepath.Join(dir, "none"),
 		"PINFOLD_NETWORK_LISTEN": "/ip4/127.0.0.1/tcp/0", "PINFOLD_IPFS_LISTEN": "/ip4/127.0.0.1/tcp/0",
 		"PINFOLD_IPFS_NODE": "embedded", "PINFOLD_API_LISTEN": "", "PINFOLD_GATEWAY_LISTEN": "", "PINFOLD_PROXY_LISTEN": "",

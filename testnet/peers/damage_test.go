@@ -73,7 +73,7 @@ func TestDamagedFiles(t *testing.T) {
 		{"the ledger is gone", "ledger/", os.RemoveAll, false},
 		{"the key is empty", "identity.key", emptied, true},
 		{"the founding record is cut in half", "clusters/*/founding", cutInHalf, true},
-		{"the secret is empty", "clusters/*/secret", emptied, true},
+		{"the rendezvous key is empty", "clusters/*/rendezvous", emptied, true},
 		{"an older copy of everything was put back", "/", nil, false},
 	}
 

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -145,7 +146,7 @@ func checkFixtureSettings(t *testing.T, p *daemontest.Peer) {
 	var got []string
 	for m, err := range p.KnownPeers(t.Context()) {
 		daemontest.NoError(t, err)
-		got = append(got, m.Name+" "+m.Role+" "+strings.Join(m.Domains, "/"))
+		got = append(got, m.Name+" "+m.Role+" "+path.Join(m.Region, m.Household))
 	}
 
 	slices.Sort(got)

@@ -212,7 +212,7 @@ func TestRecordFixture(t *testing.T) {
 func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	ctx, alice, bob := t.Context(), r.Peers[0], r.Peers[1]
 	r.SetPolicy("replication", "2..4")
-	daemontest.NoError(t, client.Do(ctx, alice, members.RotateSecret, api.None{}))
+	daemontest.Must(client.Get(ctx, alice, members.RotateSecret))
 	awaitSecret(t, alice, bob)
 	var roots []cid.Cid
 	for _, name := range []string{"letter", "diary", "archive", "latest"} {

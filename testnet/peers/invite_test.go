@@ -11,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -156,7 +155,7 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 				daemontest.NoError(t, err)
 				time.Sleep(2 * time.Minute)
 				if c.rotate {
-					daemontest.NoError(t, client.Do(t.Context(), alice, members.RotateSecret, api.None{}))
+					daemontest.Must(client.Get(t.Context(), alice, members.RotateSecret))
 				}
 
 				r.Run(late)

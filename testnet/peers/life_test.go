@@ -59,7 +59,7 @@ func TestLiveSettingsReachOthers(t *testing.T) {
 		}
 
 		now := func(m pinset.Peer) bool {
-			return m.Lent == 2e12 && slices.Equal(m.Domains, []string{"fr", "attic"}) && slices.Equal(m.Tags, []string{"eu", "ssd"})
+			return m.Lent == 2e12 && m.Region == "fr" && m.Household == "attic" && slices.Equal(m.Tags, []string{"eu", "ssd"})
 		}
 		eventuallyAt(t, r.Peers[0], p, "the other peer sees the new settings", now)
 		r.End(p)
@@ -87,7 +87,7 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 		}{
 			"a typo":          {map[string]string{"give": "1TB", "regoin": "fr"}, pinset.KindInvalid, `"regoin"`},
 			"for a start":     {map[string]string{"network.mdns": "true"}, pinset.KindConflict, "network.mdns"},
-			"nothing lent":    {map[string]string{"give": "0"}, pinset.KindInvalid, "want at least"},
+			"too little":      {map[string]string{"give": "5"}, pinset.KindInvalid, "want at least"},
 			"a negative size": {map[string]string{"give": "-5GB"}, pinset.KindInvalid, "-5GB"},
 			"an absurd size":  {map[string]string{"give": "99999999999999TB"}, pinset.KindInvalid, "give"},
 			"two words":       {map[string]string{"household": "my home"}, pinset.KindInvalid, "my home"},

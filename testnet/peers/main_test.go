@@ -49,19 +49,19 @@ func stateDir(dir datadir.Dir) (string, error) {
 	return have[0].Path("state"), nil
 }
 
-// secretsOnDisk reads the secrets in the directory of a peer.
-func secretsOnDisk(dir datadir.Dir) (*identity.Secrets, error) {
+// keysOnDisk reads the rendezvous keys in the directory of a peer.
+func keysOnDisk(dir datadir.Dir) (*identity.RendezvousKeys, error) {
 	have, err := dir.CurrentClusters()
 	if err != nil {
 		return nil, err
 	}
-	_, secrets, err := have[0].Load()
-	return secrets, err
+	_, rendezvousKeys, err := have[0].Load()
+	return rendezvousKeys, err
 }
 
-// commitSecretHash makes s the cluster's secret, but does not keep it.
-func commitSecretHash(ctx context.Context, state *crdtstate.State, s identity.Secret) error {
-	e, err := state.Authority().SecretChange(s)
+// commitRendezvousHash makes s the cluster's rendezvous key, but does not keep it.
+func commitRendezvousHash(ctx context.Context, state *crdtstate.State, s identity.RendezvousKey) error {
+	e, err := state.Authority().RendezvousChange(s)
 	if err == nil {
 		_, err = state.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value})
 	}

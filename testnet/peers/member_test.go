@@ -52,7 +52,7 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 		r.Start(p)
 		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		now, err := p.Self(t.Context())
-		if err != nil || now.Name != "robert" || now.Lent != 5e9 || !slices.Equal(now.Domains, []string{"fr"}) || now.ClusterID == old.ClusterID {
+		if err != nil || now.Name != "robert" || now.Lent != 5e9 || now.Region != "fr" || now.ClusterID == old.ClusterID {
 			t.Errorf("after joining: %+v, %v", now, err)
 		}
 
@@ -160,7 +160,7 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 			t.Errorf("addresses %s", now)
 		}
 
-		inv.Secret = identity.Secret{1}
+		inv.RendezvousKey = identity.RendezvousKey{1}
 		if _, err := daemon.Join(t.Context(), p.Options(), moved(4444)); err != nil || !strings.Contains(book(), "/tcp/4444") {
 			t.Errorf("with a newer secret: %v", err)
 		}

@@ -2,13 +2,17 @@ package peers_test
 
 import (
 	"fmt"
+	"net/url"
+	"slices"
 	"testing"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -43,7 +47,7 @@ func setMirror(t *testing.T, p *daemontest.Peer, what string, want func(pinset.M
 }
 
 // TestMirrorFollowsMember expects the mirror to hold everything that alice holds,
-// including new pins, and nothing else.
+// including new pins, and otherwise only its own share.
 func TestMirrorFollowsMember(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
@@ -58,7 +62,7 @@ func TestMirrorFollowsMember(t *testing.T) {
 		hers, pins := 0, 0
 		for ; pins < 12 || hers == 0 || hers == pins; pins++ { // the allocation depends on the keys, which are random
 			i := pins
-			want := []peer.ID{pinOnce(r, r.Peers[0], i)}
+			want := []peer.ID{pinOnce(r, r.Peers[1], i)}
 			if want[0] == alice {
 				want = append(want, self)
 				hers++
@@ -85,5 +89,52 @@ func TestMirrorFollowsMember(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+// Alice adds a split folder that Bob has added before, and Bob removes and restores it.
+func TestMirrorGetsAllPartsOfWhatAMemberAddsAgain(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
+		r.World.SimulatedDAG = nil // Alice must read the real manifest
+		ctx, bob := t.Context(), r.Join(nil)
+		alice, mirror := r.Join(map[string]string{"give": "0"}), r.Join(nil)
+		daemontest.NoError(t, client.Do(ctx, mirror, members.AddMirror, members.Mirrored{Of: "p2"}))
+
+		var root cid.Cid
+		for added, err := range bob.Add(ctx, daemontest.NamedFiles("a"), url.Values{"split": {"true"}, "replication": {"1"}, "user-allocations": {bob.ID(t).String()}}) {
+			daemontest.NoError(t, err)
+			if added.CID != nil {
+				root = cid.MustParse(*added.CID)
+			}
+		}
+
+		awaitCopies := func(want int) {
+			t.Helper()
+			kubotest.Eventually(t, daemontest.Patience, fmt.Sprint(want, " members have all parts"), func() error {
+				s, err := alice.Status(ctx, root, false)
+				if err != nil || s.Split == nil {
+					return fmt.Errorf("no split pin: %v", err)
+				}
+				if len(s.Split.Members) != want || slices.ContainsFunc(s.Split.Members, func(m pinset.SplitShare) bool { return m.Held < s.Split.Bytes }) {
+					return fmt.Errorf("%+v", s.Split)
+				}
+				return nil
+			})
+		}
+
+		awaitCopies(1)
+		daemontest.Must(alice.PinWith(ctx, root.String(), url.Values{"merge": {"true"}}))
+		awaitCopies(2)
+
+		daemontest.Must(bob.Unpin(ctx, pinset.Removal{CID: root}))
+		r.AwaitPins(0)
+		for _, err := range client.Stream(ctx, bob, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{root}}}) {
+			daemontest.NoError(t, err)
+		}
+		if p := daemontest.Must(bob.Daemon.State().Pin(ctx, root, "")); !p.By.Includes(pinset.AddersOf(alice.ID(t))) {
+			t.Error("the restored pin is no longer Alice's")
+		}
 	})
 }

@@ -166,11 +166,11 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 
 	third := datadir.Dir(daemontest.Must(daemon.NewCluster(t.Context(), daemon.Options{Dir: o.Dir}, "third")).Directory)
 	cfg := daemontest.Must(third.LoadConfig(nil))
-	if cfg.Give > daemontest.Must(pinset.ParseSize(most))/3 {
-		t.Errorf("a new cluster is lent %d bytes by default, although another one is lent %s", cfg.Give, most)
+	if cfg.Give.Bytes > daemontest.Must(pinset.ParseSize(most))/3 {
+		t.Errorf("a new cluster is lent %d bytes by default, although another one is lent %s", cfg.Give.Bytes, most)
 	}
 
-	cfg.Give = daemontest.Must(pinset.ParseSize(most))
+	cfg.Give.Bytes = daemontest.Must(pinset.ParseSize(most))
 	if err := third.SaveConfig(cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -232,8 +232,8 @@ func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
 	}
 
 	made := daemontest.Must(daemon.Init(t.Context(), o, ""))
-	if cfg := daemontest.Must(o.Dir.LoadConfig(nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give != 20e6 {
-		t.Errorf("cluster %q, member %q, lends %d", made.Name, cfg.Name, cfg.Give)
+	if cfg := daemontest.Must(o.Dir.LoadConfig(nil)); made.Name != "choir" || cfg.Name != "ann" || cfg.Give.Bytes != 20e6 {
+		t.Errorf("cluster %q, member %q, lends %d", made.Name, cfg.Name, cfg.Give.Bytes)
 	}
 	daemontest.Must(daemon.Init(t.Context(), o, "")) // a peer that exists asks nothing
 }

@@ -1,306 +1,46 @@
 package peers_test
 
 import (
-	"context"
-	"errors"
+	"encoding/hex"
 	"fmt"
-	"slices"
 	"testing"
-	"time"
 
-	"github.com/ipfs/boxo/files"
-	"github.com/ipfs/go-cid"
-
-	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/features/link"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// awaitSecret waits until the peers use one secret that the state calls current and safe, and
-// returns it. It must be on their disks.
-func awaitSecret(t *testing.T, peers ...*daemontest.Peer) (secret identity.Secret) {
-	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, "the members have the same secret", func() error {
-		secret = secretsOf(t, peers[0]).Newest()
-		for _, p := range peers {
-			if a := p.Daemon.State().Authority(); secretsOf(t, p).Newest() != secret || !a.IsCurrentSecret(secret) || a.SecretExposed() {
-				return fmt.Errorf("%s has not", p.Dir)
-			}
+// The founder stops after it has founded the cluster, and before it has written anything else.
+func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
+	t.Parallel()
+	r, port := daemontest.NewOverTCP(t, 0, nil), testnettest.FreePort(t)
+	set := map[string]string{"secret": hex.EncodeToString(testnettest.Random(32)), "peers": "127.0.0.1:" + port}
+	friend := r.Prepare(set)
+	set["name"], set["network.listen"] = "founder", "/ip4/127.0.0.1/tcp/"+port
+	founder := r.Prepare(set)
+
+	daemontest.NoError(t, daemontest.Must(daemon.New(t.Context(), founder.Options())).Close())
+	r.Start(founder)
+	r.Start(friend)
+
+	id := friend.ID(t)
+	kubotest.Eventually(t, daemontest.Patience, "the founder confirms the friend, but takes it for a newcomer", func() error {
+		if got := founder.Daemon.Members().Newcomers(); len(got) != 1 || got[0].ID != id {
+			return fmt.Errorf("the newcomers are %+v", got)
 		}
 		return nil
 	})
-	return secret
-}
-
-func secretsOf(t *testing.T, p *daemontest.Peer) *identity.Secrets {
-	t.Helper()
-	s, err := secretsOnDisk(p.Dir)
-	daemontest.NoError(t, err)
-	return s
-}
-
-func reportsAt(t *testing.T, p *daemontest.Peer, code string) bool {
-	t.Helper()
-	_, found, err := p.Health(t.Context())
-	daemontest.NoError(t, err)
-	return slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == code })
-}
-
-func appoint(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
-	t.Helper()
-	daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], members.SetRole, members.RoleChange{ID: p.ID(t), Role: "admin"}))
-	for _, q := range r.Peers {
-		eventuallyAt(t, q, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
-	}
-}
-
-func TestEvictionChangesTheSecret(t *testing.T) {
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 4, nil)
-		admin, awake, sleeper, out := r.Peers[0], r.Peers[1], r.Peers[2], r.Peers[3]
-		first := awaitSecret(t, r.Peers...)
-		r.End(sleeper)
-		daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
-		secret := awaitSecret(t, admin, awake)
-		r.End(admin)
-		r.Run(sleeper)
-		if awaitSecret(t, awake, sleeper) != secret || secret == first || secretsOf(t, sleeper).First() != first {
-			t.Error("want the first secret and a new one")
-		}
-		if invite, err := identity.ParseInvite(newInvite(t, awake, members.DefaultInvite())); err != nil || invite.Secret != secret {
-			t.Errorf("a new invite lacks the new secret: %v", err)
-		}
-
-		time.Sleep(time.Minute)
-		if len(secretsOf(t, out).All()) != 1 {
-			t.Error("the evicted peer has got the new secret")
-		}
-	})
-}
-
-func TestEvictionsOnBothSidesOfASplit(t *testing.T) {
-	tiertest.Second(t, "several whole peers run through a long scenario")
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 4, nil)
-		left, right := r.Peers[:2], r.Peers[2:]
-		appoint(t, r, right[0])
-		for _, p := range left {
-			for _, q := range right {
-				p.Daemon.Network().Cut(q.ID(t))
-				q.Daemon.Network().Cut(p.ID(t))
-			}
-		}
-
-		daemontest.NoError(t, left[0].RemovePeer(t.Context(), right[1].ID(t)))
-		daemontest.NoError(t, right[0].RemovePeer(t.Context(), left[1].ID(t)))
-		known := []identity.Secret{awaitSecret(t, left...), awaitSecret(t, right...)} // each evicted peer gets that of its side
-		for _, p := range r.Peers {
-			p.Daemon.Network().Heal()
-		}
-
-		secret := awaitSecret(t, left[0], right[0])
-		time.Sleep(3 * time.Minute)
-		known = slices.Concat(known, secretsOf(t, left[1]).All(), secretsOf(t, right[1]).All())
-		if slices.Contains(known, secret) || awaitSecret(t, left[0], right[0]) != secret {
-			t.Error("an evicted peer knows the secret, or the admins go on changing it")
-		}
-	})
-}
-
-func TestAdminDiesWithTheNewSecret(t *testing.T) {
-	tiertest.Second(t, "several whole peers run through a long scenario")
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 4, nil)
-		dies, heir, writers := r.Peers[0], r.Peers[1], r.Peers[2:]
-		appoint(t, r, heir)
-		r.End(heir)
-		lost := identity.Secret{1}
-		daemontest.NoError(t, commitSecretHash(t.Context(), dies.Daemon.State(), lost))
-		kubotest.Eventually(t, daemontest.Patience, "a member has the hash", func() error {
-			if !writers[0].Daemon.State().Authority().IsCurrentSecret(lost) {
-				return errors.New("not yet")
-			}
-			return nil
-		})
-
-		r.End(dies)
-		time.Sleep(3 * time.Minute)
-		if !reportsAt(t, writers[0], "secret-missing") {
-			t.Error("health does not say that the secret is missing")
-		}
-
-		r.Run(heir)
-		awaitSecret(t, r.Peers[1:]...)
-		if reportsAt(t, writers[0], "secret-missing") {
-			t.Error("health still says that the secret is missing")
-		}
-	})
-}
-
-func TestAbsenceKeepsTheSecret(t *testing.T) {
-	tiertest.Second(t, "several whole peers run through a long scenario")
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 3, nil)
-		first := awaitSecret(t, r.Peers...)
-		r.SetPolicy("absent", "1m")
-		r.End(r.Peers[2])
-		daemontest.AwaitMembers(t, r.Peers[0], 2)
-		time.Sleep(time.Minute)
-		if awaitSecret(t, r.Peers[:2]...) != first {
-			t.Error("the secret has changed")
-		}
-
-		daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], members.RotateSecret, api.None{}))
-		r.Run(r.Peers[2])
-		daemontest.AwaitMembers(t, r.Peers[0], 3)
-		if awaitSecret(t, r.Peers...) == first {
-			t.Error("the secret has not changed")
-		}
-	})
-}
-
-func TestEvictedNodeGetsNoBlocks(t *testing.T) {
-	tiertest.Second(t, "waits for seconds in real time")
-	t.Parallel()
-	r := daemontest.NewOverTCP(t, 0, nil)
-	r.World = nil
-	set := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "30MB", "tracker.reserve": "0"}
-	admin, out := r.Join(set), r.Join(set)
-	r.SetPolicy("public", "false")
-	add := func(text string) (root cid.Cid) {
-		dir := files.NewMapDirectory(map[string]files.Node{text: files.NewBytesFile([]byte(text))})
-		for a, err := range admin.Daemon.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, pinset.Pin{Name: text}) {
-			daemontest.NoError(t, err)
-			root = a.CID
-		}
-		return root
+	if role := founder.Daemon.State().Authority().Role(id); role != identity.RoleWriter {
+		t.Errorf("the friend has the role %s", role)
 	}
 
-	fetch := func(c cid.Cid, patience time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
-		_, err := out.Daemon.Node().Reader(ctx).Get(ctx, c)
-		return err
-	}
-
-	daemontest.NoError(t, fetch(add("for all members"), time.Minute))
-	daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
-	if fetch(add("not for the evicted one"), 2*time.Second) == nil {
-		t.Error("the node of the evicted peer got a block")
-	}
-}
-
-func newInvite(t *testing.T, p *daemontest.Peer, o members.InviteOptions) string {
-	t.Helper()
-	inv, err := client.Call(t.Context(), p, members.Invite, o)
-	daemontest.NoError(t, err)
-	return inv.Text
-}
-
-func TestEvictedPersonGetsNowhere(t *testing.T) {
-	tiertest.Second(t, "several whole peers run through a long scenario")
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 2, nil)
-		admin, out := r.Peers[0], r.Prepare(nil)
-		refused := func(what string, p *daemontest.Peer, invite string, want error) {
-			t.Helper()
-			if _, err := daemon.Join(t.Context(), p.Options(), invite); !errors.Is(err, want) {
-				t.Errorf("%s: got %v, want %v", what, err, want)
-			}
+	daemontest.NoError(t, founder.RemovePeer(t.Context(), id))
+	kubotest.Eventually(t, daemontest.Patience, "the evicted peer says that the secret is closed", func() error {
+		if state, _, err := friend.Daemon.Members().SecretInvite(nil); state != identity.SecretClosed {
+			return fmt.Errorf("it is %s: %v", state, err)
 		}
-
-		old := newInvite(t, admin, members.InviteOptions{})
-		_, err := daemon.Join(t.Context(), out.Options(), old)
-		daemontest.NoError(t, err)
-		r.Start(out)
-		daemontest.AwaitMembers(t, admin, 3)
-		own, spare := newInvite(t, out, members.InviteOptions{}), r.Prepare(nil)
-		_, err = daemon.Join(t.Context(), spare.Options(), own) // a second key is admitted, and waits
-		daemontest.NoError(t, err)
-		daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
-		secret := awaitSecret(t, r.Peers...)
-		_, err = clienttest.Pin(t.Context(), admin, daemontest.PinNumber(1), "")
-		daemontest.NoError(t, err)
-
-		eventuallyAt(t, out, out, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
-		r.End(out)
-		refused("the old invite", r.Prepare(nil), old, identity.ErrInviteClosed)
-		refused("an own invite", r.Prepare(nil), own, identity.ErrInviteClosed)
-		r.Run(out)
-		r.Run(spare)
-		time.Sleep(3 * time.Minute)
-		for name, p := range map[string]*daemontest.Peer{"the old key": out, "the second key": spare} {
-			_, _ = clienttest.Pin(t.Context(), p, daemontest.PinNumber(2), "") // whatever this peer says, the members must not get the pin
-			if _, _, err := p.PinOf(t.Context(), daemontest.SimulatedCID(1), ""); err == nil {
-				t.Errorf("%s has got a new pin", name)
-			}
-			if slices.Contains(secretsOf(t, p).All(), secret) {
-				t.Errorf("%s has got the new secret", name)
-			}
-		}
-
-		time.Sleep(time.Minute)
-		for _, p := range r.Peers {
-			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 2 || a.Count != 1 {
-				t.Errorf("want 2 members and 1 pin: %+v, %v", a, err)
-			}
-		}
-	})
-}
-
-func TestRotateSecret(t *testing.T) {
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 2, nil)
-		admin, writer := r.Peers[0], r.Peers[1]
-		first := awaitSecret(t, r.Peers...)
-		limited, unlimited := newInvite(t, writer, members.DefaultInvite()), newInvite(t, writer, members.InviteOptions{})
-		if err := client.Do(t.Context(), writer, members.RotateSecret, api.None{}); pinset.KindOf(err) != pinset.KindForbidden {
-			t.Errorf("a writer: %v", err)
-		}
-
-		daemontest.NoError(t, client.Do(t.Context(), admin, members.RotateSecret, api.None{}))
-		secret, newcomer := awaitSecret(t, r.Peers...), r.Prepare(nil)
-		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
-			t.Errorf("the invite without limits: %v", err)
-		}
-
-		_, err := daemon.Join(t.Context(), newcomer.Options(), limited)
-		daemontest.NoError(t, err)
-		if got := secretsOf(t, newcomer).All(); secret == first || !slices.Equal(got, []identity.Secret{first, secret}) {
-			t.Errorf("the newcomer has %d secrets, want the first and a new one", len(got))
-		}
-		r.Start(newcomer)
-	})
-}
-
-func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 2, nil)
-		admin, out := r.Peers[0], r.Peers[1]
-		appoint(t, r, out)
-		_, err := client.Call(t.Context(), out, link.Invite, api.BodyOf(link.LinkRequest{Name: "south", Scope: identity.LinkPin}))
-		daemontest.NoError(t, err)
-		time.Sleep(10 * time.Second)
-		before := reportsAt(t, admin, "link-exposed")
-		daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
-		if after := reportsAt(t, admin, "link-exposed"); before || !after {
-			t.Errorf("reported before the eviction: %t, after it: %t", before, after)
-		}
+		return nil
 	})
 }

@@ -261,7 +261,7 @@ func (p *simulation) checkHealth(o *Peer) error {
 func allocate(ctx context.Context, s *crdtstate.State) (map[string]allocation.Placement, error) {
 	var members []allocation.Member
 	for _, r := range s.Authority().Members() {
-		members = append(members, allocation.Member{ID: r.Peer, Cap: r.Lent >> 20, Domains: r.Domains, Tags: r.Tags, Incarnation: r.Incarnation})
+		members = append(members, allocation.Member{ID: r.Peer, Cap: r.Lent >> 20, Domains: r.Domains(), Tags: r.Tags, Incarnation: r.Incarnation})
 	}
 
 	view := allocation.NewView(members, allocation.Policy{FillDays: 30, Replication: pinset.Replication{Min: 2, Max: 3}})

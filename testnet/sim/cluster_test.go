@@ -27,9 +27,9 @@ import (
 
 // Cluster is a simulated cluster. All its peers run in the same process.
 type Cluster struct {
-	Secret   identity.Secret
-	Founding *identity.Founding
-	Log      *slog.Logger
+	RendezvousKey identity.RendezvousKey
+	Founding      *identity.Founding
+	Log           *slog.Logger
 
 	hosts hosts
 	seed  uint64
@@ -67,12 +67,12 @@ type Peer struct {
 // the seed, so that a test can be repeated.
 func NewCluster(network hosts, seed uint64, log *slog.Logger) (*Cluster, error) {
 	c := &Cluster{hosts: network, Log: log, seed: seed}
-	_, _ = c.random(1 << 32).Read(c.Secret[:])
+	_, _ = c.random(1 << 32).Read(c.RendezvousKey[:])
 	founder, err := c.key(0)
 	if err != nil {
 		return nil, err
 	}
-	c.Founding, err = identity.FoundCluster(founder, "simulated", c.Secret, identity.DefaultPolicy(), time.Now())
+	c.Founding, err = identity.FoundCluster(founder, "simulated", c.RendezvousKey, identity.DefaultPolicy(), time.Now())
 	return c, err
 }
 
@@ -134,7 +134,7 @@ func (p *Peer) record(seq uint64) ([]byte, error) {
 	return identity.Record{
 		Peer: p.Key.ID(), Name: fmt.Sprintf("peer-%d", p.Number),
 		Lent: uint64(p.Number+1) << 30, State: identity.Active, Seq: seq, Level: identity.OwnLevel,
-		Domains: []string{fmt.Sprintf("home-%d", p.Number)},
+		Household: fmt.Sprintf("home-%d", p.Number),
 	}.Seal(p.Key, id)
 }
 
@@ -149,7 +149,7 @@ func (p *Peer) config(record []byte) gossip.Config {
 
 	ticket, _ := identity.Invite{Cluster: p.cluster.Founding.ID(), Key: p.Invite}.Ticket(p.Key.ID()) // cannot fail, because NewPeer has set the key
 	return gossip.Config{
-		Key: p.Key, Secrets: identity.NewSecrets(p.cluster.Secret), Founding: p.cluster.Founding, Record: record, Ticket: ticket,
+		Key: p.Key, RendezvousKeys: identity.NewRendezvousKeys(p.cluster.RendezvousKey), Founding: p.cluster.Founding, Record: record, Ticket: ticket,
 		Listen: []ma.Multiaddr{site.Listen}, Bootstrap: p.Bootstrap,
 		NewHost: newHost, Relay: p.cluster.HostOptions != nil, Log: p.cluster.Log.With("peer", p.Number),
 		Clock: p.clock(),

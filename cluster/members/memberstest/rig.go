@@ -41,13 +41,13 @@ type Peer struct {
 	*members.Reports
 	*members.Members
 
-	Index   int
-	State   *State
-	Net     *Network
-	Node    *ipfsclienttest.Fake
-	Store   ds.Datastore
-	Record  *members.Record
-	Secrets *identity.Secrets
+	Index          int
+	State          *State
+	Net            *Network
+	Node           *ipfsclienttest.Fake
+	Store          ds.Datastore
+	Record         *members.Record
+	RendezvousKeys *identity.RendezvousKeys
 
 	Clock func() time.Time // time.Now, unless the test replaces it
 }
@@ -85,7 +85,7 @@ func (r *Rig) OpenAt(i int, store ds.Datastore, clock func() time.Time) *Peer {
 		Index: i, State: &State{SharedState: r.Shared, self: key.ID()}, Node: r.World.Node(), Store: store, Clock: clock,
 		Net: &Network{Connection: pinset.Connectivity{Online: true}, rig: r, self: i, Faults: map[int]Fault{}, Said: map[int]pinset.PeerState{}},
 	}
-	p.Build(key, r.IDs.Secret, p.State, p.Net)
+	p.Build(key, r.IDs.RendezvousKey, p.State, p.Net)
 
 	r.Peers[i] = p
 	return p
@@ -99,13 +99,13 @@ type AnyState interface {
 }
 
 // Build creates the peer's parts in the same way as package daemon. Store and Clock must be set.
-func (p *Peer) Build(key identity.Key, secret identity.Secret, state AnyState, net members.Network) {
+func (p *Peer) Build(key identity.Key, rendezvous identity.RendezvousKey, state AnyState, net members.Network) {
 	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
 	p.Reports = Value(members.OpenReports(ctx, p.Store, key, state, log))
-	p.Secrets = identity.NewSecrets(secret)
+	p.RendezvousKeys = identity.NewRendezvousKeys(rendezvous)
 	p.Record = members.NewRecord(members.RecordConfig{Key: key, State: state, Log: log})
 	p.Members = Value(members.New(ctx, members.Config{
-		Key: key, Secrets: p.Secrets, State: state, Network: net, Mux: new(ask.Mux), Record: p.Record, Reports: p.Reports, Store: p.Store,
+		Key: key, RendezvousKeys: p.RendezvousKeys, State: state, Network: net, Mux: new(ask.Mux), Record: p.Record, Reports: p.Reports, Store: p.Store,
 		Clock: func() time.Time { return p.Clock() }, Log: log,
 	}))
 }

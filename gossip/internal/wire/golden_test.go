@@ -24,6 +24,8 @@ func TestGoldenMessages(t *testing.T) {
 		"exchange":     Request{Heartbeat: heartbeat, Seqs: []Seq{{Peer: []byte("a peer"), Seq: 6}}, Exchange: true, Addresses: true},
 		"transfer":     Request{Heartbeat: Heartbeat{Digest: digest}, Want: [][]byte{cidFor("want")}, Have: [][]byte{cidFor("have")}},
 		"answer":       Answer{Heartbeat: heartbeat, StatusReports: [][]byte{[]byte("a statement")}, Addresses: [][]byte{[]byte("signed peer record")}},
+		"secretask":    SecretRequest{Proof: digest},
+		"secretanswer": SecretResponse{State: "open", Invite: "an invite", Proof: digest},
 		"knock":        JoinRequest{Cluster: "bafy", Record: []byte("a sealed record")},
 		"welcome":      JoinResponse{Founding: []byte("a founding record"), Addresses: [][]byte{[]byte("signed peer record")}},
 	} {

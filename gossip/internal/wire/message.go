@@ -146,6 +146,19 @@ type Answer struct {
 	CompactionRecords [][]byte  `cbor:"m,omitempty"` // compaction records of the sender; empty if the receiver has the same ones
 }
 
+// SecretRequest asks a host for the invite for which a shared secret stands. It starts a
+// /pinfold/secret/1 stream.
+type SecretRequest struct {
+	Proof []byte `cbor:"p"`
+}
+
+// SecretResponse answers a SecretRequest. It is empty if the request's proof was wrong.
+type SecretResponse struct {
+	State  string `cbor:"s,omitempty"`
+	Invite string `cbor:"i,omitempty"` // only if State is "open"
+	Proof  []byte `cbor:"p,omitempty"`
+}
+
 // JoinRequest asks a member to let the sender join. It starts a /pinfold/join/1 stream.
 type JoinRequest struct {
 	Cluster string `cbor:"c"`
@@ -156,13 +169,13 @@ type JoinRequest struct {
 // JoinResponse answers a JoinRequest. If the peer may not join, Refused contains the
 // reason.
 type JoinResponse struct {
-	Refused   string   `cbor:"r,omitempty"`
-	Unknown   bool     `cbor:"u,omitempty"` // true if the sender does not know the invite
-	Later     bool     `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
-	Secrets   [][]byte `cbor:"s,omitempty"` // all secrets of the cluster, oldest first
-	Excluded  string   `cbor:"x,omitempty"` // "evicted" or "dropped" if the receiver was a member, and has no place now
-	Founding  []byte   `cbor:"f,omitempty"`
-	Addresses [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
+	Refused        string   `cbor:"r,omitempty"`
+	Unknown        bool     `cbor:"u,omitempty"` // true if the sender does not know the invite
+	Later          bool     `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
+	RendezvousKeys [][]byte `cbor:"s,omitempty"` // all rendezvous keys of the cluster, oldest first
+	Excluded       string   `cbor:"x,omitempty"` // "evicted" or "dropped" if the receiver was a member, and has no place now
+	Founding       []byte   `cbor:"f,omitempty"`
+	Addresses      [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
 
 	Stewards    []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted; only with Excluded
 	StewardName string    `cbor:"w,omitempty"` // name of the last of these, if the sender knows it

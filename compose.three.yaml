@@ -1,0 +1,33 @@
+# Three peers that form one cluster, each with its embedded IPFS node. See docs/guide/shared-secret.md.
+name: pinfold-three
+
+x-peer: &peer
+  build: .
+  restart: unless-stopped
+  init: true
+  stop_grace_period: 1m
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  environment:
+    PINFOLD_SECRET: ${PINFOLD_SECRET:?write the output of openssl rand -hex 32 into the file .env, as PINFOLD_SECRET}
+    PINFOLD_PEERS: peer0,peer1,peer2
+    PINFOLD_GIVE: ${PINFOLD_GIVE:-10GB}
+
+services:
+  peer0:
+    <<: *peer
+    hostname: peer0
+    volumes: ["peer0:/data"]
+  peer1:
+    <<: *peer
+    hostname: peer1
+    volumes: ["peer1:/data"]
+  peer2:
+    <<: *peer
+    hostname: peer2
+    volumes: ["peer2:/data"]
+
+volumes:
+  peer0:
+  peer1:
+  peer2:

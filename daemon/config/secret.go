@@ -1,0 +1,44 @@
+package config
+
+import (
+	"net"
+	"strconv"
+	"strings"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const defaultMemberPort = "9096"
+
+// SharedSecret returns the setting secret of a valid configuration, or nil if it is empty.
+func (c Config) SharedSecret() *identity.Secret {
+	secret, _ := identity.ParseSecret(c.Secret)
+	return secret
+}
+
+// Hosts returns the setting peers, with a port for each host.
+func (c Config) Hosts() (hosts []string) {
+	for _, host := range c.Peers {
+		if _, _, err := net.SplitHostPort(host); err != nil {
+			host = net.JoinHostPort(strings.Trim(host, "[]"), defaultMemberPort)
+		}
+		hosts = append(hosts, host)
+	}
+	return hosts
+}
+
+func (c Config) validateSecret() error {
+	if _, err := identity.ParseSecret(c.Secret); err != nil && c.Secret != "" {
+		return pinset.Invalid("secret: %w", err).WithHint("make one with: openssl rand -hex 32")
+	}
+
+	for i, hostPort := range c.Hosts() {
+		host, portText, _ := net.SplitHostPort(hostPort) // after an error, both are empty
+		port, err := strconv.ParseUint(portText, 10, 16)
+		if err != nil || port == 0 || host == "" || strings.ContainsAny(host, "/ ") {
+			return pinset.Invalid("peers %q: want HOST or HOST:PORT, with commas between them", c.Peers[i])
+		}
+	}
+	return nil
+}
