@@ -27,7 +27,7 @@ func TestWeakSecretsAreRefused(t *testing.T) {
 }
 
 func TestSecretEndsWithItsRendezvousKey(t *testing.T) {
-	c := identitytest.New(t, 4)
+	c := identitytest.New(t, 3)
 	steward, admin, writer := c.ID(0), c.ID(1), c.ID(2)
 	secret, err := identity.ParseSecret(strings.Repeat("0123abcd", 8))
 	must(t, secret, err)
@@ -63,6 +63,7 @@ func TestSecretEndsWithItsRendezvousKey(t *testing.T) {
 		}
 	}
 
+	c.Keys = append(c.Keys, identitytest.Key(t, 3)) // nobody has admitted this one
 	ticket := must1(identity.Invite{Cluster: c.Founding.ID(), Key: secret.InviteKey(c.Founding.ID())}.Ticket(c.ID(3)))
 	admission := must1(open.Admit(c.ID(3), ticket, identitytest.Start()))
 	record := identity.Element{Key: identity.MemberKey(c.ID(3)), Value: c.Seal(3, c.Record(3))}

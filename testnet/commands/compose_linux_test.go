@@ -62,7 +62,7 @@ func TestComposeFileFormsOneCluster(t *testing.T) {
 			awaitOutput(t, testnettest.PeerIn(t, dir+"/"+host), other+" ", "peers")
 		}
 	}
-	testnettest.PeerIn(t, dir+"/"+hosts[2]).Expect(testnettest.Command{Args: "add --wait pinned " + dir + "/hosts"})
+	testnettest.PeerIn(t, dir+"/"+hosts[2]).Expect(testnettest.Command{Args: "add " + dir + "/hosts"})
 }
 
 // readComposeFile returns the host names and the environment, with a secret as from the file .env.

@@ -1,5 +1,5 @@
 # Tests of docs/monitoring/alerts.yml. TestAlertRules runs them with promtool.
-rule_files: [../../docs/monitoring/alerts.yml]
+rule_files: [../../../docs/monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
   - name: a peer without problems, whose 20 items without a provider fail again and again
