@@ -29,9 +29,10 @@ func fill(t *testing.T, v reflect.Value) {
 	case pinset.Raid:
 		v.SetUint(4<<8 | 2)
 		return
-	case *pinset.SplitStatus: // Thin and Each are not sent
+	case *pinset.SplitStatus: // Thin, Each and Awaited are not sent
 		a := &pinset.SplitStatus{Raid: 4<<8 | 2, Parts: 1, Complete: true, Bytes: 1, ByCopies: []uint64{1}, Unreachable: 1, Copies: 1, Short: 1, Online: 1}
 		fill(t, reflect.ValueOf(&a.Members).Elem())
+		a.Members[0].Awaited = false
 		fill(t, reflect.ValueOf(&a.Whole).Elem())
 		v.Set(reflect.ValueOf(a))
 		return

@@ -263,8 +263,10 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 	if got := e.Pins[0]; got.Min != 2 || got.Max != 3 || got.Size != 5e9 || len(got.Members) != 6 {
 		t.Errorf("%+v", got)
 	}
-	if got := e.Pins[1].Members[1]; got.Peer != r.IDs.ID(5) || got.Role != "mirror" { // for the first pin, it was drawn
-		t.Errorf("after the named holder: %+v", got)
+	for _, m := range e.Pins[1].Members { // for the first pin, the mirror was drawn
+		if (m.Role == "mirror") != (m.Peer == r.IDs.ID(5)) {
+			t.Errorf("beside a named holder: %+v", m)
+		}
 	}
 	if _, err := p.Explain(t.Context(), memberstest.CID(2)); pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) == "" {
 		t.Errorf("an unpinned CID: %v", err)
