@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/features/link"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -173,6 +174,8 @@ func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 		setGive(t, above, "500GB")
 		lends("after the user has chosen a size", 5e11)
 		setGive(t, above, "0")
+		lends("after the user has chosen zero", 0)
+		daemontest.Must(client.Call(t.Context(), above, api.ChangeConfig, api.BodyOf(api.ConfigChange{Unset: []string{"give"}})))
 		lends("without the user's choice", 2e12)
 	})
 }
