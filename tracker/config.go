@@ -11,9 +11,9 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
 )
 
 // Timeouts of requests to the IPFS node.
@@ -87,12 +87,9 @@ type Config struct {
 
 // State is the replicated pinset.
 type State interface {
-	// PinsOf returns the pins of a CID in any version, by all owners.
-	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	holders.Pinset
 	// SizedPins streams all pins after the given key, sorted by key, with their sizes.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
-	// Size returns the size of a DAG in bytes, or 0 if unknown.
-	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector
 	// Summary returns the heads of the deltas.
@@ -108,58 +105,6 @@ type State interface {
 type Feed interface {
 	// Next waits until the pinset changes, and returns all changes since the last call.
 	Next(ctx context.Context) (pinset.Changes, error)
-}
-
-// Views provides the current members and policy.
-type Views interface {
-	// View returns the same pointer as long as nothing has changed. The view is at least as
-	// recent as the last result of State.Vector or Feed.Next.
-	View() *allocation.View
-	// Changed returns a channel that receives a value or is closed after the next change.
-	Changed() <-chan struct{}
-}
-
-// Coverage reports which members hold a pin, according to their signed status reports.
-type Coverage interface {
-	// Covered reports whether a member holds a pin, according to its latest status report. It
-	// also works after this peer has left the cluster.
-	Covered(ctx context.Context, p pinset.Pin, by peer.ID) bool
-	// CoveredEarlier reports whether a member held a pin when it signed its latest status
-	// report, even if the pin is no longer assigned to it. If in doubt, it returns true.
-	CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool
-	// Temporary returns the members that report a temporary copy of a CID.
-	Temporary(c cid.Cid) []peer.ID
-	// Declined returns all members that refuse to hold a CID. In rare cases, it also returns
-	// members that do not refuse it.
-	Declined(c cid.Cid) []peer.ID
-	// Lacking returns for each CID how many members report that they lack it. It reads nothing from disk.
-	Lacking(cids []cid.Cid) []int
-	// Refuses reports whether a member certainly refuses to hold this pin.
-	Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool
-}
-
-// Holders asks other members for their copies, before this peer deletes its own.
-type Holders interface {
-	// Confirm asks a member for at most 256 CIDs, and returns those that it holds and intends
-	// to keep, with StatusPinned if it has read them; see Tracker.Kept. It fails at once if the member is not connected.
-	Confirm(ctx context.Context, member peer.ID, cids []cid.Cid) ([]pinset.Local, error)
-	// MayAsk reports whether this peer is a member, so that others answer it.
-	MayAsk() bool
-	// Unconfirmed reports whether no admin has confirmed a member, and returns its name then.
-	Unconfirmed(member peer.ID) (name string, is bool)
-	// Newcomers returns the peers that other admins have confirmed since this peer's first sync.
-	Newcomers() []pinset.Newcomer
-}
-
-// Absence reports which members are offline. Offline members keep their assignments.
-type Absence interface {
-	// Away returns the members that are offline, and those that have been offline for so long
-	// that their copies no longer count. The caller must not modify the maps. The channel
-	// closes when a map changes, or when a member starts or stops refusing a pin.
-	Away() (away, absent map[peer.ID]bool, changed <-chan struct{})
-	// Unable returns the members that report that they cannot serve their copies. The caller must not
-	// modify the map. The channel of Away closes when it changes.
-	Unable() map[peer.ID]bool
 }
 
 // Node is everything that the tracker needs from the IPFS node. See ipfsclient.Node.
@@ -198,11 +143,11 @@ type Sizes interface {
 type Deps struct {
 	State     State
 	Feed      Feed
-	Views     Views
+	Views     holders.Views
 	Node      Node
-	Coverage  Coverage
-	Holders   Holders
-	Absence   Absence
+	Coverage  holders.Coverage
+	Holders   holders.Members
+	Absence   holders.Absence
 	Connector Connector
 	Sizes     Sizes
 	Ledger    ds.Batching

@@ -13,6 +13,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // surplusRig returns a running tracker whose copy of a CID has just moved to two other members.
@@ -84,15 +86,15 @@ func TestOnlyConfirmationsThatAreStillGoodCount(t *testing.T) {
 			c := testCID(1)
 			r := surplusRig(t, c, func(cid.Cid, peer.ID) (bool, error) { return false, nil })
 			r.sets.setOffline(map[peer.ID]bool{tc.absent: true})
-			got := confirmations{}
+			got := holders.Confirmations{}
 			for id, age := range map[peer.ID]time.Duration{other: tc.other, third: tc.third} {
 				if age > 0 {
-					got[id.String()] = confirmation{wholeDAG, time.Now().Add(-age).UnixMilli()}
+					got[id.String()] = holders.Confirmation{Extent: ledger.WholeDAG, At: time.Now().Add(-age).UnixMilli()}
 				}
 			}
 
-			required := []requirement{{pin: pinAt(c, "x", other, third), among: []peer.ID{other, third}, need: 2}}
-			if r.isConfirmed(t.Context(), required, got) != tc.want {
+			required := []holders.Requirement{{Pin: pinAt(c, "x", other, third), Among: []peer.ID{other, third}, Need: 2}}
+			if r.holders.IsConfirmed(t.Context(), required, got) != tc.want {
 				t.Errorf("%s: want %v", tc.name, tc.want)
 			}
 		})
@@ -101,12 +103,12 @@ func TestOnlyConfirmationsThatAreStillGoodCount(t *testing.T) {
 
 // readingHolders answer "not yet" until a certain time.
 type readingHolders struct {
-	Holders
+	holders.Members
 	until time.Time
 }
 
 func (h readingHolders) Confirm(ctx context.Context, id peer.ID, cids []cid.Cid) ([]pinset.Local, error) {
-	kept, err := h.Holders.Confirm(ctx, id, cids)
+	kept, err := h.Members.Confirm(ctx, id, cids)
 	for i := range kept {
 		if time.Now().Before(h.until) {
 			kept[i].Status = pinset.StatusQueued

@@ -11,6 +11,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // An IPFS node asks for a fixed number of blocks at a time, which is slow if they are small. And
@@ -42,7 +44,7 @@ type transfer struct {
 	t         *Tracker
 	r         *run
 	g         *inspection
-	entry     entry
+	entry     ledger.Entry
 	opts      pinset.PinOptions
 	base      pinset.Base // the earlier version, if only the new blocks count
 	holders   func() []peer.ID
@@ -57,9 +59,9 @@ type transfer struct {
 }
 
 // fetchAndPin pins an item on the node, and copies it from members where that is better.
-func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entry, opts pinset.PinOptions) error {
+func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e ledger.Entry, opts pinset.PinOptions) error {
 	x := &transfer{t: t, r: r, g: g, entry: e, opts: opts, stored: e.Partial}
-	x.holders = sync.OnceValue(func() []peer.ID { return holdersOf(g.view, g.pins) })
+	x.holders = sync.OnceValue(func() []peer.ID { return holders.Of(g.view, g.pins) })
 	t.setLost(r, e.State == pinset.StatusWaiting)
 	var from []peer.ID
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
@@ -102,7 +104,9 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e entr
 
 // isRepair reports whether the node has a pin of the item, but lacks some blocks. In another cluster,
 // an incomplete pin only has too few copies.
-func (x *transfer) isRepair() bool { return x.g.incomplete.extent > nothing && x.g.space.Cluster == "" }
+func (x *transfer) isRepair() bool {
+	return x.g.incomplete.extent > ledger.Nothing && x.g.space.Cluster == ""
+}
 
 func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
 	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base, Missing: x.opts.Missing}

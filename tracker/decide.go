@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -17,54 +18,38 @@ import (
 // facts is the input of the function decide.
 type facts struct {
 	cid             cid.Cid // always a CIDv1
-	assigned        assignment
-	pinCount        int       // number of pins of the CID in the pinset, by all owners
-	entry           entry     // the item's ledger entry; zero if there is none
-	node            nodePin   // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
-	incomplete      nodePin   // the node's pin if some of its blocks are missing; otherwise zero
-	sharedPin       bool      // pinfold made the pin on the node for a cluster that this peer has left
-	heldElsewhere   bool      // a cluster that this peer has left still needs the copy
-	pinnedByOthers  bool      // this peer has no wrapper, but the node has another pin of the CID
-	importing       bool      // the DAG was just imported, and its pin is not in the pinset yet; see also judgeRemnant
-	covered         bool      // this peer can remove data that is not assigned to it, because enough other members hold it
-	unconfirmed     bool      // too few of these members have confirmed their copies yet
-	pinned          extent    // largest part of the DAG that a pin in the pinset needs
-	broken          bool      // pinfold has counted the blocks of its pin, and some are missing
-	fetched         bool      // the worker has just fetched the item, and the node has confirmed the pin
-	latePinDeadline time.Time // a cancelled or failed request can still create a pin until this time
-	baseSize        uint64    // size in bytes of an earlier version that the node holds, or 0
+	assigned        holders.Assignment
+	pinCount        int           // number of pins of the CID in the pinset, by all owners
+	entry           ledger.Entry  // the item's ledger entry; zero if there is none
+	node            nodePin       // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
+	incomplete      nodePin       // the node's pin if some of its blocks are missing; otherwise zero
+	sharedPin       bool          // pinfold made the pin on the node for a cluster that this peer has left
+	heldElsewhere   bool          // a cluster that this peer has left still needs the copy
+	pinnedByOthers  bool          // this peer has no wrapper, but the node has another pin of the CID
+	importing       bool          // the DAG was just imported, and its pin is not in the pinset yet; see also judgeRemnant
+	covered         bool          // this peer can remove data that is not assigned to it, because enough other members hold it
+	unconfirmed     bool          // too few of these members have confirmed their copies yet
+	pinned          ledger.Extent // largest part of the DAG that a pin in the pinset needs
+	broken          bool          // pinfold has counted the blocks of its pin, and some are missing
+	fetched         bool          // the worker has just fetched the item, and the node has confirmed the pin
+	latePinDeadline time.Time     // a cancelled or failed request can still create a pin until this time
+	baseSize        uint64        // size in bytes of an earlier version that the node holds, or 0
 	space           quota.Space
 	traffic         quota.Decision // whether the traffic limits allow a fetch
-	prefix          pinPrefix
+	prefix          ledger.PinPrefix
 	grace           time.Duration
 	periods         periods
 	holders         int  // number of members that have confirmed their copies
 	possibleHolders int  // number of members that should have a copy
 	awaited         bool // the item is a part or a remnant, and a restored pin may need it
-	ownerLeaves     bool // the person at this computer wants to leave the cluster
 	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
 	collected       bool // the node no longer has the DAG's root block
-}
-
-// assignment says what this peer should hold of a CID, according to all its pins.
-type assignment struct {
-	extent    extent
-	temporary extent // part of the DAG that this peer should hold as a temporary copy, because other members are offline or full
-	standIn   extent // part of the DAG that a holder cannot serve; a surplus copy of it is reported, but nothing is fetched
-	required  bool   // the copy counts towards the pin's minimum number of copies
-	spare     bool   // the copy is assigned, but the holders that are ranked before this peer make enough copies
-	rank      int    // this peer's position in the list of holders, starting at 0, or -1 if it is not in the list
-	v0        bool   // the pin uses CID version 0
-	name      string // name of pinfold's pin on the node, including the prefix
-	size      uint64 // size of the DAG in bytes, 0 if unknown
-	owner     string // owner of the CID's most urgent pin in the pinset
-	priority  pinset.Priority
 }
 
 // nodePin is a direct or recursive pin on the IPFS node. The zero value means that there
 // is none.
 type nodePin struct {
-	extent extent
+	extent ledger.Extent
 	name   string
 }
 
@@ -86,7 +71,7 @@ func (v verb) String() string {
 // action is what the tracker does next with an item.
 type action struct {
 	verb  verb
-	entry entry            // new ledger entry of the item; stored before the IPFS node is asked to pin or unpin
+	entry ledger.Entry     // new ledger entry of the item; stored before the IPFS node is asked to pin or unpin
 	mode  pinset.Mode      // mode of the pin to add or remove; only used with actFetch and actUnpin
 	at    time.Time        // when to decide again; only used with actKeep
 	why   deletion.Verdict // only used with actUnpin
@@ -102,52 +87,52 @@ func decide(now time.Time, f facts) action {
 	ours := f.isOurs(f.node)
 	target, at, why := keepExtent(now, &f, ours)
 	if e.Damaged {
-		recordMissing(now, &f, nothing, ours)
-		e.Temporary = nothing
+		recordMissing(now, &f, ledger.Nothing, ours)
+		e.Temporary = ledger.Nothing
 		return action{verb: actKeep, entry: *e, at: at}
 	}
-	if target == f.assigned.extent && !ours {
-		e.Temporary = nothing // pinfold has no pin on the node, so there is no temporary copy
+	if target == f.assigned.Extent && !ours {
+		e.Temporary = ledger.Nothing // pinfold has no pin on the node, so there is no temporary copy
 	}
-	if target == nothing && f.isOurs(f.incomplete) {
+	if target == ledger.Nothing && f.isOurs(f.incomplete) {
 		f.node, ours = f.incomplete, true // the item is no longer needed, so remove its incomplete pin
 	}
 
 	switch {
-	case target == nothing && !ours && e.Held() == nothing && now.Before(f.latePinDeadline):
-		kept := entry{Name: e.Name, V0: e.V0, Wrapped: e.Wrapped, Seen: e.Seen, Partial: e.UsedBytes()}
+	case target == ledger.Nothing && !ours && e.Held() == ledger.Nothing && now.Before(f.latePinDeadline):
+		kept := ledger.Entry{Name: e.Name, V0: e.V0, Wrapped: e.Wrapped, Seen: e.Seen, Partial: e.UsedBytes()}
 		kept.SetState(pinset.StatusUnpinQueued, now)
 		return action{verb: actKeep, entry: kept, at: f.latePinDeadline}
-	case target == nothing && (!ours || f.heldElsewhere || !known):
+	case target == ledger.Nothing && (!ours || f.heldElsewhere || !known):
 		return action{verb: actForget, entry: garbageEntry(now, &f)}
-	case target == nothing:
+	case target == ledger.Nothing:
 		return unpinOurs(now, &f, why)
 	case ours && f.node.extent >= target && !f.broken:
 		return useOurPin(now, &f, target, at, why)
 	case !ours && f.node.extent >= target:
 		return useExternalPin(now, &f, at)
-	case !ours && f.assigned.extent > nothing && f.node.extent >= f.assigned.extent:
-		e.Temporary = nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
+	case !ours && f.assigned.Extent > ledger.Nothing && f.node.extent >= f.assigned.Extent:
+		e.Temporary = ledger.Nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
 		return useExternalPin(now, &f, at)
 	}
 
 	recordMissing(now, &f, target, ours)
-	if f.node.extent > nothing && !ours {
+	if f.node.extent > ledger.Nothing && !ours {
 		return refuse(now, &f, externalPinInTheWay)
 	}
 	return fetchMissing(now, &f, target)
 }
 
 func (f *facts) isOurs(p nodePin) bool {
-	return p.extent > nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
+	return p.extent > ledger.Nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
 }
 
 // garbageEntry returns the new ledger entry of an item that this peer no longer holds. The
 // item's data counts towards the disk quota until the IPFS node has deleted it.
-func garbageEntry(now time.Time, f *facts) entry {
+func garbageEntry(now time.Time, f *facts) ledger.Entry {
 	bytes := f.entry.UsedBytes()
-	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.extent > nothing || f.pinnedByOthers {
-		return entry{}
+	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.extent > ledger.Nothing || f.pinnedByOthers {
+		return ledger.Entry{}
 	}
 	if f.entry.IsGarbage() {
 		now = time.UnixMilli(f.entry.Since)
@@ -159,10 +144,10 @@ func garbageEntry(now time.Time, f *facts) entry {
 // longer assigned to this peer stays until enough other members have one, and then for a
 // grace period. The second result is the end of this period, if it is running. The third says
 // why the rest of the copy may be deleted.
-func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time, deletion.Verdict) {
+func keepExtent(now time.Time, f *facts, ours bool) (ledger.Extent, time.Time, deletion.Verdict) {
 	e := &f.entry
 	e.Cut, e.Damaged = false, false
-	var onNode extent // pinfold's own pin; after a crash, the ledger perhaps does not list it
+	var onNode ledger.Extent // pinfold's own pin; after a crash, the ledger perhaps does not list it
 	if ours {
 		onNode = f.node.extent
 	}
@@ -186,27 +171,27 @@ func keepExtent(now time.Time, f *facts, ours bool) (extent, time.Time, deletion
 	}
 
 	switch {
-	case held <= f.assigned.extent:
-		e.Covered, e.Temporary = 0, nothing
-		return f.assigned.extent, time.Time{}, why
-	case e.Unpinning() && onNode == nothing && f.assigned.temporary == nothing: // pinfold has already removed the pin that is no longer needed
-		return f.assigned.extent, time.Time{}, why
+	case held <= f.assigned.Extent:
+		e.Covered, e.Temporary = 0, ledger.Nothing
+		return f.assigned.Extent, time.Time{}, why
+	case e.Unpinning() && onNode == ledger.Nothing && f.assigned.Temporary == ledger.Nothing: // pinfold has already removed the pin that is no longer needed
+		return f.assigned.Extent, time.Time{}, why
 	case f.importing:
 		return held, time.Time{}, deletion.Verdict{}
-	case f.pinCount == 0 && (e.Seen || e.Temporary == nothing):
-		return f.assigned.extent, time.Time{}, why
+	case f.pinCount == 0 && (e.Seen || e.Temporary == ledger.Nothing):
+		return f.assigned.Extent, time.Time{}, why
 	case f.pinCount > 0 && !f.covered:
 		e.Covered = 0
 		return held, time.Time{}, deletion.Verdict{}
-	case f.pinCount > 0 && f.node.extent == nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
-		return f.assigned.extent, time.Time{}, why
+	case f.pinCount > 0 && f.node.extent == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
+		return f.assigned.Extent, time.Time{}, why
 	}
 
 	at, why := judgeSurplus(now, f, why)
 	if !why.Allowed() {
 		return held, at, why
 	}
-	return f.assigned.extent, time.Time{}, why
+	return f.assigned.Extent, time.Time{}, why
 }
 
 // judgeSurplus decides about a copy that enough other members report, or an import that was never
@@ -221,9 +206,9 @@ func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time
 		e.Covered = now.UnixMilli()
 	}
 
-	othersHoldIt := f.pinned > f.assigned.extent
+	othersHoldIt := f.pinned > f.assigned.Extent
 	if best := deletion.Decide(f.periods.surplusFacts(now, e, f.possibleHolders)); othersHoldIt && !best.Allowed() {
-		e.Cut = best.Wait > 0 && f.isOurs(f.node) && f.assigned.extent == nothing
+		e.Cut = best.Wait > 0 && f.isOurs(f.node) && f.assigned.Extent == ledger.Nothing
 		return after(now, best.Wait), best
 	}
 	if end := time.UnixMilli(e.Covered).Add(f.grace); now.Before(end) {
@@ -246,13 +231,13 @@ func after(now time.Time, wait time.Duration) time.Time {
 	return now.Add(wait)
 }
 
-func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletion.Verdict) action {
+func useOurPin(now time.Time, f *facts, target ledger.Extent, at time.Time, why deletion.Verdict) action {
 	e := &f.entry
-	due := target == f.assigned.extent
+	due := target == f.assigned.Extent
 
 	// If the ledger does not know the end of a fetch, other members can still rely on the copy: the
 	// ledger was restored, or a crash has lost that record. So keep it, unless it is larger than expected.
-	unrecorded := due && e.Placed == nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.size)
+	unrecorded := due && e.Placed == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
 	fresh := f.fetched && (due || e.Placed < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
 	if fresh && !f.sharedPin && f.space.Over(e.Size) {
 		e.Expected, e.Partial, e.MaxPartial = max(e.Expected, e.Size), max(e.Partial, e.Size), 0
@@ -264,23 +249,23 @@ func useOurPin(now time.Time, f *facts, target extent, at time.Time, why deletio
 		return unpinOurs(now, f, garbage())
 	}
 
-	requested := f.fetched || f.latePinDeadline.UnixMilli() > 0     // a cancelled fetch can still have made the pin
-	if e.Placed == nothing && !requested && f.space.Cluster == "" { // the pin was there before this ledger entry
+	requested := f.fetched || f.latePinDeadline.UnixMilli() > 0            // a cancelled fetch can still have made the pin
+	if e.Placed == ledger.Nothing && !requested && f.space.Cluster == "" { // the pin was there before this ledger entry
 		e.Relied = true
 	}
 
-	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, nothing, ""
+	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, ledger.Nothing, ""
 	clearFailure(e)
-	if target == f.assigned.extent && f.node.extent > target && !f.heldElsewhere && !f.sharedPin {
+	if target == f.assigned.Extent && f.node.extent > target && !f.heldElsewhere && !f.sharedPin {
 		return unpinOurs(now, f, why) // only the root block is assigned, but the whole DAG is pinned
 	}
 
 	e.SetState(pinset.StatusPinned, now)
-	if target > f.assigned.extent {
+	if target > f.assigned.Extent {
 		return action{verb: actKeep, entry: *e, at: at}
 	}
 
-	e.Temporary = nothing
+	e.Temporary = ledger.Nothing
 	return action{verb: actNothing, entry: *e}
 }
 
@@ -292,37 +277,37 @@ func useExternalPin(now time.Time, f *facts, at time.Time) action {
 	recordExternalPin(e, f.node)
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, now)
-	if f.assigned.extent == nothing {
+	if f.assigned.Extent == ledger.Nothing {
 		return action{verb: actKeep, entry: *e, at: at}
 	}
 	return action{verb: actNothing, entry: *e}
 }
 
-func recordExternalPin(e *entry, by nodePin) {
-	e.Placed, e.Size, e.External, e.ExternalName = nothing, 0, by.extent, by.name
+func recordExternalPin(e *ledger.Entry, by nodePin) {
+	e.Placed, e.Size, e.External, e.ExternalName = ledger.Nothing, 0, by.extent, by.name
 	e.Relied = true // the node's owner had the data without pinfold
 }
 
-func clearFailure(e *entry) {
+func clearFailure(e *ledger.Entry) {
 	e.Garbage, e.Growth = false, 0
 	e.Attempts, e.Retry, e.Error, e.Expected, e.Partial, e.MaxPartial, e.TrafficWait = 0, 0, "", 0, 0, 0, false
 	e.Claimed = 0
 }
 
 // recordMissing updates the ledger entry of an item that the IPFS node no longer pins.
-func recordMissing(now time.Time, f *facts, target extent, ours bool) {
+func recordMissing(now time.Time, f *facts, target ledger.Extent, ours bool) {
 	e := &f.entry
-	placed, external := f.node.extent, nothing
+	placed, external := f.node.extent, ledger.Nothing
 	if !ours {
-		placed, external = nothing, f.node.extent
+		placed, external = ledger.Nothing, f.node.extent
 	}
-	if target > f.assigned.extent {
+	if target > f.assigned.Extent {
 		e.Temporary = target
 	}
 
 	switch {
 	case e.Held() <= f.node.extent && e.Placed <= placed:
-	case e.Placed > placed && !e.Unpinning() && f.incomplete.extent == nothing:
+	case e.Placed > placed && !e.Unpinning() && f.incomplete.extent == ledger.Nothing:
 		e.SetState(pinset.StatusUnexpected, now)
 		e.Error = "another program removed the pin from the IPFS node"
 	default:
@@ -338,7 +323,7 @@ func recordMissing(now time.Time, f *facts, target extent, ours bool) {
 	}
 
 	e.Placed, e.External, e.ExternalName = min(e.Placed, placed), external, ""
-	if external > nothing {
+	if external > ledger.Nothing {
 		e.ExternalName = f.node.name
 	}
 }
@@ -352,7 +337,7 @@ func refuse(now time.Time, f *facts, why string) action {
 	return action{verb: actRefuse, entry: f.entry}
 }
 
-func waitForTraffic(now time.Time, k cid.Cid, e entry, why quota.Decision) entry {
+func waitForTraffic(now time.Time, k cid.Cid, e ledger.Entry, why quota.Decision) ledger.Entry {
 	switch {
 	case why.OverLimit:
 		e.SetState(pinset.StatusRefused, now)
@@ -376,7 +361,7 @@ func unpinOurs(now time.Time, f *facts, why deletion.Verdict) action {
 	return action{verb: actUnpin, entry: *e, mode: f.node.extent.Mode(), why: why}
 }
 
-func fetchMissing(now time.Time, f *facts, target extent) action {
+func fetchMissing(now time.Time, f *facts, target ledger.Extent) action {
 	e := &f.entry
 	switch e.State {
 	case pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusUnexpected, pinset.StatusRefused:
@@ -385,7 +370,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 		e.Error = ""
 	}
 
-	e.NoteClaim(f.assigned.size)
+	e.NoteClaim(f.assigned.Size)
 	if why := f.space.Refusal(e.Need()); why != "" {
 		return refuse(now, f, why)
 	}
@@ -401,7 +386,7 @@ func fetchMissing(now time.Time, f *facts, target extent) action {
 	if e.Name == "" {
 		// Keep the name if the entry already has one. An earlier fetch can still succeed and
 		// create a pin with this name.
-		e.Name, e.V0 = f.assigned.name, f.assigned.v0
+		e.Name, e.V0 = f.assigned.Name, f.assigned.V0
 	}
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
 }
@@ -438,11 +423,11 @@ type failure struct {
 	received uint64 // number of bytes received
 	size     uint64 // size of the DAG in bytes, as found during the fetch, 0 if unknown
 	space    quota.Space
-	neverHad bool   // see assignment.neverHad
+	neverHad bool   // see assignment.NeverHad
 	kept     uint64 // size in bytes of the item's remnant, or 0
 }
 
-func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
+func fetchFailed(now time.Time, k cid.Cid, e ledger.Entry, f failure) ledger.Entry {
 	receivedMore := f.received > e.Partial+(e.Partial+f.kept)/100 // a source that only drips does not keep the pauses short
 	e.Partial, e.MaxPartial = max(e.Partial, f.received), 0
 	var limited *trafficError
@@ -505,7 +490,7 @@ func fetchFailed(now time.Time, k cid.Cid, e entry, f failure) entry {
 	return e
 }
 
-func unpinFailed(now time.Time, k cid.Cid, e entry, err error) entry {
+func unpinFailed(now time.Time, k cid.Cid, e ledger.Entry, err error) ledger.Entry {
 	e.SetState(pinset.StatusUnpinError, now)
 	e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
 	e.Attempts++

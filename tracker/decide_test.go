@@ -9,6 +9,8 @@ import (
 
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
@@ -17,10 +19,10 @@ var testNow = time.UnixMilli(1_700_000_000_000)
 const ourName = "pinfold:" + testMark + " x"
 
 func TestDecide(t *testing.T) {
-	whole := assignment{extent: wholeDAG, required: true, name: ourName, size: 10}
+	whole := holders.Assignment{Extent: ledger.WholeDAG, Required: true, Name: ourName, Size: 10}
 	roomy := quota.Space{Lent: 100}
-	placed := entry{Name: ourName, Assigned: wholeDAG, Placed: wholeDAG, State: pinset.StatusPinned, Size: 10, Seen: true}
-	queued := entry{Name: ourName, Assigned: wholeDAG, State: pinset.StatusQueued, Seen: true}
+	placed := ledger.Entry{Name: ourName, Assigned: ledger.WholeDAG, Placed: ledger.WholeDAG, State: pinset.StatusPinned, Size: 10, Seen: true}
+	queued := ledger.Entry{Name: ourName, Assigned: ledger.WholeDAG, State: pinset.StatusQueued, Seen: true}
 	long := testNow.Add(-time.Hour).UnixMilli()
 	for _, tc := range []struct {
 		name  string
@@ -30,36 +32,36 @@ func TestDecide(t *testing.T) {
 	}{
 		{"nothing wanted, nothing known", facts{}, actForget, 0},
 		{"wanted, not there", facts{assigned: whole, pinCount: 1, entry: queued, space: roomy}, actFetch, pinset.StatusQueued},
-		{"wanted, there", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{wholeDAG, ourName}}, actNothing, pinset.StatusPinned},
-		{"wanted, only the root there, ours", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{oneBlock, ourName}, space: roomy}, actFetch, pinset.StatusQueued},
-		{"wanted, the owner's is there", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{wholeDAG, "mine"}}, actNothing, pinset.StatusPinned},
-		{"wanted, the owner has the root", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{oneBlock, "mine"}, space: roomy}, actRefuse, pinset.StatusRefused},
+		{"wanted, there", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.WholeDAG, ourName}}, actNothing, pinset.StatusPinned},
+		{"wanted, only the root there, ours", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.OneBlock, ourName}, space: roomy}, actFetch, pinset.StatusQueued},
+		{"wanted, the owner's is there", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.WholeDAG, "mine"}}, actNothing, pinset.StatusPinned},
+		{"wanted, the owner has the root", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.OneBlock, "mine"}, space: roomy}, actRefuse, pinset.StatusRefused},
 		{"wanted, gone", facts{assigned: whole, pinCount: 1, entry: placed, space: roomy}, actFetch, pinset.StatusUnexpected},
 		{"wanted, gone, no room now", facts{assigned: whole, pinCount: 1, entry: placed}, actRefuse, pinset.StatusRefused},
-		{"wanted, blocks gone", facts{assigned: whole, pinCount: 1, entry: placed, node: nodePin{wholeDAG, ourName}, broken: true, space: roomy}, actFetch, pinset.StatusQueued},
+		{"wanted, blocks gone", facts{assigned: whole, pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}, broken: true, space: roomy}, actFetch, pinset.StatusQueued},
 		{"wanted, too large", facts{assigned: whole, pinCount: 1, entry: queued, space: quota.Space{Lent: 9}}, actRefuse, pinset.StatusRefused},
-		{"wanted, found too large", facts{assigned: whole, pinCount: 1, entry: entry{Name: ourName, Size: 10, State: pinset.StatusQueued},
-			node: nodePin{wholeDAG, ourName}, fetched: true, space: quota.Space{Lent: 9}}, actUnpin, pinset.StatusRefused},
-		{"in place of others, found too large", facts{assigned: assignment{temporary: wholeDAG}, pinCount: 1, entry: entry{Name: ourName, Temporary: wholeDAG, Size: 10, State: pinset.StatusQueued},
-			node: nodePin{wholeDAG, ourName}, fetched: true, space: quota.Space{Lent: 9}}, actUnpin, pinset.StatusRefused},
-		{"held before the limit fell", facts{assigned: whole, pinCount: 1, entry: placed, node: nodePin{wholeDAG, ourName}, space: quota.Space{Lent: 9}}, actNothing, pinset.StatusPinned},
-		{"unpinned", facts{entry: placed, node: nodePin{wholeDAG, ourName}}, actUnpin, pinset.StatusUnpinQueued},
+		{"wanted, found too large", facts{assigned: whole, pinCount: 1, entry: ledger.Entry{Name: ourName, Size: 10, State: pinset.StatusQueued},
+			node: nodePin{ledger.WholeDAG, ourName}, fetched: true, space: quota.Space{Lent: 9}}, actUnpin, pinset.StatusRefused},
+		{"in place of others, found too large", facts{assigned: holders.Assignment{Temporary: ledger.WholeDAG}, pinCount: 1, entry: ledger.Entry{Name: ourName, Temporary: ledger.WholeDAG, Size: 10, State: pinset.StatusQueued},
+			node: nodePin{ledger.WholeDAG, ourName}, fetched: true, space: quota.Space{Lent: 9}}, actUnpin, pinset.StatusRefused},
+		{"held before the limit fell", facts{assigned: whole, pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}, space: quota.Space{Lent: 9}}, actNothing, pinset.StatusPinned},
+		{"unpinned", facts{entry: placed, node: nodePin{ledger.WholeDAG, ourName}}, actUnpin, pinset.StatusUnpinQueued},
 		{"unpinned, already gone", facts{entry: placed}, actForget, 0},
-		{"unpinned, the owner has it", facts{entry: placed, node: nodePin{wholeDAG, "mine"}}, actForget, 0},
-		{"unpinned, another cluster claims it", facts{entry: placed, node: nodePin{wholeDAG, ourName}, heldElsewhere: true}, actForget, 0},
-		{"unpinned, marked with a name the ledger has not", facts{entry: placed, node: nodePin{wholeDAG, ourName + "y"}}, actForget, 0},
-		{"unpinned, name of another daemon", facts{entry: entry{Name: "pinfold:ponmlkjihgfedcba x", Placed: wholeDAG, State: pinset.StatusPinned},
-			node: nodePin{wholeDAG, "pinfold:ponmlkjihgfedcba x"}}, actForget, 0},
-		{"unpinned, incomplete", facts{entry: queued, incomplete: nodePin{wholeDAG, ourName}}, actUnpin, pinset.StatusUnpinQueued},
-		{"unpinned, the owner's pin is incomplete", facts{entry: queued, incomplete: nodePin{wholeDAG, "mine"}}, actForget, 0},
-		{"wanted, incomplete", facts{assigned: whole, pinCount: 1, entry: placed, incomplete: nodePin{wholeDAG, ourName}, space: roomy}, actFetch, pinset.StatusQueued},
-		{"moved, incomplete, not covered", facts{pinCount: 1, entry: queued, incomplete: nodePin{wholeDAG, ourName}, space: roomy}, actFetch, pinset.StatusQueued},
-		{"moved, incomplete, covered", facts{pinCount: 1, entry: queued, incomplete: nodePin{wholeDAG, ourName}, covered: true}, actUnpin, pinset.StatusUnpinQueued},
-		{"moved, not covered", facts{pinCount: 1, entry: placed, node: nodePin{wholeDAG, ourName}}, actKeep, pinset.StatusPinned},
-		{"moved, just covered", facts{pinCount: 1, entry: placed, node: nodePin{wholeDAG, ourName}, covered: true, grace: time.Minute}, actKeep, pinset.StatusPinned},
-		{"moved, covered for long", facts{pinCount: 1, entry: with(placed, func(e *entry) { e.Covered = long }), node: nodePin{wholeDAG, ourName},
+		{"unpinned, the owner has it", facts{entry: placed, node: nodePin{ledger.WholeDAG, "mine"}}, actForget, 0},
+		{"unpinned, another cluster claims it", facts{entry: placed, node: nodePin{ledger.WholeDAG, ourName}, heldElsewhere: true}, actForget, 0},
+		{"unpinned, marked with a name the ledger has not", facts{entry: placed, node: nodePin{ledger.WholeDAG, ourName + "y"}}, actForget, 0},
+		{"unpinned, name of another daemon", facts{entry: ledger.Entry{Name: "pinfold:ponmlkjihgfedcba x", Placed: ledger.WholeDAG, State: pinset.StatusPinned},
+			node: nodePin{ledger.WholeDAG, "pinfold:ponmlkjihgfedcba x"}}, actForget, 0},
+		{"unpinned, incomplete", facts{entry: queued, incomplete: nodePin{ledger.WholeDAG, ourName}}, actUnpin, pinset.StatusUnpinQueued},
+		{"unpinned, the owner's pin is incomplete", facts{entry: queued, incomplete: nodePin{ledger.WholeDAG, "mine"}}, actForget, 0},
+		{"wanted, incomplete", facts{assigned: whole, pinCount: 1, entry: placed, incomplete: nodePin{ledger.WholeDAG, ourName}, space: roomy}, actFetch, pinset.StatusQueued},
+		{"moved, incomplete, not covered", facts{pinCount: 1, entry: queued, incomplete: nodePin{ledger.WholeDAG, ourName}, space: roomy}, actFetch, pinset.StatusQueued},
+		{"moved, incomplete, covered", facts{pinCount: 1, entry: queued, incomplete: nodePin{ledger.WholeDAG, ourName}, covered: true}, actUnpin, pinset.StatusUnpinQueued},
+		{"moved, not covered", facts{pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}}, actKeep, pinset.StatusPinned},
+		{"moved, just covered", facts{pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}, covered: true, grace: time.Minute}, actKeep, pinset.StatusPinned},
+		{"moved, covered for long", facts{pinCount: 1, entry: with(placed, func(e *ledger.Entry) { e.Covered = long }), node: nodePin{ledger.WholeDAG, ourName},
 			covered: true, grace: time.Minute}, actUnpin, pinset.StatusUnpinQueued},
-		{"moved, cover lost", facts{pinCount: 1, entry: with(placed, func(e *entry) { e.Covered = long }), node: nodePin{wholeDAG, ourName},
+		{"moved, cover lost", facts{pinCount: 1, entry: with(placed, func(e *ledger.Entry) { e.Covered = long }), node: nodePin{ledger.WholeDAG, ourName},
 			grace: time.Minute}, actKeep, pinset.StatusPinned},
 		{"moved, not covered, gone from the node", facts{pinCount: 1, entry: placed, space: roomy}, actFetch, pinset.StatusUnexpected},
 		{"moved, never fetched", facts{pinCount: 1, entry: queued}, actForget, 0},
@@ -68,7 +70,7 @@ func TestDecide(t *testing.T) {
 	} {
 		tc.f.prefix, tc.f.cid = testMark, pinset.V1(testCID(1))
 		if tc.f.pinCount > 0 {
-			tc.f.pinned = wholeDAG
+			tc.f.pinned = ledger.WholeDAG
 		}
 		a := decide(testNow, tc.f)
 		if a.verb != tc.verb || a.verb != actForget && a.entry.State != tc.state {
@@ -77,13 +79,13 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func with(e entry, f func(*entry)) entry { f(&e); return e }
+func with(e ledger.Entry, f func(*ledger.Entry)) ledger.Entry { f(&e); return e }
 
 // Other nodes never send such a block, so more providers would not help.
 func TestStalledBigBlockIsExplained(t *testing.T) {
 	k := pinset.V1(ipfsclienttest.CID(1))
 	for size, want := range map[uint64]error{pinset.MaxSentBlock: errStalled, pinset.MaxSentBlock + 1: pinset.ErrBigBlock} {
-		if e := fetchFailed(testNow, k, entry{Expected: size}, failure{err: errStalled}); e.Error != want.Error() {
+		if e := fetchFailed(testNow, k, ledger.Entry{Expected: size}, failure{err: errStalled}); e.Error != want.Error() {
 			t.Errorf("%d bytes: %q, want %q", size, e.Error, want)
 		}
 	}
@@ -93,37 +95,37 @@ func TestStalledBigBlockIsExplained(t *testing.T) {
 // decide.
 func naive(now time.Time, f facts) verb {
 	e := f.entry
-	e.Temporary = max(e.Temporary, f.assigned.temporary)
-	mine := f.node.extent > nothing && strings.HasPrefix(f.node.name, "pinfold:"+testMark+" ") && (f.node.name == e.Name || f.sharedPin)
-	foreign := f.node.extent > nothing && !mine
+	e.Temporary = max(e.Temporary, f.assigned.Temporary)
+	mine := f.node.extent > ledger.Nothing && strings.HasPrefix(f.node.name, "pinfold:"+testMark+" ") && (f.node.name == e.Name || f.sharedPin)
+	foreign := f.node.extent > ledger.Nothing && !mine
 	had := max(e.Placed, e.External, e.Temporary)
 	if mine {
 		had = max(had, f.node.extent)
 	}
 
 	since := time.UnixMilli(e.Covered)
-	if e.Covered == 0 || f.assigned.extent >= max(e.Placed, e.External, e.Temporary) {
+	if e.Covered == 0 || f.assigned.Extent >= max(e.Placed, e.External, e.Temporary) {
 		since = now
 	}
 
 	graceOver := !now.Before(since.Add(f.grace))
-	obliged := had > f.assigned.extent
+	obliged := had > f.assigned.Extent
 	if f.pinCount == 0 {
-		obliged = obliged && e.Temporary > nothing && !e.Seen && !graceOver
+		obliged = obliged && e.Temporary > ledger.Nothing && !e.Seen && !graceOver
 	} else {
-		obliged = obliged && !(f.covered && (graceOver || f.node.extent == nothing))
+		obliged = obliged && !(f.covered && (graceOver || f.node.extent == ledger.Nothing))
 	}
-	if (e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError) && !mine && f.assigned.temporary == nothing {
+	if (e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError) && !mine && f.assigned.Temporary == ledger.Nothing {
 		obliged = false
 	}
 
-	goal := f.assigned.extent
+	goal := f.assigned.Extent
 	if obliged {
 		goal = had
 	}
 
-	need := max(e.Expected, f.assigned.size)
-	if e.Placed > f.node.extent || e.Placed > nothing && !mine {
+	need := max(e.Expected, f.assigned.Size)
+	if e.Placed > f.node.extent || e.Placed > ledger.Nothing && !mine {
 		need = max(need, e.Size)
 	}
 
@@ -134,13 +136,13 @@ func naive(now time.Time, f facts) verb {
 	}
 
 	switch {
-	case goal == nothing && mine && e.Exists() && !f.heldElsewhere:
+	case goal == ledger.Nothing && mine && e.Exists() && !f.heldElsewhere:
 		return actUnpin
-	case goal == nothing:
+	case goal == ledger.Nothing:
 		return actForget
-	case foreign && f.node.extent < goal && (f.assigned.extent == nothing || f.node.extent < f.assigned.extent):
+	case foreign && f.node.extent < goal && (f.assigned.Extent == ledger.Nothing || f.node.extent < f.assigned.Extent):
 		return actRefuse
-	case foreign && f.assigned.extent == nothing:
+	case foreign && f.assigned.Extent == ledger.Nothing:
 		return actKeep
 	case foreign:
 		return actNothing
@@ -148,7 +150,7 @@ func naive(now time.Time, f facts) verb {
 		return actFetch
 	case !mine || f.node.extent < goal || f.broken:
 		return actRefuse
-	case (f.fetched && e.Placed < goal || (f.fetched || e.Placed == nothing && e.Partial+e.MaxPartial > 0 && e.Size > max(e.Expected, f.assigned.size)) && !obliged) && !f.sharedPin && (f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used):
+	case (f.fetched && e.Placed < goal || (f.fetched || e.Placed == ledger.Nothing && e.Partial+e.MaxPartial > 0 && e.Size > max(e.Expected, f.assigned.Size)) && !obliged) && !f.sharedPin && (f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used):
 		return actUnpin
 	case obliged:
 		return actKeep
@@ -165,24 +167,24 @@ func randomFacts(rng *rand.Rand) facts {
 		covered: flip(), broken: rng.IntN(8) == 0, fetched: flip(),
 		space: quota.Space{Lent: some(0, 9, 10, 100), Used: some(0, 5, 95, 200), Free: some(0, 50, 100), Reserve: some(0, 60), Known: flip()}}
 	if f.pinCount > 0 {
-		f.assigned = assignment{extent: extent(rng.IntN(3)), required: flip(), name: ourName, size: some(0, 10)}
-		f.pinned = wholeDAG
+		f.assigned = holders.Assignment{Extent: ledger.Extent(rng.IntN(3)), Required: flip(), Name: ourName, Size: some(0, 10)}
+		f.pinned = ledger.WholeDAG
 		if rng.IntN(4) == 0 {
-			f.assigned.temporary = extent(rng.IntN(3))
+			f.assigned.Temporary = ledger.Extent(rng.IntN(3))
 		}
 	}
 	if rng.IntN(6) > 0 {
 		states := []pinset.Status{pinset.StatusPinned, pinset.StatusQueued, pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusRefused,
 			pinset.StatusUnpinQueued, pinset.StatusUnpinError, pinset.StatusUnexpected}
-		f.entry = entry{State: states[rng.IntN(len(states))], Name: ourName, Seen: flip(), Temporary: extent(rng.IntN(3)),
+		f.entry = ledger.Entry{State: states[rng.IntN(len(states))], Name: ourName, Seen: flip(), Temporary: ledger.Extent(rng.IntN(3)),
 			Size: some(0, 10, 50), Expected: some(0, 10), Covered: int64(some(0, uint64(testNow.Add(-time.Hour).UnixMilli()), uint64(testNow.UnixMilli())))}
 		if flip() {
-			f.entry.Placed = extent(rng.IntN(3))
+			f.entry.Placed = ledger.Extent(rng.IntN(3))
 		} else {
-			f.entry.External, f.entry.ExternalName = extent(rng.IntN(3)), "mine"
+			f.entry.External, f.entry.ExternalName = ledger.Extent(rng.IntN(3)), "mine"
 		}
 	}
-	if f.node.extent = extent(rng.IntN(3)); f.node.extent > nothing {
+	if f.node.extent = ledger.Extent(rng.IntN(3)); f.node.extent > ledger.Nothing {
 		f.node.name = []string{ourName, ourName, "mine", "", ourName + "y"}[rng.IntN(5)]
 		f.heldElsewhere = rng.IntN(4) == 0
 		f.sharedPin = f.heldElsewhere && flip()
@@ -222,11 +224,11 @@ func safe(t *testing.T, f facts, a action) {
 		if !exact && !f.sharedPin {
 			t.Fatalf("%+v:\nunpins what ledger and node do not both call ours", f)
 		}
-		if f.node.extent <= f.assigned.extent && !f.fetched && f.entry.Placed > nothing {
+		if f.node.extent <= f.assigned.Extent && !f.fetched && f.entry.Placed > ledger.Nothing {
 			t.Fatalf("%+v:\nunpins what is wanted", f)
 		}
 	case actFetch:
-		if f.node.extent > nothing && !exact && !f.sharedPin {
+		if f.node.extent > ledger.Nothing && !exact && !f.sharedPin {
 			t.Fatalf("%+v:\npins over somebody else's pin", f)
 		}
 		if !f.prefix.Matches(a.entry.Name) {
@@ -236,7 +238,7 @@ func safe(t *testing.T, f facts, a action) {
 		if a.entry.Temporary > a.entry.Held() {
 			t.Fatalf("%+v:\nrests, and wants more: %+v", f, a.entry)
 		}
-		if a.entry.State != pinset.StatusPinned || a.entry.Held() < f.assigned.extent || a.entry.Held() != f.node.extent {
+		if a.entry.State != pinset.StatusPinned || a.entry.Held() < f.assigned.Extent || a.entry.Held() != f.node.extent {
 			t.Fatalf("%+v:\nsays held: %+v", f, a.entry)
 		}
 	}
@@ -262,14 +264,14 @@ func TestFailed(t *testing.T) {
 		{"no provider for the other cluster", reason{errStalled, "0 of 2 copies"}, 0, pinset.StatusWaiting, 1, 45 * time.Second, 75 * time.Second},
 		{"into the reserve", errDiskReserve, 3, pinset.StatusRefused, 3, 11 * time.Minute, 19 * time.Minute},
 	} {
-		e := fetchFailed(testNow, k, entry{State: pinset.StatusQueued, Attempts: tc.attempts, Partial: 7}, failure{err: tc.err, received: 7})
+		e := fetchFailed(testNow, k, ledger.Entry{State: pinset.StatusQueued, Attempts: tc.attempts, Partial: 7}, failure{err: tc.err, received: 7})
 		wait := time.UnixMilli(e.Retry).Sub(testNow)
 		if e.State != tc.state || e.Attempts != tc.after || wait < tc.least || wait > tc.most || e.Error == "" {
 			t.Errorf("%s: %+v after %v; want %s, %d attempts, %v..%v", tc.name, e, wait, tc.state, tc.after, tc.least, tc.most)
 		}
 	}
 
-	if e := fetchFailed(testNow, k, entry{Attempts: 5, Partial: 7}, failure{err: errStalled, received: 8}); e.Attempts != 1 {
+	if e := fetchFailed(testNow, k, ledger.Entry{Attempts: 5, Partial: 7}, failure{err: errStalled, received: 8}); e.Attempts != 1 {
 		t.Errorf("%d attempts after a slow fetch, want 1", e.Attempts)
 	}
 }
@@ -277,11 +279,11 @@ func TestFailed(t *testing.T) {
 // If a direct pin becomes recursive, it is not shown as pinned until the rest of the data
 // is there.
 func TestLargerAssignmentIsQueued(t *testing.T) {
-	held := entry{Assigned: oneBlock, Placed: oneBlock, State: pinset.StatusPinned, Seen: true, Size: 1}
-	if e := planned(time.Now(), held, assignment{extent: oneBlock}, 1); e != held {
+	held := ledger.Entry{Assigned: ledger.OneBlock, Placed: ledger.OneBlock, State: pinset.StatusPinned, Seen: true, Size: 1}
+	if e := planned(time.Now(), held, holders.Assignment{Extent: ledger.OneBlock}, 1); e != held {
 		t.Errorf("the same assignment: %+v", e)
 	}
-	if e := planned(time.Now(), held, assignment{extent: wholeDAG}, 1); e.State != pinset.StatusQueued {
+	if e := planned(time.Now(), held, holders.Assignment{Extent: ledger.WholeDAG}, 1); e.State != pinset.StatusQueued {
 		t.Errorf("a larger assignment: %s", e.State)
 	}
 }

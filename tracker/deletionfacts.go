@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // This file turns a ledger entry into the facts for package deletion, which alone decides
@@ -42,7 +42,7 @@ func garbage() deletion.Verdict { return deletion.Decide(deletion.Facts{Claim: d
 
 // removalFacts describes a copy of which the pinset no longer needs all. It records in the entry
 // when the time in the trash has begun.
-func (p periods) removalFacts(now time.Time, e *entry) deletion.Facts {
+func (p periods) removalFacts(now time.Time, e *ledger.Entry) deletion.Facts {
 	switch {
 	case e.Unlisted:
 		return deletion.Facts{Claim: deletion.Unknown, Consent: e.Accepted}
@@ -56,7 +56,7 @@ func (p periods) removalFacts(now time.Time, e *entry) deletion.Facts {
 	return f
 }
 
-func (p periods) startTrash(now time.Time, e *entry) {
+func (p periods) startTrash(now time.Time, e *ledger.Entry) {
 	if e.Trashed > now.UnixMilli() { // a time in the future comes from a wrong clock
 		e.Trashed = now.UnixMilli()
 	}
@@ -70,7 +70,7 @@ func (p periods) startTrash(now time.Time, e *entry) {
 
 // surplusFacts describes a copy that is still pinned, and of which the required holders have
 // confirmed theirs. holders is the number of all members that have done so.
-func (p periods) surplusFacts(now time.Time, e *entry, holders int) deletion.Facts {
+func (p periods) surplusFacts(now time.Time, e *ledger.Entry, holders int) deletion.Facts {
 	f := p.since(now, e.Changed, e.ChangedUp)
 	f.Claim, f.Confirmed, f.Holders, f.Changed = deletion.Pinned, true, holders, e.Changed > 0
 	f.Consent, f.Requested = e.Accepted, e.Requested
@@ -79,7 +79,7 @@ func (p periods) surplusFacts(now time.Time, e *entry, holders int) deletion.Fac
 }
 
 // timeInTrash returns how much longer a copy in the trash stays there if the peer keeps running.
-func (p periods) timeInTrash(now time.Time, e entry) time.Duration {
+func (p periods) timeInTrash(now time.Time, e ledger.Entry) time.Duration {
 	if e.Cut {
 		return deletion.Decide(p.surplusFacts(now, &e, 1)).Wait
 	}
@@ -87,7 +87,9 @@ func (p periods) timeInTrash(now time.Time, e entry) time.Duration {
 }
 
 // isRemoved reports whether the pins need less of an item than this peer holds.
-func isRemoved(e *entry, pins []pinset.Pin) bool { return pinnedExtent(pins) < max(e.Placed, oneBlock) }
+func isRemoved(e *ledger.Entry, pins []pinset.Pin) bool {
+	return ledger.PinnedExtent(pins) < max(e.Placed, ledger.OneBlock)
+}
 
 // optionsHash returns a hash of everything in an item's pins that selects the holders. It is never 0.
 func optionsHash(pins []pinset.Pin) uint32 {
@@ -105,37 +107,6 @@ func policyHash(view *allocation.View) uint32 { return shortHash(fmt.Sprint(view
 func shortHash(text string) uint32 {
 	sum := sha256.Sum256([]byte(text))
 	return binary.BigEndian.Uint32(sum[:]) | 1
-}
-
-// countHolders returns how many members keep all that is pinned of an item, if those count for
-// which the function returns true. The parts of a split pin count like the whole copies that would
-// survive the same losses.
-func countHolders(view *allocation.View, pins []pinset.Pin, required []requirement, counts func(*requirement, peer.ID) bool) int {
-	holders := map[peer.ID]bool{}
-	for i := range required {
-		r := &required[i]
-		if pinnedExtent([]pinset.Pin{r.pin}) < pinnedExtent(pins) {
-			continue
-		}
-		for _, id := range r.among {
-			if counts(r, id) {
-				holders[id] = true
-			}
-		}
-	}
-
-	n := len(holders)
-	for _, p := range pins {
-		if !p.Split {
-			continue
-		}
-		copies := view.CopiesOf(allocation.ItemOf(p, 0)).Min
-		if copies < 0 {
-			copies = len(view.Members())
-		}
-		n = max(n, copies)
-	}
-	return n
 }
 
 // errKeep is the error of an attempt to unpin a copy without a reason.

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // effects are the ways in which a tracker changes the outside world.
@@ -120,7 +121,7 @@ func consistent(r *rig, t *testing.T) {
 		e := it.Entry
 		counts[e.State]++
 		used += e.UsedBytes()
-		if e.Held() > nothing {
+		if e.Held() > ledger.Nothing {
 			if got, want := r.pinned(e.PinnedCID(it.CID)), fmt.Sprintf("%s %s", e.Held().Mode(), e.NodeName()); got != want {
 				t.Errorf("%s: the ledger says %q, the node %q", it.CID, want, got)
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
@@ -24,7 +25,7 @@ const (
 
 // reserveImport counts imported data towards the disk quota. It returns false if the data
 // does not fit.
-func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e entry, bytes uint64) bool {
+func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ledger.Entry, bytes uint64) bool {
 	select {
 	case <-t.counted:
 	case <-ctx.Done():
@@ -44,7 +45,7 @@ func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ent
 
 // makeRoomForImport frees space for imported data, and reserves it. It counts garbage as gone,
 // because the node has the data already, and cannot collect garbage until the import has ended.
-func (t *Tracker) makeRoomForImport(ctx context.Context, c *quota.Reservation, e entry, bytes uint64) bool {
+func (t *Tracker) makeRoomForImport(ctx context.Context, c *quota.Reservation, e ledger.Entry, bytes uint64) bool {
 	var revived uint64 // the item's own garbage, which no collection will free
 	if e.HasGarbage() {
 		revived = min(e.Partial, t.collectable())
@@ -62,7 +63,7 @@ func (t *Tracker) makeRoomForImport(ctx context.Context, c *quota.Reservation, e
 
 // reserveSpace reserves the space for a fetch, and returns false if the item does not fit. measured
 // is the size in the pinset, or 0. What the entry expects beyond that is reserved as data arrives.
-func (t *Tracker) reserveSpace(r *run, e entry, measured uint64) bool {
+func (t *Tracker) reserveSpace(r *run, e ledger.Entry, measured uint64) bool {
 	atOnce := e.Need()
 	if e.Growth == 0 {
 		atOnce = min(atOnce, measured)
@@ -81,7 +82,7 @@ func (t *Tracker) reserveSpace(r *run, e entry, measured uint64) bool {
 
 // spaceAtRefusal returns the space in which an item of the given size has found no room. If only the
 // declared sizes of other fetches are in its way, it gets another turn once these end or stand still.
-func (t *Tracker) spaceAtRefusal(r *run, e entry, size uint64) quota.Space {
+func (t *Tracker) spaceAtRefusal(r *run, e ledger.Entry, size uint64) quota.Space {
 	space := t.usage.Space(&r.reservation, e.UsedBytes())
 	crowded := space
 	crowded.Used += t.usage.Awaited(&r.reservation)
@@ -97,7 +98,7 @@ func (t *Tracker) spaceAtRefusal(r *run, e entry, size uint64) quota.Space {
 
 // giveBack turns the blocks of a DAG that has filled the quota, against what it has declared, into
 // garbage. The DAG is fetched again only if there is more space than now.
-func (t *Tracker) giveBack(e *entry, s quota.Space) {
+func (t *Tracker) giveBack(e *ledger.Entry, s quota.Space) {
 	e.Garbage = t.cfg.KeepsUnpinned // other nodes collect by themselves when they are nearly full
 	e.Expected = max(e.Expected, s.Lent-min(s.Lent, s.Used)+1)
 }
@@ -111,7 +112,7 @@ func (t *Tracker) isNearQuota(left uint64) bool { return left < reportLag+t.usag
 const smallPartial = 8 << 20
 
 // maxPartial returns how many bytes a fetch can leave on the IPFS node after a crash.
-func (r *run) maxPartial(e entry, measured uint64) uint64 {
+func (r *run) maxPartial(e ledger.Entry, measured uint64) uint64 {
 	if size := min(e.Expected, measured); !r.askPerBlock && size >= smallPartial {
 		return max(e.UsedBytes(), size)
 	}

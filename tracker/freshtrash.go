@@ -47,7 +47,7 @@ func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
 		return nil
 	}
 	for _, l := range copies {
-		_, err := t.edit(ctx, pinset.V1(l.CID), func(e *entry, _ []pinset.Pin) {
+		_, err := t.edit(ctx, pinset.V1(l.CID), func(e *ledger.Entry, _ []pinset.Pin) {
 			e.Relied = e.Relied || t.couldBecomeFresh(*e)
 		})
 		if err != nil {
@@ -59,14 +59,14 @@ func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
 
 // couldBecomeFresh reports whether a later removal could leave a copy as fresh trash. It ignores the
 // clock, which can be set back, and allows for the running time that a crash can lose.
-func (t *Tracker) couldBecomeFresh(e entry) bool {
+func (t *Tracker) couldBecomeFresh(e ledger.Entry) bool {
 	had := t.uptime.now() - time.Duration(e.FirstSeenUp)*time.Millisecond
 	return !e.Relied && (e.FirstSeen == 0 || e.IsFresh() || had < 2*ledger.FreshTime)
 }
 
 // findFresh returns the fresh trash, the oldest first.
-func (t *Tracker) findFresh(ctx context.Context) (fresh []item, err error) {
-	if !t.hasPinset() {
+func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error) {
+	if !t.holders.HasPinset() {
 		return nil, nil // a pin may only seem to be removed
 	}
 	t.awaitRemovals(ctx)
@@ -77,7 +77,7 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []item, err error) {
 			return nil, err
 		}
 		e := &it.Entry
-		if e.Assigned > nothing || e.Placed == nothing && !e.Damaged {
+		if e.Assigned > ledger.Nothing || e.Placed == ledger.Nothing && !e.Damaged {
 			continue
 		}
 		periods.startTrash(now, e) // a worker may not have seen the removal yet
@@ -85,7 +85,7 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []item, err error) {
 			continue
 		}
 
-		pins, err := t.deps.State.PinsOf(ctx, it.CID)
+		pins, err := t.holders.Pins(ctx, it.CID)
 		if err != nil {
 			return nil, err
 		}
@@ -94,11 +94,11 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []item, err error) {
 		}
 	}
 
-	slices.SortFunc(fresh, func(a, b item) int { return cmp.Compare(a.Entry.TrashedUp, b.Entry.TrashedUp) })
+	slices.SortFunc(fresh, func(a, b ledger.Item) int { return cmp.Compare(a.Entry.TrashedUp, b.Entry.TrashedUp) })
 	return fresh, nil
 }
 
-func usedBy(items []item) (bytes uint64) {
+func usedBy(items []ledger.Item) (bytes uint64) {
 	for _, it := range items {
 		bytes += it.Entry.UsedBytes()
 	}
@@ -107,7 +107,7 @@ func usedBy(items []item) (bytes uint64) {
 
 // giveWay unpins the first of the given copies, until they make up the lacking bytes and the margin.
 // It returns the size of those that are gone.
-func (t *Tracker) giveWay(ctx context.Context, fresh []item, lacking uint64) uint64 {
+func (t *Tracker) giveWay(ctx context.Context, fresh []ledger.Item, lacking uint64) uint64 {
 	if lacking == 0 {
 		return 0
 	}
@@ -142,7 +142,7 @@ func (t *Tracker) giveWay(ctx context.Context, fresh []item, lacking uint64) uin
 }
 
 // unpinFresh looks at a copy in the same way as a worker, and unpins it if it is still fresh trash.
-func (t *Tracker) unpinFresh(ctx context.Context, it item) (gone bool, err error) {
+func (t *Tracker) unpinFresh(ctx context.Context, it ledger.Item) (gone bool, err error) {
 	j, err := t.takeJob(ctx, it.CID)
 	if err != nil {
 		return false, err

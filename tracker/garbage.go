@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
@@ -17,7 +18,7 @@ import (
 // After unpinning, Kubo keeps the data until the next garbage collection. This garbage
 // counts towards the disk quota, so it has an entry in the ledger.
 
-func (t *Tracker) isGone(ctx context.Context, it item) (bool, error) {
+func (t *Tracker) isGone(ctx context.Context, it ledger.Item) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err := t.findData(ctx, it.Entry.PinnedCID(it.CID))
@@ -124,9 +125,9 @@ func (t *Tracker) forgetGarbage(ctx context.Context, k cid.Cid) error {
 
 	e, err := t.ledger.Get(ctx, k)
 	if err == nil && e.IsGarbage() {
-		c := change{CID: k, Old: e}
+		c := ledger.Change{CID: k, Old: e}
 		err = t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
-		e = entry{}
+		e = ledger.Entry{}
 	}
 
 	t.mu.Lock()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // newKuboLikeRig returns a rig whose node keeps unpinned data, and lends 100 MB. Each DAG
@@ -322,7 +323,7 @@ func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
 		}
 
 		want := uint64(len(root.RawData())) + 1000
-		g := &inspection{facts: facts{cid: pinset.V1(root.Cid()), entry: entry{State: pinset.StatusRefused, Partial: want + 5000}}}
+		g := &inspection{facts: facts{cid: pinset.V1(root.Cid()), entry: ledger.Entry{State: pinset.StatusRefused, Partial: want + 5000}}}
 		r.checkPartial(t.Context(), g)
 		if g.entry.Partial != want {
 			t.Errorf("%d bytes count, want %d", g.entry.Partial, want)

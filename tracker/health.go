@@ -3,7 +3,6 @@ package tracker
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -140,7 +139,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 
 	add(use.TodayLimit > 0 && use.Today >= use.TodayLimit || use.MonthLimit > 0 && use.Month >= use.MonthLimit, f)
 	lacksSpace := refused > 0 || s.Used > s.Lent
-	return slices.Concat(out, t.checkGuests(lacksSpace), t.checkNewcomers(lacksSpace))
+	return append(out, t.holders.Health(lacksSpace)...)
 }
 
 // lacksOnlyExtraCopies reports whether no pin needs the copies that this peer refuses, all for

@@ -77,7 +77,7 @@ func (t *Tracker) diskError() error {
 
 // hasItems reports whether this peer holds an item for this cluster or for a former one.
 func (t *Tracker) hasItems(ctx context.Context) (bool, error) {
-	for _, items := range []iter.Seq2[item, error]{t.ledger.All(ctx), t.ledger.AllOthers(ctx)} {
+	for _, items := range []iter.Seq2[ledger.Item, error]{t.ledger.All(ctx), t.ledger.AllOthers(ctx)} {
 		for it, err := range items {
 			if err != nil || it.Entry.Exists() {
 				return true, err
@@ -113,7 +113,7 @@ func HeldCopies(ctx context.Context, store ds.Batching, cluster string) (node pe
 		if err != nil {
 			return "", 0, err
 		}
-		if it.Entry.Exists() && it.Entry.Held() > nothing {
+		if it.Entry.Exists() && it.Entry.Held() > ledger.Nothing {
 			copies++
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
@@ -28,16 +27,16 @@ type inspection struct {
 	now         time.Time // time at which the facts were collected
 	view        *allocation.View
 	pins        []pinset.Pin       // pins of the CID in the pinset
-	stored      entry              // the item's entry as stored in the ledger; facts.entry can already contain changes
+	stored      ledger.Entry       // the item's entry as stored in the ledger; facts.entry can already contain changes
 	reservation *quota.Reservation // disk space reserved for the fetch
 }
 
 // inspect collects the facts about an item from which decide chooses the next action.
 // stored is the item's ledger entry.
-func (t *Tracker) inspect(ctx context.Context, r *run, stored entry) (*inspection, error) {
+func (t *Tracker) inspect(ctx context.Context, r *run, stored ledger.Entry) (*inspection, error) {
 	g := &inspection{
 		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, keepsUnpinned: t.cfg.KeepsUnpinned},
-		now:   time.Now(), view: t.deps.Views.View(), stored: stored, reservation: &r.reservation,
+		now:   time.Now(), view: t.holders.View(), stored: stored, reservation: &r.reservation,
 	}
 	g.latePinDeadline = time.UnixMilli(r.slot.Job.LatePinDeadline)
 	if err := t.askPins(ctx, r, g); err != nil {
@@ -68,7 +67,7 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 
 	t.askDisk(ctx)
 	if time.Since(g.now) > answerTime { // the requests took long, so look again for changes of the pins and the members
-		g.view = t.deps.Views.View()
+		g.view = t.holders.View()
 		if err := errors.Join(t.askPins(ctx, r, g), t.askNode(ctx, g)); err != nil {
 			return err
 		}
@@ -85,7 +84,7 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 
 	g.space, g.traffic = t.usage.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
-	if g.assigned.spare && !g.fetched {
+	if g.assigned.Spare && !g.fetched {
 		g.space.Wanted = t.wantedRoom()
 	}
 	if !g.fetched && r.slot.Class != queue.Checking { // the traffic limits matter only if a fetch can follow
@@ -105,38 +104,30 @@ func (t *Tracker) askPins(ctx context.Context, r *run, g *inspection) (err error
 	t.notePins(&g.entry, g.view, g.pins)
 	if r.givingUp != nil && r.givingUp.isValid(g) {
 		g.holders, g.possibleHolders = r.givingUp.holders, r.givingUp.holders
-		g.assigned.extent, g.entry.Assigned = nothing, nothing
-		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), pinnedExtent(g.pins), true, false, 0
+		g.assigned.Extent, g.entry.Assigned = ledger.Nothing, ledger.Nothing
+		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), true, false, 0
 		return nil
 	}
 
-	g.pinCount, g.pinned, g.grace = len(g.pins), pinnedExtent(g.pins), t.cfg.GracePeriod()
+	g.pinCount, g.pinned, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), t.cfg.GracePeriod()
 	t.setPinCount(r, g.entry, g.pinCount)
-	g.entry.Temporary = max(g.entry.Temporary, g.assigned.temporary)
-	if max(g.entry.Held(), g.entry.Temporary) > g.assigned.extent {
+	g.entry.Temporary = max(g.entry.Temporary, g.assigned.Temporary)
+	if max(g.entry.Held(), g.entry.Temporary) > g.assigned.Extent {
 		return t.checkSurplus(ctx, g)
 	}
 	return nil
 }
 
 func (t *Tracker) askState(ctx context.Context, g *inspection) (err error) {
-	g.pins, g.assigned, err = t.readAssignment(ctx, g.view, g.cid)
+	g.pins, g.assigned, err = t.holders.Read(ctx, g.view, g.cid)
 	return err
-}
-
-func holdersOf(view *allocation.View, pins []pinset.Pin) []peer.ID {
-	var out []peer.ID
-	for _, p := range pins {
-		out = append(out, view.Allocate(allocation.ItemOf(p, 0)).Holders...)
-	}
-	return out
 }
 
 // pinnedCID returns the item's CID in the version (0 or 1) that the node's pin uses.
 func (g *inspection) pinnedCID() cid.Cid {
 	e := g.entry
-	if e.Name == "" && e.Held() == nothing {
-		e.V0 = g.assigned.v0
+	if e.Name == "" && e.Held() == ledger.Nothing {
+		e.V0 = g.assigned.V0
 	}
 	return e.PinnedCID(g.cid)
 }
@@ -153,7 +144,7 @@ func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
 		g.node = nodePin{ledger.ExtentOf(p.Mode), p.Name}
 	case pinset.KindOf(err) != pinset.KindNotFound:
 		return t.nodeFailed(err)
-	case g.entry.Held() > nothing && !g.entry.Unpinning(): // perhaps another node has just taken the place of the right one, so that the pin only seems to be missing
+	case g.entry.Held() > ledger.Nothing && !g.entry.Unpinning(): // perhaps another node has just taken the place of the right one, so that the pin only seems to be missing
 		if err := t.checkIdentity(ctx); err != nil {
 			return err
 		}
@@ -170,7 +161,7 @@ func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
 // item's pin.
 func (t *Tracker) checkFormerClusters(ctx context.Context, g *inspection) error {
 	name := g.node.name
-	if g.incomplete.extent > nothing {
+	if g.incomplete.extent > ledger.Nothing {
 		name = g.incomplete.name
 	}
 	if !t.prefix.Matches(name) {
@@ -180,7 +171,7 @@ func (t *Tracker) checkFormerClusters(ctx context.Context, g *inspection) error 
 	others, err := t.ledger.Others(ctx, g.cid)
 	for _, o := range others {
 		g.sharedPin = g.sharedPin || o.Name == name
-		g.heldElsewhere = g.heldElsewhere || o.Held() > nothing
+		g.heldElsewhere = g.heldElsewhere || o.Held() > ledger.Nothing
 	}
 	return err
 }
@@ -188,7 +179,7 @@ func (t *Tracker) checkFormerClusters(ctx context.Context, g *inspection) error 
 // checkPartial checks whether a garbage collection has removed the data of an incomplete
 // fetch. If so, this data no longer counts towards the disk quota.
 func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
-	if g.entry.UsedBytes() == 0 || max(g.node.extent, g.incomplete.extent) > nothing || g.fetched {
+	if g.entry.UsedBytes() == 0 || max(g.node.extent, g.incomplete.extent) > ledger.Nothing || g.fetched {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -202,7 +193,7 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 
 	// Other items, such as the parts of a split pin, can have saved the root block from the
 	// collection. Counting takes time, so it is done only while space is short.
-	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Placed == nothing && g.cid.Type() != cid.Raw {
+	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Placed == ledger.Nothing && g.cid.Type() != cid.Raw {
 		if found, err := t.storedBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
 			g.entry.Partial = found
 		}
@@ -213,7 +204,7 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 // blocks.
 func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	e := &g.entry
-	if !g.isOurs(g.node) || g.node.extent < g.assigned.extent || e.Placed == g.node.extent && e.Size > 0 {
+	if !g.isOurs(g.node) || g.node.extent < g.assigned.Extent || e.Placed == g.node.extent && e.Size > 0 {
 		return
 	}
 
@@ -224,13 +215,13 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	switch {
 	case err == nil:
 		e.Size = max(size.Distinct, 1) // in the ledger, 0 means that the size is unknown
-		if g.node.extent == wholeDAG && g.assigned.extent > nothing {
-			if isExact := size.Size == 0; isExact || !pinset.IsAbout(g.assigned.size, size.LikelySize()) { // otherwise the size would creep up
-				t.deps.Sizes.PublishSize(c, size.LikelySize(), g.assigned.rank)
+		if g.node.extent == ledger.WholeDAG && g.assigned.Extent > ledger.Nothing {
+			if isExact := size.Size == 0; isExact || !pinset.IsAbout(g.assigned.Size, size.LikelySize()) { // otherwise the size would creep up
+				t.deps.Sizes.PublishSize(c, size.LikelySize(), g.assigned.Rank)
 			}
 			t.subscribers.notify(c)
 		}
-		if g.assigned.extent == nothing { // a wrong size can be the reason
+		if g.assigned.Extent == ledger.Nothing { // a wrong size can be the reason
 			t.checkSize(ctx, g.cid, *e)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
@@ -248,7 +239,7 @@ func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTime)
 	defer cancel()
-	if g.node.extent == wholeDAG {
+	if g.node.extent == ledger.WholeDAG {
 		return t.Measure(ctx, c, pinset.Place(g.entry.Place))
 	}
 	size, err := t.deps.Node.DAGSize(ctx, c, g.node.extent.Mode())
@@ -260,9 +251,9 @@ func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) 
 // item then needs no more space.
 func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
 	e := &g.entry
-	need := cmp.Or(max(e.Size, e.Expected, g.assigned.size), reportLag) // if the size is unknown, assume 1 GiB
-	pinned := g.node.extent >= g.assigned.extent
-	if e.Placed >= g.assigned.extent || pinned && !g.isOurs(g.node) || !t.usage.Space(&r.reservation, g.stored.UsedBytes()).Over(need) {
+	need := cmp.Or(max(e.Size, e.Expected, g.assigned.Size), reportLag) // if the size is unknown, assume 1 GiB
+	pinned := g.node.extent >= g.assigned.Extent
+	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !t.usage.Space(&r.reservation, g.stored.UsedBytes()).Over(need) {
 		return
 	}
 
@@ -273,7 +264,7 @@ func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
 		}
 		call, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		found, err := t.deps.Node.DAGSize(call, g.pinnedCID(), g.assigned.extent.Mode())
+		found, err := t.deps.Node.DAGSize(call, g.pinnedCID(), g.assigned.Extent.Mode())
 		if err != nil {
 			return
 		}

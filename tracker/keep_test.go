@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 const oneDay = 24 * time.Hour
@@ -335,10 +336,10 @@ func TestLowerPolicyFreesNoSpaceAtOnce(t *testing.T) {
 
 // A damaged copy can have blocks that no other member has.
 func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
-	e := entry{Name: ourName, State: pinset.StatusQueued, Seen: true, FirstSeen: 1, Partial: 10}
-	f := facts{cid: pinset.V1(testCID(1)), prefix: testMark, entry: e, incomplete: nodePin{wholeDAG, ourName}, periods: periods{keep: week}}
+	e := ledger.Entry{Name: ourName, State: pinset.StatusQueued, Seen: true, FirstSeen: 1, Partial: 10}
+	f := facts{cid: pinset.V1(testCID(1)), prefix: testMark, entry: e, incomplete: nodePin{ledger.WholeDAG, ourName}, periods: periods{keep: week}}
 	a := decide(testNow, f)
-	if a.verb != actKeep || !a.entry.InTrash() || a.entry.Held() != nothing {
+	if a.verb != actKeep || !a.entry.InTrash() || a.entry.Held() != ledger.Nothing {
 		t.Errorf("%s, %+v", a.verb, a.entry)
 	}
 	f.entry, f.periods.uptime = a.entry, week

@@ -8,6 +8,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // lateNode creates the pin one second after the request is cancelled.
@@ -68,10 +70,10 @@ func TestLeaveFindsPinOfCancelledFetch(t *testing.T) {
 // The ledger entry of a cancelled fetch does not affect a new pin of the same CID.
 func TestPinAgainAfterCancelledFetch(t *testing.T) {
 	now := time.Now()
-	old := entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: gb, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
+	old := ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: gb, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
 	kept := decide(now, facts{entry: old, latePinDeadline: now.Add(time.Second)}).entry
-	got := planned(now, kept, assignment{extent: oneBlock}, 1)
-	if want := (entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: oneBlock}); got != want {
+	got := planned(now, kept, holders.Assignment{Extent: ledger.OneBlock}, 1)
+	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: ledger.OneBlock}); got != want {
 		t.Errorf("entry %+v, want %+v", got, want)
 	}
 }

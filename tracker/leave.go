@@ -3,17 +3,16 @@ package tracker
 import (
 	"context"
 	"errors"
-	"iter"
 	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
@@ -23,15 +22,17 @@ import (
 func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	w := pinset.LeaveResult{Examples: []string{}}
 	how := askHolders
-	if !t.deps.Holders.MayAsk() {
+	if !t.holders.IsMember() {
 		how = trustReports
 	}
 
-	err := t.visitForLeave(ctx, how, true, &w, func(it item, why deletion.Verdict) error { return t.addToLeaveResult(ctx, it, why.Allowed(), &w) })
+	err := t.visitForLeave(ctx, how, true, &w, func(it ledger.Item, why deletion.Verdict) error {
+		return t.addToLeaveResult(ctx, it, why.Allowed(), &w)
+	})
 	if err != nil {
 		return w, pinset.Wrap(pinset.KindOf(err), err, "list the pins of this cluster")
 	}
-	if names := t.awaitedGuests(); len(names) > 0 && w.Needed.Copies > 0 {
+	if names := t.holders.AwaitedGuests(); len(names) > 0 && w.Needed.Copies > 0 {
 		w.Guests = names
 	}
 	if err := t.pingNode(ctx); err != nil {
@@ -59,7 +60,7 @@ func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult
 		how = trustReports
 	}
 	if err == nil {
-		err = t.visitForLeave(ctx, how, t.leavesByChoice.Load(), &w, func(it item, why deletion.Verdict) error { return t.leaveItem(ctx, it, why, &w) })
+		err = t.visitForLeave(ctx, how, t.leavesByChoice.Load(), &w, func(it ledger.Item, why deletion.Verdict) error { return t.leaveItem(ctx, it, why, &w) })
 	}
 
 	err = errors.Join(err, t.ledger.Flush(context.WithoutCancel(ctx)))
@@ -82,10 +83,10 @@ func (t *Tracker) awaitLatePins(ctx context.Context) {
 	_ = wait.Sleep(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // limit the wait in case the clock was set back
 }
 
-func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, w *pinset.LeaveResult) error {
+func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Verdict, w *pinset.LeaveResult) error {
 	goes := why.Allowed()
 	err := t.addToLeaveResult(ctx, it, goes, w)
-	if err != nil || !goes && it.Entry.Placed > nothing {
+	if err != nil || !goes && it.Entry.Placed > ledger.Nothing {
 		return err
 	}
 
@@ -119,17 +120,17 @@ func (t *Tracker) leaveItem(ctx context.Context, it item, why deletion.Verdict, 
 			to = garbageEntry(time.Now(), &f)
 		}
 	}
-	return t.ledger.Note(ctx, change{CID: it.CID, Old: it.Entry, New: to})
+	return t.ledger.Note(ctx, ledger.Change{CID: it.CID, Old: it.Entry, New: to})
 }
 
 // addToLeaveResult counts a copy in the LeaveResult. goes is true if this peer can
 // unpin the copy.
-func (t *Tracker) addToLeaveResult(ctx context.Context, it item, goes bool, w *pinset.LeaveResult) error {
+func (t *Tracker) addToLeaveResult(ctx context.Context, it ledger.Item, goes bool, w *pinset.LeaveResult) error {
 	e := it.Entry
 	switch {
-	case e.Placed == nothing && e.External > nothing:
+	case e.Placed == ledger.Nothing && e.External > ledger.Nothing:
 		w.Owned++
-	case e.Placed == nothing: // the copy was never fetched, or a crash has undone the record of its fetch
+	case e.Placed == ledger.Nothing: // the copy was never fetched, or a crash has undone the record of its fetch
 	case !goes:
 		w.Need(e.PinnedCID(it.CID).String(), e.Size)
 	default:
@@ -148,8 +149,8 @@ func (t *Tracker) addToLeaveResult(ctx context.Context, it item, goes bool, w *p
 
 // isKeptForFormerCluster reports whether this peer keeps a copy for a cluster that it has
 // left. The arguments are the results of Ledger.Others.
-func isKeptForFormerCluster(others []entry, err error) (bool, error) {
-	return slices.ContainsFunc(others, func(o entry) bool { return o.Assigned > nothing || o.Held() > nothing }), err
+func isKeptForFormerCluster(others []ledger.Entry, err error) (bool, error) {
+	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Assigned > ledger.Nothing || o.Held() > ledger.Nothing }), err
 }
 
 // evidence is what a leaving peer relies on when it deletes a copy.
@@ -163,20 +164,20 @@ const (
 
 // visitForLeave calls visit for each ledger entry, and tells it whether this peer can unpin the
 // copy. It adds the members that still have to confirm a copy to w.
-func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it item, why deletion.Verdict) error) error {
-	view := t.deps.Views.View().Without(t.cfg.Self)
-	for batch, err := range inBatches(t.ledger.All(ctx), confirmBatch) {
+func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it ledger.Item, why deletion.Verdict) error) error {
+	view := t.holders.View().Without(t.cfg.Self)
+	for batch, err := range ledger.InBatches(t.ledger.All(ctx), holders.MaxBatch) {
 		if err != nil {
 			return err
 		}
-		required := map[cid.Cid][]requirement{}
+		required := map[cid.Cid][]holders.Requirement{}
 		for _, it := range batch {
 			if required[it.CID], err = t.requiredForLeave(ctx, view, it); err != nil {
 				return err
 			}
 		}
 
-		got, err := t.collectConfirmations(ctx, required, how == askHolders)
+		got, err := t.holders.CollectConfirmations(ctx, required, how == askHolders)
 		if err != nil {
 			return err
 		}
@@ -184,13 +185,13 @@ func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool,
 		for _, it := range batch {
 			list := required[it.CID]
 			ownerDecides := how == trustReports && consent
-			goes := t.isCovered(ctx, new(facts), list) && (ownerDecides || t.isConfirmed(ctx, list, got[it.CID]))
-			if !goes && it.Entry.Placed > nothing {
+			goes := t.holders.IsCovered(ctx, list) && (ownerDecides || t.holders.IsConfirmed(ctx, list, got[it.CID]))
+			if !goes && it.Entry.Placed > ledger.Nothing {
 				t.addAwaited(ctx, list, got[it.CID], w)
 			}
 
-			holders := countHolders(view, pinsOf(list), list, func(r *requirement, id peer.ID) bool { return t.confirms(ctx, r, id, got[it.CID]) })
-			why, err := t.leaveVerdict(ctx, it, goes, holders, consent)
+			confirmed := t.holders.CountConfirmed(ctx, view, pinsOf(list), list, got[it.CID])
+			why, err := t.leaveVerdict(ctx, it, goes, confirmed, consent)
 			if err == nil {
 				err = visit(it, why)
 			}
@@ -202,23 +203,23 @@ func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool,
 	return nil
 }
 
-func pinsOf(required []requirement) (pins []pinset.Pin) {
+func pinsOf(required []holders.Requirement) (pins []pinset.Pin) {
 	for _, r := range required {
-		pins = append(pins, r.pin)
+		pins = append(pins, r.Pin)
 	}
 	return pins
 }
 
 // leaveVerdict decides about a copy of a leaving peer. confirmed is true if the other members have
 // all that the pins of the item need. The consent to leave does not cover unlisted copies.
-func (t *Tracker) leaveVerdict(ctx context.Context, it item, confirmed bool, holders int, consent bool) (deletion.Verdict, error) {
-	pins, err := t.deps.State.PinsOf(ctx, it.CID)
+func (t *Tracker) leaveVerdict(ctx context.Context, it ledger.Item, confirmed bool, holders int, consent bool) (deletion.Verdict, error) {
+	pins, err := t.holders.Pins(ctx, it.CID)
 	if err != nil {
 		return deletion.Verdict{}, err
 	}
 
 	e, now := &it.Entry, time.Now()
-	t.notePins(e, t.deps.Views.View(), pins)
+	t.notePins(e, t.holders.View(), pins)
 	f := t.periods().surplusFacts(now, e, holders)
 	if confirmed && isRemoved(e, pins) {
 		f = t.periods().removalFacts(now, e)
@@ -230,56 +231,33 @@ func (t *Tracker) leaveVerdict(ctx context.Context, it item, confirmed bool, hol
 }
 
 // requiredForLeave returns the copies that must exist before a leaving peer unpins an item.
-func (t *Tracker) requiredForLeave(ctx context.Context, view *allocation.View, it item) ([]requirement, error) {
-	impossible := []requirement{{need: 1}}
-	if it.Entry.Placed == nothing && it.Entry.Name == "" {
+func (t *Tracker) requiredForLeave(ctx context.Context, view *allocation.View, it ledger.Item) ([]holders.Requirement, error) {
+	impossible := []holders.Requirement{{Need: 1}}
+	if it.Entry.Placed == ledger.Nothing && it.Entry.Name == "" {
 		return nil, nil
 	}
-	if !t.hasPinset() {
+	if !t.holders.HasPinset() {
 		return impossible, nil // this peer may not have received all pins of the item yet
 	}
 
-	pins, err := t.deps.State.PinsOf(ctx, it.CID)
+	pins, err := t.holders.Pins(ctx, it.CID)
 	if err != nil {
 		return nil, err
 	}
 
-	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry, ownerLeaves: true}, pins)
+	required, possible, err := t.holders.RequirementsToLeave(ctx, view, pins)
 	if !possible {
 		return impossible, err
 	}
 	return required, err
 }
 
-func (t *Tracker) addAwaited(ctx context.Context, required []requirement, got confirmations, w *pinset.LeaveResult) {
+func (t *Tracker) addAwaited(ctx context.Context, required []holders.Requirement, got holders.Confirmations, w *pinset.LeaveResult) {
 	for _, r := range required {
-		for _, id := range r.among {
-			if i, listed := slices.BinarySearch(w.WaitsFor, id); !listed && !t.confirms(ctx, &r, id, got) {
+		for _, id := range r.Among {
+			if i, listed := slices.BinarySearch(w.WaitsFor, id); !listed && !t.holders.Confirms(ctx, &r, id, got) {
 				w.WaitsFor = slices.Insert(w.WaitsFor, i, id)
 			}
-		}
-	}
-}
-
-// inBatches yields the items in groups of the given size. It reuses the slice.
-func inBatches(items iter.Seq2[item, error], size int) iter.Seq2[[]item, error] {
-	return func(yield func([]item, error) bool) {
-		var batch []item
-		for it, err := range items {
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			if batch = append(batch, it); len(batch) == size {
-				if !yield(batch, nil) {
-					return
-				}
-				batch = batch[:0]
-			}
-		}
-
-		if len(batch) > 0 {
-			yield(batch, nil)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func newLeaveHome(t *testing.T) *leaveTest {
 	h.left, h.stays = newRig(t, self, other), newRig(t)
 	h.left.node = h.left.world.Node()
 	h.stays.node, h.stays.store, h.stays.cfg.Cluster = h.left.node, h.left.store, "stays"
-	r, ours := h.left, "recursive "+pinPrefix(testMark).PinName("ours")
+	r, ours := h.left, "recursive "+ledger.PinPrefix(testMark).PinName("ours")
 	both := func(n uint64) cid.Cid {
 		c := testCID(n)
 		r.sets.pin(pinAt(c, "ours", self, other))
@@ -171,7 +171,7 @@ func TestUnpinnedDataCountsAfterLeaving(t *testing.T) {
 func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newLeaveHome(t)
-		h.change(t, func(e *entry) { e.Placed, e.Size, e.State = nothing, 0, pinset.StatusPinError })
+		h.change(t, func(e *ledger.Entry) { e.Placed, e.Size, e.State = ledger.Nothing, 0, pinset.StatusPinError })
 		lossy := func(d *Deps) { d.Node = lossyNode{d.Node} }
 		h.left.deps, h.stays.deps = lossy, lossy
 		if _, err := h.leave(); err != nil {
@@ -182,7 +182,7 @@ func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 		kept := 0
 		for it, err := range h.entries() {
 			kept++
-			if err != nil || it.CID != testCID(3) || it.Entry.Placed != wholeDAG {
+			if err != nil || it.CID != testCID(3) || it.Entry.Placed != ledger.WholeDAG {
 				t.Errorf("the ledger has %s %+v, %v", it.CID, it.Entry, err)
 			}
 		}
@@ -222,7 +222,7 @@ func TestLeavingWithIncompletePinsetKeepsEverything(t *testing.T) {
 			t.Errorf("%+v, %v; want all five copies kept", w, err)
 		}
 		for _, n := range []uint64{2, 3, 4, 6} {
-			h.left.wantPinned(testCID(n), "recursive "+pinPrefix(testMark).PinName("ours"))
+			h.left.wantPinned(testCID(n), "recursive "+ledger.PinPrefix(testMark).PinName("ours"))
 		}
 	})
 }
@@ -262,8 +262,8 @@ func TestPreviewLeaveMatchesLeave(t *testing.T) {
 }
 
 // entries lists the ledger of the left cluster.
-func (h *leaveTest) entries() iter.Seq2[item, error] {
-	return func(yield func(item, error) bool) {
+func (h *leaveTest) entries() iter.Seq2[ledger.Item, error] {
+	return func(yield func(ledger.Item, error) bool) {
 		l, err := ledger.Open(context.Background(), h.left.store, "cluster")
 		if err != nil {
 			h.left.t.Fatal(err)
@@ -284,10 +284,10 @@ func (h *leaveTest) pins() (all []string) {
 // about it. An item can also be about to be unpinned. Copies that no other member holds
 // stay in both cases.
 func TestLeavingKeepsCopiesMissingInLedger(t *testing.T) {
-	for name, undone := range map[string]func(*entry){
-		"the note is undone": func(e *entry) { e.Placed, e.Size, e.State = nothing, 0, pinset.StatusQueued },
-		"it is being let go": func(e *entry) { e.State = pinset.StatusUnpinQueued },
-		"both":               func(e *entry) { e.Placed, e.State = nothing, pinset.StatusUnpinQueued },
+	for name, undone := range map[string]func(*ledger.Entry){
+		"the note is undone": func(e *ledger.Entry) { e.Placed, e.Size, e.State = ledger.Nothing, 0, pinset.StatusQueued },
+		"it is being let go": func(e *ledger.Entry) { e.State = pinset.StatusUnpinQueued },
+		"both":               func(e *ledger.Entry) { e.Placed, e.State = ledger.Nothing, pinset.StatusUnpinQueued },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -303,7 +303,7 @@ func TestLeavingKeepsCopiesMissingInLedger(t *testing.T) {
 }
 
 // change changes the ledger entry of the item that no other member holds.
-func (h *leaveTest) change(t *testing.T, how func(*entry)) {
+func (h *leaveTest) change(t *testing.T, how func(*ledger.Entry)) {
 	t.Helper()
 	l, err := ledger.Open(t.Context(), h.left.store, "cluster")
 	if err != nil {
@@ -311,12 +311,12 @@ func (h *leaveTest) change(t *testing.T, how func(*entry)) {
 	}
 
 	e, err := l.Get(t.Context(), pinset.V1(testCID(3)))
-	if err != nil || e.Placed != wholeDAG {
+	if err != nil || e.Placed != ledger.WholeDAG {
 		t.Fatalf("%+v, %v", e, err)
 	}
 
 	how(&e)
-	if err := l.Put(t.Context(), change{CID: pinset.V1(testCID(3)), New: e}); err != nil {
+	if err := l.Put(t.Context(), ledger.Change{CID: pinset.V1(testCID(3)), New: e}); err != nil {
 		t.Fatal(err)
 	}
 }

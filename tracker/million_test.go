@@ -25,7 +25,7 @@ import (
 type crowd struct {
 	cids  []cid.Cid // in pinset order
 	view  *allocation.View
-	mark  pinPrefix
+	mark  ledger.PinPrefix
 	lacks map[int]bool // indexes of pins that the node has lost
 	lists atomic.Int64 // number of pins that the node has listed
 }
@@ -90,10 +90,10 @@ func (c *crowd) Next(ctx context.Context) (pinset.Changes, error) {
 }
 
 func (c *crowd) fill(tb testing.TB, l *ledger.Ledger) {
-	var batch []change
+	var batch []ledger.Change
 	for i, k := range c.cids {
-		e := entry{Assigned: ledger.ExtentOf(c.mode(i)), Name: c.mark.PinName("x"), Placed: ledger.ExtentOf(c.mode(i)), Seen: true, State: pinset.StatusPinned, Since: 1, Size: 1000}
-		if batch = append(batch, change{CID: k, New: e}); len(batch) < 1000 && i < len(c.cids)-1 {
+		e := ledger.Entry{Assigned: ledger.ExtentOf(c.mode(i)), Name: c.mark.PinName("x"), Placed: ledger.ExtentOf(c.mode(i)), Seen: true, State: pinset.StatusPinned, Since: 1, Size: 1000}
+		if batch = append(batch, ledger.Change{CID: k, New: e}); len(batch) < 1000 && i < len(c.cids)-1 {
 			continue
 		}
 		if err := l.Put(context.Background(), batch...); err != nil {

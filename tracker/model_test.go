@@ -148,9 +148,9 @@ func (l *life) nodePins() map[cid.Cid]pinset.NodePin {
 }
 
 // assigned returns how much of c is assigned to this peer, according to the allocation.
-func (l *life) assigned(c cid.Cid) extent {
+func (l *life) assigned(c cid.Cid) ledger.Extent {
 	pins, _ := l.sets.PinsOf(context.Background(), c)
-	x := nothing
+	x := ledger.Nothing
 	for _, p := range pins {
 		if slices.Contains(l.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders, self) {
 			x = max(x, ledger.ExtentOf(p.Mode))
@@ -236,7 +236,7 @@ func (l *life) checkReport() {
 	for i := range uint64(lifeCIDs) {
 		c := testCID(i)
 		p, there := now[c]
-		if x := l.assigned(c); x > nothing && !l.torn[c] && !slices.Contains(missing, c) && (!there || ledger.ExtentOf(p.Mode) < x) {
+		if x := l.assigned(c); x > ledger.Nothing && !l.torn[c] && !slices.Contains(missing, c) && (!there || ledger.ExtentOf(p.Mode) < x) {
 			l.fatalf("the report claims %s, and the node has %+v", c, p)
 		}
 	}
@@ -265,23 +265,23 @@ func (l *life) end() {
 			if ledger.ExtentOf(mine.Mode) < x {
 				missing = append(missing, c)
 				l.wantStatus(c, pinset.StatusRefused)
-			} else if x > nothing {
+			} else if x > ledger.Nothing {
 				l.wantStatus(c, pinset.StatusPinned)
 			}
 			continue
 		}
 
 		switch {
-		case x == nothing && l.short(pins):
+		case x == ledger.Nothing && l.short(pins):
 			// There are too few other members. A copy on this peer stays, but none is fetched.
 			if there {
 				l.wantStatus(c, pinset.StatusPinned)
 			}
-		case x == nothing && there:
+		case x == ledger.Nothing && there:
 			l.fatalf("%s is still pinned: %+v", c, got)
-		case x == nothing && len(pins) > 0:
+		case x == ledger.Nothing && len(pins) > 0:
 			l.wantStatus(c, pinset.StatusRemote)
-		case x == nothing:
+		case x == ledger.Nothing:
 			l.wantStatus(c, pinset.StatusUnpinned)
 		case !there || ledger.ExtentOf(got.Mode) != x || !l.prefix.Matches(got.Name):
 			l.fatalf("%s is pinned as %+v, want %s by us (%+v)", c, got, x.Mode(), l.status(c))

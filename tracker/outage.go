@@ -9,6 +9,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // A copy counts only while this peer can serve it. It cannot while its IPFS node does not work,
@@ -51,7 +52,7 @@ func (p *problems) cannotServe() problem {
 // watchOutages withdraws the copies of a node that has been offline for restartTime. It never
 // calls the node, which may hang.
 func (t *Tracker) watchOutages(ctx context.Context) error {
-	if !t.awaitPinset(ctx) {
+	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
 	recorded, _ := t.deps.Ledger.Has(ctx, outageKey) // resumeOutage has reported an error
@@ -81,7 +82,7 @@ func (t *Tracker) withdrawCopies(ctx context.Context, since time.Time) error {
 		if err != nil {
 			return err
 		}
-		if e := it.Entry; e.Held() > nothing && !e.InTrash() && !e.IsUnlisted() {
+		if e := it.Entry; e.Held() > ledger.Nothing && !e.InTrash() && !e.IsUnlisted() {
 			t.scheduleCheck(it.CID)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 const other = peer.ID("other")
@@ -272,7 +273,7 @@ func TestModes(t *testing.T) {
 }
 
 func TestPinNameIsCutToKubosLimit(t *testing.T) {
-	m := pinPrefix(testMark)
+	m := ledger.PinPrefix(testMark)
 	for _, tc := range []struct{ name, in, want string }{
 		{"short", "holiday", "pinfold:" + testMark + " holiday"},
 		{"empty", "", "pinfold:" + testMark + " "},
@@ -324,7 +325,7 @@ func TestCopyPinnedAgainDuringMeasurementStays(t *testing.T) {
 		want string
 	}{
 		{"the node's owner", func(r *rig, c cid.Cid) { r.ownerPins(c, pinset.Recursive, "mine") }, "recursive mine"},
-		{"the cluster", func(r *rig, c cid.Cid) { r.sets.pin(pinAt(c, "again")) }, "recursive " + pinPrefix(testMark).PinName("ours")},
+		{"the cluster", func(r *rig, c cid.Cid) { r.sets.pin(pinAt(c, "again")) }, "recursive " + ledger.PinPrefix(testMark).PinName("ours")},
 	} {
 		t.Run(tc.by, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

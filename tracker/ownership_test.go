@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // ownership is one row of the test matrix. It lists steps by the node's owner and the
@@ -81,7 +82,7 @@ func (o ownership) play(t *testing.T, s stage, c cid.Cid) {
 			case "mine":
 				want[k] = own.String() + " mine"
 			case "ours":
-				want[k] = p.Mode.String() + " " + pinPrefix(testMark).PinName("ours")
+				want[k] = p.Mode.String() + " " + ledger.PinPrefix(testMark).PinName("ours")
 			}
 		}
 		s.show(fmt.Sprintf("%s: after %v", o.name, steps[:i+1]), want)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
@@ -19,7 +20,7 @@ var errNodeOffline = errors.New("the IPFS node is offline")
 const rounds = 4
 
 func (t *Tracker) advance(ctx context.Context, r *run) (outcome, error) {
-	var stored entry
+	var stored ledger.Entry
 	var err error
 	if read, ok := r.slot.Cached.(*cachedItem); ok && t.isCurrent(read) {
 		r.read, stored = read, read.entry
@@ -84,7 +85,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		return false, err
 	}
 
-	reserved := t.reserveSpace(r, a.entry, g.assigned.size)
+	reserved := t.reserveSpace(r, a.entry, g.assigned.Size)
 	now := time.Now()
 	decision := t.traffic.Reserve(now, &r.traffic, r.fetchRequest(a.entry, g.assigned))
 	if !reserved || decision.Reason != "" { // since the inspection, other fetches have reserved the space or the traffic
@@ -96,7 +97,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		a.ended = true
 		return false, t.write(ctx, g, a.entry)
 	}
-	if a.entry.MaxPartial = r.maxPartial(a.entry, g.assigned.size); a.entry.MaxPartial > 0 {
+	if a.entry.MaxPartial = r.maxPartial(a.entry, g.assigned.Size); a.entry.MaxPartial > 0 {
 		if err := t.write(ctx, g, a.entry); err != nil {
 			return false, err
 		}
@@ -122,7 +123,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	}
 
 	t.failed.Add(1)
-	f := failure{err: err, received: t.receivedBytes(ctx, r, g, err), size: r.need, neverHad: g.assigned.neverHad(), kept: t.keptOf(g.cid)}
+	f := failure{err: err, received: t.receivedBytes(ctx, r, g, err), size: r.need, neverHad: g.assigned.NeverHad(), kept: t.keptOf(g.cid)}
 	if errors.Is(err, errOverQuota) {
 		f.space = t.spaceAtRefusal(r, a.entry, r.need)
 	}
@@ -132,7 +133,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	if isEndless && a.entry.Growth == 0 {
 		t.giveBack(&a.entry, f.space)
 	}
-	if errors.Is(err, errOverQuota) && g.space.Cluster != "" && g.incomplete.extent == nothing {
+	if errors.Is(err, errOverQuota) && g.space.Cluster != "" && g.incomplete.extent == ledger.Nothing {
 		t.unpinOversized(ctx, g, a)
 	}
 
@@ -157,11 +158,11 @@ func (t *Tracker) unpinOversized(ctx context.Context, g *inspection, a *action) 
 
 var errIncomplete = errors.New("the IPFS node reports the pin, but lacks some of its blocks")
 
-func (t *Tracker) write(ctx context.Context, g *inspection, to entry) error {
+func (t *Tracker) write(ctx context.Context, g *inspection, to ledger.Entry) error {
 	if to == g.stored {
 		return nil
 	}
-	c := change{CID: g.cid, Old: g.stored, New: to}
+	c := ledger.Change{CID: g.cid, Old: g.stored, New: to}
 	var err error
 	if onlyRecordsFetch(g.stored, to) {
 		err = t.countWrite(ctx, t.ledger.Note(ctx, c), g.reservation, c)
@@ -178,9 +179,9 @@ func (t *Tracker) write(ctx context.Context, g *inspection, to entry) error {
 
 // onlyRecordsFetch reports whether a change only records a successful fetch. Such a
 // change need not be on disk immediately.
-func onlyRecordsFetch(from, to entry) bool {
-	return to.State == pinset.StatusPinned && from.State != pinset.StatusPinned && !from.Unpinning() && from.Held() == nothing &&
-		from.Name == to.Name && from.V0 == to.V0 && from.Wrapped == to.Wrapped && from.Assigned == to.Assigned && to.External == nothing && to.Temporary == nothing
+func onlyRecordsFetch(from, to ledger.Entry) bool {
+	return to.State == pinset.StatusPinned && from.State != pinset.StatusPinned && !from.Unpinning() && from.Held() == ledger.Nothing &&
+		from.Name == to.Name && from.V0 == to.V0 && from.Wrapped == to.Wrapped && from.Assigned == to.Assigned && to.External == ledger.Nothing && to.Temporary == ledger.Nothing
 }
 
 // pin lets the node pin an item. If that takes long, it connects the node to the members
@@ -189,7 +190,7 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer t.connect(ctx, r, g)()
 	defer cancel(nil)
-	t.startFetch(r, cancel, g.assigned.extent == nothing)
+	t.startFetch(r, cancel, g.assigned.Extent == ledger.Nothing)
 	opts := pinset.PinOptions{
 		Mode: a.mode, Name: a.entry.Name, Metadata: metadataOf(g.pins),
 		Missing: func(reason string) { t.setMissing(r, reason) },
@@ -266,7 +267,7 @@ func (t *Tracker) connect(ctx context.Context, r *run, g *inspection) (end func(
 	late := time.AfterFunc(connectAfter, func() {
 		defer close(over)
 		if t.isFetching(r) {
-			t.deps.Connector.ConnectHolders(ctx, g.cid, holdersOf(g.view, g.pins))
+			t.deps.Connector.ConnectHolders(ctx, g.cid, holders.Of(g.view, g.pins))
 		}
 	})
 	return func() {
@@ -290,8 +291,8 @@ func (t *Tracker) unpin(ctx context.Context, r *run, g *inspection, a *action) e
 			return err
 		}
 	}
-	if held := ledger.ExtentOf(a.mode); pinnedExtent(g.pins) < held {
-		if pins, err := t.deps.State.PinsOf(ctx, g.cid); err != nil || pinnedExtent(pins) >= held {
+	if held := ledger.ExtentOf(a.mode); ledger.PinnedExtent(g.pins) < held {
+		if pins, err := t.holders.Pins(ctx, g.cid); err != nil || ledger.PinnedExtent(pins) >= held {
 			return err // the removal was undone during the write
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
@@ -54,7 +56,7 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 // evaluate queues the items whose ledger entry differs from the assignment. It checks all
 // items when the members change, and only the changed pins at other times.
 func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) error {
-	if !t.awaitPinset(ctx) {
+	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
 	var view *allocation.View // the members and policy with which all items were last evaluated
@@ -64,12 +66,12 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 	for {
 		moved := t.deps.Views.Changed()
 		var c pinset.Changes
-		all := t.deps.Views.View() != view
+		all := t.holders.View() != view
 		if !all {
 			select {
 			case c = <-changes:
 				taken++
-				all = c.Rescan || t.deps.Views.View() != view
+				all = c.Rescan || t.holders.View() != view
 			case <-others:
 				all = true
 			case <-moved:
@@ -99,34 +101,13 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 			switch {
 			case !all:
 				rest = min(restFactor*time.Since(began), maxRest)
-			case t.deps.Views.View() == view: // if the members have changed again, do not pause
+			case t.holders.View() == view: // if the members have changed again, do not pause
 				rest = min(restFactorAll*time.Since(began), maxRestAll)
 			}
 		}
 		if wait.Sleep(ctx, rest) != nil {
 			return ctx.Err()
 		}
-	}
-}
-
-// hasPinset reports whether this peer has the complete pinset.
-func (t *Tracker) hasPinset() bool {
-	select {
-	case <-t.deps.CaughtUp:
-		return true
-	default:
-		return false
-	}
-}
-
-// awaitPinset waits until this peer has the complete pinset. It returns false if ctx ends
-// before that.
-func (t *Tracker) awaitPinset(ctx context.Context) bool {
-	select {
-	case <-t.deps.CaughtUp:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -142,7 +123,7 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 		cids = slices.Compact(cids) // the changes can contain the same CID in version 0 and 1
 		items := make([]assignedItem, len(cids))
 		for i, k := range cids {
-			pins, w, err := t.readAssignment(ctx, view, k)
+			pins, w, err := t.holders.Read(ctx, view, k)
 			if err != nil {
 				return err
 			}
@@ -175,7 +156,7 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View, error) {
 	began := time.Now()
 	vector := t.deps.State.Vector() // read the vector before the view, so that the view contains all changes in the vector
-	view := t.deps.Views.View()
+	view := t.holders.View()
 	now := evaluated{digest: view.Digest(), vector: vector}
 	t.mu.Lock()
 	if t.evaluated.digest != now.digest {
@@ -186,9 +167,9 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 	t.mu.Unlock()
 	var batch []assignedItem
 	policy := policyHash(view)
-	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) (err error) {
+	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) (err error) {
 		t.correctSize(k, e, pins, 0)
-		w := t.assignmentOf(ctx, view, pins, 0)
+		w := t.holders.AssignmentOf(ctx, view, pins, 0)
 		it := assignedItem{k, w, pins}
 		if e.InTrash() && !e.Cut && len(pins) == 0 {
 			return nil
@@ -197,7 +178,7 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 			return nil
 		}
 
-		unchanged := e.Exists() && e.Held() == nothing && planned(began, e, w, len(pins)) == e
+		unchanged := e.Exists() && e.Held() == ledger.Nothing && planned(began, e, w, len(pins)) == e
 		if unchanged && t.updateWaiting(it, view, began) {
 			return nil
 		}
@@ -228,7 +209,7 @@ func (t *Tracker) updateWaiting(it assignedItem, view *allocation.View, readAt t
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	j := t.queue.Find(it.cid)
-	if j == nil || t.queue.IsBusy(it.cid) || j.Lane == queue.Extra && it.assigned.required {
+	if j == nil || t.queue.IsBusy(it.cid) || j.Lane == queue.Extra && it.assigned.Required {
 		return false
 	}
 	if c, ok := j.Cached.(*cachedItem); ok {
@@ -239,7 +220,7 @@ func (t *Tracker) updateWaiting(it assignedItem, view *allocation.View, readAt t
 
 // visitAll calls visit for every CID that has pins or a ledger entry, sorted by the text
 // of the CIDs.
-func (t *Tracker) visitAll(ctx context.Context, visit func(k cid.Cid, pins []pinset.Pin, e entry) error) error {
+func (t *Tracker) visitAll(ctx context.Context, visit func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error) error {
 	nextPins, stopPins := iter.Pull2(groupByCID(t.deps.State.SizedPins(ctx, "")))
 	defer stopPins()
 	nextEntry, stopEntries := iter.Pull2(t.ledger.All(ctx))
@@ -251,7 +232,7 @@ func (t *Tracker) visitAll(ctx context.Context, visit func(k cid.Cid, pins []pin
 		err := errors.Join(err1, err2, ctx.Err())
 		var k cid.Cid
 		var pins []pinset.Pin
-		var e entry
+		var e ledger.Entry
 		order := 0
 		if pinned && known {
 			order = pinset.CompareCIDs(g.cid, it.CID)
@@ -304,10 +285,10 @@ func groupByCID(pins iter.Seq2[pinset.Pin, error]) iter.Seq2[cidPins, error] {
 	}
 }
 
-func heldAsAssigned(e entry, w assignment, pinCount int) bool {
+func heldAsAssigned(e ledger.Entry, w holders.Assignment, pinCount int) bool {
 	if !e.Exists() {
-		return w.extent == nothing && w.temporary == nothing
+		return w.Extent == ledger.Nothing && w.Temporary == ledger.Nothing
 	}
-	return e.State == pinset.StatusPinned && w.extent > nothing && e.Held() == w.extent && e.Temporary == nothing && w.temporary == nothing &&
-		e.Assigned == w.extent && e.Seen == (pinCount > 0) && !e.SizeUnknown()
+	return e.State == pinset.StatusPinned && w.Extent > ledger.Nothing && e.Held() == w.Extent && e.Temporary == ledger.Nothing && w.Temporary == ledger.Nothing &&
+		e.Assigned == w.Extent && e.Seen == (pinCount > 0) && !e.SizeUnknown()
 }

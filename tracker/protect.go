@@ -40,20 +40,20 @@ func (t *Tracker) Protect(ctx context.Context, c cid.Cid, pinName string, size u
 
 func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, size uint64) error {
 	e := &g.entry
-	if e.Held() == nothing {
+	if e.Held() == ledger.Nothing {
 		e.Name = pinName
 	}
 	if err := errors.Join(t.askNode(ctx, g), t.checkFormerClusters(ctx, g)); err != nil {
 		return err
 	}
 
-	ours := g.node.name == pinName || g.stored.Placed > nothing && g.node.name == g.stored.Name
+	ours := g.node.name == pinName || g.stored.Placed > ledger.Nothing && g.node.name == g.stored.Name
 	switch {
-	case g.node.extent == wholeDAG && ours:
-		e.Name, e.External, e.ExternalName = g.node.name, nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
-	case g.node.extent == wholeDAG:
+	case g.node.extent == ledger.WholeDAG && ours:
+		e.Name, e.External, e.ExternalName = g.node.name, ledger.Nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
+	case g.node.extent == ledger.WholeDAG:
 		recordExternalPin(e, g.node)
-	case g.node.extent == oneBlock && !ours:
+	case g.node.extent == ledger.OneBlock && !ours:
 		return pinset.Errorf(pinset.KindConflict, "%s", externalPinInTheWay)
 	default:
 		e.Name = pinName
@@ -64,11 +64,11 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 		g.incomplete = nodePin{}
 	}
 
-	err := t.pinAs(ctx, g, wholeDAG, size, g.node.extent < wholeDAG && g.incomplete.extent < wholeDAG)
+	err := t.pinAs(ctx, g, ledger.WholeDAG, size, g.node.extent < ledger.WholeDAG && g.incomplete.extent < ledger.WholeDAG)
 	if pinset.KindOf(err) != pinset.KindRefused || g.sharedPin {
 		return err
 	}
-	if g.node.extent == wholeDAG {
+	if g.node.extent == ledger.WholeDAG {
 		_ = t.unpinOnNode(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
 	}
 	if !g.stored.Exists() && t.cfg.KeepsUnpinned {
@@ -91,7 +91,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 	if err := errors.Join(t.askState(ctx, g), t.askNode(ctx, g)); err != nil {
 		return err
 	}
-	if g.node.extent == nothing || t.prefix.Matches(g.node.name) {
+	if g.node.extent == ledger.Nothing || t.prefix.Matches(g.node.name) {
 		return nil
 	}
 
@@ -106,7 +106,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 	}
 
 	e := &g.entry
-	e.Name, e.External, e.ExternalName = g.assigned.name, nothing, ""
+	e.Name, e.External, e.ExternalName = g.assigned.Name, ledger.Nothing, ""
 	e.Relied = true // the data is older than its pin
 	recordAssignment(e, g.assigned, len(g.pins))
 	return t.pinAs(ctx, g, g.node.extent, size.Bytes, true)
@@ -124,9 +124,9 @@ func (t *Tracker) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspe
 		return err
 	}
 
-	g := &inspection{facts: facts{cid: pinset.V1(c), prefix: t.prefix}, view: t.deps.Views.View()}
+	g := &inspection{facts: facts{cid: pinset.V1(c), prefix: t.prefix}, view: t.holders.View()}
 	if g.stored, err = t.ledger.Get(ctx, g.cid); err == nil {
-		if g.entry = g.stored; g.entry.Held() == nothing {
+		if g.entry = g.stored; g.entry.Held() == ledger.Nothing {
 			g.entry.V0 = c.Version() == 0
 		}
 		err = pin(g)
@@ -150,16 +150,16 @@ func (t *Tracker) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspe
 
 // pinAs records in the ledger that the node holds an item. If pin is true, it pins the
 // item first. size is 0 if it is unknown.
-func (t *Tracker) pinAs(ctx context.Context, g *inspection, x extent, size uint64, pin bool) error {
+func (t *Tracker) pinAs(ctx context.Context, g *inspection, x ledger.Extent, size uint64, pin bool) error {
 	e := &g.entry
 	if e.Assigned < x {
 		e.Temporary = x
 	}
-	if e.External == nothing {
+	if e.External == ledger.Nothing {
 		var reservation quota.Reservation // reserve the space, so that two imports cannot use the same space
 		defer t.usage.Release(&reservation)
 		g.reservation = &reservation
-		if place := pinset.PlaceIn(ctx); place != 0 && g.stored.Placed < x && x == wholeDAG {
+		if place := pinset.PlaceIn(ctx); place != 0 && g.stored.Placed < x && x == ledger.WholeDAG {
 			e.Place = uint64(place)
 			t.usage.NoteOverlap(&reservation, t.measureOverlap(ctx, g.cid, e, size))
 		}
@@ -179,11 +179,11 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x extent, size uint6
 
 			call, cancel := context.WithTimeout(ctx, measureTime)
 			defer cancel()
-			if err := t.pinOnNode(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > nothing && !t.prefix.Matches(g.node.name)}); err != nil {
+			if err := t.pinOnNode(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > ledger.Nothing && !t.prefix.Matches(g.node.name)}); err != nil {
 				return err
 			}
 		}
-		if g.incomplete.extent > nothing { // this peer uses another cluster as its IPFS node, and that cluster has too few copies yet
+		if g.incomplete.extent > ledger.Nothing { // this peer uses another cluster as its IPFS node, and that cluster has too few copies yet
 			e.Expected = max(e.Expected, size)
 			e.SetState(pinset.StatusQueued, time.Now())
 			return t.write(ctx, g, *e)

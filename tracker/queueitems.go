@@ -9,12 +9,14 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 type assignedItem struct {
 	cid      cid.Cid // always a CIDv1
-	assigned assignment
+	assigned holders.Assignment
 	pins     []pinset.Pin // pins of the CID in the pinset, by all owners
 }
 
@@ -23,7 +25,7 @@ type assignedItem struct {
 type cachedItem struct {
 	assignedItem
 	view  *allocation.View
-	entry entry
+	entry ledger.Entry
 	at    time.Time // time before the pins were read
 }
 
@@ -35,7 +37,7 @@ const (
 // isCurrent reports whether a cached item is still valid. If the pinset may have changes
 // that the tracker has not evaluated, an item is valid for only one second.
 func (t *Tracker) isCurrent(c *cachedItem) bool {
-	return c.view == t.deps.Views.View() && (t.isUpToDate() || time.Since(c.at) < answerTime)
+	return c.view == t.holders.View() && (t.isUpToDate() || time.Since(c.at) < answerTime)
 }
 
 // dropCached empties the cache if its oldest item was added at least cacheTime ago.
@@ -55,7 +57,7 @@ func (t *Tracker) dropCached() {
 // that need work. It also checks their sizes, because it has their entries at hand.
 func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt time.Time, items []assignedItem, isNew bool) error {
 	jobs := t.takeJobs(items)
-	puts := make([]change, 0, len(items))
+	puts := make([]ledger.Change, 0, len(items))
 	out := make([]outcome, len(items))
 	var err error
 	for i, it := range items {
@@ -65,7 +67,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 			continue
 		}
 
-		var e entry
+		var e ledger.Entry
 		if e, err = t.ledger.Get(ctx, it.cid); err != nil {
 			break
 		}
@@ -74,7 +76,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
 		t.notePins(&out[i].entry, view, it.pins)
 		if to := out[i].entry; to != e {
-			puts = append(puts, change{CID: it.cid, Old: e, New: to})
+			puts = append(puts, ledger.Change{CID: it.cid, Old: e, New: to})
 		}
 	}
 
@@ -93,10 +95,10 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 		default:
 			suspect := j.Suspect
 			t.finishJob(j, out[i])
-			if e := out[i].entry; suspect && e.Held() > nothing && e.Held() >= e.Assigned {
+			if e := out[i].entry; suspect && e.Held() > ledger.Nothing && e.Held() >= e.Assigned {
 				t.queueCheck(j.CID) // finishJob has cleared Suspect, but no worker has checked the pin yet
 			}
-			if e := out[i].entry; keep && e.Assigned > nothing && e.Held() == nothing && j.Due().IsZero() {
+			if e := out[i].entry; keep && e.Assigned > ledger.Nothing && e.Held() == ledger.Nothing && j.Due().IsZero() {
 				j.Cached = &cachedItem{items[i], view, e, readAt}
 				if t.cachedSince.IsZero() {
 					t.cachedSince = time.Now()
@@ -107,12 +109,12 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 	return err
 }
 
-func planned(now time.Time, e entry, w assignment, pinCount int) entry {
+func planned(now time.Time, e ledger.Entry, w holders.Assignment, pinCount int) ledger.Entry {
 	if !e.Exists() {
-		if w.extent == nothing && w.temporary == nothing {
+		if w.Extent == ledger.Nothing && w.Temporary == ledger.Nothing {
 			return e
 		}
-		e = entry{Name: w.name, V0: w.v0, Expected: w.size, Claimed: w.size, Partial: e.Partial, Garbage: e.HasGarbage()}
+		e = ledger.Entry{Name: w.Name, V0: w.V0, Expected: w.Size, Claimed: w.Size, Partial: e.Partial, Garbage: e.HasGarbage()}
 		e.SetState(pinset.StatusQueued, now)
 	}
 
@@ -123,7 +125,7 @@ func planned(now time.Time, e entry, w assignment, pinCount int) entry {
 	if e.State == pinset.StatusPinned && e.Held() < e.Assigned { // a direct pin has become recursive
 		e.SetState(pinset.StatusQueued, now)
 	}
-	if e.Unpinning() && e.Held() == nothing && e.Assigned > nothing { // the item is assigned again after a cancelled fetch
+	if e.Unpinning() && e.Held() == ledger.Nothing && e.Assigned > ledger.Nothing { // the item is assigned again after a cancelled fetch
 		e.SetState(pinset.StatusQueued, now)
 	}
 	return e
@@ -151,7 +153,7 @@ func (t *Tracker) notifyWorker(it assignedItem) {
 	defer t.mu.Unlock()
 	busy := t.queue.IsBusy(it.cid)
 	j := t.queue.GetOrAdd(it.cid)
-	t.updateJob(j, func() { j.Assigned, j.Suspect = it.assigned.extent > nothing, true })
+	t.updateJob(j, func() { j.Assigned, j.Suspect = it.assigned.Extent > ledger.Nothing, true })
 	if !busy { // the worker has just finished, perhaps with the old assignment, so queue the item again
 		t.queue.Take(j)
 		t.queue.Schedule(j, time.Now(), time.Time{})

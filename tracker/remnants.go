@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 	"github.com/pinfold/pinfold/tracker/internal/space"
 )
@@ -57,7 +58,7 @@ func (t *Tracker) withRemnants(cids []cid.Cid) []cid.Cid {
 }
 
 // familyOf returns the parent of a remnant, and the CID itself for other items.
-func familyOf(k cid.Cid, e entry) cid.Cid {
+func familyOf(k cid.Cid, e ledger.Entry) cid.Cid {
 	if e.Parent == "" {
 		return k
 	}
@@ -66,7 +67,7 @@ func familyOf(k cid.Cid, e entry) cid.Cid {
 }
 
 // noteParent records in a ledger entry what the item is a remnant of.
-func noteParent(e *entry, pins []pinset.Pin) {
+func noteParent(e *ledger.Entry, pins []pinset.Pin) {
 	for _, p := range pins {
 		e.Relied = e.Relied || p.HasParent() // it can be the only copy, however new it is
 		if parent := p.ParentCID(); e.Parent == "" && p.IsRemnant() && parent.Defined() && parent != pinset.V1(p.CID) {
@@ -99,7 +100,7 @@ func awaitFamily(now time.Time, a *action) {
 // judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.
 func (t *Tracker) judgeRemnant(ctx context.Context, r *run, g *inspection) error {
 	e := &g.entry
-	if e.Parent == "" || g.assigned.extent > nothing || r.givingUp != nil {
+	if e.Parent == "" || g.assigned.Extent > ledger.Nothing || r.givingUp != nil {
 		return nil
 	}
 	parent := familyOf(g.cid, *e)
@@ -111,14 +112,14 @@ func (t *Tracker) judgeRemnant(ctx context.Context, r *run, g *inspection) error
 	if err != nil {
 		return err
 	}
-	isFetched := max(of.Assigned, of.Temporary) == wholeDAG && of.Held() < wholeDAG && of.State != pinset.StatusRefused
+	isFetched := max(of.Assigned, of.Temporary) == ledger.WholeDAG && of.Held() < ledger.WholeDAG && of.State != pinset.StatusRefused
 	wasRemoved := e.FirstSeen > 0 && len(g.pins) == 0
 	g.importing = g.importing || isBest && isFetched && !wasRemoved
 
 	if len(g.pins) > 0 || g.importing {
 		return nil
 	}
-	if e.FirstSeen == 0 && e.Held() > nothing { // it has never got a pin, but goes through the trash all the same
+	if e.FirstSeen == 0 && e.Held() > ledger.Nothing { // it has never got a pin, but goes through the trash all the same
 		e.FirstSeen, e.FirstSeenUp = time.Now().UnixMilli(), t.uptime.now().Milliseconds()
 	}
 	g.awaited = isBest && t.cfg.AwaitsRemnant != nil && t.cfg.AwaitsRemnant(ctx, parent)
@@ -138,7 +139,7 @@ func (t *Tracker) keepWhatExists(ctx context.Context, r *run, g *inspection, a *
 		return err
 	}
 	hasBlocks := a.entry.UsedBytes() > 0 || t.keptOf(g.cid) > 0
-	hasPin := max(g.node.extent, g.incomplete.extent) == wholeDAG
+	hasPin := max(g.node.extent, g.incomplete.extent) == ledger.WholeDAG
 	if !hasBlocks || hasPin || a.entry.Parent != "" {
 		return nil
 	}
@@ -186,7 +187,7 @@ func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, er
 
 // makeRemnant pins the remnant of an item, and updates the item's entry. The caller must have taken
 // the item's job and claimed its family.
-func (t *Tracker) makeRemnant(ctx context.Context, k cid.Cid, e *entry) (remnant.Found, error) {
+func (t *Tracker) makeRemnant(ctx context.Context, k cid.Cid, e *ledger.Entry) (remnant.Found, error) {
 	isCluster := t.usage.Space(new(quota.Reservation), 0).Cluster != "" // that one makes its own remnants
 	if t.cfg.PrepareRemnant == nil || isCluster {
 		return remnant.Found{}, pinset.NotFound("this peer makes no remnants")
@@ -201,7 +202,7 @@ func (t *Tracker) makeRemnant(ctx context.Context, k cid.Cid, e *entry) (remnant
 	// If a garbage collection has just taken a block, the node would wait for it.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute+20*time.Since(began))
 	defer cancel()
-	handover := change{CID: k, Old: *e, New: *e}
+	handover := ledger.Change{CID: k, Old: *e, New: *e}
 	handover.New.Partial, handover.New.MaxPartial, handover.New.Growth = 0, 0, 0
 	if e.State == pinset.StatusWaiting { // otherwise each later attempt would reserve the declared size of the holes
 		handover.New.Expected = 0
@@ -216,15 +217,15 @@ func (t *Tracker) makeRemnant(ctx context.Context, k cid.Cid, e *entry) (remnant
 }
 
 // pinRemnant pins a remnant whose blocks are all on the node, and makes the given change of its parent.
-func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, handover change) error {
+func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, handover ledger.Change) error {
 	if err := errors.Join(t.askState(ctx, g), t.askNode(ctx, g)); err != nil {
 		return err
 	}
 	e := &g.entry
-	if e.Held() == wholeDAG && g.node.extent == wholeDAG {
+	if e.Held() == ledger.WholeDAG && g.node.extent == ledger.WholeDAG {
 		return t.writeWithParent(ctx, g, handover)
 	}
-	if g.node.extent > nothing && !g.isOurs(g.node) {
+	if g.node.extent > ledger.Nothing && !g.isOurs(g.node) {
 		return pinset.ErrPinnedByOwner
 	}
 
@@ -250,7 +251,7 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 		return err
 	}
 
-	e.Placed, e.Size = wholeDAG, size
+	e.Placed, e.Size = ledger.WholeDAG, size
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, time.Now())
 	t.usage.NoteStored(&reservation, size)
@@ -259,14 +260,14 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 
 // reserveRemnant reserves the space of a new remnant. It needs none for the blocks that count already,
 // for its parent, for another remnant, or for an earlier version.
-func (t *Tracker) reserveRemnant(ctx context.Context, g *inspection, size uint64, handover change) bool {
+func (t *Tracker) reserveRemnant(ctx context.Context, g *inspection, size uint64, handover ledger.Change) bool {
 	t.usage.NoteOverlap(g.reservation, t.measureOverlap(ctx, g.cid, &g.entry, size))
 	_, ok := t.usage.ReserveAhead(g.reservation, g.stored.UsedBytes(), size, t.countedFor(handover, g.entry))
 	return ok
 }
 
 // countedFor returns the bytes that count for a parent and its remnants, except the base of a new one.
-func (t *Tracker) countedFor(parent change, added entry) uint64 {
+func (t *Tracker) countedFor(parent ledger.Change, added ledger.Entry) uint64 {
 	bytes := parent.Old.UsedBytes()
 	for _, other := range t.usage.Remnants(parent.CID) {
 		if other.CID.String() != added.Base {
@@ -277,8 +278,8 @@ func (t *Tracker) countedFor(parent change, added entry) uint64 {
 }
 
 // writeWithParent writes the entries of a remnant and of its parent in one step.
-func (t *Tracker) writeWithParent(ctx context.Context, g *inspection, parent change) error {
-	own := change{CID: g.cid, Old: g.stored, New: g.entry}
+func (t *Tracker) writeWithParent(ctx context.Context, g *inspection, parent ledger.Change) error {
+	own := ledger.Change{CID: g.cid, Old: g.stored, New: g.entry}
 	if own.New == own.Old && parent.New == parent.Old {
 		return nil
 	}
@@ -305,7 +306,7 @@ func (t *Tracker) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) e
 		return err
 	}
 	if slices.ContainsFunc(all, func(r Remnant) bool { return r.CID.String() == top.Base }) {
-		found := top.WithBaseOf(entry{})
+		found := top.WithBaseOf(ledger.Entry{})
 		base, baseSize := t.baseFor(largest, pinset.Place(top.Place))
 		t.measureShared(ctx, largest, &found, top.Size, base, baseSize)
 		if err := t.storeBase(ctx, largest, found); err != nil {
@@ -327,7 +328,7 @@ func (t *Tracker) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) e
 }
 
 // measureShared is like measureOverlap for a given base, if one of the two is a remnant.
-func (t *Tracker) measureShared(ctx context.Context, k cid.Cid, e *entry, size uint64, base cid.Cid, baseSize uint64) uint64 {
+func (t *Tracker) measureShared(ctx context.Context, k cid.Cid, e *ledger.Entry, size uint64, base cid.Cid, baseSize uint64) uint64 {
 	if baseSize == 0 {
 		return 0
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 	"github.com/pinfold/pinfold/tracker/internal/space"
@@ -132,10 +133,10 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 		return pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "status of %s", c)
 	}
 	if !t.isHidden(k, e) {
-		return t.local(item{CID: k, Entry: e}, r), nil
+		return t.local(ledger.Item{CID: k, Entry: e}, r), nil
 	}
 
-	pins, err := t.deps.State.PinsOf(ctx, c)
+	pins, err := t.holders.Pins(ctx, c)
 	if err != nil {
 		return pinset.Local{}, err
 	}
@@ -171,12 +172,12 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 // local returns the status of an item. r is the item's entry in t.runs, or nil if no worker
 // is handling the item. Read t.runs before the ledger. In the other order, the worker can
 // finish between the two reads, and local would report a pinned item as queued.
-func (t *Tracker) local(it item, r *run) pinset.Local {
+func (t *Tracker) local(it ledger.Item, r *run) pinset.Local {
 	e := it.Entry
 	l := pinset.Local{
 		CID: e.PinnedCID(it.CID), Status: e.State, Since: time.UnixMilli(e.Since), Size: max(e.Size, e.Expected),
 		Mode: max(e.Assigned, e.Held(), e.Temporary).Mode(), Attempts: int(e.Attempts), Error: e.Error,
-		Temporary: max(e.Held(), e.Temporary) > e.Assigned, External: e.External > nothing,
+		Temporary: max(e.Held(), e.Temporary) > e.Assigned, External: e.External > ledger.Nothing,
 	}
 
 	switch e.State {
@@ -208,7 +209,7 @@ func (t *Tracker) local(it item, r *run) pinset.Local {
 			l.Error, l.Retry = decision.Reason, decision.Retry
 		}
 	case r == nil:
-	case r.confirmed && e.Held() == nothing:
+	case r.confirmed && e.Held() == ledger.Nothing:
 		l.Status, l.Since, l.Progress, l.Error = pinset.StatusPinned, r.lastProgress, r.progress, ""
 	case r.withoutPins && !r.unpinning && e.State == pinset.StatusPinned:
 		l.Status, l.Since = pinset.StatusUnpinQueued, r.began

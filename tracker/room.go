@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -65,7 +65,7 @@ type spareCopy struct {
 	assignedItem
 	view     *allocation.View
 	bytes    uint64
-	required []requirement
+	required []holders.Requirement
 	holders  int // number of members that keep the item if the requirements are met
 }
 
@@ -138,7 +138,7 @@ func (t *Tracker) MakeMoreRoom(ctx context.Context) {
 // reports whether it does. It waits for copies that other members are about to make, and for a
 // garbage collection if that would help.
 func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, left func() uint64, patience time.Duration) bool {
-	if left() >= bytes || bytes > t.cfg.Lent() || !t.hasPinset() {
+	if left() >= bytes || bytes > t.cfg.Lent() || !t.holders.HasPinset() {
 		return left() >= bytes
 	}
 	t.wantRoom(bytes)
@@ -197,7 +197,7 @@ func (t *Tracker) trashIsInTheWay(s shortage) bool {
 // keepRoom makes space for fetches that were refused. It rests after each search, and for longer
 // if that has found nothing. But no copy waits for the end of a rest while only trash is in its way.
 func (t *Tracker) keepRoom(ctx context.Context) error {
-	if !t.awaitPinset(ctx) {
+	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
 	var rest time.Duration
@@ -265,11 +265,11 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 	t.mu.Unlock()
 	var needs []uint64
 	for k, need := range refused {
-		_, w, err := t.readAssignment(ctx, t.deps.Views.View(), k)
+		_, w, err := t.holders.Read(ctx, t.holders.View(), k)
 		if err != nil {
 			return 0, err
 		}
-		if w.spare || max(w.extent, w.temporary) == nothing {
+		if w.Spare || max(w.Extent, w.Temporary) == ledger.Nothing {
 			delete(refused, k)
 		} else {
 			needs = append(needs, need)
@@ -307,7 +307,7 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 		forTrash = min(needs[0], space.Lent)
 	}
 
-	var fresh []item
+	var fresh []ledger.Item
 	if forTrash > 0 && space.Lacking(forTrash) > 0 {
 		if fresh, err = t.findFresh(ctx); err != nil {
 			return 0, false, err
@@ -316,7 +316,7 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 
 	rest := space.Without(usedBy(fresh))
 	var spare []spareCopy
-	if target > 0 && rest.Over(target) && t.deps.Holders.MayAsk() {
+	if target > 0 && rest.Over(target) && t.holders.IsMember() {
 		if spare, soon, err = t.findSpare(ctx, rest.Used+target-rest.Lent); err != nil {
 			return 0, false, err
 		}
@@ -376,7 +376,7 @@ func totalBytes(copies []spareCopy) (total uint64) {
 // size. Those that are not assigned to this peer come first.
 func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCopy, soon bool, err error) {
 	for _, assigned := range []bool{false, true} {
-		for batch, err := range inBatches(t.ledger.All(ctx), confirmBatch) {
+		for batch, err := range ledger.InBatches(t.ledger.All(ctx), holders.MaxBatch) {
 			if err != nil {
 				return nil, false, err
 			}
@@ -384,7 +384,7 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 			for _, it := range batch {
 				e := it.Entry
 				mustStay := e.InTrash() && !(e.Cut && e.IsFresh())
-				if mustStay || e.Placed == nothing || e.State != pinset.StatusPinned || (e.Assigned > nothing) != assigned {
+				if mustStay || e.Placed == ledger.Nothing || e.State != pinset.StatusPinned || (e.Assigned > ledger.Nothing) != assigned {
 					continue
 				}
 				if c, err := t.asSpare(ctx, it); err != nil {
@@ -397,7 +397,7 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 			}
 
 			confirmed := t.confirmedNow(ctx, candidates)
-			soon = soon || len(confirmed) < len(candidates) && slices.ContainsFunc(candidates, func(c spareCopy) bool { return t.wasBeingRead(c.cid) || t.isBeingCopied(ctx, &c) })
+			soon = soon || len(confirmed) < len(candidates) && slices.ContainsFunc(candidates, func(c spareCopy) bool { return t.holders.WasBeingRead(c.cid) || t.isBeingCopied(ctx, &c) })
 			if found = append(found, confirmed...); totalBytes(found) >= bytes {
 				return found, soon, nil
 			}
@@ -408,27 +408,20 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 
 // asSpare returns nil if a pin needs this peer's copy of an item, or if the copy is not pinned
 // any more, and so belongs into the trash.
-func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
-	view := t.deps.Views.View()
-	pins, w, err := t.readAssignment(ctx, view, it.CID)
-	if err != nil || pinnedExtent(pins) < it.Entry.Placed || w.temporary > nothing || w.extent > nothing && !w.spare {
+func (t *Tracker) asSpare(ctx context.Context, it ledger.Item) (*spareCopy, error) {
+	view := t.holders.View()
+	pins, w, err := t.holders.Read(ctx, view, it.CID)
+	if err != nil || ledger.PinnedExtent(pins) < it.Entry.Placed || w.Temporary > ledger.Nothing || w.Extent > ledger.Nothing && !w.Spare {
 		return nil, err
 	}
 
-	required, possible, err := t.requirementsOf(ctx, view, &facts{entry: it.Entry}, pins)
+	required, possible, err := t.holders.Requirements(ctx, view, pins, ledger.Nothing, it.Entry.FirstSeen)
 	if err != nil || !possible {
 		return nil, err
 	}
+	t.holders.AddHandoffs(it.CID, required)
 
-	for i := range required {
-		for _, id := range t.deps.Coverage.Temporary(it.CID) { // these members stand in for holders that have no space
-			if r := &required[i]; id != t.cfg.Self && !t.isGuest(id) && !r.isWitness && !slices.Contains(r.among, id) {
-				r.among = append(r.among, id)
-			}
-		}
-	}
-
-	c := &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required, countHolders(view, pins, nil, nil)}
+	c := &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required, holders.CountSplit(view, pins)}
 	t.notePins(&it.Entry, view, pins)
 	periods := t.periods()
 	periods.needsSpace = true
@@ -440,22 +433,22 @@ func (t *Tracker) asSpare(ctx context.Context, it item) (*spareCopy, error) {
 
 // requireEnough raises the requirements if a change of options would otherwise leave too few
 // holders. It returns false if there are not that many.
-func (c *spareCopy) requireEnough(p periods, e *entry) bool {
+func (c *spareCopy) requireEnough(p periods, e *ledger.Entry) bool {
 	isEnough := func() bool { return deletion.Decide(p.surplusFacts(time.Now(), e, c.holders)).Allowed() }
-	var widest *requirement // of those that cover all pinned data, the one with most members
+	var widest *holders.Requirement // of those that cover all pinned data, the one with most members
 	for i := range c.required {
 		r := &c.required[i]
-		if ledger.ExtentOf(r.pin.Mode) < pinnedExtent(c.pins) {
+		if ledger.ExtentOf(r.Pin.Mode) < ledger.PinnedExtent(c.pins) {
 			continue
 		}
-		c.holders = max(c.holders, r.need)
-		if widest == nil || len(r.among) > len(widest.among) {
+		c.holders = max(c.holders, r.Need)
+		if widest == nil || len(r.Among) > len(widest.Among) {
 			widest = r
 		}
 	}
 
-	if !isEnough() && widest != nil && len(widest.among) >= deletion.SafeHolders {
-		widest.need, c.holders = deletion.SafeHolders, deletion.SafeHolders
+	if !isEnough() && widest != nil && len(widest.Among) >= deletion.SafeHolders {
+		widest.Need, c.holders = deletion.SafeHolders, deletion.SafeHolders
 	}
 	return isEnough()
 }
@@ -463,38 +456,34 @@ func (c *spareCopy) requireEnough(p periods, e *entry) bool {
 // isBeingCopied reports whether enough members are online and willing to hold an item, although
 // their reports do not cover it yet.
 func (t *Tracker) isBeingCopied(ctx context.Context, c *spareCopy) bool {
-	away, _, _ := t.deps.Absence.Away()
 	young := slices.ContainsFunc(c.pins, func(p pinset.Pin) bool { return time.Since(p.Created) < roomKept })
-	return young && allMet(c.required, func(_ *requirement, id peer.ID) bool { return !away[id] }) && !t.isCovered(ctx, new(facts), c.required)
+	return young && t.holders.AreOnline(c.required) && !t.holders.IsCovered(ctx, c.required)
 }
 
 // standsInBriefly reports whether this peer holds a new item only because its required holders
 // have just refused it. They are then giving up their own spare copies, which takes a moment.
 func (t *Tracker) standsInBriefly(ctx context.Context, k cid.Cid) bool {
-	if len(t.deps.Coverage.Declined(k)) == 0 {
+	if !t.holders.IsDeclined(k) {
 		return false
 	}
-	pins, w, err := t.readAssignment(ctx, t.deps.Views.View(), k)
-	return err == nil && !w.required && slices.ContainsFunc(pins, func(p pinset.Pin) bool { return time.Since(p.Created).Abs() < refusalSettles })
+	pins, w, err := t.holders.Read(ctx, t.holders.View(), k)
+	return err == nil && !w.Required && slices.ContainsFunc(pins, func(p pinset.Pin) bool { return time.Since(p.Created).Abs() < refusalSettles })
 }
 
-// confirmedNow asks the holders, and returns the copies that enough of them confirm. Earlier
-// answers do not count, because other members may be giving up their copies, too.
+// confirmedNow asks the holders, and returns the copies that enough of them confirm.
 func (t *Tracker) confirmedNow(ctx context.Context, copies []spareCopy) []spareCopy {
-	required, got := map[cid.Cid][]requirement{}, map[cid.Cid]confirmations{}
+	required := map[cid.Cid][]holders.Requirement{}
 	for _, c := range copies {
 		required[c.cid] = c.required
 	}
-	t.askHolders(ctx, required, got)
-	return slices.DeleteFunc(slices.Clone(copies), func(c spareCopy) bool {
-		return !allMet(c.required, func(r *requirement, id peer.ID) bool { return got[c.cid].has(r.pin, id, confirmFresh) })
-	})
+	confirmed := t.holders.ConfirmedNow(ctx, required)
+	return slices.DeleteFunc(slices.Clone(copies), func(c spareCopy) bool { return !confirmed[c.cid] })
 }
 
 // giveUp unpins spare copies, and returns their total size. This peer first stops confirming
 // them, and reports the assigned ones as refused. Only then does it ask the holders again.
 func (t *Tracker) giveUp(ctx context.Context, copies []spareCopy) (freed uint64) {
-	for part := range slices.Chunk(copies, confirmBatch) {
+	for part := range slices.Chunk(copies, holders.MaxBatch) {
 		jobs := t.beginGivingUp(part)
 		part = slices.DeleteFunc(slices.Clone(part), func(c spareCopy) bool { return jobs[c.cid] == nil })
 		for _, c := range t.confirmedNow(ctx, t.awaitRefusals(ctx, part)) {
@@ -527,7 +516,7 @@ func (t *Tracker) beginGivingUp(copies []spareCopy) map[cid.Cid]*queue.Job {
 		}
 		j := t.queue.GetOrAdd(c.cid)
 		t.queue.Take(j)
-		if c.assigned.extent > nothing {
+		if c.assigned.Extent > ledger.Nothing {
 			t.updateJob(j, func() { j.Assigned, j.Confirmed, j.Refused = true, false, true })
 		}
 		jobs[c.cid], t.room.givingUp[c.cid] = j, true
@@ -541,9 +530,7 @@ func (t *Tracker) awaitRefusals(ctx context.Context, copies []spareCopy) []spare
 	ctx, cancel := context.WithTimeout(ctx, reportWait)
 	defer cancel()
 	isClaimed := func(c spareCopy) bool {
-		return slices.ContainsFunc(c.pins, func(p pinset.Pin) bool {
-			return t.deps.Coverage.CoveredEarlier(context.WithoutCancel(ctx), p, t.cfg.Self) && c.assigned.extent > nothing
-		})
+		return c.assigned.Extent > ledger.Nothing && t.holders.IsClaimed(context.WithoutCancel(ctx), c.pins)
 	}
 	for slices.ContainsFunc(copies, isClaimed) && wait.Sleep(ctx, 50*time.Millisecond) == nil {
 	}
@@ -557,11 +544,11 @@ func (t *Tracker) unpinSpare(ctx context.Context, j *queue.Job, c *spareCopy) bo
 	out, err := t.advance(ctx, r)
 	if next := planned(time.Now(), out.entry, c.assigned, len(c.pins)); err == nil && !out.entry.Exists() && next != out.entry {
 		next.Expected = max(next.Expected, c.bytes)
-		refused := change{CID: c.cid, Old: out.entry, New: next}
+		refused := ledger.Change{CID: c.cid, Old: out.entry, New: next}
 		err = t.countWrite(ctx, t.ledger.Put(ctx, refused), nil, refused)
 	}
 	if err != nil {
 		t.cfg.Log.Debug("cannot give up an extra copy", "cid", c.cid, "err", err)
 	}
-	return err == nil && out.entry.Placed == nothing
+	return err == nil && out.entry.Placed == ledger.Nothing
 }

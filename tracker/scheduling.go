@@ -8,6 +8,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
@@ -30,8 +32,8 @@ func (t *Tracker) takeJob(ctx context.Context, k cid.Cid) (*queue.Job, error) {
 }
 
 type outcome struct {
-	entry    entry
-	assigned assignment
+	entry    ledger.Entry
+	assigned holders.Assignment
 	at       time.Time // time of the next check; not used after a failure, when the ledger entry contains the time of the next attempt
 	isNew    bool      // true if the pin was just added; false if the copy moved to this peer or is being repaired
 	quiet    bool      // true if finishJob need not notify the subscribers
@@ -43,10 +45,10 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	e := o.entry
 	t.updateJob(j, func() {
 		changed := j.Changed && j.Suspect // if the item changed during the work, its pin must be checked again
-		j.Assigned, j.Confirmed, j.Suspect = e.Assigned > nothing || changed && j.Assigned, e.Held() >= e.Assigned, changed
+		j.Assigned, j.Confirmed, j.Suspect = e.Assigned > ledger.Nothing || changed && j.Assigned, e.Held() >= e.Assigned, changed
 		failed := e.State == pinset.StatusRefused || e.State == pinset.StatusPinError && t.problems.Storage.Present()
-		j.Refused = failed && max(e.Assigned, e.Temporary) > nothing
-		j.Temporary = o.assigned.temporary > nothing && e.Assigned == nothing && e.Temporary > nothing && e.Held() >= e.Temporary
+		j.Refused = failed && max(e.Assigned, e.Temporary) > ledger.Nothing
+		j.Temporary = o.assigned.Temporary > ledger.Nothing && e.Assigned == ledger.Nothing && e.Temporary > ledger.Nothing && e.Held() >= e.Temporary
 		j.Temporary = j.Temporary || o.standsIn()
 	})
 	if notFound := e.State == pinset.StatusWaiting && e.Attempts > 0; notFound != j.NotFound {
@@ -54,8 +56,8 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 		t.version++
 	}
 
-	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.owner, o.assigned.priority, e.Need(), queue.Nothing
-	j.Extra = o.assigned.spare
+	j.Owner, j.Priority, j.Need, j.Lacks = o.assigned.Owner, o.assigned.Priority, e.Need(), queue.Nothing
+	j.Extra = o.assigned.Spare
 	if e.TrafficWait {
 		j.Lacks = queue.Traffic
 	} else if e.State == pinset.StatusRefused {
@@ -68,7 +70,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	if j.Lane.IsSearch() && j.Unasked {
 		j.Lane = queue.Unasked
 	}
-	j.Leads = o.assigned.rank == 0 && e.Attempts == 0
+	j.Leads = o.assigned.Rank == 0 && e.Attempts == 0
 	switch {
 	case j.Changed:
 		j.Changed = false
@@ -89,7 +91,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 // queue. If done is true, the item needs no more work.
 func nextStep(o outcome) (l queue.Lane, due time.Time, done bool) {
 	e := o.entry
-	l = queue.LaneFor(o.assigned.priority, o.isNew, o.assigned.required)
+	l = queue.LaneFor(o.assigned.Priority, o.isNew, o.assigned.Required)
 	retry := time.UnixMilli(e.Retry)
 	switch {
 	case !e.Exists(), e.IsUnlisted():
@@ -101,7 +103,7 @@ func nextStep(o outcome) (l queue.Lane, due time.Time, done bool) {
 	case e.State == pinset.StatusUnpinError:
 		return queue.Recheck, retry, false
 	case e.Held() >= max(e.Assigned, e.Temporary):
-		if e.Held() > e.Assigned || e.Assigned == nothing || e.State != pinset.StatusPinned || e.SizeUnknown() {
+		if e.Held() > e.Assigned || e.Assigned == ledger.Nothing || e.State != pinset.StatusPinned || e.SizeUnknown() {
 			return queue.Recheck, o.at, false
 		}
 		return l, due, true

@@ -12,6 +12,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
@@ -21,10 +23,6 @@ import (
 
 // reportPause is the shortest time between two looks at the reports of the other members.
 const reportPause = 10 * time.Second
-
-// neverHad reports whether nothing shows that a member has ever had the data. The pin of added data
-// contains its size, and members publish the size of what they have fetched. Direct pins get no size.
-func (w assignment) neverHad() bool { return w.size == 0 && max(w.extent, w.temporary) == wholeDAG }
 
 // searchPause returns the time until the next search, after the given number of earlier ones.
 func searchPause(k cid.Cid, attempts uint64, neverHad bool) time.Duration {
@@ -36,11 +34,11 @@ func searchPause(k cid.Cid, attempts uint64, neverHad bool) time.Duration {
 }
 
 // searchLane returns the lane of an item that waits for a provider.
-func searchLane(e entry, w assignment) queue.Lane {
+func searchLane(e ledger.Entry, w holders.Assignment) queue.Lane {
 	switch {
 	case e.Retry == 0: // somebody has asked for an attempt
 		return queue.NewPin
-	case !w.neverHad():
+	case !w.NeverHad():
 		return queue.HadCopy
 	case e.Attempts > 0:
 		return queue.NoProvider
@@ -79,7 +77,7 @@ func (t *Tracker) watchReports(ctx context.Context) error {
 		pause = max(reportPause, 100*time.Since(began))
 
 		for k, lacking := range changed {
-			if reported, holders := t.isReported(ctx, k); reported {
+			if reported, holders := t.holders.IsReported(ctx, k); reported {
 				t.wakeSearches(k)
 			} else if lacking < holders {
 				t.forgetReports(k)
@@ -119,30 +117,6 @@ func (t *Tracker) forgetReports(k cid.Cid) {
 	if j := t.queue.Find(k); j != nil {
 		j.Lacking = 0
 	}
-}
-
-// isReported reports whether another member that is online reports a copy of an item. If not, it
-// also returns the number of holders that are online.
-func (t *Tracker) isReported(ctx context.Context, k cid.Cid) (reported bool, holders int) {
-	pins, err := t.deps.State.PinsOf(ctx, k)
-	if err != nil {
-		return false, 0 // the next search finds the copy
-	}
-
-	away, _, _ := t.deps.Absence.Away()
-	all := holdersOf(t.deps.Views.View(), pins)
-	slices.Sort(all)
-	for _, id := range slices.Compact(all) { // several pins can have the same holder
-		if away[id] {
-			continue
-		}
-		holders++
-		isCovered := func(p pinset.Pin) bool { return t.deps.Coverage.Covered(ctx, p, id) }
-		if id != t.cfg.Self && slices.ContainsFunc(pins, isCovered) {
-			return true, 0
-		}
-	}
-	return false, holders
 }
 
 // memberReturned retries the items that have had a copy, because the member that is back could

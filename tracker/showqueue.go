@@ -13,7 +13,7 @@ import (
 // Queue describes the jobs of this peer for users. The lists of ready jobs and of
 // postponed jobs have at most limit entries each.
 func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err error) {
-	if t.hasPinset() && !t.isUpToDate() { // the newest pins may not be in the queue yet
+	if t.holders.HasPinset() && !t.isUpToDate() { // the newest pins may not be in the queue yet
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		t.awaitEvaluation(short)

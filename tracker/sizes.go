@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // A size that is far too large leaves a pin without holders, or makes them refuse it. So a peer
@@ -23,11 +24,11 @@ func (t *Tracker) checkSizes(ctx context.Context, cids []cid.Cid) {
 }
 
 // checkSize calls correctSize. After an error, the next evaluation of all items does that.
-func (t *Tracker) checkSize(ctx context.Context, k cid.Cid, e entry) {
+func (t *Tracker) checkSize(ctx context.Context, k cid.Cid, e ledger.Entry) {
 	if !isMeasured(e) {
 		return
 	}
-	pins, err := t.deps.State.PinsOf(ctx, k)
+	pins, err := t.holders.Pins(ctx, k)
 	if err != nil {
 		return
 	}
@@ -36,13 +37,13 @@ func (t *Tracker) checkSize(ctx context.Context, k cid.Cid, e entry) {
 	}
 }
 
-func isMeasured(e entry) bool {
-	return e.Placed == wholeDAG && e.Size > 0 && !e.Estimated && !e.Damaged
+func isMeasured(e ledger.Entry) bool {
+	return e.Placed == ledger.WholeDAG && e.Size > 0 && !e.Estimated && !e.Damaged
 }
 
 // correctSize publishes the measured size of a DAG if another one counts, or none. published is 0
 // if the pins contain it.
-func (t *Tracker) correctSize(k cid.Cid, e entry, pins []pinset.Pin, published uint64) {
+func (t *Tracker) correctSize(k cid.Cid, e ledger.Entry, pins []pinset.Pin, published uint64) {
 	isWrong := func(p pinset.Pin) bool {
 		return p.Mode == pinset.Recursive && pinset.IsFarOff(cmp.Or(published, p.Size), e.Size)
 	}

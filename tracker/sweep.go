@@ -12,13 +12,14 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 // sweepAlways compares the pins on the IPFS node with the ledger at regular times, and
 // when the node is back online.
 func (t *Tracker) sweepAlways(ctx context.Context) error {
-	if !t.awaitPinset(ctx) {
+	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
 	return wait.Loop{Wake: t.sweepNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
@@ -27,7 +28,7 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 		if !t.nodeOffline() {                  // when the node is back, t.probe requests a sweep
 			err := t.sweep(ctx)
 			if err == nil {
-				err = errors.Join(t.collectGarbage(ctx), t.forgetConfirmations(ctx), t.forgetUnlisted(ctx))
+				err = errors.Join(t.collectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.ledger.Get), t.forgetUnlisted(ctx))
 			}
 			if err != nil && !errors.Is(err, errNodeOffline) {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
@@ -67,7 +68,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 	}
 
 	slices.Sort(listed)
-	var sample item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
+	var sample ledger.Item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
 	candidates, periods := 0, t.periods()
 	for it, err := range t.ledger.All(ctx) {
 		if err != nil {
@@ -84,7 +85,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			t.scheduleUnassigned(it.CID)
 			continue
 		}
-		if e.Held() == nothing {
+		if e.Held() == ledger.Nothing {
 			continue
 		}
 

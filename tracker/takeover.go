@@ -35,7 +35,7 @@ const (
 // The data is pinned at all times, also after an error or a crash, and the call can be repeated.
 // The result's CID and Name are not set.
 func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
-	if !t.hasPinset() {
+	if !t.holders.HasPinset() {
 		return pinset.TakeOver{}, pinset.Errorf(pinset.KindUnavailable, "this peer does not have the whole list of pins yet").WithHint("try again when another member is online")
 	}
 	out, err := t.planTakeOver(ctx, c, o)
@@ -71,7 +71,7 @@ func (t *Tracker) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOver
 	}
 
 	e, ledgerErr := t.ledger.Get(ctx, pinset.V1(c))
-	pins, assigned, stateErr := t.readAssignment(ctx, t.deps.Views.View(), pinset.V1(c))
+	pins, assigned, stateErr := t.holders.Read(ctx, t.holders.View(), pinset.V1(c))
 	switch err := errors.Join(err, ledgerErr, stateErr, t.wrongNode()); {
 	case err != nil:
 		return pinset.TakeOver{}, err
@@ -83,14 +83,14 @@ func (t *Tracker) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOver
 		return leftAlone(leftNamed), nil
 	case pin.Mode != o.Mode:
 		return leftAlone(leftOtherMode), nil
-	case pinnedExtent(pins) < ledger.ExtentOf(o.Mode):
+	case ledger.PinnedExtent(pins) < ledger.ExtentOf(o.Mode):
 		return leftAlone(leftNotPinned), nil
 	case e.Exists() && (e.Wrapped || e.V0 != (c.Version() == 0)):
 		return leftAlone(leftOtherPin), nil
 	case pin.Incomplete:
 		return leftAlone(leftIncomplete), nil
 	}
-	return pinset.TakeOver{Outcome: pinset.PinTaken, Spare: assigned.extent == nothing}, nil
+	return pinset.TakeOver{Outcome: pinset.PinTaken, Spare: assigned.Extent == ledger.Nothing}, nil
 }
 
 func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
@@ -123,7 +123,7 @@ func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pins
 }
 
 // fitsStored reports whether data that the node already has fits into the disk quota.
-func (t *Tracker) fitsStored(ctx context.Context, e entry, bytes uint64) bool {
+func (t *Tracker) fitsStored(ctx context.Context, e ledger.Entry, bytes uint64) bool {
 	select {
 	case <-t.counted:
 	case <-ctx.Done():
@@ -149,7 +149,7 @@ func (t *Tracker) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode
 	}
 	e, x := &g.entry, ledger.ExtentOf(mode)
 	g.node = nodePin{extent: x} // without a name, so that pinAs replaces it
-	e.Name, e.V0, e.External, e.ExternalName = g.assigned.name, c.Version() == 0, nothing, ""
+	e.Name, e.V0, e.External, e.ExternalName = g.assigned.Name, c.Version() == 0, ledger.Nothing, ""
 	e.Relied = true // the data is older than its pin
 	e.SetState(pinset.StatusQueued, time.Now())
 	recordAssignment(e, g.assigned, 1) // the pinset has had a pin, even if it was just removed
@@ -157,8 +157,8 @@ func (t *Tracker) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode
 	if err := t.pinAs(ctx, g, x, size, true); err != nil {
 		return err
 	}
-	if x == wholeDAG && size > 0 && g.assigned.rank >= 0 {
-		t.deps.Sizes.PublishSize(c, size, g.assigned.rank)
+	if x == ledger.WholeDAG && size > 0 && g.assigned.Rank >= 0 {
+		t.deps.Sizes.PublishSize(c, size, g.assigned.Rank)
 	}
 	return nil
 }

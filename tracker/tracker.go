@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -24,13 +25,11 @@ import (
 type Tracker struct {
 	subscribers subscribers
 	room        room
-	guests      sync.Map // the IDs of the guests because of which this peer has kept a copy
-	newcomers   sync.Map // the same for new members
-	beingRead   sync.Map // the CIDs for which a holder has answered that it must read its copy first
+	holders     *holders.Holders
 
 	cfg       Config
 	deps      Deps
-	prefix    pinPrefix
+	prefix    ledger.PinPrefix
 	ledger    *ledger.Ledger
 	uptime    *uptime
 	usage     *space.Usage
@@ -98,7 +97,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	}
 
 	t := &Tracker{
-		cfg: cfg, deps: deps, prefix: pinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic, uptime: up,
+		cfg: cfg, deps: deps, prefix: ledger.PinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic, uptime: up,
 		usage: space.New(cfg.Lent, cfg.Reserve), counted: make(chan struct{}),
 		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
 		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
@@ -106,6 +105,12 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
 		families: map[cid.Cid]bool{},
 	}
+
+	t.holders = holders.New(holders.Config{
+		Self: cfg.Self, Cluster: cfg.Cluster, Prefix: t.prefix, Keep: cfg.Keep, ConfirmSplit: cfg.ConfirmSplit,
+		State: deps.State, CaughtUp: deps.CaughtUp, Views: deps.Views, Coverage: deps.Coverage, Members: deps.Holders, Absence: deps.Absence,
+		Store: deps.Ledger,
+	})
 
 	marked, err := led.MarkedDownload(ctx)
 	if err != nil {
@@ -131,7 +136,7 @@ func (t *Tracker) PinName(name string) string { return t.prefix.PinName(name) }
 
 // PinName returns the name that a pin gets on the IPFS node. The prefix is
 // Config.PinPrefix.
-func PinName(prefix, name string) string { return pinPrefix(prefix).PinName(name) }
+func PinName(prefix, name string) string { return ledger.PinPrefix(prefix).PinName(name) }
 
 // Run runs the tracker until ctx is cancelled. It returns an error if the feed or the
 // ledger fails.
@@ -182,7 +187,7 @@ func (t *Tracker) countHeld(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t.usage.Update(nil, change{CID: it.CID, New: it.Entry})
+		t.usage.Update(nil, ledger.Change{CID: it.CID, New: it.Entry})
 	}
 
 	for it, err := range t.ledger.AllOthers(ctx) {
@@ -196,7 +201,7 @@ func (t *Tracker) countHeld(ctx context.Context) error {
 
 // countWrite updates the used disk space after a write to the ledger. It returns err, the
 // error of the write.
-func (t *Tracker) countWrite(ctx context.Context, err error, reservation *quota.Reservation, changes ...change) error {
+func (t *Tracker) countWrite(ctx context.Context, err error, reservation *quota.Reservation, changes ...ledger.Change) error {
 	for _, c := range changes {
 		if err != nil { // after an error, the ledger can contain the old or the new entry
 			now, failed := t.ledger.Get(context.WithoutCancel(ctx), c.CID)

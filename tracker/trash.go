@@ -20,16 +20,9 @@ import (
 // end that time early: an admin's request ends the first part, the consent of the person at this
 // computer ends both, and fresh trash gives way when its space is needed (freshtrash.go).
 
-func pinnedExtent(pins []pinset.Pin) (x extent) {
-	for _, p := range pins {
-		x = max(x, ledger.ExtentOf(p.Mode))
-	}
-	return x
-}
-
 // notePins records in a ledger entry what the trash needs to know about the item's pins, which
 // will be gone by then. It takes the item out of the trash if it is pinned again.
-func (t *Tracker) notePins(e *entry, view *allocation.View, pins []pinset.Pin) {
+func (t *Tracker) notePins(e *ledger.Entry, view *allocation.View, pins []pinset.Pin) {
 	t.noteVanished(e, pins)
 	if (e.Unlisted || e.Damaged) && !isRemoved(e, pins) {
 		e.Vanished = e.Vanished && !e.Unlisted // a part can have its own pin without its split pin
@@ -56,7 +49,7 @@ func (t *Tracker) notePins(e *entry, view *allocation.View, pins []pinset.Pin) {
 		e.Changed, e.ChangedUp = now, up
 		e.Cut = false
 	}
-	if changed || e.Trashed > 0 || e.Changed == 0 || e.Assigned > nothing { // a request or consent ends with the reason for which it was given
+	if changed || e.Trashed > 0 || e.Changed == 0 || e.Assigned > ledger.Nothing { // a request or consent ends with the reason for which it was given
 		e.Requested, e.Accepted = false, false
 	}
 
@@ -67,7 +60,7 @@ func (t *Tracker) notePins(e *entry, view *allocation.View, pins []pinset.Pin) {
 func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= ledger.FreshTime }
 
 // hasNoted reports whether notePins has seen these pins, and the policy with this hash.
-func hasNoted(e entry, policy uint32, pins []pinset.Pin) bool {
+func hasNoted(e ledger.Entry, policy uint32, pins []pinset.Pin) bool {
 	pins = withoutRules(pins)
 	if e.FirstSeen == 0 || e.Unlisted || e.Trashed > 0 || e.Policy != policy {
 		return false
@@ -85,7 +78,7 @@ func withoutRules(pins []pinset.Pin) []pinset.Pin {
 }
 
 // isAwaited reports whether an item is a removed part that a restored split pin may need.
-func (t *Tracker) isAwaited(ctx context.Context, e entry, pins []pinset.Pin) bool {
+func (t *Tracker) isAwaited(ctx context.Context, e ledger.Entry, pins []pinset.Pin) bool {
 	return e.Part && len(pins) == 0 && t.cfg.AwaitsParts != nil && t.cfg.AwaitsParts(ctx)
 }
 
@@ -105,9 +98,9 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 	}
 
 	for _, c := range t.withRemnants(cids) {
-		var found entry
-		_, err := t.edit(ctx, pinset.V1(c), func(e *entry, pins []pinset.Pin) {
-			found = entry{}
+		var found ledger.Entry
+		_, err := t.edit(ctx, pinset.V1(c), func(e *ledger.Entry, pins []pinset.Pin) {
+			found = ledger.Entry{}
 			if !belongsInTrash(e, pins) || choice == pinset.OwnerAccepts && !e.Requested {
 				return
 			}
@@ -122,7 +115,7 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 		}
 
 		switch bytes := found.UsedBytes(); {
-		case found.Placed == nothing && !found.Damaged:
+		case found.Placed == ledger.Nothing && !found.Damaged:
 		case t.periods().timeInTrash(time.Now(), found) > 0:
 			out.Waiting.Add(max(bytes, 1))
 		default:
@@ -140,7 +133,7 @@ func (t *Tracker) awaitRemovals(ctx context.Context) {
 }
 
 // belongsInTrash reports whether a copy is in the trash, or will be once a worker has seen its removal.
-func belongsInTrash(e *entry, pins []pinset.Pin) bool {
+func belongsInTrash(e *ledger.Entry, pins []pinset.Pin) bool {
 	if e.Unlisted || e.Accepted || e.FirstSeen == 0 {
 		return false
 	}
@@ -149,37 +142,37 @@ func belongsInTrash(e *entry, pins []pinset.Pin) bool {
 
 // edit lets a function change an item's ledger entry, given the item's pins, and makes a worker
 // look at the item. The function can be called twice. The result is zero if nothing has changed.
-func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*entry, []pinset.Pin)) (change, error) {
-	if !t.hasPinset() {
-		return change{}, nil // the pin may only seem to be removed
+func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*ledger.Entry, []pinset.Pin)) (ledger.Change, error) {
+	if !t.holders.HasPinset() {
+		return ledger.Change{}, nil // the pin may only seem to be removed
 	}
-	plan := func() (change, error) {
+	plan := func() (ledger.Change, error) {
 		e, err := t.ledger.Get(ctx, k)
 		if err != nil || !e.Exists() {
-			return change{}, err
+			return ledger.Change{}, err
 		}
-		pins, err := t.deps.State.PinsOf(ctx, k)
+		pins, err := t.holders.Pins(ctx, k)
 		if err != nil {
-			return change{}, err
+			return ledger.Change{}, err
 		}
-		c := change{CID: k, Old: e, New: e}
+		c := ledger.Change{CID: k, Old: e, New: e}
 		t.noteVanished(&c.New, pins)
 		edit(&c.New, pins)
 		return c, nil
 	}
 	if c, err := plan(); c.New == c.Old { // look first, because taking the job waits for a running fetch
-		return change{}, err
+		return ledger.Change{}, err
 	}
 
 	j, err := t.takeJob(ctx, k)
 	if err != nil {
-		return change{}, err
+		return ledger.Change{}, err
 	}
 	defer t.requeue(j)
 
 	c, err := plan()
 	if c.New == c.Old {
-		return change{}, err
+		return ledger.Change{}, err
 	}
 	return c, t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
 }
@@ -214,12 +207,12 @@ func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error
 		return pinset.Trashed{}, err
 	}
 
-	if kept := t.Remnants(c); e.Held() == nothing && len(kept) > 0 {
+	if kept := t.Remnants(c); e.Held() == ledger.Nothing && len(kept) > 0 {
 		return t.InTrash(ctx, kept[0].CID)
 	}
 
 	if e.State == pinset.StatusPinned && !e.Accepted {
-		pins, err := t.deps.State.PinsOf(ctx, familyOf(c, e)) // the pin of a remnant goes a moment after that of its parent
+		pins, err := t.holders.Pins(ctx, familyOf(c, e)) // the pin of a remnant goes a moment after that of its parent
 		if e.Unlisted || len(pins) > 0 && !e.InTrash() {
 			return pinset.Trashed{Until: pinset.NotInTrash}, err
 		}

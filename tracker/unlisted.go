@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 // A pin that is missing is not a pin that was removed. The ledger records the heads of the state
@@ -26,7 +27,7 @@ import (
 
 // noteVanished marks a copy without a pin, from the download of a snapshot until markVanished has
 // seen all copies. Call it after reading the pins, and before any decision about the copy.
-func (t *Tracker) noteVanished(e *entry, pins []pinset.Pin) {
+func (t *Tracker) noteVanished(e *ledger.Entry, pins []pinset.Pin) {
 	if !mayHaveVanished(e, pins) {
 		return
 	}
@@ -36,7 +37,7 @@ func (t *Tracker) noteVanished(e *entry, pins []pinset.Pin) {
 }
 
 // mayHaveVanished reports whether a copy has lost its pin, and this peer has not seen a removal.
-func mayHaveVanished(e *entry, pins []pinset.Pin) bool {
+func mayHaveVanished(e *ledger.Entry, pins []pinset.Pin) bool {
 	hadPin := e.FirstSeen > 0 || e.Unlisted
 	return e.Exists() && hadPin && e.Trashed == 0 && isRemoved(e, pins)
 }
@@ -49,7 +50,7 @@ func (t *Tracker) unmarkedDownload() (id string, ok bool) {
 
 // watchDownloads calls markVanished after each download of a snapshot.
 func (t *Tracker) watchDownloads(ctx context.Context) error {
-	if !t.awaitPinset(ctx) {
+	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
 	loop := wait.Loop{Wake: t.rescanned, Failed: func(err error) {
@@ -71,7 +72,7 @@ func (t *Tracker) markVanished(ctx context.Context) error {
 	}
 
 	var vanished []cid.Cid
-	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) error {
+	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
 		if !e.Vanished && mayHaveVanished(&e, pins) {
 			vanished = append(vanished, k)
 		}
@@ -109,7 +110,7 @@ func (t *Tracker) markVanishedParts(ctx context.Context) error {
 		return err
 	}
 
-	mark := func(e *entry, pins []pinset.Pin) {
+	mark := func(e *ledger.Entry, pins []pinset.Pin) {
 		e.Vanished = e.Vanished || e.Trashed == 0
 		t.noteVanished(e, pins)
 	}
@@ -142,10 +143,10 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 		return nil
 	}
 
-	var marked []change
-	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e entry) error {
+	var marked []ledger.Change
+	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
 		if t.cfg.Stale && e.Exists() && !isRemoved(&e, pins) && t.couldBecomeFresh(e) {
-			c := change{CID: k, Old: e, New: e}
+			c := ledger.Change{CID: k, Old: e, New: e}
 			c.New.Relied = true // this peer may have confirmed the copy after the ledger was saved
 			marked = append(marked, c)
 		}
@@ -154,7 +155,7 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 		if !e.Exists() || !isRemoved(&e, pins) || knownRemoval {
 			return nil
 		}
-		c := change{CID: k, Old: e, New: e}
+		c := ledger.Change{CID: k, Old: e, New: e}
 		c.New.Unlisted, c.New.Relied = true, true
 		if t.cfg.Stale {
 			c.New.Trashed, c.New.TrashedUp = 0, 0
@@ -196,7 +197,7 @@ func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 
 	for it, err := range t.ledger.All(ctx) {
 		if err == nil && it.Entry.Unlisted {
-			_, err = t.edit(ctx, it.CID, func(e *entry, _ []pinset.Pin) { e.Unlisted = e.Vanished })
+			_, err = t.edit(ctx, it.CID, func(e *ledger.Entry, _ []pinset.Pin) { e.Unlisted = e.Vanished })
 		}
 		if err != nil {
 			return err
@@ -209,7 +210,7 @@ func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 // seen their removal. It returns none until the peer has the complete pinset. It reads the ledger
 // only if there are such copies, and Stats counts them.
 func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err error) {
-	if !t.hasPinset() || t.Stats().Unlisted.Copies == 0 {
+	if !t.holders.HasPinset() || t.Stats().Unlisted.Copies == 0 {
 		return nil, nil
 	}
 	for it, err := range t.ledger.All(ctx) {
@@ -218,8 +219,8 @@ func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err erro
 		}
 		if e := it.Entry; e.IsUnlisted() {
 			mode := max(e.Placed, e.Temporary)
-			if mode == nothing {
-				mode = wholeDAG
+			if mode == ledger.Nothing {
+				mode = ledger.WholeDAG
 			}
 			out = append(out, pinset.Unlisted{CID: e.PinnedCID(it.CID), Mode: mode.Mode(), Name: t.prefix.ClusterName(e.Name), Size: e.UsedBytes()})
 		}
@@ -231,7 +232,7 @@ func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err erro
 // if the person at this computer has asked for it. The IPFS node unpins the data a moment later.
 func (t *Tracker) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted pinset.Amount, err error) {
 	for _, c := range cids {
-		changed, err := t.edit(ctx, pinset.V1(c), func(e *entry, pins []pinset.Pin) {
+		changed, err := t.edit(ctx, pinset.V1(c), func(e *ledger.Entry, pins []pinset.Pin) {
 			if e.Unlisted && isRemoved(e, pins) {
 				e.Accepted = true
 			}

@@ -46,7 +46,7 @@ func (t *Tracker) unwrap(c cid.Cid) cid.Cid {
 		return c
 	}
 	nd, err := unixfs.DecodeNode(c, hash.Digest)
-	if err != nil || len(nd.Links()) != 1 || t.prefix.Wrapper(nd.Links()[0].Cid, wholeDAG) != c {
+	if err != nil || len(nd.Links()) != 1 || t.prefix.Wrapper(nd.Links()[0].Cid, ledger.WholeDAG) != c {
 		return c
 	}
 	return nd.Links()[0].Cid
@@ -59,15 +59,15 @@ func (t *Tracker) isInLedger(ctx context.Context, k cid.Cid, name string) (bool,
 		return true, err
 	}
 	others, err := t.ledger.Others(ctx, k)
-	return slices.ContainsFunc(others, func(o entry) bool { return o.Name == name }), err
+	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Name == name }), err
 }
 
 // findUnlistedPin returns the unlisted pin of the inspected item, and an entry that describes it.
-func (t *Tracker) findUnlistedPin(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e entry, found bool, err error) {
+func (t *Tracker) findUnlistedPin(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e ledger.Entry, found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for _, wrapped := range []bool{false, true} {
-		e = entry{V0: c.Version() == 0, Wrapped: wrapped}
+		e = ledger.Entry{V0: c.Version() == 0, Wrapped: wrapped}
 		pin, err = t.findPin(ctx, g.cid, e)
 		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 			return pin, e, false, err
@@ -104,10 +104,10 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 
 	x := ledger.ExtentOf(mode)
 	err = t.pinLocalData(ctx, c, func(g *inspection) error {
-		if err := t.askState(ctx, g); err != nil || pinnedExtent(g.pins) < x {
+		if err := t.askState(ctx, g); err != nil || ledger.PinnedExtent(g.pins) < x {
 			return err
 		}
-		if g.stored.Placed == nothing && t.fitsStored(ctx, g.stored, size.Bytes) {
+		if g.stored.Placed == ledger.Nothing && t.fitsStored(ctx, g.stored, size.Bytes) {
 			if err := t.claim(ctx, g, c, x, size.Bytes); err != nil {
 				return err
 			}
@@ -125,7 +125,7 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 	return held, err
 }
 
-func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent, size uint64) error {
+func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x ledger.Extent, size uint64) error {
 	own, as, isUnlisted, err := t.findUnlistedPin(ctx, g, c)
 	if err != nil || isUnlisted && ledger.ExtentOf(own.Mode) != x {
 		return err
@@ -137,10 +137,10 @@ func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x extent,
 	} else if _, err := t.deps.Node.PinOf(ctx, c); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
 		return err // the pin is somebody else's, or a worker is about to record it
 	} else {
-		e.Name, e.V0 = g.assigned.name, c.Version() == 0
+		e.Name, e.V0 = g.assigned.Name, c.Version() == 0
 	}
 
-	e.External, e.ExternalName = nothing, ""
+	e.External, e.ExternalName = ledger.Nothing, ""
 	e.SetState(pinset.StatusQueued, time.Now())
 	recordAssignment(e, g.assigned, len(g.pins))
 	t.notePins(e, g.view, g.pins)

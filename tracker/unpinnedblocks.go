@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
@@ -35,24 +36,24 @@ var errPaused error = pauseError{}
 // unpinnedBlocks is what the tracker knows about the blocks of a running fetch. Tracker.mu guards it.
 type unpinnedBlocks struct {
 	mayKeep  bool        // the item can have a remnant
-	neverHad bool        // see assignment.neverHad
+	neverHad bool        // see assignment.NeverHad
 	pauseAt  uint64      // progress in bytes beyond which the fetch pauses if it stands still
 	still    *time.Timer // pauses the fetch; nil until then
 }
 
 // mayHaveRemnant reports whether an item is of a kind for which this peer makes remnants.
-func (t *Tracker) mayHaveRemnant(e entry) bool {
-	return t.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Part && e.Placed == nothing
+func (t *Tracker) mayHaveRemnant(e ledger.Entry) bool {
+	return t.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Part && e.Placed == ledger.Nothing
 }
 
 // watchBlocks prepares the pauses of an attempt. The embedded node keeps the attempt's copied blocks
 // until the caller calls end.
 func (t *Tracker) watchBlocks(r *run, g *inspection, a *action) (end func()) {
-	mayKeep := t.mayHaveRemnant(a.entry) && a.mode == pinset.Recursive && g.space.Cluster == "" && g.incomplete.extent == nothing
+	mayKeep := t.mayHaveRemnant(a.entry) && a.mode == pinset.Recursive && g.space.Cluster == "" && g.incomplete.extent == ledger.Nothing
 	pauseAt := r.usedBefore + t.keptOf(g.cid)/keptShare
 
 	t.mu.Lock()
-	r.blocks = unpinnedBlocks{mayKeep: mayKeep, neverHad: g.assigned.neverHad(), pauseAt: pauseAt}
+	r.blocks = unpinnedBlocks{mayKeep: mayKeep, neverHad: g.assigned.NeverHad(), pauseAt: pauseAt}
 	t.mu.Unlock()
 
 	if t.cfg.KeepCopies == nil {

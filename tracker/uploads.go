@@ -232,6 +232,6 @@ func (t *Tracker) recordUpload(ctx context.Context, bytes uint64) error {
 		marker = a.CID
 	}
 
-	c := change{CID: pinset.V1(marker), New: ledger.GarbageEntry(false, bytes, time.Now())}
+	c := ledger.Change{CID: pinset.V1(marker), New: ledger.GarbageEntry(false, bytes, time.Now())}
 	return t.countWrite(ctx, t.ledger.Put(ctx, c), nil, c)
 }

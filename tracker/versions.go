@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 	"github.com/pinfold/pinfold/tracker/internal/space"
 )
@@ -26,11 +27,11 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 	e := &g.entry
 	g.baseSize = 0
 	switch {
-	case e.Placed == wholeDAG || g.cid.Type() == cid.Raw:
-	case g.node.extent == wholeDAG && g.isOurs(g.node):
+	case e.Placed == ledger.WholeDAG || g.cid.Type() == cid.Raw:
+	case g.node.extent == ledger.WholeDAG && g.isOurs(g.node):
 		t.usage.NoteOverlap(g.reservation, t.measureOverlap(ctx, g.cid, e, e.Size))
 		return
-	case max(g.assigned.extent, g.assigned.temporary) == wholeDAG && e.Placed == nothing && g.incomplete.extent == nothing:
+	case max(g.assigned.Extent, g.assigned.Temporary) == ledger.WholeDAG && e.Placed == ledger.Nothing && g.incomplete.extent == ledger.Nothing:
 		_, g.baseSize = t.usage.RemnantFor(g.cid, familyOf(g.cid, *e))
 		if g.baseSize == 0 {
 			_, g.baseSize = t.usage.BaseFor(g.cid, e.Place)
@@ -41,7 +42,7 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 
 // measureOverlap chooses the base of an item whose blocks are all on the node, and records it in
 // the entry. It returns the bytes that the two have in common.
-func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *entry, size uint64) uint64 {
+func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *ledger.Entry, size uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, measureTime)
 	defer cancel()
 	base, baseSize := t.baseFor(k, pinset.Place(e.Place))
@@ -71,7 +72,7 @@ func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *entry, size 
 }
 
 // renewBase gives a version another base after its own is gone.
-func (t *Tracker) renewBase(ctx context.Context, it item) error {
+func (t *Tracker) renewBase(ctx context.Context, it ledger.Item) error {
 	found := it.Entry
 	t.measureOverlap(ctx, it.CID, &found, found.Size)
 	if found == it.Entry {
@@ -81,7 +82,7 @@ func (t *Tracker) renewBase(ctx context.Context, it item) error {
 }
 
 // storeBase copies the base of the given entry to an item's entry in the ledger.
-func (t *Tracker) storeBase(ctx context.Context, k cid.Cid, found entry) error {
+func (t *Tracker) storeBase(ctx context.Context, k cid.Cid, found ledger.Entry) error {
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	j, err := t.takeJob(wait, k)
@@ -91,21 +92,21 @@ func (t *Tracker) storeBase(ctx context.Context, k cid.Cid, found entry) error {
 	defer t.requeue(j)
 
 	old, err := t.ledger.Get(ctx, k)
-	if err != nil || old.Placed < wholeDAG {
+	if err != nil || old.Placed < ledger.WholeDAG {
 		return err
 	}
 
-	c := change{CID: k, Old: old, New: old.WithBaseOf(found)}
+	c := ledger.Change{CID: k, Old: old, New: old.WithBaseOf(found)}
 	return t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
 }
 
 // growth returns the least number of bytes that an item adds to its earlier version, or 0 if the
 // item must fit in full.
 func growth(f *facts) uint64 {
-	if f.node.extent == wholeDAG {
+	if f.node.extent == ledger.WholeDAG {
 		return f.entry.Growth
 	}
-	size := max(f.entry.Expected, f.assigned.size)
+	size := max(f.entry.Expected, f.assigned.Size)
 	if f.baseSize == 0 || f.space.Cluster != "" || size > 0 && f.entry.UsedBytes() >= size {
 		return 0
 	}
@@ -114,7 +115,7 @@ func growth(f *facts) uint64 {
 
 // tooLarge records that the new blocks of a version need more than the given space. The next
 // attempt then waits until there is more.
-func tooLarge(e *entry, s quota.Space) {
+func tooLarge(e *ledger.Entry, s quota.Space) {
 	if e.Growth > 0 {
 		e.Growth = max(e.Growth, s.Lent-min(s.Lent, s.Used)+1)
 	}

@@ -94,9 +94,9 @@ func TestClockSetBack(t *testing.T) {
 
 		p := pinAt(testCID(1), "x")
 		r.sets.pin(p)
-		e := entry{Name: pinPrefix(testMark).PinName("x"), State: pinset.StatusPinError, Attempts: 9, Assigned: wholeDAG, Seen: true}
+		e := ledger.Entry{Name: ledger.PinPrefix(testMark).PinName("x"), State: pinset.StatusPinError, Attempts: 9, Assigned: ledger.WholeDAG, Seen: true}
 		e.Retry = time.Now().AddDate(20, 0, 0).UnixMilli()
-		if err := l.Put(t.Context(), change{CID: pinset.V1(p.CID), New: e}); err != nil {
+		if err := l.Put(t.Context(), ledger.Change{CID: pinset.V1(p.CID), New: e}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -110,10 +110,10 @@ func TestClockSetBack(t *testing.T) {
 // If the clock was years ahead and is then corrected, the grace period starts again from
 // the correct time.
 func TestGraceAfterClockWasSetBack(t *testing.T) {
-	name := pinPrefix(testMark).PinName("x")
+	name := ledger.PinPrefix(testMark).PinName("x")
 	f := facts{
-		cid: pinset.V1(testCID(1)), pinCount: 1, covered: true, grace: time.Hour, prefix: pinPrefix(testMark), node: nodePin{wholeDAG, name},
-		entry: entry{Name: name, State: pinset.StatusPinned, Placed: wholeDAG, Seen: true, Covered: testNow.AddDate(20, 0, 0).UnixMilli()},
+		cid: pinset.V1(testCID(1)), pinCount: 1, covered: true, grace: time.Hour, prefix: ledger.PinPrefix(testMark), node: nodePin{ledger.WholeDAG, name},
+		entry: ledger.Entry{Name: name, State: pinset.StatusPinned, Placed: ledger.WholeDAG, Seen: true, Covered: testNow.AddDate(20, 0, 0).UnixMilli()},
 	}
 	if a := decide(testNow, f); a.verb != actKeep || !a.at.Equal(testNow.Add(f.grace)) {
 		t.Errorf("%s until %s, want it kept until %s", a.verb, a.at, testNow.Add(f.grace))

@@ -10,6 +10,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
@@ -108,7 +110,7 @@ func (t *Tracker) start(ctx context.Context, workers *sync.WaitGroup) (next time
 	if t.problems.Node.Present() || t.problems.Identity.Present() {
 		return time.Time{}, false // t.probe or t.checkIdentity wakes the dispatcher when the node is back
 	}
-	if !t.hasPinset() {
+	if !t.holders.HasPinset() {
 		return time.Time{}, false // a worker would unpin items whose pins have not arrived yet
 	}
 
@@ -165,7 +167,7 @@ func (t *Tracker) finish(r *run, out outcome, err error) {
 	j := r.slot.Job
 	switch {
 	case err == nil:
-		if t.wasBeingRead(j.CID) {
+		if t.holders.WasBeingRead(j.CID) {
 			j.Checks = 0
 		}
 		out.at = nextRecheck(j, out, time.Now(), t.cfg.RecheckInterval)
@@ -352,8 +354,8 @@ func (t *Tracker) received(r *run, bytes uint64) {
 // traffic limits allow more.
 func (t *Tracker) Relayed(bytes uint64) bool { return t.traffic.Relayed(time.Now(), bytes) }
 
-func (r *run) fetchRequest(e entry, w assignment) quota.FetchRequest {
-	e.NoteClaim(w.size)
+func (r *run) fetchRequest(e ledger.Entry, w holders.Assignment) quota.FetchRequest {
+	e.NoteClaim(w.Size)
 	need := e.Expected
 	if e.Growth > 0 {
 		need = e.Growth
@@ -374,11 +376,11 @@ func (t *Tracker) setConfirmed(r *run, confirmed bool) {
 	t.subscribers.notify(r.cid())
 }
 
-func (t *Tracker) setPinCount(r *run, e entry, pinCount int) {
+func (t *Tracker) setPinCount(r *run, e ledger.Entry, pinCount int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.unpinning = false
-	r.withoutPins = pinCount == 0 && e.Held() > nothing && (e.Seen || e.Temporary == nothing)
+	r.withoutPins = pinCount == 0 && e.Held() > ledger.Nothing && (e.Seen || e.Temporary == ledger.Nothing)
 }
 
 func (t *Tracker) setUnpinning(r *run) {

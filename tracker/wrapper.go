@@ -16,14 +16,14 @@ import (
 // both pins are gone.
 
 // pinTarget returns the CID and the mode of the pin that holds a part of an item on the node.
-func (t *Tracker) pinTarget(k cid.Cid, e entry, mode pinset.Mode) (cid.Cid, pinset.Mode) {
+func (t *Tracker) pinTarget(k cid.Cid, e ledger.Entry, mode pinset.Mode) (cid.Cid, pinset.Mode) {
 	if e.Wrapped {
 		return t.prefix.Wrapper(e.PinnedCID(k), ledger.ExtentOf(mode)), pinset.Recursive
 	}
 	return e.PinnedCID(k), mode
 }
 
-func (t *Tracker) pinOnNode(ctx context.Context, k cid.Cid, e entry, opts pinset.PinOptions) error {
+func (t *Tracker) pinOnNode(ctx context.Context, k cid.Cid, e ledger.Entry, opts pinset.PinOptions) error {
 	k, opts.Mode = t.pinTarget(k, e, opts.Mode)
 	if e.Wrapped {
 		opts.Base = pinset.Base{}
@@ -32,7 +32,7 @@ func (t *Tracker) pinOnNode(ctx context.Context, k cid.Cid, e entry, opts pinset
 }
 
 // unpinOnNode is the only way in which the tracker deletes a copy. why is the result of deletion.Decide.
-func (t *Tracker) unpinOnNode(ctx context.Context, k cid.Cid, e entry, mode pinset.Mode, why deletion.Verdict) error {
+func (t *Tracker) unpinOnNode(ctx context.Context, k cid.Cid, e ledger.Entry, mode pinset.Mode, why deletion.Verdict) error {
 	if !why.Allowed() {
 		return errKeep(k)
 	}
@@ -43,7 +43,7 @@ func (t *Tracker) unpinOnNode(ctx context.Context, k cid.Cid, e entry, mode pins
 
 // findPin returns the node's pin of an item, or of its wrapper if the entry has one. The error
 // is KindNotFound if there is none.
-func (t *Tracker) findPin(ctx context.Context, k cid.Cid, e entry) (p pinset.NodePin, err error) {
+func (t *Tracker) findPin(ctx context.Context, k cid.Cid, e ledger.Entry) (p pinset.NodePin, err error) {
 	if !e.Wrapped {
 		return t.deps.Node.PinOf(ctx, e.PinnedCID(k))
 	}

@@ -269,3 +269,11 @@ func (e *Entry) NoteClaim(size uint64) {
 		e.Claimed = 0
 	}
 }
+
+// PinnedExtent returns the largest part of a DAG that one of its pins needs.
+func PinnedExtent(pins []pinset.Pin) (x Extent) {
+	for _, p := range pins {
+		x = max(x, ExtentOf(p.Mode))
+	}
+	return x
+}

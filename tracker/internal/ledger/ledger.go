@@ -277,3 +277,26 @@ func (l *Ledger) Others(ctx context.Context, c cid.Cid) ([]Entry, error) {
 	}
 	return out, nil
 }
+
+// InBatches yields the items in groups of the given size. It reuses the slice.
+func InBatches(items iter.Seq2[Item, error], size int) iter.Seq2[[]Item, error] {
+	return func(yield func([]Item, error) bool) {
+		var batch []Item
+		for it, err := range items {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if batch = append(batch, it); len(batch) == size {
+				if !yield(batch, nil) {
+					return
+				}
+				batch = batch[:0]
+			}
+		}
+
+		if len(batch) > 0 {
+			yield(batch, nil)
+		}
+	}
+}

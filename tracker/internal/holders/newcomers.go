@@ -1,4 +1,4 @@
-package tracker
+package holders
 
 import (
 	"slices"
@@ -17,9 +17,9 @@ import (
 
 // newcomersSince returns the members that were confirmed within tracker.keep, and after a time in
 // Unix milliseconds.
-func (t *Tracker) newcomersSince(since int64) (out []pinset.Newcomer) {
-	for _, n := range t.deps.Holders.Newcomers() {
-		if n.At.UnixMilli() > since && time.Since(n.At) < t.cfg.Keep {
+func (h *Holders) newcomersSince(since int64) (out []pinset.Newcomer) {
+	for _, n := range h.cfg.Members.Newcomers() {
+		if n.At.UnixMilli() > since && time.Since(n.At) < h.cfg.Keep {
 			out = append(out, n)
 		}
 	}
@@ -28,8 +28,8 @@ func (t *Tracker) newcomersSince(since int64) (out []pinset.Newcomer) {
 
 // firstPinned returns since when the cluster has had an item, in Unix milliseconds. This peer may
 // have got its copy only because the thief has moved it here first.
-func firstPinned(e entry, pins []pinset.Pin) int64 {
-	first := e.FirstSeen
+func firstPinned(firstSeen int64, pins []pinset.Pin) int64 {
+	first := firstSeen
 	for _, p := range pins {
 		if !p.Created.IsZero() {
 			first = min(first, p.Created.Add(time.Second).UnixMilli()) // Created is rounded down
@@ -39,29 +39,29 @@ func firstPinned(e entry, pins []pinset.Pin) int64 {
 }
 
 // witnessFor returns a further requirement if newcomers could meet the given one.
-func (t *Tracker) witnessFor(r requirement, newcomers []pinset.Newcomer) []requirement {
-	isHolder := func(n pinset.Newcomer) bool { return slices.Contains(r.among, n.ID) }
+func (h *Holders) witnessFor(r Requirement, newcomers []pinset.Newcomer) []Requirement {
+	isHolder := func(n pinset.Newcomer) bool { return slices.Contains(r.Among, n.ID) }
 	if !slices.ContainsFunc(newcomers, isHolder) {
 		return nil
 	}
 
-	witnesses := slices.DeleteFunc(slices.Clone(r.among), func(id peer.ID) bool {
+	witnesses := slices.DeleteFunc(slices.Clone(r.Among), func(id peer.ID) bool {
 		return slices.ContainsFunc(newcomers, func(n pinset.Newcomer) bool { return n.ID == id || n.By == id })
 	})
 	for _, n := range newcomers {
 		if len(witnesses) == 0 && isHolder(n) {
-			t.newcomers.Store(n.ID, true)
+			h.newcomers.Store(n.ID, true)
 		}
 	}
-	return []requirement{{pin: r.pin, among: witnesses, need: 1, isWitness: true}}
+	return []Requirement{{Pin: r.Pin, Among: witnesses, Need: 1, isWitness: true}}
 }
 
 // checkNewcomers explains why copies stay that have moved to new members.
-func (t *Tracker) checkNewcomers(lacksSpace bool) []health.Finding {
+func (h *Holders) checkNewcomers(lacksSpace bool) []health.Finding {
 	var names []string
 	var latest time.Time
-	for _, n := range t.newcomersSince(0) {
-		if _, awaited := t.newcomers.Load(n.ID); !awaited || !t.deps.Views.View().Has(n.ID) {
+	for _, n := range h.newcomersSince(0) {
+		if _, awaited := h.newcomers.Load(n.ID); !awaited || !h.cfg.Views.View().Has(n.ID) {
 			continue
 		}
 		names = append(names, n.Name)
@@ -77,7 +77,7 @@ func (t *Tracker) checkNewcomers(lacksSpace bool) []health.Finding {
 	f := health.Finding{
 		Code: "kept-for-newcomers", Severity: health.Info,
 		Title:  "this peer keeps some copies that have moved to new members: " + strings.Join(names, ", "),
-		Detail: "that protects the files if an admin's key is stolen, and ends on " + latest.Add(t.cfg.Keep).Local().Format("2006-01-02 15:04"),
+		Detail: "that protects the files if an admin's key is stolen, and ends on " + latest.Add(h.cfg.Keep).Local().Format("2006-01-02 15:04"),
 		Todo:   pinset.Advise("no action is needed. If you know these members and need the space now, lower the setting tracker.keep"),
 	}
 	if lacksSpace {

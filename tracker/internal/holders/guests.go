@@ -1,4 +1,4 @@
-package tracker
+package holders
 
 import (
 	"slices"
@@ -13,32 +13,32 @@ import (
 // Any writer can bring in guests that lend a lot of space, and so attract most pins. If their word
 // counted, the other members would delete their copies.
 
-func (t *Tracker) isGuest(id peer.ID) bool {
-	_, is := t.deps.Holders.Unconfirmed(id)
+func (h *Holders) isGuest(id peer.ID) bool {
+	_, is := h.cfg.Members.Unconfirmed(id)
 	return is
 }
 
 // withoutGuests leaves only confirmed members in a requirement. If these are too few, it
 // remembers the guests for checkGuests.
-func (t *Tracker) withoutGuests(r requirement) requirement {
-	all := r.among
-	r.among = slices.DeleteFunc(slices.Clone(all), t.isGuest)
+func (h *Holders) withoutGuests(r Requirement) Requirement {
+	all := r.Among
+	r.Among = slices.DeleteFunc(slices.Clone(all), h.isGuest)
 	for _, id := range all {
-		if len(r.among) < r.need && !slices.Contains(r.among, id) {
-			t.guests.Store(id, true)
+		if len(r.Among) < r.Need && !slices.Contains(r.Among, id) {
+			h.guests.Store(id, true)
 		}
 	}
 	return r
 }
 
-// awaitedGuests returns the names of the guests because of which this peer keeps copies.
-func (t *Tracker) awaitedGuests() (names []string) {
-	for key := range t.guests.Range {
+// AwaitedGuests returns the names of the guests because of which this peer keeps copies.
+func (h *Holders) AwaitedGuests() (names []string) {
+	for key := range h.guests.Range {
 		id := key.(peer.ID)
-		if name, is := t.deps.Holders.Unconfirmed(id); is && t.deps.Views.View().Has(id) {
+		if name, is := h.cfg.Members.Unconfirmed(id); is && h.cfg.Views.View().Has(id) {
 			names = append(names, name)
 		} else {
-			t.guests.Delete(id)
+			h.guests.Delete(id)
 		}
 	}
 	slices.Sort(names)
@@ -46,8 +46,8 @@ func (t *Tracker) awaitedGuests() (names []string) {
 }
 
 // checkGuests explains why copies stay that have moved to other members.
-func (t *Tracker) checkGuests(lacksSpace bool) []health.Finding {
-	names := t.awaitedGuests()
+func (h *Holders) checkGuests(lacksSpace bool) []health.Finding {
+	names := h.AwaitedGuests()
 	if len(names) == 0 {
 		return nil
 	}

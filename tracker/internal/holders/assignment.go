@@ -1,0 +1,201 @@
+package holders
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+)
+
+// Assignment says what this peer should hold of a CID, according to all its pins.
+type Assignment struct {
+	Extent    ledger.Extent
+	Temporary ledger.Extent // part of the DAG that this peer should hold as a temporary copy, because other members are offline or full
+	StandIn   ledger.Extent // part of the DAG that a holder cannot serve; a surplus copy of it is reported, but nothing is fetched
+	Required  bool          // the copy counts towards the pin's minimum number of copies
+	Spare     bool          // the copy is assigned, but the holders that are ranked before this peer make enough copies
+	Rank      int           // this peer's position in the list of holders, starting at 0, or -1 if it is not in the list
+	V0        bool          // the pin uses CID version 0
+	Name      string        // name of pinfold's pin on the node, including the prefix
+	Size      uint64        // size of the DAG in bytes, 0 if unknown
+	Owner     string        // owner of the CID's most urgent pin in the pinset
+	Priority  pinset.Priority
+}
+
+// NeverHad reports whether nothing shows that a member has ever had the data. The pin of added data
+// contains its size, and members publish the size of what they have fetched. Direct pins get no size.
+func (w Assignment) NeverHad() bool {
+	return w.Size == 0 && max(w.Extent, w.Temporary) == ledger.WholeDAG
+}
+
+// Read returns the pins of a CID, and what they assign to this peer.
+func (h *Holders) Read(ctx context.Context, view *allocation.View, c cid.Cid) (pins []pinset.Pin, w Assignment, err error) {
+	var size uint64
+	if pins, err = h.cfg.State.PinsOf(ctx, c); len(pins) > 0 && err == nil {
+		size, err = h.cfg.State.Size(ctx, c)
+	}
+	if err != nil {
+		return nil, w, err
+	}
+	return pins, h.AssignmentOf(ctx, view, pins, size), nil
+}
+
+// AssignmentOf returns which part of a DAG this peer should hold. The size is in bytes,
+// or 0 if the pins contain it.
+func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
+	w := Assignment{Rank: -1}
+	if len(pins) == 0 {
+		w.Name = h.cfg.Prefix.PinName("")
+		return w
+	}
+
+	needed := false
+	for _, p := range pins {
+		it := allocation.ItemOf(p, size)
+		if !view.Holds(h.cfg.Self, it) {
+			if h.holdsTemporarily(ctx, view, it, p) {
+				w.Temporary = max(w.Temporary, ledger.ExtentOf(p.Mode))
+				w.Size = max(w.Size, it.Size)
+			}
+			if h.hasUnableHolder(view, it) {
+				w.StandIn = max(w.StandIn, ledger.ExtentOf(p.Mode))
+			}
+			continue
+		}
+
+		at := view.Allocate(it)
+		rank := slices.Index(at.Holders, h.cfg.Self)
+		if w.Rank < 0 || rank < w.Rank {
+			w.Rank = rank
+		}
+
+		needed = needed || rank < at.Required || slices.Contains(p.Include, h.cfg.Self) || h.takesOver(ctx, p, at, rank)
+		w.Required = w.Required || rank < at.Required
+		if w.Extent == ledger.Nothing || p.Priority.Before(w.Priority) {
+			w.Owner, w.Priority = p.Owner, p.Priority
+		}
+		if x := ledger.ExtentOf(p.Mode); x > w.Extent {
+			w.Extent, w.V0, w.Name = x, p.CID.Version() == 0, h.cfg.Prefix.PinName(p.Name)
+		}
+		if w.Extent == ledger.WholeDAG {
+			w.Size = max(w.Size, it.Size)
+		}
+	}
+
+	if w.Extent == ledger.Nothing {
+		w.Name, w.V0 = h.cfg.Prefix.PinName(pins[0].Name), pins[0].CID.Version() == 0
+		w.Owner, w.Priority = pins[0].Owner, pins[0].Priority
+	}
+	if w.Temporary <= w.Extent {
+		w.Temporary = ledger.Nothing
+	}
+
+	w.Spare = w.Extent > ledger.Nothing && !needed && w.Temporary == ledger.Nothing
+	return w
+}
+
+// takesOver reports whether a pin needs this peer's copy for its minimum, although this peer is
+// ranked after the required holders. That is so if some of these refuse it, or are absent.
+func (h *Holders) takesOver(ctx context.Context, p pinset.Pin, at allocation.Placement, rank int) bool {
+	return len(h.ableHolders(ctx, p, at.Holders[:rank])) < at.Required
+}
+
+// ableHolders returns those of some holders that neither refuse a pin nor are absent.
+func (h *Holders) ableHolders(ctx context.Context, p pinset.Pin, holders []peer.ID) []peer.ID {
+	_, absent, _ := h.cfg.Absence.Away()
+	refusing := h.cfg.Coverage.Declined(p.CID)
+	return slices.DeleteFunc(slices.Clone(holders), func(id peer.ID) bool {
+		return absent[id] || slices.Contains(refusing, id) && h.cfg.Coverage.Refuses(ctx, p, id)
+	})
+}
+
+// holdsTemporarily reports whether this peer should hold a temporary copy, because other
+// members are offline or refuse to hold the pin.
+func (h *Holders) holdsTemporarily(ctx context.Context, view *allocation.View, it allocation.Item, p pinset.Pin) bool {
+	away, long, _ := h.cfg.Absence.Away()
+	full := h.cfg.Coverage.Declined(p.CID) // members that refuse to hold the pin; usually there are none
+	if len(away)+len(full) == 0 || away[h.cfg.Self] {
+		return false
+	}
+
+	// First assume that no offline member holds the pin. If this peer does not need a
+	// temporary copy even then, the pin needs no closer look.
+	if len(full) == 0 && !slices.Contains(view.TemporaryHolders(it, away), h.cfg.Self) {
+		return false
+	}
+
+	at := view.Allocate(it)
+	holders := at.Holders
+	missing := make(map[peer.ID]bool, len(away)+len(full))
+	maps.Copy(missing, away)
+	for _, id := range holders {
+		if away[id] && !long[id] && h.cfg.Coverage.CoveredEarlier(ctx, p, id) {
+			delete(missing, id)
+		}
+	}
+
+	for _, id := range full {
+		if slices.Contains(holders, id) && h.cfg.Coverage.Refuses(ctx, p, id) {
+			missing[id] = true
+		}
+	}
+
+	if len(missing) == 0 {
+		return false
+	}
+	for _, id := range full {
+		if id != h.cfg.Self && !slices.Contains(holders, id) {
+			missing[id] = true
+		}
+	}
+	return slices.Contains(view.TemporaryHolders(it, missing), h.cfg.Self)
+}
+
+// hasUnableHolder reports whether a member that should hold the item cannot serve its copies.
+func (h *Holders) hasUnableHolder(view *allocation.View, it allocation.Item) bool {
+	for id := range h.cfg.Absence.Unable() {
+		if view.Holds(id, it) {
+			return true
+		}
+	}
+	return false
+}
+
+// Of returns the members that should hold some pins. A member can occur more than once.
+func Of(view *allocation.View, pins []pinset.Pin) []peer.ID {
+	var out []peer.ID
+	for _, p := range pins {
+		out = append(out, view.Allocate(allocation.ItemOf(p, 0)).Holders...)
+	}
+	return out
+}
+
+// IsReported reports whether another member that is online reports a copy of an item. If not, it
+// also returns the number of holders that are online.
+func (h *Holders) IsReported(ctx context.Context, k cid.Cid) (reported bool, holders int) {
+	pins, err := h.cfg.State.PinsOf(ctx, k)
+	if err != nil {
+		return false, 0 // the next search finds the copy
+	}
+
+	away, _, _ := h.cfg.Absence.Away()
+	all := Of(h.cfg.Views.View(), pins)
+	slices.Sort(all)
+	for _, id := range slices.Compact(all) { // several pins can have the same holder
+		if away[id] {
+			continue
+		}
+		holders++
+		isCovered := func(p pinset.Pin) bool { return h.cfg.Coverage.Covered(ctx, p, id) }
+		if id != h.cfg.Self && slices.ContainsFunc(pins, isCovered) {
+			return true, 0
+		}
+	}
+	return false, holders
+}
