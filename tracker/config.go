@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -14,13 +13,13 @@ import (
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 )
 
 // Timeouts of requests to the IPFS node.
 const (
-	stallTimeout   = time.Second      // time after which a fetch that has received nothing gives its slot to another fetch
-	searchTimeout  = 30 * time.Second // time without progress after which a search for a provider is postponed
-	requestTimeout = 30 * time.Second // timeout of all other requests
+	stallTimeout  = time.Second      // time after which a fetch that has received nothing gives its slot to another fetch
+	searchTimeout = 30 * time.Second // time without progress after which a search for a provider is postponed
 )
 
 // Config configures a Tracker. All fields are required, unless their comments say
@@ -107,19 +106,8 @@ type Feed interface {
 	Next(ctx context.Context) (pinset.Changes, error)
 }
 
-// Node is everything that the tracker needs from the IPFS node. See ipfsclient.Node.
-type Node interface {
-	Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
-	Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error
-	PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error)
-	Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error]
-	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
-	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
-	LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error)
-	RepoStat(ctx context.Context) (pinset.RepoStat, error)
-	Identity(ctx context.Context) (pinset.NodeID, error)
-	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
-}
+// Node is everything that the tracker needs from the IPFS node.
+type Node = node.Client
 
 // Connector connects the IPFS node to the members that hold a CID, or copies the data
 // itself.

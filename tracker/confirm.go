@@ -40,7 +40,7 @@ func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
 // want to delete a copy never rely on each other. A copy has StatusPinned only if this peer has
 // shown that it can read it. While it is still reading, the status is StatusQueued.
 func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, error) {
-	if t.wrongNode() != nil {
+	if t.node.IdentityError() != nil {
 		return nil, nil // after an error, the member would go on relying on earlier answers
 	}
 	if !t.holders.HasPinset() {
@@ -109,7 +109,7 @@ func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (x ledger.Extent, s
 		return ledger.Nothing, 0, err
 	}
 
-	pin, err := t.findPin(ctx, k, e)
+	pin, err := t.node.FindPin(ctx, k, e)
 	switch {
 	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
 		return ledger.Nothing, 0, err

@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 )
 
 // An IPFS node asks for a fixed number of blocks at a time, which is slow if they are small. And
@@ -162,7 +163,7 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 		x.r.copied = true
 		err = x.copyByNode(attempt)
 	} else if err == nil {
-		err = x.t.pinOnNode(attempt, x.g.cid, x.entry, opts)
+		err = x.t.node.Pin(attempt, x.g.cid, x.entry, opts)
 	}
 
 	cancel(nil)
@@ -229,7 +230,7 @@ func (x *transfer) hasMissedBlocks(ctx context.Context) bool {
 	if x.restarted || wait.Sleep(ctx, 2*time.Second) != nil || blocks() > before || !x.t.isFetching(x.r) {
 		return false
 	}
-	_, err := x.t.deps.Node.DAGSize(ctx, x.entry.PinnedCID(x.g.cid), x.opts.Mode)
+	_, err := x.t.node.DAGSize(ctx, x.entry.PinnedCID(x.g.cid), x.opts.Mode)
 	return err == nil
 }
 
@@ -330,7 +331,7 @@ func (x *transfer) pinStored(ctx context.Context) error {
 	if x.entry.Growth > 0 {
 		opts.Received, opts.Progress = nil, func(p pinset.Progress) { x.noteStep(p, 0) }
 	}
-	return x.t.pinOnNode(ctx, x.g.cid, x.entry, opts)
+	return x.t.node.Pin(ctx, x.g.cid, x.entry, opts)
 }
 
 // keepActive keeps the fetch from counting as stalled, until end is called.
@@ -351,9 +352,9 @@ func (x *transfer) keepActive() (end func()) {
 // checkOwner returns pinset.ErrPinnedByOwner if the node's owner has pinned the item during an
 // earlier step.
 func (x *transfer) checkOwner(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
-	p, err := x.t.findPin(ctx, x.g.cid, x.entry)
+	p, err := x.t.node.FindPin(ctx, x.g.cid, x.entry)
 	switch {
 	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
 		return err

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/pinset"
@@ -107,9 +105,4 @@ func policyHash(view *allocation.View) uint32 { return shortHash(fmt.Sprint(view
 func shortHash(text string) uint32 {
 	sum := sha256.Sum256([]byte(text))
 	return binary.BigEndian.Uint32(sum[:]) | 1
-}
-
-// errKeep is the error of an attempt to unpin a copy without a reason.
-func errKeep(k cid.Cid) error {
-	return pinset.Errorf(pinset.KindInternal, "pinfold has no reason to delete %s, and keeps it", k)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
@@ -99,7 +100,7 @@ func (t *Tracker) spaceAtRefusal(r *run, e ledger.Entry, size uint64) quota.Spac
 // giveBack turns the blocks of a DAG that has filled the quota, against what it has declared, into
 // garbage. The DAG is fetched again only if there is more space than now.
 func (t *Tracker) giveBack(e *ledger.Entry, s quota.Space) {
-	e.Garbage = t.cfg.KeepsUnpinned // other nodes collect by themselves when they are nearly full
+	e.Garbage = t.node.KeepsUnpinned() // other nodes collect by themselves when they are nearly full
 	e.Expected = max(e.Expected, s.Lent-min(s.Lent, s.Used)+1)
 }
 
@@ -197,9 +198,9 @@ func (t *Tracker) receivedBytes(ctx context.Context, r *run, g *inspection, err 
 		return got
 	}
 	if isPart := slices.ContainsFunc(g.pins, pinset.Pin.IsPart); (got == 0 || isPart) && ctx.Err() == nil { // the block of a part can come from the index
-		call, cancel := context.WithTimeout(ctx, requestTimeout)
+		call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 		defer cancel()
-		err := t.findData(call, g.pinnedCID())
+		err := t.node.FindData(call, g.pinnedCID())
 		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 			return 0 // not even the root block arrived
 		}

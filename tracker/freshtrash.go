@@ -35,7 +35,7 @@ func (t *Tracker) margin() uint64 { return min(t.cfg.Lent()/4, maxMargin) }
 // freshRoom returns how much space new data can count on, because fresh trash gives way. That leaves
 // out the bytes that it may share with other items.
 func (t *Tracker) freshRoom(fresh, shared uint64) uint64 {
-	if t.cfg.KeepsUnpinned && t.cfg.CollectGarbage == nil {
+	if t.node.KeepsUnpinned() && t.cfg.CollectGarbage == nil {
 		return 0 // unpinning frees nothing
 	}
 	return fresh - min(fresh, shared)
@@ -163,7 +163,7 @@ func (t *Tracker) giveWayFor(ctx context.Context, bytes uint64) {
 // giveWayEarly keeps the margin free on a node that deletes data only in a garbage collection. That
 // takes a while, and pins would be refused meanwhile.
 func (t *Tracker) giveWayEarly(ctx context.Context) {
-	if t.cfg.KeepsUnpinned && t.usage.Totals().Fresh.Copies > 0 && !t.nodeOffline() {
+	if t.node.KeepsUnpinned() && t.usage.Totals().Fresh.Copies > 0 && !t.node.IsOffline() {
 		t.giveWayFor(ctx, t.margin())
 	}
 }

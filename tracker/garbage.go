@@ -6,8 +6,6 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/parts"
-	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -17,76 +15,6 @@ import (
 
 // After unpinning, Kubo keeps the data until the next garbage collection. This garbage
 // counts towards the disk quota, so it has an entry in the ledger.
-
-func (t *Tracker) isGone(ctx context.Context, it ledger.Item) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	err := t.findData(ctx, it.Entry.PinnedCID(it.CID))
-	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
-		return false, t.nodeFailed(err)
-	}
-	return err != nil, nil
-}
-
-// findData returns an error of KindNotFound if the node has nothing of a DAG. Usually, the root
-// block tells that. But the block of a part is also in an index part, so there its links decide.
-func (t *Tracker) findData(ctx context.Context, k cid.Cid) error {
-	if _, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct); err != nil || k.Version() == 0 || k.Type() != cid.DagProtobuf {
-		return err
-	}
-	block, _ := t.deps.Node.LocalBlock(ctx, k) // if in doubt, the data counts
-	links, isPart := parts.LinksOf(block)
-	if !isPart {
-		return nil
-	}
-
-	for _, l := range links {
-		if _, err := t.deps.Node.DAGSize(ctx, l.Cid, pinset.Direct); pinset.KindOf(err) != pinset.KindNotFound || err == nil {
-			return err
-		}
-	}
-	return pinset.NotFound("the IPFS node has no data of part %s", k)
-}
-
-// storedBytes returns the size of those blocks of a DAG that the node has and that can be reached
-// from the root. It stops counting at limit.
-func (t *Tracker) storedBytes(ctx context.Context, root cid.Cid, limit uint64) (bytes uint64, err error) {
-	seen := cid.NewSet()
-	for todo := []cid.Cid{root}; len(todo) > 0 && bytes < limit; {
-		k := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		if !seen.Visit(k) {
-			continue
-		}
-
-		size, err := t.deps.Node.DAGSize(ctx, k, pinset.Direct)
-		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
-			continue
-		} else if err != nil {
-			return 0, err
-		}
-
-		bytes += size.Bytes
-		if k.Type() == cid.Raw {
-			continue
-		}
-
-		block, err := t.deps.Node.LocalBlock(ctx, k)
-		if err != nil {
-			return 0, err
-		}
-
-		node, err := unixfs.DecodeNode(k, block)
-		if err != nil {
-			return 0, err
-		}
-
-		for _, l := range node.Links() {
-			todo = append(todo, l.Cid)
-		}
-	}
-	return min(bytes, limit), nil
-}
 
 // forgetCollected is called after a garbage collection. It deletes the ledger entries of
 // unpinned data that is gone. That includes all garbage from before the given time, at which
@@ -104,7 +32,7 @@ func (t *Tracker) forgetCollected(ctx context.Context, before time.Time) error {
 			continue
 		}
 
-		gone, err := t.isGone(ctx, it)
+		gone, err := t.node.IsGone(ctx, it)
 		if it.Entry.IsGarbage() && (gone || it.Entry.Since < before.UnixMilli()) {
 			err = t.forgetGarbage(ctx, it.CID)
 		} else if gone {
@@ -168,7 +96,7 @@ func (t *Tracker) collectGarbage(ctx context.Context) error {
 	_, _, scarce := t.usage.BelowReserve()
 	isShort := scarce || s.Used > s.Lent || t.wantedRoom() > t.usage.Left() || s.Items[pinset.StatusRefused] > 0
 	needed := s.Garbage > min(s.Lent/10, t.usage.Left()) || s.Garbage > 0 && isShort
-	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.wrongNode() != nil {
+	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.node.IdentityError() != nil {
 		return nil
 	}
 	if err := t.KeepFetched(ctx); err != nil {
@@ -178,7 +106,7 @@ func (t *Tracker) collectGarbage(ctx context.Context) error {
 
 	began := time.Now()
 	if err := t.cfg.CollectGarbage(ctx); err != nil {
-		return t.nodeFailed(err)
+		return t.node.Failed(err)
 	}
 	defer t.retryRefused(ctx)
 	return t.forgetCollected(ctx, began)

@@ -3,39 +3,12 @@ package tracker
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
-
-type problems struct {
-	Node     problem // requests to the IPFS node fail
-	Outage   problem // they have failed for restartTime, and the copies no longer count
-	Identity problem // the daemon is connected to the wrong IPFS node, which does not have the pins, or the node's disk is away
-	Storage  problem // writes to the node's repository fail
-	Disk     problem // the node does not report its disk space
-	Ledger   problem
-	Pinset   problem // the pinset cannot be read
-	Item     problem // an item could not be checked
-}
-
-// problem is an error that stays until the same operation succeeds.
-type problem struct {
-	Since time.Time
-	Err   error // nil if there is no problem
-}
-
-func (p *problem) Present() bool { return p.Err != nil }
-
-// Set stores the error that causes the problem, or nil if the problem is solved.
-func (p *problem) Set(err error) {
-	if err != nil && p.Err == nil {
-		p.Since = time.Now()
-	}
-	p.Err = err
-}
 
 // Health returns all current problems.
 func (t *Tracker) Health() (out []health.Finding) {
@@ -43,7 +16,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 	use := s.Traffic
 	free, reserve, belowReserve := t.usage.BelowReserve()
 	t.mu.Lock()
-	p := t.problems
+	p, own := t.node.Status(), t.problems
 	t.mu.Unlock()
 	if s.Items[pinset.StatusPinError]+s.Items[pinset.StatusUnpinError] == 0 {
 		p.Storage.Set(nil) // no job has failed, so the node can write again
@@ -55,7 +28,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		}
 	}
 
-	addProblem := func(p problem, f health.Finding) {
+	addProblem := func(p node.Problem, f health.Finding) {
 		if p.Present() {
 			f.Since, f.Detail = p.Since, p.Err.Error()
 			if hint := pinset.TodoOf(p.Err); hint.Advice != "" {
@@ -70,12 +43,12 @@ func (t *Tracker) Health() (out []health.Finding) {
 		offline += ", and the copies on this peer do not count"
 	}
 
-	addProblem(p.Node, health.Finding{Code: "ipfs-offline", Severity: health.Error,
+	addProblem(p.Offline, health.Finding{Code: "ipfs-offline", Severity: health.Error,
 		Title: offline, Todo: pinset.Advise("start the IPFS node; pinfold continues by itself")})
 	if errors.Is(p.Identity.Err, pinset.ErrDiskAway) {
 		addProblem(p.Identity, health.Finding{Code: "disk-away", Severity: health.Error,
 			Title: "the disk of the IPFS node is not mounted or has failed; the copies on this peer do not count"})
-	} else if !p.Node.Present() {
+	} else if !p.Offline.Present() {
 		addProblem(p.Identity, health.Finding{Code: "wrong-ipfs-node", Severity: health.Error,
 			Title: "this IPFS node does not have your pins, perhaps because its disk is not mounted; nothing is fetched"})
 		f := health.Finding{Code: "ipfs-disk-full", Severity: health.Error, Title: "the disk of the IPFS node is full; nothing new is stored"}
@@ -83,7 +56,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 			f.Code, f.Title = "ipfs-read-only", "the IPFS node cannot write to its repository; nothing new is stored"
 		}
 		addProblem(p.Storage, f)
-		addProblem(p.Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
+		addProblem(own.Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
 	}
 
 	space := pinset.FormatSize(free) + " are free"
@@ -95,10 +68,10 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Title:  "the disk of the IPFS node is nearly full; nothing new is fetched",
 		Detail: space,
 		Todo:   pinset.Advise("free some disk space; pinfold continues by itself")})
-	addProblem(p.Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
+	addProblem(own.Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
 		Todo: pinset.Advise("check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold")})
-	addProblem(p.Pinset, health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
-	addProblem(p.Item, health.Finding{Code: "item", Severity: health.Warning, Title: "a pin could not be checked; pinfold tries again"})
+	addProblem(own.Pinset, health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
+	addProblem(p.Check, health.Finding{Code: "item", Severity: health.Warning, Title: "a pin could not be checked; pinfold tries again"})
 	lost, refused := s.Items[pinset.StatusUnexpected], s.Items[pinset.StatusRefused]
 	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Warning,
 		Title: fmt.Sprintf("another program has removed pins from the IPFS node (%d); pinfold fetches them again", lost),

@@ -12,11 +12,10 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
-
-const measureTime = time.Hour
 
 // answerTime is the maximum age of the facts with which the tracker unpins an item.
 const answerTime = time.Second
@@ -35,7 +34,7 @@ type inspection struct {
 // stored is the item's ledger entry.
 func (t *Tracker) inspect(ctx context.Context, r *run, stored ledger.Entry) (*inspection, error) {
 	g := &inspection{
-		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, keepsUnpinned: t.cfg.KeepsUnpinned},
+		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, keepsUnpinned: t.node.KeepsUnpinned()},
 		now:   time.Now(), view: t.holders.View(), stored: stored, reservation: &r.reservation,
 	}
 	g.latePinDeadline = time.UnixMilli(r.slot.Job.LatePinDeadline)
@@ -133,7 +132,7 @@ func (g *inspection) pinnedCID() cid.Cid {
 }
 
 func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
 	p, err := t.findOwnPin(ctx, g)
 	g.node, g.incomplete = nodePin{}, nodePin{}
@@ -143,17 +142,17 @@ func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
 	case err == nil:
 		g.node = nodePin{ledger.ExtentOf(p.Mode), p.Name}
 	case pinset.KindOf(err) != pinset.KindNotFound:
-		return t.nodeFailed(err)
+		return t.node.Failed(err)
 	case g.entry.Held() > ledger.Nothing && !g.entry.Unpinning(): // perhaps another node has just taken the place of the right one, so that the pin only seems to be missing
-		if err := t.checkIdentity(ctx); err != nil {
+		if err := t.node.CheckIdentity(ctx); err != nil {
 			return err
 		}
-		if why := t.wrongNode(); why != nil {
-			return fmt.Errorf("%w: %w", errNodeOffline, why)
+		if why := t.node.IdentityError(); why != nil {
+			return fmt.Errorf("%w: %w", node.ErrOffline, why)
 		}
 	}
 
-	t.nodeOnline()
+	t.node.NoteOnline()
 	return nil
 }
 
@@ -182,10 +181,10 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 	if g.entry.UsedBytes() == 0 || max(g.node.extent, g.incomplete.extent) > ledger.Nothing || g.fetched {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
 
-	err := t.findData(ctx, g.pinnedCID())
+	err := t.node.FindData(ctx, g.pinnedCID())
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		g.entry.Partial, g.entry.MaxPartial, g.collected = 0, 0, true
 		return
@@ -194,7 +193,7 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 	// Other items, such as the parts of a split pin, can have saved the root block from the
 	// collection. Counting takes time, so it is done only while space is short.
 	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Placed == ledger.Nothing && g.cid.Type() != cid.Raw {
-		if found, err := t.storedBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
+		if found, err := t.node.StoredBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
 			g.entry.Partial = found
 		}
 	}
@@ -237,12 +236,12 @@ func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) 
 	if told := t.progressOf(r); g.fetched && c.Type() == cid.Raw && told.Blocks == 1 && told.Bytes > 0 {
 		return pinset.Added{Distinct: told.Bytes}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, measureTime)
+	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
 	if g.node.extent == ledger.WholeDAG {
 		return t.Measure(ctx, c, pinset.Place(g.entry.Place))
 	}
-	size, err := t.deps.Node.DAGSize(ctx, c, g.node.extent.Mode())
+	size, err := t.node.DAGSize(ctx, c, g.node.extent.Mode())
 	return pinset.Added{Distinct: size.Bytes}, err
 }
 
@@ -262,9 +261,9 @@ func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
 		if e.Partial > smallPartial && !r.suspect {
 			return // blocks are missing, because an earlier fetch has stopped before the end
 		}
-		call, cancel := context.WithTimeout(ctx, requestTimeout)
+		call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 		defer cancel()
-		found, err := t.deps.Node.DAGSize(call, g.pinnedCID(), g.assigned.Extent.Mode())
+		found, err := t.node.DAGSize(call, g.pinnedCID(), g.assigned.Extent.Mode())
 		if err != nil {
 			return
 		}
@@ -284,9 +283,9 @@ func (t *Tracker) askDisk(ctx context.Context) {
 }
 
 func (t *Tracker) refreshDisk(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
-	err := t.usage.Refresh(ctx, t.deps.Node)
+	err := t.usage.Refresh(ctx, t.node)
 	t.setProblem(&t.problems.Disk, err)
 	return err
 }

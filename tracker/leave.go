@@ -35,7 +35,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 	if names := t.holders.AwaitedGuests(); len(names) > 0 && w.Needed.Copies > 0 {
 		w.Guests = names
 	}
-	if err := t.pingNode(ctx); err != nil {
+	if err := t.node.Ping(ctx); err != nil {
 		w.NodeError = pinset.Message(err)
 	}
 	return w, nil
@@ -51,8 +51,8 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // not ask. The status reports then decide alone, but only after ConsentToLeave.
 func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
 	t.awaitLatePins(ctx)
-	if err = t.checkIdentity(ctx); err == nil {
-		err = t.wrongNode()
+	if err = t.node.CheckIdentity(ctx); err == nil {
+		err = t.node.IdentityError()
 	}
 
 	how := storedAnswers
@@ -90,9 +90,9 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 		return err
 	}
 
-	f := facts{entry: it.Entry, keepsUnpinned: t.cfg.KeepsUnpinned}
+	f := facts{entry: it.Entry, keepsUnpinned: t.node.KeepsUnpinned()}
 	c := it.Entry.PinnedCID(it.CID)
-	pin, err := t.findPin(ctx, it.CID, it.Entry)
+	pin, err := t.node.FindPin(ctx, it.CID, it.Entry)
 	if err == nil {
 		f.node = nodePin{ledger.ExtentOf(pin.Mode), pin.Name}
 	} else if pinset.KindOf(err) != pinset.KindNotFound {
@@ -110,11 +110,11 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 			to = it.Entry
 			to.Placed = f.node.extent
 		case !claimed:
-			if err := t.unpinOnNode(ctx, it.CID, it.Entry, pin.Mode, why); err != nil {
+			if err := t.node.Unpin(ctx, it.CID, it.Entry, pin.Mode, why); err != nil {
 				return err
 			}
 			if it.Entry.Wrapped && pin.Mode == pinset.Recursive {
-				_ = t.unpinOnNode(ctx, it.CID, it.Entry, pinset.Direct, why) // this wrapper exists only if the pin was once direct
+				_ = t.node.Unpin(ctx, it.CID, it.Entry, pinset.Direct, why) // this wrapper exists only if the pin was once direct
 			}
 			f.node = nodePin{}
 			to = garbageEntry(time.Now(), &f)

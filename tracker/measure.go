@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // BaseOf returns the base for pinning a DAG that has the given place. It is zero if this peer has no
@@ -23,7 +22,7 @@ func (t *Tracker) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 
 func (t *Tracker) baseFor(c cid.Cid, place pinset.Place) (base cid.Cid, size uint64) {
 	base, size = t.usage.BaseFor(pinset.V1(c), uint64(place))
-	if size == 0 || t.usage.Space(new(quota.Reservation), 0).Cluster != "" { // another cluster charges each pin in full
+	if size == 0 || t.node.IsCluster() { // another cluster charges each pin in full
 		return cid.Undef, 0
 	}
 	return base, size
@@ -47,7 +46,7 @@ func (t *Tracker) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (p
 			return pinset.Added{CID: c, Size: declared, Distinct: baseSize + added}, nil
 		}
 	}
-	size, err := t.deps.Node.DAGSize(ctx, c, pinset.Recursive)
+	size, err := t.node.DAGSize(ctx, c, pinset.Recursive)
 	return pinset.Added{CID: c, Distinct: size.Bytes}, err
 }
 
@@ -56,7 +55,7 @@ func (t *Tracker) added(ctx context.Context, c, base cid.Cid) (uint64, error) {
 	if found := t.additions.get(c, base); found.pinned {
 		return found.bytes, nil
 	}
-	bytes, err := dagwalk.Added(ctx, c, base, t.deps.Node.LocalLinks)
+	bytes, err := dagwalk.Added(ctx, c, base, t.node.LocalLinks)
 	if err == nil {
 		t.additions.note(c, base, addition{bytes: bytes})
 	}
@@ -65,7 +64,7 @@ func (t *Tracker) added(ctx context.Context, c, base cid.Cid) (uint64, error) {
 
 // declaredSize returns the size of a DAG according to its root block, or 0.
 func (t *Tracker) declaredSize(ctx context.Context, c cid.Cid) uint64 {
-	links, size, err := t.deps.Node.LocalLinks(ctx, c)
+	links, size, err := t.node.LocalLinks(ctx, c)
 	if err != nil {
 		return 0
 	}

@@ -9,12 +9,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
-
-// errNodeOffline means that the IPFS node does not answer, or that the wrong node
-// answers. The item is retried without a delay.
-var errNodeOffline = errors.New("the IPFS node is offline")
 
 // rounds is how many times a worker inspects an item before it gives up.
 const rounds = 4
@@ -117,7 +114,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	case errors.Is(err, errNearQuota): // the worker tries again, and then checks the disk quota before each block
 		a.entry.Expected, a.entry.Partial = max(a.entry.Expected, r.need), max(a.entry.Partial, t.receivedBytes(ctx, r, g, err))
 		return false, t.write(ctx, g, a.entry)
-	case ctx.Err() != nil, errors.Is(err, errNodeOffline):
+	case ctx.Err() != nil, errors.Is(err, node.ErrOffline):
 		a.entry.Partial, a.entry.MaxPartial = max(a.entry.Partial, t.receivedBytes(ctx, r, g, err)), 0
 		return false, errors.Join(err, t.write(context.WithoutCancel(ctx), g, a.entry))
 	}
@@ -147,9 +144,9 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 
 // unpinOversized unpins an item that does not fit, so that the node stops fetching it.
 func (t *Tracker) unpinOversized(ctx context.Context, g *inspection, a *action) {
-	call, cancel := context.WithTimeout(ctx, requestTimeout)
+	call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
-	if err := t.unpinOnNode(call, g.cid, a.entry, a.mode, garbage()); err != nil {
+	if err := t.node.Unpin(call, g.cid, a.entry, a.mode, garbage()); err != nil {
 		t.cfg.Log.Warn("the cluster that you use as your IPFS node keeps fetching data that exceeds the disk space you lend; unpin the data there", "cluster", g.space.Cluster, "cid", g.cid, "err", err)
 		return
 	}
@@ -208,7 +205,7 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 	t.limitFetch(ctx, r, g, &opts)
 	err := t.fetchAndPin(ctx, r, g, a.entry, opts)
 	t.endFetch(r, err == nil)
-	if t.noteStorage(err) {
+	if t.node.NoteWrite(err) {
 		return err
 	}
 
@@ -236,7 +233,7 @@ func (t *Tracker) pin(ctx context.Context, r *run, g *inspection, a *action) err
 		return fmt.Errorf("%w: %w", errOverQuota, err)
 	}
 	if pinset.KindOf(err) == pinset.KindUnavailable {
-		return t.nodeFailed(err)
+		return t.node.Failed(err)
 	}
 	return err
 }
@@ -298,17 +295,17 @@ func (t *Tracker) unpin(ctx context.Context, r *run, g *inspection, a *action) e
 	}
 
 	t.setUnpinning(r)
-	call, cancel := context.WithTimeout(ctx, requestTimeout)
+	call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
-	err := t.unpinOnNode(call, g.cid, a.entry, a.mode, a.why)
+	err := t.node.Unpin(call, g.cid, a.entry, a.mode, a.why)
 	if err == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if !t.noteStorage(err) && pinset.KindOf(err) == pinset.KindUnavailable {
-		return t.nodeFailed(err)
+	if !t.node.NoteWrite(err) && pinset.KindOf(err) == pinset.KindUnavailable {
+		return t.node.Failed(err)
 	}
 
 	a.entry = unpinFailed(time.Now(), g.cid, a.entry, err)

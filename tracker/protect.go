@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
@@ -60,7 +61,7 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 	}
 
 	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
-	if g.incomplete.name != pinName || t.usage.Space(new(quota.Reservation), 0).Cluster == "" {
+	if g.incomplete.name != pinName || !t.node.IsCluster() {
 		g.incomplete = nodePin{}
 	}
 
@@ -69,9 +70,9 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 		return err
 	}
 	if g.node.extent == ledger.WholeDAG {
-		_ = t.unpinOnNode(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
+		_ = t.node.Unpin(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
 	}
-	if !g.stored.Exists() && t.cfg.KeepsUnpinned {
+	if !g.stored.Exists() && t.node.KeepsUnpinned() {
 		err = errors.Join(err, t.write(ctx, g, ledger.GarbageEntry(e.V0, size, time.Now())))
 	}
 	return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("%s", t.refusedAddHint())
@@ -95,9 +96,9 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 		return nil
 	}
 
-	call, cancel := context.WithTimeout(ctx, measureTime)
+	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	size, err := t.deps.Node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.extent.Mode())
+	size, err := t.node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.extent.Mode())
 	switch {
 	case pinset.KindOf(err) == pinset.KindNotFound && err != nil: // to rename a pin, Kubo pins the DAG again, which needs all blocks
 		return pinset.Errorf(pinset.KindConflict, "the IPFS node does not have all blocks of the data").WithHint("list the missing blocks: ipfs pin verify")
@@ -116,7 +117,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 // can change the item until the function returns. Afterwards, pinLocalData schedules the
 // next check of the item.
 func (t *Tracker) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspection) error) error {
-	if err := t.wrongNode(); err != nil {
+	if err := t.node.IdentityError(); err != nil {
 		return err
 	}
 	j, err := t.takeJob(ctx, pinset.V1(c))
@@ -177,9 +178,9 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x ledger.Extent, siz
 				return err
 			}
 
-			call, cancel := context.WithTimeout(ctx, measureTime)
+			call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 			defer cancel()
-			if err := t.pinOnNode(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > ledger.Nothing && !t.prefix.Matches(g.node.name)}); err != nil {
+			if err := t.node.Pin(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > ledger.Nothing && !t.prefix.Matches(g.node.name)}); err != nil {
 				return err
 			}
 		}

@@ -86,7 +86,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	keep := t.queue.Ready() < maxCachedItems && !t.problems.Node.Present()
+	keep := t.queue.Ready() < maxCachedItems && !t.node.IsOffline()
 	for i, j := range jobs {
 		switch {
 		case j == nil:

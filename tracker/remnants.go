@@ -188,7 +188,7 @@ func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, er
 // makeRemnant pins the remnant of an item, and updates the item's entry. The caller must have taken
 // the item's job and claimed its family.
 func (t *Tracker) makeRemnant(ctx context.Context, k cid.Cid, e *ledger.Entry) (remnant.Found, error) {
-	isCluster := t.usage.Space(new(quota.Reservation), 0).Cluster != "" // that one makes its own remnants
+	isCluster := t.node.IsCluster() // that one makes its own remnants
 	if t.cfg.PrepareRemnant == nil || isCluster {
 		return remnant.Found{}, pinset.NotFound("this peer makes no remnants")
 	}
@@ -247,7 +247,7 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 	if err := t.write(ctx, g, *e); err != nil {
 		return err
 	}
-	if err := t.pinOnNode(ctx, g.cid, *e, pinset.PinOptions{Name: e.Name}); err != nil {
+	if err := t.node.Pin(ctx, g.cid, *e, pinset.PinOptions{Name: e.Name}); err != nil {
 		return err
 	}
 
@@ -332,7 +332,7 @@ func (t *Tracker) measureShared(ctx context.Context, k cid.Cid, e *ledger.Entry,
 	if baseSize == 0 {
 		return 0
 	}
-	shared, err := remnant.Shared(ctx, t.deps.Node, base, e.PinnedCID(k))
+	shared, err := remnant.Shared(ctx, t.node, base, e.PinnedCID(k))
 	if err != nil {
 		t.cfg.Log.Debug("cannot measure what a remnant has in common with other data, so both count in full", "cid", k, "err", err)
 		return 0

@@ -3,8 +3,6 @@ package tracker
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 	"maps"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 	"github.com/pinfold/pinfold/tracker/internal/space"
@@ -22,7 +21,7 @@ import (
 // Report returns which items this peer holds, lacks or refuses.
 func (t *Tracker) Report() pinset.HoldingReport {
 	t.mu.Lock()
-	unable := t.problems.cannotServe()
+	unable := t.node.Status().CannotServe()
 	r := pinset.HoldingReport{
 		Ready: t.evaluated.complete && t.swept, Version: t.version,
 		View: t.evaluated.digest, Vector: maps.Clone(t.evaluated.vector),
@@ -191,12 +190,12 @@ func (t *Tracker) local(it ledger.Item, r *run) pinset.Local {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if t.problems.Node.Present() && l.Error == "" {
-		l.Error = "the IPFS node does not work: " + pinset.Message(t.problems.Node.Err)
+	if t.node.IsOffline() && l.Error == "" {
+		l.Error = "the IPFS node does not work: " + pinset.Message(t.node.Status().Offline.Err)
 	}
-	if unable := t.problems.cannotServe(); unable.Present() && e.State == pinset.StatusPinned {
+	if unable := t.node.Status().CannotServe(); unable.Present() && e.State == pinset.StatusPinned {
 		l.Status, l.Since = pinset.StatusUnexpected, unable.Since
-		if !t.problems.Node.Present() {
+		if !t.node.IsOffline() {
 			l.Error = unable.Err.Error()
 		}
 		return l
@@ -230,72 +229,11 @@ func (t *Tracker) local(it ledger.Item, r *run) pinset.Local {
 	return l
 }
 
-func (t *Tracker) nodeOffline() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.problems.Node.Present()
-}
-
-// nodeOnline records that the node has answered a request.
-func (t *Tracker) nodeOnline() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.problems.Node.Present() {
-		t.cfg.Log.Info("IPFS node is back online")
-		wait.Signal(t.dispatchNow)
-		wait.Signal(t.sweepNow)
-	}
-	t.nodeAnswered = time.Now()
-	t.problems.Node.Set(nil)
-	t.problems.Outage.Set(nil)
-	t.problems.Item.Set(nil)
-}
-
-// noteAnswer sets the time from which the next outage counts.
-func (t *Tracker) noteAnswer() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.nodeAnswered = time.Now()
-}
-
-// nodeFailed handles the error of a request to the IPFS node. If the node is offline, all
-// work pauses until t.probe finds that it is back.
-func (t *Tracker) nodeFailed(err error) error {
-	if kind := pinset.KindOf(err); kind != pinset.KindUnavailable && kind != pinset.KindTimeout {
-		return err
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.problems.Node.Present() {
-		t.cfg.Log.Warn("IPFS node is offline", "err", err)
-		t.problems.Node.Since = cmp.Or(t.nodeAnswered, time.Now()) // a node that hangs has failed long before the request times out
-	}
-	t.problems.Node.Err = err
-	return fmt.Errorf("%w: %w", errNodeOffline, err)
-}
-
-// noteStorage records whether the node's repository is full or read-only, given the
-// result of a write. It returns false if the write has failed for another reason, which
-// the caller must handle.
-func (t *Tracker) noteStorage(err error) bool {
-	if err != nil && !errors.Is(err, pinset.ErrDiskFull) && !errors.Is(err, pinset.ErrReadOnly) {
-		return false
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err == nil && t.problems.Storage.Present() {
-		t.queue.RetryNow(time.Now(), (*queue.Job).Failed)
-		wait.Signal(t.dispatchNow)
-	}
-	t.problems.Storage.Set(err)
-	return true
-}
-
 // retryStorage retries one failed job, to find out whether the node can write again.
 func (t *Tracker) retryStorage() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.problems.Storage.Present() {
+	if !t.node.Status().Storage.Present() {
 		return
 	}
 	for j := range t.queue.All() {
@@ -309,62 +247,33 @@ func (t *Tracker) retryStorage() {
 
 func (t *Tracker) ledgerFailed(err error) { t.setProblem(&t.problems.Ledger, err) }
 
-func (t *Tracker) setProblem(f *problem, err error) {
+func (t *Tracker) setProblem(f *node.Problem, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f.Set(err)
 }
 
+// probe notices when the IPFS node goes offline or returns, and when others fill its disk.
 func (t *Tracker) probe(ctx context.Context) error {
 	for n := 1; wait.Sleep(ctx, probeInterval) == nil; n++ {
 		t.mu.Lock()
-		offline, busy := t.problems.Node.Present(), len(t.runs) > 0
+		busy := len(t.runs) > 0
 		t.mu.Unlock()
 		if n%6 == 0 {
 			t.retryStorage()
 		}
-		if busy && !offline && n%3 != 0 { // workers notice most faults, but take a node that hangs for a slow fetch
+		if busy && !t.node.IsOffline() && n%3 != 0 { // workers notice most faults, but take a node that hangs for a slow fetch
 			continue
 		}
 
-		err := t.pingNode(ctx)
-		if err == nil {
-			t.noteAnswer()
+		if !t.node.Probe(ctx) || busy { // the dispatcher asks for the free space while workers are busy
+			continue
 		}
-		if err == nil && offline {
-			err = t.checkIdentity(ctx)
-		}
-
-		switch {
-		case ctx.Err() != nil:
-		case err != nil && offline:
-			t.setProblem(&t.problems.Node, err) // record the latest error, because the reason can have changed
-		case err != nil:
-			_ = t.nodeFailed(err) // marks the node as offline, if it did not answer
-		case offline:
-			t.nodeOnline()
-		case busy: // the dispatcher asks for the free space
-		case n%6 == 0, t.usage.OverheadIsOld():
-			t.askDisk(ctx) // other programs can fill the disk, so update the free space
+		if n%6 == 0 || t.usage.OverheadIsOld() {
+			t.askDisk(ctx)
 		}
 	}
 	return ctx.Err()
 }
 
 const probeInterval = 5 * time.Second
-
-func (t *Tracker) pingNode(ctx context.Context) error {
-	call, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	_, err := t.deps.Node.PinOf(call, probeCID)
-	if pinset.KindOf(err) == pinset.KindNotFound {
-		return nil
-	}
-	if why := errors.Unwrap(err); pinset.KindOf(why) == pinset.KindUnavailable {
-		return why // err also names probeCID, which would confuse users
-	}
-	return err
-}
-
-// probeCID is the empty raw block. Looking up its pin shows whether the node answers.
-var probeCID = cid.NewCidV1(cid.Raw, []byte{0x00, 0x00})

@@ -206,7 +206,7 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 	for last := 0; wait.Sleep(ctx, roomInterval) == nil; {
 		t.giveWayEarly(ctx)
 
-		if t.nodeOffline() {
+		if t.node.IsOffline() {
 			continue
 		}
 

@@ -46,7 +46,7 @@ func (t *Tracker) finishJob(j *queue.Job, o outcome) {
 	t.updateJob(j, func() {
 		changed := j.Changed && j.Suspect // if the item changed during the work, its pin must be checked again
 		j.Assigned, j.Confirmed, j.Suspect = e.Assigned > ledger.Nothing || changed && j.Assigned, e.Held() >= e.Assigned, changed
-		failed := e.State == pinset.StatusRefused || e.State == pinset.StatusPinError && t.problems.Storage.Present()
+		failed := e.State == pinset.StatusRefused || e.State == pinset.StatusPinError && t.node.Status().Storage.Present()
 		j.Refused = failed && max(e.Assigned, e.Temporary) > ledger.Nothing
 		j.Temporary = o.assigned.Temporary > ledger.Nothing && e.Assigned == ledger.Nothing && e.Temporary > ledger.Nothing && e.Held() >= e.Temporary
 		j.Temporary = j.Temporary || o.standsIn()

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
@@ -155,7 +156,7 @@ func (t *Tracker) askReturned(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			call, cancel := context.WithTimeout(ctx, requestTimeout)
+			call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 			from, _ := t.deps.Connector.CopySources(call, k, pinset.PinOptions{Mode: pinset.Recursive}, back)
 			cancel()
 			if slices.ContainsFunc(from, isBack) {

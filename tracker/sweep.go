@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
@@ -25,12 +26,12 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 	return wait.Loop{Wake: t.sweepNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
 		_ = t.uptime.save(ctx, uptimeInterval) // after an error, the trash only stays for longer
-		if !t.nodeOffline() {                  // when the node is back, t.probe requests a sweep
+		if !t.node.IsOffline() {               // when the node is back, t.probe requests a sweep
 			err := t.sweep(ctx)
 			if err == nil {
 				err = errors.Join(t.collectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.ledger.Get), t.forgetUnlisted(ctx))
 			}
-			if err != nil && !errors.Is(err, errNodeOffline) {
+			if err != nil && !errors.Is(err, node.ErrOffline) {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
 			}
 		}
@@ -41,24 +42,24 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 // sweep compares the node's pins with the ledger, and schedules a check of each pin that
 // seems to be missing. It needs eight bytes of memory for each pin on the node.
 func (t *Tracker) sweep(ctx context.Context) error {
-	if err := t.checkIdentity(ctx); err != nil {
+	if err := t.node.CheckIdentity(ctx); err != nil {
 		return err
 	}
 	t.askDisk(ctx) // learn soon after the start whether the disk is full
 	seed := maphash.MakeSeed()
 	var listed []uint64
 	var guards []pinset.NodePin
-	for pin, err := range t.deps.Node.Pins(ctx) {
+	for pin, err := range t.node.Pins(ctx) {
 		if err != nil {
-			return t.nodeFailed(err)
+			return t.node.Failed(err)
 		}
 		listed = append(listed, maphash.Comparable(seed, pin))
-		if _, _, ok := t.guarded(pin); ok {
+		if _, _, ok := t.node.Guarded(pin); ok {
 			guards = append(guards, pin)
 		}
 	}
 
-	if t.diskError() != nil { // the node still lists its pins, but none of them is a copy
+	if t.node.DiskError() != nil { // the node still lists its pins, but none of them is a copy
 		listed, guards = nil, nil
 	}
 	for _, guard := range guards {
@@ -90,7 +91,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		}
 
 		pin := pinset.NodePin{Name: e.NodeName()}
-		pin.CID, pin.Mode = t.pinTarget(it.CID, e, e.Held().Mode())
+		pin.CID, pin.Mode = t.node.PinTarget(it.CID, e, e.Held().Mode())
 		switch _, found := slices.BinarySearch(listed, maphash.Comparable(seed, pin)); {
 		case !found && (e.InTrash() || e.IsUnlisted()):
 			t.scheduleUnassigned(it.CID)
@@ -103,8 +104,8 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		}
 	}
 
-	if candidates > 0 && t.wrongNode() == nil {
-		gone, err := t.isGone(ctx, sample)
+	if candidates > 0 && t.node.IdentityError() == nil {
+		gone, err := t.node.IsGone(ctx, sample)
 		if gone { // the node has collected garbage
 			err = t.forgetCollected(ctx, time.UnixMilli(sample.Entry.Since))
 		}

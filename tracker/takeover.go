@@ -3,13 +3,13 @@ package tracker
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
@@ -63,16 +63,16 @@ func leftAlone(reason string) pinset.TakeOver {
 
 // planTakeOver returns what TakeOver would do now, if the data is complete and fits.
 func (t *Tracker) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
-	call, cancel := context.WithTimeout(ctx, requestTimeout)
+	call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
-	pin, err := t.deps.Node.PinOf(call, c)
+	pin, err := t.node.PinOf(call, c)
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
-		return pinset.TakeOver{Outcome: pinset.PinAbsent}, t.wrongNode()
+		return pinset.TakeOver{Outcome: pinset.PinAbsent}, t.node.IdentityError()
 	}
 
 	e, ledgerErr := t.ledger.Get(ctx, pinset.V1(c))
 	pins, assigned, stateErr := t.holders.Read(ctx, t.holders.View(), pinset.V1(c))
-	switch err := errors.Join(err, ledgerErr, stateErr, t.wrongNode()); {
+	switch err := errors.Join(err, ledgerErr, stateErr, t.node.IdentityError()); {
 	case err != nil:
 		return pinset.TakeOver{}, err
 	case t.prefix.Matches(pin.Name):
@@ -94,9 +94,9 @@ func (t *Tracker) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOver
 }
 
 func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
-	call, cancel := context.WithTimeout(ctx, 2*measureTime)
+	call, cancel := context.WithTimeout(ctx, 2*node.WalkTimeout)
 	defer cancel()
-	size, err := t.deps.Node.DAGSize(call, c, o.Mode)
+	size, err := t.node.DAGSize(call, c, o.Mode)
 	switch {
 	case err != nil && pinset.KindOf(err) == pinset.KindNotFound:
 		return leftAlone(leftIncomplete), nil
@@ -106,8 +106,7 @@ func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pins
 		return leftAlone(leftNoSpace), nil
 	}
 
-	guard := t.guardOf(c, o.Mode)
-	if err := t.deps.Node.Pin(call, guard.CID, pinset.PinOptions{Name: guard.Name, ReplaceExternal: true}); err != nil {
+	if err := t.node.AddGuard(call, c, o.Mode); err != nil {
 		return pinset.TakeOver{}, err
 	}
 
@@ -119,7 +118,7 @@ func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pins
 	if err != nil {
 		return pinset.TakeOver{}, err
 	}
-	return out, t.removeGuard(ctx, guard)
+	return out, t.node.RemoveGuard(ctx, c, o.Mode)
 }
 
 // fitsStored reports whether data that the node already has fits into the disk quota.
@@ -163,52 +162,25 @@ func (t *Tracker) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode
 	return nil
 }
 
-const guardName = "taking over "
-
-// guardOf returns the pin that holds a DAG while its own pin is renamed.
-func (t *Tracker) guardOf(c cid.Cid, mode pinset.Mode) pinset.NodePin {
-	return pinset.NodePin{CID: (t.prefix + "+").Wrapper(c, ledger.ExtentOf(mode)), Mode: pinset.Recursive, Name: t.prefix.PinName(guardName + c.String())}
-}
-
-// guarded returns the CID and the mode of the pin that a pin on the node guards. It returns false
-// if the pin is not a guard of this peer.
-func (t *Tracker) guarded(pin pinset.NodePin) (cid.Cid, pinset.Mode, bool) {
-	if _, text, ok := strings.Cut(pin.Name, guardName); ok {
-		c, err := cid.Decode(text)
-		for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
-			if err == nil && t.guardOf(c, mode) == pin {
-				return c, mode, true
-			}
-		}
-	}
-	return cid.Undef, 0, false
-}
-
-func (t *Tracker) removeGuard(ctx context.Context, guard pinset.NodePin) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	return t.deps.Node.Unpin(ctx, guard.CID, guard.Mode)
-}
-
 // clearGuard removes a guard that an interrupted TakeOver has left. If the data has lost its own
 // pin, clearGuard pins it first.
 func (t *Tracker) clearGuard(ctx context.Context, guard pinset.NodePin) error {
-	c, mode, _ := t.guarded(guard)
+	c, mode, _ := t.node.Guarded(guard)
 	if t.isImporting(pinset.V1(c)) {
 		return nil
 	}
 
 	return t.pinLocalData(ctx, c, func(g *inspection) error {
-		call, cancel := context.WithTimeout(ctx, measureTime)
+		call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 		defer cancel()
-		if _, err := t.deps.Node.PinOf(call, guard.CID); err != nil { // TakeOver can have finished since the pins were listed
+		if _, err := t.node.PinOf(call, guard.CID); err != nil { // TakeOver can have finished since the pins were listed
 			return err
 		}
 
-		pin, err := t.deps.Node.PinOf(call, c)
+		pin, err := t.node.PinOf(call, c)
 		switch {
 		case err != nil && pinset.KindOf(err) == pinset.KindNotFound:
-			if _, err = t.deps.Node.DAGSize(call, guard.CID, guard.Mode); err == nil { // with missing blocks, Kubo would search for a long time
+			if _, err = t.node.DAGSize(call, guard.CID, guard.Mode); err == nil { // with missing blocks, Kubo would search for a long time
 				err = t.pinGuarded(ctx, g, c, mode, 0)
 			}
 		case err == nil && ledger.ExtentOf(pin.Mode) < ledger.ExtentOf(mode):
@@ -218,7 +190,7 @@ func (t *Tracker) clearGuard(ctx context.Context, guard pinset.NodePin) error {
 		if err != nil {
 			return err
 		}
-		return t.removeGuard(ctx, guard)
+		return t.node.RemoveGuard(ctx, c, mode)
 	})
 }
 

@@ -128,7 +128,7 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 					r, c, steps := newRig(t, self, other), testCID(1), 0
 					r.deps = func(d *Deps) {
 						d.Node = renamingNode{d.Node, func() error {
-							if r.pinned(c) == "" && r.pinned(r.guardOf(c, pinset.Recursive).CID) == "" {
+							if r.pinned(c) == "" && r.pinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID) == "" {
 								t.Error("the data has no pin")
 							}
 							steps++
@@ -152,7 +152,7 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 					r.deps = nil
 					defer r.start().stop()
 					settle(time.Minute)
-					r.wantPinned(r.guardOf(c, pinset.Recursive).CID, "")
+					r.wantPinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID, "")
 					if _, err := r.TakeOver(t.Context(), c, pinset.TakeOverOptions{}); err != nil {
 						t.Error(err)
 					}

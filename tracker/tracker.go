@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 	"github.com/pinfold/pinfold/tracker/internal/space"
@@ -26,6 +27,7 @@ type Tracker struct {
 	subscribers subscribers
 	room        room
 	holders     *holders.Holders
+	node        *node.Node
 
 	cfg       Config
 	deps      Deps
@@ -67,8 +69,7 @@ type Tracker struct {
 	refusedCount   int    // number of items that this peer reports as refused
 	temporaryCount int    // number of items that this peer reports as temporary copies
 	version        uint64 // increases when the result of Report changes
-	problems       problems
-	nodeAnswered   time.Time // when the IPFS node last answered, or when the tracker started
+	problems       struct{ Disk, Ledger, Pinset node.Problem }
 }
 
 // evaluated identifies the members and the pins that the tracker has last evaluated.
@@ -122,7 +123,11 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
 	}
 
-	if err := t.resumeOutage(ctx); err != nil {
+	t.node, err = node.Open(ctx, node.Config{
+		Client: deps.Node, Ledger: led, Store: deps.Ledger, Prefix: t.prefix, Resync: t.sweepNow,
+		NodeID: cfg.NodeID, KeepsUnpinned: cfg.KeepsUnpinned, DiskError: cfg.DiskError, Log: cfg.Log,
+	})
+	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 
@@ -145,13 +150,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 	close(t.counted)
-	t.noteAnswer()
-	if err := t.checkIdentity(ctx); err != nil && !errors.Is(err, errNodeOffline) && ctx.Err() == nil {
-		t.cfg.Log.Warn("cannot check whether this is still the same IPFS node, will retry", "err", err)
-	}
-	if !t.nodeOffline() && ctx.Err() == nil {
-		t.setProblem(&t.problems.Outage, nil)
-	}
+	t.node.Start(ctx)
 
 	changes := make(chan pinset.Changes)
 	g, gctx := errgroup.WithContext(ctx)

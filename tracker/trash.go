@@ -203,7 +203,7 @@ func (t *Tracker) scheduleUnassigned(k cid.Cid) {
 // InTrash says what this peer has of the data of a removed pin.
 func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error) {
 	e, err := t.ledger.Get(ctx, pinset.V1(c))
-	if err != nil || t.wrongNode() != nil {
+	if err != nil || t.node.IdentityError() != nil {
 		return pinset.Trashed{}, err
 	}
 
@@ -225,13 +225,7 @@ func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error
 			return pinset.Trashed{Until: now.Add(wait).Unix(), Fresh: e.IsFresh()}, err
 		}
 	}
-	return pinset.Trashed{Garbage: t.hasRoot(ctx, c)}, nil
-}
-
-func (t *Tracker) hasRoot(ctx context.Context, c cid.Cid) bool {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	return !t.nodeOffline() && t.findData(ctx, c) == nil
+	return pinset.Trashed{Garbage: t.node.HasRoot(ctx, c)}, nil
 }
 
 // trashHint begins a hint for a user whose data does not fit. It is empty if the trash is.

@@ -6,12 +6,11 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/deletion"
-	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 )
 
 // An unlisted pin is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
@@ -19,15 +18,15 @@ import (
 
 // UnlistedPins returns the items that have an unlisted pin. It reads all pins of the node.
 func (t *Tracker) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted, err error) {
-	for pin, err := range t.deps.Node.Pins(ctx) {
+	for pin, err := range t.node.Pins(ctx) {
 		if err != nil {
 			return nil, err
 		}
-		if _, _, isGuard := t.guarded(pin); isGuard || !t.prefix.Matches(pin.Name) {
+		if _, _, isGuard := t.node.Guarded(pin); isGuard || !t.prefix.Matches(pin.Name) {
 			continue
 		}
 
-		c := t.unwrap(pin.CID)
+		c := t.node.Unwrap(pin.CID)
 		known, err := t.isInLedger(ctx, pinset.V1(c), pin.Name)
 		if err != nil {
 			return nil, err
@@ -37,19 +36,6 @@ func (t *Tracker) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted,
 		}
 	}
 	return unlisted, nil
-}
-
-// unwrap returns the item that one of this peer's wrappers holds. It returns other CIDs as they are.
-func (t *Tracker) unwrap(c cid.Cid) cid.Cid {
-	hash, err := multihash.Decode(c.Hash())
-	if err != nil || hash.Code != multihash.IDENTITY {
-		return c
-	}
-	nd, err := unixfs.DecodeNode(c, hash.Digest)
-	if err != nil || len(nd.Links()) != 1 || t.prefix.Wrapper(nd.Links()[0].Cid, ledger.WholeDAG) != c {
-		return c
-	}
-	return nd.Links()[0].Cid
 }
 
 // isInLedger reports whether this cluster or a former one knows the pin of an item with this name.
@@ -64,11 +50,11 @@ func (t *Tracker) isInLedger(ctx context.Context, k cid.Cid, name string) (bool,
 
 // findUnlistedPin returns the unlisted pin of the inspected item, and an entry that describes it.
 func (t *Tracker) findUnlistedPin(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e ledger.Entry, found bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
 	for _, wrapped := range []bool{false, true} {
 		e = ledger.Entry{V0: c.Version() == 0, Wrapped: wrapped}
-		pin, err = t.findPin(ctx, g.cid, e)
+		pin, err = t.node.FindPin(ctx, g.cid, e)
 		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 			return pin, e, false, err
 		}
@@ -87,7 +73,7 @@ func (t *Tracker) DeleteUnlistedPin(ctx context.Context, c cid.Cid, why deletion
 		if err != nil || !found {
 			return err
 		}
-		return t.unpinOnNode(ctx, g.cid, e, pin.Mode, why)
+		return t.node.Unpin(ctx, g.cid, e, pin.Mode, why)
 	})
 }
 
@@ -95,9 +81,9 @@ func (t *Tracker) DeleteUnlistedPin(ctx context.Context, c cid.Cid, why deletion
 // copy stays until enough members hold the item, even if it is not assigned here. held is false
 // if the pinset has no pin of the item, or if the data is incomplete or does not fit.
 func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held bool, err error) {
-	call, cancel := context.WithTimeout(ctx, measureTime)
+	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	size, err := t.deps.Node.DAGSize(call, c, mode)
+	size, err := t.node.DAGSize(call, c, mode)
 	if err != nil {
 		return false, pinset.Wrap(pinset.KindOf(err), err, "measure %s", c)
 	}
@@ -134,7 +120,7 @@ func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x ledger.
 	e := &g.entry
 	if isUnlisted {
 		e.Name, e.V0, e.Wrapped = own.Name, as.V0, as.Wrapped
-	} else if _, err := t.deps.Node.PinOf(ctx, c); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
+	} else if _, err := t.node.PinOf(ctx, c); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
 		return err // the pin is somebody else's, or a worker is about to record it
 	} else {
 		e.Name, e.V0 = g.assigned.Name, c.Version() == 0

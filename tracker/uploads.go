@@ -6,9 +6,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/ipfs/boxo/files"
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -119,7 +116,7 @@ func (u *Upload) start() error {
 }
 
 func (u *Upload) checkSpace() error {
-	stat, err := u.t.deps.Node.RepoStat(u.ctx)
+	stat, err := u.t.node.RepoStat(u.ctx)
 	if err != nil {
 		return err
 	}
@@ -155,7 +152,7 @@ func (u *Upload) belowReserve(free, reserve uint64) error {
 // refusedAddHint tells the user how to make space for an upload.
 func (t *Tracker) refusedAddHint() pinset.Todo {
 	hint := pinset.Advise("%slend more disk space with %q, or remove something", t.trashHint(), pinset.DoConfigSetGive.With("SIZE"))
-	if t.cfg.KeepsUnpinned && t.cfg.CollectGarbage == nil {
+	if t.node.KeepsUnpinned() && t.cfg.CollectGarbage == nil {
 		hint = pinset.Advise("%s. Kubo keeps what it has already received until you run %q, which also deletes everything that you have not pinned yourself. To let pinfold do this when it needs space, type: %s",
 			hint, pinset.DoOtherProgram.With("ipfs repo gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))
 	}
@@ -220,18 +217,12 @@ type markerUpload struct{}
 // recordUpload counts uploaded, unpinned data in the ledger. The entry has the CID of a
 // small file, which garbage collection deletes together with the data.
 func (t *Tracker) recordUpload(ctx context.Context, bytes uint64) error {
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, markerUpload{}, true), requestTimeout)
-	defer cancel()
-	text := fmt.Sprintf("%s: %d bytes, recorded on %s\n", t.PinName("unpinned data"), bytes, time.Now())
-	dir := files.NewMapDirectory(map[string]files.Node{"uploads": files.NewBytesFile([]byte(text))})
-	var marker cid.Cid
-	for a, err := range t.deps.Node.Add(ctx, dir, pinset.AddOptions{CIDVersion: 1}, "") {
-		if err != nil {
-			return err
-		}
-		marker = a.CID
+	text := fmt.Sprintf("%s: %d bytes, recorded on %s\n", t.node.Prefix().PinName("unpinned data"), bytes, time.Now())
+	marker, err := t.node.AddMarker(context.WithValue(ctx, markerUpload{}, true), text)
+	if err != nil {
+		return err
 	}
 
-	c := ledger.Change{CID: pinset.V1(marker), New: ledger.GarbageEntry(false, bytes, time.Now())}
+	c := ledger.Change{CID: marker, New: ledger.GarbageEntry(false, bytes, time.Now())}
 	return t.countWrite(ctx, t.ledger.Put(ctx, c), nil, c)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 	"github.com/pinfold/pinfold/tracker/internal/space"
 )
@@ -43,14 +44,14 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 // measureOverlap chooses the base of an item whose blocks are all on the node, and records it in
 // the entry. It returns the bytes that the two have in common.
 func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *ledger.Entry, size uint64) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, measureTime)
+	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
 	base, baseSize := t.baseFor(k, pinset.Place(e.Place))
 	found, known := t.additions.take(k, base)
 
 	kept, keptSize := t.usage.RemnantFor(k, familyOf(k, *e))
 	switch {
-	case keptSize > 0 && t.usage.Space(new(quota.Reservation), 0).Cluster == "":
+	case keptSize > 0 && !t.node.IsCluster():
 		return t.measureShared(ctx, k, e, size, kept, keptSize)
 	case e.Parent != "":
 		return t.measureShared(ctx, k, e, size, base, baseSize)
@@ -60,7 +61,7 @@ func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *ledger.Entry
 
 	if !known {
 		var err error
-		if found.bytes, err = dagwalk.Added(ctx, e.PinnedCID(k), base, t.deps.Node.LocalLinks); err != nil {
+		if found.bytes, err = dagwalk.Added(ctx, e.PinnedCID(k), base, t.node.LocalLinks); err != nil {
 			t.cfg.Log.Debug("cannot measure what two versions have in common, so both count in full", "cid", k, "err", err)
 			return 0
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
@@ -88,6 +89,11 @@ func (t *Tracker) dispatch(ctx context.Context) error {
 
 		select {
 		case <-t.dispatchNow:
+		case <-t.node.Usable():
+		case <-t.node.Writable():
+			t.mu.Lock()
+			t.queue.RetryNow(time.Now(), (*queue.Job).Failed)
+			t.mu.Unlock()
 		case <-timer.C:
 		case <-t.diskLow:
 			t.usage.Expire()
@@ -107,8 +113,8 @@ func (t *Tracker) start(ctx context.Context, workers *sync.WaitGroup) (next time
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	next, ok = t.queue.WakeDue(time.Now())
-	if t.problems.Node.Present() || t.problems.Identity.Present() {
-		return time.Time{}, false // t.probe or t.checkIdentity wakes the dispatcher when the node is back
+	if t.node.IsOffline() || t.node.Status().Identity.Present() {
+		return time.Time{}, false // t.probe or CheckIdentity wakes the dispatcher when the node is back
 	}
 	if !t.holders.HasPinset() {
 		return time.Time{}, false // a worker would unpin items whose pins have not arrived yet
@@ -172,11 +178,11 @@ func (t *Tracker) finish(r *run, out outcome, err error) {
 		}
 		out.at = nextRecheck(j, out, time.Now(), t.cfg.RecheckInterval)
 		t.finishJob(j, out)
-	case errors.Is(err, errNodeOffline), errors.Is(err, context.Canceled):
+	case errors.Is(err, node.ErrOffline), errors.Is(err, context.Canceled):
 		t.queue.Schedule(j, time.Now(), time.Time{})
 		wait.Signal(t.dispatchNow)
 	default:
-		t.problems.Item.Set(err)
+		t.node.NoteFailedCheck(err)
 		t.cfg.Log.Debug("cannot check or change a pin, will retry", "cid", j.CID, "err", err)
 		t.retryJob(j)
 	}
@@ -396,7 +402,7 @@ func (t *Tracker) checkLimits(ctx context.Context) {
 	t.ledgerFailed(errors.Join(t.ledger.Flush(ctx), t.traffic.Save(ctx)))
 	t.mu.Lock()
 	busy := len(t.runs) > 0
-	offline := t.problems.Node.Present()
+	offline := t.node.IsOffline()
 	t.mu.Unlock()
 	if offline {
 		return
