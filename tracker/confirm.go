@@ -91,7 +91,7 @@ func (t *Tracker) intendedExtent(ctx context.Context, k cid.Cid) (ledger.Extent,
 	if t.isGivingUp(k) {
 		return ledger.Nothing, ledger.Entry{}, nil
 	}
-	e, err := t.ledger.Get(ctx, k)
+	e, err := t.account.Get(ctx, k)
 	if err != nil || e.State != pinset.StatusPinned {
 		return ledger.Nothing, e, err
 	}

@@ -68,7 +68,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e ledg
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
 		x.stored = r.usedBefore
 		if !g.broken { // otherwise the base can lack the same blocks
-			x.base = t.BaseOf(g.cid, pinset.Place(e.Place))
+			x.base = t.account.BaseOf(g.cid, pinset.Place(e.Place))
 		}
 		var needed bool
 		if from, needed = x.sources(ctx); !needed {
@@ -306,7 +306,7 @@ func (x *transfer) copy(ctx context.Context, from []peer.ID) error {
 // copyByNode lets the node fetch the missing blocks. If the DAG has holes, it ends after longAttempt,
 // because nothing keeps Kubo from collecting the blocks that have arrived.
 func (x *transfer) copyByNode(ctx context.Context) error {
-	if !x.pastHoles && x.t.keptOf(x.g.cid) == 0 {
+	if !x.pastHoles && x.t.account.RemnantSize(x.g.cid) == 0 {
 		return x.copy(ctx, nil)
 	}
 

@@ -27,19 +27,17 @@ const (
 // reserveImport counts imported data towards the disk quota. It returns false if the data
 // does not fit.
 func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e ledger.Entry, bytes uint64) bool {
-	select {
-	case <-t.counted:
-	case <-ctx.Done():
+	if t.account.AwaitCount(ctx) != nil {
 		return false
 	}
 
-	if t.usage.OverheadMatters(bytes) && t.refreshDisk(ctx) == nil {
-		t.usage.NoteStored(c, bytes)
+	if t.account.OverheadMatters(bytes) && t.account.RefreshDisk(ctx) == nil {
+		t.account.NoteStored(c, bytes)
 	}
-	_, ok := t.usage.Reserve(c, e.UsedBytes(), bytes)
-	if !ok && t.refreshDisk(ctx) == nil { // the data can share blocks with other items, so find out how much space is really used
-		t.usage.NoteStored(c, bytes)
-		_, ok = t.usage.Reserve(c, e.UsedBytes(), bytes)
+	_, ok := t.account.Reserve(c, e.UsedBytes(), bytes)
+	if !ok && t.account.RefreshDisk(ctx) == nil { // the data can share blocks with other items, so find out how much space is really used
+		t.account.NoteStored(c, bytes)
+		_, ok = t.account.Reserve(c, e.UsedBytes(), bytes)
 	}
 	return ok || t.makeRoomForImport(ctx, c, e, bytes)
 }
@@ -49,16 +47,16 @@ func (t *Tracker) reserveImport(ctx context.Context, c *quota.Reservation, e led
 func (t *Tracker) makeRoomForImport(ctx context.Context, c *quota.Reservation, e ledger.Entry, bytes uint64) bool {
 	var revived uint64 // the item's own garbage, which no collection will free
 	if e.HasGarbage() {
-		revived = min(e.Partial, t.collectable())
+		revived = min(e.Partial, t.account.Collectable())
 	}
 	counted := e.UsedBytes() - revived
-	if !t.makeRoom(ctx, bytes-min(bytes, counted), t.leftAfterCollection, importRoomWait) {
+	if !t.makeRoom(ctx, bytes-min(bytes, counted), t.account.LeftAfterCollection, importRoomWait) {
 		return false
 	}
 
 	defer t.requestCollection()
-	garbage := t.collectable()
-	_, ok := t.usage.ReserveAhead(c, e.UsedBytes(), bytes, garbage-min(garbage, revived))
+	garbage := t.account.Collectable()
+	_, ok := t.account.ReserveAhead(c, e.UsedBytes(), bytes, garbage-min(garbage, revived))
 	return ok
 }
 
@@ -69,9 +67,9 @@ func (t *Tracker) reserveSpace(r *run, e ledger.Entry, measured uint64) bool {
 	if e.Growth == 0 {
 		atOnce = min(atOnce, measured)
 	}
-	left, ok := t.usage.Reserve(&r.reservation, e.UsedBytes(), atOnce)
+	left, ok := t.account.Reserve(&r.reservation, e.UsedBytes(), atOnce)
 	if ok && e.Need() > atOnce {
-		ok = t.usage.Declare(&r.reservation, e.Need())
+		ok = t.account.Declare(&r.reservation, e.Need())
 	}
 
 	r.askPerBlock, r.need, r.allowed = t.isNearQuota(left) || e.Growth > 0, 0, e.MaxPartial
@@ -84,9 +82,9 @@ func (t *Tracker) reserveSpace(r *run, e ledger.Entry, measured uint64) bool {
 // spaceAtRefusal returns the space in which an item of the given size has found no room. If only the
 // declared sizes of other fetches are in its way, it gets another turn once these end or stand still.
 func (t *Tracker) spaceAtRefusal(r *run, e ledger.Entry, size uint64) quota.Space {
-	space := t.usage.Space(&r.reservation, e.UsedBytes())
+	space := t.account.Space(&r.reservation, e.UsedBytes())
 	crowded := space
-	crowded.Used += t.usage.Awaited(&r.reservation)
+	crowded.Used += t.account.Awaited(&r.reservation)
 	if space.Over(size) || !crowded.Over(size) {
 		return space
 	}
@@ -106,7 +104,7 @@ func (t *Tracker) giveBack(e *ledger.Entry, s quota.Space) {
 
 // isNearQuota reports whether the free bytes of the quota would be too few for fetching without a
 // check of each block, if all running fetches got the data that their DAGs declare.
-func (t *Tracker) isNearQuota(left uint64) bool { return left < reportLag+t.usage.Declared() }
+func (t *Tracker) isNearQuota(left uint64) bool { return left < reportLag+t.account.Declared() }
 
 // smallPartial is how many bytes a fetch can receive before they are recorded in the
 // ledger. For all running fetches together, this is less than reportLag.
@@ -134,7 +132,7 @@ func (t *Tracker) limitFetch(ctx context.Context, r *run, g *inspection, opts *p
 func (t *Tracker) allowBlock(ctx context.Context, r *run, g *inspection, size uint64) bool {
 	r.asking.Lock()
 	defer r.asking.Unlock()
-	if !t.usage.Extend(&r.reservation, size) {
+	if !t.account.Extend(&r.reservation, size) {
 		return false
 	}
 
@@ -148,7 +146,7 @@ func (t *Tracker) allowBlock(ctx context.Context, r *run, g *inspection, size ui
 	}
 
 	// Record up to 8 MiB more in the ledger, so that not every block needs a write.
-	return t.recordMaxPartial(ctx, g, min(size+smallPartial, max(size, t.usage.Size(&r.reservation)))) == nil
+	return t.recordMaxPartial(ctx, g, min(size+smallPartial, max(size, t.account.Size(&r.reservation)))) == nil
 }
 
 func (t *Tracker) recordMaxPartial(ctx context.Context, g *inspection, bytes uint64) error {
@@ -177,11 +175,11 @@ func (t *Tracker) sizeAnnounced(r *run, bytes uint64) bool {
 		return true
 	}
 	r.need = bytes
-	if !t.usage.Declare(&r.reservation, bytes) {
+	if !t.account.Declare(&r.reservation, bytes) {
 		return false
 	}
 
-	if !r.askPerBlock && t.isNearQuota(t.usage.Left()) {
+	if !r.askPerBlock && t.isNearQuota(t.account.Left()) {
 		t.cancelFetch(r, errNearQuota)
 	}
 	return true
@@ -211,9 +209,9 @@ func (t *Tracker) receivedBytes(ctx context.Context, r *run, g *inspection, err 
 // overLimit returns an error if a fetch that has received this many bytes must stop
 // because of the disk quota.
 func (t *Tracker) overLimit(r *run, bytes uint64) error {
-	reserved := t.usage.Size(&r.reservation)
-	left, over := t.usage.Received(&r.reservation, bytes)
-	grows := t.usage.Size(&r.reservation) > reserved
+	reserved := t.account.Size(&r.reservation)
+	left, over := t.account.Received(&r.reservation, bytes)
+	grows := t.account.Size(&r.reservation) > reserved
 	switch {
 	case over:
 		return errOverQuota
@@ -232,4 +230,4 @@ func (t *Tracker) cancelFetch(r *run, why error) {
 }
 
 // Room returns how many bytes of the disk quota are neither used nor reserved.
-func (t *Tracker) Room() uint64 { return t.usage.Left() }
+func (t *Tracker) Room() uint64 { return t.account.Left() }

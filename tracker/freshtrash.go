@@ -30,16 +30,7 @@ const (
 
 // margin returns how many bytes of fresh trash give way beyond those that are needed. Without it,
 // every further pin would be refused once.
-func (t *Tracker) margin() uint64 { return min(t.cfg.Lent()/4, maxMargin) }
-
-// freshRoom returns how much space new data can count on, because fresh trash gives way. That leaves
-// out the bytes that it may share with other items.
-func (t *Tracker) freshRoom(fresh, shared uint64) uint64 {
-	if t.node.KeepsUnpinned() && t.cfg.CollectGarbage == nil {
-		return 0 // unpinning frees nothing
-	}
-	return fresh - min(fresh, shared)
-}
+func (t *Tracker) margin() uint64 { return min(t.account.Lent()/4, maxMargin) }
 
 // markRelied records on disk that this peer is about to confirm some copies to another member.
 func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
@@ -54,7 +45,7 @@ func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
 			return err
 		}
 	}
-	return t.ledger.Sync(ctx)
+	return t.account.Sync(ctx)
 }
 
 // couldBecomeFresh reports whether a later removal could leave a copy as fresh trash. It ignores the
@@ -72,7 +63,7 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error
 	t.awaitRemovals(ctx)
 
 	now, periods := time.Now(), t.periods()
-	for it, err := range t.ledger.All(ctx) {
+	for it, err := range t.account.All(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -150,20 +141,20 @@ func (t *Tracker) unpinFresh(ctx context.Context, it ledger.Item) (gone bool, er
 	defer t.requeue(j) // the worker finds out whether the copy is still there
 
 	r := &run{slot: &queue.Slot{Job: j, Class: queue.Checking}, givingWay: true}
-	defer t.usage.Release(&r.reservation)
+	defer t.account.Release(&r.reservation)
 	out, err := t.advance(ctx, r)
 	return err == nil && !out.entry.Exists(), err
 }
 
 // giveWayFor deletes fresh trash, and nothing else, if the given number of bytes do not fit.
 func (t *Tracker) giveWayFor(ctx context.Context, bytes uint64) {
-	t.endFresh(ctx, t.space().Lacking(bytes))
+	t.endFresh(ctx, t.account.AfterCollection().Lacking(bytes))
 }
 
 // giveWayEarly keeps the margin free on a node that deletes data only in a garbage collection. That
 // takes a while, and pins would be refused meanwhile.
 func (t *Tracker) giveWayEarly(ctx context.Context) {
-	if t.node.KeepsUnpinned() && t.usage.Totals().Fresh.Copies > 0 && !t.node.IsOffline() {
+	if t.node.KeepsUnpinned() && t.account.Totals().Fresh.Copies > 0 && !t.node.IsOffline() {
 		t.giveWayFor(ctx, t.margin())
 	}
 }

@@ -225,7 +225,7 @@ type growingNode struct {
 
 func (n growingNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	stat, err := n.Node.RepoStat(ctx)
-	stat.Used += n.r.uploading.Load()
+	stat.Used += n.r.account.Uploading()
 	return stat, err
 }
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // After unpinning, Kubo keeps the data until the next garbage collection. This garbage
@@ -20,11 +20,8 @@ import (
 // unpinned data that is gone. That includes all garbage from before the given time, at which
 // the collection had not begun. Their root block can still be there, for example in a part.
 func (t *Tracker) forgetCollected(ctx context.Context, before time.Time) error {
-	t.mu.Lock()
-	t.usage.UpdateHeld(nil, t.unpinned, 0)
-	t.unpinned = 0
-	t.mu.Unlock()
-	for it, err := range t.ledger.All(ctx) {
+	t.account.ForgetUnpinned()
+	for it, err := range t.account.All(ctx) {
 		if err != nil {
 			return err
 		}
@@ -51,10 +48,10 @@ func (t *Tracker) forgetGarbage(ctx context.Context, k cid.Cid) error {
 		return err
 	}
 
-	e, err := t.ledger.Get(ctx, k)
+	e, err := t.account.Get(ctx, k)
 	if err == nil && e.IsGarbage() {
 		c := ledger.Change{CID: k, Old: e}
-		err = t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
+		err = t.account.Write(ctx, account.Buffered, c)
 		e = ledger.Entry{}
 	}
 
@@ -68,23 +65,9 @@ func (t *Tracker) forgetGarbage(ctx context.Context, k cid.Cid) error {
 	return err
 }
 
-// collectable returns how many bytes of garbage pinfold may have the node delete.
-func (t *Tracker) collectable() uint64 {
-	if t.cfg.CollectGarbage == nil {
-		return 0
-	}
-	return t.Stats().Garbage
-}
-
-// leftAfterCollection returns how many bytes of the quota are free once that garbage is gone.
-func (t *Tracker) leftAfterCollection() uint64 {
-	s := t.usage.Space(new(quota.Reservation), 0).Without(t.collectable())
-	return s.Lent - min(s.Lent, s.Used)
-}
-
 // requestCollection has collectGarbage called soon, if there is garbage.
 func (t *Tracker) requestCollection() {
-	if t.collectable() > 0 {
+	if t.account.Collectable() > 0 {
 		wait.Signal(t.sweepNow)
 	}
 }
@@ -93,9 +76,9 @@ func (t *Tracker) requestCollection() {
 // does nothing during downloads, because garbage collection would block new pins.
 func (t *Tracker) collectGarbage(ctx context.Context) error {
 	s := t.Stats()
-	_, _, scarce := t.usage.BelowReserve()
-	isShort := scarce || s.Used > s.Lent || t.wantedRoom() > t.usage.Left() || s.Items[pinset.StatusRefused] > 0
-	needed := s.Garbage > min(s.Lent/10, t.usage.Left()) || s.Garbage > 0 && isShort
+	_, _, scarce := t.account.BelowReserve()
+	isShort := scarce || s.Used > s.Lent || t.wantedRoom() > t.account.Left() || s.Items[pinset.StatusRefused] > 0
+	needed := s.Garbage > min(s.Lent/10, t.account.Left()) || s.Garbage > 0 && isShort
 	if t.cfg.CollectGarbage == nil || !needed || s.Fetching > s.Searching || t.node.IdentityError() != nil {
 		return nil
 	}
@@ -114,8 +97,8 @@ func (t *Tracker) collectGarbage(ctx context.Context) error {
 
 // retryRefused retries as many refused fetches as fit now.
 func (t *Tracker) retryRefused(ctx context.Context) {
-	_ = t.refreshDisk(ctx) // refreshDisk has recorded the error
-	left := t.usage.Left()
+	_ = t.account.RefreshDisk(ctx) // RefreshDisk has recorded the error
+	left := t.account.Left()
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

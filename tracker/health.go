@@ -14,7 +14,7 @@ import (
 func (t *Tracker) Health() (out []health.Finding) {
 	s := t.Stats()
 	use := s.Traffic
-	free, reserve, belowReserve := t.usage.BelowReserve()
+	free, reserve, belowReserve := t.account.BelowReserve()
 	t.mu.Lock()
 	p, own := t.node.Status(), t.problems
 	t.mu.Unlock()
@@ -56,7 +56,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 			f.Code, f.Title = "ipfs-read-only", "the IPFS node cannot write to its repository; nothing new is stored"
 		}
 		addProblem(p.Storage, f)
-		addProblem(own.Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
+		addProblem(t.account.Problems().Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
 	}
 
 	space := pinset.FormatSize(free) + " are free"
@@ -68,7 +68,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Title:  "the disk of the IPFS node is nearly full; nothing new is fetched",
 		Detail: space,
 		Todo:   pinset.Advise("free some disk space; pinfold continues by itself")})
-	addProblem(own.Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
+	addProblem(t.account.Problems().Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
 		Todo: pinset.Advise("check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold")})
 	addProblem(own.Pinset, health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
 	addProblem(p.Check, health.Finding{Code: "item", Severity: health.Warning, Title: "a pin could not be checked; pinfold tries again"})
@@ -88,7 +88,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Title:  fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
 		Detail: "a pin that names this member stays here until it names another one",
 		Todo:   pinset.Advise("wait until other members have copies, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))})
-	add(s.Trash.Bytes > t.usage.Totals().Fresh.Bytes && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
+	add(s.Trash.Bytes > t.account.Totals().Fresh.Bytes && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
 		Title: fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Todo:  pinset.Advise("see what is in it: %s\nAn admin can delete that data for good: %s", pinset.DoTrash, pinset.DoTrashEmpty)})
 	request := fmt.Sprintf("an admin asks you to delete %s in the trash for good", pinset.FormatSize(s.Requested.Bytes))

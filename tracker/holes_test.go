@@ -62,7 +62,7 @@ func TestFetchThatStandsStillGoesPastHoles(t *testing.T) {
 			settle(time.Second)
 		}
 		r.wantStatus(c, pinset.StatusWaiting)
-		if e, err := r.ledger.Get(t.Context(), c); err != nil || e.UsedBytes() != mb {
+		if e, err := r.account.Get(t.Context(), c); err != nil || e.UsedBytes() != mb {
 			t.Errorf("%d bytes count, want the %d that the copy has got: %v", e.UsedBytes(), mb, err)
 		}
 

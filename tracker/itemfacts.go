@@ -60,11 +60,11 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 	}
 	t.checkPartial(ctx, g)
 	t.countBlocks(ctx, r, g)
-	if g.fetched && t.usage.OverheadMatters(g.entry.Size) && t.refreshDisk(ctx) == nil {
-		t.usage.NoteStored(&r.reservation, g.entry.Size)
+	if g.fetched && t.account.OverheadMatters(g.entry.Size) && t.account.RefreshDisk(ctx) == nil {
+		t.account.NoteStored(&r.reservation, g.entry.Size)
 	}
 
-	t.askDisk(ctx)
+	t.account.RefreshDiskIfOld(ctx)
 	if time.Since(g.now) > answerTime { // the requests took long, so look again for changes of the pins and the members
 		g.view = t.holders.View()
 		if err := errors.Join(t.askPins(ctx, r, g), t.askNode(ctx, g)); err != nil {
@@ -81,13 +81,13 @@ func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
 		return err
 	}
 
-	g.space, g.traffic = t.usage.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
+	g.space, g.traffic = t.account.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
 	if g.assigned.Spare && !g.fetched {
 		g.space.Wanted = t.wantedRoom()
 	}
 	if !g.fetched && r.slot.Class != queue.Checking { // the traffic limits matter only if a fetch can follow
-		g.traffic = t.traffic.May(time.Now(), &r.traffic, r.fetchRequest(g.entry, g.assigned))
+		g.traffic = t.account.Traffic.May(time.Now(), &r.traffic, r.fetchRequest(g.entry, g.assigned))
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (t *Tracker) checkFormerClusters(ctx context.Context, g *inspection) error 
 		return nil
 	}
 
-	others, err := t.ledger.Others(ctx, g.cid)
+	others, err := t.account.Others(ctx, g.cid)
 	for _, o := range others {
 		g.sharedPin = g.sharedPin || o.Name == name
 		g.heldElsewhere = g.heldElsewhere || o.Held() > ledger.Nothing
@@ -226,7 +226,7 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
 		t.setConfirmed(r, false)
-		t.suspectBase(c, pinset.Place(e.Place))
+		t.account.SuspectBase(c, pinset.Place(e.Place))
 	default:
 		e.Size, e.Estimated = max(e.Size, e.Expected, t.progressOf(r).Bytes), true
 	}
@@ -239,7 +239,7 @@ func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) 
 	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
 	if g.node.extent == ledger.WholeDAG {
-		return t.Measure(ctx, c, pinset.Place(g.entry.Place))
+		return t.account.Measure(ctx, c, pinset.Place(g.entry.Place))
 	}
 	size, err := t.node.DAGSize(ctx, c, g.node.extent.Mode())
 	return pinset.Added{Distinct: size.Bytes}, err
@@ -252,7 +252,7 @@ func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
 	e := &g.entry
 	need := cmp.Or(max(e.Size, e.Expected, g.assigned.Size), reportLag) // if the size is unknown, assume 1 GiB
 	pinned := g.node.extent >= g.assigned.Extent
-	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !t.usage.Space(&r.reservation, g.stored.UsedBytes()).Over(need) {
+	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !t.account.Space(&r.reservation, g.stored.UsedBytes()).Over(need) {
 		return
 	}
 
@@ -269,23 +269,7 @@ func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
 		}
 		size = found.Bytes
 	}
-	if t.refreshDisk(ctx) == nil {
-		t.usage.NoteStored(&r.reservation, size)
+	if t.account.RefreshDisk(ctx) == nil {
+		t.account.NoteStored(&r.reservation, size)
 	}
-}
-
-// askDisk asks the IPFS node for its disk space if the last answer is more than a few
-// seconds old.
-func (t *Tracker) askDisk(ctx context.Context) {
-	if !t.usage.Fresh() {
-		_ = t.refreshDisk(ctx) // refreshDisk has recorded the error
-	}
-}
-
-func (t *Tracker) refreshDisk(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
-	defer cancel()
-	err := t.usage.Refresh(ctx, t.node)
-	t.setProblem(&t.problems.Disk, err)
-	return err
 }

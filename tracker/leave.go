@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -51,7 +52,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // not ask. The status reports then decide alone, but only after ConsentToLeave.
 func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
 	t.awaitLatePins(ctx)
-	if err = t.node.CheckIdentity(ctx); err == nil {
+	if err = errors.Join(t.account.Count(ctx), t.node.CheckIdentity(ctx)); err == nil {
 		err = t.node.IdentityError()
 	}
 
@@ -63,7 +64,7 @@ func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult
 		err = t.visitForLeave(ctx, how, t.leavesByChoice.Load(), &w, func(it ledger.Item, why deletion.Verdict) error { return t.leaveItem(ctx, it, why, &w) })
 	}
 
-	err = errors.Join(err, t.ledger.Flush(context.WithoutCancel(ctx)))
+	err = errors.Join(err, t.account.Flush(context.WithoutCancel(ctx)))
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
 }
 
@@ -101,7 +102,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 
 	to := garbageEntry(time.Now(), &f)
 	if t.prefix.Matches(pin.Name) && pin.Name == it.Entry.Name {
-		claimed, err := isKeptForFormerCluster(t.ledger.Others(ctx, it.CID))
+		claimed, err := isKeptForFormerCluster(t.account.Others(ctx, it.CID))
 		switch {
 		case err != nil:
 			return err
@@ -120,7 +121,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 			to = garbageEntry(time.Now(), &f)
 		}
 	}
-	return t.ledger.Note(ctx, ledger.Change{CID: it.CID, Old: it.Entry, New: to})
+	return t.account.Write(ctx, account.Buffered, ledger.Change{CID: it.CID, Old: it.Entry, New: to})
 }
 
 // addToLeaveResult counts a copy in the LeaveResult. goes is true if this peer can
@@ -134,7 +135,7 @@ func (t *Tracker) addToLeaveResult(ctx context.Context, it ledger.Item, goes boo
 	case !goes:
 		w.Need(e.PinnedCID(it.CID).String(), e.Size)
 	default:
-		claimed, err := isKeptForFormerCluster(t.ledger.Others(ctx, it.CID))
+		claimed, err := isKeptForFormerCluster(t.account.Others(ctx, it.CID))
 		if err != nil {
 			return err
 		}
@@ -166,7 +167,7 @@ const (
 // copy. It adds the members that still have to confirm a copy to w.
 func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it ledger.Item, why deletion.Verdict) error) error {
 	view := t.holders.View().Without(t.cfg.Self)
-	for batch, err := range ledger.InBatches(t.ledger.All(ctx), holders.MaxBatch) {
+	for batch, err := range ledger.InBatches(t.account.All(ctx), holders.MaxBatch) {
 		if err != nil {
 			return err
 		}

@@ -122,7 +122,7 @@ func TestLeavingUnpinsWhatOthersHold(t *testing.T) {
 		settle(time.Minute)
 		h.stays.wantStatus(testCID(4), pinset.StatusPinned)
 		h.stays.wantStatus(testCID(7), pinset.StatusPinned)
-		if left := h.stays.usage.Left(); left != 1000*gb-3*1024 {
+		if left := h.stays.account.Left(); left != 1000*gb-3*1024 {
 			t.Errorf("%d bytes are left: what was kept counts", left)
 		}
 	})

@@ -104,9 +104,9 @@ func (h *quotaTest) watch(c cid.Cid, bytes uint64) {
 // tell logs items whose recorded size is less than the bytes on the node. The caller must
 // hold h.mu.
 func (h *quotaTest) tell() {
-	held, reserved := h.usage.Held()
+	held, reserved := h.account.Held()
 	h.t.Logf("%d bytes held, %d reserved", held, reserved)
-	for it := range h.ledger.All(context.Background()) {
+	for it := range h.account.All(context.Background()) {
 		if c := it.CID; h.here[c] > it.Entry.UsedBytes() {
 			h.t.Logf("%s: %d bytes, wanted %v, %+v", c, h.here[c], h.wanted[c], it.Entry)
 		}

@@ -184,7 +184,7 @@ func (l *life) check(before map[cid.Cid]pinset.NodePin) {
 			need = need || ledger.ExtentOf(p.Mode) >= ledger.ExtentOf(was.Mode)
 		}
 		if need && !((l.covered || l.was) && time.Since(l.since) >= l.cfg.GracePeriod()) {
-			e, _ := l.ledger.Get(context.Background(), pinset.V1(c))
+			e, _ := l.account.Get(context.Background(), pinset.V1(c))
 			l.fatalf("the copy of %s went before others had it; covered %v for %v; pins %+v, was %+v, entry %+v, members %d", c, l.covered, time.Since(l.since), pins, was, e, len(l.sets.View().Members()))
 		}
 	}
@@ -216,7 +216,7 @@ func (l *life) checkTemporaryCopies() {
 
 		_, mine := l.owner[p.CID]
 		if got, there := now[p.CID]; turn && !mine && !l.torn[p.CID] && len(away) > 0 && (!there || ledger.ExtentOf(got.Mode) < ledger.ExtentOf(p.Mode)) {
-			e, _ := l.ledger.Get(context.Background(), pinset.V1(p.CID))
+			e, _ := l.account.Get(context.Background(), pinset.V1(p.CID))
 			l.fatalf("nobody stands in for %v with %+v: the node has %+v, the entry is %+v", away, p, got, e)
 		}
 	}
@@ -302,7 +302,7 @@ func (l *life) end() {
 	}
 	consistent(l.rig, l.t)
 	if l.t.Failed() {
-		for it := range l.ledger.All(context.Background()) {
+		for it := range l.account.All(context.Background()) {
 			l.note("%s %+v", it.CID, it.Entry)
 		}
 		l.fatalf("see above")

@@ -34,7 +34,7 @@ func (t *Tracker) watchOutages(ctx context.Context) error {
 
 // withdrawCopies reports all copies as missing, because the node has been offline since the given time.
 func (t *Tracker) withdrawCopies(ctx context.Context, since time.Time) error {
-	for it, err := range t.ledger.All(ctx) {
+	for it, err := range t.account.All(ctx) {
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
@@ -21,7 +22,7 @@ func (t *Tracker) advance(ctx context.Context, r *run) (outcome, error) {
 	var err error
 	if read, ok := r.slot.Cached.(*cachedItem); ok && t.isCurrent(read) {
 		r.read, stored = read, read.entry
-	} else if stored, err = t.ledger.Get(ctx, r.cid()); err != nil {
+	} else if stored, err = t.account.Get(ctx, r.cid()); err != nil {
 		return outcome{}, err
 	}
 
@@ -75,7 +76,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 		a.ended = true
 		return false, t.write(ctx, g, a.entry)
 	}
-	if a.verb == actFetch && !t.claimFamily(r, familyOf(g.cid, a.entry)) {
+	if a.verb == actFetch && !t.claimFamily(r, a.entry.Family(g.cid)) {
 		awaitFamily(time.Now(), a)
 	}
 	if err := t.write(ctx, g, a.entry); err != nil || a.verb != actFetch {
@@ -84,7 +85,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 
 	reserved := t.reserveSpace(r, a.entry, g.assigned.Size)
 	now := time.Now()
-	decision := t.traffic.Reserve(now, &r.traffic, r.fetchRequest(a.entry, g.assigned))
+	decision := t.account.Traffic.Reserve(now, &r.traffic, r.fetchRequest(a.entry, g.assigned))
 	if !reserved || decision.Reason != "" { // since the inspection, other fetches have reserved the space or the traffic
 		if !reserved {
 			a.entry = refuse(now, &facts{cid: g.cid, entry: a.entry}, t.spaceAtRefusal(r, a.entry, a.entry.Need()).Reason(a.entry.Need())).entry
@@ -120,7 +121,7 @@ func (t *Tracker) perform(ctx context.Context, r *run, g *inspection, a *action)
 	}
 
 	t.failed.Add(1)
-	f := failure{err: err, received: t.receivedBytes(ctx, r, g, err), size: r.need, neverHad: g.assigned.NeverHad(), kept: t.keptOf(g.cid)}
+	f := failure{err: err, received: t.receivedBytes(ctx, r, g, err), size: r.need, neverHad: g.assigned.NeverHad(), kept: t.account.RemnantSize(g.cid)}
 	if errors.Is(err, errOverQuota) {
 		f.space = t.spaceAtRefusal(r, a.entry, r.need)
 	}
@@ -159,14 +160,11 @@ func (t *Tracker) write(ctx context.Context, g *inspection, to ledger.Entry) err
 	if to == g.stored {
 		return nil
 	}
-	c := ledger.Change{CID: g.cid, Old: g.stored, New: to}
-	var err error
+	durability := account.Synced
 	if onlyRecordsFetch(g.stored, to) {
-		err = t.countWrite(ctx, t.ledger.Note(ctx, c), g.reservation, c)
-	} else {
-		err = t.countWrite(ctx, t.ledger.Put(ctx, c), g.reservation, c)
+		durability = account.Buffered
 	}
-	if err != nil {
+	if err := t.account.Write(ctx, durability, ledger.Change{CID: g.cid, Old: g.stored, New: to, Reservation: g.reservation}); err != nil {
 		return err
 	}
 

@@ -223,7 +223,7 @@ func (t *Tracker) updateWaiting(it assignedItem, view *allocation.View, readAt t
 func (t *Tracker) visitAll(ctx context.Context, visit func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error) error {
 	nextPins, stopPins := iter.Pull2(groupByCID(t.deps.State.SizedPins(ctx, "")))
 	defer stopPins()
-	nextEntry, stopEntries := iter.Pull2(t.ledger.All(ctx))
+	nextEntry, stopEntries := iter.Pull2(t.account.All(ctx))
 	defer stopEntries()
 
 	g, err1, pinned := nextPins()

@@ -126,7 +126,7 @@ func (t *Tracker) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspe
 	}
 
 	g := &inspection{facts: facts{cid: pinset.V1(c), prefix: t.prefix}, view: t.holders.View()}
-	if g.stored, err = t.ledger.Get(ctx, g.cid); err == nil {
+	if g.stored, err = t.account.Get(ctx, g.cid); err == nil {
 		if g.entry = g.stored; g.entry.Held() == ledger.Nothing {
 			g.entry.V0 = c.Version() == 0
 		}
@@ -158,11 +158,11 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x ledger.Extent, siz
 	}
 	if e.External == ledger.Nothing {
 		var reservation quota.Reservation // reserve the space, so that two imports cannot use the same space
-		defer t.usage.Release(&reservation)
+		defer t.account.Release(&reservation)
 		g.reservation = &reservation
 		if place := pinset.PlaceIn(ctx); place != 0 && g.stored.Placed < x && x == ledger.WholeDAG {
 			e.Place = uint64(place)
-			t.usage.NoteOverlap(&reservation, t.measureOverlap(ctx, g.cid, e, size))
+			t.account.NoteOverlap(&reservation, t.account.MeasureOverlap(ctx, g.cid, e, size))
 		}
 		if g.stored.Placed < x && !t.reserveImport(ctx, &reservation, g.stored, size) {
 			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).

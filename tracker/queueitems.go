@@ -9,6 +9,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -68,7 +69,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 		}
 
 		var e ledger.Entry
-		if e, err = t.ledger.Get(ctx, it.cid); err != nil {
+		if e, err = t.account.Get(ctx, it.cid); err != nil {
 			break
 		}
 		t.checkSize(ctx, it.cid, e)
@@ -81,7 +82,7 @@ func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt 
 	}
 
 	if err == nil {
-		err = t.countWrite(ctx, t.ledger.Put(ctx, puts...), nil, puts...)
+		err = t.account.Write(ctx, account.Synced, puts...)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

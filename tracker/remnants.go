@@ -11,9 +11,9 @@ import (
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
-	"github.com/pinfold/pinfold/tracker/internal/space"
 )
 
 // What an attempt leaves of a DAG with holes is unpinned, so a garbage collection would delete it. The
@@ -29,41 +29,18 @@ const (
 )
 
 // Remnant is a remnant that this peer holds.
-type Remnant = space.Remnant
+type Remnant = account.Remnant
 
 // Remnants returns this peer's remnants of an item, the largest first. They include those in the trash.
-func (t *Tracker) Remnants(item cid.Cid) []Remnant { return t.usage.Remnants(pinset.V1(item)) }
+func (t *Tracker) Remnants(item cid.Cid) []Remnant { return t.account.Remnants(pinset.V1(item)) }
 
 // ItemsWithRemnants returns the items of which this peer holds remnants. It waits until Run has
 // read the ledger.
 func (t *Tracker) ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error) {
-	select {
-	case <-t.counted:
-		return t.usage.Parents(), nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := t.account.AwaitCount(ctx); err != nil {
+		return nil, err
 	}
-}
-
-// withRemnants returns the given items and their remnants, each once.
-func (t *Tracker) withRemnants(cids []cid.Cid) []cid.Cid {
-	all := cid.NewSet()
-	for _, c := range cids {
-		all.Add(pinset.V1(c))
-		for _, r := range t.Remnants(c) {
-			all.Add(r.CID)
-		}
-	}
-	return all.Keys()
-}
-
-// familyOf returns the parent of a remnant, and the CID itself for other items.
-func familyOf(k cid.Cid, e ledger.Entry) cid.Cid {
-	if e.Parent == "" {
-		return k
-	}
-	parent, _ := pinset.ParseCID(e.Parent) // the tracker has written it
-	return parent
+	return t.account.Parents(), nil
 }
 
 // noteParent records in a ledger entry what the item is a remnant of.
@@ -103,12 +80,12 @@ func (t *Tracker) judgeRemnant(ctx context.Context, r *run, g *inspection) error
 	if e.Parent == "" || g.assigned.Extent > ledger.Nothing || r.givingUp != nil {
 		return nil
 	}
-	parent := familyOf(g.cid, *e)
+	parent := e.Family(g.cid)
 	isLarger := func(o Remnant) bool { return o.Size > e.Size }
-	isBest := g.isOurs(g.node) && !slices.ContainsFunc(t.usage.Remnants(parent), isLarger)
+	isBest := g.isOurs(g.node) && !slices.ContainsFunc(t.account.Remnants(parent), isLarger)
 
 	// While this peer tries to fetch the parent, it would only fetch the same blocks again.
-	of, err := t.ledger.Get(ctx, parent)
+	of, err := t.account.Get(ctx, parent)
 	if err != nil {
 		return err
 	}
@@ -126,25 +103,19 @@ func (t *Tracker) judgeRemnant(ctx context.Context, r *run, g *inspection) error
 	return nil
 }
 
-// keptOf returns the size of this peer's largest remnant of an item, or 0.
-func (t *Tracker) keptOf(k cid.Cid) uint64 {
-	_, size := t.usage.RemnantFor(k, k)
-	return size
-}
-
 // keepWhatExists records an attempt that has ended without the whole DAG, and pins the item's remnant. If that fails, the
 // item's Partial still counts, and the next attempt tries again.
 func (t *Tracker) keepWhatExists(ctx context.Context, r *run, g *inspection, a *action) error {
 	if err := t.write(ctx, g, a.entry); err != nil {
 		return err
 	}
-	hasBlocks := a.entry.UsedBytes() > 0 || t.keptOf(g.cid) > 0
+	hasBlocks := a.entry.UsedBytes() > 0 || t.account.RemnantSize(g.cid) > 0
 	hasPin := max(g.node.extent, g.incomplete.extent) == ledger.WholeDAG
 	if !hasBlocks || hasPin || a.entry.Parent != "" {
 		return nil
 	}
 
-	t.usage.Release(&r.reservation)
+	t.account.Release(&r.reservation)
 	_, err := t.makeRemnant(ctx, g.cid, &g.stored)
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound && ctx.Err() == nil {
 		t.cfg.Log.Warn("cannot pin what exists of incomplete data, will retry", "cid", g.cid, "err", err)
@@ -169,7 +140,7 @@ func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, er
 	t.mu.Unlock()
 
 	var found remnant.Found
-	e, err := t.ledger.Get(ctx, k)
+	e, err := t.account.Get(ctx, k)
 	if err == nil {
 		found, err = t.makeRemnant(ctx, k, &e)
 	}
@@ -236,7 +207,7 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 	}
 
 	var reservation quota.Reservation
-	defer t.usage.Release(&reservation)
+	defer t.account.Release(&reservation)
 	g.reservation = &reservation
 	if !t.reserveRemnant(ctx, g, size, handover) {
 		return pinset.Errorf(pinset.KindRefused, "%w", errOverQuota)
@@ -254,39 +225,26 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 	e.Placed, e.Size = ledger.WholeDAG, size
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, time.Now())
-	t.usage.NoteStored(&reservation, size)
+	t.account.NoteStored(&reservation, size)
 	return t.writeWithParent(ctx, g, handover)
 }
 
 // reserveRemnant reserves the space of a new remnant. It needs none for the blocks that count already,
 // for its parent, for another remnant, or for an earlier version.
 func (t *Tracker) reserveRemnant(ctx context.Context, g *inspection, size uint64, handover ledger.Change) bool {
-	t.usage.NoteOverlap(g.reservation, t.measureOverlap(ctx, g.cid, &g.entry, size))
-	_, ok := t.usage.ReserveAhead(g.reservation, g.stored.UsedBytes(), size, t.countedFor(handover, g.entry))
+	t.account.NoteOverlap(g.reservation, t.account.MeasureOverlap(ctx, g.cid, &g.entry, size))
+	_, ok := t.account.ReserveAhead(g.reservation, g.stored.UsedBytes(), size, t.account.CountedFor(handover, g.entry))
 	return ok
-}
-
-// countedFor returns the bytes that count for a parent and its remnants, except the base of a new one.
-func (t *Tracker) countedFor(parent ledger.Change, added ledger.Entry) uint64 {
-	bytes := parent.Old.UsedBytes()
-	for _, other := range t.usage.Remnants(parent.CID) {
-		if other.CID.String() != added.Base {
-			bytes += other.Size
-		}
-	}
-	return bytes
 }
 
 // writeWithParent writes the entries of a remnant and of its parent in one step.
 func (t *Tracker) writeWithParent(ctx context.Context, g *inspection, parent ledger.Change) error {
-	own := ledger.Change{CID: g.cid, Old: g.stored, New: g.entry}
+	own := ledger.Change{CID: g.cid, Old: g.stored, New: g.entry, Reservation: g.reservation}
 	if own.New == own.Old && parent.New == parent.Old {
 		return nil
 	}
 
-	err := t.ledger.Put(ctx, parent, own)
-	_ = t.countWrite(ctx, err, nil, parent) // it returns err
-	if err := t.countWrite(ctx, err, g.reservation, own); err != nil {
+	if err := t.account.Write(ctx, account.Synced, parent, own); err != nil {
 		return err
 	}
 	g.stored = g.entry
@@ -296,28 +254,28 @@ func (t *Tracker) writeWithParent(ctx context.Context, g *inspection, parent led
 // rebaseRemnants makes the largest remnant of an item the base of the others. An item has only one
 // base, so the largest would otherwise share its bytes with only one of several that it has joined.
 func (t *Tracker) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) error {
-	all := t.usage.Remnants(parent)
+	all := t.account.Remnants(parent)
 	if len(all) <= 2 { // one is the base of the other
 		return nil
 	}
 
-	top, err := t.ledger.Get(ctx, largest)
+	top, err := t.account.Get(ctx, largest)
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(all, func(r Remnant) bool { return r.CID.String() == top.Base }) {
 		found := top.WithBaseOf(ledger.Entry{})
-		base, baseSize := t.baseFor(largest, pinset.Place(top.Place))
-		t.measureShared(ctx, largest, &found, top.Size, base, baseSize)
+		base, baseSize := t.account.FindBase(largest, pinset.Place(top.Place))
+		t.account.MeasureShared(ctx, largest, &found, top.Size, base, baseSize)
 		if err := t.storeBase(ctx, largest, found); err != nil {
 			return err
 		}
 	}
 
 	for _, r := range all {
-		e, err := t.ledger.Get(ctx, r.CID)
+		e, err := t.account.Get(ctx, r.CID)
 		if err == nil && r.CID != largest && e.Base != largest.String() {
-			t.measureShared(ctx, r.CID, &e, e.Size, largest, top.Size)
+			t.account.MeasureShared(ctx, r.CID, &e, e.Size, largest, top.Size)
 			err = t.storeBase(ctx, r.CID, e)
 		}
 		if err != nil {
@@ -325,20 +283,4 @@ func (t *Tracker) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) e
 		}
 	}
 	return nil
-}
-
-// measureShared is like measureOverlap for a given base, if one of the two is a remnant.
-func (t *Tracker) measureShared(ctx context.Context, k cid.Cid, e *ledger.Entry, size uint64, base cid.Cid, baseSize uint64) uint64 {
-	if baseSize == 0 {
-		return 0
-	}
-	shared, err := remnant.Shared(ctx, t.node, base, e.PinnedCID(k))
-	if err != nil {
-		t.cfg.Log.Debug("cannot measure what a remnant has in common with other data, so both count in full", "cid", k, "err", err)
-		return 0
-	}
-
-	e.Base, e.BaseSize, e.OwnSize = pinset.V1(base).String(), baseSize, size
-	e.Overlap = min(shared, size, baseSize)
-	return e.Overlap
 }

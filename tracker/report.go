@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
-	"github.com/pinfold/pinfold/tracker/internal/space"
 )
 
 // Report returns which items this peer holds, lacks or refuses.
@@ -48,28 +47,20 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	}
 
 	t.mu.Unlock()
-	totals := t.usage.Totals()
+	totals := t.account.Totals()
 	r.Items, r.Bytes = totals.Assigned, totals.Bytes
 
-	r.Shared, r.Overhead = t.sharedBytes(totals), t.usage.Overhead()
-	r.Trash = totals.Trash.Bytes - t.freshRoom(totals.Fresh.Bytes, r.Shared)
+	r.Shared, r.Overhead = t.account.SharedBytes(totals), t.account.Overhead()
+	r.Trash = totals.Trash.Bytes - t.account.FreshRoom(totals.Fresh.Bytes, r.Shared)
 	r.RefusedItems = totals.Items[pinset.StatusRefused]
 	return r
-}
-
-// sharedBytes returns how many bytes the sizes of the assigned copies and of the trash count twice.
-// The ledger knows that for versions. For other items, only the size of the node's repository shows it.
-func (t *Tracker) sharedBytes(totals space.Totals) uint64 {
-	held, reserved := t.usage.Held()
-	sum := totals.Bytes + totals.Trash.Bytes + t.usage.Overhead()
-	return max(totals.Shared, sum-min(sum, held+reserved))
 }
 
 // Usage returns a summary of the disk space and traffic that this cluster uses on the IPFS node.
 // As in the status report, the space of fresh trash counts as free. Trash includes it.
 func (t *Tracker) Usage() pinset.Usage {
-	s, totals := t.Stats(), t.usage.Totals()
-	used := s.Used - min(s.Used, t.freshRoom(totals.Fresh.Bytes, t.sharedBytes(totals)))
+	s, totals := t.Stats(), t.account.Totals()
+	used := s.Used - min(s.Used, t.account.FreshRoom(totals.Fresh.Bytes, t.account.SharedBytes(totals)))
 	return pinset.Usage{Used: used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
 }
 
@@ -98,26 +89,26 @@ type Stats struct {
 // Stats returns how much disk space, queue and traffic this peer uses now, and the number
 // of its items by status.
 func (t *Tracker) Stats() Stats {
-	s := Stats{Lent: t.cfg.Lent(), Fetched: t.fetched.Load(), Failed: t.failed.Load(), Items: map[pinset.Status]uint64{}, Traffic: t.traffic.Use(time.Now())}
+	s := Stats{Lent: t.account.Lent(), Fetched: t.fetched.Load(), Failed: t.failed.Load(), Items: map[pinset.Status]uint64{}, Traffic: t.account.Traffic.Use(time.Now())}
 	t.mu.Lock()
-	s.Missing, s.Garbage = t.missingCount, t.unpinned
+	s.Missing = t.missingCount
 	s.Queued, s.Postponed = t.queue.Ready(), t.queue.Later()
 	s.Searching = t.queue.Runs(queue.Searching)
 	for _, c := range []queue.Class{queue.Starting, queue.Downloading, queue.Searching, queue.Asking, queue.Idle} {
 		s.Fetching += t.queue.Runs(c)
 	}
 	t.mu.Unlock()
-	totals := t.usage.Totals()
+	totals := t.account.Totals()
 	for status, n := range totals.Items {
 		if n > 0 {
 			s.Items[pinset.Status(status)] = n
 		}
 	}
 
-	s.Used, s.Reserved = t.usage.Held()
+	s.Used, s.Reserved = t.account.Held()
 	s.RequestedCut = totals.Cut
 	s.Trash, s.Requested, s.Unlisted = totals.Trash, totals.Requested, totals.Unlisted
-	s.Assigned, s.Garbage = totals.Assigned, s.Garbage+totals.Garbage
+	s.Assigned, s.Garbage = totals.Assigned, t.account.Garbage()
 	return s
 }
 
@@ -127,7 +118,7 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 	t.mu.Lock()
 	r := t.runs[k]
 	t.mu.Unlock()
-	e, err := t.ledger.Get(ctx, k)
+	e, err := t.account.Get(ctx, k)
 	if err != nil {
 		return pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "status of %s", c)
 	}
@@ -153,7 +144,7 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 		t.mu.Lock()
 		runs := maps.Clone(t.runs)
 		t.mu.Unlock()
-		for it, err := range t.ledger.All(ctx) {
+		for it, err := range t.account.All(ctx) {
 			if err != nil {
 				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer"))
 				return
@@ -204,7 +195,7 @@ func (t *Tracker) local(it ledger.Item, r *run) pinset.Local {
 	switch {
 	case r == nil && e.State == pinset.StatusQueued && l.Error == "":
 		if j := t.queue.Find(it.CID); j != nil {
-			decision := t.traffic.May(time.Now(), nil, quota.FetchRequest{Bulk: j.Lane.CanWait()})
+			decision := t.account.Traffic.May(time.Now(), nil, quota.FetchRequest{Bulk: j.Lane.CanWait()})
 			l.Error, l.Retry = decision.Reason, decision.Retry
 		}
 	case r == nil:
@@ -245,8 +236,6 @@ func (t *Tracker) retryStorage() {
 	}
 }
 
-func (t *Tracker) ledgerFailed(err error) { t.setProblem(&t.problems.Ledger, err) }
-
 func (t *Tracker) setProblem(f *node.Problem, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -269,8 +258,8 @@ func (t *Tracker) probe(ctx context.Context) error {
 		if !t.node.Probe(ctx) || busy { // the dispatcher asks for the free space while workers are busy
 			continue
 		}
-		if n%6 == 0 || t.usage.OverheadIsOld() {
-			t.askDisk(ctx)
+		if n%6 == 0 || t.account.OverheadIsOld() {
+			t.account.RefreshDiskIfOld(ctx)
 		}
 	}
 	return ctx.Err()

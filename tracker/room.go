@@ -13,10 +13,10 @@ import (
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // When the disk quota has no space for a copy that a pin needs, or for data that a user adds,
@@ -116,29 +116,29 @@ func (t *Tracker) roomForUpload() uint64 {
 	}
 	t.room.mu.Unlock()
 
-	return max(t.roomStep(), min(retry, t.cfg.Lent()))
+	return max(t.roomStep(), min(retry, t.account.Lent()))
 }
 
 // roomStep returns how much space to free at once for an upload of unknown size.
-func (t *Tracker) roomStep() uint64 { return min(t.cfg.Lent()/10, 256<<20) }
+func (t *Tracker) roomStep() uint64 { return min(t.account.Lent()/10, 256<<20) }
 
 // MakeMoreRoom deletes fresh trash and spare copies for data that a user is adding, and for which the IPFS node
 // has no space left. It waits at most a minute, for example until other members have fetched
 // the data that was added before. The node must then collect garbage.
 func (t *Tracker) MakeMoreRoom(ctx context.Context) {
-	_ = t.refreshDisk(ctx)                                                            // refreshDisk has recorded the error
-	if space := t.space(); space.Room() < t.roomStep() && !space.Over(t.roomStep()) { // the disk is full, and not the quota
+	_ = t.account.RefreshDisk(ctx)                                                                      // RefreshDisk has recorded the error
+	if space := t.account.AfterCollection(); space.Room() < t.roomStep() && !space.Over(t.roomStep()) { // the disk is full, and not the quota
 		t.giveWayFor(ctx, space.Room()+t.roomStep())
 		return
 	}
-	t.makeRoom(ctx, min(t.usage.Left()+t.roomStep(), t.cfg.Lent()), t.usage.Left, importRoomWait)
+	t.makeRoom(ctx, min(t.account.Left()+t.roomStep(), t.account.Lent()), t.account.Left, importRoomWait)
 }
 
 // makeRoom deletes fresh trash and spare copies until left returns the given number of bytes, and
 // reports whether it does. It waits for copies that other members are about to make, and for a
 // garbage collection if that would help.
 func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, left func() uint64, patience time.Duration) bool {
-	if left() >= bytes || bytes > t.cfg.Lent() || !t.holders.HasPinset() {
+	if left() >= bytes || bytes > t.account.Lent() || !t.holders.HasPinset() {
 		return left() >= bytes
 	}
 	t.wantRoom(bytes)
@@ -147,7 +147,7 @@ func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, left func() uint64
 
 	for delay := 50 * time.Millisecond; left() < bytes; delay = min(2*delay, time.Second) {
 		freed, soon, err := t.freeSpace(ctx, []uint64{bytes}, true)
-		collecting := left() < t.leftAfterCollection()
+		collecting := left() < t.account.LeftAfterCollection()
 		if err != nil || freed == 0 && !soon && !collecting || left() < bytes && wait.Sleep(ctx, delay) != nil {
 			break
 		}
@@ -163,7 +163,7 @@ type shortage struct {
 }
 
 func (t *Tracker) shortage() shortage {
-	s := shortage{fresh: t.usage.Totals().Fresh.Bytes, garbage: t.collectable()}
+	s := shortage{fresh: t.account.Totals().Fresh.Bytes, garbage: t.account.Collectable()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.version = t.version
@@ -176,7 +176,7 @@ func (t *Tracker) trashIsInTheWay(s shortage) bool {
 	if s.fresh+s.garbage == 0 {
 		return false
 	}
-	space := t.usage.Space(new(quota.Reservation), 0)
+	space := t.account.Now()
 	roomNow, roomThen := space.Room(), space.Without(s.fresh+s.garbage).Room()
 
 	t.mu.Lock()
@@ -277,11 +277,11 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 	}
 
 	freed, _, err = t.freeSpace(ctx, needs, false)
-	if t.collectable() > 0 {
+	if t.account.Collectable() > 0 {
 		return freed, err // a running fetch would put off the collection, which retries them anyway
 	}
 
-	left := t.usage.Left()
+	left := t.account.Left()
 	if len(refused) > 0 && (freed > 0 || t.wantedRoom() > 0) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -300,7 +300,7 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 	}
 	defer t.room.end()
 
-	space := t.space()
+	space := t.account.AfterCollection()
 	target := fitting(needs, space.Lent)
 	forTrash := target
 	if upload {
@@ -326,7 +326,7 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 		forTrash = fitting(needs, rest.Without(totalBytes(spare)).Room())
 		reachable := rest.Lent + totalBytes(spare)
 		target = fitting(needs, reachable-min(reachable, rest.Used))
-		if !t.usage.Space(new(quota.Reservation), 0).Over(target) && rest.Refusal(target) != "" {
+		if !t.account.Now().Over(target) && rest.Refusal(target) != "" {
 			target = 0 // the disk is full, and not the quota
 		}
 		t.room.mu.Lock()
@@ -347,11 +347,6 @@ func (t *Tracker) freeSpace(ctx context.Context, needs []uint64, upload bool) (f
 		t.requestCollection()
 	}
 	return freed, soon || n > 0, nil
-}
-
-// space returns the used and the free space as they are after the next garbage collection.
-func (t *Tracker) space() quota.Space {
-	return t.usage.Space(new(quota.Reservation), 0).Without(t.Stats().Garbage)
 }
 
 // fitting returns the total size of as many items as fit into the given space.
@@ -376,7 +371,7 @@ func totalBytes(copies []spareCopy) (total uint64) {
 // size. Those that are not assigned to this peer come first.
 func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCopy, soon bool, err error) {
 	for _, assigned := range []bool{false, true} {
-		for batch, err := range ledger.InBatches(t.ledger.All(ctx), holders.MaxBatch) {
+		for batch, err := range ledger.InBatches(t.account.All(ctx), holders.MaxBatch) {
 			if err != nil {
 				return nil, false, err
 			}
@@ -540,12 +535,12 @@ func (t *Tracker) awaitRefusals(ctx context.Context, copies []spareCopy) []spare
 // unpinSpare unpins a copy in the same way as a worker, and reports whether it is gone.
 func (t *Tracker) unpinSpare(ctx context.Context, j *queue.Job, c *spareCopy) bool {
 	r := &run{slot: &queue.Slot{Job: j, Class: queue.Checking}, givingUp: c}
-	defer t.usage.Release(&r.reservation)
+	defer t.account.Release(&r.reservation)
 	out, err := t.advance(ctx, r)
 	if next := planned(time.Now(), out.entry, c.assigned, len(c.pins)); err == nil && !out.entry.Exists() && next != out.entry {
 		next.Expected = max(next.Expected, c.bytes)
 		refused := ledger.Change{CID: c.cid, Old: out.entry, New: next}
-		err = t.countWrite(ctx, t.ledger.Put(ctx, refused), nil, refused)
+		err = t.account.Write(ctx, account.Synced, refused)
 	}
 	if err != nil {
 		t.cfg.Log.Debug("cannot give up an extra copy", "cid", c.cid, "err", err)

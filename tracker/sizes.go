@@ -17,7 +17,7 @@ import (
 // checkSizes reads the entries of CIDs from the ledger, and calls checkSize for each.
 func (t *Tracker) checkSizes(ctx context.Context, cids []cid.Cid) {
 	for _, c := range cids {
-		if e, err := t.ledger.Get(ctx, pinset.V1(c)); err == nil {
+		if e, err := t.account.Get(ctx, pinset.V1(c)); err == nil {
 			t.checkSize(ctx, pinset.V1(c), e)
 		}
 	}

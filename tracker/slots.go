@@ -32,7 +32,7 @@ func (t *Tracker) noteActive(r *run) {
 
 // standStill leaves the download slot and the declared space of a fetch to others. t.mu must be held.
 func (t *Tracker) standStill(r *run) {
-	t.usage.StandStill(&r.reservation)
+	t.account.StandStill(&r.reservation)
 	t.stepAside(r, queue.Idle)
 }
 

@@ -29,7 +29,7 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 		if !t.node.IsOffline() {               // when the node is back, t.probe requests a sweep
 			err := t.sweep(ctx)
 			if err == nil {
-				err = errors.Join(t.collectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.ledger.Get), t.forgetUnlisted(ctx))
+				err = errors.Join(t.collectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.forgetUnlisted(ctx))
 			}
 			if err != nil && !errors.Is(err, node.ErrOffline) {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
@@ -45,7 +45,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 	if err := t.node.CheckIdentity(ctx); err != nil {
 		return err
 	}
-	t.askDisk(ctx) // learn soon after the start whether the disk is full
+	t.account.RefreshDiskIfOld(ctx) // learn soon after the start whether the disk is full
 	seed := maphash.MakeSeed()
 	var listed []uint64
 	var guards []pinset.NodePin
@@ -71,7 +71,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 	slices.Sort(listed)
 	var sample ledger.Item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
 	candidates, periods := 0, t.periods()
-	for it, err := range t.ledger.All(ctx) {
+	for it, err := range t.account.All(ctx) {
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			t.scheduleUnassigned(it.CID)
 		case !found:
 			t.scheduleCheck(it.CID)
-		case t.usage.LacksBase(it.CID):
+		case t.account.LacksBase(it.CID):
 			if err := t.renewBase(ctx, it); err != nil {
 				return err
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // To take over a pin, the tracker gives it pinfold's name. For that, Kubo removes the pin, walks
@@ -70,7 +69,7 @@ func (t *Tracker) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOver
 		return pinset.TakeOver{Outcome: pinset.PinAbsent}, t.node.IdentityError()
 	}
 
-	e, ledgerErr := t.ledger.Get(ctx, pinset.V1(c))
+	e, ledgerErr := t.account.Get(ctx, pinset.V1(c))
 	pins, assigned, stateErr := t.holders.Read(ctx, t.holders.View(), pinset.V1(c))
 	switch err := errors.Join(err, ledgerErr, stateErr, t.node.IdentityError()); {
 	case err != nil:
@@ -102,7 +101,7 @@ func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pins
 		return leftAlone(leftIncomplete), nil
 	case err != nil:
 		return pinset.TakeOver{}, err
-	case !t.fitsStored(ctx, g.stored, size.Bytes):
+	case !t.account.FitsStored(ctx, g.stored, size.Bytes):
 		return leftAlone(leftNoSpace), nil
 	}
 
@@ -119,24 +118,6 @@ func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pins
 		return pinset.TakeOver{}, err
 	}
 	return out, t.node.RemoveGuard(ctx, c, o.Mode)
-}
-
-// fitsStored reports whether data that the node already has fits into the disk quota.
-func (t *Tracker) fitsStored(ctx context.Context, e ledger.Entry, bytes uint64) bool {
-	select {
-	case <-t.counted:
-	case <-ctx.Done():
-		return false
-	}
-
-	var r quota.Reservation
-	defer t.usage.Release(&r)
-	_, ok := t.usage.Reserve(&r, e.UsedBytes(), bytes)
-	if !ok && t.refreshDisk(ctx) == nil { // the data can share blocks with other items
-		t.usage.NoteStored(&r, bytes)
-		_, ok = t.usage.Reserve(&r, e.UsedBytes(), bytes)
-	}
-	return ok
 }
 
 // pinGuarded makes pinfold's pin of data that a guard holds. A copy that is not assigned to this
@@ -197,5 +178,5 @@ func (t *Tracker) clearGuard(ctx context.Context, guard pinset.NodePin) error {
 // UnnamedPins returns how many of this peer's copies are held by a pin that has no name, and that
 // pinfold has not made.
 func (t *Tracker) UnnamedPins() uint64 {
-	return t.usage.Totals().Unnamed
+	return t.account.Totals().Unnamed
 }

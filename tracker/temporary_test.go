@@ -111,7 +111,7 @@ func TestTemporaryCopyThatArrivesLate(t *testing.T) {
 		r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
 		settle(2 * time.Hour)
 		r.wantStatus(c, pinset.StatusRemote)
-		if e, err := r.ledger.Get(t.Context(), pinset.V1(c)); err != nil || e.Exists() {
+		if e, err := r.account.Get(t.Context(), pinset.V1(c)); err != nil || e.Exists() {
 			t.Errorf("the ledger still has %+v, %v", e, err)
 		}
 	})

@@ -13,12 +13,11 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
-	"github.com/pinfold/pinfold/tracker/internal/space"
 )
 
 // Tracker pins the items that the cluster has assigned to this peer. It is safe for
@@ -28,19 +27,15 @@ type Tracker struct {
 	room        room
 	holders     *holders.Holders
 	node        *node.Node
+	account     *account.Account
 
-	cfg       Config
-	deps      Deps
-	prefix    ledger.PinPrefix
-	ledger    *ledger.Ledger
-	uptime    *uptime
-	usage     *space.Usage
-	additions additions
-	traffic   *quota.Traffic
-	counted   chan struct{} // closed once the disk usage of all ledger entries is known
-	uploading atomic.Uint64 // number of bytes that the running uploads have read so far
-	fetched   atomic.Uint64 // number of successful fetches since the start
-	failed    atomic.Uint64 // number of failed fetches since the start
+	cfg     Config
+	deps    Deps
+	prefix  ledger.PinPrefix
+	ledger  *ledger.Ledger
+	uptime  *uptime
+	fetched atomic.Uint64 // number of successful fetches since the start
+	failed  atomic.Uint64 // number of failed fetches since the start
 
 	leavesByChoice atomic.Bool  // see ConsentToLeave
 	markedDownload atomic.Value // the last result of State.LastDownload for which markVanished has finished
@@ -53,7 +48,6 @@ type Tracker struct {
 	rescanned   chan struct{} // tells watchDownloads that any pin may have changed
 	diskLow     chan struct{} // tells the dispatcher that the free disk space could be below the reserve
 	returnedNow chan struct{} // wakes askReturned
-	uploaded    chan struct{} // tells recordUploads that there is uploaded data without a pin
 
 	mu             sync.Mutex // guards the fields below
 	queue          *queue.Queue
@@ -61,7 +55,6 @@ type Tracker struct {
 	runs           map[cid.Cid]*run
 	families       map[cid.Cid]bool // see claimFamily
 	importing      map[cid.Cid]int  // maps a CID to the number of its imports whose pin is not in the pinset yet
-	unpinned       uint64           // size in bytes of uploads that were not pinned, and that are not in the ledger yet
 	returned       []peer.ID        // members that are back online, and that askReturned has not asked yet
 	evaluated      evaluated
 	swept          bool
@@ -69,7 +62,7 @@ type Tracker struct {
 	refusedCount   int    // number of items that this peer reports as refused
 	temporaryCount int    // number of items that this peer reports as temporary copies
 	version        uint64 // increases when the result of Report changes
-	problems       struct{ Disk, Ledger, Pinset node.Problem }
+	problems       struct{ Pinset node.Problem }
 }
 
 // evaluated identifies the members and the pins that the tracker has last evaluated.
@@ -87,21 +80,15 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 
-	traffic, err := quota.OpenTraffic(ctx, deps.Ledger, cfg.TrafficLimits)
-	if err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
-	}
-
 	up, err := openUptime(ctx, deps.Ledger)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 
 	t := &Tracker{
-		cfg: cfg, deps: deps, prefix: ledger.PinPrefix(cfg.PinPrefix), ledger: led, traffic: traffic, uptime: up,
-		usage: space.New(cfg.Lent, cfg.Reserve), counted: make(chan struct{}),
+		cfg: cfg, deps: deps, prefix: ledger.PinPrefix(cfg.PinPrefix), ledger: led, uptime: up,
 		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
-		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1), uploaded: make(chan struct{}, 1),
+		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1),
 		rescanned: make(chan struct{}, 1), returnedNow: make(chan struct{}, 1),
 		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
 		families: map[cid.Cid]bool{},
@@ -113,6 +100,22 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		Store: deps.Ledger,
 	})
 
+	t.node, err = node.Open(ctx, node.Config{
+		Client: deps.Node, Ledger: led, Store: deps.Ledger, Prefix: t.prefix, Resync: t.sweepNow,
+		NodeID: cfg.NodeID, KeepsUnpinned: cfg.KeepsUnpinned, DiskError: cfg.DiskError, Log: cfg.Log,
+	})
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+	}
+
+	t.account, err = account.Open(ctx, account.Config{
+		Ledger: led, Store: deps.Ledger, Node: t.node, MayCollect: cfg.CollectGarbage != nil,
+		Lent: cfg.Lent, Reserve: cfg.Reserve, TrafficLimits: cfg.TrafficLimits, Restored: cfg.Restored, Suspect: cfg.Suspect, Log: cfg.Log,
+	})
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+	}
+
 	marked, err := led.MarkedDownload(ctx)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
@@ -121,14 +124,6 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 
 	if err := t.findUnlisted(ctx); err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
-	}
-
-	t.node, err = node.Open(ctx, node.Config{
-		Client: deps.Node, Ledger: led, Store: deps.Ledger, Prefix: t.prefix, Resync: t.sweepNow,
-		NodeID: cfg.NodeID, KeepsUnpinned: cfg.KeepsUnpinned, DiskError: cfg.DiskError, Log: cfg.Log,
-	})
-	if err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 
 	led.RecordHeads(func() []cid.Cid { return deps.State.Summary().Heads })
@@ -146,10 +141,9 @@ func PinName(prefix, name string) string { return ledger.PinPrefix(prefix).PinNa
 // Run runs the tracker until ctx is cancelled. It returns an error if the feed or the
 // ledger fails.
 func (t *Tracker) Run(ctx context.Context) error {
-	if err := t.countHeld(ctx); err != nil {
+	if err := t.account.Count(ctx); err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
-	close(t.counted)
 	t.node.Start(ctx)
 
 	changes := make(chan pinset.Changes)
@@ -163,67 +157,26 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g.Go(func() error { return t.askReturned(gctx) })
 	g.Go(func() error { return t.probe(gctx) })
 	g.Go(func() error { return t.watchOutages(gctx) })
-	g.Go(func() error { return t.recordUploads(gctx) })
+	g.Go(func() error { return t.account.RecordUploads(gctx) })
 	g.Go(func() error { return t.keepRoom(gctx) })
 	err := g.Wait()
 
 	// If the flush fails, some successful fetches are not recorded. The next start then asks
 	// the node about them.
 	_ = t.uptime.save(context.WithoutCancel(ctx), time.Second) // after an error, the trash only stays for longer
-	flushed := t.ledger.Flush(context.WithoutCancel(ctx))
-	saved := t.traffic.Save(context.WithoutCancel(ctx))
+	flushed := t.account.Flush(context.WithoutCancel(ctx))
+	saved := t.account.Traffic.Save(context.WithoutCancel(ctx))
 	if ctx.Err() != nil {
 		return saved
 	}
 	return errors.Join(err, flushed, saved)
 }
 
-func (t *Tracker) countHeld(ctx context.Context) error {
-	if err := t.ledger.TakeGarbage(ctx); err != nil {
-		t.cfg.Log.Warn("data of clusters that you have left can count as used disk space even after it was deleted; to correct this, restart your peer", "err", err)
-	}
-	for it, err := range t.ledger.All(ctx) {
-		if err != nil {
-			return err
-		}
-		t.usage.Update(nil, ledger.Change{CID: it.CID, New: it.Entry})
-	}
-
-	for it, err := range t.ledger.AllOthers(ctx) {
-		if err != nil {
-			return err
-		}
-		t.usage.UpdateHeld(nil, 0, it.Entry.UsedBytes())
-	}
-	return nil
-}
-
-// countWrite updates the used disk space after a write to the ledger. It returns err, the
-// error of the write.
-func (t *Tracker) countWrite(ctx context.Context, err error, reservation *quota.Reservation, changes ...ledger.Change) error {
-	for _, c := range changes {
-		if err != nil { // after an error, the ledger can contain the old or the new entry
-			now, failed := t.ledger.Get(context.WithoutCancel(ctx), c.CID)
-			if failed != nil {
-				continue
-			}
-			c.New = now
-		}
-		t.usage.Update(reservation, c)
-		if c.Old.InTrash() && !c.New.InTrash() && c.New.State == pinset.StatusPinned && t.cfg.Restored != nil {
-			t.cfg.Restored(c.CID)
-		}
-	}
-
-	t.ledgerFailed(err)
-	return err
-}
-
 // Recover checks an item and retries it now, even if it is postponed. It returns
 // KindNotFound if the item is neither held nor assigned here.
 func (t *Tracker) Recover(ctx context.Context, c cid.Cid) error {
 	k := pinset.V1(c)
-	e, err := t.ledger.Get(ctx, k)
+	e, err := t.account.Get(ctx, k)
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "recover %s", c)
 	}
@@ -248,4 +201,17 @@ func (t *Tracker) RecoverAll(context.Context) error {
 	wait.Signal(t.dispatchNow)
 	wait.Signal(t.sweepNow)
 	return nil
+}
+
+// BaseOf returns the base for pinning a DAG that has the given place. It is zero if this peer has no
+// other version.
+func (t *Tracker) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
+	return t.account.BaseOf(c, place)
+}
+
+// Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
+// of the given place, Measure reads only the change. Distinct is then an upper bound, and Size is
+// the declared size. The error is KindNotFound if the node lacks a block.
+func (t *Tracker) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
+	return t.account.Measure(ctx, c, place)
 }

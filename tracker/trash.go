@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
@@ -87,7 +88,7 @@ func (t *Tracker) isAwaited(ctx context.Context, e ledger.Entry, pins []pinset.P
 func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (out pinset.EmptiedTrash, err error) {
 	if cids == nil {
 		t.awaitRemovals(ctx)
-		for it, err := range t.ledger.All(ctx) {
+		for it, err := range t.account.All(ctx) {
 			if err != nil {
 				return out, err
 			}
@@ -97,7 +98,7 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 		}
 	}
 
-	for _, c := range t.withRemnants(cids) {
+	for _, c := range t.account.WithRemnants(cids) {
 		var found ledger.Entry
 		_, err := t.edit(ctx, pinset.V1(c), func(e *ledger.Entry, pins []pinset.Pin) {
 			found = ledger.Entry{}
@@ -147,7 +148,7 @@ func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*ledger.Entry, 
 		return ledger.Change{}, nil // the pin may only seem to be removed
 	}
 	plan := func() (ledger.Change, error) {
-		e, err := t.ledger.Get(ctx, k)
+		e, err := t.account.Get(ctx, k)
 		if err != nil || !e.Exists() {
 			return ledger.Change{}, err
 		}
@@ -174,7 +175,7 @@ func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*ledger.Entry, 
 	if c.New == c.Old {
 		return ledger.Change{}, err
 	}
-	return c, t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
+	return c, t.account.Write(ctx, account.Buffered, c)
 }
 
 // requeue lets a worker look at an item whose job was taken.
@@ -202,7 +203,7 @@ func (t *Tracker) scheduleUnassigned(k cid.Cid) {
 
 // InTrash says what this peer has of the data of a removed pin.
 func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error) {
-	e, err := t.ledger.Get(ctx, pinset.V1(c))
+	e, err := t.account.Get(ctx, pinset.V1(c))
 	if err != nil || t.node.IdentityError() != nil {
 		return pinset.Trashed{}, err
 	}
@@ -212,7 +213,7 @@ func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error
 	}
 
 	if e.State == pinset.StatusPinned && !e.Accepted {
-		pins, err := t.holders.Pins(ctx, familyOf(c, e)) // the pin of a remnant goes a moment after that of its parent
+		pins, err := t.holders.Pins(ctx, e.Family(c)) // the pin of a remnant goes a moment after that of its parent
 		if e.Unlisted || len(pins) > 0 && !e.InTrash() {
 			return pinset.Trashed{Until: pinset.NotInTrash}, err
 		}
@@ -230,7 +231,7 @@ func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error
 
 // trashHint begins a hint for a user whose data does not fit. It is empty if the trash is.
 func (t *Tracker) trashHint() pinset.Todo {
-	if bytes := t.space().Trash; bytes > 0 {
+	if bytes := t.account.AfterCollection().Trash; bytes > 0 {
 		return pinset.Advise("%s are in the trash, which an admin can empty with %q. Or ", pinset.FormatSize(bytes), pinset.DoTrashEmpty)
 	}
 	return pinset.Todo{}

@@ -167,7 +167,7 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.ledger.PutLost(ctx, lost, marked)
+	return t.account.WriteLost(ctx, lost, marked)
 }
 
 func (t *Tracker) unknownDeltas(ctx context.Context, deltas []cid.Cid) (unknown []cid.Cid, err error) {
@@ -195,7 +195,7 @@ func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 		return err
 	}
 
-	for it, err := range t.ledger.All(ctx) {
+	for it, err := range t.account.All(ctx) {
 		if err == nil && it.Entry.Unlisted {
 			_, err = t.edit(ctx, it.CID, func(e *ledger.Entry, _ []pinset.Pin) { e.Unlisted = e.Vanished })
 		}
@@ -213,7 +213,7 @@ func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err erro
 	if !t.holders.HasPinset() || t.Stats().Unlisted.Copies == 0 {
 		return nil, nil
 	}
-	for it, err := range t.ledger.All(ctx) {
+	for it, err := range t.account.All(ctx) {
 		if err != nil {
 			return nil, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer")
 		}

@@ -40,11 +40,11 @@ func (t *Tracker) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted,
 
 // isInLedger reports whether this cluster or a former one knows the pin of an item with this name.
 func (t *Tracker) isInLedger(ctx context.Context, k cid.Cid, name string) (bool, error) {
-	e, err := t.ledger.Get(ctx, k)
+	e, err := t.account.Get(ctx, k)
 	if err != nil || e.Name == name || t.isImporting(k) {
 		return true, err
 	}
-	others, err := t.ledger.Others(ctx, k)
+	others, err := t.account.Others(ctx, k)
 	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Name == name }), err
 }
 
@@ -93,7 +93,7 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 		if err := t.askState(ctx, g); err != nil || ledger.PinnedExtent(g.pins) < x {
 			return err
 		}
-		if g.stored.Placed == ledger.Nothing && t.fitsStored(ctx, g.stored, size.Bytes) {
+		if g.stored.Placed == ledger.Nothing && t.account.FitsStored(ctx, g.stored, size.Bytes) {
 			if err := t.claim(ctx, g, c, x, size.Bytes); err != nil {
 				return err
 			}

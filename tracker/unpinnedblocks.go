@@ -50,7 +50,7 @@ func (t *Tracker) mayHaveRemnant(e ledger.Entry) bool {
 // until the caller calls end.
 func (t *Tracker) watchBlocks(r *run, g *inspection, a *action) (end func()) {
 	mayKeep := t.mayHaveRemnant(a.entry) && a.mode == pinset.Recursive && g.space.Cluster == "" && g.incomplete.extent == ledger.Nothing
-	pauseAt := r.usedBefore + t.keptOf(g.cid)/keptShare
+	pauseAt := r.usedBefore + t.account.RemnantSize(g.cid)/keptShare
 
 	t.mu.Lock()
 	r.blocks = unpinnedBlocks{mayKeep: mayKeep, neverHad: g.assigned.NeverHad(), pauseAt: pauseAt}
@@ -120,7 +120,7 @@ func (t *Tracker) KeepFetched(ctx context.Context) error {
 	}
 
 	for _, k := range t.waitingItems(func(j *queue.Job) bool { return j.Missing() && !j.Refused }) {
-		e, err := t.ledger.Get(ctx, k)
+		e, err := t.account.Get(ctx, k)
 		if err == nil && e.UsedBytes() > 0 && t.mayHaveRemnant(e) {
 			_, err = t.MakeRemnant(ctx, k)
 		}

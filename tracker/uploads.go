@@ -2,13 +2,10 @@ package tracker
 
 import (
 	"context"
-	"fmt"
 	"io"
-	"time"
 
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 )
 
 // Upload is data that a user sends to the node through pinfold. If it is not pinned in
@@ -64,22 +61,20 @@ func (u *Upload) Read(p []byte) (int, error) {
 
 	n, err := u.data.Read(p)
 	u.read += uint64(n)
-	u.t.uploading.Add(uint64(n))
+	u.t.account.NoteUpload(uint64(n))
 	return n, err
 }
 
 // prepare waits until the used space is known, and makes room for the upload.
 func (u *Upload) prepare() error {
-	select {
-	case <-u.t.counted:
-	case <-u.ctx.Done():
-		return context.Cause(u.ctx)
+	if err := u.t.account.AwaitCount(u.ctx); err != nil {
+		return err
 	}
-	if u.t.usage.Left() < maxUploadStep {
-		_ = u.t.refreshDisk(u.ctx) // the real disk usage can be lower, because items can share blocks
+	if u.t.account.Left() < maxUploadStep {
+		_ = u.t.account.RefreshDisk(u.ctx) // the real disk usage can be lower, because items can share blocks
 	}
-	if u.ctx.Value(markerUpload{}) == nil { // Kubo cannot collect garbage during an upload, so make room before it
-		u.t.makeRoom(u.ctx, u.t.roomForUpload(), u.t.usage.Left, uploadRoomWait)
+	if u.ctx.Value(account.MarkerUpload{}) == nil { // Kubo cannot collect garbage during an upload, so make room before it
+		u.t.makeRoom(u.ctx, u.t.roomForUpload(), u.t.account.Left, uploadRoomWait)
 	}
 	return nil
 }
@@ -88,28 +83,28 @@ func (u *Upload) start() error {
 	if u.unprepared != nil {
 		return u.unprepared
 	}
-	if u.ctx.Value(markerUpload{}) == nil && u.t.cfg.Lent() == 0 {
+	if u.ctx.Value(account.MarkerUpload{}) == nil && u.t.account.Lent() == 0 {
 		return pinset.NothingLent()
 	}
 
-	left, uploading := u.t.usage.Left(), u.t.uploading.Load()
+	left, uploading := u.t.account.Left(), u.t.account.Uploading()
 	u.left = left - min(left, uploading)
-	held, fetches := u.t.usage.Held()
-	if u.ctx.Value(markerUpload{}) == nil && held+fetches+uploading > u.t.cfg.Lent()+uploadStep { // check small uploads, too, because there can be many of them
+	held, fetches := u.t.account.Held()
+	if u.ctx.Value(account.MarkerUpload{}) == nil && held+fetches+uploading > u.t.account.Lent()+uploadStep { // check small uploads, too, because there can be many of them
 		return u.refused()
 	}
 
-	u.t.askDisk(u.ctx)
-	if u.ctx.Value(markerUpload{}) == nil && u.t.usage.MayBeBelowReserve() {
-		_ = u.t.refreshDisk(u.ctx) // refreshDisk has recorded the error
-		if free, reserve, below := u.t.usage.BelowReserve(); below {
+	u.t.account.RefreshDiskIfOld(u.ctx)
+	if u.ctx.Value(account.MarkerUpload{}) == nil && u.t.account.MayBeBelowReserve() {
+		_ = u.t.account.RefreshDisk(u.ctx) // RefreshDisk has recorded the error
+		if free, reserve, below := u.t.account.BelowReserve(); below {
 			return u.belowReserve(free, reserve)
 		}
 	}
 
 	u.fetches = fetches
 	u.next = min(max(u.left/2, uploadStep), maxUploadStep)
-	if u.t.usage.MayBeBelowReserve() {
+	if u.t.account.MayBeBelowReserve() {
 		u.next = uploadStep
 	}
 	return nil
@@ -168,61 +163,13 @@ func (u *Upload) refused() error {
 // next garbage collection.
 func (u *Upload) Done(pinned bool) {
 	bytes := u.read
-	u.t.uploading.Add(-bytes)
+	u.t.account.EndUpload(bytes)
 	if u.size > 0 {
 		bytes = min(bytes, u.grown+maxUploadStep)
 	}
 
 	u.read = 0
-	if pinned {
-		return
+	if !pinned {
+		u.t.account.NoteUnpinned(bytes)
 	}
-
-	u.t.mu.Lock()
-	defer u.t.mu.Unlock()
-	u.t.usage.UpdateHeld(nil, 0, bytes)
-	u.t.unpinned += bytes
-	if u.t.unpinned >= uploadStep { // small uploads are added up until they are worth a ledger entry
-		wait.Signal(u.t.uploaded)
-	}
-}
-
-func (t *Tracker) recordUploads(ctx context.Context) error {
-	for {
-		select {
-		case <-t.uploaded:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-
-		t.mu.Lock()
-		bytes := t.unpinned
-		t.mu.Unlock()
-		if err := t.recordUpload(ctx, bytes); err != nil {
-			t.cfg.Log.Warn("cannot record how much disk space unpinned uploads use, will retry after the next upload; your pins are not affected", "err", err)
-			continue
-		}
-
-		t.mu.Lock()
-		bytes = min(bytes, t.unpinned) // the node can have collected garbage in the meantime
-		t.unpinned -= bytes
-		t.usage.UpdateHeld(nil, bytes, 0)
-		t.mu.Unlock()
-	}
-}
-
-// markerUpload is the context key for a small file that may exceed the disk quota.
-type markerUpload struct{}
-
-// recordUpload counts uploaded, unpinned data in the ledger. The entry has the CID of a
-// small file, which garbage collection deletes together with the data.
-func (t *Tracker) recordUpload(ctx context.Context, bytes uint64) error {
-	text := fmt.Sprintf("%s: %d bytes, recorded on %s\n", t.node.Prefix().PinName("unpinned data"), bytes, time.Now())
-	marker, err := t.node.AddMarker(context.WithValue(ctx, markerUpload{}, true), text)
-	if err != nil {
-		return err
-	}
-
-	c := ledger.Change{CID: marker, New: ledger.GarbageEntry(false, bytes, time.Now())}
-	return t.countWrite(ctx, t.ledger.Put(ctx, c), nil, c)
 }

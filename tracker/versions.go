@@ -8,12 +8,10 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
-	"github.com/pinfold/pinfold/tracker/internal/space"
 )
 
 // placeOf returns the place of an item. If its pins differ, one that was given a place decides.
@@ -30,52 +28,21 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 	switch {
 	case e.Placed == ledger.WholeDAG || g.cid.Type() == cid.Raw:
 	case g.node.extent == ledger.WholeDAG && g.isOurs(g.node):
-		t.usage.NoteOverlap(g.reservation, t.measureOverlap(ctx, g.cid, e, e.Size))
+		t.account.NoteOverlap(g.reservation, t.account.MeasureOverlap(ctx, g.cid, e, e.Size))
 		return
 	case max(g.assigned.Extent, g.assigned.Temporary) == ledger.WholeDAG && e.Placed == ledger.Nothing && g.incomplete.extent == ledger.Nothing:
-		_, g.baseSize = t.usage.RemnantFor(g.cid, familyOf(g.cid, *e))
+		_, g.baseSize = t.account.RemnantFor(g.cid, e.Family(g.cid))
 		if g.baseSize == 0 {
-			_, g.baseSize = t.usage.BaseFor(g.cid, e.Place)
+			_, g.baseSize = t.account.FindBase(g.cid, pinset.Place(e.Place))
 		}
 	}
-	t.usage.NoteOverlap(g.reservation, 0)
-}
-
-// measureOverlap chooses the base of an item whose blocks are all on the node, and records it in
-// the entry. It returns the bytes that the two have in common.
-func (t *Tracker) measureOverlap(ctx context.Context, k cid.Cid, e *ledger.Entry, size uint64) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
-	defer cancel()
-	base, baseSize := t.baseFor(k, pinset.Place(e.Place))
-	found, known := t.additions.take(k, base)
-
-	kept, keptSize := t.usage.RemnantFor(k, familyOf(k, *e))
-	switch {
-	case keptSize > 0 && !t.node.IsCluster():
-		return t.measureShared(ctx, k, e, size, kept, keptSize)
-	case e.Parent != "":
-		return t.measureShared(ctx, k, e, size, base, baseSize)
-	case baseSize == 0 || size < space.MinVersion:
-		return 0
-	}
-
-	if !known {
-		var err error
-		if found.bytes, err = dagwalk.Added(ctx, e.PinnedCID(k), base, t.node.LocalLinks); err != nil {
-			t.cfg.Log.Debug("cannot measure what two versions have in common, so both count in full", "cid", k, "err", err)
-			return 0
-		}
-	}
-
-	e.Base, e.BaseSize, e.OwnSize = pinset.V1(base).String(), baseSize, size
-	e.Overlap = min(size-min(size, found.bytes), baseSize)
-	return e.Overlap
+	t.account.NoteOverlap(g.reservation, 0)
 }
 
 // renewBase gives a version another base after its own is gone.
 func (t *Tracker) renewBase(ctx context.Context, it ledger.Item) error {
 	found := it.Entry
-	t.measureOverlap(ctx, it.CID, &found, found.Size)
+	t.account.MeasureOverlap(ctx, it.CID, &found, found.Size)
 	if found == it.Entry {
 		return nil
 	}
@@ -92,13 +59,13 @@ func (t *Tracker) storeBase(ctx context.Context, k cid.Cid, found ledger.Entry) 
 	}
 	defer t.requeue(j)
 
-	old, err := t.ledger.Get(ctx, k)
+	old, err := t.account.Get(ctx, k)
 	if err != nil || old.Placed < ledger.WholeDAG {
 		return err
 	}
 
 	c := ledger.Change{CID: k, Old: old, New: old.WithBaseOf(found)}
-	return t.countWrite(ctx, t.ledger.Note(ctx, c), nil, c)
+	return t.account.Write(ctx, account.Buffered, c)
 }
 
 // growth returns the least number of bytes that an item adds to its earlier version, or 0 if the

@@ -37,7 +37,7 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 
 		wantFiles := func(when string, n uint64) {
 			t.Helper()
-			totals := r.usage.Totals()
+			totals := r.account.Totals()
 			used := totals.Versions - totals.Shared // the quota also looks at the node's size, which would hide an error
 			if used < n*size || used > n*size+size/10 {
 				t.Errorf("%s: %d bytes count, want %d files of %d", when, used, n, size)

@@ -96,7 +96,7 @@ func (t *Tracker) dispatch(ctx context.Context) error {
 			t.mu.Unlock()
 		case <-timer.C:
 		case <-t.diskLow:
-			t.usage.Expire()
+			t.account.Expire()
 			t.checkLimits(ctx)
 		case <-ticker.C:
 			t.dropCached()
@@ -122,9 +122,9 @@ func (t *Tracker) start(ctx context.Context, workers *sync.WaitGroup) (next time
 
 	now := time.Now()
 	allowed := queue.AllFetches
-	if t.traffic.May(now, nil, quota.FetchRequest{}).Reason != "" {
+	if t.account.Traffic.May(now, nil, quota.FetchRequest{}).Reason != "" {
 		allowed = queue.NoFetches
-	} else if t.traffic.May(now, nil, quota.FetchRequest{Bulk: true}).Reason != "" {
+	} else if t.account.Traffic.May(now, nil, quota.FetchRequest{Bulk: true}).Reason != "" {
 		allowed = queue.NoBulk
 	}
 
@@ -162,8 +162,8 @@ func (t *Tracker) runJobs(ctx context.Context, r *run) {
 }
 
 func (t *Tracker) finish(r *run, out outcome, err error) {
-	t.usage.Release(&r.reservation)
-	t.traffic.Release(&r.traffic)
+	t.account.Release(&r.reservation)
+	t.account.Traffic.Release(&r.traffic)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -294,7 +294,7 @@ func (t *Tracker) checkProgress(r *run) {
 		return
 	}
 
-	t.usage.StandStill(&r.reservation)
+	t.account.StandStill(&r.reservation)
 	if !t.queue.Stalled(r.slot) {
 		if t.awaitsAnswer(r) {
 			r.stallTimer.Reset(stallTimeout / 4)
@@ -304,7 +304,7 @@ func (t *Tracker) checkProgress(r *run) {
 		return
 	}
 	if r.askPerBlock && r.progress.Blocks <= 1 { // space is short, and data that nobody has must not keep it from other items
-		t.usage.Suspend(&r.reservation)
+		t.account.Suspend(&r.reservation)
 	}
 
 	r.stallTimer.Reset(searchTimeout)
@@ -327,7 +327,7 @@ func (t *Tracker) progress(r *run, p pinset.Progress) {
 	if why := t.overLimit(r, p.Bytes); why != nil {
 		cancel(why)
 	}
-	if t.usage.MayBeBelowReserve() {
+	if t.account.MayBeBelowReserve() {
 		wait.Signal(t.diskLow)
 	}
 }
@@ -351,14 +351,14 @@ func (t *Tracker) noteArrived(r *run, bytes uint64) {
 
 func (t *Tracker) received(r *run, bytes uint64) {
 	t.noteArrived(r, bytes)
-	if over := t.traffic.Received(time.Now(), &r.traffic, bytes); over.Reason != "" {
+	if over := t.account.Traffic.Received(time.Now(), &r.traffic, bytes); over.Reason != "" {
 		t.cancelFetch(r, &trafficError{over})
 	}
 }
 
 // Relayed counts data that this peer relays for other members. It reports whether the
 // traffic limits allow more.
-func (t *Tracker) Relayed(bytes uint64) bool { return t.traffic.Relayed(time.Now(), bytes) }
+func (t *Tracker) Relayed(bytes uint64) bool { return t.account.Traffic.Relayed(time.Now(), bytes) }
 
 func (r *run) fetchRequest(e ledger.Entry, w holders.Assignment) quota.FetchRequest {
 	e.NoteClaim(w.Size)
@@ -399,7 +399,7 @@ func (t *Tracker) setUnpinning(r *run) {
 // checkLimits cancels fetches when disk space or traffic runs out, and wakes waiting jobs
 // when more is available. It also writes the traffic counters and the ledger to disk.
 func (t *Tracker) checkLimits(ctx context.Context) {
-	t.ledgerFailed(errors.Join(t.ledger.Flush(ctx), t.traffic.Save(ctx)))
+	t.account.Save(ctx)
 	t.mu.Lock()
 	busy := len(t.runs) > 0
 	offline := t.node.IsOffline()
@@ -408,14 +408,14 @@ func (t *Tracker) checkLimits(ctx context.Context) {
 		return
 	}
 
-	_, _, belowReserve := t.usage.BelowReserve()
+	_, _, belowReserve := t.account.BelowReserve()
 	if busy || belowReserve {
-		t.askDisk(ctx)
+		t.account.RefreshDiskIfOld(ctx)
 	}
 
-	left := t.usage.Left()
-	left -= min(left, t.usage.Awaited(nil))
-	_, _, belowReserve = t.usage.BelowReserve()
+	left := t.account.Left()
+	left -= min(left, t.account.Awaited(nil))
+	_, _, belowReserve = t.account.BelowReserve()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -441,9 +441,9 @@ func (t *Tracker) applyTrafficLimits() {
 		if r.cancel == nil {
 			continue
 		}
-		if over := t.traffic.Over(now, &r.traffic); over.Reason != "" {
+		if over := t.account.Traffic.Over(now, &r.traffic); over.Reason != "" {
 			r.cancel(&trafficError{over})
 		}
 	}
-	t.queue.WakeWaiting(queue.Traffic, t.traffic.May(now, nil, quota.FetchRequest{Bulk: true}).Left, now)
+	t.queue.WakeWaiting(queue.Traffic, t.account.Traffic.May(now, nil, quota.FetchRequest{Bulk: true}).Left, now)
 }

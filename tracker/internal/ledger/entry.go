@@ -277,3 +277,12 @@ func PinnedExtent(pins []pinset.Pin) (x Extent) {
 	}
 	return x
 }
+
+// Family returns the parent of a remnant. For other entries, it returns their own CID k.
+func (e Entry) Family(k cid.Cid) cid.Cid {
+	if e.Parent == "" {
+		return k
+	}
+	parent, _ := pinset.ParseCID(e.Parent) // the tracker has written it
+	return parent
+}

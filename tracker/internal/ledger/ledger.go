@@ -14,12 +14,15 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // Change replaces the ledger entry of an item. If New has no state, the entry is deleted.
 type Change struct {
 	CID      cid.Cid // always a CIDv1
 	Old, New Entry
+
+	Reservation *quota.Reservation // the space that was reserved for New, or nil
 }
 
 // Ledger records what this peer holds and should hold for one cluster.

@@ -1,4 +1,4 @@
-package space
+package account
 
 import (
 	"slices"
@@ -33,7 +33,7 @@ type version struct {
 	overlap   uint64 // 0 if the item does not count in full
 }
 
-// versions is an index of the ledger. The mutex of Usage guards it.
+// versions is an index of the ledger. The mutex of usage guards it.
 type versions struct {
 	items    map[cid.Cid]*version
 	byPlace  map[uint64][]cid.Cid
@@ -114,9 +114,9 @@ func unlist[K comparable](lists map[K][]cid.Cid, key K, k cid.Cid) {
 	}
 }
 
-// BaseFor returns the latest pinned item of a place that can be the base of k, in the CID version
+// latestVersion returns the latest pinned item of a place that can be the base of k, in the CID version
 // of its pin. The size is 0 if there is none.
-func (a *Usage) BaseFor(k cid.Cid, place uint64) (base cid.Cid, size uint64) {
+func (a *usage) latestVersion(k cid.Cid, place uint64) (base cid.Cid, size uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	vs, since := &a.versions, int64(0)
@@ -133,7 +133,7 @@ func (a *Usage) BaseFor(k cid.Cid, place uint64) (base cid.Cid, size uint64) {
 }
 
 // LacksBase reports whether an item has versions or remnants, but no base.
-func (a *Usage) LacksBase(k cid.Cid) bool {
+func (a *usage) LacksBase(k cid.Cid) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	v := a.versions.items[k]

@@ -1,4 +1,4 @@
-package space
+package account
 
 import (
 	"sync"
@@ -8,8 +8,8 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
-// Usage adds up the entries of the ledger. It is safe for concurrent use.
-type Usage struct {
+// usage adds up the entries of the ledger. It is safe for concurrent use.
+type usage struct {
 	*quota.DiskQuota
 
 	mu       sync.Mutex
@@ -33,13 +33,13 @@ type Totals struct {
 	Shared    uint64        // bytes that this sum counts twice
 }
 
-// New returns the usage of an empty ledger. The arguments are those of quota.NewDiskQuota.
-func New(lent func() uint64, reserve uint64) *Usage {
-	return &Usage{DiskQuota: quota.NewDiskQuota(lent, reserve)}
+// newUsage returns the usage of an empty ledger. The arguments are those of quota.NewDiskQuota.
+func newUsage(lent func() uint64, reserve uint64) *usage {
+	return &usage{DiskQuota: quota.NewDiskQuota(lent, reserve)}
 }
 
 // Totals returns the present numbers.
-func (a *Usage) Totals() Totals {
+func (a *usage) Totals() Totals {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t := a.totals
@@ -47,20 +47,19 @@ func (a *Usage) Totals() Totals {
 	return t
 }
 
-// Update adjusts the numbers of items and bytes after a ledger entry has changed.
-// reservation belongs to the item's running fetch, or is nil.
-func (a *Usage) Update(reservation *quota.Reservation, c ledger.Change) {
+// update adjusts the numbers of items and bytes after a ledger entry has changed.
+func (a *usage) update(c ledger.Change) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.versions.set(c.CID, c.New)
-	a.UpdateShared(reservation, c.Old.UsedBytes(), c.New.UsedBytes(), a.versions.shared)
+	a.UpdateShared(c.Reservation, c.Old.UsedBytes(), c.New.UsedBytes(), a.versions.shared)
 	a.count(c.Old, -1)
 	a.count(c.New, 1)
 }
 
 // count adds an item's ledger entry to the numbers of items and bytes if n is 1, and
 // subtracts it from them if n is -1.
-func (a *Usage) count(e ledger.Entry, n int) {
+func (a *usage) count(e ledger.Entry, n int) {
 	m := uint64(n)
 	if e.HasGarbage() {
 		a.totals.Garbage += m * e.Partial
@@ -106,7 +105,7 @@ func addCopy(a *pinset.Amount, m uint64, e ledger.Entry) {
 
 // Space returns the disk limits, how much all other items use, and how much of that is in the
 // trash.
-func (a *Usage) Space(c *quota.Reservation, size uint64) quota.Space {
+func (a *usage) Space(c *quota.Reservation, size uint64) quota.Space {
 	s := a.DiskQuota.Space(c, size)
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,5 +1,19 @@
-// Package space counts the disk space that the copies in the ledger use. The count is never lower
-// than the real usage, and no size that a DAG or a member declares can lower it.
+// Package account is the only writer of the ledger, and counts the disk space that the copies in it use.
+// The count is never lower than the real usage, and no size that a DAG or a member declares can lower it.
+//
+// # How many bytes are free
+//
+//	used = the sum of Entry.UsedBytes: copies, trash, unfinished fetches and garbage, also of former clusters
+//	     + uploads that got no pin
+//	     - what versions and remnants have in common
+//	       (the result is at most the size of the node's whole repository, if the node knows that exactly)
+//	     + what files take of the disk beyond their size
+//
+//	Left = Lent - used - what running fetches have reserved
+//
+// Data must also leave the reserve of the disk: Now().Room() is the smaller of Left and the free disk space
+// minus the reserve. Two kinds of used space can be had without a loss. Collectable is the garbage that pinfold may
+// have the node delete, and FreshRoom is fresh trash. free.go has all these figures.
 //
 // # The sizes in a ledger entry
 //
@@ -32,4 +46,4 @@
 //
 // Package quota compares the sum with the space that the peer lends, and holds the reservations of
 // running fetches.
-package space
+package account
