@@ -43,9 +43,8 @@ func TestMemory(t *testing.T) {
 			r.start()
 			until(t, "settled", func() bool {
 				s := r.Stats()
-				r.mu.Lock()
-				evaluated := r.evaluated.complete && r.evaluated.vector["author"].Seq == uint64(n)
-				r.mu.Unlock()
+				report := r.Report()
+				evaluated := report.Ready && report.Vector["author"].Seq == uint64(n)
 				return evaluated && (tc.dead && s.Missing == n || s.Assigned == uint64(n) && s.Queued+s.Postponed == 0)
 			})
 

@@ -12,14 +12,9 @@ import (
 
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/node"
-)
-
-// Timeouts of requests to the IPFS node.
-const (
-	stallTimeout  = time.Second      // time after which a fetch that has received nothing gives its slot to another fetch
-	searchTimeout = 30 * time.Second // time without progress after which a search for a provider is postponed
 )
 
 // Config configures a Tracker. All fields are required, unless their comments say
@@ -109,17 +104,6 @@ type Feed interface {
 // Node is everything that the tracker needs from the IPFS node.
 type Node = node.Client
 
-// Connector connects the IPFS node to the members that hold a CID, or copies the data
-// itself.
-type Connector interface {
-	ConnectHolders(ctx context.Context, c cid.Cid, holders []peer.ID)
-	// CopySources returns members that have the root block of a DAG. needed is false if the node
-	// has the whole DAG, or cannot store copies.
-	CopySources(ctx context.Context, c cid.Cid, opts pinset.PinOptions, holders []peer.ID) (from []peer.ID, needed bool)
-	// Copy stores the missing blocks of a DAG on the node. If from is empty, the node fetches them.
-	Copy(ctx context.Context, c cid.Cid, from []peer.ID, opts pinset.CopyOptions) error
-}
-
 // Sizes publishes the measured size of a DAG to the other members. rank is this peer's
 // position in the list of holders, starting at 0. The first holder publishes the size at
 // once, and the others only if it does not. PublishSize must not block.
@@ -136,7 +120,7 @@ type Deps struct {
 	Coverage  holders.Coverage
 	Holders   holders.Members
 	Absence   holders.Absence
-	Connector Connector
+	Connector attempt.Connector
 	Sizes     Sizes
 	Ledger    ds.Batching
 

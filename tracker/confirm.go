@@ -88,7 +88,7 @@ func (t *Tracker) stillKept(ctx context.Context, copies []pinset.Local) (out []p
 
 // intendedExtent returns how much of an item this peer holds according to its ledger, and intends to keep.
 func (t *Tracker) intendedExtent(ctx context.Context, k cid.Cid) (ledger.Extent, ledger.Entry, error) {
-	if t.isGivingUp(k) {
+	if t.scheduler.IsWithdrawn(k) {
 		return ledger.Nothing, ledger.Entry{}, nil
 	}
 	e, err := t.account.Get(ctx, k)
@@ -114,7 +114,7 @@ func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (x ledger.Extent, s
 	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
 		return ledger.Nothing, 0, err
 	case err != nil || pin.Incomplete || t.prefix.IsForeign(pin.Name):
-		t.scheduleCheck(k)
+		t.scheduler.Check(k)
 		return ledger.Nothing, 0, nil
 	}
 	return min(x, ledger.ExtentOf(pin.Mode)), e.Size, nil

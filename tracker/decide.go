@@ -1,8 +1,6 @@
 package tracker
 
 import (
-	"errors"
-	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -11,8 +9,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // facts is the input of the function decide.
@@ -331,25 +329,7 @@ func recordMissing(now time.Time, f *facts, target ledger.Extent, ours bool) {
 const externalPinInTheWay = "the owner of the IPFS node has pinned only the first block of this data. Before pinfold can pin all of it, remove that pin: ipfs pin rm CID"
 
 func refuse(now time.Time, f *facts, why string) action {
-	f.entry.SetState(pinset.StatusRefused, now)
-	f.entry.Error, f.entry.TrafficWait = why, false
-	f.entry.Retry = now.Add(queue.Jitter(f.cid, f.entry.Attempts, refusedRetry)).UnixMilli()
-	return action{verb: actRefuse, entry: f.entry}
-}
-
-func waitForTraffic(now time.Time, k cid.Cid, e ledger.Entry, why quota.Decision) ledger.Entry {
-	switch {
-	case why.OverLimit:
-		e.SetState(pinset.StatusRefused, now)
-	case e.State != pinset.StatusUnexpected:
-		e.SetState(pinset.StatusQueued, now)
-	}
-	e.Error, e.TrafficWait = why.Reason, true
-	e.Retry = why.Retry.Add(queue.Jitter(k, e.Attempts, trafficJitter)).UnixMilli()
-	if why.Retry.IsZero() { // the current limits never allow a fetch of this size
-		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
-	}
-	return e
+	return action{verb: actRefuse, entry: scheduler.Refuse(now, f.cid, f.entry, why)}
 }
 
 func unpinOurs(now time.Time, f *facts, why deletion.Verdict) action {
@@ -375,7 +355,7 @@ func fetchMissing(now time.Time, f *facts, target ledger.Extent) action {
 		return refuse(now, f, why)
 	}
 	if f.traffic.Reason != "" {
-		return action{verb: actRefuse, entry: waitForTraffic(now, f.cid, *e, f.traffic)}
+		return action{verb: actRefuse, entry: scheduler.WaitForTraffic(now, f.cid, *e, f.traffic)}
 	}
 	if e.State == pinset.StatusRefused {
 		e.SetState(pinset.StatusQueued, now)
@@ -389,118 +369,4 @@ func fetchMissing(now time.Time, f *facts, target ledger.Extent) action {
 		e.Name, e.V0 = f.assigned.Name, f.assigned.V0
 	}
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
-}
-
-var (
-	errStalled     = errors.New("no provider found")
-	errNotSearched = errors.New("waits for its turn to search for a provider")
-	errOverQuota   = errors.New("the disk space lent to pinfold is used up")
-	errNearQuota   = errors.New("the disk space lent to pinfold is nearly used up")
-	errDiskReserve = errors.New("the disk of the IPFS node is nearly full")
-	errNotAssigned = errors.New("no longer assigned to this peer")
-	errRefused     = errors.New("refused by the other cluster") // users see the other cluster's reason instead
-)
-
-type reason struct {
-	err  error
-	text string
-}
-
-func (r reason) Error() string { return r.text }
-func (r reason) Unwrap() error { return r.err }
-
-const (
-	errorBase     = 5 * time.Second
-	waitingBase   = time.Minute
-	backoffMost   = time.Hour // maximum delay between two attempts, unless no member has ever had the data
-	refusedRetry  = 15 * time.Minute
-	trafficJitter = time.Minute // maximum random delay, so that fetches that wait for the same moment do not start together
-	maxError      = 300         // maximum length of an error message in the ledger, in bytes
-)
-
-type failure struct {
-	err      error
-	received uint64 // number of bytes received
-	size     uint64 // size of the DAG in bytes, as found during the fetch, 0 if unknown
-	space    quota.Space
-	neverHad bool   // see assignment.NeverHad
-	kept     uint64 // size in bytes of the item's remnant, or 0
-}
-
-func fetchFailed(now time.Time, k cid.Cid, e ledger.Entry, f failure) ledger.Entry {
-	receivedMore := f.received > e.Partial+(e.Partial+f.kept)/100 // a source that only drips does not keep the pauses short
-	e.Partial, e.MaxPartial = max(e.Partial, f.received), 0
-	var limited *trafficError
-	switch {
-	case errors.As(f.err, &limited):
-		return waitForTraffic(now, k, e, limited.Decision)
-	case errors.Is(f.err, errRefused):
-		e.SetState(pinset.StatusRefused, now)
-		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
-		e.Error = clip(pinset.Message(f.err))
-		return e
-	case errors.Is(f.err, errOverQuota), errors.Is(f.err, errDiskReserve):
-		e.SetState(pinset.StatusRefused, now)
-		e.Expected = max(e.Expected, f.received, f.size)
-		if errors.Is(f.err, errOverQuota) {
-			tooLarge(&e, f.space)
-		}
-		switch {
-		case errors.Is(f.err, errDiskReserve):
-			e.Error = "stopped after " + pinset.FormatSize(f.received) + ": " + errDiskReserve.Error()
-		case f.size > 0 && f.received > f.size:
-			e.Error = "stopped after " + pinset.FormatSize(f.received) + ", although the data declares only " + pinset.FormatSize(f.size) + ": " + f.space.Reason(0)
-		case f.size > 0:
-			e.Error = f.space.Reason(f.size)
-		default:
-			e.Error = "stopped after " + pinset.FormatSize(f.received) + ": " + errOverQuota.Error() + ": " + f.space.Reason(0)
-		}
-		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
-		return e
-	case errors.Is(f.err, errPaused): // the next attempt does not wait for a turn to search
-		if receivedMore {
-			e.Attempts = 0
-		}
-		e.SetState(pinset.StatusWaiting, now)
-		e.Retry, e.Error = 0, errPaused.Error()
-		return e
-	case errors.Is(f.err, errNotSearched): // this does not count as an attempt
-		e.SetState(pinset.StatusWaiting, now)
-		e.Retry, e.Error = now.UnixMilli(), clip(pinset.Message(f.err))
-		return e
-	case errors.Is(f.err, errStalled):
-		if k.Type() == cid.Raw && e.Expected > pinset.MaxSentBlock {
-			f.err = pinset.ErrBigBlock
-		}
-		if receivedMore { // a provider has sent some data, so try again after about a minute
-			e.Attempts = 0
-		}
-		e.SetState(pinset.StatusWaiting, now)
-		e.Retry = now.Add(searchPause(k, e.Attempts, f.neverHad)).UnixMilli()
-	case errors.Is(f.err, pinset.ErrMissing): // a repair has not got a lost block
-		e.SetState(pinset.StatusWaiting, now)
-		e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
-	default:
-		e.SetState(pinset.StatusPinError, now)
-		e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
-	}
-
-	e.Attempts++
-	e.Error = clip(pinset.Message(f.err))
-	return e
-}
-
-func unpinFailed(now time.Time, k cid.Cid, e ledger.Entry, err error) ledger.Entry {
-	e.SetState(pinset.StatusUnpinError, now)
-	e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
-	e.Attempts++
-	e.Error = clip(pinset.Message(err))
-	return e
-}
-
-func clip(s string) string {
-	if len(s) <= maxError {
-		return s
-	}
-	return strings.ToValidUTF8(s[:maxError], "")
 }

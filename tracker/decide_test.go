@@ -1,13 +1,11 @@
 package tracker
 
 import (
-	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -80,16 +78,6 @@ func TestDecide(t *testing.T) {
 }
 
 func with(e ledger.Entry, f func(*ledger.Entry)) ledger.Entry { f(&e); return e }
-
-// Other nodes never send such a block, so more providers would not help.
-func TestStalledBigBlockIsExplained(t *testing.T) {
-	k := pinset.V1(ipfsclienttest.CID(1))
-	for size, want := range map[uint64]error{pinset.MaxSentBlock: errStalled, pinset.MaxSentBlock + 1: pinset.ErrBigBlock} {
-		if e := fetchFailed(testNow, k, ledger.Entry{Expected: size}, failure{err: errStalled}); e.Error != want.Error() {
-			t.Errorf("%d bytes: %q, want %q", size, e.Error, want)
-		}
-	}
-}
 
 // naive returns what to do about an item. It is a simple implementation of the rules for
 // decide.
@@ -241,38 +229,6 @@ func safe(t *testing.T, f facts, a action) {
 		if a.entry.State != pinset.StatusPinned || a.entry.Held() < f.assigned.Extent || a.entry.Held() != f.node.extent {
 			t.Fatalf("%+v:\nsays held: %+v", f, a.entry)
 		}
-	}
-}
-
-func TestFailed(t *testing.T) {
-	k := pinset.V1(testCID(1))
-	for _, tc := range []struct {
-		name        string
-		err         error
-		attempts    uint64
-		state       pinset.Status
-		after       uint64
-		least, most time.Duration // delay until the next attempt
-	}{
-		{"broken once", errors.New("broken"), 0, pinset.StatusPinError, 1, 3 * time.Second, 7 * time.Second},
-		{"broken five times", errors.New("broken"), 4, pinset.StatusPinError, 5, time.Minute, 2 * time.Minute},
-		{"broken for ever", errors.New("broken"), 1 << 40, pinset.StatusPinError, 1<<40 + 1, 45 * time.Minute, 75 * time.Minute},
-		{"stalled once", errStalled, 0, pinset.StatusWaiting, 1, 45 * time.Second, 75 * time.Second},
-		{"stalled for ever", errStalled, 63, pinset.StatusWaiting, 64, 45 * time.Minute, 75 * time.Minute},
-		{"over the line", errOverQuota, 3, pinset.StatusRefused, 3, 11 * time.Minute, 19 * time.Minute},
-		{"refused by the other cluster", reason{errRefused, "full"}, 3, pinset.StatusRefused, 3, 11 * time.Minute, 19 * time.Minute},
-		{"no provider for the other cluster", reason{errStalled, "0 of 2 copies"}, 0, pinset.StatusWaiting, 1, 45 * time.Second, 75 * time.Second},
-		{"into the reserve", errDiskReserve, 3, pinset.StatusRefused, 3, 11 * time.Minute, 19 * time.Minute},
-	} {
-		e := fetchFailed(testNow, k, ledger.Entry{State: pinset.StatusQueued, Attempts: tc.attempts, Partial: 7}, failure{err: tc.err, received: 7})
-		wait := time.UnixMilli(e.Retry).Sub(testNow)
-		if e.State != tc.state || e.Attempts != tc.after || wait < tc.least || wait > tc.most || e.Error == "" {
-			t.Errorf("%s: %+v after %v; want %s, %d attempts, %v..%v", tc.name, e, wait, tc.state, tc.after, tc.least, tc.most)
-		}
-	}
-
-	if e := fetchFailed(testNow, k, ledger.Entry{Attempts: 5, Partial: 7}, failure{err: errStalled, received: 8}); e.Attempts != 1 {
-		t.Errorf("%d attempts after a slow fetch, want 1", e.Attempts)
 	}
 }
 

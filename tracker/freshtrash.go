@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 // Trash is fresh if this peer had the copy for less than a day, and nobody relies on it (see
@@ -132,18 +131,16 @@ func (t *Tracker) giveWay(ctx context.Context, fresh []ledger.Item, lacking uint
 	return freed.Load()
 }
 
-// unpinFresh looks at a copy in the same way as a worker, and unpins it if it is still fresh trash.
+// unpinFresh unpins a copy if it is still fresh trash.
 func (t *Tracker) unpinFresh(ctx context.Context, it ledger.Item) (gone bool, err error) {
-	j, err := t.takeJob(ctx, it.CID)
+	l, err := t.scheduler.Acquire(ctx, it.CID)
 	if err != nil {
 		return false, err
 	}
-	defer t.requeue(j) // the worker finds out whether the copy is still there
+	defer l.ReleaseForCheck()
 
-	r := &run{slot: &queue.Slot{Job: j, Class: queue.Checking}, givingWay: true}
-	defer t.account.Release(&r.reservation)
-	out, err := t.advance(ctx, r)
-	return err == nil && !out.entry.Exists(), err
+	out, err := t.reconcile(ctx, l, cause{freshTrash: true})
+	return err == nil && !out.Entry.Exists(), err
 }
 
 // giveWayFor deletes fresh trash, and nothing else, if the given number of bytes do not fit.

@@ -8,9 +8,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // After unpinning, Kubo keeps the data until the next garbage collection. This garbage
@@ -33,7 +32,7 @@ func (t *Tracker) forgetCollected(ctx context.Context, before time.Time) error {
 		if it.Entry.IsGarbage() && (gone || it.Entry.Since < before.UnixMilli()) {
 			err = t.forgetGarbage(ctx, it.CID)
 		} else if gone {
-			t.scheduleUnassigned(it.CID) // the worker finds that the data is gone
+			t.scheduler.CheckUnassigned(it.CID) // the worker finds that the data is gone
 		}
 		if err != nil {
 			return err
@@ -43,24 +42,18 @@ func (t *Tracker) forgetCollected(ctx context.Context, before time.Time) error {
 }
 
 func (t *Tracker) forgetGarbage(ctx context.Context, k cid.Cid) error {
-	j, err := t.takeJob(ctx, k)
+	l, err := t.scheduler.Acquire(ctx, k)
 	if err != nil {
 		return err
 	}
 
-	e, err := t.account.Get(ctx, k)
-	if err == nil && e.IsGarbage() {
-		c := ledger.Change{CID: k, Old: e}
-		err = t.account.Write(ctx, account.Buffered, c)
-		e = ledger.Entry{}
+	if l.Entry().IsGarbage() {
+		err = l.WriteBuffered(ctx, ledger.Entry{})
 	}
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err != nil || e.Exists() {
-		t.retryJob(j)
+	if err != nil || l.Entry().Exists() {
+		l.ReleaseAfterError()
 	} else {
-		t.finishJob(j, outcome{})
+		l.Release(scheduler.Outcome{})
 	}
 	return err
 }
@@ -91,18 +84,6 @@ func (t *Tracker) collectGarbage(ctx context.Context) error {
 	if err := t.cfg.CollectGarbage(ctx); err != nil {
 		return t.node.Failed(err)
 	}
-	defer t.retryRefused(ctx)
+	defer t.scheduler.RetryRefused(ctx)
 	return t.forgetCollected(ctx, began)
-}
-
-// retryRefused retries as many refused fetches as fit now.
-func (t *Tracker) retryRefused(ctx context.Context) {
-	_ = t.account.RefreshDisk(ctx) // RefreshDisk has recorded the error
-	left := t.account.Left()
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.queue.WakeWaiting(queue.Space, 0, time.Now()) // the space was short, even if checkLimits has not seen that
-	t.queue.WakeWaiting(queue.Space, left, time.Now())
-	wait.Signal(t.dispatchNow)
 }

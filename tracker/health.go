@@ -7,7 +7,6 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/node"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 // Health returns all current problems.
@@ -76,7 +75,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Warning,
 		Title: fmt.Sprintf("another program has removed pins from the IPFS node (%d); pinfold fetches them again", lost),
 		Todo:  pinset.Advise("list them: %s", pinset.DoStatus.With("--filter", "unexpectedly_unpinned"))})
-	if refused > 0 && t.lacksOnlyExtraCopies() {
+	if refused > 0 && t.scheduler.RefusesOnlyExcess() {
 		add(true, health.Finding{Code: "extra-refused", Severity: health.Info,
 			Title: fmt.Sprintf("this peer has no space for %d extra copies; other members make the minimum", refused)})
 		refused = 0
@@ -113,17 +112,4 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(use.TodayLimit > 0 && use.Today >= use.TodayLimit || use.MonthLimit > 0 && use.Month >= use.MonthLimit, f)
 	lacksSpace := refused > 0 || s.Used > s.Lent
 	return append(out, t.holders.Health(lacksSpace)...)
-}
-
-// lacksOnlyExtraCopies reports whether no pin needs the copies that this peer refuses, all for
-// lack of space. That is the normal state of a cluster with room for the minimum only.
-func (t *Tracker) lacksOnlyExtraCopies() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for j := range t.queue.All() {
-		if j.Refused && (!j.Extra || j.Lacks != queue.Space) {
-			return false
-		}
-	}
-	return t.refusedCount > 0
 }

@@ -11,105 +11,109 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // answerTime is the maximum age of the facts with which the tracker unpins an item.
 const answerTime = time.Second
 
-// inspection is everything that a worker has found out about an item.
+// inspection is the work on one CID under one lease, with everything that it has found out.
 type inspection struct {
+	lease    *scheduler.Lease // has the stored entry; facts.entry can already contain changes
+	cause    cause
+	progress pinset.Progress // of the last attempt
+
 	facts
-	now         time.Time // time at which the facts were collected
-	view        *allocation.View
-	pins        []pinset.Pin       // pins of the CID in the pinset
-	stored      ledger.Entry       // the item's entry as stored in the ledger; facts.entry can already contain changes
-	reservation *quota.Reservation // disk space reserved for the fetch
+	now  time.Time // time at which the facts were collected
+	view *allocation.View
+	pins []pinset.Pin // pins of the CID in the pinset
 }
 
-// inspect collects the facts about an item from which decide chooses the next action.
-// stored is the item's ledger entry.
-func (t *Tracker) inspect(ctx context.Context, r *run, stored ledger.Entry) (*inspection, error) {
-	g := &inspection{
-		facts: facts{cid: r.cid(), entry: stored, prefix: t.prefix, keepsUnpinned: t.node.KeepsUnpinned()},
-		now:   time.Now(), view: t.holders.View(), stored: stored, reservation: &r.reservation,
+// inspect collects the facts from which decide chooses the next action.
+func (t *Tracker) inspect(ctx context.Context, g *inspection) error {
+	g.now, g.view = time.Now(), t.holders.View()
+	g.facts = facts{
+		cid: g.lease.CID(), entry: g.lease.Entry(), latePinDeadline: g.lease.LatePinDeadline(),
+		prefix: t.prefix, keepsUnpinned: t.node.KeepsUnpinned(),
 	}
-	g.latePinDeadline = time.UnixMilli(r.slot.Job.LatePinDeadline)
-	if err := t.askPins(ctx, r, g); err != nil {
-		return nil, err
+
+	if err := t.askPins(ctx, g); err != nil {
+		return err
 	}
 	if err := t.askNode(ctx, g); err != nil {
-		return nil, err
+		return err
 	}
-	return g, t.measure(ctx, r, g)
+	return t.measure(ctx, g)
 }
 
 func (g *inspection) setFetched(a action) {
-	g.entry, g.fetched, g.broken, g.collected = g.stored, true, false, false
+	g.entry, g.fetched, g.broken, g.collected = g.lease.Entry(), true, false, false
 	g.node, g.incomplete = nodePin{ledger.ExtentOf(a.mode), a.entry.Name}, nodePin{}
 }
 
 // measure updates those facts of an inspection that a fetch can change, such as the
 // available disk space and traffic.
-func (t *Tracker) measure(ctx context.Context, r *run, g *inspection) error {
+func (t *Tracker) measure(ctx context.Context, g *inspection) error {
 	if err := t.checkFormerClusters(ctx, g); err != nil {
 		return err
 	}
 	t.checkPartial(ctx, g)
-	t.countBlocks(ctx, r, g)
+	t.countBlocks(ctx, g)
 	if g.fetched && t.account.OverheadMatters(g.entry.Size) && t.account.RefreshDisk(ctx) == nil {
-		t.account.NoteStored(&r.reservation, g.entry.Size)
+		t.account.NoteStored(&g.lease.Space, g.entry.Size)
 	}
 
 	t.account.RefreshDiskIfOld(ctx)
 	if time.Since(g.now) > answerTime { // the requests took long, so look again for changes of the pins and the members
 		g.view = t.holders.View()
-		if err := errors.Join(t.askPins(ctx, r, g), t.askNode(ctx, g)); err != nil {
+		if err := errors.Join(t.askPins(ctx, g), t.askNode(ctx, g)); err != nil {
 			return err
 		}
 	}
 
 	t.findBase(ctx, g)
-	t.findStored(ctx, r, g)
+	t.findStored(ctx, g)
 	g.now, g.periods = time.Now(), t.periods()
-	g.periods.needsSpace = r.givingWay || r.givingUp != nil && r.givingUp.isValid(g)
+	g.periods.needsSpace = g.cause.freshTrash || g.cause.excess != nil && g.cause.excess.isValid(g)
 	g.awaited = t.isAwaited(ctx, g.entry, g.pins)
-	if err := t.judgeRemnant(ctx, r, g); err != nil {
+	if err := t.judgeRemnant(ctx, g); err != nil {
 		return err
 	}
 
-	g.space, g.traffic = t.account.Space(&r.reservation, g.stored.UsedBytes()), quota.Decision{}
+	g.space, g.traffic = t.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
 	if g.assigned.Spare && !g.fetched {
 		g.space.Wanted = t.wantedRoom()
 	}
-	if !g.fetched && r.slot.Class != queue.Checking { // the traffic limits matter only if a fetch can follow
-		g.traffic = t.account.Traffic.May(time.Now(), &r.traffic, r.fetchRequest(g.entry, g.assigned))
+	if !g.fetched && g.lease.MayFetch() { // the traffic limits matter only if a fetch can follow
+		g.traffic = t.account.Traffic.May(time.Now(), &g.lease.Traffic, attempt.TrafficFor(g.lease, g.entry, g.assigned))
 	}
 	return nil
 }
 
-func (t *Tracker) askPins(ctx context.Context, r *run, g *inspection) (err error) {
+func (t *Tracker) askPins(ctx context.Context, g *inspection) (err error) {
 	g.importing = t.isImporting(g.cid) // check this before reading the pins, so that an import or its pin is always found
-	if r.read != nil {
-		g.pins, g.assigned, r.read = r.read.pins, r.read.assigned, nil
+	if read := g.lease.TakeReading(); read != nil {
+		g.pins, g.assigned = read.Pins, read.Assigned
 	} else if err := t.askState(ctx, g); err != nil {
 		return err
 	}
 
 	t.notePins(&g.entry, g.view, g.pins)
-	if r.givingUp != nil && r.givingUp.isValid(g) {
-		g.holders, g.possibleHolders = r.givingUp.holders, r.givingUp.holders
+	if g.cause.excess != nil && g.cause.excess.isValid(g) {
+		g.holders, g.possibleHolders = g.cause.excess.holders, g.cause.excess.holders
 		g.assigned.Extent, g.entry.Assigned = ledger.Nothing, ledger.Nothing
 		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), true, false, 0
 		return nil
 	}
 
 	g.pinCount, g.pinned, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), t.cfg.GracePeriod()
-	t.setPinCount(r, g.entry, g.pinCount)
+	isRemoved := g.pinCount == 0 && (g.entry.Seen || g.entry.Temporary == ledger.Nothing)
+	g.lease.ShowRemoved(isRemoved && g.entry.Held() > ledger.Nothing)
 	g.entry.Temporary = max(g.entry.Temporary, g.assigned.Temporary)
 	if max(g.entry.Held(), g.entry.Temporary) > g.assigned.Extent {
 		return t.checkSurplus(ctx, g)
@@ -201,15 +205,15 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 
 // countBlocks measures the pinned DAG if its size is unknown. It also detects missing
 // blocks.
-func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
+func (t *Tracker) countBlocks(ctx context.Context, g *inspection) {
 	e := &g.entry
 	if !g.isOurs(g.node) || g.node.extent < g.assigned.Extent || e.Placed == g.node.extent && e.Size > 0 {
 		return
 	}
 
-	t.setConfirmed(r, true)
+	g.lease.ShowConfirmed(true)
 	c := g.pinnedCID()
-	size, err := t.sizeOf(ctx, r, g, c)
+	size, err := t.sizeOf(ctx, g, c)
 	e.Estimated = false
 	switch {
 	case err == nil:
@@ -218,22 +222,22 @@ func (t *Tracker) countBlocks(ctx context.Context, r *run, g *inspection) {
 			if isExact := size.Size == 0; isExact || !pinset.IsAbout(g.assigned.Size, size.LikelySize()) { // otherwise the size would creep up
 				t.deps.Sizes.PublishSize(c, size.LikelySize(), g.assigned.Rank)
 			}
-			t.subscribers.notify(c)
+			g.lease.ShowMeasured(c)
 		}
 		if g.assigned.Extent == ledger.Nothing { // a wrong size can be the reason
 			t.checkSize(ctx, g.cid, *e)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
-		t.setConfirmed(r, false)
+		g.lease.ShowConfirmed(false)
 		t.account.SuspectBase(c, pinset.Place(e.Place))
 	default:
-		e.Size, e.Estimated = max(e.Size, e.Expected, t.progressOf(r).Bytes), true
+		e.Size, e.Estimated = max(e.Size, e.Expected, g.progress.Bytes), true
 	}
 }
 
-func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) (pinset.Added, error) {
-	if told := t.progressOf(r); g.fetched && c.Type() == cid.Raw && told.Blocks == 1 && told.Bytes > 0 {
+func (t *Tracker) sizeOf(ctx context.Context, g *inspection, c cid.Cid) (pinset.Added, error) {
+	if told := g.progress; g.fetched && c.Type() == cid.Raw && told.Blocks == 1 && told.Bytes > 0 {
 		return pinset.Added{Distinct: told.Bytes}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
@@ -248,17 +252,17 @@ func (t *Tracker) sizeOf(ctx context.Context, r *run, g *inspection, c cid.Cid) 
 // findStored is for items that seem to exceed the disk quota. It checks whether the IPFS
 // node already has all data of the item, for example as a part of a pinned folder. The
 // item then needs no more space.
-func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
+func (t *Tracker) findStored(ctx context.Context, g *inspection) {
 	e := &g.entry
-	need := cmp.Or(max(e.Size, e.Expected, g.assigned.Size), reportLag) // if the size is unknown, assume 1 GiB
+	need := cmp.Or(max(e.Size, e.Expected, g.assigned.Size), 1<<30) // if the size is unknown, assume 1 GiB
 	pinned := g.node.extent >= g.assigned.Extent
-	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !t.account.Space(&r.reservation, g.stored.UsedBytes()).Over(need) {
+	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !t.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()).Over(need) {
 		return
 	}
 
 	size := e.Size // if pinfold has already pinned the item, its size was measured before
 	if !pinned {
-		if e.Partial > smallPartial && !r.suspect {
+		if e.Partial > attempt.SmallPartial && !g.lease.IsSuspect() {
 			return // blocks are missing, because an earlier fetch has stopped before the end
 		}
 		call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
@@ -270,6 +274,6 @@ func (t *Tracker) findStored(ctx context.Context, r *run, g *inspection) {
 		size = found.Bytes
 	}
 	if t.account.RefreshDisk(ctx) == nil {
-		t.account.NoteStored(&r.reservation, size)
+		t.account.NoteStored(&g.lease.Space, size)
 	}
 }

@@ -10,11 +10,10 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/deletion"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // PreviewLeave returns what would happen to the copies on this peer if the peer left the
@@ -51,7 +50,7 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // confirmations that PreviewLeave has stored. If this peer was evicted before it left, it could
 // not ask. The status reports then decide alone, but only after ConsentToLeave.
 func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
-	t.awaitLatePins(ctx)
+	t.scheduler.AwaitLatePins(ctx)
 	if err = errors.Join(t.account.Count(ctx), t.node.CheckIdentity(ctx)); err == nil {
 		err = t.node.IdentityError()
 	}
@@ -72,24 +71,18 @@ func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult
 // Leave delete the trash before its time is over.
 func (t *Tracker) ConsentToLeave(given bool) { t.leavesByChoice.Store(given) }
 
-// awaitLatePins waits until latePinWindow has passed since the last cancelled or failed pin
-// request, or until ctx ends. During this time, the IPFS node may still create the pin.
-func (t *Tracker) awaitLatePins(ctx context.Context) {
-	var deadline int64
-	t.mu.Lock()
-	for j := range t.queue.All() {
-		deadline = max(deadline, j.LatePinDeadline)
-	}
-	t.mu.Unlock()
-	_ = wait.Sleep(ctx, min(time.Until(time.UnixMilli(deadline)), latePinWindow)) // limit the wait in case the clock was set back
-}
-
 func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Verdict, w *pinset.LeaveResult) error {
 	goes := why.Allowed()
 	err := t.addToLeaveResult(ctx, it, goes, w)
 	if err != nil || !goes && it.Entry.Placed > ledger.Nothing {
 		return err
 	}
+
+	l, err := t.scheduler.Acquire(ctx, it.CID)
+	if err != nil {
+		return err
+	}
+	defer l.Release(scheduler.Outcome{}) // no worker runs any more
 
 	f := facts{entry: it.Entry, keepsUnpinned: t.node.KeepsUnpinned()}
 	c := it.Entry.PinnedCID(it.CID)
@@ -121,7 +114,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 			to = garbageEntry(time.Now(), &f)
 		}
 	}
-	return t.account.Write(ctx, account.Buffered, ledger.Change{CID: it.CID, Old: it.Entry, New: to})
+	return l.WriteBuffered(ctx, to)
 }
 
 // addToLeaveResult counts a copy in the LeaveResult. goes is true if this peer can

@@ -3,7 +3,6 @@ package tracker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,6 +17,8 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/attempt"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // sized gives every DAG the same size. DAGs for which dead returns true have no provider.
@@ -298,7 +299,7 @@ func TestUnpinCancelsTheFetch(t *testing.T) {
 		r.sets.unpin(c, "")
 		settle(time.Second)
 		r.wantStatus(c, pinset.StatusUnpinQueued)
-		settle(latePinWindow)
+		settle(scheduler.LatePinWindow)
 		r.wantStatus(c, pinset.StatusUnpinned)
 		if s := r.Stats(); s.Fetching != 0 || s.Reserved != 0 || s.Queued+s.Postponed != 0 {
 			t.Errorf("stats %+v, want nothing under way", s)
@@ -497,7 +498,7 @@ func TestHoldersAreConnectedDuringFetch(t *testing.T) {
 		}
 
 		at(testCID(1), 0)
-		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(2*connectAfter), ipfsclienttest.OpPin)})
+		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(2*attempt.ConnectAfter), ipfsclienttest.OpPin)})
 		at(testCID(2), 2)
 	})
 }
@@ -554,20 +555,4 @@ func TestHealthTellsWhatIsWrongNow(t *testing.T) {
 			}
 		}
 	})
-}
-
-// A fetch can stop after the tracker has allowed a block and before the node reports it.
-// In this case, the block counts as received.
-func TestReceivedBytesAfterFailedFetch(t *testing.T) {
-	denied := fmt.Errorf("%w: %w", errOverQuota, pinset.Errorf(pinset.KindRefused, "no room for more of it"))
-	for _, c := range []struct {
-		name string
-		err  error
-		want uint64
-	}{{"stopped by others", errOverQuota, 120}, {"denied", denied, 100}} {
-		r := &run{allowed: 120, progress: pinset.Progress{Blocks: 5, Bytes: 100}}
-		if got := (&Tracker{}).receivedBytes(context.Background(), r, &inspection{}, c.err); got != c.want {
-			t.Errorf("%s: %d bytes are booked, want %d", c.name, got, c.want)
-		}
-	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 const (
@@ -44,7 +44,7 @@ func (t *Tracker) listen(ctx context.Context, out chan<- pinset.Changes) error {
 			wait.Signal(t.rescanned)
 		}
 
-		t.changesReceived.Add(1)
+		t.scheduler.AddBacklog(1)
 		select {
 		case out <- c:
 		case <-ctx.Done():
@@ -62,7 +62,7 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 	var view *allocation.View // the members and policy with which all items were last evaluated
 	var away map[peer.ID]bool
 	var others <-chan struct{} // closed when other members have gone offline or returned
-	taken := uint64(0)         // number of pinset.Changes received from the channel
+	taken := 0                 // number of pinset.Changes that were taken from the channel, but not evaluated
 	for {
 		moved := t.deps.Views.Changed()
 		var c pinset.Changes
@@ -87,7 +87,7 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 			was := away
 			away, _, others = t.deps.Absence.Away()
 			view, err = t.evaluateAll(ctx, c.Rescan)
-			t.memberReturned(was, away)
+			t.searches.MemberReturned(was, away)
 		} else {
 			err = t.evaluateChanges(ctx, view, c)
 		}
@@ -97,7 +97,8 @@ func (t *Tracker) evaluate(ctx context.Context, changes <-chan pinset.Changes) e
 		if err != nil {
 			view, rest = nil, stateRetry // evaluate all items again in the next iteration
 		} else {
-			t.changesEvaluated.Store(taken)
+			t.scheduler.AddBacklog(-taken)
+			taken = 0
 			switch {
 			case !all:
 				rest = min(restFactor*time.Since(began), maxRest)
@@ -133,21 +134,12 @@ func (t *Tracker) evaluateChanges(ctx context.Context, view *allocation.View, c 
 		if err := t.queueItems(ctx, view, began, items, true); err != nil {
 			return err
 		}
-		t.wakeSearches(cids...) // the pins can have new origins
+		t.scheduler.WakeSearches(cids...) // the pins can have new origins
 	}
 
 	t.checkSizes(ctx, c.Sized)
-	t.wakeSearches(c.Sized...) // a member has measured its copy
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, k := range c.Sized {
-		if j := t.queue.Find(pinset.V1(k)); j != nil {
-			j.Cached = nil // it contains the old size
-		}
-	}
-
-	t.evaluated.vector = c.Vector
-	t.version++
+	t.scheduler.WakeSearches(c.Sized...) // a member has measured its copy
+	t.scheduler.NoteEvaluated(c)
 	return nil
 }
 
@@ -157,14 +149,8 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 	began := time.Now()
 	vector := t.deps.State.Vector() // read the vector before the view, so that the view contains all changes in the vector
 	view := t.holders.View()
-	now := evaluated{digest: view.Digest(), vector: vector}
-	t.mu.Lock()
-	if t.evaluated.digest != now.digest {
-		t.evaluated = now
-		t.version++
-	}
+	t.scheduler.BeginEvaluation(view.Digest(), vector)
 
-	t.mu.Unlock()
 	var batch []assignedItem
 	policy := policyHash(view)
 	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) (err error) {
@@ -179,7 +165,7 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 		}
 
 		unchanged := e.Exists() && e.Held() == ledger.Nothing && planned(began, e, w, len(pins)) == e
-		if unchanged && t.updateWaiting(it, view, began) {
+		if unchanged && t.scheduler.UpdateWaiting(k, scheduler.Reading{Pins: pins, Assigned: w, View: view, At: began}) {
 			return nil
 		}
 		if batch = append(batch, it); len(batch) == batchSize {
@@ -195,27 +181,8 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 		return nil, err
 	}
 
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	now.complete = true
-	t.evaluated = now
-	t.version++
+	t.scheduler.EndEvaluation(vector)
 	return view, nil
-}
-
-// updateWaiting stores the item's current pins and assignment in its waiting job, if the job
-// has a cached item. It returns false if the item must be queued again.
-func (t *Tracker) updateWaiting(it assignedItem, view *allocation.View, readAt time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	j := t.queue.Find(it.cid)
-	if j == nil || t.queue.IsBusy(it.cid) || j.Lane == queue.Extra && it.assigned.Required {
-		return false
-	}
-	if c, ok := j.Cached.(*cachedItem); ok {
-		c.assignedItem, c.view, c.at = it, view, readAt
-	}
-	return true
 }
 
 // visitAll calls visit for every CID that has pins or a ledger entry, sorted by the text

@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // When a member leaves, extra copies that wait in the queue can become required. They are
@@ -33,7 +35,12 @@ func TestExtraCopyBecomesRequired(t *testing.T) {
 		if _, err := tr.evaluateAll(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
-		return tr.queue.ReadyIn(queue.Extra)
+		for _, lane := range tr.scheduler.Lanes() {
+			if lane.Name == queue.Extra.String() {
+				return lane.Count
+			}
+		}
+		return 0
 	}
 	if n := extra(); n == 0 || n == 20 {
 		t.Fatalf("%d of 20 copies are extra ones", n)
@@ -78,106 +85,14 @@ func TestChangedPinIsStillChecked(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		tr.scheduleCheck(pinset.V1(p.CID))
+		tr.scheduler.Check(pinset.V1(p.CID))
 		if err := tr.evaluateChanges(t.Context(), r.sets.View(), pinset.Changes{CIDs: []cid.Cid{p.CID}}); err != nil {
 			t.Fatal(err)
 		}
-		if j := tr.queue.Find(pinset.V1(p.CID)); j == nil || !j.Missing() {
+		if tr.scheduler.Stats().Missing != 1 {
 			t.Error("the check was cancelled")
 		}
 	})
-}
-
-// The tracker deletes a cached item if its size has changed, or if it is too old.
-func TestCachedItemsAreDeleted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		r := newRig(t)
-		r.cfg.Fetches = 1
-		r.node = r.world.Node()
-		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(time.Hour), ipfsclienttest.OpPin)})
-		r.start()
-		defer r.stop()
-
-		settle(time.Second)
-		r.sets.pin(pinAt(testCID(1), "x"), pinAt(testCID(2), "x"), pinAt(testCID(3), "x"))
-		settle(time.Second)
-		waiting := r.cached()
-		if len(waiting) != 2 {
-			t.Fatalf("%d items are cached, want 2", len(waiting))
-		}
-		if err := r.evaluateChanges(t.Context(), r.sets.View(), pinset.Changes{Sized: waiting[:1]}); err != nil {
-			t.Fatal(err)
-		}
-		if left := r.cached(); len(left) != 1 || left[0] != waiting[1] {
-			t.Errorf("after the size of %s has changed, %v are cached, want %s", waiting[0], left, waiting[1])
-		}
-
-		r.dropCached()
-		if len(r.cached()) != 1 {
-			t.Error("the item was deleted too early")
-		}
-
-		r.mu.Lock()
-		r.cachedSince = time.Now().Add(-cacheTime)
-		r.mu.Unlock()
-		r.dropCached()
-		if left := r.cached(); len(left) > 0 {
-			t.Errorf("%v are still cached", left)
-		}
-	})
-}
-
-// Evaluating all items also updates the pins of cached items.
-func TestEvaluationUpdatesCachedItems(t *testing.T) {
-	r := newRig(t)
-	r.node = r.world.Node()
-	tr, err := New(t.Context(), r.cfg, r.allDeps())
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	for i, owner := range []string{"", "alice", "bob"} {
-		p := pinAt(testCID(1), "x")
-		p.Owner = owner
-		r.sets.pin(p)
-		if _, err := tr.evaluateAll(t.Context(), false); err != nil {
-			t.Fatal(err)
-		}
-		if c := tr.queue.Find(testCID(1)).Cached.(*cachedItem); len(c.pins) != i+1 {
-			t.Errorf("%d pins are cached, want %d", len(c.pins), i+1)
-		}
-	}
-}
-
-// Items that do not fit into the disk quota wait for long, so they are not cached.
-func TestRefusedItemsAreNotCached(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		r := newRig(t)
-		r.cfg.Lent = func() uint64 { return 0 }
-		r.start()
-		settle(time.Second)
-		r.sets.pin(pinAt(testCID(1), "x"), pinAt(testCID(2), "x"))
-		settle(time.Second)
-		r.stop()
-		r.start() // evaluates all items again
-		defer r.stop()
-
-		settle(time.Second)
-		if s := r.Stats(); s.Postponed != 2 || len(r.cached()) > 0 {
-			t.Errorf("%d items are postponed, want 2; %v are cached", s.Postponed, r.cached())
-		}
-	})
-}
-
-func (r *rig) cached() (cids []cid.Cid) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for j := range r.queue.All() {
-		if j.Cached != nil {
-			cids = append(cids, j.CID)
-		}
-	}
-	return cids
 }
 
 // pinAtRate adds perSecond pins each second for the duration d, and returns the total.
@@ -232,5 +147,33 @@ func TestQueueShowsThePinsOfABurst(t *testing.T) {
 		if n := len(q.Running) + q.Waiting + q.Delayed; n != pins || err != nil {
 			t.Errorf("the queue has %d of %d pins (%v)", n, pins, err)
 		}
+	})
+}
+
+// Evaluating all items also updates the pins of cached items.
+func TestEvaluationUpdatesCachedItems(t *testing.T) {
+	r := newRig(t)
+	r.node = r.world.Node()
+	tr, err := New(t.Context(), r.cfg, r.allDeps())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, owner := range []string{"", "alice", "bob"} {
+		p := pinAt(testCID(1), "x")
+		p.Owner = owner
+		r.sets.pin(p)
+		if _, err := tr.evaluateAll(t.Context(), false); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	ctx, stop := context.WithCancel(t.Context())
+	_ = tr.scheduler.Run(ctx, func(_ context.Context, l *scheduler.Lease) (scheduler.Outcome, error) {
+		defer stop()
+		if read := l.TakeReading(); read == nil || len(read.Pins) != 3 {
+			t.Errorf("the worker gets %+v, want 3 cached pins", read)
+		}
+		return scheduler.Outcome{}, nil
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // Protect pins a DAG that was just imported, and keeps it until enough members hold it.
@@ -48,7 +48,7 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 		return err
 	}
 
-	ours := g.node.name == pinName || g.stored.Placed > ledger.Nothing && g.node.name == g.stored.Name
+	ours := g.node.name == pinName || g.lease.Entry().Placed > ledger.Nothing && g.node.name == g.lease.Entry().Name
 	switch {
 	case g.node.extent == ledger.WholeDAG && ours:
 		e.Name, e.External, e.ExternalName = g.node.name, ledger.Nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
@@ -72,8 +72,8 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 	if g.node.extent == ledger.WholeDAG {
 		_ = t.node.Unpin(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
 	}
-	if !g.stored.Exists() && t.node.KeepsUnpinned() {
-		err = errors.Join(err, t.write(ctx, g, ledger.GarbageEntry(e.V0, size, time.Now())))
+	if !g.lease.Entry().Exists() && t.node.KeepsUnpinned() {
+		err = errors.Join(err, g.lease.Write(ctx, ledger.GarbageEntry(e.V0, size, time.Now())))
 	}
 	return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("%s", t.refusedAddHint())
 }
@@ -120,32 +120,25 @@ func (t *Tracker) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspe
 	if err := t.node.IdentityError(); err != nil {
 		return err
 	}
-	j, err := t.takeJob(ctx, pinset.V1(c))
+	l, err := t.scheduler.Acquire(ctx, pinset.V1(c))
 	if err != nil {
 		return err
 	}
 
-	g := &inspection{facts: facts{cid: pinset.V1(c), prefix: t.prefix}, view: t.holders.View()}
-	if g.stored, err = t.account.Get(ctx, g.cid); err == nil {
-		if g.entry = g.stored; g.entry.Held() == ledger.Nothing {
-			g.entry.V0 = c.Version() == 0
-		}
-		err = pin(g)
+	g := &inspection{lease: l, facts: facts{cid: l.CID(), entry: l.Entry(), prefix: t.prefix}, view: t.holders.View()}
+	if g.entry.Held() == ledger.Nothing {
+		g.entry.V0 = c.Version() == 0
 	}
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err != nil {
-		t.retryJob(j)
+	if err := pin(g); err != nil {
+		l.ReleaseAfterError()
 		return err
 	}
 
-	out := outcome{entry: g.stored}
-	if g.stored.Held() >= g.stored.Assigned {
-		out.at = time.Now().Add(t.cfg.RecheckInterval)
+	out := scheduler.Outcome{Entry: l.Entry()}
+	if out.Entry.Held() >= out.Entry.Assigned {
+		out.At = time.Now().Add(t.cfg.RecheckInterval)
 	}
-
-	t.finishJob(j, out)
+	l.Release(out)
 	return nil
 }
 
@@ -157,14 +150,12 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x ledger.Extent, siz
 		e.Temporary = x
 	}
 	if e.External == ledger.Nothing {
-		var reservation quota.Reservation // reserve the space, so that two imports cannot use the same space
-		defer t.account.Release(&reservation)
-		g.reservation = &reservation
-		if place := pinset.PlaceIn(ctx); place != 0 && g.stored.Placed < x && x == ledger.WholeDAG {
+		defer t.account.Release(&g.lease.Space)
+		if place := pinset.PlaceIn(ctx); place != 0 && g.lease.Entry().Placed < x && x == ledger.WholeDAG {
 			e.Place = uint64(place)
-			t.account.NoteOverlap(&reservation, t.account.MeasureOverlap(ctx, g.cid, e, size))
+			t.account.NoteOverlap(&g.lease.Space, t.account.MeasureOverlap(ctx, g.cid, e, size))
 		}
-		if g.stored.Placed < x && !t.reserveImport(ctx, &reservation, g.stored, size) {
+		if g.lease.Entry().Placed < x && !t.reserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
 			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
 				WithHint("lend more disk space with %q, or remove something", pinset.DoConfigSetGive.With("SIZE"))
 		}
@@ -174,7 +165,7 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x ledger.Extent, siz
 			asked := *e
 			asked.SetState(pinset.StatusQueued, time.Now())
 			asked.TrafficWait = false
-			if err := t.write(ctx, g, asked); err != nil {
+			if err := g.lease.Write(ctx, asked); err != nil {
 				return err
 			}
 
@@ -187,14 +178,14 @@ func (t *Tracker) pinAs(ctx context.Context, g *inspection, x ledger.Extent, siz
 		if g.incomplete.extent > ledger.Nothing { // this peer uses another cluster as its IPFS node, and that cluster has too few copies yet
 			e.Expected = max(e.Expected, size)
 			e.SetState(pinset.StatusQueued, time.Now())
-			return t.write(ctx, g, *e)
+			return g.lease.Write(ctx, *e)
 		}
 		e.Placed, e.Size = x, max(e.Size, size)
 	}
 
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, time.Now())
-	return t.write(ctx, g, *e)
+	return g.lease.Write(ctx, *e)
 }
 
 // markImporting makes the tracker keep an imported item until the caller calls the

@@ -7,12 +7,10 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 type assignedItem struct {
@@ -21,93 +19,34 @@ type assignedItem struct {
 	pins     []pinset.Pin // pins of the CID in the pinset, by all owners
 }
 
-// cachedItem is an item to fetch, with its pins and its ledger entry. A worker uses it
-// instead of reading the item again.
-type cachedItem struct {
-	assignedItem
-	view  *allocation.View
-	entry ledger.Entry
-	at    time.Time // time before the pins were read
-}
-
-const (
-	maxCachedItems = 100_000          // they need about 60 MB of memory
-	cacheTime      = 30 * time.Second // without this limit, slow fetches would keep the items in memory for days
-)
-
-// isCurrent reports whether a cached item is still valid. If the pinset may have changes
-// that the tracker has not evaluated, an item is valid for only one second.
-func (t *Tracker) isCurrent(c *cachedItem) bool {
-	return c.view == t.holders.View() && (t.isUpToDate() || time.Since(c.at) < answerTime)
-}
-
-// dropCached empties the cache if its oldest item was added at least cacheTime ago.
-func (t *Tracker) dropCached() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.cachedSince.IsZero() || time.Since(t.cachedSince) < cacheTime {
-		return
-	}
-	t.cachedSince = time.Time{}
-	for j := range t.queue.All() {
-		j.Cached = nil
-	}
-}
-
 // queueItems records in the ledger what is assigned to this peer, and queues the items
 // that need work. It also checks their sizes, because it has their entries at hand.
 func (t *Tracker) queueItems(ctx context.Context, view *allocation.View, readAt time.Time, items []assignedItem, isNew bool) error {
-	jobs := t.takeJobs(items)
-	puts := make([]ledger.Change, 0, len(items))
-	out := make([]outcome, len(items))
-	var err error
+	cids := make([]cid.Cid, len(items))
 	for i, it := range items {
-		if jobs[i] == nil {
-			t.notifyWorker(it)
+		cids[i] = it.cid
+	}
+	leases, err := t.scheduler.TryAcquire(ctx, cids...)
+	if err != nil {
+		return err
+	}
+
+	plans := make([]scheduler.Plan, 0, len(items))
+	for i, it := range items {
+		l := leases[i]
+		read := scheduler.Reading{Pins: it.pins, Assigned: it.assigned, View: view, At: readAt}
+		if l == nil {
+			t.scheduler.NoteChange(it.cid, read)
 			t.checkSizes(ctx, []cid.Cid{it.cid})
 			continue
 		}
+		t.checkSize(ctx, it.cid, l.Entry())
 
-		var e ledger.Entry
-		if e, err = t.account.Get(ctx, it.cid); err != nil {
-			break
-		}
-		t.checkSize(ctx, it.cid, e)
-
-		out[i] = outcome{entry: planned(time.Now(), e, it.assigned, len(it.pins)), assigned: it.assigned, isNew: isNew, quiet: !e.Exists() && len(it.pins) > 0}
-		t.notePins(&out[i].entry, view, it.pins)
-		if to := out[i].entry; to != e {
-			puts = append(puts, ledger.Change{CID: it.cid, Old: e, New: to})
-		}
+		e := planned(time.Now(), l.Entry(), it.assigned, len(it.pins))
+		t.notePins(&e, view, it.pins)
+		plans = append(plans, scheduler.Plan{Update: scheduler.Update{Lease: l, Entry: e}, Reading: read})
 	}
-
-	if err == nil {
-		err = t.account.Write(ctx, account.Synced, puts...)
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-
-	keep := t.queue.Ready() < maxCachedItems && !t.node.IsOffline()
-	for i, j := range jobs {
-		switch {
-		case j == nil:
-		case err != nil:
-			t.retryJob(j)
-		default:
-			suspect := j.Suspect
-			t.finishJob(j, out[i])
-			if e := out[i].entry; suspect && e.Held() > ledger.Nothing && e.Held() >= e.Assigned {
-				t.queueCheck(j.CID) // finishJob has cleared Suspect, but no worker has checked the pin yet
-			}
-			if e := out[i].entry; keep && e.Assigned > ledger.Nothing && e.Held() == ledger.Nothing && j.Due().IsZero() {
-				j.Cached = &cachedItem{items[i], view, e, readAt}
-				if t.cachedSince.IsZero() {
-					t.cachedSince = time.Now()
-				}
-			}
-		}
-	}
-	return err
+	return t.scheduler.Enqueue(ctx, plans, isNew)
 }
 
 func planned(now time.Time, e ledger.Entry, w holders.Assignment, pinCount int) ledger.Entry {
@@ -130,41 +69,4 @@ func planned(now time.Time, e ledger.Entry, w holders.Assignment, pinCount int) 
 		e.SetState(pinset.StatusQueued, now)
 	}
 	return e
-}
-
-// takeJobs takes the jobs of the given items out of the queue. The result is nil for an
-// item on which a worker is busy.
-func (t *Tracker) takeJobs(items []assignedItem) []*queue.Job {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	jobs := make([]*queue.Job, len(items))
-	for i, it := range items {
-		if !t.queue.IsBusy(it.cid) {
-			jobs[i] = t.queue.GetOrAdd(it.cid)
-			t.queue.Take(jobs[i])
-		}
-	}
-	return jobs
-}
-
-// notifyWorker tells a busy worker that the item's assignment has changed. This peer
-// reports the item as missing until the worker has checked it again.
-func (t *Tracker) notifyWorker(it assignedItem) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	busy := t.queue.IsBusy(it.cid)
-	j := t.queue.GetOrAdd(it.cid)
-	t.updateJob(j, func() { j.Assigned, j.Suspect = it.assigned.Extent > ledger.Nothing, true })
-	if !busy { // the worker has just finished, perhaps with the old assignment, so queue the item again
-		t.queue.Take(j)
-		t.queue.Schedule(j, time.Now(), time.Time{})
-		wait.Signal(t.dispatchNow)
-		return
-	}
-
-	j.Changed = true
-	if r := t.runs[it.cid]; r != nil {
-		r.temporary = r.temporary && len(it.pins) > 0
-		r.cancelUnwanted()
-	}
 }

@@ -114,7 +114,7 @@ func TestStatusChangedSkipsPinsThatAreLeftToOthers(t *testing.T) {
 		r, c := newRig(t, self, other), testCID(1)
 		var calls atomic.Int64
 		defer r.start().stop()
-		r.Subscribe(func(cid.Cid) { calls.Add(1) })
+		r.scheduler.Subscribe(func(cid.Cid) { calls.Add(1) })
 		settle(time.Second)
 		r.sets.pin(pinAt(c, "file", other))
 		settle(time.Second)

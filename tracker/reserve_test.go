@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/tracker/internal/account"
 )
 
 func TestSmallUploadsRespectTheReserve(t *testing.T) {
@@ -16,8 +17,8 @@ func TestSmallUploadsRespectTheReserve(t *testing.T) {
 		defer r.start().stop()
 		u := r.Upload(t.Context(), strings.NewReader("small"))
 		defer u.Done(false)
-		if _, err := io.ReadAll(u); !errors.Is(err, errDiskReserve) {
-			t.Errorf("%v, want %v", err, errDiskReserve)
+		if _, err := io.ReadAll(u); !errors.Is(err, account.ErrDiskReserve) {
+			t.Errorf("%v, want %v", err, account.ErrDiskReserve)
 		}
 	})
 }

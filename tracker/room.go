@@ -13,10 +13,9 @@ import (
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // When the disk quota has no space for a copy that a pin needs, or for data that a user adds,
@@ -40,9 +39,8 @@ type room struct {
 	turn chan struct{} // contains a value while a search runs
 
 	mu         sync.Mutex
-	givingUp   map[cid.Cid]bool // copies that this peer no longer confirms to others
-	forFetches uint64           // bytes that refused fetches need, as far as spare copies can provide them
-	forUploads uint64           // bytes that the last upload has asked for
+	forFetches uint64 // bytes that refused fetches need, as far as spare copies can provide them
+	forUploads uint64 // bytes that the last upload has asked for
 	uploadAt   time.Time
 	uploadDue  bool   // no search has run for forUploads yet
 	forRetry   uint64 // bytes that a refused upload has asked for, until the next upload begins
@@ -72,12 +70,6 @@ type spareCopy struct {
 // isValid reports whether the item's pins and holders are still those that were checked.
 func (c *spareCopy) isValid(g *inspection) bool {
 	return g.view == c.view && g.assigned == c.assigned && reflect.DeepEqual(g.pins, c.pins)
-}
-
-func (t *Tracker) isGivingUp(k cid.Cid) bool {
-	t.room.mu.Lock()
-	defer t.room.mu.Unlock()
-	return t.room.givingUp[k]
 }
 
 // wantedRoom returns how many bytes of the quota extra copies must leave free.
@@ -157,17 +149,13 @@ func (t *Tracker) makeRoom(ctx context.Context, bytes uint64, left func() uint64
 
 // shortage changes whenever a refused copy may have got a chance.
 type shortage struct {
-	version uint64 // see Tracker.version
+	version uint64 // of the report
 	fresh   uint64 // bytes of fresh trash
 	garbage uint64 // bytes that pinfold can have collected
 }
 
 func (t *Tracker) shortage() shortage {
-	s := shortage{fresh: t.account.Totals().Fresh.Bytes, garbage: t.account.Collectable()}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s.version = t.version
-	return s
+	return shortage{version: t.scheduler.Stats().Version, fresh: t.account.Totals().Fresh.Bytes, garbage: t.account.Collectable()}
 }
 
 // trashIsInTheWay reports whether a refused copy, which is not an extra one, would fit without the
@@ -179,19 +167,9 @@ func (t *Tracker) trashIsInTheWay(s shortage) bool {
 	space := t.account.Now()
 	roomNow, roomThen := space.Room(), space.Without(s.fresh+s.garbage).Room()
 
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.refusedCount == 0 {
-		return false
-	}
-	for j := range t.queue.All() {
-		need := max(j.Need, 1)
-		lacksSpace := j.Refused && j.Lacks == queue.Space && need > roomNow
-		if lacksSpace && !j.Extra && need <= roomThen {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.scheduler.Refusals(), func(refused scheduler.Refusal) bool {
+		return !refused.IsExcess && roomNow < refused.Need && refused.Need <= roomThen
+	})
 }
 
 // keepRoom makes space for fetches that were refused. It rests after each search, and for longer
@@ -217,9 +195,7 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 			continue
 		}
 
-		t.mu.Lock()
-		refused := t.refusedCount
-		t.mu.Unlock()
+		refused := t.scheduler.Stats().Refused
 		t.room.mu.Lock()
 		upload, due := t.room.forUploads, t.room.uploadDue
 		t.room.uploadDue = false
@@ -252,17 +228,12 @@ func (t *Tracker) keepRoom(ctx context.Context) error {
 // freeForFetches makes space for refused copies that their pins need, and retries them.
 func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) {
 	refused := map[cid.Cid]uint64{}
-	t.mu.Lock()
-	for j := range t.queue.All() {
-		if t.refusedCount == 0 {
-			break
-		}
-		if j.Refused && j.Lacks == queue.Space && !t.queue.IsBusy(j.CID) {
-			refused[j.CID] = max(j.Need, 1)
+	for _, job := range t.scheduler.Refusals() {
+		if !job.IsLeased {
+			refused[job.CID] = job.Need
 		}
 	}
 
-	t.mu.Unlock()
 	var needs []uint64
 	for k, need := range refused {
 		_, w, err := t.holders.Read(ctx, t.holders.View(), k)
@@ -283,10 +254,7 @@ func (t *Tracker) freeForFetches(ctx context.Context) (freed uint64, err error) 
 
 	left := t.account.Left()
 	if len(refused) > 0 && (freed > 0 || t.wantedRoom() > 0) {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.queue.RetryNow(time.Now(), func(j *queue.Job) bool { return refused[j.CID] > 0 && refused[j.CID] <= left })
-		wait.Signal(t.dispatchNow)
+		t.scheduler.Retry(func(k cid.Cid) bool { return refused[k] > 0 && refused[k] <= left })
 	}
 	return freed, err
 }
@@ -479,44 +447,28 @@ func (t *Tracker) confirmedNow(ctx context.Context, copies []spareCopy) []spareC
 // them, and reports the assigned ones as refused. Only then does it ask the holders again.
 func (t *Tracker) giveUp(ctx context.Context, copies []spareCopy) (freed uint64) {
 	for part := range slices.Chunk(copies, holders.MaxBatch) {
-		jobs := t.beginGivingUp(part)
-		part = slices.DeleteFunc(slices.Clone(part), func(c spareCopy) bool { return jobs[c.cid] == nil })
+		isAssigned := map[cid.Cid]bool{}
+		for _, c := range part {
+			isAssigned[c.cid] = c.assigned.Extent > ledger.Nothing
+		}
+		leases, err := t.scheduler.Withdraw(ctx, isAssigned)
+		if err != nil {
+			t.cfg.Log.Debug("cannot give up extra copies", "err", err)
+			continue
+		}
+
+		part = slices.DeleteFunc(slices.Clone(part), func(c spareCopy) bool { return leases[c.cid] == nil })
 		for _, c := range t.confirmedNow(ctx, t.awaitRefusals(ctx, part)) {
-			if t.unpinSpare(ctx, jobs[c.cid], &c) {
+			if t.unpinSpare(ctx, leases[c.cid], &c) {
 				freed += c.bytes
 			}
 		}
 
-		t.room.mu.Lock()
-		clear(t.room.givingUp)
-		t.room.mu.Unlock()
-		for _, j := range jobs {
-			t.requeue(j) // the worker finds out whether the copy is still there
+		for _, l := range leases {
+			l.ReleaseForCheck() // the worker finds out whether the copy is still there
 		}
 	}
 	return freed
-}
-
-// beginGivingUp takes the jobs of the given copies, except those on which a worker is busy.
-func (t *Tracker) beginGivingUp(copies []spareCopy) map[cid.Cid]*queue.Job {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.room.mu.Lock()
-	defer t.room.mu.Unlock()
-
-	jobs := map[cid.Cid]*queue.Job{}
-	for _, c := range copies {
-		if t.queue.IsBusy(c.cid) {
-			continue
-		}
-		j := t.queue.GetOrAdd(c.cid)
-		t.queue.Take(j)
-		if c.assigned.Extent > ledger.Nothing {
-			t.updateJob(j, func() { j.Assigned, j.Confirmed, j.Refused = true, false, true })
-		}
-		jobs[c.cid], t.room.givingUp[c.cid] = j, true
-	}
-	return jobs
 }
 
 // awaitRefusals waits until this peer's own status report no longer claims the given copies. It
@@ -532,18 +484,15 @@ func (t *Tracker) awaitRefusals(ctx context.Context, copies []spareCopy) []spare
 	return slices.DeleteFunc(copies, isClaimed)
 }
 
-// unpinSpare unpins a copy in the same way as a worker, and reports whether it is gone.
-func (t *Tracker) unpinSpare(ctx context.Context, j *queue.Job, c *spareCopy) bool {
-	r := &run{slot: &queue.Slot{Job: j, Class: queue.Checking}, givingUp: c}
-	defer t.account.Release(&r.reservation)
-	out, err := t.advance(ctx, r)
-	if next := planned(time.Now(), out.entry, c.assigned, len(c.pins)); err == nil && !out.entry.Exists() && next != out.entry {
+// unpinSpare unpins a copy, and reports whether it is gone.
+func (t *Tracker) unpinSpare(ctx context.Context, l *scheduler.Lease, c *spareCopy) bool {
+	out, err := t.reconcile(ctx, l, cause{excess: c})
+	if next := planned(time.Now(), out.Entry, c.assigned, len(c.pins)); err == nil && !out.Entry.Exists() && next != out.Entry {
 		next.Expected = max(next.Expected, c.bytes)
-		refused := ledger.Change{CID: c.cid, Old: out.entry, New: next}
-		err = t.account.Write(ctx, account.Synced, refused)
+		err = l.Write(ctx, next)
 	}
 	if err != nil {
 		t.cfg.Log.Debug("cannot give up an extra copy", "cid", c.cid, "err", err)
 	}
-	return err == nil && out.entry.Placed == ledger.Nothing
+	return err == nil && out.Entry.Placed == ledger.Nothing
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // Lacking counts only the member other.
@@ -23,15 +24,6 @@ func (s *sets) Lacking(cids []cid.Cid) []int {
 	return counts
 }
 
-func TestSearchPausesGrowToAWeek(t *testing.T) {
-	const week = 7 * 24 * time.Hour
-	for attempts, want := range map[uint64]time.Duration{0: time.Minute, 1: 4 * time.Minute, 3: 64 * time.Minute, 7: week, 1 << 63: week} {
-		if got := searchPause(testCID(1), attempts, true); got < want*3/4 || got > min(want*5/4, week) {
-			t.Errorf("after %d attempts: %v, want about %v", attempts, got, want)
-		}
-	}
-}
-
 // Every item gets a whole first search, and the report says so without any other change. After
 // that, only two searches run at a time.
 func TestRepeatedSearchesAreRationed(t *testing.T) {
@@ -41,14 +33,14 @@ func TestRepeatedSearchesAreRationed(t *testing.T) {
 		r.start()
 		defer r.stop()
 
-		r.pinMany(searches + 8)
+		r.pinMany(scheduler.MaxSearches + 8)
 		settle(20 * time.Second)
 		before := r.Report()
 		if len(before.NotFound) > 0 {
 			t.Errorf("%d items are not found before a search has ended", len(before.NotFound))
 		}
 		settle(time.Minute)
-		if now := r.Report(); len(now.NotFound) != searches+8 || now.Version == before.Version {
+		if now := r.Report(); len(now.NotFound) != scheduler.MaxSearches+8 || now.Version == before.Version {
 			t.Errorf("%d items are not found, version %d after %d", len(now.NotFound), now.Version, before.Version)
 		}
 

@@ -1,7 +1,6 @@
 package tracker
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -13,22 +12,19 @@ import (
 // Queue describes the jobs of this peer for users. The lists of ready jobs and of
 // postponed jobs have at most limit entries each.
 func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err error) {
-	if t.holders.HasPinset() && !t.isUpToDate() { // the newest pins may not be in the queue yet
+	if t.holders.HasPinset() && !t.scheduler.IsUpToDate() { // the newest pins may not be in the queue yet
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		t.awaitEvaluation(short)
+		t.scheduler.AwaitEvaluation(short, t.deps.State.Vector())
 	}
 
-	running, ready, postponed := t.firstJobs(limit)
-	t.mu.Lock()
-	q.Waiting, q.Delayed = t.queue.Ready(), t.queue.Later()
-	for l := range queue.NumLanes {
-		if n := t.queue.ReadyIn(l); n > 0 {
-			q.Lanes = append(q.Lanes, pinset.Lane{Name: l.String(), Count: n})
-		}
+	running, ready, postponed := t.scheduler.FirstJobs(limit)
+	q.Lanes = t.scheduler.Lanes()
+	for _, lane := range q.Lanes {
+		q.Waiting += lane.Count
 	}
+	q.Delayed = t.scheduler.Stats().Postponed
 
-	t.mu.Unlock()
 	if q.Running, err = t.describe(ctx, running); err != nil {
 		return q, err
 	}
@@ -43,7 +39,7 @@ func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err err
 // Fetches returns the status of the items that this peer has to fetch: first those that
 // are running, then the postponed ones, then those that wait for a slot.
 func (t *Tracker) Fetches(ctx context.Context, limit int) (out []pinset.Local, err error) {
-	running, ready, postponed := t.firstJobs(limit)
+	running, ready, postponed := t.scheduler.FirstJobs(limit)
 	for _, j := range slices.Concat(running, postponed, ready) {
 		l, err := t.Local(ctx, j.CID)
 		if err != nil {
@@ -58,30 +54,6 @@ func (t *Tracker) Fetches(ctx context.Context, limit int) (out []pinset.Local, e
 		}
 	}
 	return out, nil
-}
-
-func (t *Tracker) firstJobs(limit int) (running, ready, postponed []queue.Job) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var runs []*run
-	for _, r := range t.runs {
-		runs = append(runs, r)
-	}
-
-	slices.SortFunc(runs, func(a, b *run) int { return cmp.Or(a.began.Compare(b.began), pinset.CompareCIDs(a.cid(), b.cid())) })
-	for _, r := range runs {
-		running = append(running, *r.slot.Job)
-	}
-
-	first, next := t.queue.First(limit)
-	for _, j := range first {
-		ready = append(ready, *j)
-	}
-
-	for _, j := range next {
-		postponed = append(postponed, *j)
-	}
-	return running, ready, postponed
 }
 
 func (t *Tracker) describe(ctx context.Context, jobs []queue.Job) ([]pinset.QueueItem, error) {

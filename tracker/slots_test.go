@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 // whereabouts says where the data of an address is.
@@ -191,10 +190,7 @@ func TestItemWithHolesNeedsNoDownloadSlot(t *testing.T) {
 		for range 200 { // includes further attempts
 			settle(time.Second)
 			r.wantStatus(c, pinset.StatusWaiting)
-			r.Tracker.mu.Lock()
-			downloads := r.queue.Runs(queue.Downloading)
-			r.Tracker.mu.Unlock()
-			if downloads > 0 {
+			if r.scheduler.Stats().Downloading > 0 {
 				t.Fatal("the item takes a download slot without new data")
 			}
 		}

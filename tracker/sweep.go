@@ -8,13 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 // sweepAlways compares the pins on the IPFS node with the ledger at regular times, and
@@ -83,7 +80,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 			}
 		}
 		if e.InTrash() && periods.timeInTrash(time.Now(), e) == 0 {
-			t.scheduleUnassigned(it.CID)
+			t.scheduler.CheckUnassigned(it.CID)
 			continue
 		}
 		if e.Held() == ledger.Nothing {
@@ -94,9 +91,9 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		pin.CID, pin.Mode = t.node.PinTarget(it.CID, e, e.Held().Mode())
 		switch _, found := slices.BinarySearch(listed, maphash.Comparable(seed, pin)); {
 		case !found && (e.InTrash() || e.IsUnlisted()):
-			t.scheduleUnassigned(it.CID)
+			t.scheduler.CheckUnassigned(it.CID)
 		case !found:
-			t.scheduleCheck(it.CID)
+			t.scheduler.Check(it.CID)
 		case t.account.LacksBase(it.CID):
 			if err := t.renewBase(ctx, it); err != nil {
 				return err
@@ -114,39 +111,6 @@ func (t *Tracker) sweep(ctx context.Context) error {
 		}
 	}
 
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.swept {
-		t.swept = true
-		t.version++
-	}
+	t.scheduler.NoteResync()
 	return nil
-}
-
-// scheduleCheck queues a check of an item whose pin may be missing on the IPFS node.
-func (t *Tracker) scheduleCheck(k cid.Cid) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.queueCheck(k)
-}
-
-// queueCheck does the work of scheduleCheck. t.mu must be held.
-func (t *Tracker) queueCheck(k cid.Cid) {
-	j := t.queue.Find(k)
-	if t.queue.IsBusy(k) {
-		j.Changed = true // the worker can have looked at the item before its pin disappeared, so it must check again
-		t.updateJob(j, func() { j.Suspect = true })
-		return
-	}
-	if j == nil {
-		// The item has no job yet. Create one, and assume that the item is assigned to this peer.
-		j = t.queue.GetOrAdd(k)
-		j.Assigned, j.Confirmed = true, true
-	}
-
-	t.queue.Take(j)
-	t.updateJob(j, func() { j.Suspect = true })
-	j.Lane = queue.Recheck
-	t.queue.Schedule(j, time.Now(), time.Time{})
-	wait.Signal(t.dispatchNow)
 }

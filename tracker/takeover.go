@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // To take over a pin, the tracker gives it pinfold's name. For that, Kubo removes the pin, walks
@@ -48,7 +49,7 @@ func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOpti
 		return err
 	})
 	if err != nil {
-		time.AfterFunc(latePinWindow, settled) // the node may still be working on the request
+		time.AfterFunc(scheduler.LatePinWindow, settled) // the node may still be working on the request
 		return pinset.TakeOver{}, pinset.Wrap(pinset.KindOf(err), err, "take over the pin of %s", c)
 	}
 
@@ -101,7 +102,7 @@ func (t *Tracker) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pins
 		return leftAlone(leftIncomplete), nil
 	case err != nil:
 		return pinset.TakeOver{}, err
-	case !t.account.FitsStored(ctx, g.stored, size.Bytes):
+	case !t.account.FitsStored(ctx, g.lease.Entry(), size.Bytes):
 		return leftAlone(leftNoSpace), nil
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // pinFor pins a CID with one copy that the allocation assigns to the given holder. It
@@ -135,7 +136,7 @@ func TestTemporaryCopyOfRemovedPinGoes(t *testing.T) {
 		r.sets.unpin(late, "")
 		settle(500 * time.Millisecond)
 		r.wantStatus(late, pinset.StatusUnpinQueued)
-		settle(latePinWindow)
+		settle(scheduler.LatePinWindow)
 		r.wantStatus(late, pinset.StatusUnpinned)
 	})
 }
@@ -264,8 +265,8 @@ func TestTemporaryCopyForFullHolder(t *testing.T) {
 		settle(2 * 24 * time.Hour)
 		r.wantPinned(near.CID, "")
 		r.wantPinned(far.CID, "")
-		if n := len(r.Report().Temporary); n > 0 || r.temporaryCount != 0 {
-			t.Errorf("it says that it stands in for %d, by the count %d", n, r.temporaryCount)
+		if n := len(r.Report().Temporary); n > 0 || r.scheduler.Stats().Handoffs != 0 {
+			t.Errorf("it says that it stands in for %d, by the count %d", n, r.scheduler.Stats().Handoffs)
 		}
 	})
 }
@@ -358,8 +359,8 @@ func testTemporaryCopyWithoutSpace(t *testing.T, size uint64) {
 
 		r.sets.unpin(p.CID, "")
 		settle(time.Minute)
-		if n := len(r.Report().RefusedTemporary); n > 0 || r.refusedCount != 0 {
-			t.Errorf("%d are declined, by the count %d", n, r.refusedCount)
+		if n := len(r.Report().RefusedTemporary); n > 0 || r.scheduler.Stats().Refused != 0 {
+			t.Errorf("%d are declined, by the count %d", n, r.scheduler.Stats().Refused)
 		}
 	})
 }

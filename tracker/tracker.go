@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/wait"
@@ -17,17 +16,18 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
+	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
 // Tracker pins the items that the cluster has assigned to this peer. It is safe for
 // concurrent use.
 type Tracker struct {
-	subscribers subscribers
-	room        room
-	holders     *holders.Holders
-	node        *node.Node
-	account     *account.Account
+	room      room
+	holders   *holders.Holders
+	node      *node.Node
+	account   *account.Account
+	scheduler *scheduler.Scheduler
+	searches  *scheduler.Searches
 
 	cfg     Config
 	deps    Deps
@@ -40,36 +40,12 @@ type Tracker struct {
 	leavesByChoice atomic.Bool  // see ConsentToLeave
 	markedDownload atomic.Value // the last result of State.LastDownload for which markVanished has finished
 
-	changesReceived, changesEvaluated atomic.Uint64 // how many pinset.Changes the tracker has received, and how many of them it has evaluated
+	sweepNow  chan struct{} // requests an immediate comparison of the ledger with the node's pins
+	rescanned chan struct{} // tells watchDownloads that any pin may have changed
 
-	work        chan *run     // passes jobs to idle workers
-	dispatchNow chan struct{} // wakes the dispatcher
-	sweepNow    chan struct{} // requests an immediate comparison of the ledger with the node's pins
-	rescanned   chan struct{} // tells watchDownloads that any pin may have changed
-	diskLow     chan struct{} // tells the dispatcher that the free disk space could be below the reserve
-	returnedNow chan struct{} // wakes askReturned
-
-	mu             sync.Mutex // guards the fields below
-	queue          *queue.Queue
-	cachedSince    time.Time // when the first item was added to the empty cache; zero while the cache is empty
-	runs           map[cid.Cid]*run
-	families       map[cid.Cid]bool // see claimFamily
-	importing      map[cid.Cid]int  // maps a CID to the number of its imports whose pin is not in the pinset yet
-	returned       []peer.ID        // members that are back online, and that askReturned has not asked yet
-	evaluated      evaluated
-	swept          bool
-	missingCount   int    // number of items that this peer reports as missing
-	refusedCount   int    // number of items that this peer reports as refused
-	temporaryCount int    // number of items that this peer reports as temporary copies
-	version        uint64 // increases when the result of Report changes
-	problems       struct{ Pinset node.Problem }
-}
-
-// evaluated identifies the members and the pins that the tracker has last evaluated.
-type evaluated struct {
-	complete bool          // whether the tracker has checked all items for these members
-	digest   [32]byte      // hash of the members; see allocation.View.Digest
-	vector   pinset.Vector // sequence number of each author's latest change that was taken into account
+	mu        sync.Mutex      // guards the fields below
+	importing map[cid.Cid]int // maps a CID to the number of its imports whose pin is not in the pinset yet
+	problems  struct{ Pinset node.Problem }
 }
 
 // New returns a tracker that does nothing until Run is called.
@@ -87,11 +63,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 
 	t := &Tracker{
 		cfg: cfg, deps: deps, prefix: ledger.PinPrefix(cfg.PinPrefix), ledger: led, uptime: up,
-		room: room{turn: make(chan struct{}, 1), givingUp: map[cid.Cid]bool{}},
-		work: make(chan *run), dispatchNow: make(chan struct{}, 1), sweepNow: make(chan struct{}, 1), diskLow: make(chan struct{}, 1),
-		rescanned: make(chan struct{}, 1), returnedNow: make(chan struct{}, 1),
-		queue: queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: searches, Checking: cfg.Fetches}), runs: map[cid.Cid]*run{}, importing: map[cid.Cid]int{},
-		families: map[cid.Cid]bool{},
+		room:     room{turn: make(chan struct{}, 1)},
+		sweepNow: make(chan struct{}, 1), rescanned: make(chan struct{}, 1), importing: map[cid.Cid]int{},
 	}
 
 	t.holders = holders.New(holders.Config{
@@ -115,6 +88,11 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
+
+	t.scheduler = scheduler.New(scheduler.Config{
+		Holders: t.holders, Node: t.node, Account: t.account, Fetches: cfg.Fetches, RecheckInterval: cfg.RecheckInterval, Log: cfg.Log,
+	})
+	t.searches = scheduler.NewSearches(t.scheduler, deps.Connector)
 
 	marked, err := led.MarkedDownload(ctx)
 	if err != nil {
@@ -150,11 +128,11 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.listen(gctx, changes) })
 	g.Go(func() error { return t.evaluate(gctx, changes) })
-	g.Go(func() error { return t.dispatch(gctx) })
+	g.Go(func() error { return t.scheduler.Run(gctx, t.work) })
 	g.Go(func() error { return t.sweepAlways(gctx) })
 	g.Go(func() error { return t.watchDownloads(gctx) })
-	g.Go(func() error { return t.watchReports(gctx) })
-	g.Go(func() error { return t.askReturned(gctx) })
+	g.Go(func() error { return t.searches.WatchReports(gctx) })
+	g.Go(func() error { return t.searches.QueryReturned(gctx) })
 	g.Go(func() error { return t.probe(gctx) })
 	g.Go(func() error { return t.watchOutages(gctx) })
 	g.Go(func() error { return t.account.RecordUploads(gctx) })
@@ -183,22 +161,14 @@ func (t *Tracker) Recover(ctx context.Context, c cid.Cid) error {
 	if !e.Exists() {
 		return pinset.NotFound("recover %s: this peer has no copy, and does not need one", c)
 	}
-	t.scheduleCheck(k)
+	t.scheduler.Check(k)
 	return nil
 }
 
 // RecoverAll retries all failed and postponed items, and compares the IPFS node with the
 // ledger.
 func (t *Tracker) RecoverAll(context.Context) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for j := range t.queue.All() {
-		if j.Lane == queue.NoProvider {
-			t.queue.Wake(j, queue.Search, time.Now())
-		}
-	}
-	t.queue.RetryNow(time.Now(), func(*queue.Job) bool { return true })
-	wait.Signal(t.dispatchNow)
+	t.scheduler.RetryAll()
 	wait.Signal(t.sweepNow)
 	return nil
 }
@@ -214,4 +184,40 @@ func (t *Tracker) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 // the declared size. The error is KindNotFound if the node lacks a block.
 func (t *Tracker) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
 	return t.account.Measure(ctx, c, place)
+}
+
+// Relayed counts data that this peer relays for other members. It reports whether the
+// traffic limits allow more.
+func (t *Tracker) Relayed(bytes uint64) bool { return t.account.Traffic.Relayed(time.Now(), bytes) }
+
+// Room returns how many bytes of the disk quota are neither used nor reserved.
+func (t *Tracker) Room() uint64 { return t.account.Left() }
+
+// Subscribe makes the tracker call a function when the status or the measured size of a CID
+// on this peer changes. It is not called when a new pin is only queued, or assigned to other
+// members. It must not block or call the tracker.
+func (t *Tracker) Subscribe(changed func(cid.Cid)) { t.scheduler.Subscribe(changed) }
+
+// AwaitUnpins waits at most ten seconds until the IPFS node has unpinned everything that
+// was removed from the cluster. A garbage collection can then delete this data.
+func (t *Tracker) AwaitUnpins(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	t.scheduler.AwaitEvaluation(ctx, t.deps.State.Vector())
+	t.scheduler.AwaitUnpins(ctx)
+}
+
+// watchOutages withdraws the copies of a node that has been offline for too long. Unlike probe, it
+// never calls the node, which may hang.
+func (t *Tracker) watchOutages(ctx context.Context) error {
+	if !t.holders.AwaitPinset(ctx) {
+		return ctx.Err()
+	}
+	for wait.Sleep(ctx, probeInterval) == nil {
+		_ = t.node.StoreOutage(ctx) // the next round tries again
+		if err := t.scheduler.ReportOutage(ctx); err != nil && ctx.Err() == nil {
+			t.cfg.Log.Warn("cannot report that the IPFS node does not work, will retry", "err", err)
+		}
+	}
+	return ctx.Err()
 }

@@ -8,7 +8,3 @@ type TrafficLimits = quota.TrafficLimits
 
 // ParseSchedule parses a schedule such as "22:00-07:00,12:00-13:30".
 func ParseSchedule(s string) (quota.Schedule, error) { return quota.ParseSchedule(s) }
-
-type trafficError struct{ quota.Decision }
-
-func (l *trafficError) Error() string { return l.Reason }

@@ -9,11 +9,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
 // The trash has one rule: when the last pin of an item is removed or expires, this peer keeps its
@@ -130,7 +127,7 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 func (t *Tracker) awaitRemovals(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	t.awaitEvaluation(ctx)
+	t.scheduler.AwaitEvaluation(ctx, t.deps.State.Vector())
 }
 
 // belongsInTrash reports whether a copy is in the trash, or will be once a worker has seen its removal.
@@ -143,62 +140,42 @@ func belongsInTrash(e *ledger.Entry, pins []pinset.Pin) bool {
 
 // edit lets a function change an item's ledger entry, given the item's pins, and makes a worker
 // look at the item. The function can be called twice. The result is zero if nothing has changed.
-func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*ledger.Entry, []pinset.Pin)) (ledger.Change, error) {
+func (t *Tracker) edit(ctx context.Context, k cid.Cid, edit func(*ledger.Entry, []pinset.Pin)) (changed ledger.Entry, err error) {
 	if !t.holders.HasPinset() {
-		return ledger.Change{}, nil // the pin may only seem to be removed
+		return ledger.Entry{}, nil // the pin may only seem to be removed
 	}
-	plan := func() (ledger.Change, error) {
-		e, err := t.account.Get(ctx, k)
-		if err != nil || !e.Exists() {
-			return ledger.Change{}, err
+	edited := func(e ledger.Entry) (ledger.Entry, error) {
+		if !e.Exists() {
+			return e, nil
 		}
 		pins, err := t.holders.Pins(ctx, k)
-		if err != nil {
-			return ledger.Change{}, err
+		if err == nil {
+			t.noteVanished(&e, pins)
+			edit(&e, pins)
 		}
-		c := ledger.Change{CID: k, Old: e, New: e}
-		t.noteVanished(&c.New, pins)
-		edit(&c.New, pins)
-		return c, nil
-	}
-	if c, err := plan(); c.New == c.Old { // look first, because taking the job waits for a running fetch
-		return ledger.Change{}, err
+		return e, err
 	}
 
-	j, err := t.takeJob(ctx, k)
+	// Look first, because acquiring the lease waits for a running fetch.
+	stored, err := t.account.Get(ctx, k)
 	if err != nil {
-		return ledger.Change{}, err
+		return ledger.Entry{}, err
 	}
-	defer t.requeue(j)
-
-	c, err := plan()
-	if c.New == c.Old {
-		return ledger.Change{}, err
+	if e, err := edited(stored); e == stored {
+		return ledger.Entry{}, err
 	}
-	return c, t.account.Write(ctx, account.Buffered, c)
-}
 
-// requeue lets a worker look at an item whose job was taken.
-func (t *Tracker) requeue(j *queue.Job) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	j.Lane = queue.Recheck
-	t.queue.Schedule(j, time.Now(), time.Time{})
-	wait.Signal(t.dispatchNow)
-}
-
-// scheduleUnassigned is like scheduleCheck, but does not report the item as missing meanwhile.
-func (t *Tracker) scheduleUnassigned(k cid.Cid) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.queue.IsBusy(k) {
-		return // the next sweep looks again
+	l, err := t.scheduler.Acquire(ctx, k)
+	if err != nil {
+		return ledger.Entry{}, err
 	}
-	j := t.queue.GetOrAdd(k)
-	t.queue.Take(j)
-	j.Lane = queue.Recheck
-	t.queue.Schedule(j, time.Now(), time.Time{})
-	wait.Signal(t.dispatchNow)
+	defer l.ReleaseForCheck()
+
+	e, err := edited(l.Entry())
+	if e == l.Entry() {
+		return ledger.Entry{}, err
+	}
+	return e, l.WriteBuffered(ctx, e)
 }
 
 // InTrash says what this peer has of the data of a removed pin.

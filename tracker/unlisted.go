@@ -240,8 +240,8 @@ func (t *Tracker) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted p
 		if err != nil {
 			return deleted, err
 		}
-		if changed.New.Accepted {
-			deleted.Add(changed.New.UsedBytes())
+		if changed.Accepted {
+			deleted.Add(changed.UsedBytes())
 		}
 	}
 	return deleted, nil

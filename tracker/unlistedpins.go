@@ -93,18 +93,18 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 		if err := t.askState(ctx, g); err != nil || ledger.PinnedExtent(g.pins) < x {
 			return err
 		}
-		if g.stored.Placed == ledger.Nothing && t.account.FitsStored(ctx, g.stored, size.Bytes) {
+		if g.lease.Entry().Placed == ledger.Nothing && t.account.FitsStored(ctx, g.lease.Entry(), size.Bytes) {
 			if err := t.claim(ctx, g, c, x, size.Bytes); err != nil {
 				return err
 			}
 		}
-		if g.stored.Placed < x || g.stored.FirstSeen == 0 { // the copy would not go into the trash
+		if g.lease.Entry().Placed < x || g.lease.Entry().FirstSeen == 0 { // the copy would not go into the trash
 			return nil
 		}
 
-		old := g.stored
+		old := g.lease.Entry()
 		old.Relied = true // the data is older than its pin
-		err := t.write(ctx, g, old)
+		err := g.lease.Write(ctx, old)
 		held = err == nil
 		return err
 	})

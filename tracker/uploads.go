@@ -140,7 +140,7 @@ func (u *Upload) checkSpace() error {
 
 func (u *Upload) belowReserve(free, reserve uint64) error {
 	u.t.wantRoom(max(2*u.read, uploadStep)) // so that the next attempt gets further
-	return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", errDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
+	return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", account.ErrDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
 		WithHint("free some disk space")
 }
 

@@ -9,9 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // placeOf returns the place of an item. If its pins differ, one that was given a place decides.
@@ -28,7 +26,7 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 	switch {
 	case e.Placed == ledger.WholeDAG || g.cid.Type() == cid.Raw:
 	case g.node.extent == ledger.WholeDAG && g.isOurs(g.node):
-		t.account.NoteOverlap(g.reservation, t.account.MeasureOverlap(ctx, g.cid, e, e.Size))
+		t.account.NoteOverlap(&g.lease.Space, t.account.MeasureOverlap(ctx, g.cid, e, e.Size))
 		return
 	case max(g.assigned.Extent, g.assigned.Temporary) == ledger.WholeDAG && e.Placed == ledger.Nothing && g.incomplete.extent == ledger.Nothing:
 		_, g.baseSize = t.account.RemnantFor(g.cid, e.Family(g.cid))
@@ -36,7 +34,7 @@ func (t *Tracker) findBase(ctx context.Context, g *inspection) {
 			_, g.baseSize = t.account.FindBase(g.cid, pinset.Place(e.Place))
 		}
 	}
-	t.account.NoteOverlap(g.reservation, 0)
+	t.account.NoteOverlap(&g.lease.Space, 0)
 }
 
 // renewBase gives a version another base after its own is gone.
@@ -53,19 +51,16 @@ func (t *Tracker) renewBase(ctx context.Context, it ledger.Item) error {
 func (t *Tracker) storeBase(ctx context.Context, k cid.Cid, found ledger.Entry) error {
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	j, err := t.takeJob(wait, k)
+	l, err := t.scheduler.Acquire(wait, k)
 	if err != nil {
 		return ctx.Err() // a worker is busy with the item, so leave it to the next sweep
 	}
-	defer t.requeue(j)
+	defer l.ReleaseForCheck()
 
-	old, err := t.account.Get(ctx, k)
-	if err != nil || old.Placed < ledger.WholeDAG {
-		return err
+	if l.Entry().Placed < ledger.WholeDAG {
+		return nil
 	}
-
-	c := ledger.Change{CID: k, Old: old, New: old.WithBaseOf(found)}
-	return t.account.Write(ctx, account.Buffered, c)
+	return l.WriteBuffered(ctx, l.Entry().WithBaseOf(found))
 }
 
 // growth returns the least number of bytes that an item adds to its earlier version, or 0 if the
@@ -79,12 +74,4 @@ func growth(f *facts) uint64 {
 		return 0
 	}
 	return max(f.entry.Growth, size-min(size, f.baseSize), 1)
-}
-
-// tooLarge records that the new blocks of a version need more than the given space. The next
-// attempt then waits until there is more.
-func tooLarge(e *ledger.Entry, s quota.Space) {
-	if e.Growth > 0 {
-		e.Growth = max(e.Growth, s.Lent-min(s.Lent, s.Used)+1)
-	}
 }

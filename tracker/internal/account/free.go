@@ -2,6 +2,7 @@ package account
 
 import (
 	"context"
+	"errors"
 
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
@@ -90,3 +91,9 @@ func (a *Account) RefreshDisk(ctx context.Context) error {
 	a.setProblem(&a.problems.Disk, err)
 	return err
 }
+
+// Errors of data that does not fit.
+var (
+	ErrOverQuota   = errors.New("the disk space lent to pinfold is used up")
+	ErrDiskReserve = errors.New("the disk of the IPFS node is nearly full")
+)

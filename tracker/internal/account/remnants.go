@@ -30,9 +30,9 @@ func (a *Account) RemnantSize(k cid.Cid) uint64 {
 }
 
 // CountedFor returns the bytes that count for a parent and its remnants, except the base of a new one.
-func (a *Account) CountedFor(parent ledger.Change, added ledger.Entry) uint64 {
-	bytes := parent.Old.UsedBytes()
-	for _, other := range a.Remnants(parent.CID) {
+func (a *Account) CountedFor(k cid.Cid, parent, added ledger.Entry) uint64 {
+	bytes := parent.UsedBytes()
+	for _, other := range a.Remnants(k) {
 		if other.CID.String() != added.Base {
 			bytes += other.Size
 		}

@@ -199,3 +199,6 @@ func (h *Holders) IsReported(ctx context.Context, k cid.Cid) (reported bool, hol
 	}
 	return false, holders
 }
+
+// Lacking returns for each CID how many members report that they lack it. It reads nothing from disk.
+func (h *Holders) Lacking(cids []cid.Cid) []int { return h.cfg.Coverage.Lacking(cids) }

@@ -1,4 +1,4 @@
-package tracker
+package attempt
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
-	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
 )
 
@@ -29,6 +28,8 @@ const (
 	manyBlocks     = 64                     // number of blocks from which their average size counts
 	smallBlock     = 64 << 10               // average size in bytes below which a copy is faster
 
+	longAttempt = time.Hour // time after which a fetch past holes stops for a moment to make a remnant
+
 	// The pauses between two looks at a fetch grow with its age.
 	minWatchPause = 100 * time.Millisecond
 	maxWatchPause = 20 * time.Second
@@ -42,13 +43,11 @@ var (
 
 // transfer brings the blocks of one item to the node, and pins it.
 type transfer struct {
-	t         *Tracker
-	r         *run
-	g         *inspection
-	entry     ledger.Entry
+	a         *Attempt
 	opts      pinset.PinOptions
 	base      pinset.Base // the earlier version, if only the new blocks count
 	holders   func() []peer.ID
+	copied    bool // whether the node has fetched through a copy
 	restarted bool // whether the pin was begun again because of errStoredBeside
 	pastHoles bool // whether the node has stood still, so that it fetches through a copy from now on
 
@@ -59,16 +58,20 @@ type transfer struct {
 	received uint64          // bytes received in all steps
 }
 
-// fetchAndPin pins an item on the node, and copies it from members where that is better.
-func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e ledger.Entry, opts pinset.PinOptions) error {
-	x := &transfer{t: t, r: r, g: g, entry: e, opts: opts, stored: e.Partial}
-	x.holders = sync.OnceValue(func() []peer.ID { return holders.Of(g.view, g.pins) })
-	t.setLost(r, e.State == pinset.StatusWaiting)
+func newTransfer(a *Attempt, opts pinset.PinOptions) *transfer {
+	x := &transfer{a: a, opts: opts, stored: a.entry.Partial}
+	x.holders = sync.OnceValue(func() []peer.ID { return holders.Of(a.View, a.Pins) })
+	return x
+}
+
+// run pins the DAG on the node, and copies it from members where that is better.
+func (x *transfer) run(ctx context.Context) error {
+	e := x.a.entry
 	var from []peer.ID
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
-		x.stored = r.usedBefore
-		if !g.broken { // otherwise the base can lack the same blocks
-			x.base = t.account.BaseOf(g.cid, pinset.Place(e.Place))
+		x.stored = e.UsedBytes()
+		if !x.a.Broken { // otherwise the base can lack the same blocks
+			x.base = x.a.Account.BaseOf(x.a.lease.CID(), pinset.Place(e.Place))
 		}
 		var needed bool
 		if from, needed = x.sources(ctx); !needed {
@@ -76,7 +79,7 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e ledg
 		}
 	}
 
-	for calm, again := time.Duration(0), false; ; calm, again = 2*calm+time.Second, true {
+	for backoff, again := time.Duration(0), false; ; backoff, again = 2*backoff+time.Second, true {
 		if len(from) > 0 {
 			err := x.copyFrom(ctx, from)
 			if err == nil {
@@ -86,17 +89,17 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e ledg
 				return err
 			}
 			if x.isRepair() {
-				t.setLost(r, pinset.KindOf(err) == pinset.KindNotFound)
+				x.a.watchdog.setLost(pinset.KindOf(err) == pinset.KindNotFound)
 			}
-			t.cfg.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", g.cid, "err", err)
+			x.a.Log.Debug("cannot copy data from members, so the IPFS node fetches it", "cid", x.a.lease.CID(), "err", err)
 		}
 
 		if x.pastHoles { // the members have just been asked, and the node needs time to tell a hole
-			calm = max(calm, searchTimeout)
+			backoff = max(backoff, searchTimeout)
 		}
 
 		var err error
-		from, err = x.byNode(ctx, calm, again)
+		from, err = x.byNode(ctx, backoff, again)
 		if len(from) == 0 && !errors.Is(err, errStoredBeside) && !errors.Is(err, errHoles) {
 			return err
 		}
@@ -106,14 +109,14 @@ func (t *Tracker) fetchAndPin(ctx context.Context, r *run, g *inspection, e ledg
 // isRepair reports whether the node has a pin of the item, but lacks some blocks. In another cluster,
 // an incomplete pin only has too few copies.
 func (x *transfer) isRepair() bool {
-	return x.g.incomplete.extent > ledger.Nothing && x.g.space.Cluster == ""
+	return x.a.Incomplete && !x.a.Node.IsCluster()
 }
 
 func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
 	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base, Missing: x.opts.Missing}
-	from, needed = x.t.deps.Connector.CopySources(ctx, x.entry.PinnedCID(x.g.cid), opts, x.holders())
+	from, needed = x.a.Connector.CopySources(ctx, x.a.pinnedCID(), opts, x.holders())
 	if len(from) == 0 && ctx.Err() == nil {
-		x.t.setAnswered(x.r)
+		x.a.watchdog.noteAnswered()
 	}
 	return from, needed
 }
@@ -122,10 +125,10 @@ func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
 // pin names one.
 func (x *transfer) copyFrom(ctx context.Context, from []peer.ID) error {
 	namesGateway := func(p pinset.Pin) bool { return p.Gateway != "" && p.Shard == 0 }
-	asksGateway := slices.Contains(from, x.t.cfg.Self) && slices.ContainsFunc(x.g.pins, namesGateway)
-	x.t.setAtGateway(x.r, asksGateway && len(from) == 1)
+	asksGateway := slices.Contains(from, x.a.Self) && slices.ContainsFunc(x.a.Pins, namesGateway)
+	x.a.watchdog.setAtGateway(asksGateway && len(from) == 1)
 	err := x.copy(ctx, from)
-	x.t.setAtGateway(x.r, false)
+	x.a.watchdog.setAtGateway(false)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -133,37 +136,37 @@ func (x *transfer) copyFrom(ctx context.Context, from []peer.ID) error {
 	// A gateway that lacks the data is named through opts.Missing. Until then, it may have been the
 	// turn of another member to ask it.
 	if !asksGateway {
-		x.t.setAnswered(x.r)
+		x.a.watchdog.noteAnswered()
 	}
-	x.t.setIdle(x.r)
+	x.a.watchdog.noteIdle()
 	return err
 }
 
 // byNode lets the node fetch and pin the item. If members should send the data instead, it stops
-// the node and returns them, but not before the time calm is over.
-func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (from []peer.ID, err error) {
-	attempt, cancel := context.WithCancelCause(ctx)
+// the node and returns them, but not before the backoff is over.
+func (x *transfer) byNode(ctx context.Context, backoff time.Duration, again bool) (from []peer.ID, err error) {
+	step, cancel := context.WithCancelCause(ctx)
 	opts := x.beginStep()
-	copies := x.entry.Growth > 0 || x.pastHoles
+	copies := x.a.entry.Growth > 0 || x.pastHoles
 	watched := make(chan struct{})
-	watcher := time.AfterFunc(calm+minWatchPause, func() {
+	watcher := time.AfterFunc(backoff+minWatchPause, func() {
 		defer close(watched)
-		if from = x.watch(attempt); len(from) > 0 {
+		if from = x.watch(step); len(from) > 0 {
 			cancel(errTakenOver)
 		} else if x.pastHoles && !copies {
 			cancel(errHoles)
-		} else if x.hasMissedBlocks(attempt) {
+		} else if x.hasMissedBlocks(step) {
 			cancel(errStoredBeside)
 		}
 	})
 	if again {
-		err = x.checkOwner(attempt)
+		err = x.checkOwner(step)
 	}
 	if err == nil && copies {
-		x.r.copied = true
-		err = x.copyByNode(attempt)
+		x.copied = true
+		err = x.copyByNode(step)
 	} else if err == nil {
-		err = x.t.node.Pin(attempt, x.g.cid, x.entry, opts)
+		err = x.a.Node.Pin(step, x.a.lease.CID(), x.a.entry, opts)
 	}
 
 	cancel(nil)
@@ -174,12 +177,12 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 	switch {
 	case err == nil && copies:
 		return nil, x.pinStored(ctx)
-	case err != nil && ctx.Err() == nil && errors.Is(context.Cause(attempt), errHoles):
+	case err != nil && ctx.Err() == nil && errors.Is(context.Cause(step), errHoles):
 		return nil, errHoles
-	case err != nil && ctx.Err() == nil && errors.Is(context.Cause(attempt), errStoredBeside):
+	case err != nil && ctx.Err() == nil && errors.Is(context.Cause(step), errStoredBeside):
 		x.restarted = true
 		return nil, errStoredBeside
-	case err == nil || ctx.Err() != nil || !errors.Is(context.Cause(attempt), errTakenOver):
+	case err == nil || ctx.Err() != nil || !errors.Is(context.Cause(step), errTakenOver):
 		return nil, err
 	}
 	return from, nil
@@ -188,21 +191,21 @@ func (x *transfer) byNode(ctx context.Context, calm time.Duration, again bool) (
 // watch waits until the node is slow and members have the data, and returns them. It returns nil
 // if ctx ends or no copy is needed. It also returns when it has set x.pastHoles.
 func (x *transfer) watch(ctx context.Context) []peer.ID {
-	for began, rest := time.Now(), time.Duration(0); wait.Sleep(ctx, rest) == nil; {
-		rest = min(max(time.Since(began)/4, minWatchPause), maxWatchPause)
+	for began, pause := time.Now(), time.Duration(0); wait.Sleep(ctx, pause) == nil; {
+		pause = min(max(time.Since(began)/4, minWatchPause), maxWatchPause)
 		if !x.isSlow() {
 			continue
 		}
 		from, needed := x.sources(ctx)
 		if needed && !x.pastHoles && x.mayHaveHoles() {
 			x.pastHoles = true
-			x.t.setIdle(x.r)
+			x.a.watchdog.noteIdle()
 			return from
 		}
 		if !needed || len(from) > 0 && x.isSlow() {
 			return from
 		}
-		rest = min(max(time.Since(began), time.Second), maxWatchPause)
+		pause = min(max(time.Since(began), time.Second), maxWatchPause)
 	}
 	return nil
 }
@@ -210,7 +213,7 @@ func (x *transfer) watch(ctx context.Context) []peer.ID {
 // mayHaveHoles reports whether the node's Pin has the root of somebody's DAG, and stands still.
 // Members have made the parts of split pins, and repairs have their own way past lost blocks.
 func (x *transfer) mayHaveHoles() bool {
-	if x.entry.Growth > 0 || x.entry.Part || x.isRepair() || x.g.space.Cluster != "" {
+	if x.a.entry.Growth > 0 || x.a.entry.Part || x.isRepair() || x.a.Node.IsCluster() {
 		return false
 	}
 	x.mu.Lock()
@@ -227,22 +230,22 @@ func (x *transfer) hasMissedBlocks(ctx context.Context) bool {
 		return x.step.Blocks
 	}
 	before := blocks()
-	if x.restarted || wait.Sleep(ctx, 2*time.Second) != nil || blocks() > before || !x.t.isFetching(x.r) {
+	if x.restarted || wait.Sleep(ctx, 2*time.Second) != nil || blocks() > before || !x.a.watchdog.isRunning() {
 		return false
 	}
-	_, err := x.t.node.DAGSize(ctx, x.entry.PinnedCID(x.g.cid), x.opts.Mode)
+	_, err := x.a.Node.DAGSize(ctx, x.a.pinnedCID(), x.opts.Mode)
 	return err == nil
 }
 
 func (x *transfer) isSlow() bool {
-	if !x.t.isFetching(x.r) { // the node only writes the blocks to disk
+	if !x.a.watchdog.isRunning() { // the node only writes the blocks to disk
 		return false
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
 	// The first block of a part can come from the index, and then does not show that the node gets data.
-	onlyPartRoot := x.step.Blocks == 1 && x.entry.Part
+	onlyPartRoot := x.step.Blocks == 1 && x.a.entry.Part
 	if x.step.Blocks == 0 || onlyPartRoot {
 		return time.Since(x.stepAt) >= firstBlockTime
 	}
@@ -256,7 +259,7 @@ func (x *transfer) beginStep() pinset.PinOptions {
 	x.step, x.stepAt = pinset.Progress{}, time.Now()
 	opts, received, before := x.opts, x.received, uint64(0)
 	opts.FetchedEarlier = x.stored
-	if x.entry.Growth > 0 { // only the new blocks count, so they add to those of earlier steps
+	if x.a.entry.Growth > 0 { // only the new blocks count, so they add to those of earlier steps
 		before, opts.Announced = x.stored, nil
 		opts.Reserve = func(most uint64) bool { return x.opts.Reserve(before + most) }
 	}
@@ -267,7 +270,7 @@ func (x *transfer) beginStep() pinset.PinOptions {
 		x.received = received + bytes
 		x.mu.Unlock()
 		if isNew {
-			x.t.noteNewData(x.r)
+			x.a.watchdog.noteNewData()
 		}
 		x.opts.Received(received + bytes)
 	}
@@ -275,8 +278,8 @@ func (x *transfer) beginStep() pinset.PinOptions {
 	opts.Progress = func(p pinset.Progress) {
 		x.noteStep(p, before+p.Bytes)
 		p.Bytes += before
-		if x.g.space.Cluster != "" && p.Bytes > x.entry.Partial { // the other cluster reports only its progress
-			x.t.noteNewData(x.r)
+		if x.a.Node.IsCluster() && p.Bytes > x.a.entry.Partial { // the other cluster reports only its progress
+			x.a.watchdog.noteNewData()
 		}
 		x.opts.Progress(p)
 	}
@@ -292,21 +295,21 @@ func (x *transfer) noteStep(p pinset.Progress, stored uint64) {
 	}
 	x.mu.Unlock()
 	if moved { // also while the step passes the blocks of earlier ones
-		x.t.recordCopyProgress(x.r)
+		x.a.watchdog.noteActive()
 	}
 }
 
 // copy stores the missing blocks on the node. If from is empty, the node fetches them.
 func (x *transfer) copy(ctx context.Context, from []peer.ID) error {
-	opts := pinset.CopyOptions{PinOptions: x.beginStep(), OnlyNew: x.entry.Growth > 0, Active: func() { x.t.recordCopyProgress(x.r) }}
+	opts := pinset.CopyOptions{PinOptions: x.beginStep(), OnlyNew: x.a.entry.Growth > 0, Active: x.a.watchdog.noteActive}
 	opts.Base = x.base
-	return x.t.deps.Connector.Copy(ctx, x.entry.PinnedCID(x.g.cid), from, opts)
+	return x.a.Connector.Copy(ctx, x.a.pinnedCID(), from, opts)
 }
 
 // copyByNode lets the node fetch the missing blocks. If the DAG has holes, it ends after longAttempt,
 // because nothing keeps Kubo from collecting the blocks that have arrived.
 func (x *transfer) copyByNode(ctx context.Context) error {
-	if !x.pastHoles && x.t.account.RemnantSize(x.g.cid) == 0 {
+	if !x.pastHoles && x.a.Account.RemnantSize(x.a.lease.CID()) == 0 {
 		return x.copy(ctx, nil)
 	}
 
@@ -321,17 +324,17 @@ func (x *transfer) copyByNode(ctx context.Context) error {
 
 // pinStored pins the item after all its blocks were stored and counted.
 func (x *transfer) pinStored(ctx context.Context) error {
-	x.t.setComplete(x.r)
+	x.a.watchdog.noteComplete()
 	if err := x.checkOwner(ctx); err != nil {
 		return err
 	}
 	opts := x.beginStep()
 	opts.Reserve, opts.Announced, opts.Base = nil, nil, x.base
 	opts.Base.Busy = x.keepActive
-	if x.entry.Growth > 0 {
+	if x.a.entry.Growth > 0 {
 		opts.Received, opts.Progress = nil, func(p pinset.Progress) { x.noteStep(p, 0) }
 	}
-	return x.t.node.Pin(ctx, x.g.cid, x.entry, opts)
+	return x.a.Node.Pin(ctx, x.a.lease.CID(), x.a.entry, opts)
 }
 
 // keepActive keeps the fetch from counting as stalled, until end is called.
@@ -340,7 +343,7 @@ func (x *transfer) keepActive() (end func()) {
 	var ticking sync.WaitGroup
 	ticking.Go(func() {
 		for wait.Sleep(ctx, time.Second) == nil {
-			x.t.recordCopyProgress(x.r)
+			x.a.watchdog.noteActive()
 		}
 	})
 	return func() {
@@ -354,11 +357,11 @@ func (x *transfer) keepActive() (end func()) {
 func (x *transfer) checkOwner(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
-	p, err := x.t.node.FindPin(ctx, x.g.cid, x.entry)
+	p, err := x.a.Node.FindPin(ctx, x.a.lease.CID(), x.a.entry)
 	switch {
 	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
 		return err
-	case err == nil && !p.Incomplete && !x.t.prefix.Matches(p.Name):
+	case err == nil && !p.Incomplete && !x.a.Node.Prefix().Matches(p.Name):
 		return pinset.ErrPinnedByOwner
 	}
 	return nil

@@ -1,0 +1,72 @@
+package partstest
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Cluster is a pinset with two members that are online. Change its fields only while nothing else runs.
+type Cluster struct {
+	Pins      map[cid.Cid][]pinset.Pin
+	Reported  map[cid.Cid]bool // what the status report of Other covers
+	Confirmed map[cid.Cid]bool // what Other confirms when it is asked
+
+	view *allocation.View
+}
+
+func newCluster() *Cluster {
+	members := []allocation.Member{{ID: Self, Cap: 1 << 20}, {ID: Other, Cap: 1 << 20}}
+	return &Cluster{
+		Pins: map[cid.Cid][]pinset.Pin{}, Reported: map[cid.Cid]bool{}, Confirmed: map[cid.Cid]bool{},
+		view: allocation.NewView(members, allocation.Policy{Replication: pinset.Replication{Min: 1, Max: 1}}),
+	}
+}
+
+// Pin replaces the pins of a CID by a new one that names its holder.
+func (c *Cluster) Pin(k cid.Cid, holder peer.ID) {
+	c.Pins[k] = []pinset.Pin{{CID: k, Name: "x", Include: []peer.ID{holder}, Created: time.Now()}}
+}
+
+func (c *Cluster) PinsOf(_ context.Context, k cid.Cid) ([]pinset.Pin, error) { return c.Pins[k], nil }
+func (c *Cluster) Size(context.Context, cid.Cid) (uint64, error)             { return 0, nil }
+
+func (c *Cluster) View() *allocation.View   { return c.view }
+func (c *Cluster) Changed() <-chan struct{} { return nil }
+
+func (c *Cluster) Covered(_ context.Context, p pinset.Pin, by peer.ID) bool {
+	return by == Other && c.Reported[p.CID]
+}
+
+func (c *Cluster) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool {
+	return c.Covered(ctx, p, by)
+}
+
+func (c *Cluster) Temporary(cid.Cid) []peer.ID                       { return nil }
+func (c *Cluster) Declined(cid.Cid) []peer.ID                        { return nil }
+func (c *Cluster) Lacking(cids []cid.Cid) []int                      { return make([]int, len(cids)) }
+func (c *Cluster) Refuses(context.Context, pinset.Pin, peer.ID) bool { return false }
+
+func (c *Cluster) Confirm(_ context.Context, _ peer.ID, cids []cid.Cid) (kept []pinset.Local, err error) {
+	for _, k := range cids {
+		if c.Confirmed[k] {
+			kept = append(kept, pinset.Local{CID: k, Status: pinset.StatusPinned})
+		}
+	}
+	return kept, nil
+}
+
+func (c *Cluster) MayAsk() bool                       { return true }
+func (c *Cluster) Unconfirmed(peer.ID) (string, bool) { return "", false }
+func (c *Cluster) Newcomers() []pinset.Newcomer       { return nil }
+
+func (c *Cluster) Away() (away, absent map[peer.ID]bool, changed <-chan struct{}) {
+	return nil, nil, nil
+}
+
+func (c *Cluster) Unable() map[peer.ID]bool { return nil }
