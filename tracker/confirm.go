@@ -15,7 +15,7 @@ import (
 // to it. It asks the holders only when the grace period is over.
 func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
 	g.covered, g.unconfirmed = false, true
-	required, possible, err := t.holders.Requirements(ctx, g.view, g.pins, g.assigned.Extent, g.entry.FirstSeen)
+	required, possible, err := t.holders.Requirements(ctx, g.view, g.pins, g.assigned.Extent, g.entry.Retention.FirstSeen())
 	if err != nil || !possible {
 		return err
 	}
@@ -24,7 +24,8 @@ func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
 	g.unconfirmed = len(required) > 0
 	g.holders = holders.CountSplit(g.view, g.pins)
 	g.possibleHolders = holders.CountPossible(g.view, g.pins, required)
-	graceIsOver := g.grace == 0 || g.entry.Covered > 0 && time.Since(time.UnixMilli(g.entry.Covered)) >= g.grace
+	graceEnd, inGrace := g.entry.Retention.GraceEnd(g.grace)
+	graceIsOver := g.grace == 0 || inGrace && !time.Now().Before(graceEnd)
 	if !g.covered || !g.unconfirmed || !graceIsOver || !t.holders.IsMember() {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
@@ -24,7 +25,8 @@ type facts struct {
 	sharedPin       bool          // pinfold made the pin on the node for a cluster that this peer has left
 	heldElsewhere   bool          // a cluster that this peer has left still needs the copy
 	pinnedByOthers  bool          // this peer has no wrapper, but the node has another pin of the CID
-	importing       bool          // the DAG was just imported, and its pin is not in the pinset yet; see also judgeRemnant
+	importing       bool          // the DAG was just imported, and its pin is not in the pinset yet
+	neededByParent  bool          // the DAG is the largest remnant of a CID that this peer is fetching
 	covered         bool          // this peer can remove data that is not assigned to it, because enough other members hold it
 	unconfirmed     bool          // too few of these members have confirmed their copies yet
 	pinned          ledger.Extent // largest part of the DAG that a pin in the pinset needs
@@ -36,7 +38,7 @@ type facts struct {
 	traffic         quota.Decision // whether the traffic limits allow a fetch
 	prefix          ledger.PinPrefix
 	grace           time.Duration
-	periods         periods
+	periods         retention.Periods
 	holders         int  // number of members that have confirmed their copies
 	possibleHolders int  // number of members that should have a copy
 	awaited         bool // the item is a part or a remnant, and a restored pin may need it
@@ -84,7 +86,7 @@ func decide(now time.Time, f facts) action {
 	recordAssignment(e, f.assigned, f.pinCount)
 	ours := f.isOurs(f.node)
 	target, at, why := keepExtent(now, &f, ours)
-	if e.Damaged {
+	if e.Retention.IsDamaged() {
 		recordMissing(now, &f, ledger.Nothing, ours)
 		e.Temporary = ledger.Nothing
 		return action{verb: actKeep, entry: *e, at: at}
@@ -99,6 +101,7 @@ func decide(now time.Time, f facts) action {
 	switch {
 	case target == ledger.Nothing && !ours && e.Held() == ledger.Nothing && now.Before(f.latePinDeadline):
 		kept := ledger.Entry{Name: e.Name, V0: e.V0, Wrapped: e.Wrapped, Seen: e.Seen, Partial: e.UsedBytes()}
+		kept.Apply(retention.Provisional{})
 		kept.SetState(pinset.StatusUnpinQueued, now)
 		return action{verb: actKeep, entry: kept, at: f.latePinDeadline}
 	case target == ledger.Nothing && (!ours || f.heldElsewhere || !known):
@@ -144,7 +147,7 @@ func garbageEntry(now time.Time, f *facts) ledger.Entry {
 // why the rest of the copy may be deleted.
 func keepExtent(now time.Time, f *facts, ours bool) (ledger.Extent, time.Time, deletion.Verdict) {
 	e := &f.entry
-	e.Cut, e.Damaged = false, false
+	e.Apply(retention.Inspected{})
 	var onNode ledger.Extent // pinfold's own pin; after a crash, the ledger perhaps does not list it
 	if ours {
 		onNode = f.node.extent
@@ -159,27 +162,34 @@ func keepExtent(now time.Time, f *facts, ours bool) (ledger.Extent, time.Time, d
 
 	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
 	// In another cluster, an incomplete pin is one that has too few copies so far.
-	if onNode > f.pinned && (!damaged || f.space.Cluster == "") {
-		removal := f.periods.removalFacts(now, e)
+	isRemoved := e.Exists() && onNode > f.pinned && (!damaged || f.space.Cluster == "")
+	isKept := f.importing || f.neededByParent
+	awaitsFirstPin := isKept && !e.Retention.WasSeen() && !e.Retention.IsUnlisted()
+	if isRemoved && !awaitsFirstPin {
+		e.Apply(retention.Removed{At: f.periods.At(now)})
+		removal := e.Retention.Removal(now, f.periods)
 		removal.Awaited = f.awaited
 		if why = deletion.Decide(removal); !why.Allowed() {
-			e.Damaged = damaged && f.pinCount == 0
+			if damaged && f.pinCount == 0 {
+				e.Apply(retention.Damaged{})
+			}
 			return held, after(now, why.Wait), why
 		}
 	}
 
 	switch {
 	case held <= f.assigned.Extent:
-		e.Covered, e.Temporary = 0, ledger.Nothing
+		e.Temporary = ledger.Nothing
+		e.Apply(retention.Needed{})
 		return f.assigned.Extent, time.Time{}, why
 	case e.Unpinning() && onNode == ledger.Nothing && f.assigned.Temporary == ledger.Nothing: // pinfold has already removed the pin that is no longer needed
 		return f.assigned.Extent, time.Time{}, why
-	case f.importing:
+	case isKept:
 		return held, time.Time{}, deletion.Verdict{}
 	case f.pinCount == 0 && (e.Seen || e.Temporary == ledger.Nothing):
 		return f.assigned.Extent, time.Time{}, why
 	case f.pinCount > 0 && !f.covered:
-		e.Covered = 0
+		e.Apply(retention.Needed{})
 		return held, time.Time{}, deletion.Verdict{}
 	case f.pinCount > 0 && f.node.extent == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
 		return f.assigned.Extent, time.Time{}, why
@@ -197,26 +207,23 @@ func keepExtent(now time.Time, f *facts, ours bool) (ledger.Extent, time.Time, d
 // the part of the copy that no pin needs.
 func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time, deletion.Verdict) {
 	e := &f.entry
-
-	// Start the grace period, unless it is running. If it started in the future, the clock
-	// was wrong, so start it again.
-	if e.Covered == 0 || e.Covered > now.UnixMilli() {
-		e.Covered = now.UnixMilli()
-	}
+	e.Apply(retention.Covered{At: now})
 
 	othersHoldIt := f.pinned > f.assigned.Extent
-	if best := deletion.Decide(f.periods.surplusFacts(now, e, f.possibleHolders)); othersHoldIt && !best.Allowed() {
-		e.Cut = best.Wait > 0 && f.isOurs(f.node) && f.assigned.Extent == ledger.Nothing
+	if best := deletion.Decide(e.Retention.Excess(now, f.periods, f.possibleHolders)); othersHoldIt && !best.Allowed() {
+		if best.Wait > 0 && f.isOurs(f.node) && f.assigned.Extent == ledger.Nothing {
+			e.Apply(retention.Cut{})
+		}
 		return after(now, best.Wait), best
 	}
-	if end := time.UnixMilli(e.Covered).Add(f.grace); now.Before(end) {
+	if end, _ := e.Retention.GraceEnd(f.grace); now.Before(end) {
 		return end, deletion.Verdict{}
 	}
 	if f.pinCount == 0 {
 		return time.Time{}, unpinned
 	}
 
-	surplus := f.periods.surplusFacts(now, e, f.holders)
+	surplus := e.Retention.Excess(now, f.periods, f.holders)
 	surplus.Confirmed, surplus.Changed = !f.unconfirmed, surplus.Changed && othersHoldIt
 	return time.Time{}, deletion.Decide(surplus)
 }
@@ -249,7 +256,7 @@ func useOurPin(now time.Time, f *facts, target ledger.Extent, at time.Time, why 
 
 	requested := f.fetched || f.latePinDeadline.UnixMilli() > 0            // a cancelled fetch can still have made the pin
 	if e.Placed == ledger.Nothing && !requested && f.space.Cluster == "" { // the pin was there before this ledger entry
-		e.Relied = true
+		e.Apply(retention.Protected{})
 	}
 
 	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, ledger.Nothing, ""
@@ -283,7 +290,7 @@ func useExternalPin(now time.Time, f *facts, at time.Time) action {
 
 func recordExternalPin(e *ledger.Entry, by nodePin) {
 	e.Placed, e.Size, e.External, e.ExternalName = ledger.Nothing, 0, by.extent, by.name
-	e.Relied = true // the node's owner had the data without pinfold
+	e.Apply(retention.Protected{}) // the node's owner had the data without pinfold
 }
 
 func clearFailure(e *ledger.Entry) {

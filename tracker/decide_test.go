@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 var testNow = time.UnixMilli(1_700_000_000_000)
@@ -21,7 +22,7 @@ func TestDecide(t *testing.T) {
 	roomy := quota.Space{Lent: 100}
 	placed := ledger.Entry{Name: ourName, Assigned: ledger.WholeDAG, Placed: ledger.WholeDAG, State: pinset.StatusPinned, Size: 10, Seen: true}
 	queued := ledger.Entry{Name: ourName, Assigned: ledger.WholeDAG, State: pinset.StatusQueued, Seen: true}
-	long := testNow.Add(-time.Hour).UnixMilli()
+	long := testNow.Add(-time.Hour)
 	for _, tc := range []struct {
 		name  string
 		f     facts
@@ -57,9 +58,9 @@ func TestDecide(t *testing.T) {
 		{"moved, incomplete, covered", facts{pinCount: 1, entry: queued, incomplete: nodePin{ledger.WholeDAG, ourName}, covered: true}, actUnpin, pinset.StatusUnpinQueued},
 		{"moved, not covered", facts{pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}}, actKeep, pinset.StatusPinned},
 		{"moved, just covered", facts{pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}, covered: true, grace: time.Minute}, actKeep, pinset.StatusPinned},
-		{"moved, covered for long", facts{pinCount: 1, entry: with(placed, func(e *ledger.Entry) { e.Covered = long }), node: nodePin{ledger.WholeDAG, ourName},
+		{"moved, covered for long", facts{pinCount: 1, entry: with(placed, func(e *ledger.Entry) { e.Apply(retention.Covered{At: long}) }), node: nodePin{ledger.WholeDAG, ourName},
 			covered: true, grace: time.Minute}, actUnpin, pinset.StatusUnpinQueued},
-		{"moved, cover lost", facts{pinCount: 1, entry: with(placed, func(e *ledger.Entry) { e.Covered = long }), node: nodePin{ledger.WholeDAG, ourName},
+		{"moved, cover lost", facts{pinCount: 1, entry: with(placed, func(e *ledger.Entry) { e.Apply(retention.Covered{At: long}) }), node: nodePin{ledger.WholeDAG, ourName},
 			grace: time.Minute}, actKeep, pinset.StatusPinned},
 		{"moved, not covered, gone from the node", facts{pinCount: 1, entry: placed, space: roomy}, actFetch, pinset.StatusUnexpected},
 		{"moved, never fetched", facts{pinCount: 1, entry: queued}, actForget, 0},
@@ -91,8 +92,8 @@ func naive(now time.Time, f facts) verb {
 		had = max(had, f.node.extent)
 	}
 
-	since := time.UnixMilli(e.Covered)
-	if e.Covered == 0 || f.assigned.Extent >= max(e.Placed, e.External, e.Temporary) {
+	since := time.UnixMilli(e.Retention.Stored().Covered)
+	if e.Retention.Stored().Covered == 0 || f.assigned.Extent >= max(e.Placed, e.External, e.Temporary) {
 		since = now
 	}
 
@@ -165,7 +166,8 @@ func randomFacts(rng *rand.Rand) facts {
 		states := []pinset.Status{pinset.StatusPinned, pinset.StatusQueued, pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusRefused,
 			pinset.StatusUnpinQueued, pinset.StatusUnpinError, pinset.StatusUnexpected}
 		f.entry = ledger.Entry{State: states[rng.IntN(len(states))], Name: ourName, Seen: flip(), Temporary: ledger.Extent(rng.IntN(3)),
-			Size: some(0, 10, 50), Expected: some(0, 10), Covered: int64(some(0, uint64(testNow.Add(-time.Hour).UnixMilli()), uint64(testNow.UnixMilli())))}
+			Size: some(0, 10, 50), Expected: some(0, 10),
+			Retention: retention.Load(retention.Stored{Covered: int64(some(0, uint64(testNow.Add(-time.Hour).UnixMilli()), uint64(testNow.UnixMilli())))})}
 		if flip() {
 			f.entry.Placed = ledger.Extent(rng.IntN(3))
 		} else {

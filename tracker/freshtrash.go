@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // Trash is fresh if this peer had the copy for less than a day, and nobody relies on it (see
@@ -38,20 +39,15 @@ func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
 	}
 	for _, l := range copies {
 		_, err := t.edit(ctx, pinset.V1(l.CID), func(e *ledger.Entry, _ []pinset.Pin) {
-			e.Relied = e.Relied || t.couldBecomeFresh(*e)
+			if e.Retention.CouldBecomeFresh(t.uptime.now()) {
+				e.Apply(retention.Protected{})
+			}
 		})
 		if err != nil {
 			return err
 		}
 	}
 	return t.account.Sync(ctx)
-}
-
-// couldBecomeFresh reports whether a later removal could leave a copy as fresh trash. It ignores the
-// clock, which can be set back, and allows for the running time that a crash can lose.
-func (t *Tracker) couldBecomeFresh(e ledger.Entry) bool {
-	had := t.uptime.now() - time.Duration(e.FirstSeenUp)*time.Millisecond
-	return !e.Relied && (e.FirstSeen == 0 || e.IsFresh() || had < 2*ledger.FreshTime)
 }
 
 // findFresh returns the fresh trash, the oldest first.
@@ -67,11 +63,11 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error
 			return nil, err
 		}
 		e := &it.Entry
-		if e.Assigned > ledger.Nothing || e.Placed == ledger.Nothing && !e.Damaged {
+		if e.Assigned > ledger.Nothing || e.Placed == ledger.Nothing && !e.Retention.IsDamaged() {
 			continue
 		}
-		periods.startTrash(now, e) // a worker may not have seen the removal yet
-		if !e.IsFresh() {
+		e.Apply(retention.Removed{At: periods.At(now)}) // a worker may not have seen the removal yet
+		if !e.Retention.IsFresh() {
 			continue
 		}
 
@@ -84,7 +80,9 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error
 		}
 	}
 
-	slices.SortFunc(fresh, func(a, b ledger.Item) int { return cmp.Compare(a.Entry.TrashedUp, b.Entry.TrashedUp) })
+	slices.SortFunc(fresh, func(a, b ledger.Item) int {
+		return cmp.Compare(a.Entry.Retention.Stored().TrashedUp, b.Entry.Retention.Stored().TrashedUp)
+	})
 	return fresh, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // tightRig returns a running peer with a trash of a week, and with space for some DAGs of 1 KiB.
@@ -109,8 +110,8 @@ func TestFreshnessNeedsBothClocks(t *testing.T) {
 		{"the clock has jumped ahead", 2 * day, hour, false},
 		{"the clock has jumped back", -2 * day, hour, false},
 	} {
-		e := ledger.Entry{FirstSeen: 100 * day, FirstSeenUp: day, Trashed: 100*day + tc.clock, TrashedUp: day + tc.running}
-		if e.IsFresh() != tc.want {
+		e := ledger.Entry{Retention: retention.Load(retention.Stored{FirstSeen: 100 * day, FirstSeenUp: day, Trashed: 100*day + tc.clock, TrashedUp: day + tc.running})}
+		if e.Retention.IsFresh() != tc.want {
 			t.Errorf("%s: fresh is %t", tc.name, !tc.want)
 		}
 	}

@@ -78,7 +78,7 @@ func (t *Tracker) measure(ctx context.Context, g *inspection) error {
 	t.findBase(ctx, g)
 	t.findStored(ctx, g)
 	g.now, g.periods = time.Now(), t.periods()
-	g.periods.needsSpace = g.cause.freshTrash || g.cause.excess != nil && g.cause.excess.isValid(g)
+	g.periods.NeedsSpace = g.cause.freshTrash || g.cause.excess != nil && g.cause.excess.isValid(g)
 	g.awaited = t.isAwaited(ctx, g.entry, g.pins)
 	if err := t.judgeRemnant(ctx, g); err != nil {
 		return err

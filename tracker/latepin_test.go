@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // lateNode creates the pin one second after the request is cancelled.
@@ -73,7 +74,8 @@ func TestPinAgainAfterCancelledFetch(t *testing.T) {
 	old := ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: gb, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
 	kept := decide(now, facts{entry: old, latePinDeadline: now.Add(time.Second)}).entry
 	got := planned(now, kept, holders.Assignment{Extent: ledger.OneBlock}, 1)
-	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: ledger.OneBlock}); got != want {
+	provisional := retention.Retention{}.After(retention.Provisional{})
+	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: ledger.OneBlock, Retention: provisional}); got != want {
 		t.Errorf("entry %+v, want %+v", got, want)
 	}
 }

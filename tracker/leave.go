@@ -214,12 +214,12 @@ func (t *Tracker) leaveVerdict(ctx context.Context, it ledger.Item, confirmed bo
 
 	e, now := &it.Entry, time.Now()
 	t.notePins(e, t.holders.View(), pins)
-	f := t.periods().surplusFacts(now, e, holders)
+	f := e.Retention.Excess(now, t.periods(), holders)
 	if confirmed && isRemoved(e, pins) {
-		f = t.periods().removalFacts(now, e)
+		f = e.Retention.Removal(now, t.periods())
 	}
 
-	f.Consent = f.Consent || consent && !e.Unlisted
+	f.Consent = f.Consent || consent && !e.Retention.IsUnlisted()
 	f.Confirmed = confirmed
 	return deletion.Decide(f), nil
 }

@@ -157,7 +157,7 @@ func (t *Tracker) evaluateAll(ctx context.Context, isNew bool) (*allocation.View
 		t.correctSize(k, e, pins, 0)
 		w := t.holders.AssignmentOf(ctx, view, pins, 0)
 		it := assignedItem{k, w, pins}
-		if e.InTrash() && !e.Cut && len(pins) == 0 {
+		if e.InTrash() && !e.Retention.IsCut() && len(pins) == 0 {
 			return nil
 		}
 		if heldAsAssigned(e, w, len(pins)) && (!e.Exists() || hasNoted(e, policy, pins)) {

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
@@ -60,6 +61,9 @@ func (t *Tracker) protect(ctx context.Context, g *inspection, pinName string, si
 		e.Name = pinName
 	}
 
+	if e.Placed == ledger.Nothing {
+		e.Apply(retention.Provisional{})
+	}
 	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
 	if g.incomplete.name != pinName || !t.node.IsCluster() {
 		g.incomplete = nodePin{}
@@ -108,7 +112,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 
 	e := &g.entry
 	e.Name, e.External, e.ExternalName = g.assigned.Name, ledger.Nothing, ""
-	e.Relied = true // the data is older than its pin
+	e.Apply(retention.Protected{}) // the data is older than its pin
 	recordAssignment(e, g.assigned, len(g.pins))
 	return t.pinAs(ctx, g, g.node.extent, size.Bytes, true)
 }

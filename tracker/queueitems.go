@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
@@ -60,7 +61,7 @@ func planned(now time.Time, e ledger.Entry, w holders.Assignment, pinCount int) 
 
 	recordAssignment(&e, w, pinCount)
 	if pinCount == 0 {
-		e.Cut = false // the pin is gone as well now, so the time in the trash begins again
+		e.Apply(retention.LastPinGone{})
 	}
 	if e.State == pinset.StatusPinned && e.Held() < e.Assigned { // a direct pin has become recursive
 		e.SetState(pinset.StatusQueued, now)

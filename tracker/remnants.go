@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
@@ -40,7 +41,9 @@ func (t *Tracker) ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error) {
 // noteParent records in a ledger entry what the item is a remnant of.
 func noteParent(e *ledger.Entry, pins []pinset.Pin) {
 	for _, p := range pins {
-		e.Relied = e.Relied || p.HasParent() // it can be the only copy, however new it is
+		if p.HasParent() { // it can be the only copy, however new it is
+			e.Apply(retention.Protected{})
+		}
 		if parent := p.ParentCID(); e.Parent == "" && p.IsRemnant() && parent.Defined() && parent != pinset.V1(p.CID) {
 			e.Parent = pinset.CIDText(parent)
 		}
@@ -63,14 +66,11 @@ func (t *Tracker) judgeRemnant(ctx context.Context, g *inspection) error {
 		return err
 	}
 	isFetched := max(of.Assigned, of.Temporary) == ledger.WholeDAG && of.Held() < ledger.WholeDAG && of.State != pinset.StatusRefused
-	wasRemoved := e.FirstSeen > 0 && len(g.pins) == 0
-	g.importing = g.importing || isBest && isFetched && !wasRemoved
+	wasRemoved := e.Retention.WasSeen() && len(g.pins) == 0
+	g.neededByParent = isBest && isFetched && !wasRemoved
 
-	if len(g.pins) > 0 || g.importing {
+	if len(g.pins) > 0 || g.importing || g.neededByParent {
 		return nil
-	}
-	if e.FirstSeen == 0 && e.Held() > ledger.Nothing { // it has never got a pin, but goes through the trash all the same
-		e.FirstSeen, e.FirstSeenUp = time.Now().UnixMilli(), t.uptime.now().Milliseconds()
 	}
 	g.awaited = isBest && t.cfg.AwaitsRemnant != nil && t.cfg.AwaitsRemnant(ctx, parent)
 	return nil
@@ -151,7 +151,9 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 		return pinset.ErrPinnedByOwner
 	}
 
-	e.Parent, e.Seen, e.Relied = pinset.CIDText(handover.Lease.CID()), true, true
+	e.Parent = pinset.CIDText(handover.Lease.CID())
+	e.Seen = true
+	e.Apply(retention.Protected{})
 	e.Place = handover.Entry.Place
 	if e.Name == "" {
 		e.Name = t.prefix.PinName(t.prefix.ClusterName(handover.Entry.Name))

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
@@ -346,7 +347,7 @@ func (t *Tracker) findSpare(ctx context.Context, bytes uint64) (found []spareCop
 			var candidates []spareCopy
 			for _, it := range batch {
 				e := it.Entry
-				mustStay := e.InTrash() && !(e.Cut && e.IsFresh())
+				mustStay := e.InTrash() && !(e.Retention.IsCut() && e.Retention.IsFresh())
 				if mustStay || e.Placed == ledger.Nothing || e.State != pinset.StatusPinned || (e.Assigned > ledger.Nothing) != assigned {
 					continue
 				}
@@ -378,7 +379,7 @@ func (t *Tracker) asSpare(ctx context.Context, it ledger.Item) (*spareCopy, erro
 		return nil, err
 	}
 
-	required, possible, err := t.holders.Requirements(ctx, view, pins, ledger.Nothing, it.Entry.FirstSeen)
+	required, possible, err := t.holders.Requirements(ctx, view, pins, ledger.Nothing, it.Entry.Retention.FirstSeen())
 	if err != nil || !possible {
 		return nil, err
 	}
@@ -387,7 +388,7 @@ func (t *Tracker) asSpare(ctx context.Context, it ledger.Item) (*spareCopy, erro
 	c := &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required, holders.CountSplit(view, pins)}
 	t.notePins(&it.Entry, view, pins)
 	periods := t.periods()
-	periods.needsSpace = true
+	periods.NeedsSpace = true
 	if !c.requireEnough(periods, &it.Entry) {
 		return nil, nil
 	}
@@ -396,8 +397,8 @@ func (t *Tracker) asSpare(ctx context.Context, it ledger.Item) (*spareCopy, erro
 
 // requireEnough raises the requirements if a change of options would otherwise leave too few
 // holders. It returns false if there are not that many.
-func (c *spareCopy) requireEnough(p periods, e *ledger.Entry) bool {
-	isEnough := func() bool { return deletion.Decide(p.surplusFacts(time.Now(), e, c.holders)).Allowed() }
+func (c *spareCopy) requireEnough(p retention.Periods, e *ledger.Entry) bool {
+	isEnough := func() bool { return deletion.Decide(e.Retention.Excess(time.Now(), p, c.holders)).Allowed() }
 	var widest *holders.Requirement // of those that cover all pinned data, the one with most members
 	for i := range c.required {
 		r := &c.required[i]

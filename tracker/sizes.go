@@ -38,7 +38,7 @@ func (t *Tracker) checkSize(ctx context.Context, k cid.Cid, e ledger.Entry) {
 }
 
 func isMeasured(e ledger.Entry) bool {
-	return e.Placed == ledger.WholeDAG && e.Size > 0 && !e.Estimated && !e.Damaged
+	return e.Placed == ledger.WholeDAG && e.Size > 0 && !e.Estimated && !e.Retention.IsDamaged()
 }
 
 // correctSize publishes the measured size of a DAG if another one counts, or none. published is 0

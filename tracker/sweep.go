@@ -79,7 +79,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 				sample = it
 			}
 		}
-		if e.InTrash() && periods.timeInTrash(time.Now(), e) == 0 {
+		if e.InTrash() && e.Retention.TimeLeft(time.Now(), periods) == 0 {
 			t.scheduler.CheckUnassigned(it.CID)
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
@@ -131,7 +132,7 @@ func (t *Tracker) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode
 	e, x := &g.entry, ledger.ExtentOf(mode)
 	g.node = nodePin{extent: x} // without a name, so that pinAs replaces it
 	e.Name, e.V0, e.External, e.ExternalName = g.assigned.Name, c.Version() == 0, ledger.Nothing, ""
-	e.Relied = true // the data is older than its pin
+	e.Apply(retention.Protected{}) // the data is older than its pin
 	e.SetState(pinset.StatusQueued, time.Now())
 	recordAssignment(e, g.assigned, 1) // the pinset has had a pin, even if it was just removed
 	t.notePins(e, g.view, g.pins)      // so that a removal goes through the trash from now on

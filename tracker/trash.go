@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // The trash has one rule: when the last pin of an item is removed or expires, this peer keeps its
@@ -22,48 +23,34 @@ import (
 // will be gone by then. It takes the item out of the trash if it is pinned again.
 func (t *Tracker) notePins(e *ledger.Entry, view *allocation.View, pins []pinset.Pin) {
 	t.noteVanished(e, pins)
-	if (e.Unlisted || e.Damaged) && !isRemoved(e, pins) {
-		e.Vanished = e.Vanished && !e.Unlisted // a part can have its own pin without its split pin
-		e.Unlisted = false
-		e.Damaged, e.Accepted = false, false
-	}
-	pins = withoutRules(pins)
 	if !e.Exists() || isRemoved(e, pins) {
 		return
 	}
+	e.Apply(retention.Listed{})
 
-	now, up := time.Now().UnixMilli(), t.uptime.now().Milliseconds()
+	pins = withoutRules(pins)
+	if isRemoved(e, pins) {
+		if e.Placed == ledger.Nothing {
+			e.Apply(retention.Provisional{})
+		}
+		return
+	}
+
 	e.Place = placeOf(pins)
 	noteParent(e, pins)
-	if e.FirstSeen == 0 {
-		e.FirstSeen, e.FirstSeenUp = now, up
-		e.Part = pins[0].IsPart()
-		e.Relied = e.Relied || slices.ContainsFunc(pins, isOld) // a new holder can soon have the only copy of an old item
-	}
-
-	options, policy := optionsHash(pins), policyHash(view)
-	changed := e.Options != 0 && (policy != e.Policy || options != e.Options)
-	if changed {
-		e.Changed, e.ChangedUp = now, up
-		e.Cut = false
-	}
-	if changed || e.Trashed > 0 || e.Changed == 0 || e.Assigned > ledger.Nothing { // a request or consent ends with the reason for which it was given
-		e.Requested, e.Accepted = false, false
-	}
-
-	e.Options, e.Policy = options, policy
-	e.Trashed, e.TrashedUp = 0, 0
+	e.Apply(retention.Pinned{
+		At:      retention.Clocks{Wall: time.Now(), Uptime: t.uptime.now()},
+		Options: optionsHash(pins), Policy: policyHash(view),
+		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsAssigned: e.Assigned > ledger.Nothing,
+	})
 }
 
-func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= ledger.FreshTime }
+func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= retention.FreshTime }
 
 // hasNoted reports whether notePins has seen these pins, and the policy with this hash.
 func hasNoted(e ledger.Entry, policy uint32, pins []pinset.Pin) bool {
 	pins = withoutRules(pins)
-	if e.FirstSeen == 0 || e.Unlisted || e.Trashed > 0 || e.Policy != policy {
-		return false
-	}
-	return len(pins) > 0 && e.Options == optionsHash(pins)
+	return len(pins) > 0 && e.Retention.IsPinnedWith(optionsHash(pins), policy)
 }
 
 // withoutRules leaves out the pins of rules. A rule only adds copies, and does not decide about the trash.
@@ -77,7 +64,7 @@ func withoutRules(pins []pinset.Pin) []pinset.Pin {
 
 // isAwaited reports whether an item is a removed part that a restored split pin may need.
 func (t *Tracker) isAwaited(ctx context.Context, e ledger.Entry, pins []pinset.Pin) bool {
-	return e.Part && len(pins) == 0 && t.cfg.AwaitsParts != nil && t.cfg.AwaitsParts(ctx)
+	return e.Retention.IsPart() && len(pins) == 0 && t.cfg.AwaitsParts != nil && t.cfg.AwaitsParts(ctx)
 }
 
 // EmptyTrash acts on the copies of the given CIDs that are in the trash, or on all of them if cids
@@ -99,13 +86,16 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 		var found ledger.Entry
 		_, err := t.edit(ctx, pinset.V1(c), func(e *ledger.Entry, pins []pinset.Pin) {
 			found = ledger.Entry{}
-			if !belongsInTrash(e, pins) || choice == pinset.OwnerAccepts && !e.Requested {
+			if !belongsInTrash(e, pins) || choice == pinset.OwnerAccepts && !e.Retention.IsRequested() {
 				return
 			}
-			if !e.Cut {
-				t.periods().startTrash(time.Now(), e)
+			if !e.Retention.IsCut() {
+				e.Apply(retention.Removed{At: t.periods().At(time.Now())})
 			}
-			e.Requested, e.Accepted = true, choice != pinset.AdminRequests
+			e.Apply(retention.Requested{})
+			if choice != pinset.AdminRequests {
+				e.Apply(retention.Accepted{})
+			}
 			found = *e
 		})
 		if err != nil {
@@ -113,8 +103,8 @@ func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.
 		}
 
 		switch bytes := found.UsedBytes(); {
-		case found.Placed == ledger.Nothing && !found.Damaged:
-		case t.periods().timeInTrash(time.Now(), found) > 0:
+		case found.Placed == ledger.Nothing && !found.Retention.IsDamaged():
+		case found.Retention.TimeLeft(time.Now(), t.periods()) > 0:
 			out.Waiting.Add(max(bytes, 1))
 		default:
 			out.Freed.Add(max(bytes, 1))
@@ -132,10 +122,10 @@ func (t *Tracker) awaitRemovals(ctx context.Context) {
 
 // belongsInTrash reports whether a copy is in the trash, or will be once a worker has seen its removal.
 func belongsInTrash(e *ledger.Entry, pins []pinset.Pin) bool {
-	if e.Unlisted || e.Accepted || e.FirstSeen == 0 {
+	if e.Retention.IsUnlisted() || e.Retention.IsAccepted() || !e.Retention.WasSeen() {
 		return false
 	}
-	return e.Cut || isRemoved(e, pins)
+	return e.Retention.IsCut() || isRemoved(e, pins)
 }
 
 // edit lets a function change an item's ledger entry, given the item's pins, and makes a worker
@@ -189,18 +179,18 @@ func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error
 		return t.InTrash(ctx, kept[0].CID)
 	}
 
-	if e.State == pinset.StatusPinned && !e.Accepted {
+	if e.State == pinset.StatusPinned && !e.Retention.IsAccepted() {
 		pins, err := t.holders.Pins(ctx, e.Family(c)) // the pin of a remnant goes a moment after that of its parent
-		if e.Unlisted || len(pins) > 0 && !e.InTrash() {
+		if e.Retention.IsUnlisted() || len(pins) > 0 && !e.InTrash() {
 			return pinset.Trashed{Until: pinset.NotInTrash}, err
 		}
 
 		now, periods := time.Now(), t.periods()
-		if !e.Cut {
-			periods.startTrash(now, &e) // a worker may not have seen the removal yet
+		if !e.Retention.IsCut() {
+			e.Apply(retention.Removed{At: periods.At(now)}) // a worker may not have seen the removal yet
 		}
-		if wait := periods.timeInTrash(now, e); wait > 0 || err != nil {
-			return pinset.Trashed{Until: now.Add(wait).Unix(), Fresh: e.IsFresh()}, err
+		if wait := e.Retention.TimeLeft(now, periods); wait > 0 || err != nil {
+			return pinset.Trashed{Until: now.Add(wait).Unix(), Fresh: e.Retention.IsFresh()}, err
 		}
 	}
 	return pinset.Trashed{Garbage: t.node.HasRoot(ctx, c)}, nil

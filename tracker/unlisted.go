@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // A pin that is missing is not a pin that was removed. The ledger records the heads of the state
@@ -31,15 +32,15 @@ func (t *Tracker) noteVanished(e *ledger.Entry, pins []pinset.Pin) {
 	if !mayHaveVanished(e, pins) {
 		return
 	}
-	if _, ok := t.unmarkedDownload(); ok || e.Vanished {
-		e.Unlisted, e.Vanished, e.Relied = true, true, true
+	if _, ok := t.unmarkedDownload(); ok || e.Retention.HasVanished() {
+		e.Apply(retention.Vanished{})
 	}
 }
 
 // mayHaveVanished reports whether a copy has lost its pin, and this peer has not seen a removal.
 func mayHaveVanished(e *ledger.Entry, pins []pinset.Pin) bool {
-	hadPin := e.FirstSeen > 0 || e.Unlisted
-	return e.Exists() && hadPin && e.Trashed == 0 && isRemoved(e, pins)
+	hadPin := e.Retention.WasSeen() || e.Retention.IsUnlisted()
+	return e.Exists() && hadPin && !e.Retention.WasRemoved() && isRemoved(e, pins)
 }
 
 // unmarkedDownload returns the last download of a snapshot, unless markVanished has finished with it.
@@ -73,7 +74,7 @@ func (t *Tracker) markVanished(ctx context.Context) error {
 
 	var vanished []cid.Cid
 	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
-		if !e.Vanished && mayHaveVanished(&e, pins) {
+		if !e.Retention.HasVanished() && mayHaveVanished(&e, pins) {
 			vanished = append(vanished, k)
 		}
 		return nil
@@ -111,7 +112,7 @@ func (t *Tracker) markVanishedParts(ctx context.Context) error {
 	}
 
 	mark := func(e *ledger.Entry, pins []pinset.Pin) {
-		e.Vanished = e.Vanished || e.Trashed == 0
+		e.Apply(retention.SplitPinVanished{})
 		t.noteVanished(e, pins)
 	}
 	for _, parts := range sets {
@@ -145,21 +146,21 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 
 	var marked []ledger.Change
 	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
-		if t.cfg.Stale && e.Exists() && !isRemoved(&e, pins) && t.couldBecomeFresh(e) {
+		if t.cfg.Stale && e.Exists() && !isRemoved(&e, pins) && e.Retention.CouldBecomeFresh(t.uptime.now()) {
 			c := ledger.Change{CID: k, Old: e, New: e}
-			c.New.Relied = true // this peer may have confirmed the copy after the ledger was saved
+			c.New.Apply(retention.Protected{}) // this peer may have confirmed the copy after the ledger was saved
 			marked = append(marked, c)
 		}
 
-		knownRemoval := e.Trashed > 0 && !t.cfg.Stale
+		knownRemoval := e.Retention.WasRemoved() && !t.cfg.Stale
 		if !e.Exists() || !isRemoved(&e, pins) || knownRemoval {
 			return nil
 		}
 		c := ledger.Change{CID: k, Old: e, New: e}
-		c.New.Unlisted, c.New.Relied = true, true
 		if t.cfg.Stale {
-			c.New.Trashed, c.New.TrashedUp = 0, 0
-			c.New.Requested, c.New.Accepted = false, false
+			c.New.Apply(retention.LedgerRestored{})
+		} else {
+			c.New.Apply(retention.StateLost{})
 		}
 		marked = append(marked, c)
 		return nil
@@ -196,8 +197,8 @@ func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 	}
 
 	for it, err := range t.account.All(ctx) {
-		if err == nil && it.Entry.Unlisted {
-			_, err = t.edit(ctx, it.CID, func(e *ledger.Entry, _ []pinset.Pin) { e.Unlisted = e.Vanished })
+		if err == nil && it.Entry.Retention.IsUnlisted() {
+			_, err = t.edit(ctx, it.CID, func(e *ledger.Entry, _ []pinset.Pin) { e.Apply(retention.StateRecovered{}) })
 		}
 		if err != nil {
 			return err
@@ -233,14 +234,14 @@ func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err erro
 func (t *Tracker) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted pinset.Amount, err error) {
 	for _, c := range cids {
 		changed, err := t.edit(ctx, pinset.V1(c), func(e *ledger.Entry, pins []pinset.Pin) {
-			if e.Unlisted && isRemoved(e, pins) {
-				e.Accepted = true
+			if e.Retention.IsUnlisted() && isRemoved(e, pins) {
+				e.Apply(retention.Accepted{})
 			}
 		})
 		if err != nil {
 			return deleted, err
 		}
-		if changed.Accepted {
+		if changed.Retention.IsAccepted() {
 			deleted.Add(changed.UsedBytes())
 		}
 	}

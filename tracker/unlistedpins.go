@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // An unlisted pin is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
@@ -98,12 +99,12 @@ func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held 
 				return err
 			}
 		}
-		if g.lease.Entry().Placed < x || g.lease.Entry().FirstSeen == 0 { // the copy would not go into the trash
+		if g.lease.Entry().Placed < x || !g.lease.Entry().Retention.WasSeen() { // the copy would not go into the trash
 			return nil
 		}
 
 		old := g.lease.Entry()
-		old.Relied = true // the data is older than its pin
+		old.Apply(retention.Protected{}) // the data is older than its pin
 		err := g.lease.Write(ctx, old)
 		held = err == nil
 		return err

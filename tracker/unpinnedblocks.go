@@ -10,7 +10,7 @@ import (
 
 // mayHaveRemnant reports whether an item is of a kind for which this peer makes remnants.
 func (t *Tracker) mayHaveRemnant(e ledger.Entry) bool {
-	return t.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Part && e.Placed == ledger.Nothing
+	return t.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Retention.IsPart() && e.Placed == ledger.Nothing
 }
 
 // KeepFetched pins what has arrived of the items that no member has, so that a garbage collection

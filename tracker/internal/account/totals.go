@@ -68,15 +68,15 @@ func (a *usage) count(e ledger.Entry, n int) {
 		return
 	}
 	if e.InTrash() {
-		if !e.Accepted { // otherwise a worker is about to unpin it
+		if !e.Retention.IsAccepted() { // otherwise a worker is about to unpin it
 			addCopy(&a.totals.Trash, m, e)
 		}
-		if e.IsFresh() && !e.Cut && !e.Accepted {
+		if e.Retention.IsFresh() && !e.Retention.IsCut() && !e.Retention.IsAccepted() {
 			addCopy(&a.totals.Fresh, m, e)
 		}
-		if e.Requested && !e.Accepted {
+		if e.Retention.IsRequested() && !e.Retention.IsAccepted() {
 			addCopy(&a.totals.Requested, m, e)
-			if e.Cut {
+			if e.Retention.IsCut() {
 				a.totals.Cut += m
 			}
 		}

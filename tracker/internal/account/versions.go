@@ -92,7 +92,7 @@ func (vs *versions) set(k cid.Cid, e ledger.Entry) {
 		isWhole := e.Placed == ledger.WholeDAG && e.Size > 0 && e.State == pinset.StatusPinned
 		if isWhole && e.Parent != "" {
 			v.parent, _ = cid.Decode(e.Parent) // the tracker has written it
-			v.wasListed, v.estimated = e.FirstSeen > 0, e.Estimated
+			v.wasListed, v.estimated = e.Retention.WasSeen(), e.Estimated
 			vs.byParent[v.parent] = append(vs.byParent[v.parent], k)
 		} else if isWhole && e.Place != 0 && v.used >= MinVersion {
 			v.size, v.place, v.estimated = e.Size, e.Place, e.Estimated

@@ -213,7 +213,7 @@ func (x *transfer) watch(ctx context.Context) []peer.ID {
 // mayHaveHoles reports whether the node's Pin has the root of somebody's DAG, and stands still.
 // Members have made the parts of split pins, and repairs have their own way past lost blocks.
 func (x *transfer) mayHaveHoles() bool {
-	if x.a.entry.Growth > 0 || x.a.entry.Part || x.isRepair() || x.a.Node.IsCluster() {
+	if x.a.entry.Growth > 0 || x.a.entry.Retention.IsPart() || x.isRepair() || x.a.Node.IsCluster() {
 		return false
 	}
 	x.mu.Lock()
@@ -245,7 +245,7 @@ func (x *transfer) isSlow() bool {
 	defer x.mu.Unlock()
 
 	// The first block of a part can come from the index, and then does not show that the node gets data.
-	onlyPartRoot := x.step.Blocks == 1 && x.a.entry.Part
+	onlyPartRoot := x.step.Blocks == 1 && x.a.entry.Retention.IsPart()
 	if x.step.Blocks == 0 || onlyPartRoot {
 		return time.Since(x.stepAt) >= firstBlockTime
 	}

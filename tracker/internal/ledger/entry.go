@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // Extent is the part of a DAG that is assigned or pinned.
@@ -58,7 +59,6 @@ type Entry struct {
 	TrafficWait  bool          `cbor:"wait,omitempty"`  // the fetch is postponed until Retry because of the traffic limits
 	Attempts     uint64        `cbor:"try,omitempty"`   // number of failed attempts since the last success
 	Retry        int64         `cbor:"next,omitempty"`
-	Covered      int64         `cbor:"cov,omitempty"` // start of the grace period before the copy is unpinned, or 0
 	Error        string        `cbor:"err,omitempty"`
 	Garbage      bool          `cbor:"garb,omitempty"` // Partial is a copy that pinfold has unpinned, and that the node has not deleted yet
 	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the item, because another pinfold has pinned the item on the same node
@@ -77,27 +77,26 @@ type Entry struct {
 	// Estimated is true if the node could not measure Size. Such an item cannot be a base.
 	Estimated bool `cbor:"est,omitempty"`
 
-	// The following fields decide how long the copy stays in the trash when its pin is removed.
-	FirstSeen int64 `cbor:"first,omitempty"` // when this peer first saw a pin of the item, or 0
-	Part      bool  `cbor:"part,omitempty"`  // that pin was a part of a split pin
-	Relied    bool  `cbor:"rely,omitempty"`  // others may rely on the copy, so it is never fresh trash
-	Trashed   int64 `cbor:"trash,omitempty"` // start of the copy's time in the trash, or 0
-	Requested bool  `cbor:"ask,omitempty"`   // an admin has asked to empty the trash
-	Accepted  bool  `cbor:"yes,omitempty"`   // the person at this computer has agreed to delete the copy
-	Damaged   bool  `cbor:"dmg,omitempty"`   // the copy has lost blocks, and is not repaired while it has no pin
-	Unlisted  bool  `cbor:"lost,omitempty"`  // the pin went missing together with a part of the state, and not by a removal
-	Vanished  bool  `cbor:"gone,omitempty"`  // it, or its split pin, went missing with a downloaded snapshot, so no delta can show that it was removed
+	// Retention decides how long the copy stays without a pin. Its fields are stored beside those above.
+	Retention retention.Retention `cbor:"-"`
+}
 
-	// The following fields decide whether a change of options counts as a removal.
-	Options uint32 `cbor:"opts,omitempty"` // hash of the options that select the holders, or 0
-	Policy  uint32 `cbor:"pol,omitempty"`  // hash of the policy that selects them, or 0
-	Changed int64  `cbor:"chg,omitempty"`  // when one of the two has last changed, or 0
-	Cut     bool   `cbor:"cut,omitempty"`  // the copy is in the trash, because this change has left only one holder
+// Apply changes the entry's retention.
+func (e *Entry) Apply(event retention.Event) { e.Retention = e.Retention.After(event) }
 
-	// The following fields repeat times from above as the peer's total running time, in milliseconds.
-	FirstSeenUp int64 `cbor:"firstup,omitempty"`
-	TrashedUp   int64 `cbor:"trashup,omitempty"`
-	ChangedUp   int64 `cbor:"chgup,omitempty"`
+// record is an Entry on disk.
+type record struct {
+	Entry
+	retention.Stored
+}
+
+func encode(e Entry) ([]byte, error) { return cbor.Marshal(record{e, e.Retention.Stored()}) }
+
+func decode(raw []byte) (Entry, error) {
+	var r record
+	err := cbor.Unmarshal(raw, &r)
+	r.Retention = retention.Load(r.Stored)
+	return r.Entry, err
 }
 
 // Exists reports whether this peer holds the item or should hold it.
@@ -204,35 +203,18 @@ func (m PinPrefix) ClusterName(name string) string { return strings.TrimPrefix(n
 
 // InTrash reports whether this peer keeps the item only in case that its removal is undone.
 func (e Entry) InTrash() bool {
-	return (e.Trashed > 0 || e.Cut) && e.isResting()
-}
-
-// FreshTime is the time for which a peer must have had a copy so that it is never fresh trash.
-const FreshTime = 24 * time.Hour
-
-// IsFresh reports whether the copy's time in the trash began less than FreshTime after this peer
-// got it, by the clock and by the running time, and whether nobody relies on it.
-func (e Entry) IsFresh() bool {
-	began, beganUp := e.Trashed, e.TrashedUp
-	if began == 0 {
-		began, beganUp = e.Changed, e.ChangedUp
-	}
-	if began == 0 || e.FirstSeen == 0 || e.Relied || e.Unlisted {
-		return false
-	}
-
-	byClock := time.Duration(began-e.FirstSeen) * time.Millisecond
-	running := time.Duration(beganUp-e.FirstSeenUp) * time.Millisecond
-	return byClock.Abs() < FreshTime && running < FreshTime
+	return e.Retention.InTrash() && e.isResting()
 }
 
 // IsUnlisted reports whether this peer keeps the item because it does not know what became of its pin.
-func (e Entry) IsUnlisted() bool { return e.Unlisted && !e.Accepted && e.isResting() }
+func (e Entry) IsUnlisted() bool {
+	return e.Retention.IsUnlisted() && !e.Retention.IsAccepted() && e.isResting()
+}
 
 // isResting reports whether the node has an unassigned copy, which is intact or damaged, and
 // which pinfold neither fetches nor unpins.
 func (e Entry) isResting() bool {
-	return e.Assigned == Nothing && (e.State == pinset.StatusPinned || e.Damaged)
+	return e.Assigned == Nothing && (e.State == pinset.StatusPinned || e.Retention.IsDamaged())
 }
 
 // HasGarbage reports whether the entry counts unpinned data that a garbage collection frees.

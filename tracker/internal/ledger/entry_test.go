@@ -4,14 +4,16 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 func TestEachFieldSurvivesEncoding(t *testing.T) {
-	for i := range reflect.TypeFor[Entry]().NumField() {
-		var want Entry
-		switch f := reflect.ValueOf(&want).Elem().Field(i); {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[record]()) {
+		var r record
+		switch f := reflect.ValueOf(&r).Elem().FieldByIndex(field.Index); {
+		case f.Kind() == reflect.Struct:
+			continue
 		case f.CanUint():
 			f.SetUint(2)
 		case f.CanInt():
@@ -22,26 +24,26 @@ func TestEachFieldSurvivesEncoding(t *testing.T) {
 			f.SetBool(true)
 		}
 
-		raw, err := cbor.Marshal(want)
+		want := r.Entry
+		want.Retention = retention.Load(r.Stored)
+		raw, err := encode(want)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		var got Entry
-		if err := cbor.Unmarshal(raw, &got); got != want || err != nil {
+		if got, err := decode(raw); got != want || err != nil {
 			t.Errorf("got %+v (%v), want %+v", got, err, want)
 		}
 	}
 }
 
 func TestTruncatedEntryIsAnError(t *testing.T) {
-	raw, err := cbor.Marshal(Entry{State: pinset.StatusPinned, Name: "name", Size: 1000})
+	raw, err := encode(Entry{State: pinset.StatusPinned, Name: "name", Size: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for n := range raw {
-		var e Entry
-		if err := cbor.Unmarshal(raw[:n], &e); err == nil {
+		if e, err := decode(raw[:n]); err == nil {
 			t.Errorf("%d of %d bytes were decoded as %+v", n, len(raw), e)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
@@ -87,7 +86,7 @@ func getEntry(ctx context.Context, store ds.Read, at ds.Key) (e Entry, err error
 		return Entry{}, nil
 	}
 	if err == nil {
-		err = cbor.Unmarshal(b, &e)
+		e, err = decode(b)
 	}
 	if err != nil {
 		return Entry{}, fmt.Errorf("read ledger entry %s: %w", at.Name(), err)
@@ -148,7 +147,7 @@ func (l *Ledger) write(ctx context.Context, changes []Change) error {
 		case c.New.State == pinset.StatusUndefined:
 			err = b.Delete(ctx, at)
 		default:
-			if raw, err = cbor.Marshal(c.New); err == nil {
+			if raw, err = encode(c.New); err == nil {
 				err = b.Put(ctx, at, raw)
 			}
 		}
@@ -259,8 +258,8 @@ func readItem(r query.Result) (Item, error) {
 	if err != nil {
 		return Item{}, fmt.Errorf("entry %s: %w", r.Key, err)
 	}
-	var e Entry
-	if err := cbor.Unmarshal(r.Value, &e); err != nil {
+	e, err := decode(r.Value)
+	if err != nil {
 		return Item{}, fmt.Errorf("entry %s: %w", r.Key, err)
 	}
 	return Item{CID: pinset.V1(c), Entry: e}, nil

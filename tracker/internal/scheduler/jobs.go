@@ -25,7 +25,7 @@ type Outcome struct {
 // standsIn reports whether this peer has a surplus copy that counts in place of a holder's.
 func (o Outcome) standsIn() bool {
 	e := o.Entry
-	isIntact := !e.Damaged && !e.Unpinning() && !e.IsUnlisted()
+	isIntact := !e.Retention.IsDamaged() && !e.Unpinning() && !e.IsUnlisted()
 	return o.Assigned.StandIn > ledger.Nothing && e.Assigned == ledger.Nothing && e.Held() >= o.Assigned.StandIn && isIntact
 }
 
@@ -87,7 +87,7 @@ func nextStep(o Outcome) (l queue.Lane, due time.Time, done bool) {
 		return l, due, true
 	case o.standsIn(): // only items with a job are reported
 		return queue.Recheck, o.At, false
-	case e.InTrash() && !e.Accepted: // the sweep notices when the time in the trash is over
+	case e.InTrash() && !e.Retention.IsAccepted(): // the sweep notices when the time in the trash is over
 		return l, due, true
 	case e.State == pinset.StatusUnpinError:
 		return queue.Recheck, retry, false

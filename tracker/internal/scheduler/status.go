@@ -85,7 +85,7 @@ func (s *Scheduler) DescribeAll(ctx context.Context) iter.Seq2[pinset.Local, err
 // isHidden reports whether the status leaves out a ledger entry.
 func (s *Scheduler) isHidden(k cid.Cid, e ledger.Entry) bool {
 	if !e.InTrash() {
-		isNewRemnant := e.Parent != "" && e.FirstSeen == 0
+		isNewRemnant := e.Parent != "" && !e.Retention.WasSeen()
 		return !e.Exists() || e.IsUnlisted() || isNewRemnant
 	}
 	s.mu.Lock()
