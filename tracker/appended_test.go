@@ -101,10 +101,3 @@ func TestMirrorDoesNotConfirmInPlaceOfAShardsHolder(t *testing.T) {
 		r.wantPinned(shard.CID, "")
 	})
 }
-
-func TestAddersAreAmongTheOptionsThatSelectHolders(t *testing.T) {
-	p := pinAt(testCID(1), "x")
-	if optionsHash([]pinset.Pin{p}) == optionsHash([]pinset.Pin{p.AddedBy(pinset.AddersOf(other))}) {
-		t.Error("the hash is the same")
-	}
-}

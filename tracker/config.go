@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/node"
+	"github.com/pinfold/pinfold/tracker/internal/planner"
 )
 
 // Config configures a Tracker. All fields are required, unless their comments say
@@ -95,33 +96,20 @@ type State interface {
 	LastDownload() string
 }
 
-// Feed reports changes of the pinset.
-type Feed interface {
-	// Next waits until the pinset changes, and returns all changes since the last call.
-	Next(ctx context.Context) (pinset.Changes, error)
-}
-
 // Node is everything that the tracker needs from the IPFS node.
 type Node = node.Client
-
-// Sizes publishes the measured size of a DAG to the other members. rank is this peer's
-// position in the list of holders, starting at 0. The first holder publishes the size at
-// once, and the others only if it does not. PublishSize must not block.
-type Sizes interface {
-	PublishSize(c cid.Cid, bytes uint64, rank int)
-}
 
 // Deps are the parts of the program that the tracker uses. All fields are required.
 type Deps struct {
 	State     State
-	Feed      Feed
+	Feed      planner.Feed
 	Views     holders.Views
 	Node      Node
 	Coverage  holders.Coverage
 	Holders   holders.Members
 	Absence   holders.Absence
 	Connector attempt.Connector
-	Sizes     Sizes
+	Sizes     planner.Sizes
 	Ledger    ds.Batching
 
 	// CaughtUp is closed once State has the complete pinset. Until then, a missing pin does

@@ -62,7 +62,7 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 	if t.cfg.Readable != nil {
 		kept = t.cfg.Readable(ctx, kept)
 	}
-	if err := t.markRelied(ctx, kept); err != nil {
+	if err := t.trash.Protect(ctx, kept); err != nil {
 		return nil, err
 	}
 	return t.stillKept(ctx, kept)

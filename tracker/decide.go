@@ -83,7 +83,7 @@ type action struct {
 func decide(now time.Time, f facts) action {
 	e := &f.entry
 	known := e.Exists()
-	recordAssignment(e, f.assigned, f.pinCount)
+	f.assigned.Record(e, f.pinCount)
 	ours := f.isOurs(f.node)
 	target, at, why := keepExtent(now, &f, ours)
 	if e.Retention.IsDamaged() {

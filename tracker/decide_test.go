@@ -238,10 +238,10 @@ func safe(t *testing.T, f facts, a action) {
 // is there.
 func TestLargerAssignmentIsQueued(t *testing.T) {
 	held := ledger.Entry{Assigned: ledger.OneBlock, Placed: ledger.OneBlock, State: pinset.StatusPinned, Seen: true, Size: 1}
-	if e := planned(time.Now(), held, holders.Assignment{Extent: ledger.OneBlock}, 1); e != held {
+	if e := (holders.Assignment{Extent: ledger.OneBlock}).Plan(time.Now(), held, 1); e != held {
 		t.Errorf("the same assignment: %+v", e)
 	}
-	if e := planned(time.Now(), held, holders.Assignment{Extent: ledger.WholeDAG}, 1); e.State != pinset.StatusQueued {
+	if e := (holders.Assignment{Extent: ledger.WholeDAG}).Plan(time.Now(), held, 1); e.State != pinset.StatusQueued {
 		t.Errorf("a larger assignment: %s", e.State)
 	}
 }

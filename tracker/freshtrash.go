@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
@@ -32,32 +31,14 @@ const (
 // every further pin would be refused once.
 func (t *Tracker) margin() uint64 { return min(t.account.Lent()/4, maxMargin) }
 
-// markRelied records on disk that this peer is about to confirm some copies to another member.
-func (t *Tracker) markRelied(ctx context.Context, copies []pinset.Local) error {
-	if len(copies) == 0 {
-		return nil
-	}
-	for _, l := range copies {
-		_, err := t.edit(ctx, pinset.V1(l.CID), func(e *ledger.Entry, _ []pinset.Pin) {
-			if e.Retention.CouldBecomeFresh(t.uptime.now()) {
-				e.Apply(retention.Protected{})
-			}
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return t.account.Sync(ctx)
-}
-
 // findFresh returns the fresh trash, the oldest first.
 func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error) {
 	if !t.holders.HasPinset() {
 		return nil, nil // a pin may only seem to be removed
 	}
-	t.awaitRemovals(ctx)
+	t.trash.AwaitRemovals(ctx)
 
-	now, periods := time.Now(), t.periods()
+	now, periods := time.Now(), t.trash.Periods()
 	for it, err := range t.account.All(ctx) {
 		if err != nil {
 			return nil, err
@@ -75,7 +56,7 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error
 		if err != nil {
 			return nil, err
 		}
-		if len(pins) == 0 && !t.isImporting(it.CID) && !t.isAwaited(ctx, *e, pins) {
+		if len(pins) == 0 && !t.isImporting(it.CID) && !t.trash.IsAwaited(ctx, *e, pins) {
 			fresh = append(fresh, it)
 		}
 	}

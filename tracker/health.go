@@ -14,9 +14,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 	s := t.Stats()
 	use := s.Traffic
 	free, reserve, belowReserve := t.account.BelowReserve()
-	t.mu.Lock()
-	p, own := t.node.Status(), t.problems
-	t.mu.Unlock()
+	p := t.node.Status()
 	if s.Items[pinset.StatusPinError]+s.Items[pinset.StatusUnpinError] == 0 {
 		p.Storage.Set(nil) // no job has failed, so the node can write again
 	}
@@ -69,7 +67,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Todo:   pinset.Advise("free some disk space; pinfold continues by itself")})
 	addProblem(t.account.Problems().Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
 		Todo: pinset.Advise("check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold")})
-	addProblem(own.Pinset, health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
+	addProblem(t.planner.Problem(), health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
 	addProblem(p.Check, health.Finding{Code: "item", Severity: health.Warning, Title: "a pin could not be checked; pinfold tries again"})
 	lost, refused := s.Items[pinset.StatusUnexpected], s.Items[pinset.StatusRefused]
 	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Warning,

@@ -77,9 +77,9 @@ func (t *Tracker) measure(ctx context.Context, g *inspection) error {
 
 	t.findBase(ctx, g)
 	t.findStored(ctx, g)
-	g.now, g.periods = time.Now(), t.periods()
+	g.now, g.periods = time.Now(), t.trash.Periods()
 	g.periods.NeedsSpace = g.cause.freshTrash || g.cause.excess != nil && g.cause.excess.isValid(g)
-	g.awaited = t.isAwaited(ctx, g.entry, g.pins)
+	g.awaited = t.trash.IsAwaited(ctx, g.entry, g.pins)
 	if err := t.judgeRemnant(ctx, g); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (t *Tracker) askPins(ctx context.Context, g *inspection) (err error) {
 		return err
 	}
 
-	t.notePins(&g.entry, g.view, g.pins)
+	t.trash.NotePins(&g.entry, g.view, g.pins)
 	if g.cause.excess != nil && g.cause.excess.isValid(g) {
 		g.holders, g.possibleHolders = g.cause.excess.holders, g.cause.excess.holders
 		g.assigned.Extent, g.entry.Assigned = ledger.Nothing, ledger.Nothing
@@ -225,7 +225,7 @@ func (t *Tracker) countBlocks(ctx context.Context, g *inspection) {
 			g.lease.ShowMeasured(c)
 		}
 		if g.assigned.Extent == ledger.Nothing { // a wrong size can be the reason
-			t.checkSize(ctx, g.cid, *e)
+			t.planner.CheckSize(ctx, g.cid, *e)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true

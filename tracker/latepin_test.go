@@ -73,7 +73,7 @@ func TestPinAgainAfterCancelledFetch(t *testing.T) {
 	now := time.Now()
 	old := ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: gb, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
 	kept := decide(now, facts{entry: old, latePinDeadline: now.Add(time.Second)}).entry
-	got := planned(now, kept, holders.Assignment{Extent: ledger.OneBlock}, 1)
+	got := (holders.Assignment{Extent: ledger.OneBlock}).Plan(now, kept, 1)
 	provisional := retention.Retention{}.After(retention.Provisional{})
 	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: ledger.OneBlock, Retention: provisional}); got != want {
 		t.Errorf("entry %+v, want %+v", got, want)

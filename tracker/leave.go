@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
+	"github.com/pinfold/pinfold/tracker/internal/trash"
 )
 
 // PreviewLeave returns what would happen to the copies on this peer if the peer left the
@@ -213,10 +214,10 @@ func (t *Tracker) leaveVerdict(ctx context.Context, it ledger.Item, confirmed bo
 	}
 
 	e, now := &it.Entry, time.Now()
-	t.notePins(e, t.holders.View(), pins)
-	f := e.Retention.Excess(now, t.periods(), holders)
-	if confirmed && isRemoved(e, pins) {
-		f = e.Retention.Removal(now, t.periods())
+	t.trash.NotePins(e, t.holders.View(), pins)
+	f := e.Retention.Excess(now, t.trash.Periods(), holders)
+	if confirmed && trash.IsRemoved(e, pins) {
+		f = e.Retention.Removal(now, t.trash.Periods())
 	}
 
 	f.Consent = f.Consent || consent && !e.Retention.IsUnlisted()

@@ -32,7 +32,7 @@ func TestExtraCopyBecomesRequired(t *testing.T) {
 	}
 
 	extra := func() int {
-		if _, err := tr.evaluateAll(t.Context(), false); err != nil {
+		if _, err := tr.planner.EvaluateAll(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
 		for _, lane := range tr.scheduler.Lanes() {
@@ -86,7 +86,7 @@ func TestChangedPinIsStillChecked(t *testing.T) {
 		}
 
 		tr.scheduler.Check(pinset.V1(p.CID))
-		if err := tr.evaluateChanges(t.Context(), r.sets.View(), pinset.Changes{CIDs: []cid.Cid{p.CID}}); err != nil {
+		if err := tr.planner.EvaluateChanges(t.Context(), r.sets.View(), pinset.Changes{CIDs: []cid.Cid{p.CID}}); err != nil {
 			t.Fatal(err)
 		}
 		if tr.scheduler.Stats().Missing != 1 {
@@ -163,7 +163,7 @@ func TestEvaluationUpdatesCachedItems(t *testing.T) {
 		p := pinAt(testCID(1), "x")
 		p.Owner = owner
 		r.sets.pin(p)
-		if _, err := tr.evaluateAll(t.Context(), false); err != nil {
+		if _, err := tr.planner.EvaluateAll(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -113,7 +113,7 @@ func (t *Tracker) adopt(ctx context.Context, g *inspection) error {
 	e := &g.entry
 	e.Name, e.External, e.ExternalName = g.assigned.Name, ledger.Nothing, ""
 	e.Apply(retention.Protected{}) // the data is older than its pin
-	recordAssignment(e, g.assigned, len(g.pins))
+	g.assigned.Record(e, len(g.pins))
 	return t.pinAs(ctx, g, g.node.extent, size.Bytes, true)
 }
 

@@ -38,18 +38,6 @@ func (t *Tracker) ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error) {
 	return t.account.Parents(), nil
 }
 
-// noteParent records in a ledger entry what the item is a remnant of.
-func noteParent(e *ledger.Entry, pins []pinset.Pin) {
-	for _, p := range pins {
-		if p.HasParent() { // it can be the only copy, however new it is
-			e.Apply(retention.Protected{})
-		}
-		if parent := p.ParentCID(); e.Parent == "" && p.IsRemnant() && parent.Defined() && parent != pinset.V1(p.CID) {
-			e.Parent = pinset.CIDText(parent)
-		}
-	}
-}
-
 // judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.
 func (t *Tracker) judgeRemnant(ctx context.Context, g *inspection) error {
 	e := &g.entry

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
@@ -104,12 +103,6 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 // All streams the status of all items that this peer holds or should hold, sorted by key.
 func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 	return t.scheduler.DescribeAll(ctx)
-}
-
-func (t *Tracker) setProblem(f *node.Problem, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	f.Set(err)
 }
 
 // probe notices when the IPFS node goes offline or returns, and when others fill its disk.

@@ -61,7 +61,9 @@ func (r *room) end() { <-r.turn }
 
 // spareCopy is a copy that this peer could give up.
 type spareCopy struct {
-	assignedItem
+	cid      cid.Cid
+	assigned holders.Assignment
+	pins     []pinset.Pin
 	view     *allocation.View
 	bytes    uint64
 	required []holders.Requirement
@@ -385,9 +387,9 @@ func (t *Tracker) asSpare(ctx context.Context, it ledger.Item) (*spareCopy, erro
 	}
 	t.holders.AddHandoffs(it.CID, required)
 
-	c := &spareCopy{assignedItem{it.CID, w, pins}, view, it.Entry.Size, required, holders.CountSplit(view, pins)}
-	t.notePins(&it.Entry, view, pins)
-	periods := t.periods()
+	c := &spareCopy{cid: it.CID, assigned: w, pins: pins, view: view, bytes: it.Entry.Size, required: required, holders: holders.CountSplit(view, pins)}
+	t.trash.NotePins(&it.Entry, view, pins)
+	periods := t.trash.Periods()
 	periods.NeedsSpace = true
 	if !c.requireEnough(periods, &it.Entry) {
 		return nil, nil
@@ -488,7 +490,7 @@ func (t *Tracker) awaitRefusals(ctx context.Context, copies []spareCopy) []spare
 // unpinSpare unpins a copy, and reports whether it is gone.
 func (t *Tracker) unpinSpare(ctx context.Context, l *scheduler.Lease, c *spareCopy) bool {
 	out, err := t.reconcile(ctx, l, cause{excess: c})
-	if next := planned(time.Now(), out.Entry, c.assigned, len(c.pins)); err == nil && !out.Entry.Exists() && next != out.Entry {
+	if next := c.assigned.Plan(time.Now(), out.Entry, len(c.pins)); err == nil && !out.Entry.Exists() && next != out.Entry {
 		next.Expected = max(next.Expected, c.bytes)
 		err = l.Write(ctx, next)
 	}

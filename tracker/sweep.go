@@ -22,11 +22,11 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 	}
 	return wait.Loop{Wake: t.sweepNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
-		_ = t.uptime.save(ctx, uptimeInterval) // after an error, the trash only stays for longer
-		if !t.node.IsOffline() {               // when the node is back, t.probe requests a sweep
+		t.trash.SaveUptime(ctx, uptimeInterval)
+		if !t.node.IsOffline() { // when the node is back, t.probe requests a sweep
 			err := t.sweep(ctx)
 			if err == nil {
-				err = errors.Join(t.collectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.forgetUnlisted(ctx))
+				err = errors.Join(t.collectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.trash.ForgetUnlisted(ctx))
 			}
 			if err != nil && !errors.Is(err, node.ErrOffline) {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
@@ -67,7 +67,7 @@ func (t *Tracker) sweep(ctx context.Context) error {
 
 	slices.Sort(listed)
 	var sample ledger.Item // random ledger entry of unpinned data; if this data is gone, the node has collected garbage
-	candidates, periods := 0, t.periods()
+	candidates, periods := 0, t.trash.Periods()
 	for it, err := range t.account.All(ctx) {
 		if err != nil {
 			return err

@@ -134,8 +134,8 @@ func (t *Tracker) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode
 	e.Name, e.V0, e.External, e.ExternalName = g.assigned.Name, c.Version() == 0, ledger.Nothing, ""
 	e.Apply(retention.Protected{}) // the data is older than its pin
 	e.SetState(pinset.StatusQueued, time.Now())
-	recordAssignment(e, g.assigned, 1) // the pinset has had a pin, even if it was just removed
-	t.notePins(e, g.view, g.pins)      // so that a removal goes through the trash from now on
+	g.assigned.Record(e, 1)             // the pinset has had a pin, even if it was just removed
+	t.trash.NotePins(e, g.view, g.pins) // so that a removal goes through the trash from now on
 	if err := t.pinAs(ctx, g, x, size, true); err != nil {
 		return err
 	}

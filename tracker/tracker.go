@@ -16,7 +16,9 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
+	"github.com/pinfold/pinfold/tracker/internal/planner"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
+	"github.com/pinfold/pinfold/tracker/internal/trash"
 )
 
 // Tracker pins the items that the cluster has assigned to this peer. It is safe for
@@ -28,24 +30,21 @@ type Tracker struct {
 	account   *account.Account
 	scheduler *scheduler.Scheduler
 	searches  *scheduler.Searches
+	trash     *trash.Trash
+	planner   *planner.Planner
 
 	cfg     Config
 	deps    Deps
 	prefix  ledger.PinPrefix
-	ledger  *ledger.Ledger
-	uptime  *uptime
 	fetched atomic.Uint64 // number of successful fetches since the start
 	failed  atomic.Uint64 // number of failed fetches since the start
 
-	leavesByChoice atomic.Bool  // see ConsentToLeave
-	markedDownload atomic.Value // the last result of State.LastDownload for which markVanished has finished
+	leavesByChoice atomic.Bool // see ConsentToLeave
 
-	sweepNow  chan struct{} // requests an immediate comparison of the ledger with the node's pins
-	rescanned chan struct{} // tells watchDownloads that any pin may have changed
+	sweepNow chan struct{} // requests an immediate comparison of the ledger with the node's pins
 
 	mu        sync.Mutex      // guards the fields below
 	importing map[cid.Cid]int // maps a CID to the number of its imports whose pin is not in the pinset yet
-	problems  struct{ Pinset node.Problem }
 }
 
 // New returns a tracker that does nothing until Run is called.
@@ -56,15 +55,10 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 
-	up, err := openUptime(ctx, deps.Ledger)
-	if err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
-	}
-
 	t := &Tracker{
-		cfg: cfg, deps: deps, prefix: ledger.PinPrefix(cfg.PinPrefix), ledger: led, uptime: up,
+		cfg: cfg, deps: deps, prefix: ledger.PinPrefix(cfg.PinPrefix),
 		room:     room{turn: make(chan struct{}, 1)},
-		sweepNow: make(chan struct{}, 1), rescanned: make(chan struct{}, 1), importing: map[cid.Cid]int{},
+		sweepNow: make(chan struct{}, 1), importing: map[cid.Cid]int{},
 	}
 
 	t.holders = holders.New(holders.Config{
@@ -94,13 +88,20 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	})
 	t.searches = scheduler.NewSearches(t.scheduler, deps.Connector)
 
-	marked, err := led.MarkedDownload(ctx)
+	t.trash, err = trash.Open(ctx, trash.Config{
+		Holders: t.holders, Node: t.node, Account: t.account, Scheduler: t.scheduler, State: deps.State, History: led, Store: deps.Ledger,
+		TrashPeriod: cfg.TrashPeriod, Keep: cfg.Keep, Stale: cfg.Stale, AwaitsParts: cfg.AwaitsParts, UnneededParts: cfg.UnneededParts, Log: cfg.Log,
+	})
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
-	t.markedDownload.Store(marked)
 
-	if err := t.findUnlisted(ctx); err != nil {
+	t.planner = planner.New(planner.Config{
+		Holders: t.holders, Account: t.account, Scheduler: t.scheduler, Searches: t.searches, Trash: t.trash,
+		State: deps.State, Feed: deps.Feed, Views: deps.Views, Absence: deps.Absence, Sizes: deps.Sizes,
+	})
+
+	if err := t.trash.FindUnlisted(ctx); err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
 	}
 
@@ -124,13 +125,11 @@ func (t *Tracker) Run(ctx context.Context) error {
 	}
 	t.node.Start(ctx)
 
-	changes := make(chan pinset.Changes)
 	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return t.listen(gctx, changes) })
-	g.Go(func() error { return t.evaluate(gctx, changes) })
+	g.Go(func() error { return t.planner.Run(gctx) })
 	g.Go(func() error { return t.scheduler.Run(gctx, t.work) })
 	g.Go(func() error { return t.sweepAlways(gctx) })
-	g.Go(func() error { return t.watchDownloads(gctx) })
+	g.Go(func() error { return t.trash.WatchDownloads(gctx) })
 	g.Go(func() error { return t.searches.WatchReports(gctx) })
 	g.Go(func() error { return t.searches.QueryReturned(gctx) })
 	g.Go(func() error { return t.probe(gctx) })
@@ -141,7 +140,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 
 	// If the flush fails, some successful fetches are not recorded. The next start then asks
 	// the node about them.
-	_ = t.uptime.save(context.WithoutCancel(ctx), time.Second) // after an error, the trash only stays for longer
+	t.trash.SaveUptime(context.WithoutCancel(ctx), time.Second)
 	flushed := t.account.Flush(context.WithoutCancel(ctx))
 	saved := t.account.Traffic.Save(context.WithoutCancel(ctx))
 	if ctx.Err() != nil {
@@ -221,3 +220,5 @@ func (t *Tracker) watchOutages(ctx context.Context) error {
 	}
 	return ctx.Err()
 }
+
+const uptimeInterval = 10 * time.Minute // minimum time between two saves of the uptime while the peer runs

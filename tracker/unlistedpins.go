@@ -129,7 +129,7 @@ func (t *Tracker) claim(ctx context.Context, g *inspection, c cid.Cid, x ledger.
 
 	e.External, e.ExternalName = ledger.Nothing, ""
 	e.SetState(pinset.StatusQueued, time.Now())
-	recordAssignment(e, g.assigned, len(g.pins))
-	t.notePins(e, g.view, g.pins)
+	g.assigned.Record(e, len(g.pins))
+	t.trash.NotePins(e, g.view, g.pins)
 	return t.pinAs(ctx, g, x, size, !isUnlisted)
 }

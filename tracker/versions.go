@@ -2,21 +2,13 @@ package tracker
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
-
-// placeOf returns the place of an item. If its pins differ, one that was given a place decides.
-func placeOf(pins []pinset.Pin) uint64 {
-	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Place != 0 })
-	return uint64(allocation.PlaceOf(pins[max(i, 0)]))
-}
 
 // findBase looks for an earlier version of an item that the node has to fetch. If the node has
 // just pinned the item, findBase measures what the two have in common.

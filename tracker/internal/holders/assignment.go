@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -11,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // Assignment says what this peer should hold of a CID, according to all its pins.
@@ -202,3 +204,40 @@ func (h *Holders) IsReported(ctx context.Context, k cid.Cid) (reported bool, hol
 
 // Lacking returns for each CID how many members report that they lack it. It reads nothing from disk.
 func (h *Holders) Lacking(cids []cid.Cid) []int { return h.cfg.Coverage.Lacking(cids) }
+
+// Record notes the assignment in the ledger entry of a CID with the given number of pins.
+func (w Assignment) Record(e *ledger.Entry, pinCount int) {
+	e.Assigned, e.Seen = w.Extent, e.Seen || pinCount > 0
+	e.Temporary = max(e.Temporary, w.Temporary)
+	if max(w.Extent, w.Temporary) > ledger.Nothing {
+		e.Apply(retention.Wanted{})
+	}
+	if w.Extent >= max(e.Held(), e.Temporary) { // this peer holds no more than what is assigned to it
+		e.Temporary = ledger.Nothing
+		e.Apply(retention.Needed{})
+	}
+}
+
+// Plan returns the entry with the assignment, and queues it if data is missing. It makes an entry only if
+// this peer should hold something.
+func (w Assignment) Plan(now time.Time, e ledger.Entry, pinCount int) ledger.Entry {
+	if !e.Exists() {
+		if w.Extent == ledger.Nothing && w.Temporary == ledger.Nothing {
+			return e
+		}
+		e = ledger.Entry{Name: w.Name, V0: w.V0, Expected: w.Size, Claimed: w.Size, Partial: e.Partial, Garbage: e.HasGarbage()}
+		e.SetState(pinset.StatusQueued, now)
+	}
+
+	w.Record(&e, pinCount)
+	if pinCount == 0 {
+		e.Apply(retention.LastPinGone{})
+	}
+	if e.State == pinset.StatusPinned && e.Held() < e.Assigned { // a direct pin has become recursive
+		e.SetState(pinset.StatusQueued, now)
+	}
+	if e.Unpinning() && e.Held() == ledger.Nothing && e.Assigned > ledger.Nothing { // the item is assigned again after a cancelled fetch
+		e.SetState(pinset.StatusQueued, now)
+	}
+	return e
+}

@@ -1,4 +1,4 @@
-package tracker
+package trash
 
 import (
 	"context"
@@ -19,8 +19,6 @@ type uptime struct {
 	started time.Time     // only its monotonic reading is used
 	saved   time.Duration
 }
-
-const uptimeInterval = 10 * time.Minute // minimum time between two saves while the peer runs
 
 var uptimeKey = ds.NewKey("/tracker/uptime")
 

@@ -1,4 +1,4 @@
-package tracker
+package trash
 
 import (
 	"context"
@@ -26,9 +26,14 @@ import (
 // whose pins vanish with it are unlisted, too. Only their pin or the person at this computer ends that.
 // A part vanishes with its split pin. Its own pin goes later, when a member finds it unneeded.
 
+const retryDelay = 5 * time.Second
+
+// NoteRescan says that any pin may have changed.
+func (t *Trash) NoteRescan() { wait.Signal(t.rescanned) }
+
 // noteVanished marks a copy without a pin, from the download of a snapshot until markVanished has
 // seen all copies. Call it after reading the pins, and before any decision about the copy.
-func (t *Tracker) noteVanished(e *ledger.Entry, pins []pinset.Pin) {
+func (t *Trash) noteVanished(e *ledger.Entry, pins []pinset.Pin) {
 	if !mayHaveVanished(e, pins) {
 		return
 	}
@@ -40,17 +45,17 @@ func (t *Tracker) noteVanished(e *ledger.Entry, pins []pinset.Pin) {
 // mayHaveVanished reports whether a copy has lost its pin, and this peer has not seen a removal.
 func mayHaveVanished(e *ledger.Entry, pins []pinset.Pin) bool {
 	hadPin := e.Retention.WasSeen() || e.Retention.IsUnlisted()
-	return e.Exists() && hadPin && !e.Retention.WasRemoved() && isRemoved(e, pins)
+	return e.Exists() && hadPin && !e.Retention.WasRemoved() && IsRemoved(e, pins)
 }
 
 // unmarkedDownload returns the last download of a snapshot, unless markVanished has finished with it.
-func (t *Tracker) unmarkedDownload() (id string, ok bool) {
-	id = t.deps.State.LastDownload()
+func (t *Trash) unmarkedDownload() (id string, ok bool) {
+	id = t.cfg.State.LastDownload()
 	return id, id != "" && id != t.markedDownload.Load()
 }
 
-// watchDownloads calls markVanished after each download of a snapshot.
-func (t *Tracker) watchDownloads(ctx context.Context) error {
+// WatchDownloads calls markVanished after each download of a snapshot.
+func (t *Trash) WatchDownloads(ctx context.Context) error {
 	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
@@ -59,21 +64,21 @@ func (t *Tracker) watchDownloads(ctx context.Context) error {
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if err := t.markVanished(ctx); err != nil {
-			return stateRetry, err
+			return retryDelay, err
 		}
 		return wait.UntilWoken, nil
 	})
 }
 
 // markVanished marks all copies whose pins have vanished with the last downloaded snapshot.
-func (t *Tracker) markVanished(ctx context.Context) error {
+func (t *Trash) markVanished(ctx context.Context) error {
 	id, ok := t.unmarkedDownload()
 	if !ok {
 		return nil
 	}
 
 	var vanished []cid.Cid
-	err := t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
+	err := ledger.Join(ctx, t.cfg.State.SizedPins(ctx, ""), t.account.All(ctx), func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
 		if !e.Retention.HasVanished() && mayHaveVanished(&e, pins) {
 			vanished = append(vanished, k)
 		}
@@ -93,7 +98,7 @@ func (t *Tracker) markVanished(ctx context.Context) error {
 		return err
 	}
 
-	if err := t.ledger.PutMarkedDownload(ctx, id); err != nil {
+	if err := t.cfg.History.PutMarkedDownload(ctx, id); err != nil {
 		return err
 	}
 	t.markedDownload.Store(id)
@@ -102,7 +107,7 @@ func (t *Tracker) markVanished(ctx context.Context) error {
 
 // markVanishedParts marks the copies of parts that no split pin lists. They become unlisted when
 // they lose their own pins.
-func (t *Tracker) markVanishedParts(ctx context.Context) error {
+func (t *Trash) markVanishedParts(ctx context.Context) error {
 	if t.cfg.UnneededParts == nil {
 		return nil
 	}
@@ -128,10 +133,10 @@ func (t *Tracker) markVanishedParts(ctx context.Context) error {
 	return nil
 }
 
-// findUnlisted marks the copies without a pin if the state has lost deltas since the last run, or
+// FindUnlisted marks the copies without a pin if the state has lost deltas since the last run, or
 // if the data directory is stale.
-func (t *Tracker) findUnlisted(ctx context.Context) error {
-	heads, err := t.ledger.RecordedHeads(ctx)
+func (t *Trash) FindUnlisted(ctx context.Context) error {
+	heads, err := t.cfg.History.RecordedHeads(ctx)
 	if err != nil {
 		return err
 	}
@@ -145,15 +150,15 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 	}
 
 	var marked []ledger.Change
-	err = t.visitAll(ctx, func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
-		if t.cfg.Stale && e.Exists() && !isRemoved(&e, pins) && e.Retention.CouldBecomeFresh(t.uptime.now()) {
+	err = ledger.Join(ctx, t.cfg.State.SizedPins(ctx, ""), t.account.All(ctx), func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) error {
+		if t.cfg.Stale && e.Exists() && !IsRemoved(&e, pins) && e.Retention.CouldBecomeFresh(t.uptime.now()) {
 			c := ledger.Change{CID: k, Old: e, New: e}
 			c.New.Apply(retention.Protected{}) // this peer may have confirmed the copy after the ledger was saved
 			marked = append(marked, c)
 		}
 
 		knownRemoval := e.Retention.WasRemoved() && !t.cfg.Stale
-		if !e.Exists() || !isRemoved(&e, pins) || knownRemoval {
+		if !e.Exists() || !IsRemoved(&e, pins) || knownRemoval {
 			return nil
 		}
 		c := ledger.Change{CID: k, Old: e, New: e}
@@ -171,9 +176,9 @@ func (t *Tracker) findUnlisted(ctx context.Context) error {
 	return t.account.WriteLost(ctx, lost, marked)
 }
 
-func (t *Tracker) unknownDeltas(ctx context.Context, deltas []cid.Cid) (unknown []cid.Cid, err error) {
+func (t *Trash) unknownDeltas(ctx context.Context, deltas []cid.Cid) (unknown []cid.Cid, err error) {
 	for _, c := range deltas {
-		known, err := t.deps.State.Known(ctx, c)
+		known, err := t.cfg.State.Known(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -184,11 +189,11 @@ func (t *Tracker) unknownDeltas(ctx context.Context, deltas []cid.Cid) (unknown 
 	return unknown, nil
 }
 
-// forgetUnlisted ends the marks once other members have sent all deltas that the state had lost.
+// ForgetUnlisted ends the marks once other members have sent all deltas that the state had lost.
 // A pin that is still missing was then removed, and its copy goes into the trash. That does not
 // hold for a pin that has vanished with a snapshot, which can claim deltas that it leaves out.
-func (t *Tracker) forgetUnlisted(ctx context.Context) error {
-	lost, err := t.ledger.LostHeads(ctx)
+func (t *Trash) ForgetUnlisted(ctx context.Context) error {
+	lost, err := t.cfg.History.LostHeads(ctx)
 	if err != nil || len(lost) == 0 {
 		return err
 	}
@@ -204,14 +209,14 @@ func (t *Tracker) forgetUnlisted(ctx context.Context) error {
 			return err
 		}
 	}
-	return t.ledger.ForgetLost(ctx)
+	return t.cfg.History.ForgetLost(ctx)
 }
 
 // Unlisted returns the copies whose pins are missing from the pinset, although this peer has not
-// seen their removal. It returns none until the peer has the complete pinset. It reads the ledger
-// only if there are such copies, and Stats counts them.
-func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err error) {
-	if !t.holders.HasPinset() || t.Stats().Unlisted.Copies == 0 {
+// seen their removal.
+// See the tracker's method of this name.
+func (t *Trash) Unlisted(ctx context.Context) (out []pinset.Unlisted, err error) {
+	if !t.holders.HasPinset() || t.account.Totals().Unlisted.Copies == 0 {
 		return nil, nil
 	}
 	for it, err := range t.account.All(ctx) {
@@ -223,18 +228,18 @@ func (t *Tracker) Unlisted(ctx context.Context) (out []pinset.Unlisted, err erro
 			if mode == ledger.Nothing {
 				mode = ledger.WholeDAG
 			}
-			out = append(out, pinset.Unlisted{CID: e.PinnedCID(it.CID), Mode: mode.Mode(), Name: t.prefix.ClusterName(e.Name), Size: e.UsedBytes()})
+			out = append(out, pinset.Unlisted{CID: e.PinnedCID(it.CID), Mode: mode.Mode(), Name: t.cfg.Node.Prefix().ClusterName(e.Name), Size: e.UsedBytes()})
 		}
 	}
 	return slices.Clip(out), nil
 }
 
-// DeleteUnlisted deletes copies that Unlisted has returned, and ignores other CIDs. Call it only
-// if the person at this computer has asked for it. The IPFS node unpins the data a moment later.
-func (t *Tracker) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted pinset.Amount, err error) {
+// DeleteUnlisted deletes copies that Unlisted has returned, and ignores other CIDs.
+// See the tracker's method of this name.
+func (t *Trash) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted pinset.Amount, err error) {
 	for _, c := range cids {
 		changed, err := t.edit(ctx, pinset.V1(c), func(e *ledger.Entry, pins []pinset.Pin) {
-			if e.Retention.IsUnlisted() && isRemoved(e, pins) {
+			if e.Retention.IsUnlisted() && IsRemoved(e, pins) {
 				e.Apply(retention.Accepted{})
 			}
 		})

@@ -1,0 +1,99 @@
+package trash
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
+)
+
+// NotePins records in a ledger entry what the trash needs to know about the item's pins, which
+// will be gone by then. It takes the item out of the trash if it is pinned again.
+func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.Pin) {
+	t.noteVanished(e, pins)
+	if !e.Exists() || IsRemoved(e, pins) {
+		return
+	}
+	e.Apply(retention.Listed{})
+
+	pins = withoutRules(pins)
+	if IsRemoved(e, pins) {
+		if e.Placed == ledger.Nothing {
+			e.Apply(retention.Provisional{})
+		}
+		return
+	}
+
+	e.Place = placeOf(pins)
+	noteParent(e, pins)
+	e.Apply(retention.Pinned{
+		At:      retention.Clocks{Wall: time.Now(), Uptime: t.uptime.now()},
+		Options: optionsHash(pins), Policy: PolicyHash(view),
+		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsAssigned: e.Assigned > ledger.Nothing,
+	})
+}
+
+// IsRemoved reports whether the pins need less of an item than this peer holds.
+func IsRemoved(e *ledger.Entry, pins []pinset.Pin) bool {
+	return ledger.PinnedExtent(pins) < max(e.Placed, ledger.OneBlock)
+}
+
+func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= retention.FreshTime }
+
+// HasNoted reports whether NotePins has seen these pins, and the policy with this hash.
+func HasNoted(e ledger.Entry, policy uint32, pins []pinset.Pin) bool {
+	pins = withoutRules(pins)
+	return len(pins) > 0 && e.Retention.IsPinnedWith(optionsHash(pins), policy)
+}
+
+// withoutRules leaves out the pins of rules. A rule only adds copies, and does not decide about the trash.
+func withoutRules(pins []pinset.Pin) []pinset.Pin {
+	isRule := func(p pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.RuleOwner) }
+	if !slices.ContainsFunc(pins, isRule) {
+		return pins
+	}
+	return slices.DeleteFunc(slices.Clone(pins), isRule)
+}
+
+// placeOf returns the place of an item. If its pins differ, one that was given a place decides.
+func placeOf(pins []pinset.Pin) uint64 {
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Place != 0 })
+	return uint64(allocation.PlaceOf(pins[max(i, 0)]))
+}
+
+// noteParent records in a ledger entry what the item is a remnant of.
+func noteParent(e *ledger.Entry, pins []pinset.Pin) {
+	for _, p := range pins {
+		if p.HasParent() { // it can be the only copy, however new it is
+			e.Apply(retention.Protected{})
+		}
+		if parent := p.ParentCID(); e.Parent == "" && p.IsRemnant() && parent.Defined() && parent != pinset.V1(p.CID) {
+			e.Parent = pinset.CIDText(parent)
+		}
+	}
+}
+
+// optionsHash returns a hash of everything in an item's pins that selects the holders. It is never 0.
+func optionsHash(pins []pinset.Pin) uint32 {
+	texts := make([]string, len(pins))
+	for i, p := range pins {
+		texts[i] = fmt.Sprint(uint64(allocation.PlaceOf(p)), p.Replication.Min, p.Replication.Max, p.Tags, p.Include, p.By, p.Split, p.Raid, p.Shard)
+	}
+	slices.Sort(texts)
+	return shortHash(fmt.Sprint(slices.Compact(texts)))
+}
+
+// PolicyHash is like optionsHash for the policy.
+func PolicyHash(view *allocation.View) uint32 { return shortHash(fmt.Sprint(view.Policy())) }
+
+func shortHash(text string) uint32 {
+	sum := sha256.Sum256([]byte(text))
+	return binary.BigEndian.Uint32(sum[:]) | 1
+}
