@@ -8,7 +8,7 @@
 //   - pin.go: ChangePin writes a pin to the replicated state, in package crdtstate. From
 //     there, daemon/peer.go passes the change to package gossip, which sends it to the
 //     other members.
-//   - tracker/pinsetchanges.go: each member finds out whether it should hold the pin. In the
+//   - tracker/internal/planner: each member finds out whether it should hold the pin. In the
 //     same package, run.go starts a worker, and act.go makes the IPFS node fetch the data.
 //   - status/watch.go: each member that has fetched the data tells the peer whose user is waiting.
 //   - status/statusreport.go: each member publishes signed reports of the pins that it holds.

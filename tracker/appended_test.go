@@ -53,7 +53,7 @@ func TestLastCopyOutsideAHouseholdWaitsForItsSuccessor(t *testing.T) {
 
 				settle(time.Hour)
 				r.wantStatus(c, pinset.StatusPinned)
-				if spare, _, err := r.findSpare(t.Context(), 1); len(spare) > 0 || err != nil {
+				if spare, _, err := r.reclaimer.FindExcess(t.Context(), 1); len(spare) > 0 || err != nil {
 					t.Errorf("%d copies could make room, %v", len(spare), err)
 				}
 

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/planner"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // Config configures a Tracker. All fields are required, unless their comments say
@@ -116,3 +117,10 @@ type Deps struct {
 	// not mean that a copy can be removed.
 	CaughtUp <-chan struct{}
 }
+
+// TrafficLimits are the traffic limits per day and month, and the hours for large
+// downloads.
+type TrafficLimits = quota.TrafficLimits
+
+// ParseSchedule parses a schedule such as "22:00-07:00,12:00-13:30".
+func ParseSchedule(s string) (quota.Schedule, error) { return quota.ParseSchedule(s) }

@@ -2,39 +2,12 @@ package tracker
 
 import (
 	"context"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
-
-// checkSurplus finds out whether this peer may delete the part of an item that is not assigned
-// to it. It asks the holders only when the grace period is over.
-func (t *Tracker) checkSurplus(ctx context.Context, g *inspection) error {
-	g.covered, g.unconfirmed = false, true
-	required, possible, err := t.holders.Requirements(ctx, g.view, g.pins, g.assigned.Extent, g.entry.Retention.FirstSeen())
-	if err != nil || !possible {
-		return err
-	}
-
-	g.covered = g.assigned.Temporary == ledger.Nothing && t.holders.IsCovered(ctx, required) // a copy in place of others is never covered
-	g.unconfirmed = len(required) > 0
-	g.holders = holders.CountSplit(g.view, g.pins)
-	g.possibleHolders = holders.CountPossible(g.view, g.pins, required)
-	graceEnd, inGrace := g.entry.Retention.GraceEnd(g.grace)
-	graceIsOver := g.grace == 0 || inGrace && !time.Now().Before(graceEnd)
-	if !g.covered || !g.unconfirmed || !graceIsOver || !t.holders.IsMember() {
-		return nil
-	}
-
-	got, err := t.holders.CollectConfirmations(ctx, map[cid.Cid][]holders.Requirement{g.cid: required}, true)
-	g.unconfirmed = err != nil || !t.holders.IsConfirmed(ctx, required, got[g.cid])
-	g.holders = t.holders.CountConfirmed(ctx, g.view, g.pins, required, got[g.cid])
-	return err
-}
 
 // Kept answers another member that wants to delete its copies. It returns those of the given
 // CIDs that the IPFS node holds, and that this peer intends to keep. So two members that both
@@ -114,7 +87,7 @@ func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (x ledger.Extent, s
 	switch {
 	case err != nil && pinset.KindOf(err) != pinset.KindNotFound:
 		return ledger.Nothing, 0, err
-	case err != nil || pin.Incomplete || t.prefix.IsForeign(pin.Name):
+	case err != nil || pin.Incomplete || t.node.Prefix().IsForeign(pin.Name):
 		t.scheduler.Check(k)
 		return ledger.Nothing, 0, nil
 	}

@@ -176,7 +176,7 @@ func (r *rig) add(name, text string) cid.Cid {
 	r.t.Helper()
 	var c cid.Cid
 	dir := files.NewMapDirectory(map[string]files.Node{name: files.NewBytesFile([]byte(text))})
-	for a, err := range r.node.Add(context.Background(), dir, pinset.AddOptions{CIDVersion: 1}, r.PinName(name)) {
+	for a, err := range r.node.Add(context.Background(), dir, pinset.AddOptions{CIDVersion: 1}, PinName(testMark, name)) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -245,7 +245,6 @@ func TestProtect(t *testing.T) {
 				r := newRig(t, self, other)
 				r.node = r.world.Node()
 				r.world.SimulatedDAG = nil
-				r.Tracker = &Tracker{prefix: testMark}
 				c := r.add("file", "some text")
 				r.cfg.GracePeriod = anHour
 				tc.do(r, c)

@@ -1,10 +1,31 @@
 // Package tracker pins and unpins content on this peer's IPFS node, so that the node
 // holds exactly what the cluster has assigned to this peer.
 //
-// Workers take items from a queue, compare what the cluster wants with what the node has,
-// and act on the difference. The decision is a pure function (decide). A ledger on disk
-// records every pin before the node is asked for it, so a crash cannot leave a pin that
-// the tracker does not know.
+// Tracker only builds the parts, runs them, and answers commands. Each part is a package below
+// internal/, owns its state, and imports only parts that are drawn below it:
+//
+//	reclaimer ─────────── chooses what goes when space is short
+//	    │
+//	reconciler ────────── inspects a CID, decides, and acts: why was this copy deleted?
+//	  │      │
+//	  │   attempt ─────── one fetch
+//	  │      │
+//	planner ─┼─────────── turns changes of the pinset into jobs
+//	  │      │
+//	trash ───┼─────────── turns them into events for the copies
+//	  │      │
+//	scheduler (queue) ─── leases, workers and the report: why does this fetch wait?
+//	  │      │
+//	  │   account (quota) the only writer of the ledger: how many bytes are free?
+//	  │      │
+//	  │   node ────────── the IPFS node, and whether it works
+//	  │      │
+//	holders ─┼─────────── who should hold a CID, and who has confirmed a copy
+//	  │      │
+//	ledger (retention) ── one entry for each CID, with the state machine of the trash
+//
+// Whoever changes a CID's entry or pin holds its lease. The ledger records every pin before the node
+// is asked for it, so a crash cannot leave a pin that the tracker does not know.
 //
 // The tracker guarantees, most important first:
 //
@@ -14,13 +35,13 @@
 //     action. Only the owner can hand a pin over (Adopt and TakeOver).
 //   - It keeps a copy that is no longer assigned here until enough other members have
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
-//     copy only if they confirm theirs (confirm.go).
-//   - It keeps the data of a removed pin in the trash for some days (trash.go). Only fresh trash,
-//     which nobody relies on, goes earlier when its space is needed (freshtrash.go).
-//   - It unpins a copy only if package deletion allows it (deletionfacts.go). A copy whose pin went
-//     missing without a removal stays (unlisted.go).
-//   - It pins what exists of data with holes, as a remnant (remnants.go).
-//   - When space is short, it gives up extra copies for those that a pin needs (room.go).
+//     copy only if they confirm theirs.
+//   - It keeps the data of a removed pin in the trash for some days. Only fresh trash,
+//     which nobody relies on, goes earlier when its space is needed.
+//   - It unpins a copy only if package deletion allows it. A copy whose pin went
+//     missing without a removal stays.
+//   - It pins what exists of data with holes, as a remnant.
+//   - When space is short, it gives up extra copies for those that a pin needs.
 //   - It never exceeds the disk quota. The quota is checked before and during each fetch.
 //   - It reports a pin as pinned only after the node has confirmed it.
 //   - Slow fetches do not delay other fetches. CIDs without a provider wait in a queue of
@@ -31,6 +52,7 @@
 //
 // A network partition does not change assignments. If a holder stays offline for too long
 // or has no space, another member keeps a temporary copy.
+// In the code, that is a handoff replica, and a copy beyond those that a pin needs is an excess replica.
 //
 // Package allocation decides which members hold an item, package status publishes and
 // collects the status, and package ipfsclient talks to the node.

@@ -135,7 +135,7 @@ func consistent(r *rig, t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e, _ := r.account.Get(context.Background(), pinset.V1(p.CID)); r.prefix.Matches(p.Name) && e.Name != p.Name {
+		if e, _ := r.account.Get(context.Background(), pinset.V1(p.CID)); ledger.PinPrefix(testMark).Matches(p.Name) && e.Name != p.Name {
 			t.Errorf("%s: pinned as %q, and the ledger has %q", p.CID, p.Name, e.Name)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/reclaimer"
 	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
@@ -197,7 +198,7 @@ func TestRefusedCopyDoesNotWaitForLaterTrash(t *testing.T) {
 		r.wantStatus(testCID(2), pinset.StatusRefused)
 
 		r.sets.unpin(testCID(1), "")
-		settle(roomInterval + time.Second)
+		settle(reclaimer.Interval + time.Second)
 		r.wantKept("the refused pin", testCID(2), true)
 	})
 }
@@ -213,7 +214,7 @@ func TestRefusedCopyDoesNotWaitForTheNextSweep(t *testing.T) {
 		u.Done(false)
 
 		r.sets.pin(sizedPin(1, 60*mb))
-		settle(roomInterval + time.Second)
+		settle(reclaimer.Interval + time.Second)
 		r.wantKept("a pin that only garbage was in the way of", testCID(1), true)
 	})
 }

@@ -1,7 +1,6 @@
 package tracker
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -9,14 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
-	"github.com/ipfs/go-cid"
-	carv2 "github.com/ipld/go-car/v2"
-	"github.com/ipld/go-car/v2/storage"
-
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/reclaimer"
 )
 
 // newKuboLikeRig returns a rig whose node keeps unpinned data, and lends 100 MB. Each DAG
@@ -211,7 +205,7 @@ func TestUploadKeepsDiskReserve(t *testing.T) {
 		r.node.Occupy(10*gb - gb/2)
 		u := r.Upload(t.Context(), io.LimitReader(zeros{}, int64(gb/4)))
 		defer u.Done(false)
-		if n, err := io.Copy(io.Discard, u); pinset.KindOf(err) != pinset.KindRefused || n > 2*maxUploadStep {
+		if n, err := io.Copy(io.Discard, u); pinset.KindOf(err) != pinset.KindRefused || n > 2*reclaimer.MaxUploadStep {
 			t.Errorf("%d bytes uploaded, %v", n, err)
 		}
 	})
@@ -295,38 +289,6 @@ func TestUploadWaitsForLedger(t *testing.T) {
 		defer cancel()
 		if n, err := tr.Upload(ctx, zeros{}).Read(make([]byte, 1)); n != 0 || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%d bytes, %v", n, err)
-		}
-	})
-}
-
-// The root block of a DAG can outlive a garbage collection, because a part contains it. The
-// blocks that are gone must not keep space from other items.
-func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		r := newRig(t)
-		r.world.SimulatedDAG = nil
-		r.node = r.world.Node()
-		r.start()
-		defer r.stop()
-
-		kept, gone := merkledag.NewRawNode(make([]byte, 1000)), merkledag.NewRawNode(make([]byte, 5000))
-		root := merkledag.NodeWithData(nil)
-		var car bytes.Buffer
-		err := errors.Join(root.AddNodeLink("kept", kept), root.AddNodeLink("gone", gone))
-		w, errOpen := storage.NewWritable(&car, []cid.Cid{root.Cid()}, carv2.WriteAsCarV1(true))
-		if err := errors.Join(err, errOpen); err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(w.Put(t.Context(), root.Cid().KeyString(), root.RawData()),
-			w.Put(t.Context(), kept.Cid().KeyString(), kept.RawData()), r.node.ImportCAR(t.Context(), &car)); err != nil {
-			t.Fatal(err)
-		}
-
-		want := uint64(len(root.RawData())) + 1000
-		g := &inspection{facts: facts{cid: pinset.V1(root.Cid()), entry: ledger.Entry{State: pinset.StatusRefused, Partial: want + 5000}}}
-		r.checkPartial(t.Context(), g)
-		if g.entry.Partial != want {
-			t.Errorf("%d bytes count, want %d", g.entry.Partial, want)
 		}
 	})
 }

@@ -19,7 +19,7 @@ func TestCopyStaysUntilTheGuestIsConfirmed(t *testing.T) {
 		r.sets.set(func() { r.sets.guests = []peer.ID{third} })
 		settle(5 * time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
-		if spare, _, err := r.findSpare(t.Context(), 1); len(spare) > 0 || err != nil {
+		if spare, _, err := r.reclaimer.FindExcess(t.Context(), 1); len(spare) > 0 || err != nil {
 			t.Errorf("%d copies could make room, %v", len(spare), err)
 		}
 		if w, err := r.PreviewLeave(t.Context()); err != nil || w.Needed.Copies != 1 || len(w.Guests) != 1 {
@@ -62,7 +62,7 @@ func TestCopyStaysWhileOnlyNewcomersAndTheirAdminHaveIt(t *testing.T) {
 				}
 
 				r.wantStatus(c, pinset.StatusPinned)
-				if spare, _, err := r.findSpare(t.Context(), 1); len(spare) > 0 || err != nil {
+				if spare, _, err := r.reclaimer.FindExcess(t.Context(), 1); len(spare) > 0 || err != nil {
 					t.Errorf("%d copies could make room, %v", len(spare), err)
 				}
 				if w, err := r.PreviewLeave(t.Context()); err != nil || w.Needed.Copies != 0 {

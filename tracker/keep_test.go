@@ -10,12 +10,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 const oneDay = 24 * time.Hour
@@ -332,20 +329,6 @@ func TestLowerPolicyFreesNoSpaceAtOnce(t *testing.T) {
 				r.wantKept("after tracker.keep", p.CID, false)
 			})
 		})
-	}
-}
-
-// A damaged copy can have blocks that no other member has.
-func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
-	e := ledger.Entry{Name: ourName, State: pinset.StatusQueued, Seen: true, Retention: retention.Load(retention.Stored{FirstSeen: 1}), Partial: 10}
-	f := facts{cid: pinset.V1(testCID(1)), prefix: testMark, entry: e, incomplete: nodePin{ledger.WholeDAG, ourName}, periods: retention.Periods{Keep: week}}
-	a := decide(testNow, f)
-	if a.verb != actKeep || !a.entry.InTrash() || a.entry.Held() != ledger.Nothing {
-		t.Errorf("%s, %+v", a.verb, a.entry)
-	}
-	f.entry, f.periods.Uptime = a.entry, week
-	if a := decide(testNow, f); a.verb != actUnpin || a.why.Reason != deletion.GivenUp {
-		t.Errorf("after a week: %s, %s", a.verb, a.why.Reason)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/reclaimer"
 )
 
 const kuboTime = 5 * time.Minute
@@ -273,7 +274,7 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 		}
 		k.kubo.Run("repo", "gc")
 		kubotest.Eventually(t, kuboTime, what+": nothing counts after a garbage collection", func() error {
-			if s := k.Stats(); s.Used > uploadStep {
+			if s := k.Stats(); s.Used > reclaimer.UploadStep {
 				return fmt.Errorf("%+v", s)
 			}
 			return nil

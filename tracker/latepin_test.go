@@ -8,9 +8,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/tracker/internal/holders"
-	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // lateNode creates the pin one second after the request is cancelled.
@@ -65,17 +62,5 @@ func TestLeaveFindsPinOfCancelledFetch(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// The ledger entry of a cancelled fetch does not affect a new pin of the same CID.
-func TestPinAgainAfterCancelledFetch(t *testing.T) {
-	now := time.Now()
-	old := ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: gb, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
-	kept := decide(now, facts{entry: old, latePinDeadline: now.Add(time.Second)}).entry
-	got := (holders.Assignment{Extent: ledger.OneBlock}).Plan(now, kept, 1)
-	provisional := retention.Retention{}.After(retention.Provisional{})
-	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: ledger.OneBlock, Retention: provisional}); got != want {
-		t.Errorf("entry %+v, want %+v", got, want)
 	}
 }

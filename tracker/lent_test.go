@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
 const mb = uint64(1e6)
@@ -206,7 +207,7 @@ func (h *quotaTest) checkEnd() {
 		if err != nil {
 			h.t.Fatal(err)
 		}
-		if h.prefix.Matches(p.Name) {
+		if ledger.PinPrefix(testMark).Matches(p.Name) {
 			size, err := h.node.DAGSize(context.Background(), p.CID, p.Mode)
 			if err != nil {
 				h.t.Fatal(err)

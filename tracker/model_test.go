@@ -175,7 +175,7 @@ func (l *life) check(before map[cid.Cid]pinset.NodePin) {
 	}
 
 	for c, was := range before {
-		if _, still := now[c]; still || !l.prefix.Matches(was.Name) || l.torn[c] {
+		if _, still := now[c]; still || !ledger.PinPrefix(testMark).Matches(was.Name) || l.torn[c] {
 			continue
 		}
 		pins, _ := l.sets.PinsOf(context.Background(), c)
@@ -283,7 +283,7 @@ func (l *life) end() {
 			l.wantStatus(c, pinset.StatusRemote)
 		case x == ledger.Nothing:
 			l.wantStatus(c, pinset.StatusUnpinned)
-		case !there || ledger.ExtentOf(got.Mode) != x || !l.prefix.Matches(got.Name):
+		case !there || ledger.ExtentOf(got.Mode) != x || !ledger.PinPrefix(testMark).Matches(got.Name):
 			l.fatalf("%s is pinned as %+v, want %s by us (%+v)", c, got, x.Mode(), l.status(c))
 		default:
 			l.wantStatus(c, pinset.StatusPinned)

@@ -6,9 +6,13 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/account"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
@@ -57,7 +61,8 @@ type Stats struct {
 // Stats returns how much disk space, queue and traffic this peer uses now, and the number
 // of its items by status.
 func (t *Tracker) Stats() Stats {
-	s := Stats{Lent: t.account.Lent(), Fetched: t.fetched.Load(), Failed: t.failed.Load(), Items: map[pinset.Status]uint64{}, Traffic: t.account.Traffic.Use(time.Now())}
+	s := Stats{Lent: t.account.Lent(), Items: map[pinset.Status]uint64{}, Traffic: t.account.Traffic.Use(time.Now())}
+	s.Fetched, s.Failed = t.reconciler.Attempts()
 
 	jobs := t.scheduler.Stats()
 	s.Missing = jobs.Missing
@@ -105,25 +110,54 @@ func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 	return t.scheduler.DescribeAll(ctx)
 }
 
-// probe notices when the IPFS node goes offline or returns, and when others fill its disk.
-func (t *Tracker) probe(ctx context.Context) error {
-	for n := 1; wait.Sleep(ctx, probeInterval) == nil; n++ {
-		busy := t.scheduler.Stats().Running > 0
-		if n%6 == 0 {
-			t.scheduler.RetryStorage()
-		}
-		if busy && !t.node.IsOffline() && n%3 != 0 { // workers notice most faults, but take a node that hangs for a slow fetch
-			continue
-		}
+// Subscribe makes the tracker call a function when the status or the measured size of a CID
+// on this peer changes. It is not called when a new pin is only queued, or assigned to other
+// members. It must not block or call the tracker.
+func (t *Tracker) Subscribe(changed func(cid.Cid)) { t.scheduler.Subscribe(changed) }
 
-		if !t.node.Probe(ctx) || busy { // the dispatcher asks for the free space while workers are busy
-			continue
-		}
-		if n%6 == 0 || t.account.OverheadIsOld() {
-			t.account.RefreshDiskIfOld(ctx)
-		}
-	}
-	return ctx.Err()
+// Room returns how many bytes of the disk quota are neither used nor reserved.
+func (t *Tracker) Room() uint64 { return t.account.Left() }
+
+// UnnamedPins returns how many of this peer's copies are held by a pin that has no name, and that
+// pinfold has not made.
+func (t *Tracker) UnnamedPins() uint64 {
+	return t.account.Totals().Unnamed
 }
 
-const probeInterval = 5 * time.Second
+// Remnant is a remnant that this peer holds.
+type Remnant = account.Remnant
+
+// Remnants returns this peer's remnants of an item, the largest first. They include those in the trash.
+func (t *Tracker) Remnants(item cid.Cid) []Remnant { return t.account.Remnants(pinset.V1(item)) }
+
+// ItemsWithRemnants returns the items of which this peer holds remnants. It waits until Run has
+// read the ledger.
+func (t *Tracker) ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error) {
+	if err := t.account.AwaitCount(ctx); err != nil {
+		return nil, err
+	}
+	return t.account.Parents(), nil
+}
+
+// HeldCopies reads the ledger of a stopped peer. It returns how many copies the peer holds for a cluster,
+// including the trash, and on which IPFS node. If that node has never told its ID, it returns none.
+func HeldCopies(ctx context.Context, store ds.Batching, cluster string) (id peer.ID, copies int, err error) {
+	id, err = node.StoredID(ctx, store)
+	if id == "" {
+		return "", 0, err
+	}
+
+	l, err := ledger.Open(ctx, store, cluster)
+	if err != nil {
+		return "", 0, err
+	}
+	for it, err := range l.All(ctx) {
+		if err != nil {
+			return "", 0, err
+		}
+		if it.Entry.Exists() && it.Entry.Held() > ledger.Nothing {
+			copies++
+		}
+	}
+	return id, copies, nil
+}

@@ -15,7 +15,7 @@ func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err err
 	if t.holders.HasPinset() && !t.scheduler.IsUpToDate() { // the newest pins may not be in the queue yet
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		t.scheduler.AwaitEvaluation(short, t.deps.State.Vector())
+		t.scheduler.AwaitEvaluation(short, t.state.Vector())
 	}
 
 	running, ready, postponed := t.scheduler.FirstJobs(limit)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/reconciler"
 )
 
 func (r *rig) wantTakeOver(c cid.Cid, o pinset.TakeOverOptions, outcome, reason string) {
@@ -29,11 +30,11 @@ func TestTakeOverLeavesOtherPinsAlone(t *testing.T) {
 		imported bool
 		lent     uint64
 	}{
-		{leftNamed, "mine", pinset.TakeOverOptions{}, true, gb},
-		{leftOtherMode, "", pinset.TakeOverOptions{Mode: pinset.Direct}, true, gb},
+		{reconciler.LeftNamed, "mine", pinset.TakeOverOptions{}, true, gb},
+		{reconciler.LeftOtherMode, "", pinset.TakeOverOptions{Mode: pinset.Direct}, true, gb},
 		{"not allocated", "", pinset.TakeOverOptions{Objection: "not allocated"}, true, gb},
-		{leftNotPinned, "", pinset.TakeOverOptions{}, false, gb},
-		{leftNoSpace, "", pinset.TakeOverOptions{}, true, 1000},
+		{reconciler.LeftNotPinned, "", pinset.TakeOverOptions{}, false, gb},
+		{reconciler.LeftNoSpace, "", pinset.TakeOverOptions{}, true, 1000},
 	} {
 		t.Run(tc.reason, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // slowToCancel is a node that takes two seconds to end a cancelled fetch.
@@ -106,19 +105,6 @@ func TestClockSetBack(t *testing.T) {
 		settle(time.Minute)
 		r.wantStatus(p.CID, pinset.StatusPinned)
 	})
-}
-
-// If the clock was years ahead and is then corrected, the grace period starts again from
-// the correct time.
-func TestGraceAfterClockWasSetBack(t *testing.T) {
-	name := ledger.PinPrefix(testMark).PinName("x")
-	f := facts{
-		cid: pinset.V1(testCID(1)), pinCount: 1, covered: true, grace: time.Hour, prefix: ledger.PinPrefix(testMark), node: nodePin{ledger.WholeDAG, name},
-		entry: ledger.Entry{Name: name, State: pinset.StatusPinned, Placed: ledger.WholeDAG, Seen: true, Retention: retention.Load(retention.Stored{Covered: testNow.AddDate(20, 0, 0).UnixMilli()})},
-	}
-	if a := decide(testNow, f); a.verb != actKeep || !a.at.Equal(testNow.Add(f.grace)) {
-		t.Errorf("%s until %s, want it kept until %s", a.verb, a.at, testNow.Add(f.grace))
-	}
 }
 
 // When a member rejoins, its node has pins before the pinset has arrived. Nothing is

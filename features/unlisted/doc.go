@@ -11,6 +11,6 @@
 //   - Blocks without a pin. The block folder has a mark of its owner and a list of its pins. If these
 //     do not fit the embedded node's database, its garbage collection keeps all blocks that it does
 //     not know (ipfsnode/unlisted.go).
-//   - Pins with this peer's name that the ledger lacks (tracker/unlistedpins.go).
-//   - Copies whose pins the state has lost (tracker/unlisted.go).
+//   - Pins with this peer's name that the ledger lacks (tracker/internal/reconciler/unlisted.go).
+//   - Copies whose pins the state has lost (tracker/internal/trash/unlisted.go).
 package unlisted

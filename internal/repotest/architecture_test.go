@@ -160,3 +160,26 @@ func isBelow(dir, internal string) bool {
 	parent, _, found := strings.Cut(internal, "/internal/")
 	return found && strings.HasPrefix(dir, parent+"/")
 }
+
+// TestTrackerPartsKeepTheirOrder holds the code to the picture in tracker/doc.go.
+func TestTrackerPartsKeepTheirOrder(t *testing.T) {
+	order := []string{
+		"retention", "quota", "queue", "ledger",
+		"holders", "node", "account", "scheduler", "trash", "planner", "attempt", "reconciler", "reclaimer", "tracker",
+	}
+	for _, s := range sources(t) {
+		if s.test || isTestSupport(s.dir) || ownerOf(s.dir) != "tracker" {
+			continue
+		}
+		place := slices.Index(order, path.Base(s.dir))
+		if place < 0 {
+			t.Errorf("%s has no place in the order of the tracker's parts", s.dir)
+		}
+
+		for _, imp := range s.imports() {
+			if strings.HasPrefix(imp, module+"/tracker") && slices.Index(order, path.Base(imp)) >= place {
+				t.Errorf("%s imports %s, which comes later: let the Tracker connect the two", s.path, imp)
+			}
+		}
+	}
+}

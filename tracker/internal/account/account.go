@@ -46,6 +46,7 @@ type Account struct {
 	entries
 	*usage
 	Traffic *quota.Traffic
+	Demand  Demand
 
 	cfg       Config
 	node      *node.Node

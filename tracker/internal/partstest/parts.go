@@ -27,6 +27,7 @@ const (
 // Parts are the parts that all others stand on.
 type Parts struct {
 	Cluster *Cluster
+	World   *ipfsclienttest.World
 	IPFS    *ipfsclienttest.Fake // can fetch every CID, as a DAG of 1 KiB
 	Store   ds.Batching
 	Log     *slog.Logger
@@ -49,7 +50,7 @@ func New(t testing.TB, lent uint64) *Parts {
 
 	world := &ipfsclienttest.World{SimulatedDAG: ipfsclienttest.Everything}
 	c := newCluster()
-	p := &Parts{Cluster: c, IPFS: world.Node(), Store: dssync.MutexWrap(ds.NewMapDatastore()), Log: slog.New(slog.DiscardHandler)}
+	p := &Parts{Cluster: c, World: world, IPFS: world.Node(), Store: dssync.MutexWrap(ds.NewMapDatastore()), Log: slog.New(slog.DiscardHandler)}
 
 	caughtUp := make(chan struct{})
 	close(caughtUp)

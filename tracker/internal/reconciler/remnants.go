@@ -1,4 +1,4 @@
-package tracker
+package reconciler
 
 import (
 	"context"
@@ -23,33 +23,23 @@ import (
 //
 // Package cluster/remnants puts remnants into the pinset. They are ordinary items from then on.
 
-// Remnant is a remnant that this peer holds.
-type Remnant = account.Remnant
-
-// Remnants returns this peer's remnants of an item, the largest first. They include those in the trash.
-func (t *Tracker) Remnants(item cid.Cid) []Remnant { return t.account.Remnants(pinset.V1(item)) }
-
-// ItemsWithRemnants returns the items of which this peer holds remnants. It waits until Run has
-// read the ledger.
-func (t *Tracker) ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error) {
-	if err := t.account.AwaitCount(ctx); err != nil {
-		return nil, err
-	}
-	return t.account.Parents(), nil
+// mayHaveRemnant reports whether an item is of a kind for which this peer makes remnants.
+func (rc *Reconciler) mayHaveRemnant(e ledger.Entry) bool {
+	return rc.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Retention.IsPart() && e.Placed == ledger.Nothing
 }
 
 // judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.
-func (t *Tracker) judgeRemnant(ctx context.Context, g *inspection) error {
+func (g *inspection) judgeRemnant(ctx context.Context) error {
 	e := &g.entry
 	if e.Parent == "" || g.assigned.Extent > ledger.Nothing || g.cause.excess != nil {
 		return nil
 	}
 	parent := e.Family(g.cid)
-	isLarger := func(o Remnant) bool { return o.Size > e.Size }
-	isBest := g.isOurs(g.node) && !slices.ContainsFunc(t.account.Remnants(parent), isLarger)
+	isLarger := func(o account.Remnant) bool { return o.Size > e.Size }
+	isBest := g.isOurs(g.node) && !slices.ContainsFunc(g.rc.account.Remnants(parent), isLarger)
 
 	// While this peer tries to fetch the parent, it would only fetch the same blocks again.
-	of, err := t.account.Get(ctx, parent)
+	of, err := g.rc.account.Get(ctx, parent)
 	if err != nil {
 		return err
 	}
@@ -60,31 +50,63 @@ func (t *Tracker) judgeRemnant(ctx context.Context, g *inspection) error {
 	if len(g.pins) > 0 || g.importing || g.neededByParent {
 		return nil
 	}
-	g.awaited = isBest && t.cfg.AwaitsRemnant != nil && t.cfg.AwaitsRemnant(ctx, parent)
+	g.awaited = isBest && g.rc.cfg.AwaitsRemnant != nil && g.rc.cfg.AwaitsRemnant(ctx, parent)
 	return nil
 }
 
 // keepWhatExists pins the remnant of an attempt that has ended without the whole DAG. If that fails, the
 // entry's Partial still counts, and the next attempt tries again.
-func (t *Tracker) keepWhatExists(ctx context.Context, g *inspection) {
+func (g *inspection) keepWhatExists(ctx context.Context) {
 	e := g.lease.Entry()
-	hasBlocks := e.UsedBytes() > 0 || t.account.RemnantSize(g.cid) > 0
+	hasBlocks := e.UsedBytes() > 0 || g.rc.account.RemnantSize(g.cid) > 0
 	hasPin := max(g.node.extent, g.incomplete.extent) == ledger.WholeDAG
 	if !hasBlocks || hasPin || e.Parent != "" {
 		return
 	}
 
-	t.account.Release(&g.lease.Space)
-	_, err := t.makeRemnant(ctx, g.lease)
+	g.rc.account.Release(&g.lease.Space)
+	_, err := g.rc.makeRemnant(ctx, g.lease)
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound && ctx.Err() == nil {
-		t.cfg.Log.Warn("cannot pin what exists of incomplete data, will retry", "cid", g.cid, "err", err)
+		g.rc.cfg.Log.Warn("cannot pin what exists of incomplete data, will retry", "cid", g.cid, "err", err)
 	}
 }
 
-// MakeRemnant pins the remnant of all that the node has of an item. The error is KindNotFound if the
-// item needs none, and KindConflict while the item or one of its remnants is being fetched.
-func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, error) {
-	l, err := t.scheduler.TryAcquireFamily(ctx, pinset.V1(c))
+// KeepFetched pins what has arrived of the items that no member has, so that a garbage collection
+// can follow.
+// See the tracker's method of this name.
+func (rc *Reconciler) KeepFetched(ctx context.Context) error {
+	if rc.cfg.PrepareRemnant == nil {
+		return nil
+	}
+	if err := rc.scheduler.PauseRareFetches(ctx); err != nil {
+		return err
+	}
+
+	for _, k := range rc.scheduler.Unfetched() {
+		e, err := rc.account.Get(ctx, k)
+		if err == nil && e.UsedBytes() > 0 && rc.mayHaveRemnant(e) {
+			_, err = rc.MakeRemnant(ctx, k)
+		}
+		if err != nil && !isBeyondHelp(err) {
+			return pinset.Wrap(pinset.KindOf(err), err, "pin what has arrived of %s", k)
+		}
+	}
+	return nil
+}
+
+// isBeyondHelp reports whether an error of MakeRemnant is no reason to put off a garbage collection.
+func isBeyondHelp(err error) bool {
+	switch pinset.KindOf(err) {
+	case pinset.KindNotFound, pinset.KindConflict, pinset.KindRefused, pinset.KindInvalid:
+		return true
+	}
+	return errors.Is(err, pinset.ErrPinnedByOwner) || errors.Is(err, pinset.ErrDiskFull)
+}
+
+// MakeRemnant pins the remnant of all that the node has of an item.
+// See the tracker's method of this name.
+func (rc *Reconciler) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, error) {
+	l, err := rc.scheduler.TryAcquireFamily(ctx, pinset.V1(c))
 	if err != nil {
 		return remnant.Found{}, err
 	}
@@ -93,20 +115,20 @@ func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, er
 	}
 
 	defer l.ReleaseToWait()
-	return t.makeRemnant(ctx, l)
+	return rc.makeRemnant(ctx, l)
 }
 
 // makeRemnant pins the remnant of an item, and updates the item's entry. The caller must have claimed
 // its family.
-func (t *Tracker) makeRemnant(ctx context.Context, parent *scheduler.Lease) (remnant.Found, error) {
+func (rc *Reconciler) makeRemnant(ctx context.Context, parent *scheduler.Lease) (remnant.Found, error) {
 	k := parent.CID()
-	isCluster := t.node.IsCluster() // that one makes its own remnants
-	if t.cfg.PrepareRemnant == nil || isCluster {
+	isCluster := rc.node.IsCluster() // that one makes its own remnants
+	if rc.cfg.PrepareRemnant == nil || isCluster {
 		return remnant.Found{}, pinset.NotFound("this peer makes no remnants")
 	}
 
 	began := time.Now()
-	found, err := t.cfg.PrepareRemnant(ctx, k)
+	found, err := rc.cfg.PrepareRemnant(ctx, k)
 	if err != nil {
 		return found, err
 	}
@@ -119,21 +141,21 @@ func (t *Tracker) makeRemnant(ctx context.Context, parent *scheduler.Lease) (rem
 	if handover.Entry.State == pinset.StatusWaiting { // otherwise each later attempt would reserve the declared size of the holes
 		handover.Entry.Expected = 0
 	}
-	err = t.pinLocalData(ctx, found.Root, func(g *inspection) error { return t.pinRemnant(ctx, g, found.Bytes, handover) })
+	err = rc.pinLocalData(ctx, found.Root, func(g *inspection) error { return g.pinRemnant(ctx, found.Bytes, handover) })
 	if err != nil {
 		return found, err
 	}
-	return found, t.rebaseRemnants(ctx, k, found.Root)
+	return found, rc.rebaseRemnants(ctx, k, found.Root)
 }
 
 // pinRemnant pins a remnant whose blocks are all on the node, and makes the given change of its parent.
-func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, handover scheduler.Update) error {
-	if err := errors.Join(t.askState(ctx, g), t.askNode(ctx, g)); err != nil {
+func (g *inspection) pinRemnant(ctx context.Context, size uint64, handover scheduler.Update) error {
+	if err := errors.Join(g.readPins(ctx), g.inspectNode(ctx)); err != nil {
 		return err
 	}
 	e := &g.entry
 	if e.Held() == ledger.WholeDAG && g.node.extent == ledger.WholeDAG {
-		return t.scheduler.Write(ctx, account.Synced, handover, scheduler.Update{Lease: g.lease, Entry: *e})
+		return g.rc.scheduler.Write(ctx, account.Synced, handover, scheduler.Update{Lease: g.lease, Entry: *e})
 	}
 	if g.node.extent > ledger.Nothing && !g.isOurs(g.node) {
 		return pinset.ErrPinnedByOwner
@@ -144,10 +166,10 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 	e.Apply(retention.Protected{})
 	e.Place = handover.Entry.Place
 	if e.Name == "" {
-		e.Name = t.prefix.PinName(t.prefix.ClusterName(handover.Entry.Name))
+		e.Name = g.rc.prefix.PinName(g.rc.prefix.ClusterName(handover.Entry.Name))
 	}
 
-	if !t.reserveRemnant(ctx, g, size, handover) {
+	if !g.reserveRemnant(ctx, size, handover) {
 		return pinset.Errorf(pinset.KindRefused, "%w", account.ErrOverQuota)
 	}
 
@@ -156,51 +178,51 @@ func (t *Tracker) pinRemnant(ctx context.Context, g *inspection, size uint64, ha
 	if err := g.lease.Write(ctx, *e); err != nil {
 		return err
 	}
-	if err := t.node.Pin(ctx, g.cid, *e, pinset.PinOptions{Name: e.Name}); err != nil {
+	if err := g.rc.node.Pin(ctx, g.cid, *e, pinset.PinOptions{Name: e.Name}); err != nil {
 		return err
 	}
 
 	e.Placed, e.Size = ledger.WholeDAG, size
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, time.Now())
-	t.account.NoteStored(&g.lease.Space, size)
-	return t.scheduler.Write(ctx, account.Synced, handover, scheduler.Update{Lease: g.lease, Entry: *e})
+	g.rc.account.NoteStored(&g.lease.Space, size)
+	return g.rc.scheduler.Write(ctx, account.Synced, handover, scheduler.Update{Lease: g.lease, Entry: *e})
 }
 
 // reserveRemnant reserves the space of a new remnant. It needs none for the blocks that count already,
 // for its parent, for another remnant, or for an earlier version.
-func (t *Tracker) reserveRemnant(ctx context.Context, g *inspection, size uint64, handover scheduler.Update) bool {
-	t.account.NoteOverlap(&g.lease.Space, t.account.MeasureOverlap(ctx, g.cid, &g.entry, size))
-	_, ok := t.account.ReserveAhead(&g.lease.Space, g.lease.Entry().UsedBytes(), size, t.account.CountedFor(handover.Lease.CID(), handover.Lease.Entry(), g.entry))
+func (g *inspection) reserveRemnant(ctx context.Context, size uint64, handover scheduler.Update) bool {
+	g.rc.account.NoteOverlap(&g.lease.Space, g.rc.account.MeasureOverlap(ctx, g.cid, &g.entry, size))
+	_, ok := g.rc.account.ReserveAhead(&g.lease.Space, g.lease.Entry().UsedBytes(), size, g.rc.account.CountedFor(handover.Lease.CID(), handover.Lease.Entry(), g.entry))
 	return ok
 }
 
 // rebaseRemnants makes the largest remnant of an item the base of the others. An item has only one
 // base, so the largest would otherwise share its bytes with only one of several that it has joined.
-func (t *Tracker) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) error {
-	all := t.account.Remnants(parent)
+func (rc *Reconciler) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) error {
+	all := rc.account.Remnants(parent)
 	if len(all) <= 2 { // one is the base of the other
 		return nil
 	}
 
-	top, err := t.account.Get(ctx, largest)
+	top, err := rc.account.Get(ctx, largest)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(all, func(r Remnant) bool { return r.CID.String() == top.Base }) {
+	if slices.ContainsFunc(all, func(r account.Remnant) bool { return r.CID.String() == top.Base }) {
 		found := top.WithBaseOf(ledger.Entry{})
-		base, baseSize := t.account.FindBase(largest, pinset.Place(top.Place))
-		t.account.MeasureShared(ctx, largest, &found, top.Size, base, baseSize)
-		if err := t.storeBase(ctx, largest, found); err != nil {
+		base, baseSize := rc.account.FindBase(largest, pinset.Place(top.Place))
+		rc.account.MeasureShared(ctx, largest, &found, top.Size, base, baseSize)
+		if err := rc.storeBase(ctx, largest, found); err != nil {
 			return err
 		}
 	}
 
 	for _, r := range all {
-		e, err := t.account.Get(ctx, r.CID)
+		e, err := rc.account.Get(ctx, r.CID)
 		if err == nil && r.CID != largest && e.Base != largest.String() {
-			t.account.MeasureShared(ctx, r.CID, &e, e.Size, largest, top.Size)
-			err = t.storeBase(ctx, r.CID, e)
+			rc.account.MeasureShared(ctx, r.CID, &e, e.Size, largest, top.Size)
+			err = rc.storeBase(ctx, r.CID, e)
 		}
 		if err != nil {
 			return err

@@ -1,4 +1,4 @@
-package tracker
+package reconciler
 
 import (
 	"time"
@@ -78,6 +78,14 @@ type action struct {
 	ended bool             // fetching or unpinning failed; the reason is in the ledger entry
 }
 
+func (a *action) done() bool {
+	switch a.verb {
+	case actFetch, actUnpin:
+		return a.ended
+	}
+	return true
+}
+
 // decide returns what the tracker does next with an item. The result depends only on the
 // arguments.
 func decide(now time.Time, f facts) action {
@@ -127,6 +135,9 @@ func decide(now time.Time, f facts) action {
 func (f *facts) isOurs(p nodePin) bool {
 	return p.extent > ledger.Nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
 }
+
+// garbage is the verdict on data that has never counted as a copy, such as a fetch that does not fit.
+func garbage() deletion.Verdict { return deletion.Decide(deletion.Facts{Claim: deletion.Garbage}) }
 
 // garbageEntry returns the new ledger entry of an item that this peer no longer holds. The
 // item's data counts towards the disk quota until the IPFS node has deleted it.
@@ -376,4 +387,17 @@ func fetchMissing(now time.Time, f *facts, target ledger.Extent) action {
 		e.Name, e.V0 = f.assigned.Name, f.assigned.V0
 	}
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
+}
+
+// growth returns the least number of bytes that an item adds to its earlier version, or 0 if the
+// item must fit in full.
+func growth(f *facts) uint64 {
+	if f.node.extent == ledger.WholeDAG {
+		return f.entry.Growth
+	}
+	size := max(f.entry.Expected, f.assigned.Size)
+	if f.baseSize == 0 || f.space.Cluster != "" || size > 0 && f.entry.UsedBytes() >= size {
+		return 0
+	}
+	return max(f.entry.Growth, size-min(size, f.baseSize), 1)
 }

@@ -1,4 +1,4 @@
-package tracker
+package reconciler
 
 import (
 	"math/rand/v2"
@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -14,6 +16,10 @@ import (
 )
 
 var testNow = time.UnixMilli(1_700_000_000_000)
+
+var testCID = ipfsclienttest.CID
+
+const testMark = "abcdefghijklmnop"
 
 const ourName = "pinfold:" + testMark + " x"
 
@@ -243,5 +249,45 @@ func TestLargerAssignmentIsQueued(t *testing.T) {
 	}
 	if e := (holders.Assignment{Extent: ledger.WholeDAG}).Plan(time.Now(), held, 1); e.State != pinset.StatusQueued {
 		t.Errorf("a larger assignment: %s", e.State)
+	}
+}
+
+// A damaged copy can have blocks that no other member has.
+func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	e := ledger.Entry{Name: ourName, State: pinset.StatusQueued, Seen: true, Retention: retention.Load(retention.Stored{FirstSeen: 1}), Partial: 10}
+	f := facts{cid: pinset.V1(testCID(1)), prefix: testMark, entry: e, incomplete: nodePin{ledger.WholeDAG, ourName}, periods: retention.Periods{Keep: week}}
+	a := decide(testNow, f)
+	if a.verb != actKeep || !a.entry.InTrash() || a.entry.Held() != ledger.Nothing {
+		t.Errorf("%s, %+v", a.verb, a.entry)
+	}
+	f.entry, f.periods.Uptime = a.entry, week
+	if a := decide(testNow, f); a.verb != actUnpin || a.why.Reason != deletion.GivenUp {
+		t.Errorf("after a week: %s, %s", a.verb, a.why.Reason)
+	}
+}
+
+// The ledger entry of a cancelled fetch does not affect a new pin of the same CID.
+func TestPinAgainAfterCancelledFetch(t *testing.T) {
+	now := time.Now()
+	old := ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: 1e9, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
+	kept := decide(now, facts{entry: old, latePinDeadline: now.Add(time.Second)}).entry
+	got := (holders.Assignment{Extent: ledger.OneBlock}).Plan(now, kept, 1)
+	provisional := retention.Retention{}.After(retention.Provisional{})
+	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: ledger.OneBlock, Retention: provisional}); got != want {
+		t.Errorf("entry %+v, want %+v", got, want)
+	}
+}
+
+// If the clock was years ahead and is then corrected, the grace period starts again from
+// the correct time.
+func TestGraceAfterClockWasSetBack(t *testing.T) {
+	name := ledger.PinPrefix(testMark).PinName("x")
+	f := facts{
+		cid: pinset.V1(testCID(1)), pinCount: 1, covered: true, grace: time.Hour, prefix: ledger.PinPrefix(testMark), node: nodePin{ledger.WholeDAG, name},
+		entry: ledger.Entry{Name: name, State: pinset.StatusPinned, Placed: ledger.WholeDAG, Seen: true, Retention: retention.Load(retention.Stored{Covered: testNow.AddDate(20, 0, 0).UnixMilli()})},
+	}
+	if a := decide(testNow, f); a.verb != actKeep || !a.at.Equal(testNow.Add(f.grace)) {
+		t.Errorf("%s until %s, want it kept until %s", a.verb, a.at, testNow.Add(f.grace))
 	}
 }

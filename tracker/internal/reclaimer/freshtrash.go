@@ -1,4 +1,4 @@
-package tracker
+package reclaimer
 
 import (
 	"cmp"
@@ -11,11 +11,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/reconciler"
 	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
 // Trash is fresh if this peer had the copy for less than a day, and nobody relies on it (see
-// ledger.Entry.IsFresh). When an upload or a required copy does not fit, fresh trash gives way, the
+// Retention.IsFresh). When an upload or a required copy does not fit, fresh trash gives way, the
 // oldest first. So a wrong add, or a script that pins and unpins all day, blocks nobody.
 //
 // An old holder deletes its copy only after a new one has confirmed it, and a confirmed copy is never
@@ -29,17 +30,17 @@ const (
 
 // margin returns how many bytes of fresh trash give way beyond those that are needed. Without it,
 // every further pin would be refused once.
-func (t *Tracker) margin() uint64 { return min(t.account.Lent()/4, maxMargin) }
+func (r *Reclaimer) margin() uint64 { return min(r.account.Lent()/4, maxMargin) }
 
 // findFresh returns the fresh trash, the oldest first.
-func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error) {
-	if !t.holders.HasPinset() {
+func (r *Reclaimer) findFresh(ctx context.Context) (fresh []ledger.Item, err error) {
+	if !r.holders.HasPinset() {
 		return nil, nil // a pin may only seem to be removed
 	}
-	t.trash.AwaitRemovals(ctx)
+	r.trash.AwaitRemovals(ctx)
 
-	now, periods := time.Now(), t.trash.Periods()
-	for it, err := range t.account.All(ctx) {
+	now, periods := time.Now(), r.trash.Periods()
+	for it, err := range r.account.All(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -52,11 +53,11 @@ func (t *Tracker) findFresh(ctx context.Context) (fresh []ledger.Item, err error
 			continue
 		}
 
-		pins, err := t.holders.Pins(ctx, it.CID)
+		pins, err := r.holders.Pins(ctx, it.CID)
 		if err != nil {
 			return nil, err
 		}
-		if len(pins) == 0 && !t.isImporting(it.CID) && !t.trash.IsAwaited(ctx, *e, pins) {
+		if len(pins) == 0 && !r.reconciler.IsImporting(it.CID) && !r.trash.IsAwaited(ctx, *e, pins) {
 			fresh = append(fresh, it)
 		}
 	}
@@ -74,9 +75,9 @@ func usedBy(items []ledger.Item) (bytes uint64) {
 	return bytes
 }
 
-// giveWay unpins the first of the given copies, until they make up the lacking bytes and the margin.
+// reclaimFresh unpins the first of the given copies, until they make up the lacking bytes and the margin.
 // It returns the size of those that are gone.
-func (t *Tracker) giveWay(ctx context.Context, fresh []ledger.Item, lacking uint64) uint64 {
+func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Item, lacking uint64) uint64 {
 	if lacking == 0 {
 		return 0
 	}
@@ -89,14 +90,14 @@ func (t *Tracker) giveWay(ctx context.Context, fresh []ledger.Item, lacking uint
 	for _, it := range fresh {
 		if chosen >= lacking {
 			forMargin++
-			if chosen-lacking >= t.margin() || forMargin > maxMarginCopies {
+			if chosen-lacking >= r.margin() || forMargin > maxMarginCopies {
 				break
 			}
 		}
 
 		chosen += it.Entry.UsedBytes()
 		unpins.Go(func() error {
-			gone, err := t.unpinFresh(ctx, it)
+			gone, err := r.unpinFresh(ctx, it)
 			if gone {
 				freed.Add(it.Entry.UsedBytes())
 			}
@@ -105,48 +106,48 @@ func (t *Tracker) giveWay(ctx context.Context, fresh []ledger.Item, lacking uint
 	}
 
 	if err := unpins.Wait(); err != nil && ctx.Err() == nil {
-		t.cfg.Log.Debug("cannot delete fresh trash, will retry", "err", err)
+		r.cfg.Log.Debug("cannot delete fresh trash, will retry", "err", err)
 	}
 	return freed.Load()
 }
 
 // unpinFresh unpins a copy if it is still fresh trash.
-func (t *Tracker) unpinFresh(ctx context.Context, it ledger.Item) (gone bool, err error) {
-	l, err := t.scheduler.Acquire(ctx, it.CID)
+func (r *Reclaimer) unpinFresh(ctx context.Context, it ledger.Item) (gone bool, err error) {
+	l, err := r.scheduler.Acquire(ctx, it.CID)
 	if err != nil {
 		return false, err
 	}
 	defer l.ReleaseForCheck()
 
-	out, err := t.reconcile(ctx, l, cause{freshTrash: true})
+	out, err := r.reconciler.Reconcile(ctx, l, reconciler.FreshTrash)
 	return err == nil && !out.Entry.Exists(), err
 }
 
-// giveWayFor deletes fresh trash, and nothing else, if the given number of bytes do not fit.
-func (t *Tracker) giveWayFor(ctx context.Context, bytes uint64) {
-	t.endFresh(ctx, t.account.AfterCollection().Lacking(bytes))
+// reclaimFreshFor deletes fresh trash, and nothing else, if the given number of bytes do not fit.
+func (r *Reclaimer) reclaimFreshFor(ctx context.Context, bytes uint64) {
+	r.endFresh(ctx, r.account.AfterCollection().Lacking(bytes))
 }
 
-// giveWayEarly keeps the margin free on a node that deletes data only in a garbage collection. That
+// keepMargin keeps the margin free on a node that deletes data only in a garbage collection. That
 // takes a while, and pins would be refused meanwhile.
-func (t *Tracker) giveWayEarly(ctx context.Context) {
-	if t.node.KeepsUnpinned() && t.account.Totals().Fresh.Copies > 0 && !t.node.IsOffline() {
-		t.giveWayFor(ctx, t.margin())
+func (r *Reclaimer) keepMargin(ctx context.Context) {
+	if r.node.KeepsUnpinned() && r.account.Totals().Fresh.Copies > 0 && !r.node.IsOffline() {
+		r.reclaimFreshFor(ctx, r.margin())
 	}
 }
 
-// DeleteFreshTrash unpins all fresh trash, so that the next garbage collection deletes it. If that
-// fails for a copy, the copy stays in the trash.
-func (t *Tracker) DeleteFreshTrash(ctx context.Context) { t.endFresh(ctx, math.MaxUint64) }
+// DeleteFreshTrash unpins all fresh trash, so that the next garbage collection deletes it.
+// See the tracker's method of this name.
+func (r *Reclaimer) DeleteFreshTrash(ctx context.Context) { r.endFresh(ctx, math.MaxUint64) }
 
-func (t *Tracker) endFresh(ctx context.Context, lacking uint64) {
-	if lacking == 0 || t.room.begin(ctx) != nil {
+func (r *Reclaimer) endFresh(ctx context.Context, lacking uint64) {
+	if lacking == 0 || r.begin(ctx) != nil {
 		return
 	}
-	defer t.room.end()
+	defer r.end()
 
-	fresh, _ := t.findFresh(ctx) // after an error, the trash stays
-	if t.giveWay(ctx, fresh, lacking) > 0 {
-		t.requestCollection()
+	fresh, _ := r.findFresh(ctx) // after an error, the trash stays
+	if r.reclaimFresh(ctx, fresh, lacking) > 0 {
+		r.requestCollection()
 	}
 }

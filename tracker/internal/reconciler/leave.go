@@ -1,9 +1,10 @@
-package tracker
+package reconciler
 
 import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -17,43 +18,47 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/trash"
 )
 
+// Departure decides about the copies of a peer that leaves the cluster.
+type Departure struct {
+	rc       *Reconciler
+	byChoice atomic.Bool // see ConsentToLeave
+}
+
+// NewDeparture returns a Departure.
+func NewDeparture(rc *Reconciler) *Departure { return &Departure{rc: rc} }
+
 // PreviewLeave returns what would happen to the copies on this peer if the peer left the
-// cluster now. It asks the other holders to confirm their copies, and stores the answers for
-// Leave.
-func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
+// cluster now.
+// See the tracker's method of this name.
+func (d *Departure) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	w := pinset.LeaveResult{Examples: []string{}}
 	how := askHolders
-	if !t.holders.IsMember() {
+	if !d.rc.holders.IsMember() {
 		how = trustReports
 	}
 
-	err := t.visitForLeave(ctx, how, true, &w, func(it ledger.Item, why deletion.Verdict) error {
-		return t.addToLeaveResult(ctx, it, why.Allowed(), &w)
+	err := d.visitForLeave(ctx, how, true, &w, func(it ledger.Item, why deletion.Verdict) error {
+		return d.addToLeaveResult(ctx, it, why.Allowed(), &w)
 	})
 	if err != nil {
 		return w, pinset.Wrap(pinset.KindOf(err), err, "list the pins of this cluster")
 	}
-	if names := t.holders.AwaitedGuests(); len(names) > 0 && w.Needed.Copies > 0 {
+	if names := d.rc.holders.AwaitedGuests(); len(names) > 0 && w.Needed.Copies > 0 {
 		w.Guests = names
 	}
-	if err := t.node.Ping(ctx); err != nil {
+	if err := d.rc.node.Ping(ctx); err != nil {
 		w.NodeError = pinset.Message(err)
 	}
 	return w, nil
 }
 
 // Leave unpins this peer's copies that the cluster no longer needs, for example because
-// enough other members hold them. The other copies stay pinned on the IPFS node until the
-// user unpins them. If this peer joins the cluster again, the cluster uses them again.
-//
-// Call Leave after this peer has left the cluster, and after Run has ended. After an
-// error, the next call continues. By then, nobody can be asked any more, so Leave relies on the
-// confirmations that PreviewLeave has stored. If this peer was evicted before it left, it could
-// not ask. The status reports then decide alone, but only after ConsentToLeave.
-func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
-	t.scheduler.AwaitLatePins(ctx)
-	if err = errors.Join(t.account.Count(ctx), t.node.CheckIdentity(ctx)); err == nil {
-		err = t.node.IdentityError()
+// enough other members hold them.
+// See the tracker's method of this name.
+func (d *Departure) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
+	d.rc.scheduler.AwaitLatePins(ctx)
+	if err = errors.Join(d.rc.account.Count(ctx), d.rc.node.CheckIdentity(ctx)); err == nil {
+		err = d.rc.node.IdentityError()
 	}
 
 	how := storedAnswers
@@ -61,33 +66,33 @@ func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult
 		how = trustReports
 	}
 	if err == nil {
-		err = t.visitForLeave(ctx, how, t.leavesByChoice.Load(), &w, func(it ledger.Item, why deletion.Verdict) error { return t.leaveItem(ctx, it, why, &w) })
+		err = d.visitForLeave(ctx, how, d.byChoice.Load(), &w, func(it ledger.Item, why deletion.Verdict) error { return d.leaveCopy(ctx, it, why, &w) })
 	}
 
-	err = errors.Join(err, t.account.Flush(context.WithoutCancel(ctx)))
+	err = errors.Join(err, d.rc.account.Flush(context.WithoutCancel(ctx)))
 	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
 }
 
-// ConsentToLeave records whether the person at this computer has decided to leave. Only then does
-// Leave delete the trash before its time is over.
-func (t *Tracker) ConsentToLeave(given bool) { t.leavesByChoice.Store(given) }
+// ConsentToLeave records whether the person at this computer has decided to leave.
+// See the tracker's method of this name.
+func (d *Departure) ConsentToLeave(given bool) { d.byChoice.Store(given) }
 
-func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Verdict, w *pinset.LeaveResult) error {
+func (d *Departure) leaveCopy(ctx context.Context, it ledger.Item, why deletion.Verdict, w *pinset.LeaveResult) error {
 	goes := why.Allowed()
-	err := t.addToLeaveResult(ctx, it, goes, w)
+	err := d.addToLeaveResult(ctx, it, goes, w)
 	if err != nil || !goes && it.Entry.Placed > ledger.Nothing {
 		return err
 	}
 
-	l, err := t.scheduler.Acquire(ctx, it.CID)
+	l, err := d.rc.scheduler.Acquire(ctx, it.CID)
 	if err != nil {
 		return err
 	}
 	defer l.Release(scheduler.Outcome{}) // no worker runs any more
 
-	f := facts{entry: it.Entry, keepsUnpinned: t.node.KeepsUnpinned()}
+	f := facts{entry: it.Entry, keepsUnpinned: d.rc.node.KeepsUnpinned()}
 	c := it.Entry.PinnedCID(it.CID)
-	pin, err := t.node.FindPin(ctx, it.CID, it.Entry)
+	pin, err := d.rc.node.FindPin(ctx, it.CID, it.Entry)
 	if err == nil {
 		f.node = nodePin{ledger.ExtentOf(pin.Mode), pin.Name}
 	} else if pinset.KindOf(err) != pinset.KindNotFound {
@@ -95,8 +100,8 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 	}
 
 	to := garbageEntry(time.Now(), &f)
-	if t.prefix.Matches(pin.Name) && pin.Name == it.Entry.Name {
-		claimed, err := isKeptForFormerCluster(t.account.Others(ctx, it.CID))
+	if d.rc.prefix.Matches(pin.Name) && pin.Name == it.Entry.Name {
+		claimed, err := isKeptForFormerCluster(d.rc.account.Others(ctx, it.CID))
 		switch {
 		case err != nil:
 			return err
@@ -105,11 +110,11 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 			to = it.Entry
 			to.Placed = f.node.extent
 		case !claimed:
-			if err := t.node.Unpin(ctx, it.CID, it.Entry, pin.Mode, why); err != nil {
+			if err := d.rc.node.Unpin(ctx, it.CID, it.Entry, pin.Mode, why); err != nil {
 				return err
 			}
 			if it.Entry.Wrapped && pin.Mode == pinset.Recursive {
-				_ = t.node.Unpin(ctx, it.CID, it.Entry, pinset.Direct, why) // this wrapper exists only if the pin was once direct
+				_ = d.rc.node.Unpin(ctx, it.CID, it.Entry, pinset.Direct, why) // this wrapper exists only if the pin was once direct
 			}
 			f.node = nodePin{}
 			to = garbageEntry(time.Now(), &f)
@@ -120,7 +125,7 @@ func (t *Tracker) leaveItem(ctx context.Context, it ledger.Item, why deletion.Ve
 
 // addToLeaveResult counts a copy in the LeaveResult. goes is true if this peer can
 // unpin the copy.
-func (t *Tracker) addToLeaveResult(ctx context.Context, it ledger.Item, goes bool, w *pinset.LeaveResult) error {
+func (d *Departure) addToLeaveResult(ctx context.Context, it ledger.Item, goes bool, w *pinset.LeaveResult) error {
 	e := it.Entry
 	switch {
 	case e.Placed == ledger.Nothing && e.External > ledger.Nothing:
@@ -129,7 +134,7 @@ func (t *Tracker) addToLeaveResult(ctx context.Context, it ledger.Item, goes boo
 	case !goes:
 		w.Need(e.PinnedCID(it.CID).String(), e.Size)
 	default:
-		claimed, err := isKeptForFormerCluster(t.account.Others(ctx, it.CID))
+		claimed, err := isKeptForFormerCluster(d.rc.account.Others(ctx, it.CID))
 		if err != nil {
 			return err
 		}
@@ -159,20 +164,20 @@ const (
 
 // visitForLeave calls visit for each ledger entry, and tells it whether this peer can unpin the
 // copy. It adds the members that still have to confirm a copy to w.
-func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it ledger.Item, why deletion.Verdict) error) error {
-	view := t.holders.View().Without(t.cfg.Self)
-	for batch, err := range ledger.InBatches(t.account.All(ctx), holders.MaxBatch) {
+func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it ledger.Item, why deletion.Verdict) error) error {
+	view := d.rc.holders.View().Without(d.rc.cfg.Self)
+	for batch, err := range ledger.InBatches(d.rc.account.All(ctx), holders.MaxBatch) {
 		if err != nil {
 			return err
 		}
 		required := map[cid.Cid][]holders.Requirement{}
 		for _, it := range batch {
-			if required[it.CID], err = t.requiredForLeave(ctx, view, it); err != nil {
+			if required[it.CID], err = d.requiredForLeave(ctx, view, it); err != nil {
 				return err
 			}
 		}
 
-		got, err := t.holders.CollectConfirmations(ctx, required, how == askHolders)
+		got, err := d.rc.holders.CollectConfirmations(ctx, required, how == askHolders)
 		if err != nil {
 			return err
 		}
@@ -180,13 +185,13 @@ func (t *Tracker) visitForLeave(ctx context.Context, how evidence, consent bool,
 		for _, it := range batch {
 			list := required[it.CID]
 			ownerDecides := how == trustReports && consent
-			goes := t.holders.IsCovered(ctx, list) && (ownerDecides || t.holders.IsConfirmed(ctx, list, got[it.CID]))
+			goes := d.rc.holders.IsCovered(ctx, list) && (ownerDecides || d.rc.holders.IsConfirmed(ctx, list, got[it.CID]))
 			if !goes && it.Entry.Placed > ledger.Nothing {
-				t.addAwaited(ctx, list, got[it.CID], w)
+				d.addAwaited(ctx, list, got[it.CID], w)
 			}
 
-			confirmed := t.holders.CountConfirmed(ctx, view, pinsOf(list), list, got[it.CID])
-			why, err := t.leaveVerdict(ctx, it, goes, confirmed, consent)
+			confirmed := d.rc.holders.CountConfirmed(ctx, view, pinsOf(list), list, got[it.CID])
+			why, err := d.leaveVerdict(ctx, it, goes, confirmed, consent)
 			if err == nil {
 				err = visit(it, why)
 			}
@@ -207,17 +212,17 @@ func pinsOf(required []holders.Requirement) (pins []pinset.Pin) {
 
 // leaveVerdict decides about a copy of a leaving peer. confirmed is true if the other members have
 // all that the pins of the item need. The consent to leave does not cover unlisted copies.
-func (t *Tracker) leaveVerdict(ctx context.Context, it ledger.Item, confirmed bool, holders int, consent bool) (deletion.Verdict, error) {
-	pins, err := t.holders.Pins(ctx, it.CID)
+func (d *Departure) leaveVerdict(ctx context.Context, it ledger.Item, confirmed bool, holders int, consent bool) (deletion.Verdict, error) {
+	pins, err := d.rc.holders.Pins(ctx, it.CID)
 	if err != nil {
 		return deletion.Verdict{}, err
 	}
 
 	e, now := &it.Entry, time.Now()
-	t.trash.NotePins(e, t.holders.View(), pins)
-	f := e.Retention.Excess(now, t.trash.Periods(), holders)
+	d.rc.trash.NotePins(e, d.rc.holders.View(), pins)
+	f := e.Retention.Excess(now, d.rc.trash.Periods(), holders)
 	if confirmed && trash.IsRemoved(e, pins) {
-		f = e.Retention.Removal(now, t.trash.Periods())
+		f = e.Retention.Removal(now, d.rc.trash.Periods())
 	}
 
 	f.Consent = f.Consent || consent && !e.Retention.IsUnlisted()
@@ -226,31 +231,31 @@ func (t *Tracker) leaveVerdict(ctx context.Context, it ledger.Item, confirmed bo
 }
 
 // requiredForLeave returns the copies that must exist before a leaving peer unpins an item.
-func (t *Tracker) requiredForLeave(ctx context.Context, view *allocation.View, it ledger.Item) ([]holders.Requirement, error) {
+func (d *Departure) requiredForLeave(ctx context.Context, view *allocation.View, it ledger.Item) ([]holders.Requirement, error) {
 	impossible := []holders.Requirement{{Need: 1}}
 	if it.Entry.Placed == ledger.Nothing && it.Entry.Name == "" {
 		return nil, nil
 	}
-	if !t.holders.HasPinset() {
+	if !d.rc.holders.HasPinset() {
 		return impossible, nil // this peer may not have received all pins of the item yet
 	}
 
-	pins, err := t.holders.Pins(ctx, it.CID)
+	pins, err := d.rc.holders.Pins(ctx, it.CID)
 	if err != nil {
 		return nil, err
 	}
 
-	required, possible, err := t.holders.RequirementsToLeave(ctx, view, pins)
+	required, possible, err := d.rc.holders.RequirementsToLeave(ctx, view, pins)
 	if !possible {
 		return impossible, err
 	}
 	return required, err
 }
 
-func (t *Tracker) addAwaited(ctx context.Context, required []holders.Requirement, got holders.Confirmations, w *pinset.LeaveResult) {
+func (d *Departure) addAwaited(ctx context.Context, required []holders.Requirement, got holders.Confirmations, w *pinset.LeaveResult) {
 	for _, r := range required {
 		for _, id := range r.Among {
-			if i, listed := slices.BinarySearch(w.WaitsFor, id); !listed && !t.holders.Confirms(ctx, &r, id, got) {
+			if i, listed := slices.BinarySearch(w.WaitsFor, id); !listed && !d.rc.holders.Confirms(ctx, &r, id, got) {
 				w.WaitsFor = slices.Insert(w.WaitsFor, i, id)
 			}
 		}

@@ -1,4 +1,4 @@
-package tracker
+package reconciler
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/attempt"
+	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/node"
 	"github.com/pinfold/pinfold/tracker/internal/quota"
@@ -23,8 +24,9 @@ const answerTime = time.Second
 
 // inspection is the work on one CID under one lease, with everything that it has found out.
 type inspection struct {
+	rc       *Reconciler
 	lease    *scheduler.Lease // has the stored entry; facts.entry can already contain changes
-	cause    cause
+	cause    Cause
 	progress pinset.Progress // of the last attempt
 
 	facts
@@ -34,20 +36,20 @@ type inspection struct {
 }
 
 // inspect collects the facts from which decide chooses the next action.
-func (t *Tracker) inspect(ctx context.Context, g *inspection) error {
-	g.now, g.view = time.Now(), t.holders.View()
+func (g *inspection) inspect(ctx context.Context) error {
+	g.now, g.view = time.Now(), g.rc.holders.View()
 	g.facts = facts{
 		cid: g.lease.CID(), entry: g.lease.Entry(), latePinDeadline: g.lease.LatePinDeadline(),
-		prefix: t.prefix, keepsUnpinned: t.node.KeepsUnpinned(),
+		prefix: g.rc.prefix, keepsUnpinned: g.rc.node.KeepsUnpinned(),
 	}
 
-	if err := t.askPins(ctx, g); err != nil {
+	if err := g.inspectPins(ctx); err != nil {
 		return err
 	}
-	if err := t.askNode(ctx, g); err != nil {
+	if err := g.inspectNode(ctx); err != nil {
 		return err
 	}
-	return t.measure(ctx, g)
+	return g.measure(ctx)
 }
 
 func (g *inspection) setFetched(a action) {
@@ -57,72 +59,97 @@ func (g *inspection) setFetched(a action) {
 
 // measure updates those facts of an inspection that a fetch can change, such as the
 // available disk space and traffic.
-func (t *Tracker) measure(ctx context.Context, g *inspection) error {
-	if err := t.checkFormerClusters(ctx, g); err != nil {
+func (g *inspection) measure(ctx context.Context) error {
+	if err := g.checkFormerClusters(ctx); err != nil {
 		return err
 	}
-	t.checkPartial(ctx, g)
-	t.countBlocks(ctx, g)
-	if g.fetched && t.account.OverheadMatters(g.entry.Size) && t.account.RefreshDisk(ctx) == nil {
-		t.account.NoteStored(&g.lease.Space, g.entry.Size)
+	g.checkPartial(ctx)
+	g.countBlocks(ctx)
+	if g.fetched && g.rc.account.OverheadMatters(g.entry.Size) && g.rc.account.RefreshDisk(ctx) == nil {
+		g.rc.account.NoteStored(&g.lease.Space, g.entry.Size)
 	}
 
-	t.account.RefreshDiskIfOld(ctx)
+	g.rc.account.RefreshDiskIfOld(ctx)
 	if time.Since(g.now) > answerTime { // the requests took long, so look again for changes of the pins and the members
-		g.view = t.holders.View()
-		if err := errors.Join(t.askPins(ctx, g), t.askNode(ctx, g)); err != nil {
+		g.view = g.rc.holders.View()
+		if err := errors.Join(g.inspectPins(ctx), g.inspectNode(ctx)); err != nil {
 			return err
 		}
 	}
 
-	t.findBase(ctx, g)
-	t.findStored(ctx, g)
-	g.now, g.periods = time.Now(), t.trash.Periods()
+	g.findBase(ctx)
+	g.findStored(ctx)
+	g.now, g.periods = time.Now(), g.rc.trash.Periods()
 	g.periods.NeedsSpace = g.cause.freshTrash || g.cause.excess != nil && g.cause.excess.isValid(g)
-	g.awaited = t.trash.IsAwaited(ctx, g.entry, g.pins)
-	if err := t.judgeRemnant(ctx, g); err != nil {
+	g.awaited = g.rc.trash.IsAwaited(ctx, g.entry, g.pins)
+	if err := g.judgeRemnant(ctx); err != nil {
 		return err
 	}
 
-	g.space, g.traffic = t.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()), quota.Decision{}
+	g.space, g.traffic = g.rc.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
 	if g.assigned.Spare && !g.fetched {
-		g.space.Wanted = t.wantedRoom()
+		g.space.Wanted = g.rc.account.Demand.Bytes()
 	}
 	if !g.fetched && g.lease.MayFetch() { // the traffic limits matter only if a fetch can follow
-		g.traffic = t.account.Traffic.May(time.Now(), &g.lease.Traffic, attempt.TrafficFor(g.lease, g.entry, g.assigned))
+		g.traffic = g.rc.account.Traffic.May(time.Now(), &g.lease.Traffic, attempt.TrafficFor(g.lease, g.entry, g.assigned))
 	}
 	return nil
 }
 
-func (t *Tracker) askPins(ctx context.Context, g *inspection) (err error) {
-	g.importing = t.isImporting(g.cid) // check this before reading the pins, so that an import or its pin is always found
+func (g *inspection) inspectPins(ctx context.Context) (err error) {
+	g.importing = g.rc.IsImporting(g.cid) // check this before reading the pins, so that an import or its pin is always found
 	if read := g.lease.TakeReading(); read != nil {
 		g.pins, g.assigned = read.Pins, read.Assigned
-	} else if err := t.askState(ctx, g); err != nil {
+	} else if err := g.readPins(ctx); err != nil {
 		return err
 	}
 
-	t.trash.NotePins(&g.entry, g.view, g.pins)
+	g.rc.trash.NotePins(&g.entry, g.view, g.pins)
 	if g.cause.excess != nil && g.cause.excess.isValid(g) {
-		g.holders, g.possibleHolders = g.cause.excess.holders, g.cause.excess.holders
+		g.holders, g.possibleHolders = g.cause.excess.Holders, g.cause.excess.Holders
 		g.assigned.Extent, g.entry.Assigned = ledger.Nothing, ledger.Nothing
 		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), true, false, 0
 		return nil
 	}
 
-	g.pinCount, g.pinned, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), t.cfg.GracePeriod()
+	g.pinCount, g.pinned, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), g.rc.cfg.GracePeriod()
 	isRemoved := g.pinCount == 0 && (g.entry.Seen || g.entry.Temporary == ledger.Nothing)
 	g.lease.ShowRemoved(isRemoved && g.entry.Held() > ledger.Nothing)
 	g.entry.Temporary = max(g.entry.Temporary, g.assigned.Temporary)
 	if max(g.entry.Held(), g.entry.Temporary) > g.assigned.Extent {
-		return t.checkSurplus(ctx, g)
+		return g.checkSurplus(ctx)
 	}
 	return nil
 }
 
-func (t *Tracker) askState(ctx context.Context, g *inspection) (err error) {
-	g.pins, g.assigned, err = t.holders.Read(ctx, g.view, g.cid)
+func (g *inspection) readPins(ctx context.Context) (err error) {
+	g.pins, g.assigned, err = g.rc.holders.Read(ctx, g.view, g.cid)
+	return err
+}
+
+// checkSurplus finds out whether this peer may delete the part of an item that is not assigned
+// to it. It asks the holders only when the grace period is over.
+func (g *inspection) checkSurplus(ctx context.Context) error {
+	g.covered, g.unconfirmed = false, true
+	required, possible, err := g.rc.holders.Requirements(ctx, g.view, g.pins, g.assigned.Extent, g.entry.Retention.FirstSeen())
+	if err != nil || !possible {
+		return err
+	}
+
+	g.covered = g.assigned.Temporary == ledger.Nothing && g.rc.holders.IsCovered(ctx, required) // a copy in place of others is never covered
+	g.unconfirmed = len(required) > 0
+	g.holders = holders.CountSplit(g.view, g.pins)
+	g.possibleHolders = holders.CountPossible(g.view, g.pins, required)
+	graceEnd, inGrace := g.entry.Retention.GraceEnd(g.grace)
+	graceIsOver := g.grace == 0 || inGrace && !time.Now().Before(graceEnd)
+	if !g.covered || !g.unconfirmed || !graceIsOver || !g.rc.holders.IsMember() {
+		return nil
+	}
+
+	got, err := g.rc.holders.CollectConfirmations(ctx, map[cid.Cid][]holders.Requirement{g.cid: required}, true)
+	g.unconfirmed = err != nil || !g.rc.holders.IsConfirmed(ctx, required, got[g.cid])
+	g.holders = g.rc.holders.CountConfirmed(ctx, g.view, g.pins, required, got[g.cid])
 	return err
 }
 
@@ -135,10 +162,10 @@ func (g *inspection) pinnedCID() cid.Cid {
 	return e.PinnedCID(g.cid)
 }
 
-func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
+func (g *inspection) inspectNode(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
-	p, err := t.findOwnPin(ctx, g)
+	p, err := g.findOwnPin(ctx)
 	g.node, g.incomplete = nodePin{}, nodePin{}
 	switch {
 	case err == nil && p.Incomplete:
@@ -146,32 +173,51 @@ func (t *Tracker) askNode(ctx context.Context, g *inspection) error {
 	case err == nil:
 		g.node = nodePin{ledger.ExtentOf(p.Mode), p.Name}
 	case pinset.KindOf(err) != pinset.KindNotFound:
-		return t.node.Failed(err)
+		return g.rc.node.Failed(err)
 	case g.entry.Held() > ledger.Nothing && !g.entry.Unpinning(): // perhaps another node has just taken the place of the right one, so that the pin only seems to be missing
-		if err := t.node.CheckIdentity(ctx); err != nil {
+		if err := g.rc.node.CheckIdentity(ctx); err != nil {
 			return err
 		}
-		if why := t.node.IdentityError(); why != nil {
+		if why := g.rc.node.IdentityError(); why != nil {
 			return fmt.Errorf("%w: %w", node.ErrOffline, why)
 		}
 	}
 
-	t.node.NoteOnline()
+	g.rc.node.NoteOnline()
 	return nil
+}
+
+// findOwnPin is like FindPin. If another pinfold has pinned the item, it changes the entry of
+// the inspection so that this peer uses a wrapper from now on.
+func (g *inspection) findOwnPin(ctx context.Context) (pinset.NodePin, error) {
+	e := g.entry
+	e.V0 = g.pinnedCID().Version() == 0
+	p, err := g.rc.node.FindPin(ctx, g.cid, e)
+	if err == nil && !e.Wrapped && g.rc.prefix.IsForeign(p.Name) {
+		g.entry.Wrapped, g.entry.V0, e.Wrapped = true, e.V0, true
+		p, err = g.rc.node.FindPin(ctx, g.cid, e)
+	}
+
+	g.pinnedByOthers = false
+	if e.Wrapped && err != nil {
+		_, plainErr := g.rc.node.PinOf(ctx, e.PinnedCID(g.cid))
+		g.pinnedByOthers = plainErr == nil
+	}
+	return p, err
 }
 
 // checkFormerClusters finds out whether clusters that this peer has left still use the
 // item's pin.
-func (t *Tracker) checkFormerClusters(ctx context.Context, g *inspection) error {
+func (g *inspection) checkFormerClusters(ctx context.Context) error {
 	name := g.node.name
 	if g.incomplete.extent > ledger.Nothing {
 		name = g.incomplete.name
 	}
-	if !t.prefix.Matches(name) {
+	if !g.rc.prefix.Matches(name) {
 		return nil
 	}
 
-	others, err := t.account.Others(ctx, g.cid)
+	others, err := g.rc.account.Others(ctx, g.cid)
 	for _, o := range others {
 		g.sharedPin = g.sharedPin || o.Name == name
 		g.heldElsewhere = g.heldElsewhere || o.Held() > ledger.Nothing
@@ -181,14 +227,14 @@ func (t *Tracker) checkFormerClusters(ctx context.Context, g *inspection) error 
 
 // checkPartial checks whether a garbage collection has removed the data of an incomplete
 // fetch. If so, this data no longer counts towards the disk quota.
-func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
+func (g *inspection) checkPartial(ctx context.Context) {
 	if g.entry.UsedBytes() == 0 || max(g.node.extent, g.incomplete.extent) > ledger.Nothing || g.fetched {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
 
-	err := t.node.FindData(ctx, g.pinnedCID())
+	err := g.rc.node.FindData(ctx, g.pinnedCID())
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
 		g.entry.Partial, g.entry.MaxPartial, g.collected = 0, 0, true
 		return
@@ -197,7 +243,7 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 	// Other items, such as the parts of a split pin, can have saved the root block from the
 	// collection. Counting takes time, so it is done only while space is short.
 	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Placed == ledger.Nothing && g.cid.Type() != cid.Raw {
-		if found, err := t.node.StoredBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
+		if found, err := g.rc.node.StoredBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
 			g.entry.Partial = found
 		}
 	}
@@ -205,7 +251,7 @@ func (t *Tracker) checkPartial(ctx context.Context, g *inspection) {
 
 // countBlocks measures the pinned DAG if its size is unknown. It also detects missing
 // blocks.
-func (t *Tracker) countBlocks(ctx context.Context, g *inspection) {
+func (g *inspection) countBlocks(ctx context.Context) {
 	e := &g.entry
 	if !g.isOurs(g.node) || g.node.extent < g.assigned.Extent || e.Placed == g.node.extent && e.Size > 0 {
 		return
@@ -213,50 +259,69 @@ func (t *Tracker) countBlocks(ctx context.Context, g *inspection) {
 
 	g.lease.ShowConfirmed(true)
 	c := g.pinnedCID()
-	size, err := t.sizeOf(ctx, g, c)
+	size, err := g.sizeOf(ctx, c)
 	e.Estimated = false
 	switch {
 	case err == nil:
 		e.Size = max(size.Distinct, 1) // in the ledger, 0 means that the size is unknown
 		if g.node.extent == ledger.WholeDAG && g.assigned.Extent > ledger.Nothing {
 			if isExact := size.Size == 0; isExact || !pinset.IsAbout(g.assigned.Size, size.LikelySize()) { // otherwise the size would creep up
-				t.deps.Sizes.PublishSize(c, size.LikelySize(), g.assigned.Rank)
+				g.rc.cfg.Sizes.PublishSize(c, size.LikelySize(), g.assigned.Rank)
 			}
 			g.lease.ShowMeasured(c)
 		}
 		if g.assigned.Extent == ledger.Nothing { // a wrong size can be the reason
-			t.planner.CheckSize(ctx, g.cid, *e)
+			g.rc.cfg.Planner.CheckSize(ctx, g.cid, *e)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
 		g.lease.ShowConfirmed(false)
-		t.account.SuspectBase(c, pinset.Place(e.Place))
+		g.rc.account.SuspectBase(c, pinset.Place(e.Place))
 	default:
 		e.Size, e.Estimated = max(e.Size, e.Expected, g.progress.Bytes), true
 	}
 }
 
-func (t *Tracker) sizeOf(ctx context.Context, g *inspection, c cid.Cid) (pinset.Added, error) {
+func (g *inspection) sizeOf(ctx context.Context, c cid.Cid) (pinset.Added, error) {
 	if told := g.progress; g.fetched && c.Type() == cid.Raw && told.Blocks == 1 && told.Bytes > 0 {
 		return pinset.Added{Distinct: told.Bytes}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
 	if g.node.extent == ledger.WholeDAG {
-		return t.account.Measure(ctx, c, pinset.Place(g.entry.Place))
+		return g.rc.account.Measure(ctx, c, pinset.Place(g.entry.Place))
 	}
-	size, err := t.node.DAGSize(ctx, c, g.node.extent.Mode())
+	size, err := g.rc.node.DAGSize(ctx, c, g.node.extent.Mode())
 	return pinset.Added{Distinct: size.Bytes}, err
+}
+
+// findBase looks for an earlier version of an item that the node has to fetch. If the node has
+// just pinned the item, findBase measures what the two have in common.
+func (g *inspection) findBase(ctx context.Context) {
+	e := &g.entry
+	g.baseSize = 0
+	switch {
+	case e.Placed == ledger.WholeDAG || g.cid.Type() == cid.Raw:
+	case g.node.extent == ledger.WholeDAG && g.isOurs(g.node):
+		g.rc.account.NoteOverlap(&g.lease.Space, g.rc.account.MeasureOverlap(ctx, g.cid, e, e.Size))
+		return
+	case max(g.assigned.Extent, g.assigned.Temporary) == ledger.WholeDAG && e.Placed == ledger.Nothing && g.incomplete.extent == ledger.Nothing:
+		_, g.baseSize = g.rc.account.RemnantFor(g.cid, e.Family(g.cid))
+		if g.baseSize == 0 {
+			_, g.baseSize = g.rc.account.FindBase(g.cid, pinset.Place(e.Place))
+		}
+	}
+	g.rc.account.NoteOverlap(&g.lease.Space, 0)
 }
 
 // findStored is for items that seem to exceed the disk quota. It checks whether the IPFS
 // node already has all data of the item, for example as a part of a pinned folder. The
 // item then needs no more space.
-func (t *Tracker) findStored(ctx context.Context, g *inspection) {
+func (g *inspection) findStored(ctx context.Context) {
 	e := &g.entry
 	need := cmp.Or(max(e.Size, e.Expected, g.assigned.Size), 1<<30) // if the size is unknown, assume 1 GiB
 	pinned := g.node.extent >= g.assigned.Extent
-	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !t.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()).Over(need) {
+	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !g.rc.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()).Over(need) {
 		return
 	}
 
@@ -267,13 +332,13 @@ func (t *Tracker) findStored(ctx context.Context, g *inspection) {
 		}
 		call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 		defer cancel()
-		found, err := t.node.DAGSize(call, g.pinnedCID(), g.assigned.Extent.Mode())
+		found, err := g.rc.node.DAGSize(call, g.pinnedCID(), g.assigned.Extent.Mode())
 		if err != nil {
 			return
 		}
 		size = found.Bytes
 	}
-	if t.account.RefreshDisk(ctx) == nil {
-		t.account.NoteStored(&g.lease.Space, size)
+	if g.rc.account.RefreshDisk(ctx) == nil {
+		g.rc.account.NoteStored(&g.lease.Space, size)
 	}
 }

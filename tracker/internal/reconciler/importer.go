@@ -1,0 +1,172 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/tracker/internal/node"
+	"github.com/pinfold/pinfold/tracker/internal/quota"
+	"github.com/pinfold/pinfold/tracker/internal/retention"
+)
+
+// Room finds disk space for data that is already on the node.
+type Room interface {
+	// ReserveImport reserves the bytes for the CID with the given entry, and reports whether they fit.
+	ReserveImport(ctx context.Context, r *quota.Reservation, e ledger.Entry, bytes uint64) bool
+	// RefusedAddHint tells the user how to make space.
+	RefusedAddHint() pinset.Todo
+}
+
+// Importer makes copies of data that has come to the node without a fetch. It is safe for concurrent use.
+type Importer struct {
+	rc   *Reconciler
+	room Room
+}
+
+// NewImporter returns an Importer.
+func NewImporter(rc *Reconciler, room Room) *Importer { return &Importer{rc, room} }
+
+// Protect pins a DAG that was just imported, and keeps it until enough members hold it.
+// See the tracker's method of this name.
+func (im *Importer) Protect(ctx context.Context, c cid.Cid, pinName string, size uint64) (settled func(), err error) {
+	if !im.rc.prefix.Matches(pinName) {
+		pinName = im.rc.prefix.PinName(pinName)
+	}
+	settled = im.rc.markImporting(pinset.V1(c))
+	protect := func(g *inspection) error { return im.protect(ctx, g, pinName, size) }
+	if err = im.rc.pinLocalData(ctx, c, protect); errors.Is(err, pinset.ErrPinnedByOwner) {
+		err = im.rc.pinLocalData(ctx, c, protect) // try again to record the owner's pin, which an ipfs-cluster lists only after a moment
+	}
+	if err != nil {
+		settled()
+		return nil, pinset.Wrap(pinset.KindOf(err), err, "pin the imported data %s", c)
+	}
+	return settled, nil
+}
+
+func (im *Importer) protect(ctx context.Context, g *inspection, pinName string, size uint64) error {
+	e := &g.entry
+	if e.Held() == ledger.Nothing {
+		e.Name = pinName
+	}
+	if err := errors.Join(g.inspectNode(ctx), g.checkFormerClusters(ctx)); err != nil {
+		return err
+	}
+
+	ours := g.node.name == pinName || g.lease.Entry().Placed > ledger.Nothing && g.node.name == g.lease.Entry().Name
+	switch {
+	case g.node.extent == ledger.WholeDAG && ours:
+		e.Name, e.External, e.ExternalName = g.node.name, ledger.Nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
+	case g.node.extent == ledger.WholeDAG:
+		recordExternalPin(e, g.node)
+	case g.node.extent == ledger.OneBlock && !ours:
+		return pinset.Errorf(pinset.KindConflict, "%s", externalPinInTheWay)
+	default:
+		e.Name = pinName
+	}
+
+	if e.Placed == ledger.Nothing {
+		e.Apply(retention.Provisional{})
+	}
+	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
+	if g.incomplete.name != pinName || !im.rc.node.IsCluster() {
+		g.incomplete = nodePin{}
+	}
+
+	isNew := e.External == ledger.Nothing && e.Placed < ledger.WholeDAG
+	if place := pinset.PlaceIn(ctx); place != 0 && isNew {
+		e.Place = uint64(place)
+		im.rc.account.NoteOverlap(&g.lease.Space, im.rc.account.MeasureOverlap(ctx, g.cid, e, size))
+	}
+
+	err := im.pinAs(ctx, g, ledger.WholeDAG, size, g.node.extent < ledger.WholeDAG && g.incomplete.extent < ledger.WholeDAG)
+	if pinset.KindOf(err) != pinset.KindRefused || g.sharedPin {
+		return err
+	}
+	if g.node.extent == ledger.WholeDAG {
+		_ = im.rc.node.Unpin(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
+	}
+	if !g.lease.Entry().Exists() && im.rc.node.KeepsUnpinned() {
+		err = errors.Join(err, g.lease.Write(ctx, ledger.GarbageEntry(e.V0, size, time.Now())))
+	}
+	return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("%s", im.room.RefusedAddHint())
+}
+
+// Adopt turns a pin that the node's owner made into a pin by pinfold.
+// See the tracker's method of this name.
+func (im *Importer) Adopt(ctx context.Context, c cid.Cid) error {
+	err := im.rc.pinLocalData(ctx, c, func(g *inspection) error { return im.adopt(ctx, g) })
+	return pinset.Wrap(pinset.KindOf(err), err, "adopt %s", c)
+}
+
+func (im *Importer) adopt(ctx context.Context, g *inspection) error {
+	if err := errors.Join(g.readPins(ctx), g.inspectNode(ctx)); err != nil {
+		return err
+	}
+	if g.node.extent == ledger.Nothing || im.rc.prefix.Matches(g.node.name) {
+		return nil
+	}
+
+	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
+	defer cancel()
+	size, err := im.rc.node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.extent.Mode())
+	switch {
+	case pinset.KindOf(err) == pinset.KindNotFound && err != nil: // to rename a pin, Kubo pins the DAG again, which needs all blocks
+		return pinset.Errorf(pinset.KindConflict, "the IPFS node does not have all blocks of the data").WithHint("list the missing blocks: ipfs pin verify")
+	case err != nil:
+		return err
+	}
+
+	e := &g.entry
+	e.Name, e.External, e.ExternalName = g.assigned.Name, ledger.Nothing, ""
+	e.Apply(retention.Protected{}) // the data is older than its pin
+	g.assigned.Record(e, len(g.pins))
+	return im.pinAs(ctx, g, g.node.extent, size.Bytes, true)
+}
+
+// pinAs records in the ledger that the node holds an item. If pin is true, it pins the
+// item first. size is 0 if it is unknown.
+func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Extent, size uint64, pin bool) error {
+	e := &g.entry
+	if e.Assigned < x {
+		e.Temporary = x
+	}
+	if e.External == ledger.Nothing {
+		defer im.rc.account.Release(&g.lease.Space)
+		if g.lease.Entry().Placed < x && !im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
+			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
+				WithHint("lend more disk space with %q, or remove something", pinset.DoConfigSetGive.With("SIZE"))
+		}
+		if pin {
+			// Write the pin's name to the ledger first. After a crash, the tracker then knows that
+			// the pin is its own.
+			asked := *e
+			asked.SetState(pinset.StatusQueued, time.Now())
+			asked.TrafficWait = false
+			if err := g.lease.Write(ctx, asked); err != nil {
+				return err
+			}
+
+			call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
+			defer cancel()
+			if err := im.rc.node.Pin(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > ledger.Nothing && !im.rc.prefix.Matches(g.node.name)}); err != nil {
+				return err
+			}
+		}
+		if g.incomplete.extent > ledger.Nothing { // this peer uses another cluster as its IPFS node, and that cluster has too few copies yet
+			e.Expected = max(e.Expected, size)
+			e.SetState(pinset.StatusQueued, time.Now())
+			return g.lease.Write(ctx, *e)
+		}
+		e.Placed, e.Size = x, max(e.Size, size)
+	}
+
+	clearFailure(e)
+	e.SetState(pinset.StatusPinned, time.Now())
+	return g.lease.Write(ctx, *e)
+}
