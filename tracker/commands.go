@@ -38,14 +38,14 @@ func (t *Tracker) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted p
 	return t.trash.DeleteUnlisted(ctx, cids)
 }
 
-// MakeRemnant pins the remnant of all that the node has of an item. The error is KindNotFound if the
-// item needs none, and KindConflict while the item or one of its remnants is being fetched.
+// MakeRemnant pins the remnant of all that the node has of a CID. The error is KindNotFound if the
+// CID needs none, and KindConflict while the CID or one of its remnants is being fetched.
 func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, error) {
 	return t.reconciler.MakeRemnant(ctx, c)
 }
 
-// KeepFetched pins what has arrived of the items that no member has, so that a garbage collection
-// can follow. It leaves out items that this peer has refused.
+// KeepFetched pins what has arrived of the CIDs that no member has, so that a garbage collection
+// can follow. It leaves out CIDs that this peer has refused.
 func (t *Tracker) KeepFetched(ctx context.Context) error {
 	return t.reconciler.KeepFetched(ctx)
 }
@@ -57,7 +57,7 @@ func (t *Tracker) KeepFetched(ctx context.Context) error {
 // be added to it.
 //
 // The error is KindConflict if the node's owner has pinned only the root block, and
-// KindRefused if the DAG exceeds the disk quota. If the DAG will be pinned with a place, pass it
+// KindRefused if the DAG exceeds the disk quota. If the DAG will be pinned with a placement key, pass it
 // with pinset.WithPlace. The blocks of an earlier version then need no further space.
 func (t *Tracker) Protect(ctx context.Context, c cid.Cid, pinName string, size uint64) (settled func(), err error) {
 	return t.importer.Protect(ctx, c, pinName, size)
@@ -82,19 +82,19 @@ func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOpti
 	return t.importer.TakeOver(ctx, c, o)
 }
 
-// UnlistedPins returns the items that have an unlisted pin. It reads all pins of the node.
+// UnlistedPins returns the CIDs that have an unlisted pin. It reads all pins of the node.
 func (t *Tracker) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted, err error) {
 	return t.importer.UnlistedPins(ctx)
 }
 
-// DeleteUnlistedPin removes the unlisted pin of an item, if it has one. why is the result of deletion.Decide.
+// DeleteUnlistedPin removes the unlisted pin of a CID, if it has one. why is the result of deletion.Decide.
 func (t *Tracker) DeleteUnlistedPin(ctx context.Context, c cid.Cid, why deletion.Verdict) error {
 	return t.importer.DeleteUnlistedPin(ctx, c, why)
 }
 
 // Claim makes a copy of data that is already on the IPFS node, with an unlisted pin or with none. The
-// copy stays until enough members hold the item, even if it is not assigned here. held is false
-// if the pinset has no pin of the item, or if the data is incomplete or does not fit.
+// copy stays until enough members hold the CID, even if it is not assigned here. held is false
+// if the pinset has no pin of the CID, or if the data is incomplete or does not fit.
 func (t *Tracker) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held bool, err error) {
 	return t.importer.Claim(ctx, c, mode)
 }
@@ -137,7 +137,7 @@ func (t *Tracker) Upload(ctx context.Context, data io.Reader) *Upload {
 	return t.reclaimer.Upload(ctx, data)
 }
 
-// MakeMoreRoom deletes fresh trash and spare copies for data that a user is adding, and for which the IPFS node
+// MakeMoreRoom deletes fresh trash and excess replicas for data that a user is adding, and for which the IPFS node
 // has no space left. It waits at most a minute, for example until other members have fetched
 // the data that was added before. The node must then collect garbage.
 func (t *Tracker) MakeMoreRoom(ctx context.Context) {
@@ -150,8 +150,8 @@ func (t *Tracker) DeleteFreshTrash(ctx context.Context) {
 	t.reclaimer.DeleteFreshTrash(ctx)
 }
 
-// Recover checks an item and retries it now, even if it is postponed. It returns
-// KindNotFound if the item is neither held nor assigned here.
+// Recover checks a CID and retries it now, even if it is postponed. It returns
+// KindNotFound if the CID is neither held nor assigned here.
 func (t *Tracker) Recover(ctx context.Context, c cid.Cid) error {
 	k := pinset.V1(c)
 	e, err := t.account.Get(ctx, k)
@@ -165,11 +165,11 @@ func (t *Tracker) Recover(ctx context.Context, c cid.Cid) error {
 	return nil
 }
 
-// RecoverAll retries all failed and postponed items, and compares the IPFS node with the
+// RecoverAll retries all failed and postponed CIDs, and compares the IPFS node with the
 // ledger.
 func (t *Tracker) RecoverAll(context.Context) error {
 	t.scheduler.RetryAll()
-	wait.Signal(t.sweepNow)
+	wait.Signal(t.resyncNow)
 	return nil
 }
 
@@ -182,14 +182,14 @@ func (t *Tracker) AwaitUnpins(ctx context.Context) {
 	t.scheduler.AwaitUnpins(ctx)
 }
 
-// BaseOf returns the base for pinning a DAG that has the given place. It is zero if this peer has no
+// BaseOf returns the base for pinning a DAG that has the given placement key. It is zero if this peer has no
 // other version.
 func (t *Tracker) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 	return t.account.BaseOf(c, place)
 }
 
 // Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
-// of the given place, Measure reads only the change. Distinct is then an upper bound, and Size is
+// of the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
 // the declared size. The error is KindNotFound if the node lacks a block.
 func (t *Tracker) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
 	return t.account.Measure(ctx, c, place)

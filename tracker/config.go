@@ -58,23 +58,23 @@ type Config struct {
 	// Readable returns those of this peer's copies that it has shown it can read, and with
 	// StatusQueued those that it is still reading. If it is nil, the node's pins are enough.
 	Readable func(context.Context, []pinset.Local) []pinset.Local
-	// PrepareRemnant finds the remnant of what the node has of an item, and stores the remnant's own
-	// blocks. The error is KindNotFound if the item has or needs none. If it is nil, this peer makes none.
+	// PrepareRemnant finds the remnant of what the node has of a CID, and stores the remnant's own
+	// blocks. The error is KindNotFound if the CID has or needs none. If it is nil, this peer makes none.
 	PrepareRemnant func(context.Context, cid.Cid) (remnant.Found, error)
 	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
 	// called. It can be nil.
 	KeepCopies func(root cid.Cid) (end func())
-	// AwaitsRemnant reports whether nobody has an item that is pinned, or a remnant of it that is pinned.
+	// AwaitsRemnant reports whether nobody has a CID that is pinned, or a remnant of it that is pinned.
 	// This peer's largest one does not leave the trash meanwhile. It can be nil.
 	AwaitsRemnant func(context.Context, cid.Cid) bool
 	// DiskError returns pinset.ErrDiskAway while the node's disk is away. It can be nil.
 	DiskError func() error
 
 	Fetches         int           // maximum number of concurrent downloads
-	SweepInterval   time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
+	ResyncInterval  time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
 	RecheckInterval time.Duration // time until the first check whether an unassigned copy can be removed; later checks are less frequent
 
-	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the item
+	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the CID
 	TrashPeriod func() time.Duration // returns how long the data of a removed pin stays in the trash
 	Keep        time.Duration        // how long it stays there at least, counted only while this peer runs
 

@@ -23,7 +23,7 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 
 	var kept []pinset.Local
 	for _, c := range cids {
-		x, size, err := t.keptExtent(ctx, pinset.V1(c))
+		x, size, err := t.keptDepth(ctx, pinset.V1(c))
 		if err != nil {
 			return nil, err
 		}
@@ -45,11 +45,11 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 func (t *Tracker) stillKept(ctx context.Context, copies []pinset.Local) (out []pinset.Local, err error) {
 	for _, l := range copies {
 		k := pinset.V1(l.CID)
-		x, _, err := t.intendedExtent(ctx, k)
+		x, _, err := t.intendedDepth(ctx, k)
 		if err != nil {
 			return nil, err
 		}
-		if x < ledger.ExtentOf(l.Mode) {
+		if x < ledger.DepthOf(l.Mode) {
 			continue
 		}
 		if err := t.holders.DropConfirmations(ctx, k); err != nil {
@@ -60,8 +60,8 @@ func (t *Tracker) stillKept(ctx context.Context, copies []pinset.Local) (out []p
 	return out, nil
 }
 
-// intendedExtent returns how much of an item this peer holds according to its ledger, and intends to keep.
-func (t *Tracker) intendedExtent(ctx context.Context, k cid.Cid) (ledger.Extent, ledger.Entry, error) {
+// intendedDepth returns how much of a CID this peer holds according to its ledger, and intends to keep.
+func (t *Tracker) intendedDepth(ctx context.Context, k cid.Cid) (ledger.Depth, ledger.Entry, error) {
 	if t.scheduler.IsWithdrawn(k) {
 		return ledger.Nothing, ledger.Entry{}, nil
 	}
@@ -73,12 +73,12 @@ func (t *Tracker) intendedExtent(ctx context.Context, k cid.Cid) (ledger.Extent,
 	if err != nil {
 		return ledger.Nothing, e, err
 	}
-	return min(e.Held(), max(w.Extent, w.Temporary)), e, nil
+	return min(e.Held(), max(w.Depth, w.Handoff)), e, nil
 }
 
-// keptExtent is like intendedExtent, but also asks the node for its pin. size is 0 if it is unknown.
-func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (x ledger.Extent, size uint64, err error) {
-	x, e, err := t.intendedExtent(ctx, k)
+// keptDepth is like intendedDepth, but also asks the node for its pin. size is 0 if it is unknown.
+func (t *Tracker) keptDepth(ctx context.Context, k cid.Cid) (x ledger.Depth, size uint64, err error) {
+	x, e, err := t.intendedDepth(ctx, k)
 	if x == ledger.Nothing {
 		return ledger.Nothing, 0, err
 	}
@@ -91,5 +91,5 @@ func (t *Tracker) keptExtent(ctx context.Context, k cid.Cid) (x ledger.Extent, s
 		t.scheduler.Check(k)
 		return ledger.Nothing, 0, nil
 	}
-	return min(x, ledger.ExtentOf(pin.Mode)), e.Size, nil
+	return min(x, ledger.DepthOf(pin.Mode)), e.Size, nil
 }

@@ -89,7 +89,7 @@ func TestOnlyConfirmationsThatAreStillGoodCount(t *testing.T) {
 			got := holders.Confirmations{}
 			for id, age := range map[peer.ID]time.Duration{other: tc.other, third: tc.third} {
 				if age > 0 {
-					got[id.String()] = holders.Confirmation{Extent: ledger.WholeDAG, At: time.Now().Add(-age).UnixMilli()}
+					got[id.String()] = holders.Confirmation{Depth: ledger.WholeDAG, At: time.Now().Add(-age).UnixMilli()}
 				}
 			}
 

@@ -14,7 +14,7 @@ import (
 func TestConcurrentChangeDuringWork(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
-		r.cfg.Fetches, r.cfg.SweepInterval = 1, time.Minute
+		r.cfg.Fetches, r.cfg.ResyncInterval = 1, time.Minute
 		r.start()
 		defer r.stop()
 

@@ -160,7 +160,7 @@ func TestDeleteFreshTrashLeavesEverythingElse(t *testing.T) {
 // collectingRig returns a rig like Kubo with ipfs.gc that lends 100 MB. Each DAG has 60 MB.
 func collectingRig(t *testing.T) *rig {
 	r := newKuboLikeRig(t)
-	r.cfg.Keep, r.cfg.SweepInterval, r.cfg.CollectGarbage = week, time.Hour, r.collectGarbage
+	r.cfg.Keep, r.cfg.ResyncInterval, r.cfg.CollectGarbage = week, time.Hour, r.collectGarbage
 	t.Cleanup(func() { r.stop() })
 	return r
 }

@@ -19,7 +19,7 @@ func newKuboLikeRig(t *testing.T) *rig {
 	r := newRig(t)
 	r.world.SimulatedDAG = sized(60*mb, nil)
 	r.node = r.world.Node()
-	r.cfg.Lent, r.cfg.KeepsUnpinned, r.cfg.SweepInterval = func() uint64 { return 100 * mb }, true, time.Minute
+	r.cfg.Lent, r.cfg.KeepsUnpinned, r.cfg.ResyncInterval = func() uint64 { return 100 * mb }, true, time.Minute
 	return r
 }
 

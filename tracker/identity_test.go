@@ -17,7 +17,7 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 	for _, confirm := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
-			r.cfg.SweepInterval = time.Minute
+			r.cfg.ResyncInterval = time.Minute
 			r.start()
 			defer func() { r.stop() }()
 

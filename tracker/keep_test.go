@@ -172,7 +172,7 @@ func TestPinThatVanishesWithASnapshotIsUnlisted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r, p := keepRig(t, func(r *rig) { r.cfg.SweepInterval = time.Minute })
+				r, p := keepRig(t, func(r *rig) { r.cfg.ResyncInterval = time.Minute })
 				vanish(r)
 				settle(5 * time.Minute)
 				r.empty(pinset.OwnerDeletes)

@@ -247,7 +247,7 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 	const unwritten = 8 << 20 // Kubo receives this much before it writes, and its disk usage grows only then
 	k := newKuboRig(t)
 	k.stop()
-	k.cfg.Lent, k.cfg.KeepsUnpinned, k.cfg.SweepInterval = func() uint64 { return lent }, true, time.Second
+	k.cfg.Lent, k.cfg.KeepsUnpinned, k.cfg.ResyncInterval = func() uint64 { return lent }, true, time.Second
 	k.start()
 	k.client.CountUploads(func(ctx context.Context, data io.Reader) ipfsclient.Upload { return k.Upload(ctx, data) })
 	onDisk := func() uint64 {

@@ -171,7 +171,7 @@ func TestUnpinnedDataCountsAfterLeaving(t *testing.T) {
 func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newLeaveHome(t)
-		h.change(t, func(e *ledger.Entry) { e.Placed, e.Size, e.State = ledger.Nothing, 0, pinset.StatusPinError })
+		h.change(t, func(e *ledger.Entry) { e.Actual, e.Size, e.State = ledger.Nothing, 0, pinset.StatusPinError })
 		lossy := func(d *Deps) { d.Node = lossyNode{d.Node} }
 		h.left.deps, h.stays.deps = lossy, lossy
 		if _, err := h.leave(); err != nil {
@@ -182,7 +182,7 @@ func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 		kept := 0
 		for it, err := range h.entries() {
 			kept++
-			if err != nil || it.CID != testCID(3) || it.Entry.Placed != ledger.WholeDAG {
+			if err != nil || it.CID != testCID(3) || it.Entry.Actual != ledger.WholeDAG {
 				t.Errorf("the ledger has %s %+v, %v", it.CID, it.Entry, err)
 			}
 		}
@@ -262,8 +262,8 @@ func TestPreviewLeaveMatchesLeave(t *testing.T) {
 }
 
 // entries lists the ledger of the left cluster.
-func (h *leaveTest) entries() iter.Seq2[ledger.Item, error] {
-	return func(yield func(ledger.Item, error) bool) {
+func (h *leaveTest) entries() iter.Seq2[ledger.Replica, error] {
+	return func(yield func(ledger.Replica, error) bool) {
 		l, err := ledger.Open(context.Background(), h.left.store, "cluster")
 		if err != nil {
 			h.left.t.Fatal(err)
@@ -285,9 +285,9 @@ func (h *leaveTest) pins() (all []string) {
 // stay in both cases.
 func TestLeavingKeepsCopiesMissingInLedger(t *testing.T) {
 	for name, undone := range map[string]func(*ledger.Entry){
-		"the note is undone": func(e *ledger.Entry) { e.Placed, e.Size, e.State = ledger.Nothing, 0, pinset.StatusQueued },
+		"the note is undone": func(e *ledger.Entry) { e.Actual, e.Size, e.State = ledger.Nothing, 0, pinset.StatusQueued },
 		"it is being let go": func(e *ledger.Entry) { e.State = pinset.StatusUnpinQueued },
-		"both":               func(e *ledger.Entry) { e.Placed, e.State = ledger.Nothing, pinset.StatusUnpinQueued },
+		"both":               func(e *ledger.Entry) { e.Actual, e.State = ledger.Nothing, pinset.StatusUnpinQueued },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -311,7 +311,7 @@ func (h *leaveTest) change(t *testing.T, how func(*ledger.Entry)) {
 	}
 
 	e, err := l.Get(t.Context(), pinset.V1(testCID(3)))
-	if err != nil || e.Placed != ledger.WholeDAG {
+	if err != nil || e.Actual != ledger.WholeDAG {
 		t.Fatalf("%+v, %v", e, err)
 	}
 

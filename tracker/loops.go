@@ -9,17 +9,17 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/node"
 )
 
-// sweepAlways compares the pins on the IPFS node with the ledger at regular times, and
+// resyncAlways compares the pins on the IPFS node with the ledger at regular times, and
 // when the node is back online.
-func (t *Tracker) sweepAlways(ctx context.Context) error {
+func (t *Tracker) resyncAlways(ctx context.Context) error {
 	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
-	return wait.Loop{Wake: t.sweepNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+	return wait.Loop{Wake: t.resyncNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
 		t.trash.SaveUptime(ctx, uptimeInterval)
-		if !t.node.IsOffline() { // when the node is back, t.probe requests a sweep
-			err := t.sweep(ctx)
+		if !t.node.IsOffline() { // when the node is back, t.probe requests a resync
+			err := t.resync(ctx)
 			if err == nil {
 				err = errors.Join(t.reclaimer.CollectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.trash.ForgetUnlisted(ctx))
 			}
@@ -27,14 +27,14 @@ func (t *Tracker) sweepAlways(ctx context.Context) error {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
 			}
 		}
-		return max(t.cfg.SweepInterval, 50*time.Since(began)), nil
+		return max(t.cfg.ResyncInterval, 50*time.Since(began)), nil
 	})
 }
 
 const uptimeInterval = 10 * time.Minute // minimum time between two saves of the uptime while the peer runs
 
-// sweep notices what has changed on the node without the tracker.
-func (t *Tracker) sweep(ctx context.Context) error {
+// resync notices what has changed on the node without the tracker.
+func (t *Tracker) resync(ctx context.Context) error {
 	if err := t.node.CheckIdentity(ctx); err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func BenchmarkMillion(b *testing.B) {
 
 				reconcile := now().since(began)
 				began = now()
-				if err := r.sweep(b.Context()); err != nil {
+				if err := r.resync(b.Context()); err != nil {
 					b.Fatal(err)
 				}
 

@@ -92,7 +92,7 @@ func (c *crowd) Next(ctx context.Context) (pinset.Changes, error) {
 func (c *crowd) fill(tb testing.TB, l *ledger.Ledger) {
 	var batch []ledger.Change
 	for i, k := range c.cids {
-		e := ledger.Entry{Assigned: ledger.ExtentOf(c.mode(i)), Name: c.mark.PinName("x"), Placed: ledger.ExtentOf(c.mode(i)), Seen: true, State: pinset.StatusPinned, Since: 1, Size: 1000}
+		e := ledger.Entry{Desired: ledger.DepthOf(c.mode(i)), Name: c.mark.PinName("x"), Actual: ledger.DepthOf(c.mode(i)), Seen: true, State: pinset.StatusPinned, Since: 1, Size: 1000}
 		if batch = append(batch, ledger.Change{CID: k, New: e}); len(batch) < 1000 && i < len(c.cids)-1 {
 			continue
 		}

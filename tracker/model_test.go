@@ -148,12 +148,12 @@ func (l *life) nodePins() map[cid.Cid]pinset.NodePin {
 }
 
 // assigned returns how much of c is assigned to this peer, according to the allocation.
-func (l *life) assigned(c cid.Cid) ledger.Extent {
+func (l *life) assigned(c cid.Cid) ledger.Depth {
 	pins, _ := l.sets.PinsOf(context.Background(), c)
 	x := ledger.Nothing
 	for _, p := range pins {
 		if slices.Contains(l.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders, self) {
-			x = max(x, ledger.ExtentOf(p.Mode))
+			x = max(x, ledger.DepthOf(p.Mode))
 		}
 	}
 	return x
@@ -181,7 +181,7 @@ func (l *life) check(before map[cid.Cid]pinset.NodePin) {
 		pins, _ := l.sets.PinsOf(context.Background(), c)
 		need := false
 		for _, p := range pins {
-			need = need || ledger.ExtentOf(p.Mode) >= ledger.ExtentOf(was.Mode)
+			need = need || ledger.DepthOf(p.Mode) >= ledger.DepthOf(was.Mode)
 		}
 		if need && !((l.covered || l.was) && time.Since(l.since) >= l.cfg.GracePeriod()) {
 			e, _ := l.account.Get(context.Background(), pinset.V1(c))
@@ -215,7 +215,7 @@ func (l *life) checkTemporaryCopies() {
 		}
 
 		_, mine := l.owner[p.CID]
-		if got, there := now[p.CID]; turn && !mine && !l.torn[p.CID] && len(away) > 0 && (!there || ledger.ExtentOf(got.Mode) < ledger.ExtentOf(p.Mode)) {
+		if got, there := now[p.CID]; turn && !mine && !l.torn[p.CID] && len(away) > 0 && (!there || ledger.DepthOf(got.Mode) < ledger.DepthOf(p.Mode)) {
 			e, _ := l.account.Get(context.Background(), pinset.V1(p.CID))
 			l.fatalf("nobody stands in for %v with %+v: the node has %+v, the entry is %+v", away, p, got, e)
 		}
@@ -236,7 +236,7 @@ func (l *life) checkReport() {
 	for i := range uint64(lifeCIDs) {
 		c := testCID(i)
 		p, there := now[c]
-		if x := l.assigned(c); x > ledger.Nothing && !l.torn[c] && !slices.Contains(missing, c) && (!there || ledger.ExtentOf(p.Mode) < x) {
+		if x := l.assigned(c); x > ledger.Nothing && !l.torn[c] && !slices.Contains(missing, c) && (!there || ledger.DepthOf(p.Mode) < x) {
 			l.fatalf("the report claims %s, and the node has %+v", c, p)
 		}
 	}
@@ -262,7 +262,7 @@ func (l *life) end() {
 			if got != mine {
 				l.fatalf("the owner's pin of %s is %+v, was %+v", c, got, mine)
 			}
-			if ledger.ExtentOf(mine.Mode) < x {
+			if ledger.DepthOf(mine.Mode) < x {
 				missing = append(missing, c)
 				l.wantStatus(c, pinset.StatusRefused)
 			} else if x > ledger.Nothing {
@@ -283,7 +283,7 @@ func (l *life) end() {
 			l.wantStatus(c, pinset.StatusRemote)
 		case x == ledger.Nothing:
 			l.wantStatus(c, pinset.StatusUnpinned)
-		case !there || ledger.ExtentOf(got.Mode) != x || !ledger.PinPrefix(testMark).Matches(got.Name):
+		case !there || ledger.DepthOf(got.Mode) != x || !ledger.PinPrefix(testMark).Matches(got.Name):
 			l.fatalf("%s is pinned as %+v, want %s by us (%+v)", c, got, x.Mode(), l.status(c))
 		default:
 			l.wantStatus(c, pinset.StatusPinned)
@@ -328,7 +328,7 @@ func TestRandomLives(t *testing.T) {
 func play(t *testing.T, seed int64) {
 	r := newRig(t, self, other)
 	r.node = r.world.NodeWith(ipfsclienttest.Config{})
-	r.cfg.GracePeriod, r.cfg.SweepInterval = anHour, time.Hour
+	r.cfg.GracePeriod, r.cfg.ResyncInterval = anHour, time.Hour
 	l := &life{rig: r, t: t, rng: rand.New(rand.NewPCG(uint64(seed), 0)), owner: map[cid.Cid]pinset.NodePin{}, torn: map[cid.Cid]bool{}, noticed: true}
 	l.start()
 	defer func() { l.stop() }()
@@ -344,7 +344,7 @@ func play(t *testing.T, seed int64) {
 			l.check(before)
 			l.checkReport()
 		}
-		if time.Since(began) > l.cfg.SweepInterval && !l.away {
+		if time.Since(began) > l.cfg.ResyncInterval && !l.away {
 			clear(l.torn)
 		}
 	}

@@ -134,7 +134,7 @@ func TestPinWithOurPrefixButNoLedgerEntryStays(t *testing.T) {
 func TestLostPinIsNoticedWithinAMinute(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
-		r.cfg.SweepInterval = time.Minute
+		r.cfg.ResyncInterval = time.Minute
 		var nobody atomic.Bool
 		r.world.SimulatedDAG = sized(1024, func(cid.Cid) bool { return nobody.Load() })
 		r.start()
@@ -164,7 +164,7 @@ func TestLostPinIsNoticedWithinAMinute(t *testing.T) {
 func TestSlowNodeIsSweptLessOften(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
-		r.cfg.SweepInterval = time.Minute
+		r.cfg.ResyncInterval = time.Minute
 		r.node = r.world.Node()
 		r.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(10*time.Second), ipfsclienttest.OpPins)})
 		r.start()

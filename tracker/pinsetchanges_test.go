@@ -36,7 +36,7 @@ func TestExtraCopyBecomesRequired(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, lane := range tr.scheduler.Lanes() {
-			if lane.Name == queue.Extra.String() {
+			if lane.Name == queue.Excess.String() {
 				return lane.Count
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
-// Report returns which items this peer holds, lacks or refuses.
+// Report returns which CIDs this peer holds, lacks or refuses.
 func (t *Tracker) Report() pinset.HoldingReport {
 	r := t.scheduler.Report()
 	totals := t.account.Totals()
@@ -36,7 +36,7 @@ func (t *Tracker) Usage() pinset.Usage {
 	return pinset.Usage{Used: used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
 }
 
-// Stats counts this peer's items, their disk space and the running jobs.
+// Stats counts this peer's CIDs, their disk space and the running jobs.
 type Stats struct {
 	Items        map[pinset.Status]uint64
 	Lent         uint64        // bytes that pinfold may use
@@ -47,19 +47,19 @@ type Stats struct {
 	RequestedCut uint64        // number of copies in Requested whose pins still exist, with one holder
 	Unlisted     pinset.Amount // see Tracker.Unlisted
 	Reserved     uint64        // bytes reserved for running fetches
-	Assigned     uint64        // number of assigned items that this peer holds
+	Assigned     uint64        // number of assigned CIDs that this peer holds
 	Queued       int           // number of jobs that are ready to start
 	Postponed    int           // number of jobs that are postponed until a certain time
 	Fetching     int           // number of running fetches
 	Searching    int           // number of running searches for a provider
-	Missing      int           // number of assigned items that this peer does not hold
+	Missing      int           // number of assigned CIDs that this peer does not hold
 	Fetched      uint64        // number of successful fetches since the start
 	Failed       uint64        // number of failed fetches since the start
 	Traffic      quota.TrafficUse
 }
 
 // Stats returns how much disk space, queue and traffic this peer uses now, and the number
-// of its items by status.
+// of its CIDs by status.
 func (t *Tracker) Stats() Stats {
 	s := Stats{Lent: t.account.Lent(), Items: map[pinset.Status]uint64{}, Traffic: t.account.Traffic.Use(time.Now())}
 	s.Fetched, s.Failed = t.reconciler.Attempts()
@@ -105,7 +105,7 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 	return l, nil
 }
 
-// All streams the status of all items that this peer holds or should hold, sorted by key.
+// All streams the status of all CIDs that this peer holds or should hold, sorted by key.
 func (t *Tracker) All(ctx context.Context) iter.Seq2[pinset.Local, error] {
 	return t.scheduler.DescribeAll(ctx)
 }
@@ -127,10 +127,10 @@ func (t *Tracker) UnnamedPins() uint64 {
 // Remnant is a remnant that this peer holds.
 type Remnant = account.Remnant
 
-// Remnants returns this peer's remnants of an item, the largest first. They include those in the trash.
+// Remnants returns this peer's remnants of a CID, the largest first. They include those in the trash.
 func (t *Tracker) Remnants(item cid.Cid) []Remnant { return t.account.Remnants(pinset.V1(item)) }
 
-// ItemsWithRemnants returns the items of which this peer holds remnants. It waits until Run has
+// ItemsWithRemnants returns the CIDs of which this peer holds remnants. It waits until Run has
 // read the ledger.
 func (t *Tracker) ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error) {
 	if err := t.account.AwaitCount(ctx); err != nil {

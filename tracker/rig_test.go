@@ -438,7 +438,7 @@ func newRig(t testing.TB, members ...peer.ID) *rig {
 	r := &rig{t: t, world: w, sets: newSets(members...), store: newDisk(), stop: func() {}}
 	r.cfg = Config{
 		Self: self, Cluster: "cluster", PinPrefix: testMark, Lent: func() uint64 { return 1000 * gb }, TrafficLimits: func() TrafficLimits { return TrafficLimits{} },
-		Fetches: 16, SweepInterval: time.Hour, RecheckInterval: time.Minute,
+		Fetches: 16, ResyncInterval: time.Hour, RecheckInterval: time.Minute,
 		TrashPeriod: func() time.Duration { return 0 },
 		GracePeriod: func() time.Duration { return 24 * time.Hour }, Log: slog.New(slog.DiscardHandler),
 	}

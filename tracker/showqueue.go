@@ -36,7 +36,7 @@ func (t *Tracker) Queue(ctx context.Context, limit int) (q pinset.Queue, err err
 	return q, err
 }
 
-// Fetches returns the status of the items that this peer has to fetch: first those that
+// Fetches returns the status of the CIDs that this peer has to fetch: first those that
 // are running, then the postponed ones, then those that wait for a slot.
 func (t *Tracker) Fetches(ctx context.Context, limit int) (out []pinset.Local, err error) {
 	running, ready, postponed := t.scheduler.FirstJobs(limit)

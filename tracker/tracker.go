@@ -23,9 +23,9 @@ import (
 // Tracker pins what the cluster has assigned to this peer. It builds the parts that do the work, runs them,
 // and answers commands. It has no state of its own, and is safe for concurrent use.
 type Tracker struct {
-	cfg      Config
-	state    State
-	sweepNow chan struct{} // requests an immediate comparison of the ledger with the node's pins
+	cfg       Config
+	state     State
+	resyncNow chan struct{} // requests an immediate comparison of the ledger with the node's pins
 
 	holders    *holders.Holders
 	node       *node.Node
@@ -48,7 +48,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 
-	t := &Tracker{cfg: cfg, state: deps.State, sweepNow: make(chan struct{}, 1)}
+	t := &Tracker{cfg: cfg, state: deps.State, resyncNow: make(chan struct{}, 1)}
 	prefix := ledger.PinPrefix(cfg.PinPrefix)
 	t.holders = holders.New(holders.Config{
 		Self: cfg.Self, Cluster: cfg.Cluster, Prefix: prefix, Keep: cfg.Keep, ConfirmSplit: cfg.ConfirmSplit,
@@ -57,7 +57,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	})
 
 	t.node, err = node.Open(ctx, node.Config{
-		Client: deps.Node, Ledger: led, Store: deps.Ledger, Prefix: prefix, Resync: t.sweepNow,
+		Client: deps.Node, Ledger: led, Store: deps.Ledger, Prefix: prefix, Resync: t.resyncNow,
 		NodeID: cfg.NodeID, KeepsUnpinned: cfg.KeepsUnpinned, DiskError: cfg.DiskError, Log: cfg.Log,
 	})
 	if err != nil {
@@ -97,7 +97,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	})
 	t.reclaimer = reclaimer.New(reclaimer.Config{
 		Holders: t.holders, Node: t.node, Account: t.account, Scheduler: t.scheduler, Trash: t.trash, Reconciler: t.reconciler,
-		CollectGarbage: cfg.CollectGarbage, Resync: t.sweepNow, Log: cfg.Log,
+		CollectGarbage: cfg.CollectGarbage, Resync: t.resyncNow, Log: cfg.Log,
 	})
 	t.importer = reconciler.NewImporter(t.reconciler, t.reclaimer)
 	t.departure = reconciler.NewDeparture(t.reconciler)
@@ -129,7 +129,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.planner.Run(gctx) })
 	g.Go(func() error { return t.scheduler.Run(gctx, t.reconciler.Work) })
-	g.Go(func() error { return t.sweepAlways(gctx) })
+	g.Go(func() error { return t.resyncAlways(gctx) })
 	g.Go(func() error { return t.trash.WatchDownloads(gctx) })
 	g.Go(func() error { return t.searches.WatchReports(gctx) })
 	g.Go(func() error { return t.searches.QueryReturned(gctx) })

@@ -94,7 +94,7 @@ func TestClockSetBack(t *testing.T) {
 
 		p := pinAt(testCID(1), "x")
 		r.sets.pin(p)
-		e := ledger.Entry{Name: ledger.PinPrefix(testMark).PinName("x"), State: pinset.StatusPinError, Attempts: 9, Assigned: ledger.WholeDAG, Seen: true}
+		e := ledger.Entry{Name: ledger.PinPrefix(testMark).PinName("x"), State: pinset.StatusPinError, Attempts: 9, Desired: ledger.WholeDAG, Seen: true}
 		e.Retry = time.Now().AddDate(20, 0, 0).UnixMilli()
 		if err := l.Put(t.Context(), ledger.Change{CID: pinset.V1(p.CID), New: e}); err != nil {
 			t.Fatal(err)

@@ -35,7 +35,7 @@ type Config struct {
 // entries is the part of the ledger that everybody may use.
 type entries interface {
 	Get(ctx context.Context, c cid.Cid) (ledger.Entry, error)
-	All(ctx context.Context) iter.Seq2[ledger.Item, error]
+	All(ctx context.Context) iter.Seq2[ledger.Replica, error]
 	Others(ctx context.Context, c cid.Cid) ([]ledger.Entry, error)
 	Sync(ctx context.Context) error
 }

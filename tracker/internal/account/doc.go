@@ -17,10 +17,10 @@
 //
 // # The sizes in a ledger entry
 //
-// All sizes are in bytes. Three of them say what an item uses. Entry.UsedBytes is the largest of
+// All sizes are in bytes. Three of them say what a replica uses. Entry.UsedBytes is the largest of
 // those that apply:
 //
-//   - Size is what the pinned DAG uses, with repeated blocks counted once. It is 0 while the item is
+//   - Size is what the pinned DAG uses, with repeated blocks counted once. It is 0 while the replica is
 //     not pinned or not measured. For a version, it can be an upper bound: the size of the base plus
 //     the new blocks, at most 1/15 above the declared size. If the node could not measure the DAG,
 //     Size is an estimate, and Estimated is true.
@@ -39,10 +39,10 @@
 //
 // Three let the blocks that two versions have in common count once:
 //
-//   - Overlap is Size minus the blocks that the item adds to its base. It is subtracted from the sum
-//     of all items.
-//   - OwnSize and BaseSize are the sizes of the item and of its base when Overlap was measured.
-//     Overlap applies only while both items still count with at least these sizes.
+//   - Overlap is Size minus the blocks that the replica adds to its base. It is subtracted from the sum
+//     of all replicas.
+//   - OwnSize and BaseSize are the sizes of the replica and of its base when Overlap was measured.
+//     Overlap applies only while both replicas still count with at least these sizes.
 //
 // Package quota compares the sum with the space that the peer lends, and holds the reservations of
 // running fetches.

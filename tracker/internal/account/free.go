@@ -42,8 +42,8 @@ func (a *Account) LeftAfterCollection() uint64 {
 	return s.Lent - min(s.Lent, s.Used)
 }
 
-// FreshRoom returns how much space new data can count on, because fresh trash gives way. That leaves
-// out the bytes that it may share with other items.
+// FreshRoom returns how much space new data can count on, because fresh trash is reclaimed. That leaves
+// out the bytes that it may share with other replicas.
 func (a *Account) FreshRoom(fresh, shared uint64) uint64 {
 	if a.node.KeepsUnpinned() && !a.cfg.MayCollect {
 		return 0 // unpinning frees nothing
@@ -52,7 +52,7 @@ func (a *Account) FreshRoom(fresh, shared uint64) uint64 {
 }
 
 // SharedBytes returns how many bytes the sizes of the assigned copies and of the trash count twice.
-// The ledger knows that for versions. For other items, only the size of the node's repository shows it.
+// The ledger knows that for versions. For other replicas, only the size of the node's repository shows it.
 func (a *Account) SharedBytes(totals Totals) uint64 {
 	held, reserved := a.Held()
 	sum := totals.Bytes + totals.Trash.Bytes + a.Overhead()
@@ -68,7 +68,7 @@ func (a *Account) FitsStored(ctx context.Context, e ledger.Entry, bytes uint64) 
 	var r quota.Reservation
 	defer a.Release(&r)
 	_, ok := a.Reserve(&r, e.UsedBytes(), bytes)
-	if !ok && a.RefreshDisk(ctx) == nil { // the data can share blocks with other items
+	if !ok && a.RefreshDisk(ctx) == nil { // the data can share blocks with other replicas
 		a.NoteStored(&r, bytes)
 		_, ok = a.Reserve(&r, e.UsedBytes(), bytes)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/node"
 )
 
-// BaseOf returns the base for pinning a DAG that has the given place. It is zero if this peer has no
+// BaseOf returns the base for pinning a DAG that has the given placement key. It is zero if this peer has no
 // other version.
 func (a *Account) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 	base, size := a.FindBase(c, place)
@@ -39,7 +39,7 @@ func (a *Account) SuspectBase(c cid.Cid, place pinset.Place) {
 }
 
 // Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
-// of the given place, Measure reads only the change. Distinct is then an upper bound, and Size is
+// of the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
 // the declared size. The error is KindNotFound if the node lacks a block.
 func (a *Account) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
 	if base, baseSize := a.FindBase(c, place); baseSize > 0 {
@@ -74,12 +74,12 @@ func (a *Account) declaredSize(ctx context.Context, c cid.Cid) uint64 {
 	return dagwalk.DeclaredSize(size, links)
 }
 
-// MeasureOverlap chooses the base of an item whose blocks are all on the node, and records it in
+// MeasureOverlap chooses the base of a replica whose blocks are all on the node, and records it in
 // the entry. It returns the bytes that the two have in common.
 func (a *Account) MeasureOverlap(ctx context.Context, k cid.Cid, e *ledger.Entry, size uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	base, baseSize := a.FindBase(k, pinset.Place(e.Place))
+	base, baseSize := a.FindBase(k, pinset.Place(e.PlacementKey))
 	found, known := a.additions.take(k, base)
 
 	kept, keptSize := a.RemnantFor(k, e.Family(k))

@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
-// WithRemnants returns the given items and their remnants, each once.
+// WithRemnants returns the given DAGs and their remnants, each once.
 func (a *Account) WithRemnants(cids []cid.Cid) []cid.Cid {
 	all := cid.NewSet()
 	for _, c := range cids {
@@ -23,7 +23,7 @@ func (a *Account) WithRemnants(cids []cid.Cid) []cid.Cid {
 	return all.Keys()
 }
 
-// RemnantSize returns the size of this peer's largest remnant of an item, or 0.
+// RemnantSize returns the size of this peer's largest remnant of a DAG, or 0.
 func (a *Account) RemnantSize(k cid.Cid) uint64 {
 	_, size := a.RemnantFor(k, k)
 	return size
@@ -48,32 +48,32 @@ type Remnant struct {
 	WasListed bool // whether this peer has ever seen a pin of it
 }
 
-// Remnants returns the remnants of an item, the largest first.
+// Remnants returns the remnants of a DAG, the largest first.
 func (a *usage) Remnants(parent cid.Cid) (all []Remnant) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, k := range a.versions.byParent[parent] {
-		v := a.versions.items[k]
+		v := a.versions.replicas[k]
 		all = append(all, Remnant{CID: k, Size: v.used, WasListed: v.wasListed})
 	}
 	slices.SortFunc(all, func(a, b Remnant) int { return cmp.Or(cmp.Compare(b.Size, a.Size), pinset.CompareCIDs(a.CID, b.CID)) })
 	return all
 }
 
-// Parents returns the items that have remnants.
+// Parents returns the DAGs that have remnants.
 func (a *usage) Parents() []cid.Cid {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Collect(maps.Keys(a.versions.byParent))
 }
 
-// RemnantFor returns the largest remnant of an item that can be the base of k, which is the item or
+// RemnantFor returns the largest remnant of a DAG that can be the base of k, which is the DAG or
 // another of its remnants. The size is 0 if there is none.
 func (a *usage) RemnantFor(k, parent cid.Cid) (base cid.Cid, size uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.versions.byParent[parent] {
-		if v := a.versions.items[c]; v.used > size && !v.estimated && !a.versions.leadsTo(c, k) {
+		if v := a.versions.replicas[c]; v.used > size && !v.estimated && !a.versions.leadsTo(c, k) {
 			base, size = c, v.used
 		}
 	}

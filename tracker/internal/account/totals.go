@@ -17,19 +17,19 @@ type usage struct {
 	versions versions
 }
 
-// Totals are the numbers of items and bytes in the ledger.
+// Totals are the numbers of replicas and bytes in the ledger.
 type Totals struct {
 	Items     [pinset.StatusClusterError + 1]uint64
-	Assigned  uint64        // number of assigned items that this peer holds
-	Bytes     uint64        // total size in bytes of the assigned items that this peer holds
+	Assigned  uint64        // number of assigned replicas that this peer holds
+	Bytes     uint64        // total size in bytes of the assigned replicas that this peer holds
 	Garbage   uint64        // bytes of unpinned data that the node has not deleted yet
 	Trash     pinset.Amount // copies of removed pins
-	Fresh     pinset.Amount // those of them that give way when their space is needed
+	Fresh     pinset.Amount // those of them that are reclaimed when their space is needed
 	Requested pinset.Amount // those of them that an admin has asked to delete
 	Cut       uint64        // how many of those are copies of pins that still exist
 	Unlisted  pinset.Amount // copies whose pins are missing
-	Unnamed   uint64        // number of items that the node's owner has pinned without a name
-	Versions  uint64        // sum of the bytes that the large items use
+	Unnamed   uint64        // number of replicas that the node's owner has pinned without a name
+	Versions  uint64        // sum of the bytes that the large replicas use
 	Shared    uint64        // bytes that this sum counts twice
 }
 
@@ -47,7 +47,7 @@ func (a *usage) Totals() Totals {
 	return t
 }
 
-// update adjusts the numbers of items and bytes after a ledger entry has changed.
+// update adjusts the numbers of replicas and bytes after a ledger entry has changed.
 func (a *usage) update(c ledger.Change) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -57,7 +57,7 @@ func (a *usage) update(c ledger.Change) {
 	a.count(c.New, 1)
 }
 
-// count adds an item's ledger entry to the numbers of items and bytes if n is 1, and
+// count adds a replica's ledger entry to the numbers of replicas and bytes if n is 1, and
 // subtracts it from them if n is -1.
 func (a *usage) count(e ledger.Entry, n int) {
 	m := uint64(n)
@@ -91,7 +91,7 @@ func (a *usage) count(e ledger.Entry, n int) {
 	if e.External > ledger.Nothing && e.ExternalName == "" {
 		a.totals.Unnamed += m
 	}
-	if e.Assigned > ledger.Nothing && e.Held() >= e.Assigned {
+	if e.Desired > ledger.Nothing && e.Held() >= e.Desired {
 		a.totals.Assigned += m
 		a.totals.Bytes += m * e.Size
 	}
@@ -103,12 +103,12 @@ func addCopy(a *pinset.Amount, m uint64, e ledger.Entry) {
 	a.Bytes += m * max(e.Size, e.Partial)
 }
 
-// Space returns the disk limits, how much all other items use, and how much of that is in the
+// Space returns the disk limits, how much all other replicas use, and how much of that is in the
 // trash.
 func (a *usage) Space(c *quota.Reservation, size uint64) quota.Space {
 	s := a.DiskQuota.Space(c, size)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s.Trash = a.totals.Trash.Bytes - a.totals.Fresh.Bytes // nobody needs to empty what gives way
+	s.Trash = a.totals.Trash.Bytes - a.totals.Fresh.Bytes // nobody needs to empty what is reclaimed
 	return s
 }

@@ -140,7 +140,7 @@ func (a *Attempt) pin(parent context.Context) (why stop, copied bool) {
 
 	w := a.watchdog
 	w.begin(cancel, a.budget.perBlock)
-	a.lease.Slot().Begin(w, a.Assigned.Extent == ledger.Nothing)
+	a.lease.Slot().Begin(w, a.Assigned.Depth == ledger.Nothing)
 
 	opts := pinset.PinOptions{
 		Mode: a.Mode, Name: a.entry.Name, Metadata: metadataOf(a.Pins), FetchedEarlier: a.entry.Partial,
@@ -239,7 +239,7 @@ func metadataOf(pins []pinset.Pin) map[string]string {
 // less time.
 const ConnectAfter = 20 * time.Millisecond
 
-// connect connects the IPFS node to members that hold the item, if the fetch takes longer
+// connect connects the IPFS node to members that hold the DAG, if the fetch takes longer
 // than ConnectAfter. After the fetch, cancel ctx and call the returned function.
 func (a *Attempt) connect(ctx context.Context) (end func()) {
 	over := make(chan struct{})

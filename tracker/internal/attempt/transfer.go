@@ -41,7 +41,7 @@ var (
 	errStoredBeside = errors.New("the node has all blocks, but its running Pin has missed some")
 )
 
-// transfer brings the blocks of one item to the node, and pins it.
+// transfer brings the blocks of one DAG to the node, and pins it.
 type transfer struct {
 	a         *Attempt
 	opts      pinset.PinOptions
@@ -71,7 +71,7 @@ func (x *transfer) run(ctx context.Context) error {
 	if e.Growth > 0 { // a copy knows the size of each block before the node stores it
 		x.stored = e.UsedBytes()
 		if !x.a.Broken { // otherwise the base can lack the same blocks
-			x.base = x.a.Account.BaseOf(x.a.lease.CID(), pinset.Place(e.Place))
+			x.base = x.a.Account.BaseOf(x.a.lease.CID(), pinset.Place(e.PlacementKey))
 		}
 		var needed bool
 		if from, needed = x.sources(ctx); !needed {
@@ -106,7 +106,7 @@ func (x *transfer) run(ctx context.Context) error {
 	}
 }
 
-// isRepair reports whether the node has a pin of the item, but lacks some blocks. In another cluster,
+// isRepair reports whether the node has a pin of the DAG, but lacks some blocks. In another cluster,
 // an incomplete pin only has too few copies.
 func (x *transfer) isRepair() bool {
 	return x.a.Incomplete && !x.a.Node.IsCluster()
@@ -142,7 +142,7 @@ func (x *transfer) copyFrom(ctx context.Context, from []peer.ID) error {
 	return err
 }
 
-// byNode lets the node fetch and pin the item. If members should send the data instead, it stops
+// byNode lets the node fetch and pin the DAG. If members should send the data instead, it stops
 // the node and returns them, but not before the backoff is over.
 func (x *transfer) byNode(ctx context.Context, backoff time.Duration, again bool) (from []peer.ID, err error) {
 	step, cancel := context.WithCancelCause(ctx)
@@ -322,7 +322,7 @@ func (x *transfer) copyByNode(ctx context.Context) error {
 	return err
 }
 
-// pinStored pins the item after all its blocks were stored and counted.
+// pinStored pins the DAG after all its blocks were stored and counted.
 func (x *transfer) pinStored(ctx context.Context) error {
 	x.a.watchdog.noteComplete()
 	if err := x.checkOwner(ctx); err != nil {
@@ -352,7 +352,7 @@ func (x *transfer) keepActive() (end func()) {
 	}
 }
 
-// checkOwner returns pinset.ErrPinnedByOwner if the node's owner has pinned the item during an
+// checkOwner returns pinset.ErrPinnedByOwner if the node's owner has pinned the DAG during an
 // earlier step.
 func (x *transfer) checkOwner(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)

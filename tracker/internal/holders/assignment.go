@@ -17,23 +17,23 @@ import (
 
 // Assignment says what this peer should hold of a CID, according to all its pins.
 type Assignment struct {
-	Extent    ledger.Extent
-	Temporary ledger.Extent // part of the DAG that this peer should hold as a temporary copy, because other members are offline or full
-	StandIn   ledger.Extent // part of the DAG that a holder cannot serve; a surplus copy of it is reported, but nothing is fetched
-	Required  bool          // the copy counts towards the pin's minimum number of copies
-	Spare     bool          // the copy is assigned, but the holders that are ranked before this peer make enough copies
-	Rank      int           // this peer's position in the list of holders, starting at 0, or -1 if it is not in the list
-	V0        bool          // the pin uses CID version 0
-	Name      string        // name of pinfold's pin on the node, including the prefix
-	Size      uint64        // size of the DAG in bytes, 0 if unknown
-	Owner     string        // owner of the CID's most urgent pin in the pinset
-	Priority  pinset.Priority
+	Depth    ledger.Depth
+	Handoff  ledger.Depth // part of the DAG that this peer should hold as a handoff replica, because other members are offline or full
+	Unserved ledger.Depth // part of the DAG that a holder cannot serve; an excess replica of it is reported, but nothing is fetched
+	Required bool         // the copy counts towards the pin's minimum number of copies
+	Excess   bool         // the copy is assigned, but the holders that are ranked before this peer make enough copies
+	Rank     int          // this peer's position in the list of holders, starting at 0, or -1 if it is not in the list
+	V0       bool         // the pin uses CID version 0
+	Name     string       // name of pinfold's pin on the node, including the prefix
+	Size     uint64       // size of the DAG in bytes, 0 if unknown
+	Owner    string       // owner of the CID's most urgent pin in the pinset
+	Priority pinset.Priority
 }
 
 // NeverHad reports whether nothing shows that a member has ever had the data. The pin of added data
 // contains its size, and members publish the size of what they have fetched. Direct pins get no size.
 func (w Assignment) NeverHad() bool {
-	return w.Size == 0 && max(w.Extent, w.Temporary) == ledger.WholeDAG
+	return w.Size == 0 && max(w.Depth, w.Handoff) == ledger.WholeDAG
 }
 
 // Read returns the pins of a CID, and what they assign to this peer.
@@ -61,12 +61,12 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 	for _, p := range pins {
 		it := allocation.ItemOf(p, size)
 		if !view.Holds(h.cfg.Self, it) {
-			if h.holdsTemporarily(ctx, view, it, p) {
-				w.Temporary = max(w.Temporary, ledger.ExtentOf(p.Mode))
+			if h.holdsHandoff(ctx, view, it, p) {
+				w.Handoff = max(w.Handoff, ledger.DepthOf(p.Mode))
 				w.Size = max(w.Size, it.Size)
 			}
 			if h.hasUnableHolder(view, it) {
-				w.StandIn = max(w.StandIn, ledger.ExtentOf(p.Mode))
+				w.Unserved = max(w.Unserved, ledger.DepthOf(p.Mode))
 			}
 			continue
 		}
@@ -79,26 +79,26 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 
 		needed = needed || rank < at.Required || slices.Contains(p.Include, h.cfg.Self) || h.takesOver(ctx, p, at, rank)
 		w.Required = w.Required || rank < at.Required
-		if w.Extent == ledger.Nothing || p.Priority.Before(w.Priority) {
+		if w.Depth == ledger.Nothing || p.Priority.Before(w.Priority) {
 			w.Owner, w.Priority = p.Owner, p.Priority
 		}
-		if x := ledger.ExtentOf(p.Mode); x > w.Extent {
-			w.Extent, w.V0, w.Name = x, p.CID.Version() == 0, h.cfg.Prefix.PinName(p.Name)
+		if x := ledger.DepthOf(p.Mode); x > w.Depth {
+			w.Depth, w.V0, w.Name = x, p.CID.Version() == 0, h.cfg.Prefix.PinName(p.Name)
 		}
-		if w.Extent == ledger.WholeDAG {
+		if w.Depth == ledger.WholeDAG {
 			w.Size = max(w.Size, it.Size)
 		}
 	}
 
-	if w.Extent == ledger.Nothing {
+	if w.Depth == ledger.Nothing {
 		w.Name, w.V0 = h.cfg.Prefix.PinName(pins[0].Name), pins[0].CID.Version() == 0
 		w.Owner, w.Priority = pins[0].Owner, pins[0].Priority
 	}
-	if w.Temporary <= w.Extent {
-		w.Temporary = ledger.Nothing
+	if w.Handoff <= w.Depth {
+		w.Handoff = ledger.Nothing
 	}
 
-	w.Spare = w.Extent > ledger.Nothing && !needed && w.Temporary == ledger.Nothing
+	w.Excess = w.Depth > ledger.Nothing && !needed && w.Handoff == ledger.Nothing
 	return w
 }
 
@@ -117,9 +117,9 @@ func (h *Holders) ableHolders(ctx context.Context, p pinset.Pin, holders []peer.
 	})
 }
 
-// holdsTemporarily reports whether this peer should hold a temporary copy, because other
+// holdsHandoff reports whether this peer should hold a handoff replica, because other
 // members are offline or refuse to hold the pin.
-func (h *Holders) holdsTemporarily(ctx context.Context, view *allocation.View, it allocation.Item, p pinset.Pin) bool {
+func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it allocation.Item, p pinset.Pin) bool {
 	away, long, _ := h.cfg.Absence.Away()
 	full := h.cfg.Coverage.Declined(p.CID) // members that refuse to hold the pin; usually there are none
 	if len(away)+len(full) == 0 || away[h.cfg.Self] {
@@ -127,7 +127,7 @@ func (h *Holders) holdsTemporarily(ctx context.Context, view *allocation.View, i
 	}
 
 	// First assume that no offline member holds the pin. If this peer does not need a
-	// temporary copy even then, the pin needs no closer look.
+	// handoff replica even then, the pin needs no closer look.
 	if len(full) == 0 && !slices.Contains(view.TemporaryHolders(it, away), h.cfg.Self) {
 		return false
 	}
@@ -159,7 +159,7 @@ func (h *Holders) holdsTemporarily(ctx context.Context, view *allocation.View, i
 	return slices.Contains(view.TemporaryHolders(it, missing), h.cfg.Self)
 }
 
-// hasUnableHolder reports whether a member that should hold the item cannot serve its copies.
+// hasUnableHolder reports whether a member that should hold the CID cannot serve its copies.
 func (h *Holders) hasUnableHolder(view *allocation.View, it allocation.Item) bool {
 	for id := range h.cfg.Absence.Unable() {
 		if view.Holds(id, it) {
@@ -178,7 +178,7 @@ func Of(view *allocation.View, pins []pinset.Pin) []peer.ID {
 	return out
 }
 
-// IsReported reports whether another member that is online reports a copy of an item. If not, it
+// IsReported reports whether another member that is online reports a copy of a CID. If not, it
 // also returns the number of holders that are online.
 func (h *Holders) IsReported(ctx context.Context, k cid.Cid) (reported bool, holders int) {
 	pins, err := h.cfg.State.PinsOf(ctx, k)
@@ -207,13 +207,13 @@ func (h *Holders) Lacking(cids []cid.Cid) []int { return h.cfg.Coverage.Lacking(
 
 // Record notes the assignment in the ledger entry of a CID with the given number of pins.
 func (w Assignment) Record(e *ledger.Entry, pinCount int) {
-	e.Assigned, e.Seen = w.Extent, e.Seen || pinCount > 0
-	e.Temporary = max(e.Temporary, w.Temporary)
-	if max(w.Extent, w.Temporary) > ledger.Nothing {
+	e.Desired, e.Seen = w.Depth, e.Seen || pinCount > 0
+	e.Handoff = max(e.Handoff, w.Handoff)
+	if max(w.Depth, w.Handoff) > ledger.Nothing {
 		e.Apply(retention.Wanted{})
 	}
-	if w.Extent >= max(e.Held(), e.Temporary) { // this peer holds no more than what is assigned to it
-		e.Temporary = ledger.Nothing
+	if w.Depth >= max(e.Held(), e.Handoff) { // this peer holds no more than what is assigned to it
+		e.Handoff = ledger.Nothing
 		e.Apply(retention.Needed{})
 	}
 }
@@ -222,7 +222,7 @@ func (w Assignment) Record(e *ledger.Entry, pinCount int) {
 // this peer should hold something.
 func (w Assignment) Plan(now time.Time, e ledger.Entry, pinCount int) ledger.Entry {
 	if !e.Exists() {
-		if w.Extent == ledger.Nothing && w.Temporary == ledger.Nothing {
+		if w.Depth == ledger.Nothing && w.Handoff == ledger.Nothing {
 			return e
 		}
 		e = ledger.Entry{Name: w.Name, V0: w.V0, Expected: w.Size, Claimed: w.Size, Partial: e.Partial, Garbage: e.HasGarbage()}
@@ -233,10 +233,10 @@ func (w Assignment) Plan(now time.Time, e ledger.Entry, pinCount int) ledger.Ent
 	if pinCount == 0 {
 		e.Apply(retention.LastPinGone{})
 	}
-	if e.State == pinset.StatusPinned && e.Held() < e.Assigned { // a direct pin has become recursive
+	if e.State == pinset.StatusPinned && e.Held() < e.Desired { // a direct pin has become recursive
 		e.SetState(pinset.StatusQueued, now)
 	}
-	if e.Unpinning() && e.Held() == ledger.Nothing && e.Assigned > ledger.Nothing { // the item is assigned again after a cancelled fetch
+	if e.Unpinning() && e.Held() == ledger.Nothing && e.Desired > ledger.Nothing { // the CID is assigned again after a cancelled fetch
 		e.SetState(pinset.StatusQueued, now)
 	}
 	return e

@@ -24,24 +24,24 @@ const MaxBatch = 256
 
 const (
 	confirmFresh  = time.Minute        // a member is not asked again for this long after it has confirmed a copy
-	confirmRecent = 24 * time.Hour     // maximum age of the latest confirmation of an item
+	confirmRecent = 24 * time.Hour     // maximum age of the latest confirmation of a CID
 	confirmValid  = 7 * 24 * time.Hour // time for which the confirmation of a member that is offline counts
 )
 
-// Confirmations contains the members that have confirmed their copies of one item, by the
+// Confirmations contains the members that have confirmed their copies of one CID, by the
 // text of their IDs.
 type Confirmations map[string]Confirmation
 
 // Confirmation is a member's answer that it keeps a copy.
 type Confirmation struct {
-	Extent ledger.Extent `cbor:"have"`
-	At     int64         `cbor:"at"` // in Unix milliseconds
+	Depth ledger.Depth `cbor:"have"`
+	At    int64        `cbor:"at"` // in Unix milliseconds
 }
 
 // has reports whether a member has confirmed a pin within the given time.
 func (c Confirmations) has(p pinset.Pin, id peer.ID, within time.Duration) bool {
 	answer := c[id.String()]
-	return answer.Extent >= ledger.ExtentOf(p.Mode) && time.Since(time.UnixMilli(answer.At)).Abs() < within
+	return answer.Depth >= ledger.DepthOf(p.Mode) && time.Since(time.UnixMilli(answer.At)).Abs() < within
 }
 
 // IsConfirmed reports whether enough holders have confirmed their copies. They can do so on
@@ -77,7 +77,7 @@ func (h *Holders) ConfirmedNow(ctx context.Context, required map[cid.Cid][]Requi
 }
 
 // request asks the members in the requirements for their copies, and updates the
-// confirmations of each item. If a member does not answer, its earlier confirmation stays.
+// confirmations of each CID. If a member does not answer, its earlier confirmation stays.
 func (h *Holders) request(ctx context.Context, required map[cid.Cid][]Requirement, got map[cid.Cid]Confirmations) {
 	questions := map[peer.ID][]cid.Cid{}
 	for k, list := range required {
@@ -118,12 +118,12 @@ func recordAnswer(got map[cid.Cid]Confirmations, id peer.ID, asked []cid.Cid, ke
 	}
 	for _, l := range kept {
 		if k := pinset.V1(l.CID); slices.Contains(asked, k) && l.Status == pinset.StatusPinned {
-			got[k][id.String()] = Confirmation{ledger.ExtentOf(l.Mode), time.Now().UnixMilli()}
+			got[k][id.String()] = Confirmation{ledger.DepthOf(l.Mode), time.Now().UnixMilli()}
 		}
 	}
 }
 
-// noteReading remembers the items that a holder is still reading, so that it is asked again soon.
+// noteReading remembers the CIDs that a holder is still reading, so that it is asked again soon.
 func (h *Holders) noteReading(asked []cid.Cid, kept []pinset.Local) {
 	for _, l := range kept {
 		if k := pinset.V1(l.CID); l.Status == pinset.StatusQueued && slices.Contains(asked, k) {
@@ -132,7 +132,7 @@ func (h *Holders) noteReading(asked []cid.Cid, kept []pinset.Local) {
 	}
 }
 
-// WasBeingRead reports whether a holder has said since the last call that it is reading an item.
+// WasBeingRead reports whether a holder has said since the last call that it is reading a CID.
 func (h *Holders) WasBeingRead(k cid.Cid) bool {
 	_, ok := h.beingRead.LoadAndDelete(k)
 	return ok
@@ -144,7 +144,7 @@ func (h *Holders) storedConfirmations(k cid.Cid) stored.Value[Confirmations] {
 	return stored.CBOR[Confirmations](h.cfg.Store, h.confirmationsKey().ChildString(pinset.CIDText(k)))
 }
 
-// CollectConfirmations returns the stored confirmations of some items. If ask is set, it first
+// CollectConfirmations returns the stored confirmations of some CIDs. If ask is set, it first
 // asks the holders. The answers are stored, because the holders may be online on different days.
 func (h *Holders) CollectConfirmations(ctx context.Context, required map[cid.Cid][]Requirement, ask bool) (map[cid.Cid]Confirmations, error) {
 	got, before := map[cid.Cid]Confirmations{}, map[cid.Cid]Confirmations{}
@@ -173,7 +173,7 @@ func (h *Holders) CollectConfirmations(ctx context.Context, required map[cid.Cid
 	return got, nil
 }
 
-// ForgetConfirmations deletes the confirmations of items that this peer no longer holds.
+// ForgetConfirmations deletes the confirmations of CIDs that this peer no longer holds.
 func (h *Holders) ForgetConfirmations(ctx context.Context, entryOf func(context.Context, cid.Cid) (ledger.Entry, error)) error {
 	rows, err := h.cfg.Store.Query(ctx, query.Query{Prefix: h.confirmationsKey().String(), KeysOnly: true})
 	if err != nil {
@@ -187,14 +187,14 @@ func (h *Holders) ForgetConfirmations(ctx context.Context, entryOf func(context.
 		if k, invalid := pinset.ParseCID(key.BaseNamespace()); invalid == nil && err == nil {
 			e, err = entryOf(ctx, pinset.V1(k))
 		}
-		if err == nil && e.Placed == ledger.Nothing {
+		if err == nil && e.Actual == ledger.Nothing {
 			err = h.cfg.Store.Delete(ctx, key)
 		}
 	}
 	return err
 }
 
-// DropConfirmations deletes the confirmations of an item before this peer confirms its own copy.
+// DropConfirmations deletes the confirmations of a CID before this peer confirms its own copy.
 // The member that asks may then delete its copy, so its earlier answer is no longer true.
 func (h *Holders) DropConfirmations(ctx context.Context, k cid.Cid) error {
 	key := h.confirmationsKey().ChildString(pinset.CIDText(k))

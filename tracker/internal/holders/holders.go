@@ -44,7 +44,7 @@ type Coverage interface {
 	// CoveredEarlier reports whether a member held a pin when it signed its latest status
 	// report, even if the pin is no longer assigned to it. If in doubt, it returns true.
 	CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool
-	// Temporary returns the members that report a temporary copy of a CID.
+	// Temporary returns the members that report a handoff replica of a CID.
 	Temporary(c cid.Cid) []peer.ID
 	// Declined returns all members that refuse to hold a CID. In rare cases, it also returns
 	// members that do not refuse it.

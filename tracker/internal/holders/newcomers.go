@@ -26,7 +26,7 @@ func (h *Holders) newcomersSince(since int64) (out []pinset.Newcomer) {
 	return out
 }
 
-// firstPinned returns since when the cluster has had an item, in Unix milliseconds. This peer may
+// firstPinned returns since when the cluster has had a CID, in Unix milliseconds. This peer may
 // have got its copy only because the thief has moved it here first.
 func firstPinned(firstSeen int64, pins []pinset.Pin) int64 {
 	first := firstSeen

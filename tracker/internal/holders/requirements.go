@@ -12,8 +12,8 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
-// Before this peer deletes a copy of an item that is still pinned, two things must hold. The
-// status reports of enough holders cover the item, and these holders confirm their copies when
+// Before this peer deletes a copy of a CID that is still pinned, two things must hold. The
+// status reports of enough holders cover the CID, and these holders confirm their copies when
 // they are asked. A report covers all pins at once, so a single mistake in it could otherwise
 // cost any number of files.
 
@@ -28,13 +28,13 @@ type Requirement struct {
 	Among []peer.ID // the members whose copies count, without this peer and guests
 	Need  int       // how many of them must hold the pin
 
-	isWitness bool // see witnessFor and outsideEachHousehold; members with temporary copies cannot stand in
+	isWitness bool // see witnessFor and outsideEachHousehold; members with handoff replicas cannot stand in
 }
 
 // Requirements returns what must hold before this peer deletes all of its copy beyond the part that it
 // keeps. since is when it first saw a pin, in Unix milliseconds, or 0 if it never has. possible is
 // false if the cluster has too few members for one of the pins.
-func (h *Holders) Requirements(ctx context.Context, view *allocation.View, pins []pinset.Pin, keeps ledger.Extent, since int64) (required []Requirement, possible bool, err error) {
+func (h *Holders) Requirements(ctx context.Context, view *allocation.View, pins []pinset.Pin, keeps ledger.Depth, since int64) (required []Requirement, possible bool, err error) {
 	var newcomers []pinset.Newcomer
 	if since > 0 {
 		newcomers = h.newcomersSince(firstPinned(since, pins))
@@ -48,9 +48,9 @@ func (h *Holders) RequirementsToLeave(ctx context.Context, view *allocation.View
 }
 
 // requirementsOf returns a requirement for each pin that needs more of the DAG than this peer keeps.
-func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pins []pinset.Pin, keeps ledger.Extent, newcomers []pinset.Newcomer) (out []Requirement, possible bool, err error) {
+func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pins []pinset.Pin, keeps ledger.Depth, newcomers []pinset.Newcomer) (out []Requirement, possible bool, err error) {
 	for _, p := range pins {
-		if ledger.ExtentOf(p.Mode) <= keeps {
+		if ledger.DepthOf(p.Mode) <= keeps {
 			continue
 		}
 		if p.Split {
@@ -170,13 +170,13 @@ func (h *Holders) CountConfirmed(ctx context.Context, view *allocation.View, pin
 	return count(view, pins, required, func(r *Requirement, id peer.ID) bool { return h.Confirms(ctx, r, id, got) })
 }
 
-// count returns how many members keep all that is pinned of an item, if those count for
+// count returns how many members keep all that is pinned of a CID, if those count for
 // which the function returns true.
 func count(view *allocation.View, pins []pinset.Pin, required []Requirement, counts func(*Requirement, peer.ID) bool) int {
 	holders := map[peer.ID]bool{}
 	for i := range required {
 		r := &required[i]
-		if ledger.PinnedExtent([]pinset.Pin{r.Pin}) < ledger.PinnedExtent(pins) {
+		if ledger.PinnedDepth([]pinset.Pin{r.Pin}) < ledger.PinnedDepth(pins) {
 			continue
 		}
 		for _, id := range r.Among {

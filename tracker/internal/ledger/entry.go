@@ -14,17 +14,17 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
-// Extent is the part of a DAG that is assigned or pinned.
-type Extent uint8
+// Depth is the part of a DAG that is assigned or pinned.
+type Depth uint8
 
 const (
-	Nothing  Extent = iota
-	OneBlock        // only the root block, as in a direct pin
+	Nothing  Depth = iota
+	OneBlock       // only the root block, as in a direct pin
 	WholeDAG
 )
 
-// ExtentOf returns the part of a DAG that a pin of the given mode covers.
-func ExtentOf(m pinset.Mode) Extent {
+// DepthOf returns the part of a DAG that a pin of the given mode covers.
+func DepthOf(m pinset.Mode) Depth {
 	if m == pinset.Direct {
 		return OneBlock
 	}
@@ -32,23 +32,23 @@ func ExtentOf(m pinset.Mode) Extent {
 }
 
 // Mode returns pinset.Direct for OneBlock, and pinset.Recursive for WholeDAG.
-func (x Extent) Mode() pinset.Mode {
+func (x Depth) Mode() pinset.Mode {
 	if x == OneBlock {
 		return pinset.Direct
 	}
 	return pinset.Recursive
 }
 
-// Entry is the ledger's record of an item. Times are in Unix milliseconds.
+// Entry is the ledger's record of a replica. Times are in Unix milliseconds.
 type Entry struct {
 	V0           bool          `cbor:"v0,omitempty"`   // the node's pin uses CID version 0
-	Assigned     Extent        `cbor:"want,omitempty"` // part of the DAG that is assigned to this peer
+	Desired      Depth         `cbor:"want,omitempty"` // part of the DAG that is assigned to this peer
 	Name         string        `cbor:"name,omitempty"` // name of pinfold's pin on the node, recorded before the node is asked to pin
-	Placed       Extent        `cbor:"have,omitempty"` // part of the DAG that pinfold's pin holds, as confirmed by the node
-	External     Extent        `cbor:"lend,omitempty"` // part of the DAG that the node's owner has pinned
+	Actual       Depth         `cbor:"have,omitempty"` // part of the DAG that pinfold's pin holds, as confirmed by the node
+	External     Depth         `cbor:"lend,omitempty"` // part of the DAG that the node's owner has pinned
 	ExternalName string        `cbor:"onam,omitempty"` // name of the owner's pin
-	Temporary    Extent        `cbor:"temp,omitempty"` // part of the DAG that this peer keeps without an assignment, until enough other members hold it
-	Seen         bool          `cbor:"seen,omitempty"` // the pinset has or had a pin of the item, or will soon have one
+	Handoff      Depth         `cbor:"temp,omitempty"` // part of the DAG that this peer keeps without an assignment, until enough other members hold it
+	Seen         bool          `cbor:"seen,omitempty"` // the pinset has or had a pin of the replica, or will soon have one
 	State        pinset.Status `cbor:"st"`
 	Since        int64         `cbor:"at"`              // time of the last change of State
 	Size         uint64        `cbor:"size,omitempty"`  // size of the pinned data in bytes, as counted on the node
@@ -61,20 +61,20 @@ type Entry struct {
 	Retry        int64         `cbor:"next,omitempty"`
 	Error        string        `cbor:"err,omitempty"`
 	Garbage      bool          `cbor:"garb,omitempty"` // Partial is a copy that pinfold has unpinned, and that the node has not deleted yet
-	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the item, because another pinfold has pinned the item on the same node
+	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the replica, because another pinfold has pinned the replica on the same node
 
 	// The following fields let the blocks that two versions have in common count once.
-	Place    uint64 `cbor:"place,omitempty"` // see allocation.PlaceOf
-	Growth   uint64 `cbor:"grow,omitempty"`  // if not 0, the fetch counts only new blocks, which have at least this many bytes
-	Base     string `cbor:"base,omitempty"`  // CID of another version
-	BaseSize uint64 `cbor:"bsiz,omitempty"`  // size of Base in bytes
-	OwnSize  uint64 `cbor:"osiz,omitempty"`  // size of the item in bytes; unlike Size, it stays after unpinning
-	Overlap  uint64 `cbor:"over,omitempty"`  // bytes that the item has in common with Base
+	PlacementKey uint64 `cbor:"place,omitempty"` // see allocation.PlaceOf
+	Growth       uint64 `cbor:"grow,omitempty"`  // if not 0, the fetch counts only new blocks, which have at least this many bytes
+	Base         string `cbor:"base,omitempty"`  // CID of another version
+	BaseSize     uint64 `cbor:"bsiz,omitempty"`  // size of Base in bytes
+	OwnSize      uint64 `cbor:"osiz,omitempty"`  // size of the replica in bytes; unlike Size, it stays after unpinning
+	Overlap      uint64 `cbor:"over,omitempty"`  // bytes that the replica has in common with Base
 
-	// Parent is the CID of the item of which this one is a remnant, or "".
+	// Parent is the CID of the replica of which this one is a remnant, or "".
 	Parent string `cbor:"parent,omitempty"`
 
-	// Estimated is true if the node could not measure Size. Such an item cannot be a base.
+	// Estimated is true if the node could not measure Size. Such a replica cannot be a base.
 	Estimated bool `cbor:"est,omitempty"`
 
 	// Retention decides how long the copy stays without a pin. Its fields are stored beside those above.
@@ -99,7 +99,7 @@ func decode(raw []byte) (Entry, error) {
 	return r.Entry, err
 }
 
-// Exists reports whether this peer holds the item or should hold it.
+// Exists reports whether this peer holds the replica or should hold it.
 func (e Entry) Exists() bool { return e.State != pinset.StatusUndefined && !e.IsGarbage() }
 
 // IsGarbage reports whether the entry is only for unpinned data on the node's disk.
@@ -112,17 +112,17 @@ func GarbageEntry(v0 bool, bytes uint64, now time.Time) Entry {
 	return e
 }
 
-// Held returns the part of the item's DAG that is pinned on the IPFS node, either by
+// Held returns the part of the replica's DAG that is pinned on the IPFS node, either by
 // pinfold or by the node's owner.
-func (e Entry) Held() Extent { return max(e.Placed, e.External) }
+func (e Entry) Held() Depth { return max(e.Actual, e.External) }
 
 // SizeUnknown reports whether the size of the pinned data still has to be measured.
-func (e Entry) SizeUnknown() bool { return e.Placed > Nothing && e.Size == 0 }
+func (e Entry) SizeUnknown() bool { return e.Actual > Nothing && e.Size == 0 }
 
 // UsedBytes returns how many bytes count towards the disk quota, partial fetches
 // included.
 func (e Entry) UsedBytes() uint64 {
-	if e.Placed > Nothing {
+	if e.Actual > Nothing {
 		return max(e.Size, e.Partial, e.MaxPartial)
 	}
 	return max(e.Partial, e.MaxPartial)
@@ -136,21 +136,21 @@ func (e Entry) Need() uint64 {
 	return e.Expected
 }
 
-// WithBaseOf returns the entry with the base of another entry of the same item.
+// WithBaseOf returns the entry with the base of another entry of the same replica.
 func (e Entry) WithBaseOf(o Entry) Entry {
 	e.Base, e.BaseSize, e.OwnSize, e.Overlap = o.Base, o.BaseSize, o.OwnSize, o.Overlap
 	return e
 }
 
-// NodeName returns the name of the item's pin on the IPFS node.
+// NodeName returns the name of the replica's pin on the IPFS node.
 func (e Entry) NodeName() string {
-	if e.Placed > Nothing {
+	if e.Actual > Nothing {
 		return e.Name
 	}
 	return e.ExternalName
 }
 
-// PinnedCID converts the item's CID to the version (0 or 1) that the node's pin uses.
+// PinnedCID converts the CID to the version (0 or 1) that the node's pin uses.
 func (e Entry) PinnedCID(c cid.Cid) cid.Cid {
 	if e.V0 {
 		return cid.NewCidV0(c.Hash())
@@ -165,7 +165,7 @@ func (e *Entry) SetState(s pinset.Status, now time.Time) {
 	}
 }
 
-// Unpinning reports whether the item is waiting to be unpinned.
+// Unpinning reports whether the replica is waiting to be unpinned.
 func (e *Entry) Unpinning() bool {
 	return e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError
 }
@@ -201,20 +201,20 @@ func (m PinPrefix) Matches(name string) bool { return strings.HasPrefix(name, m.
 // ClusterName is the inverse of PinName.
 func (m PinPrefix) ClusterName(name string) string { return strings.TrimPrefix(name, m.prefix()) }
 
-// InTrash reports whether this peer keeps the item only in case that its removal is undone.
+// InTrash reports whether this peer keeps the replica only in case that its removal is undone.
 func (e Entry) InTrash() bool {
-	return e.Retention.InTrash() && e.isResting()
+	return e.Retention.InTrash() && e.isIdle()
 }
 
-// IsUnlisted reports whether this peer keeps the item because it does not know what became of its pin.
+// IsUnlisted reports whether this peer keeps the replica because it does not know what became of its pin.
 func (e Entry) IsUnlisted() bool {
-	return e.Retention.IsUnlisted() && !e.Retention.IsAccepted() && e.isResting()
+	return e.Retention.IsUnlisted() && !e.Retention.IsAccepted() && e.isIdle()
 }
 
-// isResting reports whether the node has an unassigned copy, which is intact or damaged, and
+// isIdle reports whether the node has an unassigned copy, which is intact or damaged, and
 // which pinfold neither fetches nor unpins.
-func (e Entry) isResting() bool {
-	return e.Assigned == Nothing && (e.State == pinset.StatusPinned || e.Retention.IsDamaged())
+func (e Entry) isIdle() bool {
+	return e.Desired == Nothing && (e.State == pinset.StatusPinned || e.Retention.IsDamaged())
 }
 
 // HasGarbage reports whether the entry counts unpinned data that a garbage collection frees.
@@ -228,7 +228,7 @@ func (m PinPrefix) IsForeign(name string) bool {
 
 // Wrapper returns an identity CID whose block is the dag-cbor list [PinPrefix, link to c]. A
 // recursive pin of it holds the given part of the DAG, and belongs to this daemon alone.
-func (m PinPrefix) Wrapper(c cid.Cid, x Extent) cid.Cid {
+func (m PinPrefix) Wrapper(c cid.Cid, x Depth) cid.Cid {
 	if x == OneBlock {
 		c = cid.NewCidV1(cid.Raw, c.Hash()) // a raw block has no links to follow
 	}
@@ -252,10 +252,10 @@ func (e *Entry) NoteClaim(size uint64) {
 	}
 }
 
-// PinnedExtent returns the largest part of a DAG that one of its pins needs.
-func PinnedExtent(pins []pinset.Pin) (x Extent) {
+// PinnedDepth returns the largest part of a DAG that one of its pins needs.
+func PinnedDepth(pins []pinset.Pin) (x Depth) {
 	for _, p := range pins {
-		x = max(x, ExtentOf(p.Mode))
+		x = max(x, DepthOf(p.Mode))
 	}
 	return x
 }

@@ -13,8 +13,8 @@ import (
 
 // Each write also stores the heads of the replicated state, from which the entries were made.
 
-func (l *Ledger) headsKey() ds.Key { return ds.NewKey("/tracker/heads/" + l.items.BaseNamespace()) }
-func (l *Ledger) lostKey() ds.Key  { return ds.NewKey("/tracker/lost/" + l.items.BaseNamespace()) }
+func (l *Ledger) headsKey() ds.Key { return ds.NewKey("/tracker/heads/" + l.replicas.BaseNamespace()) }
+func (l *Ledger) lostKey() ds.Key  { return ds.NewKey("/tracker/lost/" + l.replicas.BaseNamespace()) }
 
 // RecordHeads makes all later writes store the result of heads. Call it before the ledger is
 // used concurrently.
@@ -101,7 +101,7 @@ func (l *Ledger) readCIDs(ctx context.Context, at ds.Key) (cids []cid.Cid, err e
 }
 
 func (l *Ledger) downloadKey() ds.Key {
-	return ds.NewKey("/tracker/download/" + l.items.BaseNamespace())
+	return ds.NewKey("/tracker/download/" + l.replicas.BaseNamespace())
 }
 
 // MarkedDownload returns what PutMarkedDownload has stored, or "".

@@ -12,7 +12,7 @@ import (
 
 // Join calls visit for every CID that has pins or a ledger entry, sorted by the text
 // of the CIDs. Both sequences must be sorted in that way.
-func Join(ctx context.Context, all iter.Seq2[pinset.Pin, error], entries iter.Seq2[Item, error], visit func(k cid.Cid, pins []pinset.Pin, e Entry) error) error {
+func Join(ctx context.Context, all iter.Seq2[pinset.Pin, error], entries iter.Seq2[Replica, error], visit func(k cid.Cid, pins []pinset.Pin, e Entry) error) error {
 	nextPins, stopPins := iter.Pull2(groupByCID(all))
 	defer stopPins()
 	nextEntry, stopEntries := iter.Pull2(entries)

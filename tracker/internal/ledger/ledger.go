@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
-// Change replaces the ledger entry of an item. If New has no state, the entry is deleted.
+// Change replaces the ledger entry of a replica. If New has no state, the entry is deleted.
 type Change struct {
 	CID      cid.Cid // always a CIDv1
 	Old, New Entry
@@ -26,9 +26,9 @@ type Change struct {
 
 // Ledger records what this peer holds and should hold for one cluster.
 type Ledger struct {
-	store  ds.Batching
-	others []ds.Key // for each cluster that this peer has left, the key under which its entries are stored
-	items  ds.Key
+	store    ds.Batching
+	others   []ds.Key // for each cluster that this peer has left, the key under which its entries are stored
+	replicas ds.Key
 
 	unsynced atomic.Bool // whether some changes may not be on disk yet
 
@@ -40,7 +40,7 @@ var clustersKey = ds.NewKey("/tracker/clusters")
 
 // Open returns the ledger of a cluster.
 func Open(ctx context.Context, store ds.Batching, cluster string) (*Ledger, error) {
-	l := &Ledger{store: store, items: itemsKey(cluster)}
+	l := &Ledger{store: store, replicas: replicasKey(cluster)}
 	known, err := store.Has(ctx, clustersKey.ChildString(cluster))
 	if err == nil && !known { // write the key that marks the cluster only once, not at each start
 		if err = store.Put(ctx, clustersKey.ChildString(cluster), []byte{}); err == nil {
@@ -63,17 +63,17 @@ func Open(ctx context.Context, store ds.Batching, cluster string) (*Ledger, erro
 
 	for _, e := range all {
 		if name := ds.RawKey(e.Key).BaseNamespace(); name != cluster {
-			l.others = append(l.others, itemsKey(name))
+			l.others = append(l.others, replicasKey(name))
 		}
 	}
 	return l, nil
 }
 
-func itemsKey(cluster string) ds.Key { return ds.NewKey("/tracker/items/" + cluster) }
+func replicasKey(cluster string) ds.Key { return ds.NewKey("/tracker/items/" + cluster) }
 
-// Get returns an item's entry, or the zero value if there is none.
+// Get returns a replica's entry, or the zero value if there is none.
 func (l *Ledger) Get(ctx context.Context, c cid.Cid) (Entry, error) {
-	return getEntry(ctx, l.store, entryKey(l.items, c))
+	return getEntry(ctx, l.store, entryKey(l.replicas, c))
 }
 
 func entryKey(items ds.Key, c cid.Cid) ds.Key {
@@ -124,7 +124,7 @@ func (l *Ledger) Flush(ctx context.Context) error {
 // Sync waits until all changes are on disk.
 func (l *Ledger) Sync(ctx context.Context) error {
 	l.unsynced.Store(false) // reset this before the sync, because changes that are written during the sync set it again
-	if err := l.store.Sync(context.WithoutCancel(ctx), l.items); err != nil {
+	if err := l.store.Sync(context.WithoutCancel(ctx), l.replicas); err != nil {
 		l.unsynced.Store(true)
 		return fmt.Errorf("sync ledger: %w", err)
 	}
@@ -140,7 +140,7 @@ func (l *Ledger) write(ctx context.Context, changes []Change) error {
 	}
 
 	for _, c := range changes {
-		at := entryKey(l.items, c.CID)
+		at := entryKey(l.replicas, c.CID)
 		var raw []byte
 		switch {
 		case err != nil:
@@ -164,19 +164,19 @@ func (l *Ledger) write(ctx context.Context, changes []Change) error {
 	return nil
 }
 
-// Item is an item's CID with its ledger entry.
-type Item struct {
+// Replica is the CID with its ledger entry.
+type Replica struct {
 	CID   cid.Cid // always a CIDv1
 	Entry Entry
 }
 
 // All streams all entries of the ledger, sorted by the text of their CIDs. Changes made
 // during the iteration can be missing.
-func (l *Ledger) All(ctx context.Context) iter.Seq2[Item, error] { return l.list(ctx, l.items) }
+func (l *Ledger) All(ctx context.Context) iter.Seq2[Replica, error] { return l.list(ctx, l.replicas) }
 
 // AllOthers streams all entries in the ledgers of clusters that this peer has left.
-func (l *Ledger) AllOthers(ctx context.Context) iter.Seq2[Item, error] {
-	return func(yield func(Item, error) bool) {
+func (l *Ledger) AllOthers(ctx context.Context) iter.Seq2[Replica, error] {
+	return func(yield func(Replica, error) bool) {
 		for _, items := range l.others {
 			for it, err := range l.list(ctx, items) {
 				if !yield(it, err) || err != nil {
@@ -225,11 +225,11 @@ func (l *Ledger) TakeGarbage(ctx context.Context) error {
 	return nil
 }
 
-func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Item, error] {
-	return func(yield func(Item, error) bool) {
+func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Replica, error] {
+	return func(yield func(Replica, error) bool) {
 		res, err := l.store.Query(ctx, query.Query{Prefix: items.String(), Orders: []query.Order{query.OrderByKey{}}})
 		if err != nil {
-			yield(Item{}, fmt.Errorf("list ledger: %w", err))
+			yield(Replica{}, fmt.Errorf("list ledger: %w", err))
 			return
 		}
 		defer res.Close()
@@ -239,7 +239,7 @@ func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Item, error] 
 			if !ok {
 				return
 			}
-			it, err := readItem(r)
+			it, err := readReplica(r)
 			if err != nil {
 				err = fmt.Errorf("list ledger: %w", err)
 			}
@@ -250,22 +250,22 @@ func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Item, error] 
 	}
 }
 
-func readItem(r query.Result) (Item, error) {
+func readReplica(r query.Result) (Replica, error) {
 	if r.Error != nil {
-		return Item{}, r.Error
+		return Replica{}, r.Error
 	}
 	c, err := pinset.ParseCID(r.Key[strings.LastIndexByte(r.Key, '/')+1:])
 	if err != nil {
-		return Item{}, fmt.Errorf("entry %s: %w", r.Key, err)
+		return Replica{}, fmt.Errorf("entry %s: %w", r.Key, err)
 	}
 	e, err := decode(r.Value)
 	if err != nil {
-		return Item{}, fmt.Errorf("entry %s: %w", r.Key, err)
+		return Replica{}, fmt.Errorf("entry %s: %w", r.Key, err)
 	}
-	return Item{CID: pinset.V1(c), Entry: e}, nil
+	return Replica{CID: pinset.V1(c), Entry: e}, nil
 }
 
-// Others returns an item's entries in the ledgers of clusters that this peer has left.
+// Others returns a replica's entries in the ledgers of clusters that this peer has left.
 func (l *Ledger) Others(ctx context.Context, c cid.Cid) ([]Entry, error) {
 	var out []Entry
 	for _, items := range l.others {
@@ -280,10 +280,10 @@ func (l *Ledger) Others(ctx context.Context, c cid.Cid) ([]Entry, error) {
 	return out, nil
 }
 
-// InBatches yields the items in groups of the given size. It reuses the slice.
-func InBatches(items iter.Seq2[Item, error], size int) iter.Seq2[[]Item, error] {
-	return func(yield func([]Item, error) bool) {
-		var batch []Item
+// InBatches yields the replicas in groups of the given size. It reuses the slice.
+func InBatches(items iter.Seq2[Replica, error], size int) iter.Seq2[[]Replica, error] {
+	return func(yield func([]Replica, error) bool) {
+		var batch []Replica
 		for it, err := range items {
 			if err != nil {
 				yield(nil, err)

@@ -13,7 +13,7 @@ import (
 )
 
 // IsGone reports whether the node has nothing of a DAG.
-func (n *Node) IsGone(ctx context.Context, it ledger.Item) (bool, error) {
+func (n *Node) IsGone(ctx context.Context, it ledger.Replica) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	err := n.FindData(ctx, it.Entry.PinnedCID(it.CID))

@@ -43,7 +43,7 @@ func (n *Node) CheckIdentity(ctx context.Context) error {
 
 	wrong := len(known) > 0 && string(known) != now && n.cfg.NodeID != now
 	if wrong {
-		if wrong, err = n.hasItems(ctx); err != nil {
+		if wrong, err = n.hasReplicas(ctx); err != nil {
 			return err
 		}
 	}
@@ -76,9 +76,9 @@ func (n *Node) DiskError() error {
 	return n.cfg.DiskError()
 }
 
-// hasItems reports whether this peer holds an item for this cluster or for a former one.
-func (n *Node) hasItems(ctx context.Context) (bool, error) {
-	for _, items := range []iter.Seq2[ledger.Item, error]{n.cfg.Ledger.All(ctx), n.cfg.Ledger.AllOthers(ctx)} {
+// hasReplicas reports whether this peer holds a CID for this cluster or for a former one.
+func (n *Node) hasReplicas(ctx context.Context) (bool, error) {
+	for _, items := range []iter.Seq2[ledger.Replica, error]{n.cfg.Ledger.All(ctx), n.cfg.Ledger.AllOthers(ctx)} {
 		for it, err := range items {
 			if err != nil || it.Entry.Exists() {
 				return true, err

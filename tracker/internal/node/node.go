@@ -28,7 +28,7 @@ const (
 )
 
 // ErrOffline means that the IPFS node does not answer, or that the wrong node
-// answers. The item is retried without a delay.
+// answers. The CID is retried without a delay.
 var ErrOffline = errors.New("the IPFS node is offline")
 
 // Reader contains the requests that change nothing. See ipfsclient.Node.
@@ -52,8 +52,8 @@ type Client interface {
 
 // Ledger lists the copies of this cluster and of former ones.
 type Ledger interface {
-	All(ctx context.Context) iter.Seq2[ledger.Item, error]
-	AllOthers(ctx context.Context) iter.Seq2[ledger.Item, error]
+	All(ctx context.Context) iter.Seq2[ledger.Replica, error]
+	AllOthers(ctx context.Context) iter.Seq2[ledger.Replica, error]
 }
 
 // Config is what a Node needs. tracker.Config describes the fields of the same name.

@@ -15,13 +15,13 @@ import (
 
 // An IPFS node has one pin for each CID. If two pinfold daemons share the node, the second one
 // cannot rely on the pin of the first, which goes away without notice. It pins a wrapper
-// instead, a tiny block of its own that links to the item. The node then keeps the data until
+// instead, a tiny block of its own that links to the CID. The node then keeps the data until
 // both pins are gone.
 
-// PinTarget returns the CID and the mode of the pin that holds a part of an item on the node.
+// PinTarget returns the CID and the mode of the pin that holds a part of a CID on the node.
 func (n *Node) PinTarget(k cid.Cid, e ledger.Entry, mode pinset.Mode) (cid.Cid, pinset.Mode) {
 	if e.Wrapped {
-		return n.cfg.Prefix.Wrapper(e.PinnedCID(k), ledger.ExtentOf(mode)), pinset.Recursive
+		return n.cfg.Prefix.Wrapper(e.PinnedCID(k), ledger.DepthOf(mode)), pinset.Recursive
 	}
 	return e.PinnedCID(k), mode
 }
@@ -50,7 +50,7 @@ func errKeep(k cid.Cid) error {
 	return pinset.Errorf(pinset.KindInternal, "pinfold has no reason to delete %s, and keeps it", k)
 }
 
-// FindPin returns the node's pin of an item, or of its wrapper if the entry has one. The error
+// FindPin returns the node's pin of a CID, or of its wrapper if the entry has one. The error
 // is KindNotFound if there is none.
 func (n *Node) FindPin(ctx context.Context, k cid.Cid, e ledger.Entry) (p pinset.NodePin, err error) {
 	if !e.Wrapped {
@@ -66,7 +66,7 @@ func (n *Node) FindPin(ctx context.Context, k cid.Cid, e ledger.Entry) (p pinset
 	return p, err
 }
 
-// Unwrap returns the item that one of this peer's wrappers holds. It returns other CIDs as they are.
+// Unwrap returns the CID that one of this peer's wrappers holds. It returns other CIDs as they are.
 func (n *Node) Unwrap(c cid.Cid) cid.Cid {
 	hash, err := multihash.Decode(c.Hash())
 	if err != nil || hash.Code != multihash.IDENTITY {
@@ -83,7 +83,7 @@ const guardName = "taking over "
 
 // GuardOf returns the pin that holds a DAG while its own pin is renamed.
 func (n *Node) GuardOf(c cid.Cid, mode pinset.Mode) pinset.NodePin {
-	return pinset.NodePin{CID: (n.cfg.Prefix + "+").Wrapper(c, ledger.ExtentOf(mode)), Mode: pinset.Recursive, Name: n.cfg.Prefix.PinName(guardName + c.String())}
+	return pinset.NodePin{CID: (n.cfg.Prefix + "+").Wrapper(c, ledger.DepthOf(mode)), Mode: pinset.Recursive, Name: n.cfg.Prefix.PinName(guardName + c.String())}
 }
 
 // Guarded returns the CID and the mode of the pin that a pin on the node guards. It returns false

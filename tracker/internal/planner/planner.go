@@ -90,7 +90,7 @@ func (pl *Planner) setProblem(err error) {
 }
 
 const (
-	batchSize  = 1024            // maximum number of items in one write to the ledger
+	batchSize  = 1024            // maximum number of CIDs in one write to the ledger
 	stateRetry = 5 * time.Second // delay before the next attempt to read the pinset
 )
 
@@ -99,8 +99,8 @@ const (
 const (
 	pauseFactor    = 3                      // after it has evaluated changed pins, the tracker pauses this many times as long
 	maxPause       = 100 * time.Millisecond // longest pause after changed pins
-	pauseFactorAll = 10                     // after it has evaluated all items, the tracker pauses this many times as long
-	maxPauseAll    = time.Second            // longest pause after all items
+	pauseFactorAll = 10                     // after it has evaluated all CIDs, the tracker pauses this many times as long
+	maxPauseAll    = time.Second            // longest pause after all CIDs
 )
 
 // listen sends all changes of the pinset to evaluate, until ctx is cancelled or the
@@ -124,13 +124,13 @@ func (pl *Planner) listen(ctx context.Context, out chan<- pinset.Changes) error 
 	}
 }
 
-// evaluate queues the items whose ledger entry differs from the assignment. It checks all
-// items when the members change, and only the changed pins at other times.
+// evaluate queues the CIDs whose ledger entry differs from the assignment. It checks all
+// CIDs when the members change, and only the changed pins at other times.
 func (pl *Planner) evaluate(ctx context.Context, changes <-chan pinset.Changes) error {
 	if !pl.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
-	var view *allocation.View // the members and policy with which all items were last evaluated
+	var view *allocation.View // the members and policy with which all CIDs were last evaluated
 	var away map[peer.ID]bool
 	var others <-chan struct{} // closed when other members have gone offline or returned
 	taken := 0                 // number of pinset.Changes that were taken from the channel, but not evaluated
@@ -166,7 +166,7 @@ func (pl *Planner) evaluate(ctx context.Context, changes <-chan pinset.Changes) 
 		pl.setProblem(err)
 		var pause time.Duration
 		if err != nil {
-			view, pause = nil, stateRetry // evaluate all items again in the next iteration
+			view, pause = nil, stateRetry // evaluate all CIDs again in the next iteration
 		} else {
 			pl.scheduler.AddBacklog(-taken)
 			taken = 0
@@ -215,7 +215,7 @@ func (pl *Planner) EvaluateChanges(ctx context.Context, view *allocation.View, c
 	return nil
 }
 
-// EvaluateAll queues all items for which this peer's copy differs from the assignment. It
+// EvaluateAll queues all CIDs for which this peer's copy differs from the assignment. It
 // returns the members and the policy that it used.
 func (pl *Planner) EvaluateAll(ctx context.Context, isNew bool) (*allocation.View, error) {
 	began := time.Now()
@@ -259,10 +259,10 @@ func (pl *Planner) EvaluateAll(ctx context.Context, isNew bool) (*allocation.Vie
 
 func heldAsAssigned(e ledger.Entry, w holders.Assignment, pinCount int) bool {
 	if !e.Exists() {
-		return w.Extent == ledger.Nothing && w.Temporary == ledger.Nothing
+		return w.Depth == ledger.Nothing && w.Handoff == ledger.Nothing
 	}
-	return e.State == pinset.StatusPinned && w.Extent > ledger.Nothing && e.Held() == w.Extent && e.Temporary == ledger.Nothing && w.Temporary == ledger.Nothing &&
-		e.Assigned == w.Extent && e.Seen == (pinCount > 0) && !e.SizeUnknown()
+	return e.State == pinset.StatusPinned && w.Depth > ledger.Nothing && e.Held() == w.Depth && e.Handoff == ledger.Nothing && w.Handoff == ledger.Nothing &&
+		e.Desired == w.Depth && e.Seen == (pinCount > 0) && !e.SizeUnknown()
 }
 
 type assignedCID struct {
@@ -271,7 +271,7 @@ type assignedCID struct {
 	pins     []pinset.Pin // pins of the CID in the pinset, by all owners
 }
 
-// enqueue records in the ledger what is assigned to this peer, and queues the items
+// enqueue records in the ledger what is assigned to this peer, and queues the CIDs
 // that need work. It also checks their sizes, because it has their entries at hand.
 func (pl *Planner) enqueue(ctx context.Context, view *allocation.View, readAt time.Time, items []assignedCID, isNew bool) error {
 	cids := make([]cid.Cid, len(items))

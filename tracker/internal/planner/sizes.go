@@ -30,7 +30,7 @@ func (pl *Planner) checkSizes(ctx context.Context, cids []cid.Cid) {
 	}
 }
 
-// CheckSize calls correctSize. After an error, the next evaluation of all items does that.
+// CheckSize calls correctSize. After an error, the next evaluation of all CIDs does that.
 func (pl *Planner) CheckSize(ctx context.Context, k cid.Cid, e ledger.Entry) {
 	if !isMeasured(e) {
 		return
@@ -45,7 +45,7 @@ func (pl *Planner) CheckSize(ctx context.Context, k cid.Cid, e ledger.Entry) {
 }
 
 func isMeasured(e ledger.Entry) bool {
-	return e.Placed == ledger.WholeDAG && e.Size > 0 && !e.Estimated && !e.Retention.IsDamaged()
+	return e.Actual == ledger.WholeDAG && e.Size > 0 && !e.Estimated && !e.Retention.IsDamaged()
 }
 
 // correctSize publishes the measured size of a DAG if another one counts, or none. published is 0

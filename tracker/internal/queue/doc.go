@@ -1,8 +1,8 @@
-// Package queue decides which item the tracker works on next, and how many items it works
+// Package queue decides which CID the tracker works on next, and how many CIDs it works
 // on at the same time.
 //
-// A job is the work on one item. Jobs wait in lanes by urgency: high priority, new pins,
-// repairs, extra copies. Within a lane, the owners of pins take turns, so that many pins
+// A job is the work on one CID. Jobs wait in lanes by urgency: high priority, new pins,
+// repairs, excess replicas. Within a lane, the owners of pins take turns, so that many pins
 // of one owner do not delay the few of another.
 //
 // A fetch that receives no data for some seconds gives its slot to another one. It

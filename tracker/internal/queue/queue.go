@@ -23,7 +23,7 @@ const (
 	NewPin                 // fetches for new pins
 	Repair                 // fetches for existing pins; for example, to replace a lost copy
 	Bulk                   // fetches for pins with low priority
-	Extra                  // fetches of copies beyond the pin's minimum number
+	Excess                 // fetches of copies beyond the pin's minimum number
 	Recheck                // checks of existing copies, and unpinning
 	Unasked                // fetches that have had to end before the members or a gateway have answered
 	HadCopy                // searches for data that has had a copy, which a member probably still has
@@ -36,11 +36,11 @@ func (l Lane) String() string {
 	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "not asked yet", "had a copy", "search", "no provider"}[l]
 }
 
-// LaneFor returns the lane for fetching a copy. Extra copies are not required.
+// LaneFor returns the lane for fetching a copy. Excess replicas are not required.
 func LaneFor(p pinset.Priority, isNew, required bool) Lane {
 	switch {
 	case !required:
-		return Extra
+		return Excess
 	case p == pinset.PriorityBulk:
 		return Bulk
 	case p == pinset.PriorityHigh:
@@ -75,12 +75,12 @@ const (
 	Traffic          // bytes that the traffic limits allow
 )
 
-// Job is an item that needs work. There can be millions, so the struct is small. Call
+// Job is a CID that needs work. There can be millions, so the struct is small. Call
 // Queue.Take before changing Owner or Lane.
 type Job struct {
 	CID       cid.Cid       // always a CIDv1
 	Owner     string        // owner of the pin in the cluster; owners take turns
-	Need      uint64        // size of the item in bytes, 0 if unknown
+	Need      uint64        // size of the CID in bytes, 0 if unknown
 	place     *list.Element // position of a ready job in its lane
 	due       int64         // time at which a postponed job becomes ready, in Unix milliseconds
 	index     int32         // position in the heap of postponed jobs
@@ -89,23 +89,23 @@ type Job struct {
 	Priority  pinset.Priority
 	Lacks     Resource // what the fetch waits for
 	Checks    uint8    // how many times in a row this peer has checked whether the unassigned copy can be removed
-	Assigned  bool     // the item is assigned to this peer
+	Assigned  bool     // the CID is assigned to this peer
 	Confirmed bool     // the node has confirmed the pin
-	Refused   bool     // this peer cannot hold the item, and tells the cluster so
-	Extra     bool     // the holders that are ranked before this peer make enough copies
-	Temporary bool     // this peer holds the item as a temporary copy, in place of other members
-	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the item
-	Changed   bool     // the item has changed since a worker took the job
+	Refused   bool     // this peer cannot hold the CID, and tells the cluster so
+	Excess    bool     // the holders that are ranked before this peer make enough copies
+	Handoff   bool     // this peer holds the CID as a handoff replica, in place of other members
+	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the CID
+	Changed   bool     // the CID has changed since a worker took the job
 	NotFound  bool     // a whole search for the data has failed
 	Unasked   bool     // the last fetch has ended before the members or a gateway have answered
 	Leads     bool     // this peer is the first holder, and has not searched for the data yet
-	Lacking   uint8    // 1 + the number of members that lacked the item when their reports were last read, or 0
-	Cached    any      // data about the item that its next worker can use; nil for most jobs, to save memory
+	Lacking   uint8    // 1 + the number of members that lacked the CID when their reports were last read, or 0
+	Cached    any      // data about the CID that its next worker can use; nil for most jobs, to save memory
 
 	LatePinDeadline int64 // a cancelled or failed request can still create a pin until this time, in Unix milliseconds
 }
 
-// Missing reports whether the item is assigned to this peer, but perhaps not pinned on
+// Missing reports whether the CID is assigned to this peer, but perhaps not pinned on
 // the node.
 func (j *Job) Missing() bool { return j.Assigned && (!j.Confirmed || j.Suspect) }
 
@@ -145,10 +145,10 @@ func New(l Limits) *Queue {
 	return &Queue{limits: l, jobs: map[cid.Cid]*Job{}, owners: map[string]*owner{}}
 }
 
-// Find returns an item's job, or nil if the item needs no work.
+// Find returns a CID's job, or nil if the CID needs no work.
 func (q *Queue) Find(c cid.Cid) *Job { return q.jobs[c] }
 
-// GetOrAdd returns an item's job, or a new one. A new job counts as busy until the caller
+// GetOrAdd returns a CID's job, or a new one. A new job counts as busy until the caller
 // passes it to Schedule or Remove.
 func (q *Queue) GetOrAdd(c cid.Cid) *Job {
 	j := q.jobs[c]
@@ -162,7 +162,7 @@ func (q *Queue) GetOrAdd(c cid.Cid) *Job {
 // All returns all jobs in no particular order.
 func (q *Queue) All() iter.Seq[*Job] { return maps.Values(q.jobs) }
 
-// IsBusy reports whether the item's job is taken (see Take).
+// IsBusy reports whether the CID's job is taken (see Take).
 func (q *Queue) IsBusy(c cid.Cid) bool {
 	j := q.jobs[c]
 	return j != nil && j.phase == busy
@@ -208,7 +208,7 @@ func (q *Queue) Schedule(j *Job, now, due time.Time) {
 		return
 	}
 
-	// Each holder begins with other searches, so that soon one of them has searched for every item.
+	// Each holder begins with other searches, so that soon one of them has searched for every CID.
 	lane := &q.ownerOf(j).lanes[j.Lane]
 	j.phase, j.place = ready, lane.PushBack(j)
 	if j.Lane == Search && j.Leads {

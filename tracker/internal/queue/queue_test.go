@@ -143,10 +143,10 @@ func TestLanes(t *testing.T) {
 	}{
 		{pinset.PriorityNormal, true, true, NewPin},
 		{pinset.PriorityNormal, false, true, Repair},
-		{pinset.PriorityNormal, true, false, Extra},
+		{pinset.PriorityNormal, true, false, Excess},
 		{pinset.PriorityHigh, true, true, Urgent},
 		{pinset.PriorityHigh, false, true, Urgent},
-		{pinset.PriorityHigh, false, false, Extra},
+		{pinset.PriorityHigh, false, false, Excess},
 		{pinset.PriorityBulk, true, true, Bulk},
 		{pinset.PriorityBulk, false, true, Bulk},
 	} {
@@ -163,7 +163,7 @@ func TestPrioritiesHaveTheirOrder(t *testing.T) {
 	q.add("", Bulk, 1000)
 	q.add("", NewPin, 1000)
 	q.add("", Repair, 1000)
-	q.add("", Extra, 1000)
+	q.add("", Excess, 1000)
 	q.add("", Urgent, 3)
 	var got [NumLanes]int
 	for i := range 100 {
@@ -176,7 +176,7 @@ func TestPrioritiesHaveTheirOrder(t *testing.T) {
 		}
 	}
 
-	if got[NewPin] < 60 || got[Repair] < 15 || got[Bulk] < 3 || got[Extra] != 0 {
+	if got[NewPin] < 60 || got[Repair] < 15 || got[Bulk] < 3 || got[Excess] != 0 {
 		t.Errorf("of 100 turns %v", got)
 	}
 }
@@ -251,14 +251,14 @@ func TestAllowedLanes(t *testing.T) {
 // urgent ones come first.
 func TestWaitingJobsStartWhenThereIsSpace(t *testing.T) {
 	q := New(Limits{Downloading: 1})
-	for i, lane := range []Lane{Extra, Repair, Repair} {
+	for i, lane := range []Lane{Excess, Repair, Repair} {
 		j := q.GetOrAdd(testCID(i))
 		j.Lacks, j.Need, j.Lane = Space, 10, lane
 		q.Schedule(j, start, start.Add(time.Hour))
 	}
 	for _, step := range []struct{ free, ready, extra int }{{0, 0, 0}, {25, 2, 0}, {25, 2, 0}, {10, 2, 0}, {11, 3, 1}} {
 		q.WakeWaiting(Space, uint64(step.free), start)
-		if q.Ready() != step.ready || q.ReadyIn(Extra) != step.extra {
+		if q.Ready() != step.ready || q.ReadyIn(Excess) != step.extra {
 			t.Errorf("%d bytes are free, %d jobs are ready, want %d", step.free, q.Ready(), step.ready)
 		}
 	}

@@ -12,7 +12,7 @@ const (
 	Asking                   // fetches that have no data yet, and wait for the answer of members or a gateway
 	Idle                     // fetches that have a part of their data, and look for the rest
 	Finishing                // successful fetches whose data is being written to disk and checked
-	Checking                 // checks of items, and removal of pins
+	Checking                 // checks of CIDs, and removal of pins
 	classes
 )
 
@@ -108,7 +108,7 @@ func (q *Queue) order() [6]Lane {
 	case q.started%4 == 3:
 		first = Repair
 	}
-	return [...]Lane{Urgent, first, NewPin, Repair, Bulk, Extra}
+	return [...]Lane{Urgent, first, NewPin, Repair, Bulk, Excess}
 }
 
 // next returns the next job to start in a lane, or nil. It prefers owners with few

@@ -23,7 +23,7 @@ type diskState struct {
 	stat     pinset.RepoStat
 	at       time.Time
 	received uint64 // bytes that fetches have received so far
-	added    uint64 // sizes of the items that were completed so far, in bytes
+	added    uint64 // sizes of the replicas that were completed so far, in bytes
 
 	// The values of received and added when the node was asked for the disk space in stat.
 	receivedBefore, addedBefore uint64
@@ -52,7 +52,7 @@ func (d *diskState) repoSize(without uint64) uint64 {
 	return size - min(size, without)
 }
 
-// NoteStored records that the node already has all data of an item. Call Refresh first.
+// NoteStored records that the node already has all data of a replica. Call Refresh first.
 func (q *DiskQuota) NoteStored(c *Reservation, bytes uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -113,12 +113,12 @@ func (q *DiskQuota) BelowReserve() (free, reserve uint64, below bool) {
 	return d.stat.Free, d.reserve, d.known && d.stat.Free < max(d.reserve, 1)
 }
 
-// overhead returns how many bytes of the disk the items take in addition to their sizes. The node
-// knows that only for all its blocks, which include garbage and its owner's data. So the items get a
+// overhead returns how many bytes of the disk the replicas take in addition to their sizes. The node
+// knows that only for all its blocks, which include garbage and its owner's data. So the replicas get a
 // share that corresponds to their size. The mutex must be held.
 func (q *DiskQuota) overhead(c *Reservation) uint64 {
 	data, overhead := q.disk.stat.Used-q.disk.stat.Dirs, q.disk.stat.Overhead+q.disk.stat.Dirs
-	arrived := max(c.stored, c.received, c.held) // of the item that has the reservation
+	arrived := max(c.stored, c.received, c.held) // of the replica that has the reservation
 	ours := q.held - min(q.held, q.shared+c.held) + arrived
 	if ours > 0 && ours >= data {
 		return overhead
@@ -126,14 +126,14 @@ func (q *DiskQuota) overhead(c *Reservation) uint64 {
 	return uint64(float64(overhead) * float64(ours) / float64(max(data, 1)))
 }
 
-// Overhead returns how many bytes of the disk all items take in addition to their sizes.
+// Overhead returns how many bytes of the disk all replicas take in addition to their sizes.
 func (q *DiskQuota) Overhead() uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.overhead(&Reservation{})
 }
 
-// OverheadIsOld reports whether items were added since the node has last told its overhead.
+// OverheadIsOld reports whether replicas were added since the node has last told its overhead.
 func (q *DiskQuota) OverheadIsOld() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -145,10 +145,10 @@ func (d *diskState) hasOverhead() bool {
 	return d.stat.Overhead > 0 || d.stat.Exact && d.stat.Used == 0
 }
 
-// maxGrowth is how many times its size an item of tiny files takes on the disk.
+// maxGrowth is how many times its size a replica of tiny files takes on the disk.
 const maxGrowth = 100
 
-// OverheadMatters reports whether the overhead of a new item can decide whether it fits. The caller
+// OverheadMatters reports whether the overhead of a new replica can decide whether it fits. The caller
 // should then call Refresh once the node has the data.
 func (q *DiskQuota) OverheadMatters(size uint64) bool {
 	left := q.Left()

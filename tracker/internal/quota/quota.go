@@ -14,11 +14,11 @@ type DiskQuota struct {
 	lent func() uint64 // returns the number of bytes that pinfold may use
 
 	mu       sync.Mutex
-	held     uint64 // sum of the sizes of all items in bytes
-	running  uint64 // total size of the items with a reservation, in bytes; a part of their data can still be missing on the disk
+	held     uint64 // sum of the sizes of all replicas in bytes
+	running  uint64 // total size of the replicas with a reservation, in bytes; a part of their data can still be missing on the disk
 	reserved uint64 // number of bytes that running fetches may still add
 	declared uint64 // sum of the sizes that the DAGs of running fetches declare, in bytes
-	growth   uint64 // by how many bytes items with a reservation have grown since the reservation was made
+	growth   uint64 // by how many bytes replicas with a reservation have grown since the reservation was made
 	shared   uint64 // bytes that held counts twice, because versions have them in common
 	disk     diskState
 
@@ -37,27 +37,27 @@ func (q *DiskQuota) Held() (held, reserved uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	used := q.usedByOthers(&Reservation{}, 0)
-	if int64(q.growth) < 0 { // negative if an item turned out to be smaller than recorded
+	if int64(q.growth) < 0 { // negative if a replica turned out to be smaller than recorded
 		return used, q.reserved
 	}
 	return used - q.growth, q.reserved + q.growth
 }
 
-// usedByOthers returns how many bytes all other items use. The mutex must be held.
+// usedByOthers returns how many bytes all other replicas use. The mutex must be held.
 func (q *DiskQuota) usedByOthers(c *Reservation, size uint64) uint64 {
 	running := q.running - c.held
 	complete := q.held - min(q.held, running+size+q.shared+c.overlap)
 	return running + min(complete, q.disk.repoSize(c.stored)) + q.overhead(c)
 }
 
-// UpdateHeld records that the disk space used by an item has changed.
+// UpdateHeld records that the disk space used by a replica has changed.
 func (q *DiskQuota) UpdateHeld(c *Reservation, was, now uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.updateHeld(c, was, now)
 }
 
-// UpdateShared is like UpdateHeld. It also sets how many bytes the sum of all items counts twice.
+// UpdateShared is like UpdateHeld. It also sets how many bytes the sum of all replicas counts twice.
 func (q *DiskQuota) UpdateShared(c *Reservation, was, now, shared uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -68,7 +68,7 @@ func (q *DiskQuota) UpdateShared(c *Reservation, was, now, shared uint64) {
 	q.updateHeld(c, was, now)
 }
 
-// NoteOverlap records how many bytes an item has in common with another one that counts in full.
+// NoteOverlap records how many bytes a replica has in common with another one that counts in full.
 func (q *DiskQuota) NoteOverlap(c *Reservation, bytes uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -96,25 +96,25 @@ func (q *DiskQuota) updateHeld(c *Reservation, was, now uint64) {
 // Reservation is disk space set aside for one fetch. The zero value reserves nothing.
 type Reservation struct {
 	active    bool
-	held      uint64 // number of bytes that the item already uses
-	added     uint64 // how many bytes the item has added since the reservation was made
-	reserved  uint64 // how many bytes the item may still add
+	held      uint64 // number of bytes that the replica already uses
+	added     uint64 // how many bytes the replica has added since the reservation was made
+	reserved  uint64 // how many bytes the replica may still add
 	received  uint64
-	before    uint64 // number of bytes that the item used when the fetch began
+	before    uint64 // number of bytes that the replica used when the fetch began
 	declared  uint64 // see Declare
 	granted   uint64 // highest total size that Extend has allowed
 	suspended uint64 // total size that was reserved before Suspend, or 0
 	overlap   uint64 // see NoteOverlap
-	stored    uint64 // size of the item if the node already had all of its data, otherwise 0
+	stored    uint64 // size of the replica if the node already had all of its data, otherwise 0
 }
 
-// itemLimit returns the total size that an item can reach without exceeding the disk
+// replicaLimit returns the total size that a replica can reach without exceeding the disk
 // quota, in bytes. The mutex must be held.
-func (q *DiskQuota) itemLimit(c *Reservation, lent uint64) uint64 {
+func (q *DiskQuota) replicaLimit(c *Reservation, lent uint64) uint64 {
 	return lent - min(lent, q.usedByOthers(c, c.held)+q.reserved-c.reserved)
 }
 
-// resize changes a reservation so that its item can grow to the given total size. It does
+// resize changes a reservation so that its replica can grow to the given total size. It does
 // not check whether this exceeds the quota. The mutex must be held.
 func (q *DiskQuota) resize(c *Reservation, bytes uint64) {
 	more := bytes - min(bytes, c.held)
@@ -127,10 +127,10 @@ func (q *DiskQuota) Left() uint64 {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.itemLimit(&Reservation{}, lent)
+	return q.replicaLimit(&Reservation{}, lent)
 }
 
-// Space returns the disk limits, and how much disk space all other items use.
+// Space returns the disk limits, and how much disk space all other replicas use.
 func (q *DiskQuota) Space(c *Reservation, size uint64) Space {
 	lent := q.lent()
 	q.mu.Lock()
@@ -141,13 +141,13 @@ func (q *DiskQuota) Space(c *Reservation, size uint64) Space {
 	}
 }
 
-// Reserve reserves disk space for an item's total size, which is 0 if unknown. It returns
-// how many bytes remain free, and false if the item does not fit.
+// Reserve reserves disk space for a replica's total size, which is 0 if unknown. It returns
+// how many bytes remain free, and false if the replica does not fit.
 func (q *DiskQuota) Reserve(c *Reservation, used, total uint64) (left uint64, ok bool) {
 	return q.ReserveAhead(c, used, total, 0)
 }
 
-// ReserveAhead is like Reserve, but counts on some bytes that other items are about to free.
+// ReserveAhead is like Reserve, but counts on some bytes that other replicas are about to free.
 func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (left uint64, ok bool) {
 	lent := q.lent() + freed
 	q.mu.Lock()
@@ -156,7 +156,7 @@ func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (lef
 	c.held, c.active = used, true
 	c.before = used
 	q.setDeclared(c, 0)
-	left = q.itemLimit(c, lent)
+	left = q.replicaLimit(c, lent)
 	if max(total, 1) > left {
 		return left, false
 	}
@@ -164,7 +164,7 @@ func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (lef
 	return left - min(left, max(total, used)), true
 }
 
-// Size returns how many bytes an item uses or has reserved.
+// Size returns how many bytes a replica uses or has reserved.
 func (q *DiskQuota) Size(c *Reservation) uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -178,7 +178,7 @@ const (
 	aheadBytes  = 8 << 20
 )
 
-// Declare records the total size that an item's DAG declares, and returns false if that does not
+// Declare records the total size that a replica's DAG declares, and returns false if that does not
 // fit. Received then reserves the space as the data arrives.
 //
 // The size must also fit beside those that other fetches have declared, unless these stand still.
@@ -187,7 +187,7 @@ func (q *DiskQuota) Declare(c *Reservation, bytes uint64) bool {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	limit := q.itemLimit(c, lent)
+	limit := q.replicaLimit(c, lent)
 	if bytes > max(excess(limit, q.awaited(c)), c.held+c.reserved) {
 		return false
 	}
@@ -231,7 +231,7 @@ func (q *DiskQuota) awaited(c *Reservation) (bytes uint64) {
 }
 
 // reserveDeclared reserves as much of the declared size as the new data justifies. It returns false
-// if that exceeds the item's limit. The mutex must be held.
+// if that exceeds the replica's limit. The mutex must be held.
 func (q *DiskQuota) reserveDeclared(c *Reservation, limit uint64) bool {
 	total := min(c.declared, c.before+aheadFactor*excess(c.received, c.before)+aheadBytes)
 	if total <= c.held+c.reserved {
@@ -260,14 +260,14 @@ func (q *DiskQuota) Suspend(c *Reservation) {
 	q.resize(c, min(c.granted, c.held+c.reserved))
 }
 
-// Extend lets an item grow to the given total size. It returns false if there is not
+// Extend lets a replica grow to the given total size. It returns false if there is not
 // enough space.
 func (q *DiskQuota) Extend(c *Reservation, bytes uint64) bool {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if total := max(bytes, c.suspended); total > c.held+c.reserved {
-		if total > q.itemLimit(c, lent) {
+		if total > q.replicaLimit(c, lent) {
 			return false
 		}
 		q.resize(c, total)
@@ -277,7 +277,7 @@ func (q *DiskQuota) Extend(c *Reservation, bytes uint64) bool {
 }
 
 // Received records how many bytes a fetch has stored so far. It returns how many bytes of
-// the quota remain, and whether the item, or the part of its declared size that is due, exceeds the quota.
+// the quota remain, and whether the replica, or the part of its declared size that is due, exceeds the quota.
 func (q *DiskQuota) Received(c *Reservation, bytes uint64) (left uint64, over bool) {
 	lent := q.lent()
 	q.mu.Lock()
@@ -292,7 +292,7 @@ func (q *DiskQuota) Received(c *Reservation, bytes uint64) (left uint64, over bo
 	if bytes > c.held+c.reserved {
 		q.resize(c, bytes)
 	}
-	left = q.itemLimit(c, lent)
+	left = q.replicaLimit(c, lent)
 	fits := bytes <= left && q.reserveDeclared(c, left)
 	return left - min(left, max(bytes, c.held)), !fits
 }
@@ -315,23 +315,23 @@ func (q *DiskQuota) Release(c *Reservation) {
 	*c = Reservation{}
 }
 
-// Space contains the disk limits and usage that decide whether an item fits, in bytes.
+// Space contains the disk limits and usage that decide whether a replica fits, in bytes.
 type Space struct {
 	Lent     uint64
-	Used     uint64 // bytes used by all other items, including reservations
+	Used     uint64 // bytes used by all other replicas, including reservations
 	Free     uint64 // free bytes on the disk, valid if Known is set
 	Reserve  uint64 // bytes that must stay free on the disk
 	Trash    uint64 // the part of Used that the data of removed pins uses, except fresh trash
 	Overhead uint64 // the part of Used that files take in addition to their sizes
-	Wanted   uint64 // bytes that the item must leave for more important data
+	Wanted   uint64 // bytes that the replica must leave for more important data
 	Known    bool
 	Cluster  string // name of the cluster that provides the space, or "" if a disk does
 }
 
-// Over reports whether an item of the given size exceeds the disk quota.
+// Over reports whether a replica of the given size exceeds the disk quota.
 func (s Space) Over(size uint64) bool { return s.Used > s.Lent || size > s.Lent-s.Used }
 
-// Lacking returns how many bytes must be freed so that an item of the given size fits into the
+// Lacking returns how many bytes must be freed so that a replica of the given size fits into the
 // disk quota, and leaves the reserve of the disk.
 func (s Space) Lacking(size uint64) uint64 {
 	lacking := excess(s.Used+size, s.Lent)
@@ -341,7 +341,7 @@ func (s Space) Lacking(size uint64) uint64 {
 	return lacking
 }
 
-// Room returns the size of the largest item that fits into the disk quota, and leaves the reserve.
+// Room returns the size of the largest replica that fits into the disk quota, and leaves the reserve.
 func (s Space) Room() uint64 {
 	room := excess(s.Lent, s.Used)
 	if s.Known {
@@ -360,7 +360,7 @@ func (s Space) Without(bytes uint64) Space {
 // excess returns by how much a is larger than b, or 0.
 func excess(a, b uint64) uint64 { return a - min(a, b) }
 
-// Reason explains why an item of the given size does not fit. The size is 0 if it is
+// Reason explains why a replica of the given size does not fit. The size is 0 if it is
 // unknown.
 func (s Space) Reason(need uint64) string {
 	if need == 0 {
@@ -384,7 +384,7 @@ func (s Space) aboutTrash() string {
 	return fmt.Sprintf("; %s are in the trash, which an admin can empty: pinfold trash empty", pinset.FormatSize(s.Trash))
 }
 
-// Refusal returns why an item of the given size cannot be fetched, or "". The size is 0
+// Refusal returns why a replica of the given size cannot be fetched, or "". The size is 0
 // if it is unknown.
 func (s Space) Refusal(need uint64) string {
 	switch {

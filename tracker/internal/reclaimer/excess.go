@@ -44,7 +44,7 @@ func (r *Reclaimer) FindExcess(ctx context.Context, bytes uint64) (found []Candi
 			for _, it := range batch {
 				e := it.Entry
 				mustStay := e.InTrash() && !(e.Retention.IsCut() && e.Retention.IsFresh())
-				if mustStay || e.Placed == ledger.Nothing || e.State != pinset.StatusPinned || (e.Assigned > ledger.Nothing) != assigned {
+				if mustStay || e.Actual == ledger.Nothing || e.State != pinset.StatusPinned || (e.Desired > ledger.Nothing) != assigned {
 					continue
 				}
 				if c, err := r.asExcess(ctx, it); err != nil {
@@ -66,12 +66,12 @@ func (r *Reclaimer) FindExcess(ctx context.Context, bytes uint64) (found []Candi
 	return found, soon, nil
 }
 
-// asExcess returns nil if a pin needs this peer's copy of an item, or if the copy is not pinned
+// asExcess returns nil if a pin needs this peer's copy of a DAG, or if the copy is not pinned
 // any more, and so belongs into the trash.
-func (r *Reclaimer) asExcess(ctx context.Context, it ledger.Item) (*Candidate, error) {
+func (r *Reclaimer) asExcess(ctx context.Context, it ledger.Replica) (*Candidate, error) {
 	view := r.holders.View()
 	pins, w, err := r.holders.Read(ctx, view, it.CID)
-	if err != nil || ledger.PinnedExtent(pins) < it.Entry.Placed || w.Temporary > ledger.Nothing || w.Extent > ledger.Nothing && !w.Spare {
+	if err != nil || ledger.PinnedDepth(pins) < it.Entry.Actual || w.Handoff > ledger.Nothing || w.Depth > ledger.Nothing && !w.Excess {
 		return nil, err
 	}
 
@@ -99,7 +99,7 @@ func (c *Candidate) requireEnough(p retention.Periods, e *ledger.Entry) bool {
 	var widest *holders.Requirement // of those that cover all pinned data, the one with most members
 	for i := range c.required {
 		r := &c.required[i]
-		if ledger.ExtentOf(r.Pin.Mode) < ledger.PinnedExtent(c.Pins) {
+		if ledger.DepthOf(r.Pin.Mode) < ledger.PinnedDepth(c.Pins) {
 			continue
 		}
 		c.Holders = max(c.Holders, r.Need)
@@ -114,15 +114,15 @@ func (c *Candidate) requireEnough(p retention.Periods, e *ledger.Entry) bool {
 	return isEnough()
 }
 
-// isBeingCopied reports whether enough members are online and willing to hold an item, although
+// isBeingCopied reports whether enough members are online and willing to hold a DAG, although
 // their reports do not cover it yet.
 func (r *Reclaimer) isBeingCopied(ctx context.Context, c *Candidate) bool {
 	young := slices.ContainsFunc(c.Pins, func(p pinset.Pin) bool { return time.Since(p.Created) < youngPin })
 	return young && r.holders.AreOnline(c.required) && !r.holders.IsCovered(ctx, c.required)
 }
 
-// isBriefHandoff reports whether this peer holds a new item only because its required holders
-// have just refused it. They are then giving up their own spare copies, which takes a moment.
+// isBriefHandoff reports whether this peer holds a new DAG only because its required holders
+// have just refused it. They are then giving up their own excess replicas, which takes a moment.
 func (r *Reclaimer) isBriefHandoff(ctx context.Context, k cid.Cid) bool {
 	if !r.holders.IsDeclined(k) {
 		return false
@@ -141,13 +141,13 @@ func (r *Reclaimer) confirmedNow(ctx context.Context, copies []Candidate) []Cand
 	return slices.DeleteFunc(slices.Clone(copies), func(c Candidate) bool { return !confirmed[c.cid] })
 }
 
-// reclaimExcess unpins spare copies, and returns their total size. This peer first stops confirming
+// reclaimExcess unpins excess replicas, and returns their total size. This peer first stops confirming
 // them, and reports the assigned ones as refused. Only then does it ask the holders again.
 func (r *Reclaimer) reclaimExcess(ctx context.Context, copies []Candidate) (freed uint64) {
 	for part := range slices.Chunk(copies, holders.MaxBatch) {
 		isAssigned := map[cid.Cid]bool{}
 		for _, c := range part {
-			isAssigned[c.cid] = c.Assigned.Extent > ledger.Nothing
+			isAssigned[c.cid] = c.Assigned.Depth > ledger.Nothing
 		}
 		leases, err := r.scheduler.Withdraw(ctx, isAssigned)
 		if err != nil {
@@ -175,7 +175,7 @@ func (r *Reclaimer) awaitRefusals(ctx context.Context, copies []Candidate) []Can
 	ctx, cancel := context.WithTimeout(ctx, reportWait)
 	defer cancel()
 	isClaimed := func(c Candidate) bool {
-		return c.Assigned.Extent > ledger.Nothing && r.holders.IsClaimed(context.WithoutCancel(ctx), c.Pins)
+		return c.Assigned.Depth > ledger.Nothing && r.holders.IsClaimed(context.WithoutCancel(ctx), c.Pins)
 	}
 	for slices.ContainsFunc(copies, isClaimed) && wait.Sleep(ctx, 50*time.Millisecond) == nil {
 	}
@@ -192,5 +192,5 @@ func (r *Reclaimer) unpinExcess(ctx context.Context, l *scheduler.Lease, c *Cand
 	if err != nil {
 		r.cfg.Log.Debug("cannot give up an extra copy", "cid", c.cid, "err", err)
 	}
-	return err == nil && out.Entry.Placed == ledger.Nothing
+	return err == nil && out.Entry.Actual == ledger.Nothing
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Trash is fresh if this peer had the copy for less than a day, and nobody relies on it (see
-// Retention.IsFresh). When an upload or a required copy does not fit, fresh trash gives way, the
+// Retention.IsFresh). When an upload or a required copy does not fit, fresh trash is reclaimed, the
 // oldest first. So a wrong add, or a script that pins and unpins all day, blocks nobody.
 //
 // An old holder deletes its copy only after a new one has confirmed it, and a confirmed copy is never
@@ -28,12 +28,12 @@ const (
 	parallelUnpins  = 8
 )
 
-// margin returns how many bytes of fresh trash give way beyond those that are needed. Without it,
+// margin returns how many bytes of fresh trash are reclaimed beyond those that are needed. Without it,
 // every further pin would be refused once.
 func (r *Reclaimer) margin() uint64 { return min(r.account.Lent()/4, maxMargin) }
 
 // findFresh returns the fresh trash, the oldest first.
-func (r *Reclaimer) findFresh(ctx context.Context) (fresh []ledger.Item, err error) {
+func (r *Reclaimer) findFresh(ctx context.Context) (fresh []ledger.Replica, err error) {
 	if !r.holders.HasPinset() {
 		return nil, nil // a pin may only seem to be removed
 	}
@@ -45,7 +45,7 @@ func (r *Reclaimer) findFresh(ctx context.Context) (fresh []ledger.Item, err err
 			return nil, err
 		}
 		e := &it.Entry
-		if e.Assigned > ledger.Nothing || e.Placed == ledger.Nothing && !e.Retention.IsDamaged() {
+		if e.Desired > ledger.Nothing || e.Actual == ledger.Nothing && !e.Retention.IsDamaged() {
 			continue
 		}
 		e.Apply(retention.Removed{At: periods.At(now)}) // a worker may not have seen the removal yet
@@ -62,13 +62,13 @@ func (r *Reclaimer) findFresh(ctx context.Context) (fresh []ledger.Item, err err
 		}
 	}
 
-	slices.SortFunc(fresh, func(a, b ledger.Item) int {
+	slices.SortFunc(fresh, func(a, b ledger.Replica) int {
 		return cmp.Compare(a.Entry.Retention.Stored().TrashedUp, b.Entry.Retention.Stored().TrashedUp)
 	})
 	return fresh, nil
 }
 
-func usedBy(items []ledger.Item) (bytes uint64) {
+func usedBy(items []ledger.Replica) (bytes uint64) {
 	for _, it := range items {
 		bytes += it.Entry.UsedBytes()
 	}
@@ -77,7 +77,7 @@ func usedBy(items []ledger.Item) (bytes uint64) {
 
 // reclaimFresh unpins the first of the given copies, until they make up the lacking bytes and the margin.
 // It returns the size of those that are gone.
-func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Item, lacking uint64) uint64 {
+func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Replica, lacking uint64) uint64 {
 	if lacking == 0 {
 		return 0
 	}
@@ -112,7 +112,7 @@ func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Item, lacki
 }
 
 // unpinFresh unpins a copy if it is still fresh trash.
-func (r *Reclaimer) unpinFresh(ctx context.Context, it ledger.Item) (gone bool, err error) {
+func (r *Reclaimer) unpinFresh(ctx context.Context, it ledger.Replica) (gone bool, err error) {
 	l, err := r.scheduler.Acquire(ctx, it.CID)
 	if err != nil {
 		return false, err

@@ -51,7 +51,7 @@ func (r *Reclaimer) CollectGarbage(ctx context.Context) error {
 }
 
 // NoticeCollection finds out from one entry with garbage whether the node has collected it all.
-func (r *Reclaimer) NoticeCollection(ctx context.Context, sample ledger.Item) error {
+func (r *Reclaimer) NoticeCollection(ctx context.Context, sample ledger.Replica) error {
 	if !sample.Entry.HasGarbage() || r.node.IdentityError() != nil {
 		return nil
 	}

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	Interval       = 2 * time.Second  // minimum time between two searches for spare copies in the background
+	Interval       = 2 * time.Second  // minimum time between two searches for excess replicas in the background
 	maxBackoff     = time.Minute      // time between two such searches if they find nothing
 	youngPin       = 10 * time.Minute // age up to which the holders of a pin are probably still fetching it
 	reportWait     = 15 * time.Second // maximum time until this peer's status report lists a refusal
@@ -172,7 +172,7 @@ func (r *Reclaimer) reclaimForFetches(ctx context.Context) (freed uint64, err er
 		if err != nil {
 			return 0, err
 		}
-		if w.Spare || max(w.Extent, w.Temporary) == ledger.Nothing {
+		if w.Excess || max(w.Depth, w.Handoff) == ledger.Nothing {
 			delete(refused, k)
 		} else {
 			needs = append(needs, need)
@@ -191,7 +191,7 @@ func (r *Reclaimer) reclaimForFetches(ctx context.Context) (freed uint64, err er
 	return freed, err
 }
 
-// reclaimUntil deletes fresh trash and spare copies until left returns the given number of bytes, and
+// reclaimUntil deletes fresh trash and excess replicas until left returns the given number of bytes, and
 // reports whether it does. It waits for copies that other members are about to make, and for a
 // garbage collection if that would help.
 func (r *Reclaimer) reclaimUntil(ctx context.Context, bytes uint64, left func() uint64, timeout time.Duration) bool {
@@ -212,9 +212,9 @@ func (r *Reclaimer) reclaimUntil(ctx context.Context, bytes uint64, left func() 
 	return left() >= bytes
 }
 
-// reclaim deletes fresh trash and spare copies so that items of the given sizes fit, as many as
-// possible. It deletes nothing for an item that would still not fit, except for an upload, whose size
-// is only a guess. soon is true if further copies will probably become spare in a moment.
+// reclaim deletes fresh trash and excess replicas so that DAGs of the given sizes fit, as many as
+// possible. It deletes nothing for a DAG that would still not fit, except for an upload, whose size
+// is only a guess. soon is true if further copies will probably become excess replicas in a moment.
 func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (freed uint64, soon bool, err error) {
 	if err := r.begin(ctx); err != nil {
 		return 0, false, err
@@ -228,7 +228,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 		forTrash = min(needs[0], space.Lent)
 	}
 
-	var fresh []ledger.Item
+	var fresh []ledger.Replica
 	if forTrash > 0 && space.Lacking(forTrash) > 0 {
 		if fresh, err = r.findFresh(ctx); err != nil {
 			return 0, false, err
@@ -236,16 +236,16 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 	}
 
 	after := space.Without(usedBy(fresh))
-	var spare []Candidate
+	var excess []Candidate
 	if target > 0 && after.Over(target) && r.holders.IsMember() {
-		if spare, soon, err = r.FindExcess(ctx, after.Used+target-after.Lent); err != nil {
+		if excess, soon, err = r.FindExcess(ctx, after.Used+target-after.Lent); err != nil {
 			return 0, false, err
 		}
 	}
 
 	if !upload {
-		forTrash = fitting(needs, after.Without(totalBytes(spare)).Room())
-		reachable := after.Lent + totalBytes(spare)
+		forTrash = fitting(needs, after.Without(totalBytes(excess)).Room())
+		reachable := after.Lent + totalBytes(excess)
 		target = fitting(needs, reachable-min(reachable, after.Used))
 		if !r.account.Now().Over(target) && after.Refusal(target) != "" {
 			target = 0 // the disk is full, and not the quota
@@ -258,17 +258,17 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 	}
 
 	n := 0
-	for ; n < len(spare) && target > 0 && after.Over(target); n++ {
-		after = after.Without(spare[n].bytes)
+	for ; n < len(excess) && target > 0 && after.Over(target); n++ {
+		after = after.Without(excess[n].bytes)
 	}
-	freed += r.reclaimExcess(ctx, spare[:n])
+	freed += r.reclaimExcess(ctx, excess[:n])
 	if len(needs) > 0 { // garbage counts as free above, also that which was there before
 		r.requestCollection()
 	}
 	return freed, soon || n > 0, nil
 }
 
-// fitting returns the total size of as many items as fit into the given space.
+// fitting returns the total size of as many DAGs as fit into the given space.
 func fitting(sizes []uint64, space uint64) (total uint64) {
 	for _, size := range slices.Sorted(slices.Values(sizes)) {
 		if size > space-total {

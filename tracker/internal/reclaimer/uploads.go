@@ -69,7 +69,7 @@ func (u *Upload) prepare() error {
 		return err
 	}
 	if u.r.account.Left() < MaxUploadStep {
-		_ = u.r.account.RefreshDisk(u.ctx) // the real disk usage can be lower, because items can share blocks
+		_ = u.r.account.RefreshDisk(u.ctx) // the real disk usage can be lower, because DAGs can share blocks
 	}
 	if u.ctx.Value(account.MarkerUpload{}) == nil { // Kubo cannot collect garbage during an upload, so make room before it
 		u.r.reclaimUntil(u.ctx, u.r.roomForUpload(), u.r.account.Left, uploadRoomWait)
@@ -170,7 +170,7 @@ func (r *Reclaimer) roomForUpload() uint64 {
 // roomStep returns how much space to free at once for an upload of unknown size.
 func (r *Reclaimer) roomStep() uint64 { return min(r.account.Lent()/10, 256<<20) }
 
-// MakeMoreRoom deletes fresh trash and spare copies for data that a user is adding, and for which the IPFS node
+// MakeMoreRoom deletes fresh trash and excess replicas for data that a user is adding, and for which the IPFS node
 // has no space left.
 // See the tracker's method of this name.
 func (r *Reclaimer) MakeMoreRoom(ctx context.Context) {
@@ -193,7 +193,7 @@ func (r *Reclaimer) ReserveImport(ctx context.Context, c *quota.Reservation, e l
 		r.account.NoteStored(c, bytes)
 	}
 	_, ok := r.account.Reserve(c, e.UsedBytes(), bytes)
-	if !ok && r.account.RefreshDisk(ctx) == nil { // the data can share blocks with other items, so find out how much space is really used
+	if !ok && r.account.RefreshDisk(ctx) == nil { // the data can share blocks with other DAGs, so find out how much space is really used
 		r.account.NoteStored(c, bytes)
 		_, ok = r.account.Reserve(c, e.UsedBytes(), bytes)
 	}
@@ -203,7 +203,7 @@ func (r *Reclaimer) ReserveImport(ctx context.Context, c *quota.Reservation, e l
 // reclaimForImport frees space for imported data, and reserves it. It counts garbage as gone,
 // because the node has the data already, and cannot collect garbage until the import has ended.
 func (r *Reclaimer) reclaimForImport(ctx context.Context, c *quota.Reservation, e ledger.Entry, bytes uint64) bool {
-	var revived uint64 // the item's own garbage, which no collection will free
+	var revived uint64 // the DAG's own garbage, which no collection will free
 	if e.HasGarbage() {
 		revived = min(e.Partial, r.account.Collectable())
 	}

@@ -18,22 +18,22 @@ import (
 type facts struct {
 	cid             cid.Cid // always a CIDv1
 	assigned        holders.Assignment
-	pinCount        int           // number of pins of the CID in the pinset, by all owners
-	entry           ledger.Entry  // the item's ledger entry; zero if there is none
-	node            nodePin       // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
-	incomplete      nodePin       // the node's pin if some of its blocks are missing; otherwise zero
-	sharedPin       bool          // pinfold made the pin on the node for a cluster that this peer has left
-	heldElsewhere   bool          // a cluster that this peer has left still needs the copy
-	pinnedByOthers  bool          // this peer has no wrapper, but the node has another pin of the CID
-	importing       bool          // the DAG was just imported, and its pin is not in the pinset yet
-	neededByParent  bool          // the DAG is the largest remnant of a CID that this peer is fetching
-	covered         bool          // this peer can remove data that is not assigned to it, because enough other members hold it
-	unconfirmed     bool          // too few of these members have confirmed their copies yet
-	pinned          ledger.Extent // largest part of the DAG that a pin in the pinset needs
-	broken          bool          // pinfold has counted the blocks of its pin, and some are missing
-	fetched         bool          // the worker has just fetched the item, and the node has confirmed the pin
-	latePinDeadline time.Time     // a cancelled or failed request can still create a pin until this time
-	baseSize        uint64        // size in bytes of an earlier version that the node holds, or 0
+	pinCount        int          // number of pins of the CID in the pinset, by all owners
+	entry           ledger.Entry // the CID's ledger entry; zero if there is none
+	node            nodePin      // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
+	incomplete      nodePin      // the node's pin if some of its blocks are missing; otherwise zero
+	sharedPin       bool         // pinfold made the pin on the node for a cluster that this peer has left
+	heldElsewhere   bool         // a cluster that this peer has left still needs the copy
+	pinnedByOthers  bool         // this peer has no wrapper, but the node has another pin of the CID
+	importing       bool         // the DAG was just imported, and its pin is not in the pinset yet
+	neededByParent  bool         // the DAG is the largest remnant of a CID that this peer is fetching
+	covered         bool         // this peer can remove data that is not assigned to it, because enough other members hold it
+	unconfirmed     bool         // too few of these members have confirmed their copies yet
+	pinned          ledger.Depth // largest part of the DAG that a pin in the pinset needs
+	broken          bool         // pinfold has counted the blocks of its pin, and some are missing
+	fetched         bool         // the worker has just fetched the CID, and the node has confirmed the pin
+	latePinDeadline time.Time    // a cancelled or failed request can still create a pin until this time
+	baseSize        uint64       // size in bytes of an earlier version that the node holds, or 0
 	space           quota.Space
 	traffic         quota.Decision // whether the traffic limits allow a fetch
 	prefix          ledger.PinPrefix
@@ -41,7 +41,7 @@ type facts struct {
 	periods         retention.Periods
 	holders         int  // number of members that have confirmed their copies
 	possibleHolders int  // number of members that should have a copy
-	awaited         bool // the item is a part or a remnant, and a restored pin may need it
+	awaited         bool // the CID is a part or a remnant, and a restored pin may need it
 	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
 	collected       bool // the node no longer has the DAG's root block
 }
@@ -49,29 +49,29 @@ type facts struct {
 // nodePin is a direct or recursive pin on the IPFS node. The zero value means that there
 // is none.
 type nodePin struct {
-	extent ledger.Extent
-	name   string
+	depth ledger.Depth
+	name  string
 }
 
 type verb uint8
 
 const (
-	actNothing verb = iota // the item needs no action
+	actNothing verb = iota // the CID needs no action
 	actKeep                // keep the copy and decide again at action.at
-	actFetch               // pin the item on the node
-	actUnpin               // unpin the item on the node, then decide again
+	actFetch               // pin the CID on the node
+	actUnpin               // unpin the CID on the node, then decide again
 	actForget              // delete the ledger entry
-	actRefuse              // the item cannot be held for now; the reason is in the ledger entry
+	actRefuse              // the CID cannot be held for now; the reason is in the ledger entry
 )
 
 func (v verb) String() string {
 	return [...]string{"nothing", "keep", "fetch", "unpin", "forget", "refuse"}[v]
 }
 
-// action is what the tracker does next with an item.
+// action is what the tracker does next with a CID.
 type action struct {
 	verb  verb
-	entry ledger.Entry     // new ledger entry of the item; stored before the IPFS node is asked to pin or unpin
+	entry ledger.Entry     // new ledger entry of the CID; stored before the IPFS node is asked to pin or unpin
 	mode  pinset.Mode      // mode of the pin to add or remove; only used with actFetch and actUnpin
 	at    time.Time        // when to decide again; only used with actKeep
 	why   deletion.Verdict // only used with actUnpin
@@ -86,24 +86,24 @@ func (a *action) done() bool {
 	return true
 }
 
-// decide returns what the tracker does next with an item. The result depends only on the
+// decide returns what the tracker does next with a CID. The result depends only on the
 // arguments.
 func decide(now time.Time, f facts) action {
 	e := &f.entry
 	known := e.Exists()
 	f.assigned.Record(e, f.pinCount)
 	ours := f.isOurs(f.node)
-	target, at, why := keepExtent(now, &f, ours)
+	target, at, why := keepDepth(now, &f, ours)
 	if e.Retention.IsDamaged() {
 		recordMissing(now, &f, ledger.Nothing, ours)
-		e.Temporary = ledger.Nothing
+		e.Handoff = ledger.Nothing
 		return action{verb: actKeep, entry: *e, at: at}
 	}
-	if target == f.assigned.Extent && !ours {
-		e.Temporary = ledger.Nothing // pinfold has no pin on the node, so there is no temporary copy
+	if target == f.assigned.Depth && !ours {
+		e.Handoff = ledger.Nothing // pinfold has no pin on the node, so there is no handoff replica
 	}
 	if target == ledger.Nothing && f.isOurs(f.incomplete) {
-		f.node, ours = f.incomplete, true // the item is no longer needed, so remove its incomplete pin
+		f.node, ours = f.incomplete, true // the CID is no longer needed, so remove its incomplete pin
 	}
 
 	switch {
@@ -116,34 +116,34 @@ func decide(now time.Time, f facts) action {
 		return action{verb: actForget, entry: garbageEntry(now, &f)}
 	case target == ledger.Nothing:
 		return unpinOurs(now, &f, why)
-	case ours && f.node.extent >= target && !f.broken:
+	case ours && f.node.depth >= target && !f.broken:
 		return useOurPin(now, &f, target, at, why)
-	case !ours && f.node.extent >= target:
+	case !ours && f.node.depth >= target:
 		return useExternalPin(now, &f, at)
-	case !ours && f.assigned.Extent > ledger.Nothing && f.node.extent >= f.assigned.Extent:
-		e.Temporary = ledger.Nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
+	case !ours && f.assigned.Depth > ledger.Nothing && f.node.depth >= f.assigned.Depth:
+		e.Handoff = ledger.Nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
 		return useExternalPin(now, &f, at)
 	}
 
 	recordMissing(now, &f, target, ours)
-	if f.node.extent > ledger.Nothing && !ours {
+	if f.node.depth > ledger.Nothing && !ours {
 		return refuse(now, &f, externalPinInTheWay)
 	}
 	return fetchMissing(now, &f, target)
 }
 
 func (f *facts) isOurs(p nodePin) bool {
-	return p.extent > ledger.Nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
+	return p.depth > ledger.Nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
 }
 
 // garbage is the verdict on data that has never counted as a copy, such as a fetch that does not fit.
 func garbage() deletion.Verdict { return deletion.Decide(deletion.Facts{Claim: deletion.Garbage}) }
 
-// garbageEntry returns the new ledger entry of an item that this peer no longer holds. The
-// item's data counts towards the disk quota until the IPFS node has deleted it.
+// garbageEntry returns the new ledger entry of a CID that this peer no longer holds. The
+// CID's data counts towards the disk quota until the IPFS node has deleted it.
 func garbageEntry(now time.Time, f *facts) ledger.Entry {
 	bytes := f.entry.UsedBytes()
-	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.extent > ledger.Nothing || f.pinnedByOthers {
+	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.depth > ledger.Nothing || f.pinnedByOthers {
 		return ledger.Entry{}
 	}
 	if f.entry.IsGarbage() {
@@ -152,24 +152,24 @@ func garbageEntry(now time.Time, f *facts) ledger.Entry {
 	return ledger.GarbageEntry(f.entry.V0, bytes, now).WithBaseOf(f.entry)
 }
 
-// keepExtent returns which part of the DAG this peer should keep now. A copy that is no
+// keepDepth returns which part of the DAG this peer should keep now. A copy that is no
 // longer assigned to this peer stays until enough other members have one, and then for a
 // grace period. The second result is the end of this period, if it is running. The third says
 // why the rest of the copy may be deleted.
-func keepExtent(now time.Time, f *facts, ours bool) (ledger.Extent, time.Time, deletion.Verdict) {
+func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, time.Time, deletion.Verdict) {
 	e := &f.entry
 	e.Apply(retention.Inspected{})
-	var onNode ledger.Extent // pinfold's own pin; after a crash, the ledger perhaps does not list it
+	var onNode ledger.Depth // pinfold's own pin; after a crash, the ledger perhaps does not list it
 	if ours {
-		onNode = f.node.extent
+		onNode = f.node.depth
 	}
 
 	damaged := f.isOurs(f.incomplete)
 	if damaged {
-		onNode = f.incomplete.extent // the node still has some blocks, and other members could need them
+		onNode = f.incomplete.depth // the node still has some blocks, and other members could need them
 	}
 
-	held, why := max(e.Held(), e.Temporary, onNode), garbage()
+	held, why := max(e.Held(), e.Handoff, onNode), garbage()
 
 	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
 	// In another cluster, an incomplete pin is one that has too few copies so far.
@@ -189,40 +189,40 @@ func keepExtent(now time.Time, f *facts, ours bool) (ledger.Extent, time.Time, d
 	}
 
 	switch {
-	case held <= f.assigned.Extent:
-		e.Temporary = ledger.Nothing
+	case held <= f.assigned.Depth:
+		e.Handoff = ledger.Nothing
 		e.Apply(retention.Needed{})
-		return f.assigned.Extent, time.Time{}, why
-	case e.Unpinning() && onNode == ledger.Nothing && f.assigned.Temporary == ledger.Nothing: // pinfold has already removed the pin that is no longer needed
-		return f.assigned.Extent, time.Time{}, why
+		return f.assigned.Depth, time.Time{}, why
+	case e.Unpinning() && onNode == ledger.Nothing && f.assigned.Handoff == ledger.Nothing: // pinfold has already removed the pin that is no longer needed
+		return f.assigned.Depth, time.Time{}, why
 	case isKept:
 		return held, time.Time{}, deletion.Verdict{}
-	case f.pinCount == 0 && (e.Seen || e.Temporary == ledger.Nothing):
-		return f.assigned.Extent, time.Time{}, why
+	case f.pinCount == 0 && (e.Seen || e.Handoff == ledger.Nothing):
+		return f.assigned.Depth, time.Time{}, why
 	case f.pinCount > 0 && !f.covered:
 		e.Apply(retention.Needed{})
 		return held, time.Time{}, deletion.Verdict{}
-	case f.pinCount > 0 && f.node.extent == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
-		return f.assigned.Extent, time.Time{}, why
+	case f.pinCount > 0 && f.node.depth == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
+		return f.assigned.Depth, time.Time{}, why
 	}
 
-	at, why := judgeSurplus(now, f, why)
+	at, why := judgeExcess(now, f, why)
 	if !why.Allowed() {
 		return held, at, why
 	}
-	return f.assigned.Extent, time.Time{}, why
+	return f.assigned.Depth, time.Time{}, why
 }
 
-// judgeSurplus decides about a copy that enough other members report, or an import that was never
+// judgeExcess decides about a copy that enough other members report, or an import that was never
 // pinned. If the copy stays, it returns when that may change, or zero. unpinned is the verdict on
 // the part of the copy that no pin needs.
-func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time, deletion.Verdict) {
+func judgeExcess(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time, deletion.Verdict) {
 	e := &f.entry
 	e.Apply(retention.Covered{At: now})
 
-	othersHoldIt := f.pinned > f.assigned.Extent
+	othersHoldIt := f.pinned > f.assigned.Depth
 	if best := deletion.Decide(e.Retention.Excess(now, f.periods, f.possibleHolders)); othersHoldIt && !best.Allowed() {
-		if best.Wait > 0 && f.isOurs(f.node) && f.assigned.Extent == ledger.Nothing {
+		if best.Wait > 0 && f.isOurs(f.node) && f.assigned.Depth == ledger.Nothing {
 			e.Apply(retention.Cut{})
 		}
 		return after(now, best.Wait), best
@@ -234,9 +234,9 @@ func judgeSurplus(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time
 		return time.Time{}, unpinned
 	}
 
-	surplus := e.Retention.Excess(now, f.periods, f.holders)
-	surplus.Confirmed, surplus.Changed = !f.unconfirmed, surplus.Changed && othersHoldIt
-	return time.Time{}, deletion.Decide(surplus)
+	excess := e.Retention.Excess(now, f.periods, f.holders)
+	excess.Confirmed, excess.Changed = !f.unconfirmed, excess.Changed && othersHoldIt
+	return time.Time{}, deletion.Decide(excess)
 }
 
 // after returns the end of a wait, or zero if there is none.
@@ -247,14 +247,14 @@ func after(now time.Time, wait time.Duration) time.Time {
 	return now.Add(wait)
 }
 
-func useOurPin(now time.Time, f *facts, target ledger.Extent, at time.Time, why deletion.Verdict) action {
+func useOurPin(now time.Time, f *facts, target ledger.Depth, at time.Time, why deletion.Verdict) action {
 	e := &f.entry
-	due := target == f.assigned.Extent
+	due := target == f.assigned.Depth
 
 	// If the ledger does not know the end of a fetch, other members can still rely on the copy: the
 	// ledger was restored, or a crash has lost that record. So keep it, unless it is larger than expected.
-	unrecorded := due && e.Placed == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
-	fresh := f.fetched && (due || e.Placed < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
+	unrecorded := due && e.Actual == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
+	fresh := f.fetched && (due || e.Actual < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
 	if fresh && !f.sharedPin && f.space.Over(e.Size) {
 		e.Expected, e.Partial, e.MaxPartial = max(e.Expected, e.Size), max(e.Partial, e.Size), 0
 		e.Error = f.space.Reason(e.Expected)
@@ -266,26 +266,26 @@ func useOurPin(now time.Time, f *facts, target ledger.Extent, at time.Time, why 
 	}
 
 	requested := f.fetched || f.latePinDeadline.UnixMilli() > 0            // a cancelled fetch can still have made the pin
-	if e.Placed == ledger.Nothing && !requested && f.space.Cluster == "" { // the pin was there before this ledger entry
+	if e.Actual == ledger.Nothing && !requested && f.space.Cluster == "" { // the pin was there before this ledger entry
 		e.Apply(retention.Protected{})
 	}
 
-	e.Placed, e.Name, e.External, e.ExternalName = f.node.extent, f.node.name, ledger.Nothing, ""
+	e.Actual, e.Name, e.External, e.ExternalName = f.node.depth, f.node.name, ledger.Nothing, ""
 	clearFailure(e)
-	if target == f.assigned.Extent && f.node.extent > target && !f.heldElsewhere && !f.sharedPin {
+	if target == f.assigned.Depth && f.node.depth > target && !f.heldElsewhere && !f.sharedPin {
 		return unpinOurs(now, f, why) // only the root block is assigned, but the whole DAG is pinned
 	}
 
 	e.SetState(pinset.StatusPinned, now)
-	if target > f.assigned.Extent {
+	if target > f.assigned.Depth {
 		return action{verb: actKeep, entry: *e, at: at}
 	}
 
-	e.Temporary = ledger.Nothing
+	e.Handoff = ledger.Nothing
 	return action{verb: actNothing, entry: *e}
 }
 
-// useExternalPin records in the ledger entry that the node's owner has pinned the item.
+// useExternalPin records in the ledger entry that the node's owner has pinned the CID.
 // It returns an action that changes nothing on the node, because pinfold needs no pin of
 // its own.
 func useExternalPin(now time.Time, f *facts, at time.Time) action {
@@ -293,14 +293,14 @@ func useExternalPin(now time.Time, f *facts, at time.Time) action {
 	recordExternalPin(e, f.node)
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, now)
-	if f.assigned.Extent == ledger.Nothing {
+	if f.assigned.Depth == ledger.Nothing {
 		return action{verb: actKeep, entry: *e, at: at}
 	}
 	return action{verb: actNothing, entry: *e}
 }
 
 func recordExternalPin(e *ledger.Entry, by nodePin) {
-	e.Placed, e.Size, e.External, e.ExternalName = ledger.Nothing, 0, by.extent, by.name
+	e.Actual, e.Size, e.External, e.ExternalName = ledger.Nothing, 0, by.depth, by.name
 	e.Apply(retention.Protected{}) // the node's owner had the data without pinfold
 }
 
@@ -310,35 +310,35 @@ func clearFailure(e *ledger.Entry) {
 	e.Claimed = 0
 }
 
-// recordMissing updates the ledger entry of an item that the IPFS node no longer pins.
-func recordMissing(now time.Time, f *facts, target ledger.Extent, ours bool) {
+// recordMissing updates the ledger entry of a CID that the IPFS node no longer pins.
+func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 	e := &f.entry
-	placed, external := f.node.extent, ledger.Nothing
+	placed, external := f.node.depth, ledger.Nothing
 	if !ours {
-		placed, external = ledger.Nothing, f.node.extent
+		placed, external = ledger.Nothing, f.node.depth
 	}
-	if target > f.assigned.Extent {
-		e.Temporary = target
+	if target > f.assigned.Depth {
+		e.Handoff = target
 	}
 
 	switch {
-	case e.Held() <= f.node.extent && e.Placed <= placed:
-	case e.Placed > placed && !e.Unpinning() && f.incomplete.extent == ledger.Nothing:
+	case e.Held() <= f.node.depth && e.Actual <= placed:
+	case e.Actual > placed && !e.Unpinning() && f.incomplete.depth == ledger.Nothing:
 		e.SetState(pinset.StatusUnexpected, now)
 		e.Error = "another program removed the pin from the IPFS node"
 	default:
-		e.SetState(pinset.StatusQueued, now) // pinfold has unpinned the item, the node has lost blocks of it, or the node's owner has removed the pin that held it
+		e.SetState(pinset.StatusQueued, now) // pinfold has unpinned the CID, the node has lost blocks of it, or the node's owner has removed the pin that held it
 		e.Error = ""
 	}
 
-	if e.Placed > placed {
+	if e.Actual > placed {
 		if !f.collected {
 			e.Partial = max(e.Partial, e.Size) // the data stays on the disk until the next garbage collection
 		}
 		e.Expected, e.Size = max(e.Expected, e.Size), 0
 	}
 
-	e.Placed, e.External, e.ExternalName = min(e.Placed, placed), external, ""
+	e.Actual, e.External, e.ExternalName = min(e.Actual, placed), external, ""
 	if external > ledger.Nothing {
 		e.ExternalName = f.node.name
 	}
@@ -356,10 +356,10 @@ func unpinOurs(now time.Time, f *facts, why deletion.Verdict) action {
 	if e.State != pinset.StatusRefused {
 		e.SetState(pinset.StatusUnpinQueued, now)
 	}
-	return action{verb: actUnpin, entry: *e, mode: f.node.extent.Mode(), why: why}
+	return action{verb: actUnpin, entry: *e, mode: f.node.depth.Mode(), why: why}
 }
 
-func fetchMissing(now time.Time, f *facts, target ledger.Extent) action {
+func fetchMissing(now time.Time, f *facts, target ledger.Depth) action {
 	e := &f.entry
 	switch e.State {
 	case pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusUnexpected, pinset.StatusRefused:
@@ -389,10 +389,10 @@ func fetchMissing(now time.Time, f *facts, target ledger.Extent) action {
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
 }
 
-// growth returns the least number of bytes that an item adds to its earlier version, or 0 if the
-// item must fit in full.
+// growth returns the least number of bytes that a CID adds to its earlier version, or 0 if the
+// CID must fit in full.
 func growth(f *facts) uint64 {
-	if f.node.extent == ledger.WholeDAG {
+	if f.node.depth == ledger.WholeDAG {
 		return f.entry.Growth
 	}
 	size := max(f.entry.Expected, f.assigned.Size)

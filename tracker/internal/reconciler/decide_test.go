@@ -24,10 +24,10 @@ const testMark = "abcdefghijklmnop"
 const ourName = "pinfold:" + testMark + " x"
 
 func TestDecide(t *testing.T) {
-	whole := holders.Assignment{Extent: ledger.WholeDAG, Required: true, Name: ourName, Size: 10}
+	whole := holders.Assignment{Depth: ledger.WholeDAG, Required: true, Name: ourName, Size: 10}
 	roomy := quota.Space{Lent: 100}
-	placed := ledger.Entry{Name: ourName, Assigned: ledger.WholeDAG, Placed: ledger.WholeDAG, State: pinset.StatusPinned, Size: 10, Seen: true}
-	queued := ledger.Entry{Name: ourName, Assigned: ledger.WholeDAG, State: pinset.StatusQueued, Seen: true}
+	placed := ledger.Entry{Name: ourName, Desired: ledger.WholeDAG, Actual: ledger.WholeDAG, State: pinset.StatusPinned, Size: 10, Seen: true}
+	queued := ledger.Entry{Name: ourName, Desired: ledger.WholeDAG, State: pinset.StatusQueued, Seen: true}
 	long := testNow.Add(-time.Hour)
 	for _, tc := range []struct {
 		name  string
@@ -47,7 +47,7 @@ func TestDecide(t *testing.T) {
 		{"wanted, too large", facts{assigned: whole, pinCount: 1, entry: queued, space: quota.Space{Lent: 9}}, actRefuse, pinset.StatusRefused},
 		{"wanted, found too large", facts{assigned: whole, pinCount: 1, entry: ledger.Entry{Name: ourName, Size: 10, State: pinset.StatusQueued},
 			node: nodePin{ledger.WholeDAG, ourName}, fetched: true, space: quota.Space{Lent: 9}}, actUnpin, pinset.StatusRefused},
-		{"in place of others, found too large", facts{assigned: holders.Assignment{Temporary: ledger.WholeDAG}, pinCount: 1, entry: ledger.Entry{Name: ourName, Temporary: ledger.WholeDAG, Size: 10, State: pinset.StatusQueued},
+		{"in place of others, found too large", facts{assigned: holders.Assignment{Handoff: ledger.WholeDAG}, pinCount: 1, entry: ledger.Entry{Name: ourName, Handoff: ledger.WholeDAG, Size: 10, State: pinset.StatusQueued},
 			node: nodePin{ledger.WholeDAG, ourName}, fetched: true, space: quota.Space{Lent: 9}}, actUnpin, pinset.StatusRefused},
 		{"held before the limit fell", facts{assigned: whole, pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}, space: quota.Space{Lent: 9}}, actNothing, pinset.StatusPinned},
 		{"unpinned", facts{entry: placed, node: nodePin{ledger.WholeDAG, ourName}}, actUnpin, pinset.StatusUnpinQueued},
@@ -55,7 +55,7 @@ func TestDecide(t *testing.T) {
 		{"unpinned, the owner has it", facts{entry: placed, node: nodePin{ledger.WholeDAG, "mine"}}, actForget, 0},
 		{"unpinned, another cluster claims it", facts{entry: placed, node: nodePin{ledger.WholeDAG, ourName}, heldElsewhere: true}, actForget, 0},
 		{"unpinned, marked with a name the ledger has not", facts{entry: placed, node: nodePin{ledger.WholeDAG, ourName + "y"}}, actForget, 0},
-		{"unpinned, name of another daemon", facts{entry: ledger.Entry{Name: "pinfold:ponmlkjihgfedcba x", Placed: ledger.WholeDAG, State: pinset.StatusPinned},
+		{"unpinned, name of another daemon", facts{entry: ledger.Entry{Name: "pinfold:ponmlkjihgfedcba x", Actual: ledger.WholeDAG, State: pinset.StatusPinned},
 			node: nodePin{ledger.WholeDAG, "pinfold:ponmlkjihgfedcba x"}}, actForget, 0},
 		{"unpinned, incomplete", facts{entry: queued, incomplete: nodePin{ledger.WholeDAG, ourName}}, actUnpin, pinset.StatusUnpinQueued},
 		{"unpinned, the owner's pin is incomplete", facts{entry: queued, incomplete: nodePin{ledger.WholeDAG, "mine"}}, actForget, 0},
@@ -90,37 +90,37 @@ func with(e ledger.Entry, f func(*ledger.Entry)) ledger.Entry { f(&e); return e 
 // decide.
 func naive(now time.Time, f facts) verb {
 	e := f.entry
-	e.Temporary = max(e.Temporary, f.assigned.Temporary)
-	mine := f.node.extent > ledger.Nothing && strings.HasPrefix(f.node.name, "pinfold:"+testMark+" ") && (f.node.name == e.Name || f.sharedPin)
-	foreign := f.node.extent > ledger.Nothing && !mine
-	had := max(e.Placed, e.External, e.Temporary)
+	e.Handoff = max(e.Handoff, f.assigned.Handoff)
+	mine := f.node.depth > ledger.Nothing && strings.HasPrefix(f.node.name, "pinfold:"+testMark+" ") && (f.node.name == e.Name || f.sharedPin)
+	foreign := f.node.depth > ledger.Nothing && !mine
+	had := max(e.Actual, e.External, e.Handoff)
 	if mine {
-		had = max(had, f.node.extent)
+		had = max(had, f.node.depth)
 	}
 
 	since := time.UnixMilli(e.Retention.Stored().Covered)
-	if e.Retention.Stored().Covered == 0 || f.assigned.Extent >= max(e.Placed, e.External, e.Temporary) {
+	if e.Retention.Stored().Covered == 0 || f.assigned.Depth >= max(e.Actual, e.External, e.Handoff) {
 		since = now
 	}
 
 	graceOver := !now.Before(since.Add(f.grace))
-	obliged := had > f.assigned.Extent
+	obliged := had > f.assigned.Depth
 	if f.pinCount == 0 {
-		obliged = obliged && e.Temporary > ledger.Nothing && !e.Seen && !graceOver
+		obliged = obliged && e.Handoff > ledger.Nothing && !e.Seen && !graceOver
 	} else {
-		obliged = obliged && !(f.covered && (graceOver || f.node.extent == ledger.Nothing))
+		obliged = obliged && !(f.covered && (graceOver || f.node.depth == ledger.Nothing))
 	}
-	if (e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError) && !mine && f.assigned.Temporary == ledger.Nothing {
+	if (e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError) && !mine && f.assigned.Handoff == ledger.Nothing {
 		obliged = false
 	}
 
-	goal := f.assigned.Extent
+	goal := f.assigned.Depth
 	if obliged {
 		goal = had
 	}
 
 	need := max(e.Expected, f.assigned.Size)
-	if e.Placed > f.node.extent || e.Placed > ledger.Nothing && !mine {
+	if e.Actual > f.node.depth || e.Actual > ledger.Nothing && !mine {
 		need = max(need, e.Size)
 	}
 
@@ -135,21 +135,21 @@ func naive(now time.Time, f facts) verb {
 		return actUnpin
 	case goal == ledger.Nothing:
 		return actForget
-	case foreign && f.node.extent < goal && (f.assigned.Extent == ledger.Nothing || f.node.extent < f.assigned.Extent):
+	case foreign && f.node.depth < goal && (f.assigned.Depth == ledger.Nothing || f.node.depth < f.assigned.Depth):
 		return actRefuse
-	case foreign && f.assigned.Extent == ledger.Nothing:
+	case foreign && f.assigned.Depth == ledger.Nothing:
 		return actKeep
 	case foreign:
 		return actNothing
-	case (!mine || f.node.extent < goal || f.broken) && fits:
+	case (!mine || f.node.depth < goal || f.broken) && fits:
 		return actFetch
-	case !mine || f.node.extent < goal || f.broken:
+	case !mine || f.node.depth < goal || f.broken:
 		return actRefuse
-	case (f.fetched && e.Placed < goal || (f.fetched || e.Placed == ledger.Nothing && e.Partial+e.MaxPartial > 0 && e.Size > max(e.Expected, f.assigned.Size)) && !obliged) && !f.sharedPin && (f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used):
+	case (f.fetched && e.Actual < goal || (f.fetched || e.Actual == ledger.Nothing && e.Partial+e.MaxPartial > 0 && e.Size > max(e.Expected, f.assigned.Size)) && !obliged) && !f.sharedPin && (f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used):
 		return actUnpin
 	case obliged:
 		return actKeep
-	case f.node.extent > goal && !f.heldElsewhere && !f.sharedPin:
+	case f.node.depth > goal && !f.heldElsewhere && !f.sharedPin:
 		return actUnpin
 	}
 	return actNothing
@@ -162,25 +162,25 @@ func randomFacts(rng *rand.Rand) facts {
 		covered: flip(), broken: rng.IntN(8) == 0, fetched: flip(),
 		space: quota.Space{Lent: some(0, 9, 10, 100), Used: some(0, 5, 95, 200), Free: some(0, 50, 100), Reserve: some(0, 60), Known: flip()}}
 	if f.pinCount > 0 {
-		f.assigned = holders.Assignment{Extent: ledger.Extent(rng.IntN(3)), Required: flip(), Name: ourName, Size: some(0, 10)}
+		f.assigned = holders.Assignment{Depth: ledger.Depth(rng.IntN(3)), Required: flip(), Name: ourName, Size: some(0, 10)}
 		f.pinned = ledger.WholeDAG
 		if rng.IntN(4) == 0 {
-			f.assigned.Temporary = ledger.Extent(rng.IntN(3))
+			f.assigned.Handoff = ledger.Depth(rng.IntN(3))
 		}
 	}
 	if rng.IntN(6) > 0 {
 		states := []pinset.Status{pinset.StatusPinned, pinset.StatusQueued, pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusRefused,
 			pinset.StatusUnpinQueued, pinset.StatusUnpinError, pinset.StatusUnexpected}
-		f.entry = ledger.Entry{State: states[rng.IntN(len(states))], Name: ourName, Seen: flip(), Temporary: ledger.Extent(rng.IntN(3)),
+		f.entry = ledger.Entry{State: states[rng.IntN(len(states))], Name: ourName, Seen: flip(), Handoff: ledger.Depth(rng.IntN(3)),
 			Size: some(0, 10, 50), Expected: some(0, 10),
 			Retention: retention.Load(retention.Stored{Covered: int64(some(0, uint64(testNow.Add(-time.Hour).UnixMilli()), uint64(testNow.UnixMilli())))})}
 		if flip() {
-			f.entry.Placed = ledger.Extent(rng.IntN(3))
+			f.entry.Actual = ledger.Depth(rng.IntN(3))
 		} else {
-			f.entry.External, f.entry.ExternalName = ledger.Extent(rng.IntN(3)), "mine"
+			f.entry.External, f.entry.ExternalName = ledger.Depth(rng.IntN(3)), "mine"
 		}
 	}
-	if f.node.extent = ledger.Extent(rng.IntN(3)); f.node.extent > ledger.Nothing {
+	if f.node.depth = ledger.Depth(rng.IntN(3)); f.node.depth > ledger.Nothing {
 		f.node.name = []string{ourName, ourName, "mine", "", ourName + "y"}[rng.IntN(5)]
 		f.heldElsewhere = rng.IntN(4) == 0
 		f.sharedPin = f.heldElsewhere && flip()
@@ -220,21 +220,21 @@ func safe(t *testing.T, f facts, a action) {
 		if !exact && !f.sharedPin {
 			t.Fatalf("%+v:\nunpins what ledger and node do not both call ours", f)
 		}
-		if f.node.extent <= f.assigned.Extent && !f.fetched && f.entry.Placed > ledger.Nothing {
+		if f.node.depth <= f.assigned.Depth && !f.fetched && f.entry.Actual > ledger.Nothing {
 			t.Fatalf("%+v:\nunpins what is wanted", f)
 		}
 	case actFetch:
-		if f.node.extent > ledger.Nothing && !exact && !f.sharedPin {
+		if f.node.depth > ledger.Nothing && !exact && !f.sharedPin {
 			t.Fatalf("%+v:\npins over somebody else's pin", f)
 		}
 		if !f.prefix.Matches(a.entry.Name) {
 			t.Fatalf("%+v:\npins without our mark", f)
 		}
 	case actNothing, actKeep:
-		if a.entry.Temporary > a.entry.Held() {
+		if a.entry.Handoff > a.entry.Held() {
 			t.Fatalf("%+v:\nrests, and wants more: %+v", f, a.entry)
 		}
-		if a.entry.State != pinset.StatusPinned || a.entry.Held() < f.assigned.Extent || a.entry.Held() != f.node.extent {
+		if a.entry.State != pinset.StatusPinned || a.entry.Held() < f.assigned.Depth || a.entry.Held() != f.node.depth {
 			t.Fatalf("%+v:\nsays held: %+v", f, a.entry)
 		}
 	}
@@ -243,11 +243,11 @@ func safe(t *testing.T, f facts, a action) {
 // If a direct pin becomes recursive, it is not shown as pinned until the rest of the data
 // is there.
 func TestLargerAssignmentIsQueued(t *testing.T) {
-	held := ledger.Entry{Assigned: ledger.OneBlock, Placed: ledger.OneBlock, State: pinset.StatusPinned, Seen: true, Size: 1}
-	if e := (holders.Assignment{Extent: ledger.OneBlock}).Plan(time.Now(), held, 1); e != held {
+	held := ledger.Entry{Desired: ledger.OneBlock, Actual: ledger.OneBlock, State: pinset.StatusPinned, Seen: true, Size: 1}
+	if e := (holders.Assignment{Depth: ledger.OneBlock}).Plan(time.Now(), held, 1); e != held {
 		t.Errorf("the same assignment: %+v", e)
 	}
-	if e := (holders.Assignment{Extent: ledger.WholeDAG}).Plan(time.Now(), held, 1); e.State != pinset.StatusQueued {
+	if e := (holders.Assignment{Depth: ledger.WholeDAG}).Plan(time.Now(), held, 1); e.State != pinset.StatusQueued {
 		t.Errorf("a larger assignment: %s", e.State)
 	}
 }
@@ -272,9 +272,9 @@ func TestPinAgainAfterCancelledFetch(t *testing.T) {
 	now := time.Now()
 	old := ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Expected: 1e9, Error: "limit reached", TrafficWait: true, Retry: now.Add(time.Hour).UnixMilli()}
 	kept := decide(now, facts{entry: old, latePinDeadline: now.Add(time.Second)}).entry
-	got := (holders.Assignment{Extent: ledger.OneBlock}).Plan(now, kept, 1)
+	got := (holders.Assignment{Depth: ledger.OneBlock}).Plan(now, kept, 1)
 	provisional := retention.Retention{}.After(retention.Provisional{})
-	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Assigned: ledger.OneBlock, Retention: provisional}); got != want {
+	if want := (ledger.Entry{Name: "late", Seen: true, State: pinset.StatusQueued, Since: now.UnixMilli(), Desired: ledger.OneBlock, Retention: provisional}); got != want {
 		t.Errorf("entry %+v, want %+v", got, want)
 	}
 }
@@ -285,7 +285,7 @@ func TestGraceAfterClockWasSetBack(t *testing.T) {
 	name := ledger.PinPrefix(testMark).PinName("x")
 	f := facts{
 		cid: pinset.V1(testCID(1)), pinCount: 1, covered: true, grace: time.Hour, prefix: ledger.PinPrefix(testMark), node: nodePin{ledger.WholeDAG, name},
-		entry: ledger.Entry{Name: name, State: pinset.StatusPinned, Placed: ledger.WholeDAG, Seen: true, Retention: retention.Load(retention.Stored{Covered: testNow.AddDate(20, 0, 0).UnixMilli()})},
+		entry: ledger.Entry{Name: name, State: pinset.StatusPinned, Actual: ledger.WholeDAG, Seen: true, Retention: retention.Load(retention.Stored{Covered: testNow.AddDate(20, 0, 0).UnixMilli()})},
 	}
 	if a := decide(testNow, f); a.verb != actKeep || !a.at.Equal(testNow.Add(f.grace)) {
 		t.Errorf("%s until %s, want it kept until %s", a.verb, a.at, testNow.Add(f.grace))

@@ -58,19 +58,19 @@ func (im *Importer) protect(ctx context.Context, g *inspection, pinName string, 
 		return err
 	}
 
-	ours := g.node.name == pinName || g.lease.Entry().Placed > ledger.Nothing && g.node.name == g.lease.Entry().Name
+	ours := g.node.name == pinName || g.lease.Entry().Actual > ledger.Nothing && g.node.name == g.lease.Entry().Name
 	switch {
-	case g.node.extent == ledger.WholeDAG && ours:
+	case g.node.depth == ledger.WholeDAG && ours:
 		e.Name, e.External, e.ExternalName = g.node.name, ledger.Nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
-	case g.node.extent == ledger.WholeDAG:
+	case g.node.depth == ledger.WholeDAG:
 		recordExternalPin(e, g.node)
-	case g.node.extent == ledger.OneBlock && !ours:
+	case g.node.depth == ledger.OneBlock && !ours:
 		return pinset.Errorf(pinset.KindConflict, "%s", externalPinInTheWay)
 	default:
 		e.Name = pinName
 	}
 
-	if e.Placed == ledger.Nothing {
+	if e.Actual == ledger.Nothing {
 		e.Apply(retention.Provisional{})
 	}
 	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
@@ -78,17 +78,17 @@ func (im *Importer) protect(ctx context.Context, g *inspection, pinName string, 
 		g.incomplete = nodePin{}
 	}
 
-	isNew := e.External == ledger.Nothing && e.Placed < ledger.WholeDAG
+	isNew := e.External == ledger.Nothing && e.Actual < ledger.WholeDAG
 	if place := pinset.PlaceIn(ctx); place != 0 && isNew {
-		e.Place = uint64(place)
+		e.PlacementKey = uint64(place)
 		im.rc.account.NoteOverlap(&g.lease.Space, im.rc.account.MeasureOverlap(ctx, g.cid, e, size))
 	}
 
-	err := im.pinAs(ctx, g, ledger.WholeDAG, size, g.node.extent < ledger.WholeDAG && g.incomplete.extent < ledger.WholeDAG)
+	err := im.pinAs(ctx, g, ledger.WholeDAG, size, g.node.depth < ledger.WholeDAG && g.incomplete.depth < ledger.WholeDAG)
 	if pinset.KindOf(err) != pinset.KindRefused || g.sharedPin {
 		return err
 	}
-	if g.node.extent == ledger.WholeDAG {
+	if g.node.depth == ledger.WholeDAG {
 		_ = im.rc.node.Unpin(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
 	}
 	if !g.lease.Entry().Exists() && im.rc.node.KeepsUnpinned() {
@@ -108,13 +108,13 @@ func (im *Importer) adopt(ctx context.Context, g *inspection) error {
 	if err := errors.Join(g.readPins(ctx), g.inspectNode(ctx)); err != nil {
 		return err
 	}
-	if g.node.extent == ledger.Nothing || im.rc.prefix.Matches(g.node.name) {
+	if g.node.depth == ledger.Nothing || im.rc.prefix.Matches(g.node.name) {
 		return nil
 	}
 
 	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	size, err := im.rc.node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.extent.Mode())
+	size, err := im.rc.node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.depth.Mode())
 	switch {
 	case pinset.KindOf(err) == pinset.KindNotFound && err != nil: // to rename a pin, Kubo pins the DAG again, which needs all blocks
 		return pinset.Errorf(pinset.KindConflict, "the IPFS node does not have all blocks of the data").WithHint("list the missing blocks: ipfs pin verify")
@@ -126,19 +126,19 @@ func (im *Importer) adopt(ctx context.Context, g *inspection) error {
 	e.Name, e.External, e.ExternalName = g.assigned.Name, ledger.Nothing, ""
 	e.Apply(retention.Protected{}) // the data is older than its pin
 	g.assigned.Record(e, len(g.pins))
-	return im.pinAs(ctx, g, g.node.extent, size.Bytes, true)
+	return im.pinAs(ctx, g, g.node.depth, size.Bytes, true)
 }
 
-// pinAs records in the ledger that the node holds an item. If pin is true, it pins the
-// item first. size is 0 if it is unknown.
-func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Extent, size uint64, pin bool) error {
+// pinAs records in the ledger that the node holds a CID. If pin is true, it pins the
+// CID first. size is 0 if it is unknown.
+func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, size uint64, pin bool) error {
 	e := &g.entry
-	if e.Assigned < x {
-		e.Temporary = x
+	if e.Desired < x {
+		e.Handoff = x
 	}
 	if e.External == ledger.Nothing {
 		defer im.rc.account.Release(&g.lease.Space)
-		if g.lease.Entry().Placed < x && !im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
+		if g.lease.Entry().Actual < x && !im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
 			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
 				WithHint("lend more disk space with %q, or remove something", pinset.DoConfigSetGive.With("SIZE"))
 		}
@@ -154,16 +154,16 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Extent, s
 
 			call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 			defer cancel()
-			if err := im.rc.node.Pin(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.extent > ledger.Nothing && !im.rc.prefix.Matches(g.node.name)}); err != nil {
+			if err := im.rc.node.Pin(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.depth > ledger.Nothing && !im.rc.prefix.Matches(g.node.name)}); err != nil {
 				return err
 			}
 		}
-		if g.incomplete.extent > ledger.Nothing { // this peer uses another cluster as its IPFS node, and that cluster has too few copies yet
+		if g.incomplete.depth > ledger.Nothing { // this peer uses another cluster as its IPFS node, and that cluster has too few copies yet
 			e.Expected = max(e.Expected, size)
 			e.SetState(pinset.StatusQueued, time.Now())
 			return g.lease.Write(ctx, *e)
 		}
-		e.Placed, e.Size = x, max(e.Size, size)
+		e.Actual, e.Size = x, max(e.Size, size)
 	}
 
 	clearFailure(e)

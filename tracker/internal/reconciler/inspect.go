@@ -19,7 +19,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 )
 
-// answerTime is the maximum age of the facts with which the tracker unpins an item.
+// answerTime is the maximum age of the facts with which the tracker unpins a CID.
 const answerTime = time.Second
 
 // inspection is the work on one CID under one lease, with everything that it has found out.
@@ -54,7 +54,7 @@ func (g *inspection) inspect(ctx context.Context) error {
 
 func (g *inspection) setFetched(a action) {
 	g.entry, g.fetched, g.broken, g.collected = g.lease.Entry(), true, false, false
-	g.node, g.incomplete = nodePin{ledger.ExtentOf(a.mode), a.entry.Name}, nodePin{}
+	g.node, g.incomplete = nodePin{ledger.DepthOf(a.mode), a.entry.Name}, nodePin{}
 }
 
 // measure updates those facts of an inspection that a fetch can change, such as the
@@ -88,7 +88,7 @@ func (g *inspection) measure(ctx context.Context) error {
 
 	g.space, g.traffic = g.rc.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
-	if g.assigned.Spare && !g.fetched {
+	if g.assigned.Excess && !g.fetched {
 		g.space.Wanted = g.rc.account.Demand.Bytes()
 	}
 	if !g.fetched && g.lease.MayFetch() { // the traffic limits matter only if a fetch can follow
@@ -108,17 +108,17 @@ func (g *inspection) inspectPins(ctx context.Context) (err error) {
 	g.rc.trash.NotePins(&g.entry, g.view, g.pins)
 	if g.cause.excess != nil && g.cause.excess.isValid(g) {
 		g.holders, g.possibleHolders = g.cause.excess.Holders, g.cause.excess.Holders
-		g.assigned.Extent, g.entry.Assigned = ledger.Nothing, ledger.Nothing
-		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), true, false, 0
+		g.assigned.Depth, g.entry.Desired = ledger.Nothing, ledger.Nothing
+		g.pinCount, g.pinned, g.covered, g.unconfirmed, g.grace = len(g.pins), ledger.PinnedDepth(g.pins), true, false, 0
 		return nil
 	}
 
-	g.pinCount, g.pinned, g.grace = len(g.pins), ledger.PinnedExtent(g.pins), g.rc.cfg.GracePeriod()
-	isRemoved := g.pinCount == 0 && (g.entry.Seen || g.entry.Temporary == ledger.Nothing)
+	g.pinCount, g.pinned, g.grace = len(g.pins), ledger.PinnedDepth(g.pins), g.rc.cfg.GracePeriod()
+	isRemoved := g.pinCount == 0 && (g.entry.Seen || g.entry.Handoff == ledger.Nothing)
 	g.lease.ShowRemoved(isRemoved && g.entry.Held() > ledger.Nothing)
-	g.entry.Temporary = max(g.entry.Temporary, g.assigned.Temporary)
-	if max(g.entry.Held(), g.entry.Temporary) > g.assigned.Extent {
-		return g.checkSurplus(ctx)
+	g.entry.Handoff = max(g.entry.Handoff, g.assigned.Handoff)
+	if max(g.entry.Held(), g.entry.Handoff) > g.assigned.Depth {
+		return g.checkExcess(ctx)
 	}
 	return nil
 }
@@ -128,16 +128,16 @@ func (g *inspection) readPins(ctx context.Context) (err error) {
 	return err
 }
 
-// checkSurplus finds out whether this peer may delete the part of an item that is not assigned
+// checkExcess finds out whether this peer may delete the part of a CID that is not assigned
 // to it. It asks the holders only when the grace period is over.
-func (g *inspection) checkSurplus(ctx context.Context) error {
+func (g *inspection) checkExcess(ctx context.Context) error {
 	g.covered, g.unconfirmed = false, true
-	required, possible, err := g.rc.holders.Requirements(ctx, g.view, g.pins, g.assigned.Extent, g.entry.Retention.FirstSeen())
+	required, possible, err := g.rc.holders.Requirements(ctx, g.view, g.pins, g.assigned.Depth, g.entry.Retention.FirstSeen())
 	if err != nil || !possible {
 		return err
 	}
 
-	g.covered = g.assigned.Temporary == ledger.Nothing && g.rc.holders.IsCovered(ctx, required) // a copy in place of others is never covered
+	g.covered = g.assigned.Handoff == ledger.Nothing && g.rc.holders.IsCovered(ctx, required) // a copy in place of others is never covered
 	g.unconfirmed = len(required) > 0
 	g.holders = holders.CountSplit(g.view, g.pins)
 	g.possibleHolders = holders.CountPossible(g.view, g.pins, required)
@@ -153,7 +153,7 @@ func (g *inspection) checkSurplus(ctx context.Context) error {
 	return err
 }
 
-// pinnedCID returns the item's CID in the version (0 or 1) that the node's pin uses.
+// pinnedCID returns the CID in the version (0 or 1) that the node's pin uses.
 func (g *inspection) pinnedCID() cid.Cid {
 	e := g.entry
 	if e.Name == "" && e.Held() == ledger.Nothing {
@@ -169,9 +169,9 @@ func (g *inspection) inspectNode(ctx context.Context) error {
 	g.node, g.incomplete = nodePin{}, nodePin{}
 	switch {
 	case err == nil && p.Incomplete:
-		g.incomplete = nodePin{ledger.ExtentOf(p.Mode), p.Name}
+		g.incomplete = nodePin{ledger.DepthOf(p.Mode), p.Name}
 	case err == nil:
-		g.node = nodePin{ledger.ExtentOf(p.Mode), p.Name}
+		g.node = nodePin{ledger.DepthOf(p.Mode), p.Name}
 	case pinset.KindOf(err) != pinset.KindNotFound:
 		return g.rc.node.Failed(err)
 	case g.entry.Held() > ledger.Nothing && !g.entry.Unpinning(): // perhaps another node has just taken the place of the right one, so that the pin only seems to be missing
@@ -187,7 +187,7 @@ func (g *inspection) inspectNode(ctx context.Context) error {
 	return nil
 }
 
-// findOwnPin is like FindPin. If another pinfold has pinned the item, it changes the entry of
+// findOwnPin is like FindPin. If another pinfold has pinned the CID, it changes the entry of
 // the inspection so that this peer uses a wrapper from now on.
 func (g *inspection) findOwnPin(ctx context.Context) (pinset.NodePin, error) {
 	e := g.entry
@@ -207,10 +207,10 @@ func (g *inspection) findOwnPin(ctx context.Context) (pinset.NodePin, error) {
 }
 
 // checkFormerClusters finds out whether clusters that this peer has left still use the
-// item's pin.
+// CID's pin.
 func (g *inspection) checkFormerClusters(ctx context.Context) error {
 	name := g.node.name
-	if g.incomplete.extent > ledger.Nothing {
+	if g.incomplete.depth > ledger.Nothing {
 		name = g.incomplete.name
 	}
 	if !g.rc.prefix.Matches(name) {
@@ -228,7 +228,7 @@ func (g *inspection) checkFormerClusters(ctx context.Context) error {
 // checkPartial checks whether a garbage collection has removed the data of an incomplete
 // fetch. If so, this data no longer counts towards the disk quota.
 func (g *inspection) checkPartial(ctx context.Context) {
-	if g.entry.UsedBytes() == 0 || max(g.node.extent, g.incomplete.extent) > ledger.Nothing || g.fetched {
+	if g.entry.UsedBytes() == 0 || max(g.node.depth, g.incomplete.depth) > ledger.Nothing || g.fetched {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
@@ -240,9 +240,9 @@ func (g *inspection) checkPartial(ctx context.Context) {
 		return
 	}
 
-	// Other items, such as the parts of a split pin, can have saved the root block from the
+	// Other CIDs, such as the parts of a split pin, can have saved the root block from the
 	// collection. Counting takes time, so it is done only while space is short.
-	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Placed == ledger.Nothing && g.cid.Type() != cid.Raw {
+	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Actual == ledger.Nothing && g.cid.Type() != cid.Raw {
 		if found, err := g.rc.node.StoredBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
 			g.entry.Partial = found
 		}
@@ -253,7 +253,7 @@ func (g *inspection) checkPartial(ctx context.Context) {
 // blocks.
 func (g *inspection) countBlocks(ctx context.Context) {
 	e := &g.entry
-	if !g.isOurs(g.node) || g.node.extent < g.assigned.Extent || e.Placed == g.node.extent && e.Size > 0 {
+	if !g.isOurs(g.node) || g.node.depth < g.assigned.Depth || e.Actual == g.node.depth && e.Size > 0 {
 		return
 	}
 
@@ -264,19 +264,19 @@ func (g *inspection) countBlocks(ctx context.Context) {
 	switch {
 	case err == nil:
 		e.Size = max(size.Distinct, 1) // in the ledger, 0 means that the size is unknown
-		if g.node.extent == ledger.WholeDAG && g.assigned.Extent > ledger.Nothing {
+		if g.node.depth == ledger.WholeDAG && g.assigned.Depth > ledger.Nothing {
 			if isExact := size.Size == 0; isExact || !pinset.IsAbout(g.assigned.Size, size.LikelySize()) { // otherwise the size would creep up
 				g.rc.cfg.Sizes.PublishSize(c, size.LikelySize(), g.assigned.Rank)
 			}
 			g.lease.ShowMeasured(c)
 		}
-		if g.assigned.Extent == ledger.Nothing { // a wrong size can be the reason
+		if g.assigned.Depth == ledger.Nothing { // a wrong size can be the reason
 			g.rc.cfg.Planner.CheckSize(ctx, g.cid, *e)
 		}
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		g.broken = true
 		g.lease.ShowConfirmed(false)
-		g.rc.account.SuspectBase(c, pinset.Place(e.Place))
+		g.rc.account.SuspectBase(c, pinset.Place(e.PlacementKey))
 	default:
 		e.Size, e.Estimated = max(e.Size, e.Expected, g.progress.Bytes), true
 	}
@@ -288,51 +288,51 @@ func (g *inspection) sizeOf(ctx context.Context, c cid.Cid) (pinset.Added, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	if g.node.extent == ledger.WholeDAG {
-		return g.rc.account.Measure(ctx, c, pinset.Place(g.entry.Place))
+	if g.node.depth == ledger.WholeDAG {
+		return g.rc.account.Measure(ctx, c, pinset.Place(g.entry.PlacementKey))
 	}
-	size, err := g.rc.node.DAGSize(ctx, c, g.node.extent.Mode())
+	size, err := g.rc.node.DAGSize(ctx, c, g.node.depth.Mode())
 	return pinset.Added{Distinct: size.Bytes}, err
 }
 
-// findBase looks for an earlier version of an item that the node has to fetch. If the node has
-// just pinned the item, findBase measures what the two have in common.
+// findBase looks for an earlier version of a CID that the node has to fetch. If the node has
+// just pinned the CID, findBase measures what the two have in common.
 func (g *inspection) findBase(ctx context.Context) {
 	e := &g.entry
 	g.baseSize = 0
 	switch {
-	case e.Placed == ledger.WholeDAG || g.cid.Type() == cid.Raw:
-	case g.node.extent == ledger.WholeDAG && g.isOurs(g.node):
+	case e.Actual == ledger.WholeDAG || g.cid.Type() == cid.Raw:
+	case g.node.depth == ledger.WholeDAG && g.isOurs(g.node):
 		g.rc.account.NoteOverlap(&g.lease.Space, g.rc.account.MeasureOverlap(ctx, g.cid, e, e.Size))
 		return
-	case max(g.assigned.Extent, g.assigned.Temporary) == ledger.WholeDAG && e.Placed == ledger.Nothing && g.incomplete.extent == ledger.Nothing:
+	case max(g.assigned.Depth, g.assigned.Handoff) == ledger.WholeDAG && e.Actual == ledger.Nothing && g.incomplete.depth == ledger.Nothing:
 		_, g.baseSize = g.rc.account.RemnantFor(g.cid, e.Family(g.cid))
 		if g.baseSize == 0 {
-			_, g.baseSize = g.rc.account.FindBase(g.cid, pinset.Place(e.Place))
+			_, g.baseSize = g.rc.account.FindBase(g.cid, pinset.Place(e.PlacementKey))
 		}
 	}
 	g.rc.account.NoteOverlap(&g.lease.Space, 0)
 }
 
-// findStored is for items that seem to exceed the disk quota. It checks whether the IPFS
-// node already has all data of the item, for example as a part of a pinned folder. The
-// item then needs no more space.
+// findStored is for CIDs that seem to exceed the disk quota. It checks whether the IPFS
+// node already has all data of the CID, for example as a part of a pinned folder. The
+// CID then needs no more space.
 func (g *inspection) findStored(ctx context.Context) {
 	e := &g.entry
 	need := cmp.Or(max(e.Size, e.Expected, g.assigned.Size), 1<<30) // if the size is unknown, assume 1 GiB
-	pinned := g.node.extent >= g.assigned.Extent
-	if e.Placed >= g.assigned.Extent || pinned && !g.isOurs(g.node) || !g.rc.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()).Over(need) {
+	pinned := g.node.depth >= g.assigned.Depth
+	if e.Actual >= g.assigned.Depth || pinned && !g.isOurs(g.node) || !g.rc.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()).Over(need) {
 		return
 	}
 
-	size := e.Size // if pinfold has already pinned the item, its size was measured before
+	size := e.Size // if pinfold has already pinned the CID, its size was measured before
 	if !pinned {
 		if e.Partial > attempt.SmallPartial && !g.lease.IsSuspect() {
 			return // blocks are missing, because an earlier fetch has stopped before the end
 		}
 		call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 		defer cancel()
-		found, err := g.rc.node.DAGSize(call, g.pinnedCID(), g.assigned.Extent.Mode())
+		found, err := g.rc.node.DAGSize(call, g.pinnedCID(), g.assigned.Depth.Mode())
 		if err != nil {
 			return
 		}

@@ -37,7 +37,7 @@ func (d *Departure) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error
 		how = trustReports
 	}
 
-	err := d.visitForLeave(ctx, how, true, &w, func(it ledger.Item, why deletion.Verdict) error {
+	err := d.visitForLeave(ctx, how, true, &w, func(it ledger.Replica, why deletion.Verdict) error {
 		return d.addToLeaveResult(ctx, it, why.Allowed(), &w)
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func (d *Departure) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResu
 		how = trustReports
 	}
 	if err == nil {
-		err = d.visitForLeave(ctx, how, d.byChoice.Load(), &w, func(it ledger.Item, why deletion.Verdict) error { return d.leaveCopy(ctx, it, why, &w) })
+		err = d.visitForLeave(ctx, how, d.byChoice.Load(), &w, func(it ledger.Replica, why deletion.Verdict) error { return d.leaveCopy(ctx, it, why, &w) })
 	}
 
 	err = errors.Join(err, d.rc.account.Flush(context.WithoutCancel(ctx)))
@@ -77,10 +77,10 @@ func (d *Departure) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResu
 // See the tracker's method of this name.
 func (d *Departure) ConsentToLeave(given bool) { d.byChoice.Store(given) }
 
-func (d *Departure) leaveCopy(ctx context.Context, it ledger.Item, why deletion.Verdict, w *pinset.LeaveResult) error {
+func (d *Departure) leaveCopy(ctx context.Context, it ledger.Replica, why deletion.Verdict, w *pinset.LeaveResult) error {
 	goes := why.Allowed()
 	err := d.addToLeaveResult(ctx, it, goes, w)
-	if err != nil || !goes && it.Entry.Placed > ledger.Nothing {
+	if err != nil || !goes && it.Entry.Actual > ledger.Nothing {
 		return err
 	}
 
@@ -94,7 +94,7 @@ func (d *Departure) leaveCopy(ctx context.Context, it ledger.Item, why deletion.
 	c := it.Entry.PinnedCID(it.CID)
 	pin, err := d.rc.node.FindPin(ctx, it.CID, it.Entry)
 	if err == nil {
-		f.node = nodePin{ledger.ExtentOf(pin.Mode), pin.Name}
+		f.node = nodePin{ledger.DepthOf(pin.Mode), pin.Name}
 	} else if pinset.KindOf(err) != pinset.KindNotFound {
 		return err
 	}
@@ -108,7 +108,7 @@ func (d *Departure) leaveCopy(ctx context.Context, it ledger.Item, why deletion.
 		case !goes: // the fetch was cancelled, or its ledger update was lost in a crash, or blocks are missing
 			w.Need(c.String(), it.Entry.Expected)
 			to = it.Entry
-			to.Placed = f.node.extent
+			to.Actual = f.node.depth
 		case !claimed:
 			if err := d.rc.node.Unpin(ctx, it.CID, it.Entry, pin.Mode, why); err != nil {
 				return err
@@ -125,12 +125,12 @@ func (d *Departure) leaveCopy(ctx context.Context, it ledger.Item, why deletion.
 
 // addToLeaveResult counts a copy in the LeaveResult. goes is true if this peer can
 // unpin the copy.
-func (d *Departure) addToLeaveResult(ctx context.Context, it ledger.Item, goes bool, w *pinset.LeaveResult) error {
+func (d *Departure) addToLeaveResult(ctx context.Context, it ledger.Replica, goes bool, w *pinset.LeaveResult) error {
 	e := it.Entry
 	switch {
-	case e.Placed == ledger.Nothing && e.External > ledger.Nothing:
+	case e.Actual == ledger.Nothing && e.External > ledger.Nothing:
 		w.Owned++
-	case e.Placed == ledger.Nothing: // the copy was never fetched, or a crash has undone the record of its fetch
+	case e.Actual == ledger.Nothing: // the copy was never fetched, or a crash has undone the record of its fetch
 	case !goes:
 		w.Need(e.PinnedCID(it.CID).String(), e.Size)
 	default:
@@ -150,7 +150,7 @@ func (d *Departure) addToLeaveResult(ctx context.Context, it ledger.Item, goes b
 // isKeptForFormerCluster reports whether this peer keeps a copy for a cluster that it has
 // left. The arguments are the results of Ledger.Others.
 func isKeptForFormerCluster(others []ledger.Entry, err error) (bool, error) {
-	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Assigned > ledger.Nothing || o.Held() > ledger.Nothing }), err
+	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Desired > ledger.Nothing || o.Held() > ledger.Nothing }), err
 }
 
 // evidence is what a leaving peer relies on when it deletes a copy.
@@ -164,7 +164,7 @@ const (
 
 // visitForLeave calls visit for each ledger entry, and tells it whether this peer can unpin the
 // copy. It adds the members that still have to confirm a copy to w.
-func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it ledger.Item, why deletion.Verdict) error) error {
+func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent bool, w *pinset.LeaveResult, visit func(it ledger.Replica, why deletion.Verdict) error) error {
 	view := d.rc.holders.View().Without(d.rc.cfg.Self)
 	for batch, err := range ledger.InBatches(d.rc.account.All(ctx), holders.MaxBatch) {
 		if err != nil {
@@ -186,7 +186,7 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 			list := required[it.CID]
 			ownerDecides := how == trustReports && consent
 			goes := d.rc.holders.IsCovered(ctx, list) && (ownerDecides || d.rc.holders.IsConfirmed(ctx, list, got[it.CID]))
-			if !goes && it.Entry.Placed > ledger.Nothing {
+			if !goes && it.Entry.Actual > ledger.Nothing {
 				d.addAwaited(ctx, list, got[it.CID], w)
 			}
 
@@ -211,8 +211,8 @@ func pinsOf(required []holders.Requirement) (pins []pinset.Pin) {
 }
 
 // leaveVerdict decides about a copy of a leaving peer. confirmed is true if the other members have
-// all that the pins of the item need. The consent to leave does not cover unlisted copies.
-func (d *Departure) leaveVerdict(ctx context.Context, it ledger.Item, confirmed bool, holders int, consent bool) (deletion.Verdict, error) {
+// all that the pins of the CID need. The consent to leave does not cover unlisted copies.
+func (d *Departure) leaveVerdict(ctx context.Context, it ledger.Replica, confirmed bool, holders int, consent bool) (deletion.Verdict, error) {
 	pins, err := d.rc.holders.Pins(ctx, it.CID)
 	if err != nil {
 		return deletion.Verdict{}, err
@@ -230,14 +230,14 @@ func (d *Departure) leaveVerdict(ctx context.Context, it ledger.Item, confirmed 
 	return deletion.Decide(f), nil
 }
 
-// requiredForLeave returns the copies that must exist before a leaving peer unpins an item.
-func (d *Departure) requiredForLeave(ctx context.Context, view *allocation.View, it ledger.Item) ([]holders.Requirement, error) {
+// requiredForLeave returns the copies that must exist before a leaving peer unpins a CID.
+func (d *Departure) requiredForLeave(ctx context.Context, view *allocation.View, it ledger.Replica) ([]holders.Requirement, error) {
 	impossible := []holders.Requirement{{Need: 1}}
-	if it.Entry.Placed == ledger.Nothing && it.Entry.Name == "" {
+	if it.Entry.Actual == ledger.Nothing && it.Entry.Name == "" {
 		return nil, nil
 	}
 	if !d.rc.holders.HasPinset() {
-		return impossible, nil // this peer may not have received all pins of the item yet
+		return impossible, nil // this peer may not have received all pins of the CID yet
 	}
 
 	pins, err := d.rc.holders.Pins(ctx, it.CID)

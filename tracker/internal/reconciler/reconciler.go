@@ -101,7 +101,7 @@ func (x *Excess) isValid(g *inspection) bool {
 	return g.view == x.View && g.assigned == x.Assigned && reflect.DeepEqual(g.pins, x.Pins)
 }
 
-// rounds is how many times a worker inspects an item before it gives up.
+// rounds is how many times a worker inspects a CID before it gives up.
 const rounds = 4
 
 // Work is the function of the scheduler's workers.
@@ -171,7 +171,7 @@ func (g *inspection) fetch(ctx context.Context, a *action) (fetched bool, err er
 	}
 	request := attempt.Request{
 		Mode: a.mode, Pins: g.pins, View: g.view, Assigned: g.assigned,
-		Incomplete: g.incomplete.extent > ledger.Nothing, Broken: g.broken,
+		Incomplete: g.incomplete.depth > ledger.Nothing, Broken: g.broken,
 	}
 	request.MayKeep = g.rc.mayHaveRemnant(a.entry) && a.mode == pinset.Recursive && !request.Incomplete && !g.rc.node.IsCluster()
 	cfg := attempt.Config{Self: g.rc.cfg.Self, Node: g.rc.node, Account: g.rc.account, Connector: g.rc.cfg.Connector, Log: g.rc.cfg.Log}
@@ -205,7 +205,7 @@ func (g *inspection) fetch(ctx context.Context, a *action) (fetched bool, err er
 
 var errIncomplete = errors.New("the IPFS node reports the pin, but lacks some of its blocks")
 
-// unpinOversized unpins an item that does not fit, so that the node stops fetching it.
+// unpinOversized unpins a CID that does not fit, so that the node stops fetching it.
 func (g *inspection) unpinOversized(ctx context.Context, a *action) {
 	call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
@@ -216,7 +216,7 @@ func (g *inspection) unpinOversized(ctx context.Context, a *action) {
 	a.entry.Partial = 0
 }
 
-// unpin removes pinfold's pin from the IPFS node. If the facts about the item are out of
+// unpin removes pinfold's pin from the IPFS node. If the facts about the CID are out of
 // date, the pin stays until the next inspection.
 func (g *inspection) unpin(ctx context.Context, a *action) error {
 	if err := g.lease.Write(ctx, a.entry); err != nil {
@@ -230,8 +230,8 @@ func (g *inspection) unpin(ctx context.Context, a *action) error {
 			return err
 		}
 	}
-	if held := ledger.ExtentOf(a.mode); ledger.PinnedExtent(g.pins) < held {
-		if pins, err := g.rc.holders.Pins(ctx, g.cid); err != nil || ledger.PinnedExtent(pins) >= held {
+	if held := ledger.DepthOf(a.mode); ledger.PinnedDepth(g.pins) < held {
+		if pins, err := g.rc.holders.Pins(ctx, g.cid); err != nil || ledger.PinnedDepth(pins) >= held {
 			return err // the removal was undone during the write
 		}
 	}
@@ -256,8 +256,8 @@ func (g *inspection) unpin(ctx context.Context, a *action) error {
 }
 
 // pinLocalData calls a function that pins data which the IPFS node already has. No worker
-// can change the item until the function returns. Afterwards, pinLocalData schedules the
-// next check of the item.
+// can change the CID until the function returns. Afterwards, pinLocalData schedules the
+// next check of the CID.
 func (rc *Reconciler) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *inspection) error) error {
 	if err := rc.node.IdentityError(); err != nil {
 		return err
@@ -277,14 +277,14 @@ func (rc *Reconciler) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *i
 	}
 
 	out := scheduler.Outcome{Entry: l.Entry()}
-	if out.Entry.Held() >= out.Entry.Assigned {
+	if out.Entry.Held() >= out.Entry.Desired {
 		out.At = time.Now().Add(rc.cfg.RecheckInterval)
 	}
 	l.Release(out)
 	return nil
 }
 
-// markImporting makes the tracker keep an imported item until the caller calls the
+// markImporting makes the tracker keep an imported CID until the caller calls the
 // returned function.
 func (rc *Reconciler) markImporting(k cid.Cid) (arrived func()) {
 	rc.mu.Lock()

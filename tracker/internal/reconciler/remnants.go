@@ -18,20 +18,20 @@ import (
 
 // What an attempt leaves of a DAG with holes is unpinned, so a garbage collection would delete it. The
 // worker therefore pins a remnant of these blocks before it ends. In the same write to the ledger, the
-// remnant takes over the item's Partial. If the bytes counted twice, the remnant might not fit.
-// Later attempts count only new blocks, because the remnant is the item's base.
+// remnant takes over the DAG's Partial. If the bytes counted twice, the remnant might not fit.
+// Later attempts count only new blocks, because the remnant is the DAG's base.
 //
-// Package cluster/remnants puts remnants into the pinset. They are ordinary items from then on.
+// Package cluster/remnants puts remnants into the pinset. They are ordinary DAGs from then on.
 
-// mayHaveRemnant reports whether an item is of a kind for which this peer makes remnants.
+// mayHaveRemnant reports whether a DAG is of a kind for which this peer makes remnants.
 func (rc *Reconciler) mayHaveRemnant(e ledger.Entry) bool {
-	return rc.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Retention.IsPart() && e.Placed == ledger.Nothing
+	return rc.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Retention.IsPart() && e.Actual == ledger.Nothing
 }
 
 // judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.
 func (g *inspection) judgeRemnant(ctx context.Context) error {
 	e := &g.entry
-	if e.Parent == "" || g.assigned.Extent > ledger.Nothing || g.cause.excess != nil {
+	if e.Parent == "" || g.assigned.Depth > ledger.Nothing || g.cause.excess != nil {
 		return nil
 	}
 	parent := e.Family(g.cid)
@@ -43,7 +43,7 @@ func (g *inspection) judgeRemnant(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	isFetched := max(of.Assigned, of.Temporary) == ledger.WholeDAG && of.Held() < ledger.WholeDAG && of.State != pinset.StatusRefused
+	isFetched := max(of.Desired, of.Handoff) == ledger.WholeDAG && of.Held() < ledger.WholeDAG && of.State != pinset.StatusRefused
 	wasRemoved := e.Retention.WasSeen() && len(g.pins) == 0
 	g.neededByParent = isBest && isFetched && !wasRemoved
 
@@ -59,7 +59,7 @@ func (g *inspection) judgeRemnant(ctx context.Context) error {
 func (g *inspection) keepWhatExists(ctx context.Context) {
 	e := g.lease.Entry()
 	hasBlocks := e.UsedBytes() > 0 || g.rc.account.RemnantSize(g.cid) > 0
-	hasPin := max(g.node.extent, g.incomplete.extent) == ledger.WholeDAG
+	hasPin := max(g.node.depth, g.incomplete.depth) == ledger.WholeDAG
 	if !hasBlocks || hasPin || e.Parent != "" {
 		return
 	}
@@ -71,7 +71,7 @@ func (g *inspection) keepWhatExists(ctx context.Context) {
 	}
 }
 
-// KeepFetched pins what has arrived of the items that no member has, so that a garbage collection
+// KeepFetched pins what has arrived of the DAGs that no member has, so that a garbage collection
 // can follow.
 // See the tracker's method of this name.
 func (rc *Reconciler) KeepFetched(ctx context.Context) error {
@@ -103,7 +103,7 @@ func isBeyondHelp(err error) bool {
 	return errors.Is(err, pinset.ErrPinnedByOwner) || errors.Is(err, pinset.ErrDiskFull)
 }
 
-// MakeRemnant pins the remnant of all that the node has of an item.
+// MakeRemnant pins the remnant of all that the node has of a DAG.
 // See the tracker's method of this name.
 func (rc *Reconciler) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, error) {
 	l, err := rc.scheduler.TryAcquireFamily(ctx, pinset.V1(c))
@@ -118,7 +118,7 @@ func (rc *Reconciler) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found
 	return rc.makeRemnant(ctx, l)
 }
 
-// makeRemnant pins the remnant of an item, and updates the item's entry. The caller must have claimed
+// makeRemnant pins the remnant of a DAG, and updates the DAG's entry. The caller must have claimed
 // its family.
 func (rc *Reconciler) makeRemnant(ctx context.Context, parent *scheduler.Lease) (remnant.Found, error) {
 	k := parent.CID()
@@ -154,17 +154,17 @@ func (g *inspection) pinRemnant(ctx context.Context, size uint64, handover sched
 		return err
 	}
 	e := &g.entry
-	if e.Held() == ledger.WholeDAG && g.node.extent == ledger.WholeDAG {
+	if e.Held() == ledger.WholeDAG && g.node.depth == ledger.WholeDAG {
 		return g.rc.scheduler.Write(ctx, account.Synced, handover, scheduler.Update{Lease: g.lease, Entry: *e})
 	}
-	if g.node.extent > ledger.Nothing && !g.isOurs(g.node) {
+	if g.node.depth > ledger.Nothing && !g.isOurs(g.node) {
 		return pinset.ErrPinnedByOwner
 	}
 
 	e.Parent = pinset.CIDText(handover.Lease.CID())
 	e.Seen = true
 	e.Apply(retention.Protected{})
-	e.Place = handover.Entry.Place
+	e.PlacementKey = handover.Entry.PlacementKey
 	if e.Name == "" {
 		e.Name = g.rc.prefix.PinName(g.rc.prefix.ClusterName(handover.Entry.Name))
 	}
@@ -182,7 +182,7 @@ func (g *inspection) pinRemnant(ctx context.Context, size uint64, handover sched
 		return err
 	}
 
-	e.Placed, e.Size = ledger.WholeDAG, size
+	e.Actual, e.Size = ledger.WholeDAG, size
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, time.Now())
 	g.rc.account.NoteStored(&g.lease.Space, size)
@@ -197,7 +197,7 @@ func (g *inspection) reserveRemnant(ctx context.Context, size uint64, handover s
 	return ok
 }
 
-// rebaseRemnants makes the largest remnant of an item the base of the others. An item has only one
+// rebaseRemnants makes the largest remnant of a DAG the base of the others. A DAG has only one
 // base, so the largest would otherwise share its bytes with only one of several that it has joined.
 func (rc *Reconciler) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) error {
 	all := rc.account.Remnants(parent)
@@ -211,7 +211,7 @@ func (rc *Reconciler) rebaseRemnants(ctx context.Context, parent, largest cid.Ci
 	}
 	if slices.ContainsFunc(all, func(r account.Remnant) bool { return r.CID.String() == top.Base }) {
 		found := top.WithBaseOf(ledger.Entry{})
-		base, baseSize := rc.account.FindBase(largest, pinset.Place(top.Place))
+		base, baseSize := rc.account.FindBase(largest, pinset.Place(top.PlacementKey))
 		rc.account.MeasureShared(ctx, largest, &found, top.Size, base, baseSize)
 		if err := rc.storeBase(ctx, largest, found); err != nil {
 			return err

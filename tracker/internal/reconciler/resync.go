@@ -43,11 +43,11 @@ func (rc *Reconciler) ListPins(ctx context.Context) (Listing, error) {
 
 // Resync compares the node's pins with the ledger. It schedules a check of each pin that seems to be missing,
 // and of each copy whose time in the trash is over. It returns a random entry with garbage, or a zero one.
-func (rc *Reconciler) Resync(ctx context.Context, l Listing) (sample ledger.Item, err error) {
+func (rc *Reconciler) Resync(ctx context.Context, l Listing) (sample ledger.Replica, err error) {
 	candidates, periods := 0, rc.trash.Periods()
 	for it, err := range rc.account.All(ctx) {
 		if err != nil {
-			return ledger.Item{}, err
+			return ledger.Replica{}, err
 		}
 		e := it.Entry
 		if e.HasGarbage() {
@@ -73,7 +73,7 @@ func (rc *Reconciler) Resync(ctx context.Context, l Listing) (sample ledger.Item
 			rc.scheduler.Check(it.CID)
 		case rc.account.LacksBase(it.CID):
 			if err := rc.renewBase(ctx, it); err != nil {
-				return ledger.Item{}, err
+				return ledger.Replica{}, err
 			}
 		}
 	}
@@ -81,7 +81,7 @@ func (rc *Reconciler) Resync(ctx context.Context, l Listing) (sample ledger.Item
 }
 
 // renewBase gives a version another base after its own is gone.
-func (rc *Reconciler) renewBase(ctx context.Context, it ledger.Item) error {
+func (rc *Reconciler) renewBase(ctx context.Context, it ledger.Replica) error {
 	found := it.Entry
 	rc.account.MeasureOverlap(ctx, it.CID, &found, found.Size)
 	if found == it.Entry {
@@ -90,17 +90,17 @@ func (rc *Reconciler) renewBase(ctx context.Context, it ledger.Item) error {
 	return rc.storeBase(ctx, it.CID, found)
 }
 
-// storeBase copies the base of the given entry to an item's entry in the ledger.
+// storeBase copies the base of the given entry to a CID's entry in the ledger.
 func (rc *Reconciler) storeBase(ctx context.Context, k cid.Cid, found ledger.Entry) error {
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	l, err := rc.scheduler.Acquire(wait, k)
 	if err != nil {
-		return ctx.Err() // a worker is busy with the item, so leave it to the next sweep
+		return ctx.Err() // a worker is busy with the CID, so leave it to the next resync
 	}
 	defer l.ReleaseForCheck()
 
-	if l.Entry().Placed < ledger.WholeDAG {
+	if l.Entry().Actual < ledger.WholeDAG {
 		return nil
 	}
 	return l.WriteBuffered(ctx, l.Entry().WithBaseOf(found))

@@ -16,7 +16,7 @@ import (
 
 // To take over a pin, the tracker gives it pinfold's name. For that, Kubo removes the pin, walks
 // the DAG, and pins it again. If the request ends early, the data has no pin. So a guard holds the
-// data meanwhile: a pin of a tiny block that links to it. The sweep finds guards that a crash has
+// data meanwhile: a pin of a tiny block that links to it. The resync finds guards that a crash has
 // left, and removes them once the data has a pin of its own.
 
 // Reasons for leaving a pin alone.
@@ -40,7 +40,7 @@ func (im *Importer) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOp
 		return out, pinset.Wrap(pinset.KindOf(err), err, "check the pin of %s", c)
 	}
 
-	settled := im.rc.markImporting(pinset.V1(c)) // the sweep must not remove the guard yet
+	settled := im.rc.markImporting(pinset.V1(c)) // the resync must not remove the guard yet
 	err = im.rc.pinLocalData(ctx, c, func(g *inspection) (err error) {
 		out, err = im.takeOver(ctx, g, c, o)
 		return err
@@ -80,14 +80,14 @@ func (im *Importer) planTakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOv
 		return leftAlone(LeftNamed), nil
 	case pin.Mode != o.Mode:
 		return leftAlone(LeftOtherMode), nil
-	case ledger.PinnedExtent(pins) < ledger.ExtentOf(o.Mode):
+	case ledger.PinnedDepth(pins) < ledger.DepthOf(o.Mode):
 		return leftAlone(LeftNotPinned), nil
 	case e.Exists() && (e.Wrapped || e.V0 != (c.Version() == 0)):
 		return leftAlone(LeftOtherPin), nil
 	case pin.Incomplete:
 		return leftAlone(LeftIncomplete), nil
 	}
-	return pinset.TakeOver{Outcome: pinset.PinTaken, Spare: assigned.Extent == ledger.Nothing}, nil
+	return pinset.TakeOver{Outcome: pinset.PinTaken, Spare: assigned.Depth == ledger.Nothing}, nil
 }
 
 func (im *Importer) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
@@ -125,8 +125,8 @@ func (im *Importer) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mo
 	if err := g.readPins(ctx); err != nil {
 		return err
 	}
-	e, x := &g.entry, ledger.ExtentOf(mode)
-	g.node = nodePin{extent: x} // without a name, so that pinAs replaces it
+	e, x := &g.entry, ledger.DepthOf(mode)
+	g.node = nodePin{depth: x} // without a name, so that pinAs replaces it
 	e.Name, e.V0, e.External, e.ExternalName = g.assigned.Name, c.Version() == 0, ledger.Nothing, ""
 	e.Apply(retention.Protected{}) // the data is older than its pin
 	e.SetState(pinset.StatusQueued, time.Now())
@@ -162,7 +162,7 @@ func (im *Importer) ClearGuard(ctx context.Context, guard pinset.NodePin) error 
 			if _, err = im.rc.node.DAGSize(call, guard.CID, guard.Mode); err == nil { // with missing blocks, Kubo would search for a long time
 				err = im.pinGuarded(ctx, g, c, mode, 0)
 			}
-		case err == nil && ledger.ExtentOf(pin.Mode) < ledger.ExtentOf(mode):
+		case err == nil && ledger.DepthOf(pin.Mode) < ledger.DepthOf(mode):
 			return nil // only the guard holds the whole DAG
 		}
 

@@ -17,7 +17,7 @@ import (
 // An unlisted pin is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
 // because the ledger was lost or comes from a backup. The tracker never removes it by itself.
 
-// UnlistedPins returns the items that have an unlisted pin.
+// UnlistedPins returns the CIDs that have an unlisted pin.
 // See the tracker's method of this name.
 func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted, err error) {
 	for pin, err := range im.rc.node.Pins(ctx) {
@@ -40,7 +40,7 @@ func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unliste
 	return unlisted, nil
 }
 
-// isInLedger reports whether this cluster or a former one knows the pin of an item with this name.
+// isInLedger reports whether this cluster or a former one knows the pin of a CID with this name.
 func (im *Importer) isInLedger(ctx context.Context, k cid.Cid, name string) (bool, error) {
 	e, err := im.rc.account.Get(ctx, k)
 	if err != nil || e.Name == name || im.rc.IsImporting(k) {
@@ -50,7 +50,7 @@ func (im *Importer) isInLedger(ctx context.Context, k cid.Cid, name string) (boo
 	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Name == name }), err
 }
 
-// findUnlistedPin returns the unlisted pin of the inspected item, and an entry that describes it.
+// findUnlistedPin returns the unlisted pin of the inspected CID, and an entry that describes it.
 func (im *Importer) findUnlistedPin(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e ledger.Entry, found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
@@ -68,7 +68,7 @@ func (im *Importer) findUnlistedPin(ctx context.Context, g *inspection, c cid.Ci
 	return pin, e, false, nil
 }
 
-// DeleteUnlistedPin removes the unlisted pin of an item, if it has one.
+// DeleteUnlistedPin removes the unlisted pin of a CID, if it has one.
 // See the tracker's method of this name.
 func (im *Importer) DeleteUnlistedPin(ctx context.Context, c cid.Cid, why deletion.Verdict) error {
 	return im.rc.pinLocalData(ctx, c, func(g *inspection) error {
@@ -90,17 +90,17 @@ func (im *Importer) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (hel
 		return false, pinset.Wrap(pinset.KindOf(err), err, "measure %s", c)
 	}
 
-	x := ledger.ExtentOf(mode)
+	x := ledger.DepthOf(mode)
 	err = im.rc.pinLocalData(ctx, c, func(g *inspection) error {
-		if err := g.readPins(ctx); err != nil || ledger.PinnedExtent(g.pins) < x {
+		if err := g.readPins(ctx); err != nil || ledger.PinnedDepth(g.pins) < x {
 			return err
 		}
-		if g.lease.Entry().Placed == ledger.Nothing && im.rc.account.FitsStored(ctx, g.lease.Entry(), size.Bytes) {
+		if g.lease.Entry().Actual == ledger.Nothing && im.rc.account.FitsStored(ctx, g.lease.Entry(), size.Bytes) {
 			if err := im.claim(ctx, g, c, x, size.Bytes); err != nil {
 				return err
 			}
 		}
-		if g.lease.Entry().Placed < x || !g.lease.Entry().Retention.WasSeen() { // the copy would not go into the trash
+		if g.lease.Entry().Actual < x || !g.lease.Entry().Retention.WasSeen() { // the copy would not go into the trash
 			return nil
 		}
 
@@ -113,9 +113,9 @@ func (im *Importer) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (hel
 	return held, err
 }
 
-func (im *Importer) claim(ctx context.Context, g *inspection, c cid.Cid, x ledger.Extent, size uint64) error {
+func (im *Importer) claim(ctx context.Context, g *inspection, c cid.Cid, x ledger.Depth, size uint64) error {
 	own, as, isUnlisted, err := im.findUnlistedPin(ctx, g, c)
-	if err != nil || isUnlisted && ledger.ExtentOf(own.Mode) != x {
+	if err != nil || isUnlisted && ledger.DepthOf(own.Mode) != x {
 		return err
 	}
 

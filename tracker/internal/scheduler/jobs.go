@@ -22,24 +22,24 @@ type Outcome struct {
 	quiet    bool      // true if finishJob need not notify the subscribers
 }
 
-// standsIn reports whether this peer has a surplus copy that counts in place of a holder's.
-func (o Outcome) standsIn() bool {
+// servesAsHandoff reports whether this peer has an excess replica that counts in place of a holder's.
+func (o Outcome) servesAsHandoff() bool {
 	e := o.Entry
 	isIntact := !e.Retention.IsDamaged() && !e.Unpinning() && !e.IsUnlisted()
-	return o.Assigned.StandIn > ledger.Nothing && e.Assigned == ledger.Nothing && e.Held() >= o.Assigned.StandIn && isIntact
+	return o.Assigned.Unserved > ledger.Nothing && e.Desired == ledger.Nothing && e.Held() >= o.Assigned.Unserved && isIntact
 }
 
-// finishJob updates a job after the work on its item, and puts it back into the queue if
+// finishJob updates a job after the work on its CID, and puts it back into the queue if
 // there is more to do. s.mu must be held.
 func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	e := o.Entry
 	s.report.update(j, func() {
-		changed := j.Changed && j.Suspect // if the item changed during the work, its pin must be checked again
-		j.Assigned, j.Confirmed, j.Suspect = e.Assigned > ledger.Nothing || changed && j.Assigned, e.Held() >= e.Assigned, changed
+		changed := j.Changed && j.Suspect // if the CID changed during the work, its pin must be checked again
+		j.Assigned, j.Confirmed, j.Suspect = e.Desired > ledger.Nothing || changed && j.Assigned, e.Held() >= e.Desired, changed
 		failed := e.State == pinset.StatusRefused || e.State == pinset.StatusPinError && s.node.Status().Storage.Present()
-		j.Refused = failed && max(e.Assigned, e.Temporary) > ledger.Nothing
-		j.Temporary = o.Assigned.Temporary > ledger.Nothing && e.Assigned == ledger.Nothing && e.Temporary > ledger.Nothing && e.Held() >= e.Temporary
-		j.Temporary = j.Temporary || o.standsIn()
+		j.Refused = failed && max(e.Desired, e.Handoff) > ledger.Nothing
+		j.Handoff = o.Assigned.Handoff > ledger.Nothing && e.Desired == ledger.Nothing && e.Handoff > ledger.Nothing && e.Held() >= e.Handoff
+		j.Handoff = j.Handoff || o.servesAsHandoff()
 	})
 	if notFound := e.State == pinset.StatusWaiting && e.Attempts > 0; notFound != j.NotFound {
 		j.NotFound = notFound
@@ -47,7 +47,7 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	}
 
 	j.Owner, j.Priority, j.Need, j.Lacks = o.Assigned.Owner, o.Assigned.Priority, e.Need(), queue.Nothing
-	j.Extra = o.Assigned.Spare
+	j.Excess = o.Assigned.Excess
 	if e.TrafficWait {
 		j.Lacks = queue.Traffic
 	} else if e.State == pinset.StatusRefused {
@@ -76,8 +76,8 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	}
 }
 
-// nextStep returns when the tracker must work on an item again, and in which lane of the
-// queue. If done is true, the item needs no more work.
+// nextStep returns when the tracker must work on a CID again, and in which lane of the
+// queue. If done is true, the CID needs no more work.
 func nextStep(o Outcome) (l queue.Lane, due time.Time, done bool) {
 	e := o.Entry
 	l = queue.LaneFor(o.Assigned.Priority, o.isNew, o.Assigned.Required)
@@ -85,14 +85,14 @@ func nextStep(o Outcome) (l queue.Lane, due time.Time, done bool) {
 	switch {
 	case !e.Exists(), e.IsUnlisted():
 		return l, due, true
-	case o.standsIn(): // only items with a job are reported
+	case o.servesAsHandoff(): // only CIDs with a job are reported
 		return queue.Recheck, o.At, false
-	case e.InTrash() && !e.Retention.IsAccepted(): // the sweep notices when the time in the trash is over
+	case e.InTrash() && !e.Retention.IsAccepted(): // the resync notices when the time in the trash is over
 		return l, due, true
 	case e.State == pinset.StatusUnpinError:
 		return queue.Recheck, retry, false
-	case e.Held() >= max(e.Assigned, e.Temporary):
-		if e.Held() > e.Assigned || e.Assigned == ledger.Nothing || e.State != pinset.StatusPinned || e.SizeUnknown() {
+	case e.Held() >= max(e.Desired, e.Handoff):
+		if e.Held() > e.Desired || e.Desired == ledger.Nothing || e.State != pinset.StatusPinned || e.SizeUnknown() {
 			return queue.Recheck, o.At, false
 		}
 		return l, due, true
@@ -104,10 +104,10 @@ func nextStep(o Outcome) (l queue.Lane, due time.Time, done bool) {
 	return l, o.At, false
 }
 
-// nextRecheck returns when to inspect the item again. The pauses between inspections
+// nextRecheck returns when to inspect the CID again. The pauses between inspections
 // become longer.
 func nextRecheck(j *queue.Job, o Outcome, now time.Time, recheck time.Duration) time.Time {
-	if o.Entry.Held() <= o.Entry.Assigned && !o.Entry.SizeUnknown() {
+	if o.Entry.Held() <= o.Entry.Desired && !o.Entry.SizeUnknown() {
 		j.Checks = 0
 		return o.At
 	}
@@ -132,7 +132,7 @@ func (s *Scheduler) recheck(j *queue.Job) {
 	s.scheduleNow(j)
 }
 
-// Check queues a check of an item whose pin may be missing on the IPFS node.
+// Check queues a check of a CID whose pin may be missing on the IPFS node.
 func (s *Scheduler) Check(k cid.Cid) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,12 +143,12 @@ func (s *Scheduler) Check(k cid.Cid) {
 func (s *Scheduler) queueCheck(k cid.Cid) {
 	j := s.queue.Find(k)
 	if s.queue.IsBusy(k) {
-		j.Changed = true // the worker can have looked at the item before its pin disappeared, so it must check again
+		j.Changed = true // the worker can have looked at the CID before its pin disappeared, so it must check again
 		s.report.update(j, func() { j.Suspect = true })
 		return
 	}
 	if j == nil {
-		// The item has no job yet. Create one, and assume that the item is assigned to this peer.
+		// The CID has no job yet. Create one, and assume that the CID is assigned to this peer.
 		j = s.queue.GetOrAdd(k)
 		j.Assigned, j.Confirmed = true, true
 	}
@@ -157,12 +157,12 @@ func (s *Scheduler) queueCheck(k cid.Cid) {
 	s.recheck(j)
 }
 
-// CheckUnassigned is like Check, but does not report the item as missing meanwhile.
+// CheckUnassigned is like Check, but does not report the CID as missing meanwhile.
 func (s *Scheduler) CheckUnassigned(k cid.Cid) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queue.IsBusy(k) {
-		return // the next sweep looks again
+		return // the next resync looks again
 	}
 	s.recheck(s.queue.GetOrAdd(k))
 }
@@ -244,7 +244,7 @@ func (s *Scheduler) Refusals() (all []Refusal) {
 
 	for j := range s.queue.All() {
 		if j.Refused && j.Lacks == queue.Space {
-			all = append(all, Refusal{j.CID, max(j.Need, 1), j.Extra, s.queue.IsBusy(j.CID)})
+			all = append(all, Refusal{j.CID, max(j.Need, 1), j.Excess, s.queue.IsBusy(j.CID)})
 		}
 	}
 	return all
@@ -256,7 +256,7 @@ func (s *Scheduler) RefusesOnlyExcess() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for j := range s.queue.All() {
-		if j.Refused && (!j.Extra || j.Lacks != queue.Space) {
+		if j.Refused && (!j.Excess || j.Lacks != queue.Space) {
 			return false
 		}
 	}
@@ -268,7 +268,7 @@ func (s *Scheduler) Unfetched() []cid.Cid {
 	return s.waiting(func(j *queue.Job) bool { return j.Missing() && !j.Refused })
 }
 
-// waiting returns the items whose jobs match, and on which no worker is busy.
+// waiting returns the CIDs whose jobs match, and on which no worker is busy.
 func (s *Scheduler) waiting(match func(*queue.Job) bool) (cids []cid.Cid) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -305,7 +305,7 @@ func (s *Scheduler) findUnpin() (released <-chan struct{}, latePins <-chan time.
 	now := time.Now()
 	for j := range s.queue.All() {
 		switch deadline := time.UnixMilli(j.LatePinDeadline); {
-		case j.Assigned, j.Temporary:
+		case j.Assigned, j.Handoff:
 		case deadline.After(now):
 			return s.nextRelease(j.CID), time.After(deadline.Sub(now))
 		case !j.Due().After(now):
@@ -316,7 +316,7 @@ func (s *Scheduler) findUnpin() (released <-chan struct{}, latePins <-chan time.
 }
 
 // LatePinWindow is how long the IPFS node can still create a pin after the request was
-// cancelled or has failed. The tracker keeps the item's ledger entry for this long, because
+// cancelled or has failed. The tracker keeps the CID's ledger entry for this long, because
 // it never removes a pin that is not in the ledger.
 const LatePinWindow = 5 * time.Second
 

@@ -207,7 +207,7 @@ func (l *Lease) WriteBuffered(ctx context.Context, to ledger.Entry) error {
 // change need not be on disk immediately.
 func onlyRecordsFetch(from, to ledger.Entry) bool {
 	return to.State == pinset.StatusPinned && from.State != pinset.StatusPinned && !from.Unpinning() && from.Held() == ledger.Nothing &&
-		from.Name == to.Name && from.V0 == to.V0 && from.Wrapped == to.Wrapped && from.Assigned == to.Assigned && to.External == ledger.Nothing && to.Temporary == ledger.Nothing
+		from.Name == to.Name && from.V0 == to.V0 && from.Wrapped == to.Wrapped && from.Desired == to.Desired && to.External == ledger.Nothing && to.Handoff == ledger.Nothing
 }
 
 // Update is a new entry for a leased CID.

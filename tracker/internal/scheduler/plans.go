@@ -39,7 +39,7 @@ func (s *Scheduler) isCurrent(c *cached) bool {
 	return c.View == s.cfg.Holders.View() && (time.Since(c.At) < time.Second || s.IsUpToDate())
 }
 
-// dropCached empties the cache if its oldest item was added at least cacheTime ago.
+// dropCached empties the cache if its oldest CID was added at least cacheTime ago.
 func (s *Scheduler) dropCached() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,11 +82,11 @@ func (s *Scheduler) Enqueue(ctx context.Context, plans []Plan, isNew bool) error
 		suspect := j.Suspect
 		s.end(p.Lease)
 		s.finishJob(j, Outcome{Entry: e, Assigned: p.Assigned, isNew: isNew, quiet: !existed[i] && len(p.Pins) > 0})
-		if suspect && e.Held() > ledger.Nothing && e.Held() >= e.Assigned {
+		if suspect && e.Held() > ledger.Nothing && e.Held() >= e.Desired {
 			s.queueCheck(j.CID) // finishJob has cleared Suspect, but no worker has checked the pin yet
 		}
 
-		fetchesSoon := e.Assigned > ledger.Nothing && e.Held() == ledger.Nothing && j.Due().IsZero()
+		fetchesSoon := e.Desired > ledger.Nothing && e.Held() == ledger.Nothing && j.Due().IsZero()
 		if mayCache && fetchesSoon {
 			j.Cached = &cached{p.Reading, e}
 			if s.cachedSince.IsZero() {
@@ -103,7 +103,7 @@ func (s *Scheduler) NoteChange(k cid.Cid, r Reading) {
 	s.mu.Lock()
 	isLeased := s.queue.IsBusy(k)
 	j := s.queue.GetOrAdd(k)
-	s.report.update(j, func() { j.Assigned, j.Suspect = r.Assigned.Extent > ledger.Nothing, true })
+	s.report.update(j, func() { j.Assigned, j.Suspect = r.Assigned.Depth > ledger.Nothing, true })
 	if isLeased {
 		j.Changed = true
 	} else { // the lease has just ended, perhaps with the old assignment
@@ -129,7 +129,7 @@ func (s *Scheduler) UpdateWaiting(k cid.Cid, r Reading) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := s.queue.Find(k)
-	if j == nil || s.queue.IsBusy(k) || j.Lane == queue.Extra && r.Assigned.Required {
+	if j == nil || s.queue.IsBusy(k) || j.Lane == queue.Excess && r.Assigned.Required {
 		return false
 	}
 	if c, ok := j.Cached.(*cached); ok {

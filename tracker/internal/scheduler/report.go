@@ -19,11 +19,11 @@ type report struct {
 
 // update calls change, which modifies the job, and counts the job anew.
 func (r *report) update(j *queue.Job, change func()) {
-	missing, refused, handoff := j.Missing(), j.Refused, j.Temporary
+	missing, refused, handoff := j.Missing(), j.Refused, j.Handoff
 	change()
 	r.count(&r.missing, missing, j.Missing())
 	r.count(&r.refused, refused, j.Refused)
-	r.count(&r.handoffs, handoff, j.Temporary)
+	r.count(&r.handoffs, handoff, j.Handoff)
 }
 
 func (r *report) count(n *int, was, is bool) {
@@ -64,7 +64,7 @@ func (s *Scheduler) Report() pinset.HoldingReport {
 			r.Refused = append(r.Refused, j.CID)
 		case j.Refused:
 			r.RefusedTemporary = append(r.RefusedTemporary, j.CID)
-		case j.Temporary && !r.DiskAway:
+		case j.Handoff && !r.DiskAway:
 			r.Temporary = append(r.Temporary, j.CID)
 		}
 	}

@@ -24,7 +24,7 @@ func newScheduler(t *testing.T) *Scheduler {
 	return s
 }
 
-var queued = ledger.Entry{Assigned: ledger.WholeDAG, State: pinset.StatusQueued}
+var queued = ledger.Entry{Desired: ledger.WholeDAG, State: pinset.StatusQueued}
 
 func acquire(t *testing.T, s *Scheduler, k cid.Cid) *Lease {
 	t.Helper()

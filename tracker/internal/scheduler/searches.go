@@ -19,14 +19,14 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/queue"
 )
 
-// Searching has a budget. Every item gets one whole search soon. Data that no member has ever had
-// is then searched for ever, but rarely, and few items at a time. A sign that the data exists wakes
+// Searching has a budget. Every CID gets one whole search soon. Data that no member has ever had
+// is then searched for ever, but rarely, and few CIDs at a time. A sign that the data exists wakes
 // its search, which then does not wait for the budget.
 
 // reportPause is the shortest time between two looks at the reports of the other members.
 const reportPause = 10 * time.Second
 
-// searchLane returns the lane of an item that waits for a provider.
+// searchLane returns the lane of a CID that waits for a provider.
 func searchLane(e ledger.Entry, w holders.Assignment) queue.Lane {
 	switch {
 	case e.Retry == 0: // somebody has asked for an attempt
@@ -39,7 +39,7 @@ func searchLane(e ledger.Entry, w holders.Assignment) queue.Lane {
 	return queue.Search
 }
 
-// WakeSearches fetches those of the given items now that wait for a provider.
+// WakeSearches fetches those of the given CIDs now that wait for a provider.
 func (s *Scheduler) WakeSearches(cids ...cid.Cid) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +49,7 @@ func (s *Scheduler) WakeSearches(cids ...cid.Cid) {
 	wait.Signal(s.dispatchNow)
 }
 
-// withChangedReports returns the items that another number of members lacks than at the last call,
+// withChangedReports returns the CIDs that another number of members lacks than at the last call,
 // with that number. Only these are worth reading from the pinset, and a false report causes only one attempt.
 func (s *Scheduler) withChangedReports(cids []cid.Cid) map[cid.Cid]int {
 	if len(cids) == 0 {
@@ -70,7 +70,7 @@ func (s *Scheduler) withChangedReports(cids []cid.Cid) map[cid.Cid]int {
 	return changed
 }
 
-// forgetReports makes withChangedReports return an item again. A holder that has not heard of the
+// forgetReports makes withChangedReports return a CID again. A holder that has not heard of the
 // pin yet can report a copy next, without ever having reported that it lacks one.
 func (s *Scheduler) forgetReports(k cid.Cid) {
 	s.mu.Lock()
@@ -101,7 +101,7 @@ func NewSearches(jobs *Scheduler, sources Sources) *Searches {
 	return &Searches{jobs: jobs, sources: sources, returnedNow: make(chan struct{}, 1)}
 }
 
-// WatchReports wakes the searches for items of which another member reports a copy.
+// WatchReports wakes the searches for CIDs of which another member reports a copy.
 func (s *Searches) WatchReports(ctx context.Context) error {
 	for pause := reportPause; wait.Sleep(ctx, pause) == nil; {
 		began := time.Now()
@@ -121,7 +121,7 @@ func (s *Searches) WatchReports(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// MemberReturned retries the items that have had a copy, because the member that is back could
+// MemberReturned retries the CIDs that have had a copy, because the member that is back could
 // have them. It leaves the other searches to QueryReturned.
 func (s *Searches) MemberReturned(was, away map[peer.ID]bool) {
 	back := slices.DeleteFunc(slices.Collect(maps.Keys(was)), func(id peer.ID) bool { return away[id] })

@@ -91,7 +91,7 @@ func (s *Scheduler) isHidden(k cid.Cid, e ledger.Entry) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := s.queue.Find(k)
-	return j == nil || !j.Temporary
+	return j == nil || !j.Handoff
 }
 
 // describe returns the status of a CID. worker can be nil. Look it up before reading the entry. In the other
@@ -99,8 +99,8 @@ func (s *Scheduler) isHidden(k cid.Cid, e ledger.Entry) bool {
 func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Local {
 	l := pinset.Local{
 		CID: e.PinnedCID(k), Status: e.State, Since: time.UnixMilli(e.Since), Size: max(e.Size, e.Expected),
-		Mode: max(e.Assigned, e.Held(), e.Temporary).Mode(), Attempts: int(e.Attempts), Error: e.Error,
-		Temporary: max(e.Held(), e.Temporary) > e.Assigned, External: e.External > ledger.Nothing,
+		Mode: max(e.Desired, e.Held(), e.Handoff).Mode(), Attempts: int(e.Attempts), Error: e.Error,
+		Temporary: max(e.Held(), e.Handoff) > e.Desired, External: e.External > ledger.Nothing,
 	}
 
 	switch e.State {

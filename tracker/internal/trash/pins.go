@@ -14,8 +14,8 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/retention"
 )
 
-// NotePins records in a ledger entry what the trash needs to know about the item's pins, which
-// will be gone by then. It takes the item out of the trash if it is pinned again.
+// NotePins records in a ledger entry what the trash needs to know about the CID's pins, which
+// will be gone by then. It takes the CID out of the trash if it is pinned again.
 func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.Pin) {
 	t.noteVanished(e, pins)
 	if !e.Exists() || IsRemoved(e, pins) {
@@ -25,24 +25,24 @@ func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.P
 
 	pins = withoutRules(pins)
 	if IsRemoved(e, pins) {
-		if e.Placed == ledger.Nothing {
+		if e.Actual == ledger.Nothing {
 			e.Apply(retention.Provisional{})
 		}
 		return
 	}
 
-	e.Place = placeOf(pins)
+	e.PlacementKey = placementKeyOf(pins)
 	noteParent(e, pins)
 	e.Apply(retention.Pinned{
 		At:      retention.Clocks{Wall: time.Now(), Uptime: t.uptime.now()},
 		Options: optionsHash(pins), Policy: PolicyHash(view),
-		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsAssigned: e.Assigned > ledger.Nothing,
+		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsAssigned: e.Desired > ledger.Nothing,
 	})
 }
 
-// IsRemoved reports whether the pins need less of an item than this peer holds.
+// IsRemoved reports whether the pins need less of a CID than this peer holds.
 func IsRemoved(e *ledger.Entry, pins []pinset.Pin) bool {
-	return ledger.PinnedExtent(pins) < max(e.Placed, ledger.OneBlock)
+	return ledger.PinnedDepth(pins) < max(e.Actual, ledger.OneBlock)
 }
 
 func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= retention.FreshTime }
@@ -62,13 +62,13 @@ func withoutRules(pins []pinset.Pin) []pinset.Pin {
 	return slices.DeleteFunc(slices.Clone(pins), isRule)
 }
 
-// placeOf returns the place of an item. If its pins differ, one that was given a place decides.
-func placeOf(pins []pinset.Pin) uint64 {
+// placementKeyOf returns the place of a CID. If its pins differ, one that was given a placement key decides.
+func placementKeyOf(pins []pinset.Pin) uint64 {
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Place != 0 })
 	return uint64(allocation.PlaceOf(pins[max(i, 0)]))
 }
 
-// noteParent records in a ledger entry what the item is a remnant of.
+// noteParent records in a ledger entry what the CID is a remnant of.
 func noteParent(e *ledger.Entry, pins []pinset.Pin) {
 	for _, p := range pins {
 		if p.HasParent() { // it can be the only copy, however new it is
@@ -80,7 +80,7 @@ func noteParent(e *ledger.Entry, pins []pinset.Pin) {
 	}
 }
 
-// optionsHash returns a hash of everything in an item's pins that selects the holders. It is never 0.
+// optionsHash returns a hash of everything in a CID's pins that selects the holders. It is never 0.
 func optionsHash(pins []pinset.Pin) uint32 {
 	texts := make([]string, len(pins))
 	for i, p := range pins {

@@ -1,10 +1,10 @@
 // Package trash looks after the copies that have no pin. It turns what happens in the pinset, and what
 // people decide, into the events of package retention. It unpins nothing.
 //
-// The trash has one rule: when the last pin of an item is removed or expires, this peer keeps its
+// The trash has one rule: when the last pin of a CID is removed or expires, this peer keeps its
 // copy for the policy's trash and for tracker.keep, whoever has removed the pin. Only three things
 // end that time early: an admin's request ends the first part, the consent of the person at this
-// computer ends both, and fresh trash gives way when its space is needed (package reclaimer).
+// computer ends both, and fresh trash is reclaimed when its space is needed (package reclaimer).
 package trash
 
 import (
@@ -98,7 +98,7 @@ func (t *Trash) SaveUptime(ctx context.Context, growth time.Duration) {
 	_ = t.uptime.save(ctx, growth) // after an error, the trash only stays for longer
 }
 
-// IsAwaited reports whether an item is a removed part that a restored split pin may need.
+// IsAwaited reports whether a CID is a removed part that a restored split pin may need.
 func (t *Trash) IsAwaited(ctx context.Context, e ledger.Entry, pins []pinset.Pin) bool {
 	return e.Retention.IsPart() && len(pins) == 0 && t.cfg.AwaitsParts != nil && t.cfg.AwaitsParts(ctx)
 }
@@ -131,7 +131,7 @@ func (t *Trash) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.Tr
 			if err != nil {
 				return out, err
 			}
-			if it.Entry.Placed > it.Entry.Assigned || it.Entry.InTrash() {
+			if it.Entry.Actual > it.Entry.Desired || it.Entry.InTrash() {
 				cids = append(cids, it.CID)
 			}
 		}
@@ -158,7 +158,7 @@ func (t *Trash) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.Tr
 		}
 
 		switch bytes := found.UsedBytes(); {
-		case found.Placed == ledger.Nothing && !found.Retention.IsDamaged():
+		case found.Actual == ledger.Nothing && !found.Retention.IsDamaged():
 		case found.Retention.TimeLeft(time.Now(), t.Periods()) > 0:
 			out.Waiting.Add(max(bytes, 1))
 		default:
@@ -183,8 +183,8 @@ func belongsInTrash(e *ledger.Entry, pins []pinset.Pin) bool {
 	return e.Retention.IsCut() || IsRemoved(e, pins)
 }
 
-// edit lets a function change an item's ledger entry, given the item's pins, and makes a worker
-// look at the item. The function can be called twice. The result is zero if nothing has changed.
+// edit lets a function change a CID's ledger entry, given the CID's pins, and makes a worker
+// look at the CID. The function can be called twice. The result is zero if nothing has changed.
 func (t *Trash) edit(ctx context.Context, k cid.Cid, edit func(*ledger.Entry, []pinset.Pin)) (changed ledger.Entry, err error) {
 	if !t.holders.HasPinset() {
 		return ledger.Entry{}, nil // the pin may only seem to be removed

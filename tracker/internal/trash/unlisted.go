@@ -224,7 +224,7 @@ func (t *Trash) Unlisted(ctx context.Context) (out []pinset.Unlisted, err error)
 			return nil, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer")
 		}
 		if e := it.Entry; e.IsUnlisted() {
-			mode := max(e.Placed, e.Temporary)
+			mode := max(e.Actual, e.Handoff)
 			if mode == ledger.Nothing {
 				mode = ledger.WholeDAG
 			}
