@@ -20,7 +20,7 @@ func viewInHomes(members, homes int) *View {
 }
 
 func shardItem(stripe, shard int) Item {
-	return Item{Place: PlaceFor(fmt.Sprint(stripe)), Raid: pinset.UsualRaid, Shard: uint8(shard + 1), Replication: pinset.Replication{Min: 1, Max: 1}}
+	return Item{Place: placeFor(fmt.Sprint(stripe)), Raid: pinset.UsualRaid, Shard: uint8(shard + 1), Replication: pinset.Replication{Min: 1, Max: 1}}
 }
 
 func stripeHolders(v *View, stripe int) (out []peer.ID) {
@@ -115,7 +115,7 @@ func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
 		"a tag of nobody":    {Item{Replication: two, Tags: []string{"ssd"}}, 0},
 	} {
 		part := c.item
-		part.Place = PlaceFor(name)
+		part.Place = placeFor(name)
 		index := part
 		index.Index = true
 		got, want := v.Allocate(index), v.Allocate(part)
@@ -129,4 +129,9 @@ func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
 			}
 		}
 	}
+}
+
+// placeFor returns a place that depends only on a text.
+func placeFor(text string) pinset.Place {
+	return pinset.Place(max(1, key("pinfold place ", []byte(text))))
 }

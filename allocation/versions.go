@@ -19,9 +19,3 @@ func NextVersion(old pinset.Pin, to cid.Cid, versions []pinset.Pin, by peer.ID, 
 	p.Place = PlaceOf(old)
 	return p
 }
-
-// PlaceFor returns a place that depends only on a text, so that members can choose the same
-// place without knowing each other's pins.
-func PlaceFor(text string) pinset.Place {
-	return pinset.Place(max(1, key("pinfold place ", []byte(text))))
-}

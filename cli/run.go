@@ -111,7 +111,7 @@ func app(s Streams) *cli.App {
 				clusterCommand(), volunteerCommand(), idCommand(), initCommand(), serviceCommand(), downCommand()),
 			section("Manage members", drainCommand(), leaveCommand(), stewardCommand(), policyCommand()),
 			section("Check and plan copies", addressListCommand(), ruleCommand(), planCommand(), mirrorCommand(), auditCommand()),
-			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), bridgeCommand(), linkCommand()),
+			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), linkCommand()),
 			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand(), helpCommand()),
 		),
 		Reader: s.In, Writer: s.Out, ErrWriter: s.Err,

@@ -2,11 +2,9 @@ package cli
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/dav"
@@ -42,7 +40,6 @@ func tokenCommand() *cli.Command {
 				&cli.StringFlag{Name: "quota", Usage: "with --psa, allow pins of this `SIZE` in total, as in 10GB", DefaultText: "no limit"},
 				&cli.StringFlag{Name: "owner", Usage: "allow only pins of `OWNER`"},
 				&cli.StringFlag{Name: "prefix", Usage: "allow changes only to pins whose name begins with `TEXT`"},
-				&cli.StringFlag{Name: "peer", Usage: "let the member `NAME` use `pinfold bridge` without entering a token"},
 				optionalDurationFlag("expire-in", "never", "expire after this `TIME`, as in 30d"),
 				&cli.StringFlag{Name: "secret", Usage: "use this `SECRET`, in the form bearer:TEXT or basic:USER:TEXT", EnvVars: []string{"PINFOLD_TOKEN_SECRET"}},
 			},
@@ -80,13 +77,6 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 		}
 		t.Expires = time.Now().Add(d).UTC().Truncate(time.Second)
 	}
-	if name := c.String("peer"); name != "" {
-		id, err := memberNamed(c, running, name)
-		if err != nil {
-			return err
-		}
-		t.Peer = id.String()
-	}
 
 	var phone api.PhoneAccess
 	if c.Bool("dav") { // ask first, because an error must not hide a token that exists
@@ -112,12 +102,12 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 func tokenRights(c *cli.Context) (t api.Token, err error) {
 	t.Note = c.Args().First()
 	switch {
-	case c.Bool("dav") && slices.ContainsFunc([]string{"scope", "psa", "peer"}, c.IsSet):
-		return t, pinset.Invalid("token add: --dav cannot be combined with --scope, --psa or --peer").WithHint("pinfold token add --dav %s", t.Note)
+	case c.Bool("dav") && (c.IsSet("scope") || c.IsSet("psa")):
+		return t, pinset.Invalid("token add: --dav cannot be combined with --scope or --psa").WithHint("pinfold token add --dav %s", t.Note)
 	case c.Bool("dav"):
 		t = dav.Token(t.Note)
-	case c.Bool("psa") && (c.IsSet("scope") || c.IsSet("peer")):
-		return t, pinset.Invalid("token add: --psa cannot be combined with --scope or --peer").WithHint("pinfold token add --psa %s", t.Note)
+	case c.Bool("psa") && c.IsSet("scope"):
+		return t, pinset.Invalid("token add: --psa cannot be combined with --scope").WithHint("pinfold token add --psa %s", t.Note)
 	case c.Bool("psa"):
 		t = api.PinningToken(t.Note, 0)
 	case !c.IsSet("scope"):
@@ -176,20 +166,19 @@ func tokenList(c *cli.Context, running *client.Client) error {
 	}
 
 	return show(c, all, func(c *cli.Context, all []api.Token) {
-		names := namesOf(c, running)
 		t := newTable(c, "ID", "NOTE", "EXPIRES", "ALLOWS")
 		for _, k := range all {
 			expires := "never"
 			if !k.Expires.IsZero() {
 				expires = ago(k.Expires)
 			}
-			t.Row(k.ID, k.Note, expires, allowed(k, names))
+			t.Row(k.ID, k.Note, expires, allowed(k))
 		}
 		t.Flush()
 	})
 }
 
-func allowed(t api.Token, names func(peer.ID) string) string {
+func allowed(t api.Token) string {
 	text := strings.Join(t.Scopes, " ")
 	if t.Owner != "" {
 		text += ", pins of " + t.Owner
@@ -199,9 +188,6 @@ func allowed(t api.Token, names func(peer.ID) string) string {
 	}
 	if t.NamePrefix != "" {
 		text += ", pins named " + t.NamePrefix + "*"
-	}
-	if id, err := peer.Decode(t.Peer); err == nil {
-		text += ", for member " + names(id)
 	}
 	return text
 }

@@ -347,7 +347,7 @@ func (a *adder) write(ctx context.Context, pins []pinset.Pin, finish func(pinset
 // pinAmong returns the pin to store for an added root, given the existing pins of its CID.
 func (a *adder) pinAmong(ctx context.Context, p pinset.Pin, existing []pinset.Pin) (pinset.Pin, error) {
 	p, err := a.asItem(p, existing)
-	old, exists := userPin(existing, p.Owner)
+	old, exists := pinBy(existing, p.Owner)
 	if err != nil || !exists {
 		return a.asVersion(p, pinset.Pin{}), err
 	}

@@ -68,7 +68,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	switch source, isFollowed := strings.CutPrefix(p.Owner, pinset.FollowOwner); {
 	case isFollowed:
 		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
-	case pinset.UserOf(p.Owner) != pinset.UserOf(owner) || p.Metadata[pinset.FilesMetadata] != "":
+	case pinset.UserOf(p.Owner) != pinset.UserOf(owner):
 		return refuse(pinset.Advise("change it there, or download it and add it as a new item"), "this folder belongs to another program or cluster")
 	case p.Split:
 		return refuse(pinset.Advise("change the folder on your disk, and add it again"), "this folder is kept in parts, so its files cannot be changed one by one")
@@ -461,7 +461,7 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 		p.Owner, err = f.cluster.versionOwner(p, existing)
 	}
 	if err == nil {
-		err = check(userPin(existing, p.Owner))
+		err = check(pinBy(existing, p.Owner))
 	}
 
 	name := f.cluster.tracker.PinName(p.Name)

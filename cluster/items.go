@@ -59,7 +59,7 @@ func (c *Cluster) wasWrittenHere(ctx context.Context, p pinset.Pin) bool {
 // itemsAmong returns those pins of a CID that a user has made for an owner, and that still count.
 func (c *Cluster) itemsAmong(pins []pinset.Pin, owner string) (items []pinset.Pin) {
 	for _, p := range pins {
-		if !hasEnded(p, c.members.Now()) && pinset.UserOf(p.Owner) == pinset.UserOf(owner) {
+		if !p.Expired(c.members.Now()) && pinset.UserOf(p.Owner) == pinset.UserOf(owner) {
 			items = append(items, p)
 		}
 	}

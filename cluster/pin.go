@@ -43,7 +43,7 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 
 	further := "" // an address that the pin cannot take, because it has another one
 	change, err = c.changePins(ctx, []pinset.Pin{{CID: k, Owner: owner}}, func(_ int, existing []pinset.Pin) (op pinset.Op, err error) {
-		current, exists := userPin(existing, owner)
+		current, exists := pinBy(existing, owner)
 		if p, err = edit(current.NotReplaced(), exists); err != nil {
 			return op, err
 		}
@@ -129,16 +129,6 @@ func pinBy(pins []pinset.Pin, owner string) (p pinset.Pin, exists bool) {
 	return p, false
 }
 
-// userPin returns the given owner's pin, if the owner has made one. It ignores a pin that
-// pinfold has made for `ipfs files`, because pinfold removes such a pin when the files
-// change.
-func userPin(pins []pinset.Pin, owner string) (p pinset.Pin, exists bool) {
-	if p, exists = pinBy(pins, owner); p.Metadata[pinset.FilesMetadata] != "" {
-		return pinset.Pin{}, false
-	}
-	return p, exists
-}
-
 // pinOp validates a pin and returns the change that stores it. The caller must hold the
 // pin's lock, and commit even an unchanged pin. This protects the pin from a concurrent
 // removal.
@@ -156,8 +146,8 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already kept in parts, and their erasure code cannot change", p.CID).
 			WithHint("pin it again with another --owner, and then remove the old pin")
 	}
-	if exists && p.Item == 0 && hasEnded(old, now) && old.Name != "" && p.Name != old.Name {
-		p = p.AsNewItem(newItemID())
+	if exists && p.Item == 0 && old.Expired(now) && old.Name != "" && p.Name != old.Name {
+		p = p.AsNewItem(newItemID()) // users no longer see the old pin, so this is no version of its item
 	}
 	if exists {
 		p = p.InPlaceOf(old)
@@ -186,12 +176,6 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	op.Key = p.Key()
 	op.Value, err = p.Encode()
 	return op, p, err
-}
-
-// hasEnded reports whether users no longer see a pin, or never have. A pin with another name that
-// replaces it is no version of its item.
-func hasEnded(p pinset.Pin, now time.Time) bool {
-	return p.Expired(now) || p.Metadata[pinset.FilesMetadata] != ""
 }
 
 // changePins commits the changes that edit returns. For pins[i], edit receives i and the

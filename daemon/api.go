@@ -118,10 +118,6 @@ func (a apiDaemon) StateInfo() (pinset.StateInfo, error)          { return a.d.s
 func (a apiDaemon) Compact()                                      { a.d.state.Compact() }
 func (a apiDaemon) AdoptPin(ctx context.Context, c cid.Cid) error { return a.d.tracker.Adopt(ctx, c) }
 
-func (a apiDaemon) DialProxy(ctx context.Context, id peer.ID) (net.Conn, error) {
-	return a.d.network.DialProxy(ctx, id)
-}
-
 // Join replaces this peer's cluster with the cluster of the invite. It stops the daemon
 // with ErrRestart, and the next start opens the new cluster. If this peer's cluster is in
 // use, Join starts a further peer instead.
@@ -195,20 +191,6 @@ var errLeft = errors.New("this peer has left the cluster")
 
 func (d *Daemon) authorise(_ context.Context, text string) (httpserver.Grant, error) {
 	t, err := d.tokens.Authorise(text, time.Now())
-	return grant(t, err)
-}
-
-// authorisePeer returns what a member, or a peer with a link, may do with the IPFS proxy.
-func (d *Daemon) authorisePeer(_ context.Context, id peer.ID) (httpserver.Grant, error) {
-	if l, ok := d.state.Authority().Link(id); ok {
-		d.links.NoteLink(id)
-		return linkGrant(l)
-	}
-	t, err := d.tokens.AuthorisePeer(id.String(), time.Now())
-	return grant(t, err)
-}
-
-func grant(t identity.Token, err error) (httpserver.Grant, error) {
 	if err != nil {
 		return httpserver.Grant{}, pinset.Wrap(pinset.KindUnauthorised, err, "check token")
 	}
@@ -217,6 +199,17 @@ func grant(t identity.Token, err error) (httpserver.Grant, error) {
 		g.Scopes = append(g.Scopes, pinset.Scope(s))
 	}
 	return g, nil
+}
+
+// authorisePeer returns what a peer with a link may do with the IPFS proxy.
+func (d *Daemon) authorisePeer(_ context.Context, id peer.ID) (httpserver.Grant, error) {
+	l, ok := d.state.Authority().Link(id)
+	if !ok {
+		return httpserver.Grant{}, pinset.Errorf(pinset.KindUnauthorised, "peer %s has no link to this cluster", id)
+	}
+
+	d.links.NoteLink(id)
+	return linkGrant(l)
 }
 
 func (a apiDaemon) Tokens(context.Context) ([]api.Token, error) {

@@ -58,7 +58,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 
 	cfg := httpproxy.Config{
 		Config: httpserver.Config{Name: "proxy", AllowRemote: at.AllowRemote, Origins: at.Origins, Hosts: at.Hosts, TLS: secure, Public: d.cfg.PublicURL()},
-		Socket: at.Socket, KeepFiles: at.KeepFiles, Version: d.opts.Version,
+		Socket: at.Socket, Version: d.opts.Version,
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log,
 		NodeKey: nodeKey.Private(), Member: func() string { return d.settings.config().Name },
 	}

@@ -161,13 +161,8 @@ func (n *Network) reply(ctx context.Context, p peer.ID, req []byte, w *bufio.Wri
 	return wire.WriteFrame(w, []byte(text))
 }
 
-// rpcProtocol carries HTTP/1.1 connections to the IPFS proxy of another member.
+// rpcProtocol carries HTTP/1.1 connections from a linked cluster to the IPFS proxy of a member.
 const rpcProtocol protocol.ID = "/pinfold/rpc/1"
-
-// DialProxy opens a connection to the IPFS proxy of a connected member.
-func (n *Network) DialProxy(ctx context.Context, p peer.ID) (net.Conn, error) {
-	return n.dialProtocol(ctx, p, rpcProtocol)
-}
 
 func (n *Network) dialProtocol(ctx context.Context, p peer.ID, proto protocol.ID) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(network.WithNoDial(ctx, noDial), openTimeout)
@@ -206,11 +201,11 @@ func (c *streamConn) Close() error {
 	return c.Conn.Close()
 }
 
-// ListenProxy returns a listener for connections that other peers open with DialProxy and
+// ListenProxy returns a listener for connections that linked clusters open with
 // Link.Dial. The remote address of a connection is the peer's ID. Only one listener may
 // be open at a time.
 func (n *Network) ListenProxy() net.Listener {
-	return n.listenProtocol(rpcProtocol, func(p peer.ID) bool { return n.gater.Status(p) == memberPeer || n.gater.HasLink(p) })
+	return n.listenProtocol(rpcProtocol, n.gater.HasLink)
 }
 
 func (n *Network) listenProtocol(proto protocol.ID, allowed func(peer.ID) bool) net.Listener {

@@ -14,7 +14,7 @@
 //     oldest first. If the connection breaks, the changes that have arrived remain.
 //   - /pinfold/join/1 lets a peer join if it proves that it has an invite.
 //   - /pinfold/ask/1 sends a request to a member and returns its answer.
-//   - /pinfold/rpc/1 carries HTTP connections to a member's IPFS proxy.
+//   - /pinfold/rpc/1 carries HTTP connections from a linked cluster to a member's IPFS proxy.
 //   - /pinfold/relay/1 tells a relay its secret.
 //   - /pinfold/node/1 carries connections between the members' IPFS nodes, if these cannot
 //     reach each other directly.

@@ -383,6 +383,15 @@ func (c *testCluster) addMember(k identity.Key) {
 	c.authority = c.authority.After(c.keys[0].ID(), identity.Confirmation(k.ID(), identity.RoleDefault))
 }
 
+// addLink lets a key use the IPFS proxies of the members.
+func (c *testCluster) addLink(k identity.Key) {
+	value, err := identity.Link{Name: "south", Scope: identity.LinkPin}.Encode()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.write(c.keys[0].ID(), identity.LinkKey(k.ID()), value)
+}
+
 func (c *testCluster) remove(gone peer.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -114,6 +114,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 	}
 
 	friend, evicted := c.keys[2], c.key()
+	c.addLink(friend)
 	c.addMember(evicted)
 	c.remove(evicted.ID())
 	for name, relay := range map[string]peer.AddrInfo{"a member": r.info(), "a public relay": public} {

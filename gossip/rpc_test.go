@@ -10,9 +10,10 @@ import (
 
 func TestProxyConnection(t *testing.T) {
 	simulated(t, func(t *testing.T) {
-		_, ps := startThree(t)
+		cluster, ps := startThree(t)
 		alice, bob := ps[0], ps[1]
-		if _, err := alice.DialProxy(t.Context(), bob.ID()); err == nil {
+		cluster.addLink(cluster.keys[0])
+		if _, err := alice.dialProtocol(t.Context(), bob.ID(), rpcProtocol); err == nil {
 			t.Fatal("connected to a member without a proxy")
 		}
 
@@ -32,7 +33,7 @@ func TestProxyConnection(t *testing.T) {
 			heard <- errors.Join(err, c.Close())
 		}()
 
-		c, err := alice.DialProxy(t.Context(), bob.ID())
+		c, err := alice.dialProtocol(t.Context(), bob.ID(), rpcProtocol)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,12 +65,26 @@ func TestProxyConnection(t *testing.T) {
 		if _, err := listen.Accept(); err == nil {
 			t.Error("accepted a connection after the end")
 		}
-		if c, err := alice.DialProxy(t.Context(), bob.ID()); err == nil { // libp2p may remember for a while that bob supports the protocol
+		if c, err := alice.dialProtocol(t.Context(), bob.ID(), rpcProtocol); err == nil { // libp2p may remember for a while that bob supports the protocol
 			_, _ = c.Write([]byte("hello"))
 			if _, err := c.Read(make([]byte, 1)); err == nil {
 				t.Error("connected to a proxy that was closed")
 			}
 			_ = c.Close()
+		}
+	})
+}
+
+func TestProxyRefusesMemberWithoutLink(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t)
+		alice, bob := ps[0], ps[1]
+		proxy := bob.ListenProxy()
+		defer proxy.Close()
+		go echo(proxy)
+
+		if err := tryProtocol(t.Context(), alice.host, bob.ID(), rpcProtocol, time.Minute); err == nil {
+			t.Error("the member got an answer")
 		}
 	})
 }

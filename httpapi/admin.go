@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -135,10 +133,5 @@ func checkToken(t api.Token) error {
 		}
 	}
 
-	if t.Peer != "" {
-		if id, err := peer.Decode(t.Peer); err != nil || id.String() != t.Peer {
-			return pinset.Invalid("peer %q: want a peer ID", t.Peer).WithHint("to list the peer IDs: %s", pinset.DoPeers)
-		}
-	}
 	return pinset.ValidateUserOwner(t.Owner)
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"iter"
 	"maps"
-	"net"
 	"net/http"
 	"path"
 	"path/filepath"
@@ -90,7 +89,6 @@ type fake struct {
 	itemQuery    overview.ItemQuery // of the last list of items
 	key          identity.Key       // key that signs exports
 	imported     []pinset.Pin       // pins that were imported
-	dial         func(context.Context, peer.ID) (net.Conn, error)
 	queue        func(context.Context, int) (pinset.Queue, error)
 	previewLeave func(context.Context) (pinset.LeaveResult, error)
 	adopt        func(context.Context, cid.Cid) error
@@ -99,14 +97,11 @@ type fake struct {
 func newFake() *fake {
 	return &fake{
 		pins: map[string]pinset.Pin{}, files: map[string]string{}, fakeMirrors: &fakeMirrors{}, fakePlanner: &fakePlanner{}, fakeAudit: &fakeAudit{},
-		dial:         func(context.Context, peer.ID) (net.Conn, error) { return nil, errors.New("offline") },
 		queue:        func(context.Context, int) (pinset.Queue, error) { return pinset.Queue{}, nil },
 		previewLeave: func(context.Context) (pinset.LeaveResult, error) { return pinset.LeaveResult{}, nil },
 		adopt:        func(context.Context, cid.Cid) error { return nil },
 	}
 }
-
-func (f *fake) DialProxy(ctx context.Context, id peer.ID) (net.Conn, error) { return f.dial(ctx, id) }
 
 func (f *fake) Queue(ctx context.Context, most int) (pinset.Queue, error) { return f.queue(ctx, most) }
 
@@ -163,7 +158,7 @@ func (f *fake) AddToken(_ context.Context, t api.Token, secret string) (string, 
 	f.changes++
 	t.ID = fmt.Sprint("id", f.changes)
 	f.tokens = append(f.tokens, t)
-	if secret != "" || t.Peer != "" {
+	if secret != "" {
 		return "", t, f.err
 	}
 	return "text of " + t.ID, t, f.err

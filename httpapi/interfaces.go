@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"iter"
-	"net"
 	"net/http"
 
 	"github.com/ipfs/boxo/files"
@@ -73,7 +72,6 @@ type Daemon interface {
 	KnownPeers(ctx context.Context) []pinset.Peer
 	IsMember(id peer.ID) bool
 	Agreement(ctx context.Context) (pinset.Agreement, error)
-	DialProxy(ctx context.Context, id peer.ID) (net.Conn, error)
 	Leave(ctx context.Context, byOwner bool) error // byOwner is true if the person at this computer asks
 	Remove(ctx context.Context, id peer.ID) error
 

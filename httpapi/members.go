@@ -1,14 +1,11 @@
 package httpapi
 
 import (
-	"context"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -207,44 +204,4 @@ func unixNano(t time.Time) int64 {
 		return 0
 	}
 	return t.UnixNano()
-}
-
-// tunnel connects the client to the IPFS API of a member.
-func (s *Server) tunnel(c *call) error {
-	id := c.peerID()
-	if !strings.EqualFold(c.r.Header.Get("Upgrade"), api.TunnelProtocol) || c.r.ProtoMajor != 1 {
-		c.w.Header().Set("Upgrade", api.TunnelProtocol)
-		return &httpserver.StatusError{Status: http.StatusUpgradeRequired, Err: pinset.Invalid("this path needs the header Upgrade: %s", api.TunnelProtocol).
-			WithHint("the command pinfold bridge sends this header")}
-	}
-
-	far, err := c.daemon.DialProxy(c.ctx(), id)
-	if err != nil {
-		return pinset.Wrap(pinset.KindUnavailable, err, "connect to the IPFS API of member %s", id)
-	}
-	defer far.Close()
-
-	near, buffered, err := http.NewResponseController(c.w).Hijack()
-	if err != nil {
-		return pinset.Wrap(pinset.KindInternal, err, "take over the connection")
-	}
-	defer near.Close()
-
-	_ = near.SetDeadline(time.Time{}) // the tunnel can stay open for any time, so remove the deadline
-	c.code = http.StatusSwitchingProtocols
-	if _, err := io.WriteString(near, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.TunnelProtocol+"\r\n\r\n"); err != nil {
-		return nil // nobody can receive an error, because the client has disconnected
-	}
-
-	shut := sync.OnceFunc(func() { _, _ = near.Close(), far.Close() })
-	defer context.AfterFunc(c.ctx(), shut)()
-	var back sync.WaitGroup
-	back.Go(func() {
-		defer shut()
-		_, _ = io.Copy(near, far) // ignore the error, because the tunnel ends after any error
-	})
-	_, _ = io.Copy(far, buffered) // buffered can already contain data from the client
-	shut()
-	back.Wait()
-	return nil
 }

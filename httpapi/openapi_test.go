@@ -48,7 +48,6 @@ var endpointDocs = map[string]endpointDoc{
 	"GET /monitor/metrics/{name}": {"Return the latest value of a metric for each member, as that member reported it.", []api.Metric{}, nil},
 	"GET /peers":                  {"List the members.", linesOf[api.Peer]{}, nil},
 	"DELETE /peers/{id}":          {"Remove a member from the cluster. If it is this peer, the peer leaves.", nil, nil},
-	"POST /peers/{id}/tunnel":     {"Connect to the IPFS proxy of a member. The request must contain the header Upgrade: pinfold-tunnel. After the response 101, the connection speaks Kubo's RPC API, with the rights that the member has given to this peer.", nil, nil},
 	"GET /pins":                   {"Show which members hold each CID.", linesOf[api.Status]{}, nil},
 	"GET /pins/{path}":            {"Show which members hold a CID.", api.Status{}, nil},
 	"POST /pins/{path}":           {"Pin a CID, or a file or directory by its path. The response is sent when the pin is on this peer's disk.", api.Pin{}, nil},

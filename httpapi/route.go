@@ -70,7 +70,6 @@ func (s *Server) routes() []route {
 		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner"}, s.addToFolder},
 		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc},
 		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify},
-		{"POST", "/peers/{id}/tunnel", admin, nil, s.tunnel},
 	}
 }
 

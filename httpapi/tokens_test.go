@@ -27,8 +27,8 @@ func TestTokensThroughTheClient(t *testing.T) {
 	if diff := cmp.Diff(want, made.Token, same); diff != "" {
 		t.Error(diff)
 	}
-	if made, err := c.AddToken(ctx, api.Token{Scopes: []string{"gc"}, Peer: testPeer("bob").String()}, ""); err != nil || made.Text != "" {
-		t.Errorf("a peer's: %v, %v", made, err)
+	if made, err := c.AddToken(ctx, api.Token{Scopes: []string{"gc"}}, "bearer:0123456789abcdef01234567"); err != nil || made.Text != "" {
+		t.Errorf("with a chosen secret: %v, %v", made, err)
 	}
 
 	all, err := c.Tokens(ctx)
@@ -59,7 +59,7 @@ func TestInvalidTokenRequests(t *testing.T) {
 		`{"scopes":[]}`:       "no scope",
 		`{"scopes":["reed"]}`: `scope "reed"`,
 		`{"scopes":["read"],"expires":"2001-01-01T00:00:00Z"}`:                         "in the future",
-		`{"scopes":["read"],"peer":"bob"}`:                                             `peer "bob"`,
+		`{"scopes":["read"],"peer":"bob"}`:                                             "peer",
 		`{"scopes":["read"],"owner":"` + strings.Repeat("o", pinset.MaxOwner+1) + `"}`: "owner",
 		`{"scopes":["read"],"admin":true}`:                                             "admin",
 		`["read"]`:                                                                     "body",

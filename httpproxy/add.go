@@ -37,10 +37,7 @@ func (c *call) add() error {
 			return pinset.Forbidden("add --nocopy needs scope %s, because Kubo could read any file on its computer", pinset.ScopeAdmin)
 		}
 		if !pins {
-			if err := c.forward(); err != nil || !c.has("to-files") {
-				return err
-			}
-			return c.pinMFS() // the response ends only when this handler returns, so the client also waits for the new pin of the MFS
+			return c.forward()
 		}
 
 		opts.Kubo = c.query()
@@ -176,11 +173,6 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	}
 
 	c.body.drainInBackground()
-	if c.has("to-files") {
-		if err := c.pinMFS(); err != nil {
-			return out.end(err)
-		}
-	}
 
 	for _, k := range incomplete {
 		if err := c.wait(c.ctx, k, level, nil); err != nil {

@@ -198,7 +198,7 @@ func (c *call) authorise(rules httpserver.Rules) error {
 		c.grant = httpserver.Grant{User: "this computer's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}
 	case err == nil && hasToken:
 		c.grant, err = c.s.deps.Authorise(c.ctx, token)
-	case err == nil && rules.Peers && !httpserver.IsForwarded(c.request): // a reverse proxy can lead to a member's bridge
+	case err == nil && rules.Peers && !httpserver.IsForwarded(c.request):
 		c.grant, err = c.authorisePeer()
 	case err == nil && rules.IsLocal(c.request):
 		c.grant = httpserver.Grant{User: "a request without a token", Scopes: c.s.cfg.Anonymous}
@@ -246,12 +246,7 @@ func (c *call) authorisePeer() (httpserver.Grant, error) {
 	if err != nil {
 		return httpserver.Grant{}, err
 	}
-	g, err := c.s.deps.AuthorisePeer(c.ctx, id)
-	if err != nil && !g.Link {
-		return g, pinset.Errorf(pinset.KindUnauthorised, "peer %s may not use this API: %v", id, err).
-			WithHint("on the member that offers the API: %s", pinset.DoTokenAdd.With("NOTE", "--peer", "NAME", "--scope", "read").Elsewhere())
-	}
-	return g, err
+	return c.s.deps.AuthorisePeer(c.ctx, id)
 }
 
 // maxClusters limits how many clusters can forward the same request.

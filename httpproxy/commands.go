@@ -146,8 +146,6 @@ func (s *Server) commandTable() map[string]*command {
 			c.own = c.run
 		}
 		switch {
-		case s.deps.Kubo != nil && s.cfg.KeepFiles && changesMFS(c.name):
-			c.run, c.forwarded = (*call).forwardMFSChange, true
 		case s.deps.Kubo != nil && c.name == "block/rm": // Kubo also deletes blocks that the owner's MFS needs
 			c.run, c.forwarded, c.scope = (*call).forward, true, pinset.ScopeAdmin
 		case s.deps.Kubo != nil && c.name == "diag/cmds":
@@ -160,10 +158,6 @@ func (s *Server) commandTable() map[string]*command {
 		out[c.name] = &c
 	}
 	return out
-}
-
-func changesMFS(name string) bool {
-	return strings.HasPrefix(name, "files/") && !slices.Contains([]string{"files/ls", "files/stat", "files/read"}, name)
 }
 
 // known returns the command with the given name, or nil if pinfold does not know the name.

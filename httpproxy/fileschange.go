@@ -31,13 +31,10 @@ import (
 // fetchTimeout is short, because other changes of the MFS must wait in the meantime.
 const fetchTimeout = 10 * time.Second
 
-// changeFiles changes the MFS, pins its new root, and responds to the client. Garbage
+// changeFiles changes the MFS and responds to the client. Garbage
 // collection does not delete newDAGs during the change.
 func (c *call) changeFiles(change func(*mfs.Root) error, newDAGs ...cid.Cid) error {
 	err := c.updateFiles(change, newDAGs...)
-	if err == nil {
-		err = c.pinMFS()
-	}
 	return c.newStream().end(err)
 }
 
@@ -265,9 +262,6 @@ func (c *call) filesRm() error {
 		}
 		return nil
 	})
-	if err == nil {
-		err = c.pinMFS()
-	}
 	if err == nil && len(failures) > 0 {
 		err = errors.New("can't remove some files")
 	}

@@ -32,7 +32,6 @@ type Config struct {
 	Listen      []string       // TCP addresses to listen on, as host:port
 	Socket      string         // path of a unix socket to listen on, or "" for none
 	Anonymous   []pinset.Scope // permissions of requests from this machine that contain no token
-	KeepFiles   bool           // pin the root of the mutable file system (MFS) in the cluster after each change
 	Version     string
 	Self        peer.ID
 	Member      func() string // returns the name of this peer
@@ -50,7 +49,6 @@ type Server struct {
 	deps     Deps
 	commands map[string]*command
 	log      *slog.Logger
-	mfs      mfsPin
 	quotas   linkQuotas
 	tasks    *wait.Tasks // checks of quotas that outlast their requests
 }
@@ -94,7 +92,7 @@ type Deps struct {
 	Embedded  Embedded
 	Authorise httpserver.Authorise // function that returns what a token allows
 
-	// PeerListener accepts connections from members and from peers of other clusters. Both
+	// PeerListener accepts connections from peers of linked clusters. Both
 	// fields are nil if these peers may not use this API.
 	PeerListener  net.Listener
 	AuthorisePeer func(context.Context, peer.ID) (httpserver.Grant, error)

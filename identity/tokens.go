@@ -36,15 +36,13 @@ const TokenPrefix = "pinfold-token-"
 // contains a hash of the secret, from which an attacker could guess a short one.
 const minSecret = 24
 
-// Token describes what a client with an API token may do. A token for another peer has no
-// secret, because that peer proves its identity with its key.
+// Token describes what a client with an API token may do.
 type Token struct {
 	ID         string    `json:"id"` // random identifier, which is not secret
 	Note       string    `json:"note"`
 	Scopes     []string  `json:"scopes"`
 	Owner      string    `json:"owner,omitempty"`       // owner of the pins that the client may change
 	NamePrefix string    `json:"name_prefix,omitempty"` // prefix of the names of the pins that the client may change
-	Peer       string    `json:"peer,omitempty"`        // peer ID of a client that authenticates with its own key instead of the token's text
 	Quota      uint64    `json:"quota,omitempty"`       // maximum size of the owner's pins in bytes, for a token with the scope psa; 0 means no limit
 	Endpoint   string    `json:"endpoint,omitempty"`    // URL of the Pinning Service API or of WebDAV; set only in the response to the creation of a token with the scope psa or dav
 	Created    time.Time `json:"created,omitzero"`
@@ -54,14 +52,7 @@ type Token struct {
 
 type storedToken struct {
 	Token
-	Hash string `json:"sha256,omitempty"` // hash of the secret in hex, empty for the token of a peer
-}
-
-func (t storedToken) key() string {
-	if t.Peer != "" {
-		return "peer " + t.Peer
-	}
-	return t.Hash
+	Hash string `json:"sha256"` // hash of the secret in hex
 }
 
 type tokenFile struct {
@@ -77,8 +68,8 @@ const maxRevoked = 1000
 type TokenStore struct {
 	path    string
 	mu      sync.RWMutex
-	tokens  map[string]storedToken // indexed by storedToken.key
-	revoked []string               // keys of revoked tokens, the oldest first
+	tokens  map[string]storedToken // indexed by storedToken.Hash
+	revoked []string               // hashes of revoked tokens, the oldest first
 }
 
 // OpenTokens opens the store at path. If the file does not exist, the store is empty.
@@ -101,14 +92,15 @@ func OpenTokens(path string) (*TokenStore, error) {
 	}
 
 	for _, t := range file.Tokens {
-		s.tokens[t.key()] = t
+		if t.Hash != "" { // nobody can use a token without a secret
+			s.tokens[t.Hash] = t
+		}
 	}
 	s.revoked = file.Revoked
 	return s, nil
 }
 
-// Create adds a token. It returns a new random secret, unless the token is for a peer. If
-// that peer already has a token, the error wraps ErrTokenExists.
+// Create adds a token, and returns its new random secret.
 func (s *TokenStore) Create(t Token, now time.Time) (secret string, created Token, err error) {
 	var raw [32]byte
 	if _, err := rand.Read(raw[:]); err != nil {
@@ -116,7 +108,7 @@ func (s *TokenStore) Create(t Token, now time.Time) (secret string, created Toke
 	}
 	secret = TokenPrefix + hex.EncodeToString(raw[:])
 	created, err = s.add(t, secret, now)
-	if err != nil || t.Peer != "" {
+	if err != nil {
 		return "", created, err
 	}
 	return secret, created, nil
@@ -127,9 +119,6 @@ func (s *TokenStore) Create(t Token, now time.Time) (secret string, created Toke
 // ErrTokenExists.
 func (s *TokenStore) Import(t Token, authSecret string, now time.Time) (Token, error) {
 	secret, err := parseAuthSecret(authSecret)
-	if err == nil && t.Peer != "" {
-		err = fmt.Errorf("%w: a member logs in with its own key, so leave out --secret", ErrInvalidTokenSecret)
-	}
 	if err != nil {
 		return Token{}, err
 	}
@@ -169,19 +158,16 @@ func (s *TokenStore) add(t Token, secret string, now time.Time) (Token, error) {
 	hash := hashToken(secret)
 	t.ID, t.Created, t.Expires = hash[:12], now.UTC().Truncate(time.Second), t.Expires.UTC()
 	t.Scopes, t.Endpoint = slices.Clone(t.Scopes), ""
-	if t.Peer != "" {
-		hash = ""
-	}
 
 	stored := storedToken{t, hash}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, taken := s.tokens[stored.key()]; taken {
+	if _, taken := s.tokens[hash]; taken {
 		return Token{}, fmt.Errorf("create token: %w", ErrTokenExists)
 	}
 
 	tokens := maps.Clone(s.tokens)
-	tokens[stored.key()] = stored
+	tokens[hash] = stored
 	err := s.replace(tokens, s.revoked)
 	if errors.Is(err, syscall.ENOSPC) && !t.Expires.IsZero() {
 		s.tokens, err = tokens, nil // keep the token in memory, so that users can still log in to the web page and see that the disk is full
@@ -229,15 +215,7 @@ func (s *TokenStore) Tokens() []Token {
 // Authorise returns the token with this secret, or ErrTokenUnknown, ErrTokenRevoked or
 // ErrTokenExpired.
 func (s *TokenStore) Authorise(secret string, now time.Time) (Token, error) {
-	return s.find(hashToken(secret), now)
-}
-
-// AuthorisePeer returns the token of a peer that has proved its identity.
-func (s *TokenStore) AuthorisePeer(id string, now time.Time) (Token, error) {
-	return s.find(storedToken{Token: Token{Peer: id}}.key(), now)
-}
-
-func (s *TokenStore) find(key string, now time.Time) (Token, error) {
+	key := hashToken(secret)
 	s.mu.RLock()
 	t, ok := s.tokens[key]
 	revoked := !ok && slices.Contains(s.revoked, key)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
 )
 
@@ -167,39 +168,21 @@ func TestImportKuboSecrets(t *testing.T) {
 	}
 }
 
-func TestTokenOfAPeerHasNoSecret(t *testing.T) {
-	path, now := filepath.Join(t.TempDir(), "tokens.json"), identitytest.Start()
-	s := openTokens(t, path)
-	text, made, err := s.Create(identity.Token{Peer: "12D3bob", Scopes: []string{"pin"}, Expires: now.Add(time.Hour)}, now)
-	if err != nil || text != "" {
-		t.Fatalf("%q, %v", text, err)
-	}
-	if _, _, err := s.Create(identity.Token{Peer: "12D3bob", Scopes: []string{"read"}}, now); !errors.Is(err, identity.ErrTokenExists) {
-		t.Errorf("a second one: %v", err)
-	}
-
-	for name, s := range map[string]*identity.TokenStore{"same": s, "opened again": openTokens(t, path)} {
-		if got, err := s.AuthorisePeer("12D3bob", now); err != nil || got.ID != made.ID {
-			t.Errorf("%s: %v, %v", name, got, err)
-		}
-		if _, err := s.AuthorisePeer("12D3eve", now); !errors.Is(err, identity.ErrTokenUnknown) {
-			t.Errorf("%s: another peer: %v", name, err)
-		}
-		if _, err := s.AuthorisePeer("12D3bob", now.Add(time.Hour)); !errors.Is(err, identity.ErrTokenExpired) {
-			t.Errorf("%s: after its time: %v", name, err)
-		}
-
-		for _, text := range []string{"12D3bob", "peer 12D3bob", "", made.ID} {
-			if _, err := s.Authorise(text, now); !errors.Is(err, identity.ErrTokenUnknown) {
-				t.Errorf("%s: the text %q opens it: %v", name, text, err)
-			}
-		}
-	}
-
-	if err := s.Revoke(made.ID); err != nil {
+// Earlier builds stored tokens that had the ID of a peer in place of a secret.
+func TestStoredTokenWithoutSecretIsIgnored(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "tokens.json")
+	const file = `{"version": 1, "tokens": [{"id": "0123456789ab", "scopes": ["admin"], "peer": "12D3bob"}]}`
+	if err := disk.WriteFile(path, []byte(file)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.AuthorisePeer("12D3bob", now); !errors.Is(err, identity.ErrTokenRevoked) {
-		t.Errorf("revoked: %v", err)
+
+	s := openTokens(t, path)
+	for _, secret := range []string{"", "12D3bob", "peer 12D3bob", "0123456789ab"} {
+		if _, err := s.Authorise(secret, identitytest.Start()); !errors.Is(err, identity.ErrTokenUnknown) {
+			t.Errorf("the secret %q: %v", secret, err)
+		}
+	}
+	if all := s.Tokens(); len(all) != 0 {
+		t.Errorf("the store lists %v", all)
 	}
 }

@@ -95,7 +95,7 @@ func (s *Service) record(ctx context.Context, owner, id string) (r request, foun
 
 // isUsable reports whether a pin can keep the data of a request.
 func isUsable(p pinset.Pin) bool {
-	return !p.Expired(time.Now()) && p.Metadata[pinset.FilesMetadata] == ""
+	return !p.Expired(time.Now())
 }
 
 // pinOf returns an owner's pin of a CID, if it is usable.

@@ -29,8 +29,7 @@ const (
 	MaxCopies   = 65536
 )
 
-// FilesMetadata is the metadata key of a pin that pinfold has made for the root of a
-// member's `ipfs files`. The value is the peer ID of the member.
+// FilesMetadata is a metadata key that pinfold no longer writes or reads.
 const FilesMetadata = "pinfold-files"
 
 // LargeDAG is the size in bytes from which a DAG is not assigned to members that lend

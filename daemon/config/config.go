@@ -103,8 +103,7 @@ type Config struct {
 		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this computer may do without a token; empty by default in an isolated cluster, and without effect if api.url is set"`
 		Origins     []string `key:"proxy.origins" doc:"addresses of websites that may use the API for Kubo clients, such as 'https://example.org'"`
 		Hosts       []string `key:"proxy.hosts" doc:"further host names under which Kubo clients and browsers reach this computer"`
-		KeepFiles   bool     `key:"proxy.keep_files" doc:"pin the root of 'ipfs files' in the cluster after every change"`
-		Members     bool     `key:"proxy.members" doc:"let members use this API through 'pinfold bridge', if you gave them a token"`
+		Members     bool     `key:"proxy.members" doc:"let linked clusters use this API"`
 		TLS         bool     `key:"proxy.tls" doc:"use TLS for Kubo clients"`
 		Certificate string   `key:"proxy.certificate" default:"created by pinfold" doc:"file with the TLS certificate (PEM)"`
 		Key         string   `key:"proxy.certificate_key" default:"created by pinfold" doc:"file with the private key of the certificate (PEM)"`

@@ -67,6 +67,7 @@ func TestConfigErrors(t *testing.T) {
 	for _, tc := range []struct{ name, text, want, hint string }{
 		{"unknown key", "version = 1\nnmae = \"x\"\n", `unknown key "nmae"`, "name"},
 		{"unknown section", "version = 1\n[ipsf]\nnode = \"kubo\"\n", `unknown key "ipsf.node"`, "ipfs.node"},
+		{"key that was removed", "version = 1\n[proxy]\nkeep_files = true\n", `unknown key "proxy.keep_files"`, ""},
 		{"bad size", "version = 1\ngive = \"much\"\n", `give: size "much"`, ""},
 		{"size without a unit", "version = 1\ngive = 5\n", "5 B is too little: want at least 1.05 MB", ""},
 		{"bad duration", "version = 1\n[tracker]\ngrace = \"soon\"\n", "tracker.grace", ""},

@@ -97,7 +97,7 @@ func (d Definition) options() (p pinset.Pin, err error) {
 		return p, pinset.Invalid("--split and --raid work only for a folder")
 	}
 
-	own := []string{pinset.FilesMetadata, pinset.FromMetadata, heldKey, checkedKey, lossKey, damagedKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
+	own := []string{pinset.FromMetadata, heldKey, checkedKey, lossKey, damagedKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
 	q := url.Values{}
 	for name, value := range d.Options {
 		if key, isMeta := strings.CutPrefix(name, "meta-"); isMeta && slices.Contains(own, key) || !isMeta && !slices.Contains(allowed, name) {

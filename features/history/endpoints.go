@@ -92,10 +92,7 @@ func (h handlers) removed(ctx context.Context, q Query) iter.Seq2[Removed, error
 		return api.Failed[Removed](err)
 	}
 
-	// `ipfs files` replaces its root with each write. These roots would hide everything else.
-	isAskedFor := len(f.CIDs)+len(f.Keys) > 0 || f.By != ""
-	isListed := func(r *Removed) bool { return isAskedFor || r.Pin.Metadata[pinset.FilesMetadata] != r.By.String() }
-	return h.WithData(ctx, api.Filter(h.Removed(ctx, f), isListed))
+	return h.WithData(ctx, h.Removed(ctx, f))
 }
 
 func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {

@@ -262,7 +262,7 @@ func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 		return err
 	}
 
-	h.mass.noteSet(e, now)
+	h.mass.noteAdded(e, now)
 	if err := h.recordRemovals(ctx, e, now); err != nil {
 		return err
 	}

@@ -65,7 +65,6 @@ type massRemovals struct {
 type recentChange struct {
 	adder   uint64 // hash of the member that has added the pin, or 0
 	at      int64  // when it did so, in Unix seconds
-	changed bool   // whether somebody has changed the pin, and so perhaps its expiry
 	trashed bool   // whether a removal of the pin has counted, so that adding it again only restores it
 }
 
@@ -78,8 +77,8 @@ func openMassRemovals(ctx context.Context, store ds.Datastore) (*massRemovals, e
 	return m, err
 }
 
-// noteSet processes the pins that a log entry adds or changes.
-func (m *massRemovals) noteSet(e pinset.LogEntry, now time.Time) {
+// noteAdded processes the pins that a log entry adds.
+func (m *massRemovals) noteAdded(e pinset.LogEntry, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.recent) > maxRecent {
@@ -87,17 +86,10 @@ func (m *massRemovals) noteSet(e pinset.LogEntry, now time.Time) {
 	}
 
 	author := maphash.String(m.seed, string(e.Author))
-	for _, key := range e.Set {
-		hash := maphash.String(m.seed, key)
-		c := m.recent[hash]
-		c.changed = true
-		m.recent[hash] = c
-	}
-
 	for _, key := range e.Added {
 		hash := maphash.String(m.seed, key)
 		if m.drop(key) || m.recent[hash].trashed {
-			m.recent[hash] = recentChange{changed: true, trashed: true}
+			m.recent[hash] = recentChange{trashed: true}
 		} else {
 			m.recent[hash] = recentChange{adder: author, at: now.Unix()}
 		}
@@ -116,7 +108,7 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 	author := maphash.String(m.seed, string(by))
 	for _, r := range rec.Pins {
 		if p, err := pinset.Check(r.Key, r.Value); err == nil && m.counts(p, r.Key, author, now) {
-			m.recent[maphash.String(m.seed, r.Key)] = recentChange{changed: true, trashed: true}
+			m.recent[maphash.String(m.seed, r.Key)] = recentChange{trashed: true}
 			m.drop(r.Key) // the change that has made the pin expire can be in an earlier run
 			run := m.runOf(by, now)
 			run.Keys[r.Key], run.Last, m.dirty = rec.Kind, now.Unix(), true
@@ -132,16 +124,13 @@ func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
 }
 
 // counts reports whether a removal can be part of a mass removal. Pins that have expired as
-// planned are not, and neither are roots of `ipfs files` or a member's own pins of today,
-// which scripts remove all the time.
+// planned are not, and neither are a member's own pins of today, which scripts remove all the time.
 func (m *massRemovals) counts(p pinset.Pin, key string, author uint64, now time.Time) bool {
-	c := m.recent[maphash.String(m.seed, key)]
-	switch {
-	case p.Metadata[pinset.FilesMetadata] != "" && !c.changed:
-		return false
-	case p.Expired(now): // if somebody had brought the expiry forward, p would have the old one
+	if p.Expired(now) { // if somebody had brought the expiry forward, p would have the old one
 		return false
 	}
+
+	c := m.recent[maphash.String(m.seed, key)]
 	return c.adder != author || now.Sub(time.Unix(c.at, 0)) >= 24*time.Hour
 }
 

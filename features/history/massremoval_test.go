@@ -34,7 +34,7 @@ func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		m.noteSet(restore, now)
+		m.noteAdded(restore, now)
 		m.noteRemoved(remove, 0)
 		if len(m.runs) != 1 || !m.runs[0].isMass(50) {
 			t.Errorf("restart %v: no warning", restart)

@@ -207,9 +207,6 @@ type MadeToken struct {
 	Text string `json:"token,omitempty"`
 }
 
-// TunnelProtocol is the Upgrade header of a connection to the IPFS API of a member.
-const TunnelProtocol = "pinfold-tunnel"
-
 // SettingsChanged is the response to a change of settings.
 type SettingsChanged struct {
 	Warnings []string `json:"warnings"` // warnings about valid settings that are probably a mistake

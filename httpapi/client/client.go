@@ -96,7 +96,6 @@ type request struct {
 	kind         string // Content-Type of the request's body
 	body         io.Reader
 	trailers     bool                      // ask the server to report errors in the trailer of its response
-	upgrade      string                    // value of the Upgrade header, or "" for no such header
 	ended        func(trailer http.Header) // called with the trailer of the response after the last line; may be nil
 }
 
@@ -123,10 +122,6 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 	}
 	if q.trailers {
 		r.Header.Set("TE", "trailers")
-	}
-	if q.upgrade != "" {
-		r.Header.Set("Connection", "Upgrade")
-		r.Header.Set("Upgrade", q.upgrade)
 	}
 	if c.Notify != nil && q.body == nil && !q.query.Has("wait") && !q.query.Has("follow") {
 		defer time.AfterFunc(lateAfter, c.Notify).Stop()

@@ -32,20 +32,6 @@ func (c *Client) Resume(ctx context.Context) error {
 	return Do(ctx, c, api.Resume, api.None{})
 }
 
-// Tunnel opens an HTTP/1.1 connection to the IPFS API of another member.
-func (c *Client) Tunnel(ctx context.Context, id peer.ID) (io.ReadWriteCloser, error) {
-	resp, err := c.send(ctx, request{method: http.MethodPost, path: "/peers/" + id.String() + "/tunnel", upgrade: api.TunnelProtocol})
-	if err != nil {
-		return nil, err
-	}
-	line, ok := resp.Body.(io.ReadWriteCloser)
-	if !ok || resp.StatusCode != http.StatusSwitchingProtocols {
-		_ = resp.Body.Close()
-		return nil, pinset.Errorf(pinset.KindUnavailable, "the peer at %s did not open a connection to the member: %s", c.address, resp.Status)
-	}
-	return line, nil
-}
-
 // Version returns the version of the daemon.
 func (c *Client) Version(ctx context.Context) (string, error) {
 	v, err := get[api.Version](ctx, c, "/version", nil)

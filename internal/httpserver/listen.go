@@ -120,7 +120,7 @@ func (c Config) listenError(addr string, err error) error {
 	return pinset.Wrap(pinset.KindUnavailable, err, "listen on %s address %s", c.Name, addr)
 }
 
-// FromPeers returns a Listener for connections from cluster members.
+// FromPeers returns a Listener for connections from peers of linked clusters.
 func (c Config) FromPeers(l net.Listener) Listener {
 	return Listener{l, Rules{Peers: true, Remote: true, Port: "none", Origins: normalize(c.Origins)}, "/p2p/" + l.Addr().String()}
 }

@@ -18,7 +18,7 @@ import (
 // Rules contains the access rules of a listener. Hosts and origins are in lower case.
 type Rules struct {
 	Socket  bool // whether the listener is a unix socket
-	Peers   bool // whether the clients are cluster members; the field RemoteAddr of a request then contains the client's peer ID
+	Peers   bool // whether the clients are peers of linked clusters; the field RemoteAddr of a request then contains the client's peer ID
 	Remote  bool // whether other machines can connect to the listener
 	Port    string
 	Hosts   []string  // additional host names under which clients reach the API

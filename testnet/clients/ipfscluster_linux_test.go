@@ -3,14 +3,12 @@
 package clients
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"fmt"
 	"mime/multipart"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,54 +36,14 @@ var (
 	neverThere = cid.MustParse("bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi")
 )
 
-// An ipfs-cluster uses pinfold's IPFS proxy as its IPFS node, either directly or through the
-// command `pinfold bridge` on another member's computer.
+// An ipfs-cluster uses pinfold's IPFS proxy as its IPFS node.
 func TestIPFSClusterUsesPinfoldAsNode(t *testing.T) {
 	ipfsClusterProgram(t)
 	t.Parallel()
-	t.Run("directly", func(t *testing.T) {
-		t.Parallel()
-		port := testnettest.FreePort(t)
-		kubo := kubotest.Start(t)
-		peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}, Env: []string{"PINFOLD_PROXY_LISTEN=127.0.0.1:" + port, noKeep}}).Peers
-		testIPFSClusterAbove(t, port, peers[0], kubo)
-	})
-
-	t.Run("through a bridge", func(t *testing.T) {
-		t.Parallel()
-		port := testnettest.FreePort(t)
-		kubo := kubotest.Start(t)
-		peers := testnettest.Start(t, testnet.Options{Peers: 2, APIs: []string{kubo.API}, Env: []string{noKeep}}).Peers
-		bridge(t, peers[1], peers[0], port)
-		testIPFSClusterAbove(t, port, peers[0], kubo)
-	})
-}
-
-// bridge runs `pinfold bridge` at a peer until the test ends. A client of the local port then
-// uses the IPFS proxy of the other peer.
-func bridge(t *testing.T, from, to *testnet.Peer, port string) {
-	t.Helper()
-	self, err := from.Client.Self(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := to.Client.AddToken(t.Context(), api.Token{Note: "bridge", Peer: self.ID.String(), Scopes: []string{"add", "pin", "read"}}, ""); err != nil {
-		t.Fatal(err)
-	}
-
-	cmd := exec.CommandContext(t.Context(), testnettest.Exe, "--dir", from.Dir, "bridge", to.Name, "--listen", "127.0.0.1:"+port)
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	t.Cleanup(func() { _ = cmd.Wait() }) // killed
-	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		t.Fatalf("pinfold bridge: %v: %s", err, line)
-	}
+	port := testnettest.FreePort(t)
+	kubo := kubotest.Start(t)
+	peers := testnettest.Start(t, testnet.Options{Peers: 1, APIs: []string{kubo.API}, Env: []string{"PINFOLD_PROXY_LISTEN=127.0.0.1:" + port, noKeep}}).Peers
+	testIPFSClusterAbove(t, port, peers[0], kubo)
 }
 
 // With noKeep and the policy trash=0, a removed pin leaves Kubo at once, as with ipfs-cluster.

@@ -174,13 +174,9 @@ var scenes = map[string]func(*reader){
 	"kubo-clients": func(r *reader) {
 		r.alice.startKubo()
 		r.alice.up()
-		r.bobJoins()
-		r.bob.run(`pinfold token add "alice" --peer alice --scope read`)
 		films := r.alice.run("ipfs add -Qr --pin=false films")
 		r.alice.run("ipfs dag export " + films + " > FILE.car")
 		r.let("CID", films)
-		r.before("pinfold bridge")
-		r.let("CID", r.bob.add("film.mkv"))
 	},
 	"pinning-service": func(r *reader) {
 		r.alice.startKubo()

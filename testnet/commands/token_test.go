@@ -23,7 +23,6 @@ func TestTokenCommands(t *testing.T) {
 		{"token add cron --scope reed", 2, "did you mean read?"},
 		{"token add cron --scope read --expire-in -1h", 2, "want a time greater than 0"},
 		{"token add cron --scope read --secret bearer:short", 2, "at least 24"},
-		{"token add cron --scope read --peer nobody", 3, "nobody"},
 		{"token add --psa app --scope read", 2, "cannot be combined"},
 		{"token add --psa app --quota lots", 2, "--quota lots"},
 		{"token add cron --scope pin --quota 1GB", 2, "only a token with the scope psa"},
