@@ -176,12 +176,12 @@ func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) err
 	return printDone(c, savedText(change)+" The peer has started.")
 }
 
-// restartPatience is how long a command waits for a peer that restarts.
-const restartPatience = 5 * time.Minute
+// restartTimeout is how long a command waits for a peer that restarts.
+const restartTimeout = 5 * time.Minute
 
 // awaitChange waits until the peer has restarted. It returns an error if the old settings are back.
 func awaitChange(c *cli.Context, running *client.Client) (api.ConfigChanged, error) {
-	for end := time.Now().Add(restartPatience); time.Now().Before(end) && !hasFailed(c); {
+	for end := time.Now().Add(restartTimeout); time.Now().Before(end) && !hasFailed(c); {
 		if err := wait.Sleep(c.Context, 100*time.Millisecond); err != nil {
 			return api.ConfigChanged{}, err
 		}

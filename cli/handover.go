@@ -11,8 +11,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// handoverPatience is how long an add can stand still before it says for whom it waits.
-const handoverPatience = 15 * time.Second
+// handoverTimeout is how long an add can stand still before it says for whom it waits.
+const handoverTimeout = 15 * time.Second
 
 // handoverProgress shows how far the members are with the parts of data that is being added.
 type handoverProgress struct {
@@ -39,7 +39,7 @@ func (p *handoverProgress) update(h pinset.Handover) {
 		p.moved, p.told = time.Now(), false
 	}
 	p.bytes = h.Bytes
-	if len(h.WaitsFor) > 0 && !p.told && time.Since(p.moved) > handoverPatience {
+	if len(h.WaitsFor) > 0 && !p.told && time.Since(p.moved) > handoverTimeout {
 		_ = p.bar.Clear()
 		fmt.Fprintf(p.c.App.ErrWriter, "waiting for %s\n", oneLine(strings.Join(h.WaitsFor, ", ")))
 		p.told = true

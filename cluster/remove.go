@@ -239,14 +239,14 @@ const (
 // when the pinset has changed, and when the next pin expires.
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.tasks.Stop()
-	var seen pinset.Vector // known changes at the time of the last scan
-	var next time.Time     // time at which the next pin expires, according to the last scan
-	rest := expiryInterval // time to wait before the next scan; the first scan also waits, so that more urgent tasks run first
+	var seen pinset.Vector  // known changes at the time of the last scan
+	var next time.Time      // time at which the next pin expires, according to the last scan
+	pause := expiryInterval // time to wait before the next scan; the first scan also waits, so that more urgent tasks run first
 	for {
-		if err := wait.Sleep(ctx, rest); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
-		rest = expiryInterval
+		pause = expiryInterval
 		now, vector := c.members.CorrectedNow(), c.state.Vector()
 		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !c.mayExpirePins() {
 			continue
@@ -254,7 +254,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 
 		began := c.members.Now()
 		expired, soonest, err := c.expiredPins(ctx, now)
-		rest = max(rest, expiryShare*c.members.Now().Sub(began))
+		pause = max(pause, expiryShare*c.members.Now().Sub(began))
 		if err == nil && len(expired) > 0 {
 			// Each member waits for a random time. Normally, the member with the shortest wait then
 			// removes the pins for all. The wait also protects against a clock that has just jumped

@@ -40,7 +40,7 @@ func claim(c *crdtstatetest.Cluster, s *crdtstate.State, i int) {
 func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 	c := crdtstatetest.New(t, 4)
 	s := c.All()
-	claimer, follower, doubter := s[1], s[2], s[3]
+	claimer, follower, holdout := s[1], s[2], s[3]
 	c.Commit(claimer, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
 	claim(c, claimer, 1)
 	c.Commit(claimer, crdtstatetest.PinOp(crdtstatetest.Pin(2)))
@@ -52,23 +52,23 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 	c.Pull(follower, claimer)
 	c.Commit(follower, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
 
-	_, err := crdtstatetest.Deliver(t.Context(), doubter, follower)
-	if !errors.Is(err, identity.ErrOtherSteward) || errors.Is(err, crdtstate.ErrRefused) || len(doubter.Health()) > 0 {
-		t.Fatalf("%v, health: %+v", err, doubter.Health())
+	_, err := crdtstatetest.Deliver(t.Context(), holdout, follower)
+	if !errors.Is(err, identity.ErrOtherSteward) || errors.Is(err, crdtstate.ErrRefused) || len(holdout.Health()) > 0 {
+		t.Fatalf("%v, health: %+v", err, holdout.Health())
 	}
-	if doubter.Authority().Steward() != c.ID(0) || doubter.Summary().Count != 1 {
-		t.Fatalf("the peer has %d pins, and obeys %s", doubter.Summary().Count, doubter.Authority().Steward())
+	if holdout.Authority().Steward() != c.ID(0) || holdout.Summary().Count != 1 {
+		t.Fatalf("the peer has %d pins, and obeys %s", holdout.Summary().Count, holdout.Authority().Steward())
 	}
-	if would, ok := doubter.IfAccepted(line); !ok || !would.IsEvicted(c.ID(0)) {
+	if would, ok := holdout.IfAccepted(line); !ok || !would.IsEvicted(c.ID(0)) {
 		t.Error("the peer cannot show what the claim would change")
 	}
-	if err := doubter.AcceptStewards(line); err != nil {
+	if err := holdout.AcceptStewards(line); err != nil {
 		t.Fatal(err)
 	}
 
-	c.Pull(doubter, follower)
-	agree(t, doubter, follower)
-	if err := doubter.AcceptStewards(identity.Line{c.ID(0), c.ID(2)}); pinset.KindOf(err) != pinset.KindConflict {
+	c.Pull(holdout, follower)
+	agree(t, holdout, follower)
+	if err := holdout.AcceptStewards(identity.Line{c.ID(0), c.ID(2)}); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("accept a rival: %v", err)
 	}
 }

@@ -111,7 +111,7 @@ func (w *world) pin(name string, nd ipld.Node, item pinset.ItemID, created int, 
 func (w *world) setPins(pins []pinset.Pin) {
 	w.pins = pins
 	w.changes++
-	w.server.items.rest = time.Time{}
+	w.server.items.nextRead = time.Time{}
 }
 
 func (w *world) put(nd ipld.Node) ipld.Node {

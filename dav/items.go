@@ -24,7 +24,7 @@ const (
 	versionTime    = "2006-01-02 15.04.05" // in UTC, and without the colons that Windows forbids
 
 	catalogIdle = 10 * time.Minute // time without a request after which the items leave the memory
-	restFactor  = 10               // while the pins keep changing, reading them takes about a tenth of the time
+	pauseFactor = 10               // while the pins keep changing, reading them takes about a tenth of the time
 )
 
 // catalog keeps the items in memory, until the state changes.
@@ -33,12 +33,12 @@ type catalog struct {
 	store ds.Datastore
 	log   *slog.Logger
 
-	mu     sync.Mutex
-	items  []*item          // the oldest first
-	tops   map[string]entry // the top level for each owner that has asked; nil if the items have not been read
-	digest [32]byte         // of the state from which the items were read
-	rest   time.Time        // until when they are not read again
-	idle   *time.Timer
+	mu       sync.Mutex
+	items    []*item          // the oldest first
+	tops     map[string]entry // the top level for each owner that has asked; nil if the items have not been read
+	digest   [32]byte         // of the state from which the items were read
+	nextRead time.Time        // until when they are not read again
+	idle     *time.Timer
 }
 
 type item struct {
@@ -98,7 +98,7 @@ func (c *catalog) drop() {
 // update reads the items again if they may have changed. c.mu must be held.
 func (c *catalog) update(ctx context.Context) error {
 	start, digest := time.Now(), c.state.Summary().Digest
-	isUsable := digest == c.digest || start.Before(c.rest)
+	isUsable := digest == c.digest || start.Before(c.nextRead)
 	if c.tops != nil && isUsable {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (c *catalog) update(ctx context.Context) error {
 		return fmt.Errorf("list the pins: %w", err)
 	}
 	c.items, c.tops, c.digest = items, map[string]entry{}, digest
-	c.rest = start.Add(restFactor * time.Since(start))
+	c.nextRead = start.Add(pauseFactor * time.Since(start))
 	return nil
 }
 

@@ -26,9 +26,9 @@ const (
 	keptBlocks   = 100_000 // number of blocks whose kind and size stay in memory
 	parallelList = 64      // number of entries that a list reads at the same time
 
-	// missedPatience is how long a list waits for a block that was missing before. An item that
+	// missedTimeout is how long a list waits for a block that was missing before. An item that
 	// nobody has must not hold up each list of the top level.
-	missedPatience = time.Second
+	missedTimeout = time.Second
 )
 
 type kind uint8
@@ -162,7 +162,7 @@ func (t *tree) describeListed(ctx context.Context, e *entry) error {
 	limited := ctx
 	if d, tried := t.described.Peek(e.cid); tried && d.kind == kindUnknown {
 		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, missedPatience)
+		limited, cancel = context.WithTimeout(ctx, missedTimeout)
 		defer cancel()
 	}
 	if t.describe(limited, e) != nil && ctx.Err() == nil {

@@ -127,7 +127,7 @@ func (a *album) serveFolder(r *http.Request) error {
 }
 
 func (a *album) isOlder(ctx context.Context) bool {
-	return a.v.g.showsOlder(ctx, a.share, listPatience)
+	return a.v.g.showsOlder(ctx, a.share, listTimeout)
 }
 
 // list returns a page of a folder. It marks the entries whose data is missing.

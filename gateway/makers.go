@@ -75,7 +75,7 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 // listed returns shares as the API shows them.
 func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error) {
 	out := Shares{Shares: []Share{}, Reach: g.reach()}
-	deadline := time.Now().Add(listPatience)
+	deadline := time.Now().Add(listTimeout)
 	for _, s := range shares {
 		root, err := g.keptIn(ctx, s, time.Until(deadline))
 		mayWork := errors.Is(err, errUnsure) // the list must not say that such a link has ended

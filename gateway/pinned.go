@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	indexPatience = time.Second // how long after the start of an update requests still wait for it
-	indexRest     = 10          // after an update, the index rests this many times as long as the update took
-	indexReads    = 4           // number of blocks that an update reads at the same time
+	indexTimeout     = time.Second // how long after the start of an update requests still wait for it
+	indexPauseFactor = 10          // after an update, the index pauses this many times as long as the update took
+	indexReads       = 4           // number of blocks that an update reads at the same time
 )
 
 // PinnedConfig contains the parts of the program that PinnedBlocks uses.
@@ -74,7 +74,7 @@ func (x *PinnedBlocks) Has(ctx context.Context, k cid.Cid) bool {
 	select {
 	case <-updated:
 	case <-ctx.Done():
-	case <-time.After(indexPatience): // Run may have ended
+	case <-time.After(indexTimeout): // Run may have ended
 	}
 	return x.isKnown(ctx, k)
 }
@@ -129,21 +129,21 @@ func (x *PinnedBlocks) Run(ctx context.Context) error {
 		start := time.Now()
 		updated := x.updated // only Run changes it
 		release := sync.OnceFunc(func() { close(updated) })
-		slow := time.AfterFunc(indexPatience, release)
+		slow := time.AfterFunc(indexTimeout, release)
 		if err := x.update(ctx); err != nil && ctx.Err() == nil {
 			x.cfg.Log.Debug("cannot list the pins of the IPFS node, so strangers may not get new files", "err", err)
 		}
 
 		slow.Stop()
 		release()
-		x.rest(ctx, indexRest*time.Since(start))
+		x.pause(ctx, indexPauseFactor*time.Since(start))
 	}
 }
 
-// rest pauses between two updates. Only near its end do requests wait for the next update.
-func (x *PinnedBlocks) rest(ctx context.Context, pause time.Duration) {
-	end := min(pause, indexPatience/2)
-	_ = wait.Sleep(ctx, pause-end) // fails if ctx ends
+// pause waits between two updates. Only near its end do requests wait for the next update.
+func (x *PinnedBlocks) pause(ctx context.Context, d time.Duration) {
+	end := min(d, indexTimeout/2)
+	_ = wait.Sleep(ctx, d-end) // fails if ctx ends
 	x.mu.Lock()
 	x.updated = make(chan struct{})
 	x.mu.Unlock()

@@ -23,7 +23,7 @@ import (
 const (
 	maxSharedItems = 8           // number of items in one record
 	maxSearched    = 50_000      // size of versionSearch.results
-	listPatience   = time.Second // how long a list of shares waits for searches
+	listTimeout    = time.Second // how long a list of shares waits for searches
 )
 
 // errUnsure means that the search through the versions could not finish.
@@ -65,7 +65,7 @@ func (g *Gateway) versionsOf(ctx context.Context, items []sharedItem) ([]pinset.
 
 // keptIn returns the CID of a pin that contains the data of a share, or cid.Undef. It searches for
 // at most the given time, and then returns errUnsure. The next call continues that search.
-func (g *Gateway) keptIn(ctx context.Context, s madeShare, patience time.Duration) (cid.Cid, error) {
+func (g *Gateway) keptIn(ctx context.Context, s madeShare, timeout time.Duration) (cid.Cid, error) {
 	root, err := cid.Decode(s.Root)
 	if err != nil {
 		return cid.Undef, nil // any writer can store any record
@@ -84,14 +84,14 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, patience time.Duratio
 		return cid.Undef, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return g.versions.find(ctx, versions, s.cid, s.Path)
 }
 
 // showsOlder reports whether the newest version of a shared item has other data at the shared path,
 // or none. It reports false if it cannot find that out in the given time.
-func (g *Gateway) showsOlder(ctx context.Context, s madeShare, patience time.Duration) bool {
+func (g *Gateway) showsOlder(ctx context.Context, s madeShare, timeout time.Duration) bool {
 	versions, err := g.versionsOf(ctx, s.Items)
 	if err != nil || len(versions) == 0 {
 		return false
@@ -102,7 +102,7 @@ func (g *Gateway) showsOlder(ctx context.Context, s madeShare, patience time.Dur
 		return newest.String() != s.Root
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	link, err := unixfs.Stat(ctx, g.versions.dag, newest.String()+"/"+s.Path)
 	if err != nil {

@@ -45,7 +45,7 @@ func TestConcurrentRequestsToOneMember(t *testing.T) {
 
 		b := c.start(c.keys[1], bootstrap(a))
 		awaitConnected(t, a, b)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 
 		var asking sync.WaitGroup

@@ -496,19 +496,19 @@ func bootstrap(ps ...*testPeer) func(*Config, *Deps) {
 	}
 }
 
-// patience is the timeout of eventually, long enough for a busy machine.
-const patience = 3 * time.Minute
+// testTimeout is how long eventually waits. It is long enough for a busy machine.
+const testTimeout = 3 * time.Minute
 
 // eventually polls until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-deadline:
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("not within %v: %s", testTimeout, what)
 		case <-tick.C:
 		}
 	}

@@ -83,7 +83,7 @@ func (n *Network) processInbox(ctx context.Context) {
 		for _, b := range n.inbox.take() {
 			n.process(ctx, b)
 		}
-		if !rest(ctx, time.Since(begin)) {
+		if !pauseAfter(ctx, time.Since(begin)) {
 			return
 		}
 	}

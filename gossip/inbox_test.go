@@ -61,7 +61,7 @@ func TestDeltasArePassedOnWithAllTheirHeads(t *testing.T) {
 	}
 }
 
-// The inbox rests once after the deltas of all authors, and not after each author.
+// The inbox pauses once after the deltas of all authors, and not after each author.
 func TestManyAuthorsDoNotWaitForEachOther(t *testing.T) {
 	const authors, takes = 50, 10 * time.Millisecond
 	c := newTestCluster(t, 1)
@@ -84,7 +84,7 @@ func TestManyAuthorsDoNotWaitForEachOther(t *testing.T) {
 			time.Sleep(takes)
 		}
 
-		if took, most := time.Since(began), authors*takes+2*maxRest; took > most {
+		if took, most := time.Since(began), authors*takes+2*maxPause; took > most {
 			t.Errorf("%d deltas of %d authors were accepted after %s, want at most %s", authors, authors, took, most)
 		}
 		cancel()

@@ -36,14 +36,14 @@ func (n *Network) scaled(interval time.Duration) time.Duration {
 }
 
 const (
-	restFactor = 3
-	maxRest    = 100 * time.Millisecond
+	pauseFactor = 3
+	maxPause    = 100 * time.Millisecond
 )
 
-// rest pauses after work, so that more deltas can arrive and then be processed together.
+// pauseAfter waits after work, so that more deltas can arrive and then be processed together.
 // It returns false if ctx ends.
-func rest(ctx context.Context, worked time.Duration) bool {
-	return wait.Sleep(ctx, min(restFactor*worked, maxRest)) == nil
+func pauseAfter(ctx context.Context, worked time.Duration) bool {
+	return wait.Sleep(ctx, min(pauseFactor*worked, maxPause)) == nil
 }
 
 // jitter returns the given duration, randomly changed by up to an eighth.

@@ -123,7 +123,7 @@ func TestIntrudersGetNowhere(t *testing.T) {
 			_, err := client.Reserve(t.Context(), a.host, relay)
 			return err == nil && h.Connect(t.Context(), through(relay, a.ID())) == nil
 		})
-		if err := tryProtocol(t.Context(), h, a.ID(), rpcProtocol, patience); err != nil {
+		if err := tryProtocol(t.Context(), h, a.ID(), rpcProtocol, testTimeout); err != nil {
 			t.Errorf("a friend gets no answer through %s: %v", name, err)
 		}
 	}

@@ -56,24 +56,24 @@ func emptyHead(t *testing.T) cid.Cid {
 	return c
 }
 
-func TestRestIsProportionalToWork(t *testing.T) {
+func TestPauseIsProportionalToWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct{ took, want time.Duration }{
-			{0, 0}, {time.Millisecond, restFactor * time.Millisecond}, {time.Minute, maxRest},
+			{0, 0}, {time.Millisecond, pauseFactor * time.Millisecond}, {time.Minute, maxPause},
 		} {
 			begin := time.Now()
-			if !rest(t.Context(), c.took) {
+			if !pauseAfter(t.Context(), c.took) {
 				t.Fatal("ended")
 			}
 			if got := time.Since(begin); got != c.want {
-				t.Errorf("rested %s after %s, want %s", got, c.took, c.want)
+				t.Errorf("paused %s after %s, want %s", got, c.took, c.want)
 			}
 		}
 
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if rest(ctx, time.Second) {
-			t.Error("rest did not notice that the context has ended")
+		if pauseAfter(ctx, time.Second) {
+			t.Error("pauseAfter did not notice that the context has ended")
 		}
 	})
 }

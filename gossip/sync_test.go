@@ -196,7 +196,7 @@ func TestInvalidAnswersAreRefused(t *testing.T) {
 				})
 				select {
 				case <-lied:
-				case <-time.After(patience):
+				case <-time.After(testTimeout):
 					t.Fatalf("the peer with invalid data was not asked: %+v", b.Peers())
 				}
 
@@ -292,7 +292,7 @@ func TestAsk(t *testing.T) {
 
 		select {
 		case <-gone:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Error("the Answerer did not notice that the other peer has disconnected")
 		}
 

@@ -67,7 +67,7 @@ func (n *Network) fetchWanted(ctx context.Context, p peer.ID) error {
 		n.failedTransfers.Store(0)
 	}
 
-	rest(ctx, time.Since(begin))
+	pauseAfter(ctx, time.Since(begin))
 	return err
 }
 

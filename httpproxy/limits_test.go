@@ -25,17 +25,17 @@ import (
 
 // inVirtualTime runs a server over pipes in a synctest bubble. The bubble fails the test
 // if a goroutine is left.
-func inVirtualTime(t *testing.T, test func(t *testing.T, d *door)) {
+func inVirtualTime(t *testing.T, test func(t *testing.T, d *pipeServer)) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &door{conns: make(chan net.Conn), gone: make(chan struct{})}
+		d := &pipeServer{conns: make(chan net.Conn), gone: make(chan struct{})}
 		s := &Server{cfg: Config{Anonymous: []pinset.Scope{pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdd}}, log: discard()}
 		s.deps = Deps{Cluster: d, Embedded: many{}}
 		s.commands = s.commandTable()
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		doors := httpserver.Listeners{{Listener: d, Rules: httpserver.Rules{Port: "9095"}, Addr: "pipes"}}
+		listeners := httpserver.Listeners{{Listener: d, Rules: httpserver.Rules{Port: "9095"}, Addr: "pipes"}}
 		go func() {
-			done <- doors.Serve(ctx, s.log, func(g httpserver.Rules) http.Handler { return handler{s, g} })
+			done <- listeners.Serve(ctx, s.log, func(g httpserver.Rules) http.Handler { return handler{s, g} })
 		}()
 		test(t, d)
 		stop()
@@ -45,9 +45,9 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, d *door)) {
 	})
 }
 
-// door is a listener whose connections are pipes, and the dependencies of its server: an
+// pipeServer is a listener whose connections are pipes, and the dependencies of its server: an
 // add that discards the data, many pins, and a pin whose data never arrives.
-type door struct {
+type pipeServer struct {
 	Cluster
 	conns chan net.Conn
 	gone  chan struct{}
@@ -58,7 +58,7 @@ type door struct {
 	deaf            bool         // it lists on for who has gone
 }
 
-func (d *door) Accept() (net.Conn, error) {
+func (d *pipeServer) Accept() (net.Conn, error) {
 	select {
 	case c := <-d.conns:
 		return c, nil
@@ -67,7 +67,7 @@ func (d *door) Accept() (net.Conn, error) {
 	}
 }
 
-func (d *door) Close() error {
+func (d *pipeServer) Close() error {
 	select {
 	case <-d.gone:
 	default:
@@ -76,11 +76,11 @@ func (d *door) Close() error {
 	return nil
 }
 
-func (d *door) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9095} }
+func (d *pipeServer) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9095} }
 
 var held = cid.MustParse("bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku")
 
-func (d *door) Add(_ context.Context, dir files.Directory, _ pinset.AddOptions, _ pinset.Pin) iter.Seq2[pinset.Added, error] {
+func (d *pipeServer) Add(_ context.Context, dir files.Directory, _ pinset.AddOptions, _ pinset.Pin) iter.Seq2[pinset.Added, error] {
 	return func(yield func(pinset.Added, error) bool) {
 		d.adding.Add(1)
 		defer d.adding.Add(-1)
@@ -102,7 +102,7 @@ func (d *door) Add(_ context.Context, dir files.Directory, _ pinset.AddOptions, 
 	}
 }
 
-func (d *door) StatusAll(ctx context.Context, _ bool) iter.Seq2[pinset.Summary, error] {
+func (d *pipeServer) StatusAll(ctx context.Context, _ bool) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
 		for range d.many {
 			d.listed++
@@ -113,7 +113,7 @@ func (d *door) StatusAll(ctx context.Context, _ bool) iter.Seq2[pinset.Summary, 
 	}
 }
 
-func (d *door) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(pinset.Pin, bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
+func (d *pipeServer) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(pinset.Pin, bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
 	current, err := d.PinOf(ctx, c, owner)
 	p, err := edit(current, err == nil)
 	if err != nil {
@@ -122,17 +122,17 @@ func (d *door) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func
 	return d.Pin(ctx, p)
 }
 
-func (d *door) PinOf(context.Context, cid.Cid, string) (pinset.Pin, error) {
+func (d *pipeServer) PinOf(context.Context, cid.Cid, string) (pinset.Pin, error) {
 	return pinset.Pin{}, pinset.NotFound("no pin")
 }
 
-func (d *door) Pin(_ context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID, error) {
+func (d *pipeServer) Pin(_ context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID, error) {
 	d.pins.Add(1)
 	return p, pinset.ChangeID{}, nil
 }
 
 // Watch yields a pin whose data is never found.
-func (d *door) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error] {
+func (d *pipeServer) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
 		d.waiting.Add(1)
 		defer d.waiting.Add(-1)
@@ -149,7 +149,7 @@ func (d *door) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, e
 }
 
 // dial opens a connection.
-func (d *door) dial() *line {
+func (d *pipeServer) dial() *line {
 	near, far := net.Pipe()
 	d.conns <- far
 	return &line{Conn: near, in: bufio.NewReader(near)}
@@ -224,7 +224,7 @@ func (l *line) endsAfter(t *testing.T, from time.Time) time.Duration {
 // 200 clients upload 1 KiB per second for a long time. Other requests still get immediate
 // responses.
 func TestSlowClientsDoNotDelayOthers(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, d *door) {
+	inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 		const slow, seconds = 200, int(httpserver.StallTime/time.Second) + 10
 		done := make(chan error, slow)
 		for range slow {
@@ -309,7 +309,7 @@ func TestTimeouts(t *testing.T) {
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, d *door) {
+			inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 				l := d.dial()
 				defer l.Close()
 				if err := tc.begin(l); err != nil {
@@ -323,7 +323,7 @@ func TestTimeouts(t *testing.T) {
 	}
 
 	t.Run("a header, byte by byte", func(t *testing.T) {
-		inVirtualTime(t, func(t *testing.T, d *door) {
+		inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 			l, start := d.dial(), time.Now()
 			defer l.Close()
 			go func() { _, _ = io.Copy(io.Discard, l.in) }()
@@ -337,7 +337,7 @@ func TestTimeouts(t *testing.T) {
 	})
 
 	t.Run("an answer that is not taken", func(t *testing.T) {
-		inVirtualTime(t, func(t *testing.T, d *door) {
+		inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 			d.many = 20000
 			l, start := d.dial(), time.Now()
 			defer l.Close()
@@ -359,7 +359,7 @@ func TestTimeouts(t *testing.T) {
 
 // A timeout of one request does not affect the next one on the same connection.
 func TestTimeoutsApplyToEachRequest(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, d *door) {
+	inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 		l := d.dial()
 		defer l.Close()
 		if code, body, err := l.call("POST", "version"); code != 200 || err != nil {
@@ -368,7 +368,7 @@ func TestTimeoutsApplyToEachRequest(t *testing.T) {
 
 		time.Sleep((httpserver.StallTime + httpserver.IdleTimeout) / 2)
 		if code, body, err := l.call("GET", "version"); code != 405 || err != nil { // an answer that sets no limit of its own
-			t.Errorf("after a rest: %d %s %v", code, body, err)
+			t.Errorf("after a pause: %d %s %v", code, body, err)
 		}
 		if code, body, err := l.call("POST", "pin/add?timeout=1h&arg="+held.String()); code != 500 || err != nil || !strings.Contains(body, "deadline exceeded") {
 			t.Errorf("a pin that waits an hour: %d %s %v", code, body, err)
@@ -399,7 +399,7 @@ func TestPinAddEndsWhenClientDisconnects(t *testing.T) {
 	} {
 		for _, progress := range []string{"false", "true"} {
 			t.Run(name+", progress "+progress, func(t *testing.T) {
-				inVirtualTime(t, func(t *testing.T, d *door) {
+				inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 					l := d.dial()
 					go func() { _, _ = io.Copy(io.Discard, l.in) }()
 					go func() { _ = begin(l, "pin/add?progress="+progress+"&arg="+held.String()) }() // the end of it may wait for who reads it
@@ -423,7 +423,7 @@ func TestPinAddEndsWhenClientDisconnects(t *testing.T) {
 
 func TestPinLsEndsWhenClientDisconnects(t *testing.T) {
 	for _, deaf := range []bool{false, true} {
-		inVirtualTime(t, func(t *testing.T, d *door) {
+		inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 			d.many, d.deaf = 1<<22, deaf
 			l := d.dial()
 			if _, err := io.WriteString(l, "POST /api/v0/pin/ls?stream=true HTTP/1.1\r\nHost: localhost:9095\r\n\r\n"); err != nil {

@@ -209,7 +209,7 @@ func (n *Node) makeSpace(ctx context.Context) {
 	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }
 
-// adding is the context key that marks the blocks that a user sends, through any door.
+// adding is the context key that marks the blocks that a user sends, through any front end.
 type adding struct{}
 
 // makeSpaceForBlock is called when a block does not fit. If garbage collection is not enough

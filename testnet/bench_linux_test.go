@@ -218,7 +218,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 	testnettest.RunInBackground(b, pinfold("up"), filepath.Join(dir, "log"))
 	peer := client.New(datadir.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
-	kubotest.Eventually(b, testnettest.Patience, "the peer knows all members", func() error {
+	kubotest.Eventually(b, testnettest.Timeout, "the peer knows all members", func() error {
 		a, err := client.Get(b.Context(), peer, members.GetAgreement)
 		if err == nil && a.Members <= c.peers {
 			err = fmt.Errorf("it knows %d", a.Members)
@@ -305,7 +305,7 @@ func (c *benchCluster) awaitPinned(b *testing.B, peer int) {
 // awaitIdle waits until all peers together use less than a tenth of a processor core.
 func awaitIdle(b *testing.B) {
 	const window = 2 * time.Second
-	for began := time.Now(); time.Since(began) < testnettest.Patience; {
+	for began := time.Now(); time.Since(began) < testnettest.Timeout; {
 		_, before := processorTime()
 		<-time.After(window)
 		if _, after := processorTime(); after-before < window/10 {

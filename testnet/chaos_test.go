@@ -173,7 +173,7 @@ func (c *chaos) pinAll() {
 }
 
 func (c *chaos) pin(ctx context.Context, w int, k cid.Cid) {
-	ctx, cancel := context.WithTimeout(ctx, 3*testnettest.Patience)
+	ctx, cancel := context.WithTimeout(ctx, 3*testnettest.Timeout)
 	defer cancel()
 	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
@@ -229,11 +229,11 @@ func (c *chaos) awaitNodes() {
 		wanted[k] = true
 	}
 
-	within := testnettest.Patience + time.Duration(len(c.cids))*time.Second
+	within := testnettest.Timeout + time.Duration(len(c.cids))*time.Second
 	for n, node := range c.nodes {
-		var rest time.Time
+		var nextTry time.Time
 		kubotest.Eventually(c.t, within, fmt.Sprintf("Kubo %d has all pins", n+1), func() error {
-			if time.Now().Before(rest) {
+			if time.Now().Before(nextTry) {
 				return errors.New("waiting before the next list")
 			}
 			began, have := time.Now(), 0
@@ -246,7 +246,7 @@ func (c *chaos) awaitNodes() {
 				}
 			}
 
-			rest = time.Now().Add(9 * time.Since(began))
+			nextTry = time.Now().Add(9 * time.Since(began))
 			if have < len(c.cids) {
 				return fmt.Errorf("%d of %d", have, len(c.cids))
 			}
@@ -258,7 +258,7 @@ func (c *chaos) awaitNodes() {
 // awaitCopies waits until the cluster reports three copies of every pin.
 func (c *chaos) awaitCopies() {
 	c.t.Helper()
-	within := testnettest.Patience + time.Duration(len(c.cids))*200*time.Millisecond
+	within := testnettest.Timeout + time.Duration(len(c.cids))*200*time.Millisecond
 	kubotest.Eventually(c.t, within, "all pins have three copies", func() error {
 		for s, err := range c.net.Peers[0].Client.StatusAll(c.t.Context(), nil, nil) {
 			if err != nil {

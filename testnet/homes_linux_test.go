@@ -28,8 +28,8 @@ import (
 
 var homesRuns = flag.Int("homes.runs", 1, "how often each scenario in homes runs; with -v, it prints how long the runs took")
 
-// homesPatience is the timeout of the script commands connected and until.
-const homesPatience = 2 * time.Minute
+// homesTimeout is the timeout of the script commands connected and until.
+const homesTimeout = 2 * time.Minute
 
 // TestHomes runs peers behind routers, in a small Internet with public IPFS nodes. The peers
 // have their default settings. Each script in the folder testdata/homes is a scenario, and can
@@ -117,7 +117,7 @@ func TestHomes(t *testing.T) {
 			"home":  addHome(`export PINFOLD_NAME=$NAME; set -- --dir $HOME/pinfold "$@"`),
 			"fresh": addHome("unset PINFOLD_GIVE"),
 			"started": func(ts *testscript.TestScript, _ bool, args []string) {
-				kubotest.Eventually(t, homesPatience, args[0]+" has started", func() error {
+				kubotest.Eventually(t, homesTimeout, args[0]+" has started", func() error {
 					_, err := os.Stat(filepath.Join(ts.Getenv("P"), args[0]+".home", ".pinfold", "api.sock"))
 					return err
 				})
@@ -227,10 +227,10 @@ func until(ts *testscript.TestScript, text string, command ...string) {
 		cmd.Env = append(os.Environ(), "PATH="+ts.Getenv("PATH"))
 		if out, err := cmd.Output(); want.Match(out) {
 			break
-		} else if time.Since(start) > homesPatience {
+		} else if time.Since(start) > homesTimeout {
 			ts.Fatalf("%q prints %q (%v), want %s", command, out, err, text)
 		}
-		testnettest.Rest(time.Since(began))
+		testnettest.Pause(time.Since(began))
 	}
 
 	ts.Logf("after %.1f s", time.Since(start).Seconds())
@@ -254,7 +254,7 @@ func sameSecret(ts *testscript.TestScript, differ bool, homes []string) {
 		if same != differ {
 			return
 		}
-		if differ || time.Since(start) > homesPatience {
+		if differ || time.Since(start) > homesTimeout {
 			ts.Fatalf("%v have the same secret: %t", homes, same)
 		}
 	}

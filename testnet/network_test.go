@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { testnettest.MainAsProgram(m) }
 // copies.
 func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 	t.Helper()
-	kubotest.Eventually(t, testnettest.Patience, fmt.Sprintf("all agree on %d pins that have their copies", count), func() error {
+	kubotest.Eventually(t, testnettest.Timeout, fmt.Sprintf("all agree on %d pins that have their copies", count), func() error {
 		digest := ""
 		for _, p := range n.Peers {
 			a, err := client.Get(t.Context(), p.Client, members.GetAgreement)
@@ -58,7 +58,7 @@ func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 
 // read returns what a peer gives for a CID.
 func read(ctx context.Context, p *testnet.Peer, c cid.Cid) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, testnettest.Patience)
+	ctx, cancel := context.WithTimeout(ctx, testnettest.Timeout)
 	defer cancel()
 	body, _, err := p.Client.Read(ctx, c.String())
 	if err != nil {
@@ -166,7 +166,7 @@ func TestAcknowledgedPinsSurviveKill9(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan []cid.Cid)
 		go func() { done <- pinUntil(ctx, victim, round) }()
-		kubotest.Eventually(t, testnettest.Patience, "some pins are acknowledged", func() error {
+		kubotest.Eventually(t, testnettest.Timeout, "some pins are acknowledged", func() error {
 			a, err := client.Get(t.Context(), victim.Client, members.GetAgreement)
 			if err == nil && int(a.Count) < len(acknowledged)+20 {
 				err = fmt.Errorf("%d pins", a.Count)

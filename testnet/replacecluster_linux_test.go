@@ -58,7 +58,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	}
 
 	for i, p := range []*client.Client{p1, p2} {
-		kubotest.Eventually(t, testnettest.Patience, "the others have all data of a draining peer", func() error {
+		kubotest.Eventually(t, testnettest.Timeout, "the others have all data of a draining peer", func() error {
 			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 4-i {
 				return fmt.Errorf("the cluster has %d members: %w", a.Members, err)
 			}
@@ -82,7 +82,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 		}
 	}
 
-	kubotest.Eventually(t, testnettest.Patience, "all pins are in the new cluster only", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "all pins are in the new cluster only", func() error {
 		if pins := linkedPins(t, old); pins != 2 { // for each link, a small pin stays that says who has used the invite
 			return fmt.Errorf("the old cluster still has %d pins", pins)
 		}
@@ -140,7 +140,7 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 func awaitConnected(t *testing.T, n *testnet.Network) {
 	t.Helper()
 	for _, p := range n.Peers {
-		kubotest.Eventually(t, testnettest.Patience, p.Name+" is connected to all members", func() error {
+		kubotest.Eventually(t, testnettest.Timeout, p.Name+" is connected to all members", func() error {
 			others := 0
 			for m, err := range p.Client.Peers(t.Context()) {
 				if err != nil {

@@ -133,9 +133,9 @@ type downloadItem struct {
 	hasHoles bool // whether the members have only a part of its item
 }
 
-// partialPatience limits the wait for the first block of an item of which no member has a
+// partialTimeout limits the wait for the first block of an item of which no member has a
 // complete copy.
-const partialPatience = 5 * time.Second
+const partialTimeout = 5 * time.Second
 
 // openDownload describes the file or folder at an IPFS path. The result has a name even after
 // an error.
@@ -158,7 +158,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 		d.hasHoles = it.Remnant != nil
 		if len(it.Holders) == 0 {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, partialPatience)
+			ctx, cancel = context.WithTimeout(ctx, partialTimeout)
 			defer cancel()
 		}
 	}

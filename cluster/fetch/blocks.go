@@ -33,10 +33,10 @@ const (
 	blockRequests = 3                // maximum number of concurrent requests for blocks to one member, so that other requests need not wait
 )
 
-// After the IPFS node has not answered a read in time, reads wait only for hungPatience during hungTime.
+// After the IPFS node has not answered a read in time, reads wait only for hungReadTimeout during hungTime.
 const (
-	hungTime     = time.Minute
-	hungPatience = 100 * time.Millisecond
+	hungTime        = time.Minute
+	hungReadTimeout = 100 * time.Millisecond
 )
 
 // blockRequest returns one block in pieces. The answer has no frames if the member does not
@@ -183,18 +183,18 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 // fromNode reads a block of this peer's IPFS node. If the node hangs, the next reads give up soon,
 // until it answers again. Otherwise a reader would wait long for each block, before it uses parity.
 func (b *Blocks) fromNode(ctx context.Context, k cid.Cid) ([]byte, error) {
-	patience := members.NodeTimeout
+	timeout := members.NodeTimeout
 	if time.Since(time.Unix(0, b.hung.Load())) < hungTime {
-		patience = hungPatience
+		timeout = hungReadTimeout
 	}
 
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	data, err := b.node.LocalBlock(limited, k)
 	switch {
 	case limited.Err() == nil:
 		b.hung.Store(0)
-	case ctx.Err() == nil && patience == members.NodeTimeout: // a node that is only slow gets the full time again later
+	case ctx.Err() == nil && timeout == members.NodeTimeout: // a node that is only slow gets the full time again later
 		b.hung.Store(time.Now().UnixNano())
 	}
 	return data, err

@@ -32,11 +32,11 @@ import (
 const claimRequest ask.Kind[ask.Item, bool] = "gateway-claim"
 
 const (
-	gatewayRest   = 10 * time.Minute // how long a gateway is not asked for a DAG that it has failed to send
-	gatewayFaults = 8                // number of faults in a row after which a copy gives up; a missing block is no fault
-	gatewayGrace  = 5 * time.Second  // how long a copy that waits for a gateway does not count as stalled
-	claimTries    = 3
-	claimPause    = 300 * time.Millisecond // maximum pause between two tries
+	gatewayBackoff = 10 * time.Minute // how long a gateway is not asked for a DAG that it has failed to send
+	gatewayFaults  = 8                // number of faults in a row after which a copy gives up; a missing block is no fault
+	gatewayGrace   = 5 * time.Second  // how long a copy that waits for a gateway does not count as stalled
+	claimTries     = 3
+	claimPause     = 300 * time.Millisecond // maximum pause between two tries
 )
 
 // gateways is what a Fetcher knows about gateways.
@@ -86,7 +86,7 @@ func (ft *Fetcher) gatewayFor(ctx context.Context, root cid.Cid, opts pinset.Pin
 func (g *gateways) recentFailure(dag gatewayDAG) (cause string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if f := g.failures[dag]; time.Since(f.at) < gatewayRest {
+	if f := g.failures[dag]; time.Since(f.at) < gatewayBackoff {
 		return f.cause
 	}
 	return ""
@@ -95,10 +95,10 @@ func (g *gateways) recentFailure(dag gatewayDAG) (cause string) {
 func (g *gateways) noteFailure(dag gatewayDAG, cause string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if time.Since(g.sweptAt) >= gatewayRest {
+	if time.Since(g.sweptAt) >= gatewayBackoff {
 		g.sweptAt = time.Now()
 		for old, f := range g.failures {
-			if time.Since(f.at) >= gatewayRest {
+			if time.Since(f.at) >= gatewayBackoff {
 				delete(g.failures, old)
 			}
 		}
@@ -241,7 +241,7 @@ func (g *gatewayCopy) fetch(ctx context.Context, l pinset.Link) error {
 	grace.Stop()
 	endGrace()
 
-	// The caller of Copy can lose its patience before the client does.
+	// The caller of Copy can time out before the client does.
 	if ctx.Err() != nil && to.Wants(l.CID) && time.Since(began) >= gatewayGrace {
 		g.update(func() { g.cause = cmp.Or(g.cause, fmt.Errorf("the gateway %s %w", g.url.Host, trustless.ErrStalls)) })
 	}

@@ -228,7 +228,7 @@ func TestGatewayStaysWithinTheQuota(t *testing.T) {
 	}
 }
 
-// The tracker ends a copy that is not active, and the gateway would then rest for ten minutes.
+// The tracker ends a copy that is not active, and the gateway would then be skipped for ten minutes.
 func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, g := newRig(t, 1).Peers[0], newFakeGateway()

@@ -109,10 +109,10 @@ func TestAReadThatEndsDoesNotEndTheOthers(t *testing.T) {
 		reader := r.Peers[0]
 		root, blocks := addSmall(t, r.Peers[1])
 		reader.Net.Set(1, far)
-		impatient, cancel := context.WithTimeout(t.Context(), roundTrip*3/2)
+		short, cancel := context.WithTimeout(t.Context(), roundTrip*3/2)
 		defer cancel()
 		for _, k := range blocks[:10] { // they take all slots, and begin the next batch
-			go func() { _, _ = reader.Blocks().Get(impatient, root, k) }()
+			go func() { _, _ = reader.Blocks().Get(short, root, k) }()
 			synctest.Wait()
 		}
 		readAll(t, reader, root, blocks[10:])

@@ -182,7 +182,7 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 // until it has lost its space. It returns false if ctx ends first. The first request for a block
 // keeps the copy active, unless too many were in vain.
 func (c *copier) awaitSilence(ctx context.Context, h hole) bool {
-	began, patience := time.Now(), holeTime<<min(h.misses, maxDoublings)
+	began, timeout := time.Now(), holeTime<<min(h.misses, maxDoublings)
 	for wait.Sleep(ctx, roomPause) == nil {
 		if h.borrowed && c.ft.isOverdrawn() {
 			return true
@@ -199,7 +199,7 @@ func (c *copier) awaitSilence(ctx context.Context, h hole) bool {
 		promising := h.misses == 0 && c.misses < maxMisses
 		c.mu.Unlock()
 
-		if wasSilent && time.Since(began) >= patience {
+		if wasSilent && time.Since(began) >= timeout {
 			return true
 		}
 		if promising {

@@ -20,9 +20,9 @@ import (
 
 // How long a read waits for a block that no connected member has.
 const (
-	pinnedPatience   = 20 * time.Second // for a block of a pin, so that a member has time to connect
-	unpinnedPatience = 2 * time.Minute  // for other blocks, which the IPFS node searches in the public network
-	shortPatience    = 2 * time.Second  // for a block of a pin, if a read has given up within the last minute
+	pinnedTimeout   = 20 * time.Second // for a block of a pin, so that a member has time to connect
+	unpinnedTimeout = 2 * time.Minute  // for other blocks, which the IPFS node searches in the public network
+	shortTimeout    = 2 * time.Second  // for a block of a pin, if a read has given up within the last minute
 )
 
 const parallelReads = 16 // maximum number of blocks of one file that are read at the same time
@@ -147,7 +147,7 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 			if r.pinned && !r.linked && !r.searches && r.ft.wasSearchedInVain(ctx, r.root) {
 				return nil, r.ft.errMissing(k) // further searches are the job of package tracker
 			}
-			unanswered, giveUp = nil, r.patience(k)
+			unanswered, giveUp = nil, r.timeout(k)
 			askNode()
 		case <-slow.C:
 			if !r.pinned || r.linked { // a member that hangs must not block data that may not need it
@@ -211,17 +211,17 @@ func (r *reading) askNode(ctx context.Context, k cid.Cid) fetched {
 	return fetched{err: err}
 }
 
-// patience returns a channel that receives when the read should give up on a block.
-func (r *reading) patience(k cid.Cid) <-chan time.Time {
+// timeout returns a channel that receives when the read should give up on a block.
+func (r *reading) timeout(k cid.Cid) <-chan time.Time {
 	switch {
 	case !r.pinned && k.Equals(r.root):
 		return nil
 	case !r.pinned:
-		return time.After(unpinnedPatience)
+		return time.After(unpinnedTimeout)
 	case !r.linked && time.Since(time.Unix(0, r.ft.gaveUp.Load())) < time.Minute:
-		return time.After(shortPatience)
+		return time.After(shortTimeout)
 	}
-	return time.After(pinnedPatience)
+	return time.After(pinnedTimeout)
 }
 
 func (ft *Fetcher) errMissing(k cid.Cid) error {

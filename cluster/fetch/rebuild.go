@@ -71,7 +71,7 @@ type locatedShard struct {
 	parts.Shard
 	cid      cid.Cid
 	from     []peer.ID
-	doubtful bool // none of them seems to have the shard, but they may have some of it
+	unlikely bool // none of them seems to have the shard, but they may have some of it
 }
 
 // rebuild returns the blocks of a shard that the IPFS node lacks. lost contains those that it could
@@ -115,7 +115,7 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin) (rebuilt map[cid.C
 			continue
 		}
 		source := s.Source(func(entries []parts.Entry) { c.load(ctx, s, entries) })
-		source.Doubtful = s.doubtful
+		source.Unlikely = s.unlikely
 		sources = append(sources, source)
 	}
 
@@ -129,16 +129,16 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin) (rebuilt map[cid.C
 
 // seemsReadable reports whether the members seem to have a shard, or enough others of its stripe.
 func seemsReadable(stripe []locatedShard, wanted parts.Shard) bool {
-	found := slices.DeleteFunc(slices.Clone(stripe), func(s locatedShard) bool { return s.doubtful })
+	found := slices.DeleteFunc(slices.Clone(stripe), func(s locatedShard) bool { return s.unlikely })
 	return len(found) >= wanted.Raid.Data() || slices.ContainsFunc(found, func(s locatedShard) bool { return s.Number == wanted.Number })
 }
 
-// locateStripe returns the shards of a stripe, the smallest first and the doubtful ones last. It asks
+// locateStripe returns the shards of a stripe, the smallest first and the unlikely ones last. It asks
 // for one block of each, so that a stripe which cannot be rebuilt costs little traffic.
 func (ft *Fetcher) locateStripe(ctx context.Context, place pinset.Place, wanted parts.Shard, among []*knownShard) []locatedShard {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	var found, doubtful []locatedShard
+	var found, unlikely []locatedShard
 	for _, known := range among {
 		if known.pin.Place != place {
 			continue
@@ -152,8 +152,8 @@ func (ft *Fetcher) locateStripe(ctx context.Context, place pinset.Place, wanted 
 			located := ft.locate(ctx, known.pin, s)
 			mu.Lock()
 			defer mu.Unlock()
-			if located.doubtful {
-				doubtful = append(doubtful, located)
+			if located.unlikely {
+				unlikely = append(unlikely, located)
 			} else {
 				found = append(found, located)
 			}
@@ -165,8 +165,8 @@ func (ft *Fetcher) locateStripe(ctx context.Context, place pinset.Place, wanted 
 		return cmp.Or(cmp.Compare(a.Size(), b.Size()), cmp.Compare(a.Number, b.Number))
 	}
 	slices.SortFunc(found, bySize)
-	slices.SortFunc(doubtful, bySize)
-	return append(found, doubtful...)
+	slices.SortFunc(unlikely, bySize)
+	return append(found, unlikely...)
 }
 
 func (ft *Fetcher) locate(ctx context.Context, pin pinset.Pin, s parts.Shard) locatedShard {
@@ -178,7 +178,7 @@ func (ft *Fetcher) locate(ctx context.Context, pin pinset.Pin, s parts.Shard) lo
 	last := s.Entries[len(s.Entries)-1].CID
 	_, err := ft.blocks.stored(ctx, cid.Undef, last)
 	out.from = append(out.from, ft.whoHas(ctx, last, ft.network.Connected())...)
-	out.doubtful = err != nil && len(out.from) == 1 && ft.isAway(ctx, pin)
+	out.unlikely = err != nil && len(out.from) == 1 && ft.isAway(ctx, pin)
 
 	// A holder may have been slow to answer, or may have lost just this one block.
 	for _, id := range ft.holdersInReach(pin) {

@@ -20,9 +20,9 @@ const (
 	indexedAtOnce = 16 // number of shards whose lists are read at the same time
 
 	// After a search that a stranger has caused in vain, strangers cause none for this many times as
-	// long as it took, and for at least minIndexRest.
-	indexRest    = 10
-	minIndexRest = time.Second
+	// long as it took, and for at least minIndexPause.
+	indexPauseFactor = 10
+	minIndexPause    = time.Second
 )
 
 // scope is what a reader knows about the block that it lacks.
@@ -69,13 +69,13 @@ func (ft *Fetcher) findBlock(ctx context.Context, w wanted, in scope, skip map[*
 	}
 
 	isStranger, began := w.kind == publicBlockRequest, time.Now()
-	if isFound() || isStranger && began.Before(s.restUntil) {
+	if isFound() || isStranger && began.Before(s.nextSearch) {
 		return at, found
 	}
 
 	ft.indexUntil(ctx, in, isFound)
 	if isStranger && !found {
-		s.restUntil = time.Now().Add(max(minIndexRest, indexRest*time.Since(began)))
+		s.nextSearch = time.Now().Add(max(minIndexPause, indexPauseFactor*time.Since(began)))
 	}
 	return at, found
 }

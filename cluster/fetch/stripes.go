@@ -33,11 +33,11 @@ func (ft *Fetcher) SetSplitPins(a SplitPins) { ft.stripes.splitPins = a }
 
 // stripes is what this peer remembers about shards.
 type stripes struct {
-	splitPins SplitPins
-	limits    parityLimits
-	repairing chan struct{} // contains a value while a shard is rebuilt, which limits the memory
-	reading   chan struct{} // contains a value while shards are added to the index
-	restUntil time.Time     // strangers cause no search before this time; guarded by reading
+	splitPins  SplitPins
+	limits     parityLimits
+	repairing  chan struct{} // contains a value while a shard is rebuilt, which limits the memory
+	reading    chan struct{} // contains a value while shards are added to the index
+	nextSearch time.Time     // strangers cause no search before this time; guarded by reading
 
 	mu      sync.Mutex
 	used    time.Time // when the following fields were last used

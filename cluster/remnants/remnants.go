@@ -142,7 +142,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			k.note(pinset.Changes{Rescan: true})
 			_ = wait.Sleep(ctx, time.Minute) // the loop notices if ctx ends
 		}
-		return wait.Loop{Wake: k.wake, Rest: stagger, RestFactor: 1, Failed: failed}.Run(ctx, k.round)
+		return wait.Loop{Wake: k.wake, Pause: stagger, PauseFactor: 1, Failed: failed}.Run(ctx, k.round)
 	})
 	return g.Wait()
 }

@@ -338,7 +338,7 @@ func (n *Node) readOldest(ctx context.Context) (more bool) {
 		}
 		_, err := slow.check(ctx, c.CID)
 		progress = progress || err == nil
-		_ = slow.rest(ctx) // fails if ctx ends
+		_ = slow.pause(ctx) // fails if ctx ends
 	}
 	return progress && len(due) == maxDue
 }
@@ -367,14 +367,14 @@ func (n *Node) readOtherBlocks(ctx context.Context) error {
 		if ctx.Err() == nil {
 			save.Do(func() { _ = n.putReading(ctx, key, reading{Passed: position}) }) // after an error, a restart only repeats some reads
 		}
-		if err := slow.rest(ctx); err != nil {
+		if err := slow.pause(ctx); err != nil {
 			return err
 		}
 	}
 	return n.putReading(ctx, key, reading{At: time.Now()})
 }
 
-// visitCopies calls visit for each copy that counts, and rests in between.
+// visitCopies calls visit for each copy that counts, and pauses in between.
 func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local)) {
 	for after, more := "", true; more && ctx.Err() == nil; {
 		var page []cid.Cid
@@ -385,7 +385,7 @@ func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local)) {
 				visit(l)
 			}
 		}
-		_ = wait.Sleep(ctx, restFactor*time.Since(began))
+		_ = wait.Sleep(ctx, pauseFactor*time.Since(began))
 	}
 }
 

@@ -91,7 +91,7 @@ func (n *Node) checkDisk(ctx context.Context) error {
 		n.cfg.Log.Info("the disk of the IPFS node is back")
 	}
 
-	n.doubt()
+	n.nextGeneration()
 	n.cfg.DiskChanged(ctx)
 	return err
 }

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	readPrefix   = "/read"
-	notePrefix   = "/intact"
-	othersKey    = "/other-blocks" // the reading of the blocks outside the copies
-	doubtKey     = "/doubt"
-	freshTime    = 24 * time.Hour      // how long a complete read allows this peer to confirm a copy
-	readInterval = 30 * 24 * time.Hour // time after which the background check reads a copy again
+	readPrefix    = "/read"
+	notePrefix    = "/intact"
+	othersKey     = "/other-blocks" // the reading of the blocks outside the copies
+	generationKey = "/doubt"
+	freshTime     = 24 * time.Hour      // how long a complete read allows this peer to confirm a copy
+	readInterval  = 30 * 24 * time.Hour // time after which the background check reads a copy again
 
 	// noteTime is how long the background check skips a DAG that it has read as part of another
 	// copy. It is shorter than readInterval, so that a copy is not due again right after its check.
@@ -31,10 +31,10 @@ const (
 
 // reading records that this peer has read every block of a copy.
 type reading struct {
-	At    time.Time   // when it had finished; for a pass, when it had read the first block
-	Mode  pinset.Mode `json:",omitzero"` // whether the copy was the whole DAG
-	Epoch uint64      `json:",omitzero"` // the value of Node.epoch at that time, or 0 for a pass
-	Doubt uint64      `json:",omitzero"` // the value of Node.doubts
+	At         time.Time   // when it had finished; for a pass, when it had read the first block
+	Mode       pinset.Mode `json:",omitzero"`      // whether the copy was the whole DAG
+	Epoch      uint64      `json:",omitzero"`      // the value of Node.epoch at that time, or 0 for a pass
+	Generation uint64      `json:"Doubt,omitzero"` // the value of Node.generation
 
 	// Passed is for the blocks outside the copies. It is how many of them a check has read that has not finished yet.
 	Passed int `json:",omitzero"`
@@ -95,19 +95,19 @@ func (n *Node) getReading(ctx context.Context, key ds.Key) reading {
 }
 
 func (n *Node) recordReading(ctx context.Context, root cid.Cid, mode pinset.Mode) error {
-	return n.putReading(ctx, readKey(root), reading{At: time.Now(), Mode: mode, Epoch: n.epoch.Load(), Doubt: n.doubts.Load()})
+	return n.putReading(ctx, readKey(root), reading{At: time.Now(), Mode: mode, Epoch: n.epoch.Load(), Generation: n.generation.Load()})
 }
 
 func (n *Node) putReading(ctx context.Context, key ds.Key, r reading) error {
 	return stored.JSON[reading](n.cfg.Store, key).Save(ctx, r)
 }
 
-func (n *Node) storedDoubts() stored.Value[uint64] {
-	return stored.JSON[uint64](n.cfg.Store, ds.RawKey(doubtKey))
+func (n *Node) storedGeneration() stored.Value[uint64] {
+	return stored.JSON[uint64](n.cfg.Store, ds.RawKey(generationKey))
 }
 
 // isFresh reports whether this peer has read all of a copy within a day, and has neither
-// restarted nor had a reason for doubt since.
+// restarted nor begun a new generation since.
 func (n *Node) isFresh(ctx context.Context, l pinset.Local) bool {
 	r := n.lastReading(ctx, l.CID, l.Mode)
 	return r.Epoch == n.epoch.Load() && r.isWithin(freshTime)
@@ -115,16 +115,16 @@ func (n *Node) isFresh(ctx context.Context, l pinset.Local) bool {
 
 // isDue reports whether the background check should read a copy.
 func (n *Node) isDue(r reading) bool {
-	return !r.isWithin(readInterval) || r.Doubt != n.doubts.Load()
+	return !r.isWithin(readInterval) || r.Generation != n.generation.Load()
 }
 
-// doubt has all copies read again before they are confirmed, and soon in the background. Copies
+// nextGeneration has all copies read again before they are confirmed, and soon in the background. Copies
 // can share a block, and a disk that has lost one block has often lost more.
-func (n *Node) doubt() {
+func (n *Node) nextGeneration() {
 	id := rand.Uint64()
 	n.epoch.Store(id)
-	n.doubts.Store(id)
-	if err := n.storedDoubts().Save(context.Background(), id); err != nil {
+	n.generation.Store(id)
+	if err := n.storedGeneration().Save(context.Background(), id); err != nil {
 		n.cfg.Log.Warn("cannot record that all copies must be read again", "err", err)
 	}
 	wait.Signal(n.checkNow)
@@ -141,7 +141,7 @@ func (n *Node) ReadFailed(block cid.Cid) {
 	}
 	n.mu.Unlock()
 	if isNew {
-		n.doubt()
+		n.nextGeneration()
 	}
 }
 
@@ -157,7 +157,7 @@ func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 
 		for k, err := range n.Node.GC(ctx) {
 			if err != nil && ctx.Err() == nil && pinset.KindOf(err) != pinset.KindUnavailable {
-				n.gcFailed.Do(n.doubt)
+				n.gcFailed.Do(n.nextGeneration)
 			}
 			if !yield(k, err) {
 				return

@@ -21,24 +21,24 @@ import (
 // was after a restart. A pass never allows this peer to confirm a copy.
 
 const (
-	workTime   = 100 * time.Millisecond // how long the background check reads before it rests
-	restFactor = 20                     // how many times longer it rests
-	maxDepth   = 1000                   // a deeper DAG is read without notes
+	workTime    = 100 * time.Millisecond // how long the background check reads before it pauses
+	pauseFactor = 20                     // how many times longer it pauses
+	maxDepth    = 1000                   // a deeper DAG is read without notes
 )
 
 // pass is one look at many copies. It is not safe for concurrent use.
 type pass struct {
 	n *Node
 
-	intact *cid.Set         // the DAGs that this pass has found intact; if nil, it uses the notes on disk
-	quick  bool             // whether it is enough that a leaf is there
-	bad    map[string]bool  // multihashes of the blocks that a quick pass reads all the same
-	readAt func() time.Time // returns when a block that is intact now was read; nil if that is not known
-	rested time.Time        // end of the latest rest; zero if the pass does not rest
+	intact  *cid.Set         // the DAGs that this pass has found intact; if nil, it uses the notes on disk
+	quick   bool             // whether it is enough that a leaf is there
+	bad     map[string]bool  // multihashes of the blocks that a quick pass reads all the same
+	readAt  func() time.Time // returns when a block that is intact now was read; nil if that is not known
+	resumed time.Time        // end of the latest pause; zero if the pass does not pause
 }
 
 // slowPass reads what has not been read lately, and leaves the disk to others most of the time.
-func (n *Node) slowPass() *pass { return &pass{n: n, readAt: time.Now, rested: time.Now()} }
+func (n *Node) slowPass() *pass { return &pass{n: n, readAt: time.Now, resumed: time.Now()} }
 
 // passAfterVerify follows a check in which the node has read all its blocks since the given time,
 // and has found the bad ones.
@@ -72,7 +72,7 @@ func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	ctx, end := p.n.beginReading(ctx)
 	defer end()
 
-	w := &copyWalk{pass: p, root: root, doubt: p.n.doubts.Load(), damaged: cid.NewSet(), tell: held && p.readAt != nil}
+	w := &copyWalk{pass: p, root: root, generation: p.n.generation.Load(), damaged: cid.NewSet(), tell: held && p.readAt != nil}
 	found, err := w.all(ctx, []pinset.Link{{CID: root}}, 0)
 	switch {
 	case errors.Is(err, errTooDeep):
@@ -82,17 +82,17 @@ func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	case err != nil || found.damaged || p.readAt == nil:
 		return w.lost, err
 	}
-	return nil, p.n.putReading(ctx, readKey(root), reading{At: found.oldest, Mode: l.Mode, Doubt: w.doubt})
+	return nil, p.n.putReading(ctx, readKey(root), reading{At: found.oldest, Mode: l.Mode, Generation: w.generation})
 }
 
-// rest waits if the pass has used the disk for long enough.
-func (p *pass) rest(ctx context.Context) error {
-	worked := time.Since(p.rested)
-	if p.rested.IsZero() || worked < workTime {
+// pause waits if the pass has used the disk for long enough.
+func (p *pass) pause(ctx context.Context) error {
+	worked := time.Since(p.resumed)
+	if p.resumed.IsZero() || worked < workTime {
 		return ctx.Err()
 	}
-	err := wait.Sleep(ctx, restFactor*worked)
-	p.rested = time.Now()
+	err := wait.Sleep(ctx, pauseFactor*worked)
+	p.resumed = time.Now()
 	return err
 }
 
@@ -127,11 +127,11 @@ func (v *verdict) add(other verdict) {
 // copyWalk is the part of a pass that looks at one copy. It finishes a DAG before it begins the next.
 type copyWalk struct {
 	*pass
-	root    cid.Cid
-	doubt   uint64   // the value of Node.doubts at its beginning
-	tell    bool     // whether the other copies must be searched for the lost blocks
-	damaged *cid.Set // the lost blocks, and the blocks above them
-	lost    []cid.Cid
+	root       cid.Cid
+	generation uint64   // the value of Node.generation at its beginning
+	tell       bool     // whether the other copies must be searched for the lost blocks
+	damaged    *cid.Set // the lost blocks, and the blocks above them
+	lost       []cid.Cid
 }
 
 // block is a link whose block has been looked at.
@@ -149,7 +149,7 @@ func (w *copyWalk) all(ctx context.Context, links []pinset.Link, depth int) (sum
 	seen := cid.NewSet()
 	links = slices.DeleteFunc(links, func(l pinset.Link) bool { return !seen.Visit(l.CID) })
 	for some := range slices.Chunk(links, w.width()) {
-		if err := w.rest(ctx); err != nil {
+		if err := w.pause(ctx); err != nil {
 			return sum, err
 		}
 		stall.Progress(ctx)
@@ -166,7 +166,7 @@ func (w *copyWalk) all(ctx context.Context, links []pinset.Link, depth int) (sum
 
 // width returns how many blocks are read at the same time.
 func (p *pass) width() int {
-	if p.rested.IsZero() {
+	if p.resumed.IsZero() {
 		return parallel
 	}
 	return 1
@@ -247,7 +247,7 @@ func (w *copyWalk) recall(ctx context.Context, k cid.Cid) (found verdict, ok boo
 		return w.now(), w.intact.Has(k)
 	}
 	r := w.n.getReading(ctx, noteKey(k))
-	return verdict{oldest: r.At}, r.Doubt == w.doubt && r.isWithin(noteTime)
+	return verdict{oldest: r.At}, r.Generation == w.generation && r.isWithin(noteTime)
 }
 
 // note records that a DAG is intact.
@@ -258,5 +258,5 @@ func (w *copyWalk) note(ctx context.Context, k cid.Cid, oldest time.Time) error 
 	if w.readAt == nil {
 		return nil
 	}
-	return w.n.putReading(ctx, noteKey(k), reading{At: oldest, Doubt: w.doubt})
+	return w.n.putReading(ctx, noteKey(k), reading{At: oldest, Generation: w.generation})
 }

@@ -139,7 +139,7 @@ func TestMonthlyCheckReadsSharedBlocksOnce(t *testing.T) {
 	})
 }
 
-func TestMonthlyCheckRestsAndGoesOnAfterARestart(t *testing.T) {
+func TestMonthlyCheckPausesAndGoesOnAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newVersionsRig(t, 1)
 		before := r.runFor(samplesOver + 10*time.Minute)
@@ -150,7 +150,7 @@ func TestMonthlyCheckRestsAndGoesOnAfterARestart(t *testing.T) {
 	})
 }
 
-func TestDoubtOutlastsARestart(t *testing.T) {
+func TestGenerationOutlastsARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newVersionsRig(t, 2)
 		r.runFor(day)

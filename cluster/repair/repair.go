@@ -101,8 +101,8 @@ type Node struct {
 	reading   stall.Watch        // the running checks and repairs
 	diskCall  singleflight.Group // the running call of CheckDisk
 
-	epoch  atomic.Uint64 // a random number that changes with each start and each call of doubt
-	doubts atomic.Uint64 // a random number that changes with each call of doubt, and outlasts a restart
+	epoch      atomic.Uint64 // a random number that changes with each start and each call of nextGeneration
+	generation atomic.Uint64 // a random number that changes with each call of nextGeneration, and outlasts a restart
 
 	mu       sync.Mutex
 	damaged  map[string]time.Time // maps the key of each damaged copy to the time at which it was found
@@ -123,8 +123,8 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 		wanted: make(chan cid.Cid, maxSuspects), checkNow: make(chan struct{}, 1), gcFailed: rate.Sometimes{Interval: freshTime},
 		lost: map[cid.Cid]bool{}, searchNow: make(chan struct{}, 1),
 	}
-	doubts, _ := n.storedDoubts().Load(ctx) // after an error, the copies are read once more
-	n.doubts.Store(doubts)
+	generation, _ := n.storedGeneration().Load(ctx) // after an error, the copies are read once more
+	n.generation.Store(generation)
 
 	n.epoch.Store(rand.Uint64())
 	for e, err := range ds.QueryIter(ctx, cfg.Store, query.Query{Prefix: storePrefix}) {
@@ -193,7 +193,7 @@ func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
 		return
 	}
 
-	n.doubt()
+	n.nextGeneration()
 	n.noteDamage(ctx, root)
 	n.cfg.Log.Warn("a copy has lost a block, and does not count until it is repaired", "cid", root, "block", block)
 	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), block.Bytes()), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Recover(ctx, root))

@@ -99,7 +99,7 @@ func (s *Splitter) isResponsible(ctx context.Context, p pinset.Pin) bool {
 
 const (
 	searchPause = 2 * time.Second // minimum time between two searches for pins to split
-	restFactor  = 20              // searches and maintenance each take at most 1/20 of the time
+	pauseFactor = 20              // searches and maintenance each take at most 1/20 of the time
 	rootTimeout = 10 * time.Second
 )
 
@@ -132,7 +132,7 @@ func (s *Splitter) followState(ctx context.Context) error {
 		}
 
 		all = err != nil
-		if err := wait.Sleep(ctx, max(searchPause/4, min(restFactor*time.Since(began), problemTime))); err != nil {
+		if err := wait.Sleep(ctx, max(searchPause/4, min(pauseFactor*time.Since(began), problemTime))); err != nil {
 			return err
 		}
 	}

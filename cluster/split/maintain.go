@@ -24,7 +24,7 @@ const maxJobs = 2 // maximum number of pins that this peer splits at the same ti
 func IsPlaceholder(p pinset.Pin) bool { return p.IsPlaceholder() }
 
 func (s *Splitter) keepMaintaining(ctx context.Context, jobs *errgroup.Group) error {
-	loop := wait.Loop{Rest: time.Second, RestFactor: restFactor, Wake: s.wake, Failed: func(err error) {
+	loop := wait.Loop{Pause: time.Second, PauseFactor: pauseFactor, Wake: s.wake, Failed: func(err error) {
 		s.members.Log().Warn("cannot check the parts of split pins, will retry", "err", err)
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {

@@ -23,12 +23,12 @@ type reportArgs struct {
 }
 
 const (
-	freshInterval  = 500 * time.Millisecond // minimum time between two reportRequests to a member of a small cluster
-	freshWait      = 300 * time.Millisecond // maximum time that a caller waits for the answers
-	minPublishRest = 250 * time.Millisecond // minimum time between two reports that this peer signs on request
-	settleTime     = 10 * time.Second       // time after a change of the pinset during which all members are asked
-	fewMissing     = 1000                   // number of missing pins up to which a report is quickly computed
-	maxFreshReport = 16 << 10               // in bytes; larger reports arrive only in the usual way
+	freshInterval   = 500 * time.Millisecond // minimum time between two reportRequests to a member of a small cluster
+	freshWait       = 300 * time.Millisecond // maximum time that a caller waits for the answers
+	minPublishPause = 250 * time.Millisecond // minimum time between two reports that this peer signs on request
+	settleTime      = 10 * time.Second       // time after a change of the pinset during which all members are asked
+	fewMissing      = 1000                   // number of missing pins up to which a report is quickly computed
+	maxFreshReport  = 16 << 10               // in bytes; larger reports arrive only in the usual way
 )
 
 // freshReports tracks the reportRequests of this peer.
@@ -119,9 +119,9 @@ func (rp *Reporter) answerReport(ctx context.Context, _ peer.ID, args reportArgs
 // It waits if its turn comes soon, and otherwise does nothing.
 func (rp *Reporter) publishOnRequest(ctx context.Context) error {
 	rp.mu.Lock()
-	rest := time.Until(rp.nextOnRequest)
+	pause := time.Until(rp.nextOnRequest)
 	rp.mu.Unlock()
-	if rest > minPublishRest || wait.Sleep(ctx, max(rest, 0)) != nil {
+	if pause > minPublishPause || wait.Sleep(ctx, max(pause, 0)) != nil {
 		return nil
 	}
 
@@ -135,13 +135,13 @@ func (rp *Reporter) publishOnRequest(ctx context.Context) error {
 	}
 
 	err := rp.Publish(rp.tasks.Context()) // a request that is cancelled must not interrupt the signing
-	rest = max(minPublishRest, 20*time.Since(began))
+	pause = max(minPublishPause, 20*time.Since(began))
 	if s := rp.reports.Latest(rp.self); s != nil && s.Missing < fewMissing {
-		rest = min(rest, time.Second) // the time was spent waiting for the disk
+		pause = min(pause, time.Second) // the time was spent waiting for the disk
 	}
 
 	rp.mu.Lock()
 	defer rp.mu.Unlock()
-	rp.nextOnRequest = time.Now().Add(rest)
+	rp.nextOnRequest = time.Now().Add(pause)
 	return err
 }

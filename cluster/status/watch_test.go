@@ -78,10 +78,10 @@ func TestWatchSurvivesFailures(t *testing.T) {
 		return func(yield func([]byte, error) bool) { yield(nil, errors.New("unknown request")) }
 	}
 	for _, tc := range []struct {
-		name     string
-		fail     func(r *clustertest.Rig, holder int)
-		back     func(r *clustertest.Rig, holder int)
-		patience time.Duration
+		name    string
+		fail    func(r *clustertest.Rig, holder int)
+		back    func(r *clustertest.Rig, holder int)
+		timeout time.Duration
 	}{
 		{"no failure", func(*clustertest.Rig, int) {}, func(*clustertest.Rig, int) {}, 0},
 		{"the network splits", func(r *clustertest.Rig, h int) { r.Split(h) }, func(r *clustertest.Rig, _ int) {
@@ -103,13 +103,13 @@ func TestWatchSurvivesFailures(t *testing.T) {
 				const pinned = 31 * time.Second // neither at a tick of Watch, nor when it renews its requests
 				r.Hold(p, pinned)
 				time.AfterFunc(failure, func() { tc.back(r, h) })
-				if tc.patience == 0 {
+				if tc.timeout == 0 {
 					if took := r.Peers[0].AwaitCopies(t, p.CID, 3); took != pinned {
 						t.Errorf("it took %s", took)
 					}
 					return
 				}
-				if took := r.Peers[0].AwaitCopies(t, p.CID, 3); took < failure || took > failure+tc.patience {
+				if took := r.Peers[0].AwaitCopies(t, p.CID, 3); took < failure || took > failure+tc.timeout {
 					t.Errorf("it took %s, and the failure %s", took, failure)
 				}
 			})

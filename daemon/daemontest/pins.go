@@ -95,7 +95,7 @@ func (r *Rig) Holders(i int, want ...peer.ID) {
 func (r *Rig) HeldBy(c cid.Cid, want ...peer.ID) {
 	r.T.Helper()
 	slices.Sort(want)
-	kubotest.Eventually(r.T, Patience, fmt.Sprintf("%s is held by the expected members", c), func() error {
+	kubotest.Eventually(r.T, Timeout, fmt.Sprintf("%s is held by the expected members", c), func() error {
 		s, err := r.Peers[0].Status(r.T.Context(), c, false)
 		if err != nil {
 			return err

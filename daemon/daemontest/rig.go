@@ -95,8 +95,8 @@ func (n EmbeddedNode) Reader(ctx context.Context) ipld.DAGService { return n.Nod
 
 func (EmbeddedNode) Offline(ctx context.Context) context.Context { return ctx }
 
-// Patience is how long tests wait for peers.
-const Patience = 5 * time.Minute
+// Timeout is how long tests wait for peers.
+const Timeout = 5 * time.Minute
 
 // New starts a cluster. In a test it must run in virtual time.
 func New(t testing.TB, peers int, set map[string]string) *Rig {
@@ -256,7 +256,7 @@ func (p *Peer) Runs(d *daemon.Daemon) {
 func (r *Rig) Start(p *Peer) {
 	r.T.Helper()
 	r.Run(p)
-	kubotest.Eventually(r.T, Patience, "the peer is a member", func() error {
+	kubotest.Eventually(r.T, Timeout, "the peer is a member", func() error {
 		a, err := client.Get(r.T.Context(), p, members.GetAgreement)
 		if err == nil && a.Members <= len(r.Peers) {
 			err = fmt.Errorf("it knows %d members", a.Members)
@@ -277,7 +277,7 @@ func (r *Rig) End(p *Peer) {
 // AwaitPins waits until every peer lists that many pins.
 func (r *Rig) AwaitPins(count int) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, Patience, fmt.Sprintf("all peers know %d pins", count), func() error {
+	kubotest.Eventually(r.T, Timeout, fmt.Sprintf("all peers know %d pins", count), func() error {
 		for _, p := range r.Peers {
 			a, err := client.Get(r.T.Context(), p, members.GetAgreement)
 			if err != nil {
@@ -300,7 +300,7 @@ func (r *Rig) SetPolicy(key, value string) {
 	}
 
 	for _, p := range r.Peers {
-		kubotest.Eventually(r.T, Patience, "every peer has the new policy", func() error {
+		kubotest.Eventually(r.T, Timeout, "every peer has the new policy", func() error {
 			got, err := client.Get(r.T.Context(), p, members.GetPolicy)
 			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("%s has %v", p.Dir, got)
@@ -347,7 +347,7 @@ func (r *Rig) Invite() string {
 // AwaitMembers waits until a peer knows this number of members.
 func AwaitMembers(t testing.TB, p *Peer, want int) {
 	t.Helper()
-	kubotest.Eventually(t, Patience, fmt.Sprintf("%d members", want), func() error {
+	kubotest.Eventually(t, Timeout, fmt.Sprintf("%d members", want), func() error {
 		a, err := client.Get(t.Context(), p, members.GetAgreement)
 		if err == nil && a.Members != want {
 			err = fmt.Errorf("%d members, want %d", a.Members, want)

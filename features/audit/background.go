@@ -24,7 +24,7 @@ func (au *Auditor) Run(ctx context.Context) error {
 	defer retests.Wait()
 	retests.Go(func() { au.retestAlways(ctx) })
 	jitter := func() time.Duration { return rand.N(challengeInterval) }
-	loop := wait.Loop{Delay: challengeInterval/2 + jitter(), Rest: challengeInterval / 2, RestFactor: 200, Failed: func(err error) {
+	loop := wait.Loop{Delay: challengeInterval/2 + jitter(), Pause: challengeInterval / 2, PauseFactor: 200, Failed: func(err error) {
 		au.members.Log().Warn("cannot challenge the other members, will retry", "err", err)
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (idle time.Duration, err error) {

@@ -96,7 +96,7 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 	}
 }
 
-func TestReportCountsNoCopyInDoubt(t *testing.T) {
+func TestReportCountsNoUncertainCopy(t *testing.T) {
 	k := memberstest.CID(1)
 	for name, change := range map[string]func(r *clustertest.Rig){
 		"no answer":        func(r *clustertest.Rig) { r.Split(2) },

@@ -109,15 +109,15 @@ type watcher struct {
 	work stall.Watch
 
 	// These fields belong to the holder of turn.
-	next     time.Time  // when the next pass is due
-	failures int        // number of passes in a row that have failed
-	current  cid.Cid    // what the source had in the last pass; undefined after a failure
-	settleAt time.Time  // when to look again whether new versions have reached their holders; zero if none is awaited
-	renewed  time.Time  // when this peer last announced the IPNS record
-	mended   time.Time  // when a folder was last stored again because of lost data; zero once its version has a copy
-	repoSize uint64     // size of a followed node before its pins were last listed
-	rested   time.Time  // when its pins may be listed again
-	planned  listInputs // from what the last complete pass of a list has made its choice
+	next        time.Time  // when the next pass is due
+	failures    int        // number of passes in a row that have failed
+	current     cid.Cid    // what the source had in the last pass; undefined after a failure
+	settleAt    time.Time  // when to look again whether new versions have reached their holders; zero if none is awaited
+	renewed     time.Time  // when this peer last announced the IPNS record
+	mended      time.Time  // when a folder was last stored again because of lost data; zero once its version has a copy
+	repoSize    uint64     // size of a followed node before its pins were last listed
+	nextListing time.Time  // when its pins may be listed again
+	planned     listInputs // from what the last complete pass of a list has made its choice
 
 	reread bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
 

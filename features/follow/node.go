@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	nodePoll    = 5 * time.Second  // how often a watcher asks a node for its size
-	inexactRest = 30 * time.Second // time between two listings if the size does not show changes
-	restFactor  = 10               // a watcher rests this many times as long as a listing has taken
-	maxOrigins  = 4                // number of a node's addresses that each of its pins contains
+	nodePoll     = 5 * time.Second  // how often a watcher asks a node for its size
+	inexactPause = 30 * time.Second // time between two listings if the size does not show changes
+	pauseFactor  = 10               // a watcher pauses this many times as long as a listing has taken
+	maxOrigins   = 4                // number of a node's addresses that each of its pins contains
 )
 
 // openNode returns the followed node, and a function that closes it.
@@ -41,7 +41,7 @@ func (s source) openNode() (ipfsclient.Node, func() error, error) {
 // changes, but each change of its pins changes the size of its repository.
 func (s source) nodeHasChanged(ctx context.Context) bool {
 	now := s.members.Now()
-	if now.Before(s.rested) {
+	if now.Before(s.nextListing) {
 		return false
 	}
 
@@ -55,7 +55,7 @@ func (s source) nodeHasChanged(ctx context.Context) bool {
 	if err != nil {
 		return s.failures == 0 // the pass reports the error
 	}
-	return stat.Used != s.repoSize || !stat.Exact && now.Sub(s.rested) >= inexactRest
+	return stat.Used != s.repoSize || !stat.Exact && now.Sub(s.nextListing) >= inexactPause
 }
 
 // passNode gives the cluster a pin for each pin of a node's owner.
@@ -67,7 +67,7 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		existing, err = s.pins(ctx)
 	}
 
-	s.rested = s.members.Now().Add(restFactor * min(s.members.Now().Sub(began), time.Minute))
+	s.nextListing = s.members.Now().Add(pauseFactor * min(s.members.Now().Sub(began), time.Minute))
 	if err != nil {
 		if s.at.Path != "" && pinset.KindOf(err) == pinset.KindUnavailable { // the client's hints are about this peer's own node
 			return pinset.Errorf(pinset.KindUnavailable, "%v", err).WithHint("check that Kubo runs there. If its API needs a secret, add the source with --auth")

@@ -24,9 +24,9 @@ import (
 
 const (
 	// A peer that is catching up may not have got the restore of a pin yet, or its later removal.
-	// So it waits until no delta has arrived for lateQuiet, but for at most latePatience.
-	lateQuiet    = 3 * time.Second
-	latePatience = time.Minute
+	// So it waits until no delta has arrived for lateQuiet, but for at most lateTimeout.
+	lateQuiet   = 3 * time.Second
+	lateTimeout = time.Minute
 
 	lateWarning = 24 * time.Hour // how long health reports a late change
 	undoBatch   = 500            // maximum number of changes in one commit
@@ -208,7 +208,7 @@ func (l *lateChanges) due(now time.Time) map[string]lateValue {
 	if l.since.IsZero() {
 		l.since, l.lastEntry = now, now
 	}
-	if now.Sub(l.lastEntry).Abs() < lateQuiet && now.Sub(l.since).Abs() < latePatience {
+	if now.Sub(l.lastEntry).Abs() < lateQuiet && now.Sub(l.since).Abs() < lateTimeout {
 		return nil
 	}
 

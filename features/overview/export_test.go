@@ -59,7 +59,7 @@ func (sv *Surveyor) LatestSurvey(ctx context.Context) (*Survey, error) { return 
 func (sv *Surveyor) DropCatalog()                                      { sv.catalog.drop() }
 func (sv *Surveyor) Rescan()                                           { sv.changed.add(pinset.Changes{Rescan: true}) }
 
-func (sv *Surveyor) Rest(ctx context.Context, took time.Duration) error { return sv.rest(ctx, took) }
+func (sv *Surveyor) Pause(ctx context.Context, took time.Duration) error { return sv.pause(ctx, took) }
 
 func (sv *Surveyor) Tally(ctx context.Context, s *Survey) Overview {
 	return sv.tally(s, sv.listedItems(ctx, s, time.Hour)).Overview

@@ -16,8 +16,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// patience is how long a member may be offline or fail before somebody should act.
-const patience = time.Hour
+// gracePeriod is how long a member may be offline or fail before somebody should act.
+const gracePeriod = time.Hour
 
 // circumstances describes the members, to explain why an item lacks copies.
 type circumstances struct {
@@ -143,7 +143,7 @@ func comesLater(m MissingCopy, now time.Time) bool {
 	case CauseFetching, CauseUnconfirmed, CauseQueued, CausePaused:
 		return true
 	case CauseOffline, CauseError:
-		return now.Sub(m.Since) < patience
+		return now.Sub(m.Since) < gracePeriod
 	}
 	return false
 }

@@ -97,26 +97,26 @@ func (sv *Surveyor) watchCopies(ctx context.Context) error {
 		}
 		took := sv.members.Now().Sub(began)
 		sv.isSlow.Store(took > quickScan)
-		if err := sv.rest(ctx, took); err != nil {
+		if err := sv.pause(ctx, took); err != nil {
 			return err
 		}
 	}
 }
 
-// The longest rests between two scans, so that the counts keep moving however large the pinset is.
+// The longest pauses between two scans, so that the counts keep moving however large the pinset is.
 const (
-	maxWatchedRest   = 30 * time.Second
-	maxUnwatchedRest = time.Minute
+	maxWatchedPause   = 30 * time.Second
+	maxUnwatchedPause = time.Minute
 )
 
-// rest waits until the next scan is due. took is the duration of the last one. Up to the longest rests,
+// pause waits until the next scan is due. took is the duration of the last one. Up to the longest pauses,
 // scans use about 1 % of the time while nobody looks, 5 % while somebody does, and up to a third while
 // somebody looks and members come, go or lose copies.
-func (sv *Surveyor) rest(ctx context.Context, took time.Duration) error {
-	watched := min(max(2*time.Second, 20*took), maxWatchedRest)
+func (sv *Surveyor) pause(ctx context.Context, took time.Duration) error {
+	watched := min(max(2*time.Second, 20*took), maxWatchedPause)
 	due := time.After(watched)
-	unwatched := time.After(min(watched+max(20*time.Second, 100*took), maxUnwatchedRest))
-	if err := wait.Sleep(ctx, min(max(2*time.Second, 2*took), maxWatchedRest)); err != nil {
+	unwatched := time.After(min(watched+max(20*time.Second, 100*took), maxUnwatchedPause))
+	if err := wait.Sleep(ctx, min(max(2*time.Second, 2*took), maxWatchedPause)); err != nil {
 		return err
 	}
 

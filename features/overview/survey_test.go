@@ -91,7 +91,7 @@ func TestLookingUpdatesTheSurvey(t *testing.T) {
 }
 
 // A scan of a large pinset is slow, and is repeated early only for somebody who looks at an outdated answer.
-func TestRestBetweenSlowScans(t *testing.T) {
+func TestPauseBetweenSlowScans(t *testing.T) {
 	defer func(old int) { *overview.FewPins = old }(*overview.FewPins)
 	*overview.FewPins = 0
 	const took = 3 * time.Second
@@ -117,7 +117,7 @@ func TestRestBetweenSlowScans(t *testing.T) {
 			}
 
 			began := time.Now()
-			memberstest.Must(t, 0, p.Rest(t.Context(), took))
+			memberstest.Must(t, 0, p.Pause(t.Context(), took))
 			if got := time.Since(began); got != tc.want {
 				t.Errorf("%s: the next scan begins after %s, want %s", tc.name, got, tc.want)
 			}

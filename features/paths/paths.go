@@ -62,8 +62,8 @@ const (
 )
 
 var budgets = [...]struct {
-	slots    int
-	patience time.Duration // for one block
+	slots   int
+	timeout time.Duration // for one block
 }{quick: {64, 2 * time.Second}, first: {32, 30 * time.Second}, repeated: {2, 30 * time.Second}}
 
 const (
@@ -112,7 +112,7 @@ func New(ms *members.Members, cfg Config) *Finder {
 func (f *Finder) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return f.followState(ctx) })
-	loop := wait.Loop{Rest: 50 * time.Millisecond, RestFactor: 10, Wake: f.wake, Failed: func(err error) {
+	loop := wait.Loop{Pause: 50 * time.Millisecond, PauseFactor: 10, Wake: f.wake, Failed: func(err error) {
 		f.members.Log().Warn("cannot list the addresses that have a path, will retry", "err", err)
 	}}
 	g.Go(func() error {

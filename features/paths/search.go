@@ -53,7 +53,7 @@ func (f *Finder) search(ctx context.Context, pins []pinset.Pin, at stage) (failu
 		}
 
 		failure = errors.Join(failure, f.cfg.Pins.KeepFound(ctx, found))
-		f.fetch(ctx, known, wanted, budgets[at].patience)
+		f.fetch(ctx, known, wanted, budgets[at].timeout)
 		pins = later
 	}
 
@@ -88,12 +88,12 @@ type knownBlocks struct {
 }
 
 // fetch searches for blocks. wanted maps each one to a pin that needs it.
-func (f *Finder) fetch(ctx context.Context, known *knownBlocks, wanted map[cid.Cid]pinset.Pin, patience time.Duration) {
+func (f *Finder) fetch(ctx context.Context, known *knownBlocks, wanted map[cid.Cid]pinset.Pin, timeout time.Duration) {
 	var g errgroup.Group
 	g.SetLimit(parallelBlocks)
 	for k, p := range wanted {
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			data, err := []byte(nil), errTooLarge
 			if known.hasRoom() {

@@ -64,9 +64,9 @@ func New(ms *members.Members, cfg Config) *Rules {
 }
 
 const (
-	stagger    = 2 * time.Second // average time between the turns of two writers
-	restFactor = 20              // applying the rules takes at most 1/20 of the time
-	batchSize  = 500             // maximum number of pins in one commit
+	stagger     = 2 * time.Second // average time between the turns of two writers
+	pauseFactor = 20              // applying the rules takes at most 1/20 of the time
+	batchSize   = 500             // maximum number of pins in one commit
 )
 
 // Run applies the rules when something has changed, and once an hour, until ctx ends.
@@ -104,12 +104,12 @@ func (rs *Rules) keepApplying(ctx context.Context) error {
 		}
 
 		began := time.Now() // the random time does not count as work
-		rest := time.Second
+		pause := time.Second
 		if err := rs.apply(ctx); err != nil {
-			rest = time.Minute
+			pause = time.Minute
 			wait.Signal(rs.wake)
 		}
-		return idle, wait.Sleep(ctx, max(rest, restFactor*time.Since(began)))
+		return idle, wait.Sleep(ctx, max(pause, pauseFactor*time.Since(began)))
 	})
 }
 

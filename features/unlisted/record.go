@@ -31,7 +31,7 @@ func (k *Keeper) keepRecording(ctx context.Context) error {
 		err := errors.Join(k.recordNames(ctx, changes), k.recordSplitPins(ctx, &recorded))
 		wait.Signal(k.changed)
 		if err == nil {
-			_ = wait.Sleep(ctx, min(restFactor*time.Since(began), time.Second))
+			_ = wait.Sleep(ctx, min(pauseFactor*time.Since(began), time.Second))
 			changes, err = k.cfg.Feed.Next(ctx)
 		}
 		if ctx.Err() != nil {

@@ -25,7 +25,7 @@ const Code = "unlisted-data"
 const (
 	firstCheck  = time.Second // the time between two checks begins with this, and doubles
 	latestCheck = 10 * time.Minute
-	restFactor  = 20 // a loop rests this many times as long as it has worked
+	pauseFactor = 20 // a loop pauses this many times as long as it has worked
 	namedItems  = 8  // number of items that the health finding names
 )
 
@@ -115,7 +115,7 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			k.cfg.Log.Debug("cannot look for unlisted data, will retry", "err", err)
 		}
-		if err := wait.Sleep(ctx, max(firstCheck, restFactor*time.Since(began))); err != nil {
+		if err := wait.Sleep(ctx, max(firstCheck, pauseFactor*time.Since(began))); err != nil {
 			return err
 		}
 		if isNew {

@@ -1,4 +1,4 @@
-// Package carfile turns a DAG of any codec into a CAR file. All doors use it for data that is neither
+// Package carfile turns a DAG of any codec into a CAR file. All front ends use it for data that is neither
 // a file nor a folder, so each gives the same bytes.
 package carfile
 
@@ -25,17 +25,17 @@ func Open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mo
 	return open(ctx, dag, root, mode, 0)
 }
 
-// holePatience limits how long OpenPastHoles waits for missing blocks in a row. Without a limit, it would
+// holeTimeout limits how long OpenPastHoles waits for missing blocks in a row. Without a limit, it would
 // wait for each further block of members that have gone offline.
-const holePatience = time.Minute
+const holeTimeout = time.Minute
 
 // OpenPastHoles is like Open, but leaves out the blocks that are missing. Reading then fails at the end,
 // after a valid CAR file, with the error of the first one.
 func OpenPastHoles(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode) io.ReadCloser {
-	return open(ctx, dag, root, mode, holePatience)
+	return open(ctx, dag, root, mode, holeTimeout)
 }
 
-func open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode, patience time.Duration) io.ReadCloser {
+func open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode, timeout time.Duration) io.ReadCloser {
 	return ipfsclient.EncodeCAR(root, func(yield func(blocks.Block, error) bool) {
 		var missing error
 		var waited time.Duration // whole seconds, so the holes that cost no wait do not add up
@@ -43,7 +43,7 @@ func open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mo
 			began := time.Now()
 			nd, err := dag.Get(ctx, k)
 			waited += time.Since(began).Truncate(time.Second)
-			if errors.Is(err, pinset.ErrMissing) && waited < patience {
+			if errors.Is(err, pinset.ErrMissing) && waited < timeout {
 				missing = cmp.Or(missing, err)
 				return nil, nil
 			}

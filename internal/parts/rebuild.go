@@ -51,9 +51,9 @@ type Source struct {
 	Number int    // of the shard
 	Size   uint64 // of the shard, in bytes
 
-	// Doubtful tells that the source probably has nothing. If a block needs such a source, Rebuild
+	// Unlikely tells that the source probably has nothing. If a block needs such a source, Rebuild
 	// reads it before the others, so that a lost block causes little traffic.
-	Doubtful bool
+	Unlikely bool
 
 	// Read returns what the source has of some spans. Both the spans and the pieces are sorted, and
 	// do not overlap. Different sources are read at the same time.
@@ -217,8 +217,8 @@ func (c *column) takeSources() []*Source {
 	}
 
 	next := c.untried[:c.lacking]
-	if doubtful := without(next, func(s *Source) bool { return !s.Doubtful }); len(doubtful) > 0 {
-		next = doubtful
+	if unlikely := without(next, func(s *Source) bool { return !s.Unlikely }); len(unlikely) > 0 {
+		next = unlikely
 	}
 
 	c.untried = without(c.untried, func(s *Source) bool { return slices.Contains(next, s) })

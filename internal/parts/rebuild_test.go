@@ -139,11 +139,11 @@ func TestRebuildAgreesWithANaiveTwin(t *testing.T) {
 			}
 		}
 
-		// Neither the order of the sources, nor doubts, nor a second source for a shard change the result.
+		// Neither the order of the sources, nor which of them are unlikely, nor a second source for a shard change the result.
 		sources := append(d.sources(), d.sources()[:dice.IntN(len(d.shards))]...)
 		dice.Shuffle(len(sources), func(i, j int) { sources[i], sources[j] = sources[j], sources[i] })
 		for i := range sources {
-			sources[i].Doubtful = dice.IntN(4) == 0
+			sources[i].Unlikely = dice.IntN(4) == 0
 		}
 
 		for i, s := range d.shards {
@@ -192,7 +192,7 @@ func TestRebuildReadsOnlyWhatItNeeds(t *testing.T) {
 	d.lose(0)
 	d.lose(1)
 	sources := d.sources()
-	sources[0].Doubtful, sources[1].Doubtful = true, true
+	sources[0].Unlikely, sources[1].Unlikely = true, true
 	_, err := Rebuild(pinset.UsualRaid, 5, parity, sources)
 	if pinset.KindOf(err) != pinset.KindNotFound || d.loaded.Load() > 0 {
 		t.Errorf("a lost stripe has cost %d bytes: %v", d.loaded.Load(), err)

@@ -17,10 +17,10 @@ const (
 	// Entries is the number of nodes through which a search should enter the network.
 	Entries = 3
 
-	dialInterval = 100 * time.Millisecond // time between the starts of two dials
-	patience     = time.Second            // how long Connect waits for more nodes after the first
-	missedAfter  = 5 * time.Second        // time after which a dial without an answer counts as missed
-	oldest       = 16                     // one of so many oldest proven nodes is always dialed
+	dialInterval     = 100 * time.Millisecond // time between the starts of two dials
+	moreNodesTimeout = time.Second            // how long Connect waits for more nodes after the first
+	missedAfter      = 5 * time.Second        // time after which a dial without an answer counts as missed
+	oldest           = 16                     // one of so many oldest proven nodes is always dialed
 )
 
 var errNoDHT = errors.New("the node does not serve the DHT")
@@ -106,7 +106,7 @@ func (l *List) connect(ctx context.Context, enough int, dial func(context.Contex
 			a.count(r)
 			if r.err == nil {
 				hints = nil // they are only the last resort
-				time.AfterFunc(patience, endWait)
+				time.AfterFunc(moreNodesTimeout, endWait)
 			}
 		case <-waiting.Done():
 		}

@@ -9,15 +9,15 @@ import (
 // UntilWoken is an idle time that only Loop.Wake ends.
 const UntilWoken time.Duration = math.MaxInt64
 
-// Loop repeats work in the background. After each round, it first rests, so that the work leaves
+// Loop repeats work in the background. After each round, it first pauses, so that the work leaves
 // time for other things. It then stays idle until the next round is due, or until it is woken.
 type Loop struct {
 	Delay time.Duration // idle time before the first round
 
-	Rest       time.Duration // shortest rest after a round
-	RestFactor time.Duration // the rest is at least this many times as long as the round
+	Pause       time.Duration // shortest pause after a round
+	PauseFactor time.Duration // the pause is at least this many times as long as the round
 
-	Wake <-chan struct{} // ends the idle time, but not the rest; it can be nil
+	Wake <-chan struct{} // ends the idle time, but not the pause; it can be nil
 
 	// Failed gets the error of a round, unless the context has ended. It can be nil.
 	Failed func(error)
@@ -27,7 +27,7 @@ type Loop struct {
 // the loop may stay idle, also if it has failed.
 func (l Loop) Run(ctx context.Context, round func(context.Context) (idle time.Duration, err error)) error {
 	if l.Delay > 0 {
-		l.pause(ctx, 0, l.Delay)
+		l.sleep(ctx, 0, l.Delay)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -39,15 +39,15 @@ func (l Loop) Run(ctx context.Context, round func(context.Context) (idle time.Du
 		if err != nil && ctx.Err() == nil && l.Failed != nil {
 			l.Failed(err)
 		}
-		l.pause(ctx, max(l.Rest, l.RestFactor*time.Since(began)), idle)
+		l.sleep(ctx, max(l.Pause, l.PauseFactor*time.Since(began)), idle)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
 }
 
-func (l Loop) pause(ctx context.Context, rest, idle time.Duration) {
-	if rest > 0 && Sleep(ctx, rest) != nil {
+func (l Loop) sleep(ctx context.Context, pause, idle time.Duration) {
+	if pause > 0 && Sleep(ctx, pause) != nil {
 		return
 	}
 	if idle <= 0 {
@@ -65,7 +65,7 @@ func (l Loop) pause(ctx context.Context, rest, idle time.Duration) {
 	}
 }
 
-// Every calls f at once, and again each time it has rested for the interval, until ctx ends.
+// Every calls f at once, and again each time it has paused for the interval, until ctx ends.
 func Every(ctx context.Context, interval time.Duration, f func()) {
 	for {
 		f()

@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
-func TestLoopRestsAndThenWaits(t *testing.T) {
+func TestLoopPausesAndThenWaits(t *testing.T) {
 	const s = time.Second
 	for name, c := range map[string]struct {
 		loop        wait.Loop
@@ -19,10 +19,10 @@ func TestLoopRestsAndThenWaits(t *testing.T) {
 		isWoken     bool
 		want        []time.Duration // when the first three rounds begin
 	}{
-		"a delay":                {loop: wait.Loop{Delay: 5 * s, Rest: s}, want: []time.Duration{5 * s, 6 * s, 7 * s}},
-		"slow work rests longer": {loop: wait.Loop{Rest: s, RestFactor: 4}, takes: 2 * s, want: []time.Duration{0, 10 * s, 20 * s}},
-		"idle after the rest":    {loop: wait.Loop{Rest: s}, idle: 9 * s, want: []time.Duration{0, 10 * s, 20 * s}},
-		"a signal ends no rest":  {loop: wait.Loop{Rest: s}, idle: 9 * s, isWoken: true, want: []time.Duration{0, s, 2 * s}},
+		"a delay":                 {loop: wait.Loop{Delay: 5 * s, Pause: s}, want: []time.Duration{5 * s, 6 * s, 7 * s}},
+		"slow work pauses longer": {loop: wait.Loop{Pause: s, PauseFactor: 4}, takes: 2 * s, want: []time.Duration{0, 10 * s, 20 * s}},
+		"idle after the pause":    {loop: wait.Loop{Pause: s}, idle: 9 * s, want: []time.Duration{0, 10 * s, 20 * s}},
+		"a signal ends no pause":  {loop: wait.Loop{Pause: s}, idle: 9 * s, isWoken: true, want: []time.Duration{0, s, 2 * s}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 // another implementation.
 type Subject struct{ Node, Other ipfsclient.Node }
 
-// patience is the timeout for operations that should succeed.
-const patience = 3 * time.Minute
+// testTimeout limits operations that should succeed.
+const testTimeout = 3 * time.Minute
 
 // searchTime is the timeout for operations that need data that no node has.
 const searchTime = 200 * time.Millisecond
@@ -103,12 +103,12 @@ func add(t *testing.T, n ipfsclient.Node, dir files.Directory, opts pinset.AddOp
 func addAll(t *testing.T, n ipfsclient.Node, dir files.Directory, opts pinset.AddOptions, pinName string) []pinset.Added {
 	t.Helper()
 	var all []pinset.Added
-	for a, err := range n.Add(within(t, patience), dir, opts, pinName) {
+	for a, err := range n.Add(within(t, testTimeout), dir, opts, pinName) {
 		if err != nil {
 			t.Fatalf("add: %v", err)
 		}
 		if a.Distinct > 0 && !opts.OnlyHash {
-			if sum, err := n.DAGSize(within(t, patience), a.CID, pinset.Recursive); err != nil || sum.Bytes != a.Distinct {
+			if sum, err := n.DAGSize(within(t, testTimeout), a.CID, pinset.Recursive); err != nil || sum.Bytes != a.Distinct {
 				t.Errorf("%s: reported %d distinct bytes, DAGSize %d, %v", a.Path, a.Distinct, sum.Bytes, err)
 			}
 		}
@@ -132,21 +132,21 @@ func oracle(t *testing.T, dir files.Directory, opts pinset.AddOptions) (*Fake, [
 
 func pin(t *testing.T, n ipfsclient.Node, c cid.Cid, opts pinset.PinOptions) {
 	t.Helper()
-	if err := n.Pin(within(t, patience), c, opts); err != nil {
+	if err := n.Pin(within(t, testTimeout), c, opts); err != nil {
 		t.Fatalf("pin %s: %v", c, err)
 	}
 }
 
 func unpin(t *testing.T, n ipfsclient.Node, c cid.Cid, mode pinset.Mode) {
 	t.Helper()
-	if err := n.Unpin(within(t, patience), c, mode); err != nil {
+	if err := n.Unpin(within(t, testTimeout), c, mode); err != nil {
 		t.Fatalf("unpin %s: %v", c, err)
 	}
 }
 
 func wantPin(t *testing.T, n ipfsclient.Node, want pinset.NodePin) {
 	t.Helper()
-	got, err := n.PinOf(within(t, patience), want.CID)
+	got, err := n.PinOf(within(t, testTimeout), want.CID)
 	if err != nil || got != want {
 		t.Errorf("pin of %s: %+v, %v; want %+v", want.CID, got, err, want)
 	}
@@ -154,7 +154,7 @@ func wantPin(t *testing.T, n ipfsclient.Node, want pinset.NodePin) {
 
 func wantNoPin(t *testing.T, n ipfsclient.Node, c cid.Cid) {
 	t.Helper()
-	got, err := n.PinOf(within(t, patience), c)
+	got, err := n.PinOf(within(t, testTimeout), c)
 	wantKind(t, "pin of "+c.String(), err, pinset.KindNotFound)
 	if err == nil {
 		t.Errorf("%s has the pin %+v, want none", c, got)
@@ -180,7 +180,7 @@ func wantEnded(t *testing.T, what string, want error, run func() error) {
 	if !errors.Is(err, want) {
 		t.Errorf("%s: %v, want it to wrap %q", what, err, want)
 	}
-	if took := time.Since(start); took > patience {
+	if took := time.Since(start); took > testTimeout {
 		t.Errorf("%s: returned only after %v", what, took)
 	}
 }
@@ -193,7 +193,7 @@ func unknown(t *testing.T) cid.Cid {
 
 func (s suite) connect(t *testing.T) {
 	t.Helper()
-	id, err := s.Other.Identity(within(t, patience))
+	id, err := s.Other.Identity(within(t, testTimeout))
 	if err != nil {
 		t.Fatalf("identity: %v", err)
 	}
@@ -206,7 +206,7 @@ func (s suite) connect(t *testing.T) {
 		addrs = append(addrs, a)
 	}
 
-	if err := s.Node.Connect(within(t, patience), addrs...); err != nil {
+	if err := s.Node.Connect(within(t, testTimeout), addrs...); err != nil {
 		t.Fatalf("connect to %q: %v", addrs, err)
 	}
 }

@@ -39,7 +39,7 @@ func suiteOnlyHash(t *testing.T, s suite) {
 		t.Errorf("root %s, want %s", root, want[len(want)-1].CID)
 	}
 	wantNoPin(t, s.Node, root)
-	_, err := s.Node.DAGSize(within(t, patience), root, pinset.Recursive)
+	_, err := s.Node.DAGSize(within(t, testTimeout), root, pinset.Recursive)
 	wantKind(t, "size of a DAG that was hashed but not stored", err, pinset.KindNotFound)
 }
 
@@ -94,7 +94,7 @@ func suiteAddProgress(t *testing.T, s suite) {
 func suiteAddPins(t *testing.T, s suite) {
 	dir := treeFor(t)()
 	var root cid.Cid
-	for a, err := range s.Node.Add(within(t, patience), dir, pinset.AddOptions{CIDVersion: 1}, "mine ü") {
+	for a, err := range s.Node.Add(within(t, testTimeout), dir, pinset.AddOptions{CIDVersion: 1}, "mine ü") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func suiteAddPins(t *testing.T, s suite) {
 		}
 	}
 
-	if got, err := s.Node.DAGSize(within(t, patience), root, pinset.Recursive); err != nil || got.Bytes < 3<<20 {
+	if got, err := s.Node.DAGSize(within(t, testTimeout), root, pinset.Recursive); err != nil || got.Bytes < 3<<20 {
 		t.Errorf("size of the added DAG: %+v, %v", got, err)
 	}
 	add(t, s.Node, treeFor(t)(), pinset.AddOptions{CIDVersion: 1}, "mine ü") // adding the same files again must not change the pin
@@ -122,7 +122,7 @@ func suiteAddOwners(t *testing.T, s suite) {
 
 	pin(t, s.Node, root, pinset.PinOptions{Mode: pinset.Direct, Name: "the owner's"})
 	var last error
-	for _, err := range s.Node.Add(within(t, patience), oneFile(t, "f", 1000), pinset.AddOptions{}, "ours") {
+	for _, err := range s.Node.Add(within(t, testTimeout), oneFile(t, "f", 1000), pinset.AddOptions{}, "ours") {
 		last = err
 	}
 
@@ -157,7 +157,7 @@ func suiteAddLeft(t *testing.T, s suite) {
 	closed := 0
 	source := closingDir{files.NewMapDirectory(map[string]files.Node{
 		"long": files.NewReaderFile(strings.NewReader(strings.Repeat("endless", 10<<20)))}), &closed}
-	for _, err := range s.Node.Add(within(t, patience), source, pinset.AddOptions{Progress: true}, "never") {
+	for _, err := range s.Node.Add(within(t, testTimeout), source, pinset.AddOptions{Progress: true}, "never") {
 		if err != nil {
 			t.Error(err)
 		}
@@ -167,7 +167,7 @@ func suiteAddLeft(t *testing.T, s suite) {
 	if closed == 0 {
 		t.Error("the directory was not closed")
 	}
-	for p, err := range s.Node.Pins(within(t, patience)) {
+	for p, err := range s.Node.Pins(within(t, testTimeout)) {
 		if err != nil || p.Name == "never" {
 			t.Errorf("found pin %+v (%v), although Add was stopped", p, err)
 		}
@@ -190,7 +190,7 @@ func suiteAddBroken(t *testing.T, s suite) {
 	source := io.MultiReader(strings.NewReader(strings.Repeat("x", 700_000)), iotest.ErrReader(boom))
 	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(source)})
 	var last error
-	for a, err := range s.Node.Add(within(t, patience), dir, pinset.AddOptions{}, "never") {
+	for a, err := range s.Node.Add(within(t, testTimeout), dir, pinset.AddOptions{}, "never") {
 		last = err
 		if err == nil {
 			t.Errorf("added %+v", a)
@@ -204,7 +204,7 @@ func suiteAddBroken(t *testing.T, s suite) {
 
 func suiteAddNothing(t *testing.T, s suite) {
 	var last error
-	for a, err := range s.Node.Add(within(t, patience), files.NewMapDirectory(nil), pinset.AddOptions{}, "never") {
+	for a, err := range s.Node.Add(within(t, testTimeout), files.NewMapDirectory(nil), pinset.AddOptions{}, "never") {
 		last = err
 		if err == nil {
 			t.Errorf("added %+v", a)
@@ -214,7 +214,7 @@ func suiteAddNothing(t *testing.T, s suite) {
 	wantKind(t, "add of nothing", last, pinset.KindInvalid)
 	for _, o := range []pinset.AddOptions{{CIDVersion: 2}, {Chunker: "size-"}, {Chunker: "knife"}} {
 		last = nil
-		for _, err := range s.Node.Add(within(t, patience), oneFile(t, "f", 10), o, "") {
+		for _, err := range s.Node.Add(within(t, testTimeout), oneFile(t, "f", 10), o, "") {
 			last = err
 		}
 		wantKind(t, "add with options that do not exist", last, pinset.KindInvalid)
@@ -225,7 +225,7 @@ func suiteAddSameName(t *testing.T, s suite) {
 	twice := files.NewSliceDirectory([]files.DirEntry{
 		files.FileEntry("same", files.NewBytesFile([]byte("one"))), files.FileEntry("same", files.NewBytesFile([]byte("two")))})
 	var last error
-	for _, err := range s.Node.Add(within(t, patience), files.NewSliceDirectory([]files.DirEntry{files.FileEntry("d", twice)}), pinset.AddOptions{}, "never") {
+	for _, err := range s.Node.Add(within(t, testTimeout), files.NewSliceDirectory([]files.DirEntry{files.FileEntry("d", twice)}), pinset.AddOptions{}, "never") {
 		last = err
 	}
 	wantKind(t, "add of two files with the same name", last, pinset.KindInvalid)

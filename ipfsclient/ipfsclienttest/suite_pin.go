@@ -32,7 +32,7 @@ func suitePinNames(t *testing.T, s suite) {
 		pin(t, s.Node, root, pinset.PinOptions{Name: name})
 		wantPin(t, s.Node, pinset.NodePin{CID: root, Name: name})
 	}
-	err := s.Node.Pin(within(t, patience), root, pinset.PinOptions{Name: strings.Repeat("n", 256)})
+	err := s.Node.Pin(within(t, testTimeout), root, pinset.PinOptions{Name: strings.Repeat("n", 256)})
 	wantKind(t, "name of 256 bytes", err, pinset.KindInvalid)
 	wantPin(t, s.Node, pinset.NodePin{CID: root, Name: strings.Repeat("n", 255)})
 	unpin(t, s.Node, root, pinset.Recursive)
@@ -51,9 +51,9 @@ func suitePinModes(t *testing.T, s suite) {
 
 	// A direct pin cannot replace a recursive one. Unpin with mode Direct cannot remove a
 	// recursive pin.
-	err := s.Node.Pin(within(t, patience), root, pinset.PinOptions{Mode: pinset.Direct, Name: "d3"})
+	err := s.Node.Pin(within(t, testTimeout), root, pinset.PinOptions{Mode: pinset.Direct, Name: "d3"})
 	wantKind(t, "direct pin of a CID with a recursive pin", err, pinset.KindConflict)
-	wantKind(t, "direct unpin of a CID with a recursive pin", s.Node.Unpin(within(t, patience), root, pinset.Direct), pinset.KindConflict)
+	wantKind(t, "direct unpin of a CID with a recursive pin", s.Node.Unpin(within(t, testTimeout), root, pinset.Direct), pinset.KindConflict)
 	wantPin(t, s.Node, pinset.NodePin{CID: root, Name: "r"})
 
 	unpin(t, s.Node, root, pinset.Recursive)
@@ -111,7 +111,7 @@ func suitePins(t *testing.T, s suite) {
 
 	looks.Wait()
 	found := 0
-	for p, err := range s.Node.Pins(within(t, patience)) {
+	for p, err := range s.Node.Pins(within(t, testTimeout)) {
 		if err != nil {
 			t.Fatalf("pins: %v", err)
 		}
@@ -126,7 +126,7 @@ func suitePins(t *testing.T, s suite) {
 	if found != len(want) {
 		t.Errorf("listed %d of %d pins", found, len(want))
 	}
-	for range s.Node.Pins(within(t, patience)) {
+	for range s.Node.Pins(within(t, testTimeout)) {
 		break
 	}
 
@@ -166,7 +166,7 @@ func suitePinCancelled(t *testing.T, s suite) {
 func suitePinsAtOnce(t *testing.T, s suite) {
 	one := add(t, s.Node, oneFile(t, "one", 300_000), pinset.AddOptions{}, "").CID
 	two := add(t, s.Node, oneFile(t, "two", 300_000), pinset.AddOptions{}, "").CID
-	ctx := within(t, patience)
+	ctx := within(t, testTimeout)
 	var wg sync.WaitGroup
 	for _, c := range []cid.Cid{one, one, two, two} {
 		wg.Go(func() {
@@ -204,7 +204,7 @@ func suiteFetch(t *testing.T, s suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.Node.DAGSize(within(t, patience), there, pinset.Recursive); err != nil || got != want {
+	if got, err := s.Node.DAGSize(within(t, testTimeout), there, pinset.Recursive); err != nil || got != want {
 		t.Errorf("size of the fetched DAG: %+v, %v; want %+v", got, err, want)
 	}
 	if len(seen) == 0 || seen[len(seen)-1] != want {
@@ -243,19 +243,19 @@ func suiteFetchDirect(t *testing.T, s suite) {
 	there := add(t, s.Other, treeFor(t)(), pinset.AddOptions{CIDVersion: 1}, "there").CID
 	pin(t, s.Node, there, pinset.PinOptions{Mode: pinset.Direct, Name: "root"})
 	wantPin(t, s.Node, pinset.NodePin{CID: there, Mode: pinset.Direct, Name: "root"})
-	_, err := s.Node.DAGSize(within(t, patience), there, pinset.Recursive)
+	_, err := s.Node.DAGSize(within(t, testTimeout), there, pinset.Recursive)
 	wantKind(t, "size of a DAG with only its root", err, pinset.KindNotFound)
-	if got, err := s.Node.DAGSize(within(t, patience), there, pinset.Direct); err != nil || got.Blocks != 1 || got.Bytes == 0 {
+	if got, err := s.Node.DAGSize(within(t, testTimeout), there, pinset.Direct); err != nil || got.Blocks != 1 || got.Bytes == 0 {
 		t.Errorf("size of a direct pin: %+v, %v", got, err)
 	}
 
-	block, err := s.Node.LocalBlock(within(t, patience), there)
+	block, err := s.Node.LocalBlock(within(t, testTimeout), there)
 	if sum, sumErr := there.Prefix().Sum(block); err != nil || sumErr != nil || sum != there {
 		t.Errorf("LocalBlock returned %d bytes with the CID %s for the root, %v", len(block), sum, err)
 	}
 
 	far := add(t, s.Other, oneFile(t, "far", 300), pinset.AddOptions{CIDVersion: 1}, "far").CID
-	_, err = s.Node.LocalBlock(within(t, patience), far)
+	_, err = s.Node.LocalBlock(within(t, testTimeout), far)
 	wantKind(t, "a block that only the other node has", err, pinset.KindNotFound)
 	unpin(t, s.Node, there, pinset.Direct)
 }
@@ -277,16 +277,16 @@ func suiteFetchEmpty(t *testing.T, s suite) {
 	} {
 		name := tc.name
 		there := add(t, s.Other, tc.dir(), pinset.AddOptions{CIDVersion: 1}, "there").CID
-		if err := s.Node.Pin(within(t, patience/2), there, pinset.PinOptions{Name: name, Reserve: tc.room}); err != nil {
+		if err := s.Node.Pin(within(t, testTimeout/2), there, pinset.PinOptions{Name: name, Reserve: tc.room}); err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if got, err := s.Node.DAGSize(within(t, patience), there, pinset.Recursive); err != nil || got.Blocks == 0 {
+		if got, err := s.Node.DAGSize(within(t, testTimeout), there, pinset.Recursive); err != nil || got.Blocks == 0 {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 
 		unpin(t, s.Node, there, pinset.Recursive)
-		for _, err := range s.Node.GC(within(t, patience)) {
+		for _, err := range s.Node.GC(within(t, testTimeout)) {
 			if err != nil {
 				t.Errorf("%s: %v", name, err)
 			}

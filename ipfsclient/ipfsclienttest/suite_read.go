@@ -27,7 +27,7 @@ func suiteSizes(t *testing.T, s suite) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := s.Node.DAGSize(within(t, patience), root, mode); err != nil || got != want {
+			if got, err := s.Node.DAGSize(within(t, testTimeout), root, mode); err != nil || got != want {
 				t.Errorf("%s size of %s: %+v, %v; want %+v", mode, tree.Name, got, err, want)
 			}
 		}
@@ -39,14 +39,14 @@ func suiteSizes(t *testing.T, s suite) {
 func suiteSizesOffline(t *testing.T, s suite) {
 	c := unknown(t)
 	for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
-		_, err := s.Node.DAGSize(within(t, patience), c, mode)
+		_, err := s.Node.DAGSize(within(t, testTimeout), c, mode)
 		wantKind(t, "size of unknown", err, pinset.KindNotFound)
 	}
 }
 
 func open(t *testing.T, n ipfsclient.Node, path string) files.Node {
 	t.Helper()
-	node, err := n.Open(within(t, patience), path)
+	node, err := n.Open(within(t, testTimeout), path)
 	if err != nil {
 		t.Fatalf("open %s: %v", path, err)
 	}
@@ -138,10 +138,10 @@ func suiteOpenNothing(t *testing.T, s suite) {
 		"/ipfs/not-a-cid": pinset.KindInvalid,
 		"/etc/passwd":     pinset.KindInvalid,
 	} {
-		_, err := s.Node.Open(within(t, patience), path)
+		_, err := s.Node.Open(within(t, testTimeout), path)
 		wantKind(t, "open "+path, err, want)
 		var last error
-		for _, err := range s.Node.List(within(t, patience), path) {
+		for _, err := range s.Node.List(within(t, testTimeout), path) {
 			last = err
 		}
 		wantKind(t, "list "+path, last, want)
@@ -163,7 +163,7 @@ func suiteOpenNothing(t *testing.T, s suite) {
 func list(t *testing.T, n ipfsclient.Node, path string) map[string]pinset.Link {
 	t.Helper()
 	out := map[string]pinset.Link{}
-	for l, err := range n.List(within(t, patience), path) {
+	for l, err := range n.List(within(t, testTimeout), path) {
 		if err != nil {
 			t.Fatalf("list %s: %v", path, err)
 		}
@@ -205,7 +205,7 @@ func suiteList(t *testing.T, s suite) {
 		}
 	}
 
-	for range s.Node.List(within(t, patience), root.String()) {
+	for range s.Node.List(within(t, testTimeout), root.String()) {
 		break
 	}
 }
@@ -221,14 +221,14 @@ func suiteReadRemote(t *testing.T, s suite) {
 }
 
 func suiteRepoStat(t *testing.T, s suite) {
-	before, err := s.Node.RepoStat(within(t, patience))
+	before, err := s.Node.RepoStat(within(t, testTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	const size = 8 << 20
 	root := add(t, s.Node, oneFile(t, "f", size), pinset.AddOptions{}, "kept").CID
-	after, err := s.Node.RepoStat(within(t, patience))
+	after, err := s.Node.RepoStat(within(t, testTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -242,12 +242,12 @@ func suiteRepoStat(t *testing.T, s suite) {
 }
 
 func suiteIdentity(t *testing.T, s suite) {
-	a, err := s.Node.Identity(within(t, patience))
+	a, err := s.Node.Identity(within(t, testTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	b, err := s.Other.Identity(within(t, patience))
+	b, err := s.Other.Identity(within(t, testTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,14 +255,14 @@ func suiteIdentity(t *testing.T, s suite) {
 		t.Errorf("identities %+v and %+v", a, b)
 	}
 
-	again, err := s.Node.Identity(within(t, patience))
+	again, err := s.Node.Identity(within(t, testTimeout))
 	if err != nil || again.Peer != a.Peer {
 		t.Errorf("identity changed from %s to %s, %v", a.Peer, again.Peer, err)
 	}
 }
 
 func suiteSign(t *testing.T, s suite) {
-	id, err := s.Node.Identity(within(t, patience))
+	id, err := s.Node.Identity(within(t, testTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +273,7 @@ func suiteSign(t *testing.T, s suite) {
 	}
 
 	data := []byte("all\x00bytes\xff\r\n--")
-	sig, err := s.Node.Sign(within(t, patience), data)
+	sig, err := s.Node.Sign(within(t, testTimeout), data)
 	if err != nil {
 		t.Fatalf("sign: %v", err)
 	}
@@ -285,7 +285,7 @@ func suiteSign(t *testing.T, s suite) {
 func suiteConnectNobody(t *testing.T, s suite) {
 	nobody := "/ip4/127.0.0.1/tcp/1/p2p/" + testID(-1).String()
 	for _, addrs := range [][]string{{nobody}, {"/ip4/127.0.0.1/tcp/1"}, {"nonsense"}} {
-		if err := s.Node.Connect(within(t, patience), addrs...); err == nil {
+		if err := s.Node.Connect(within(t, testTimeout), addrs...); err == nil {
 			t.Errorf("connected to %q", addrs)
 		}
 	}
@@ -298,7 +298,7 @@ func suiteGC(t *testing.T, s suite) {
 	pin(t, s.Node, root, pinset.PinOptions{Mode: pinset.Direct})
 	unpin(t, s.Node, gone, pinset.Recursive)
 	var removed []string
-	for c, err := range s.Node.GC(within(t, patience)) {
+	for c, err := range s.Node.GC(within(t, testTimeout)) {
 		if err != nil {
 			t.Fatalf("gc: %v", err)
 		}
@@ -311,18 +311,18 @@ func suiteGC(t *testing.T, s suite) {
 		}
 	}
 
-	if _, err := s.Node.DAGSize(within(t, patience), kept, pinset.Recursive); err != nil {
+	if _, err := s.Node.DAGSize(within(t, testTimeout), kept, pinset.Recursive); err != nil {
 		t.Errorf("read a pinned DAG after GC: %v", err)
 	}
-	_, err := s.Node.DAGSize(within(t, patience), gone, pinset.Direct)
+	_, err := s.Node.DAGSize(within(t, testTimeout), gone, pinset.Direct)
 	wantKind(t, "size of a removed DAG", err, pinset.KindNotFound)
-	if _, err := s.Node.DAGSize(within(t, patience), root, pinset.Direct); err != nil {
+	if _, err := s.Node.DAGSize(within(t, testTimeout), root, pinset.Direct); err != nil {
 		t.Errorf("read a directly pinned block after GC: %v", err)
 	}
 
-	_, err = s.Node.DAGSize(within(t, patience), root, pinset.Recursive)
+	_, err = s.Node.DAGSize(within(t, testTimeout), root, pinset.Recursive)
 	wantKind(t, "size of a DAG of which only the root was pinned", err, pinset.KindNotFound)
-	for c, err := range s.Node.GC(within(t, patience)) {
+	for c, err := range s.Node.GC(within(t, testTimeout)) {
 		t.Errorf("a second GC removed %s, %v", c, err)
 	}
 
@@ -331,7 +331,7 @@ func suiteGC(t *testing.T, s suite) {
 }
 
 func suiteVerify(t *testing.T, s suite) {
-	for c, err := range s.Node.Verify(within(t, patience)) {
+	for c, err := range s.Node.Verify(within(t, testTimeout)) {
 		t.Errorf("verify: %s is damaged, %v", c, err)
 	}
 }
@@ -345,14 +345,14 @@ func suiteRawNames(t *testing.T, s suite) {
 
 	root := add(t, s.Node, files.NewMapDirectory(map[string]files.Node{"d": files.NewMapDirectory(entries)}), pinset.AddOptions{}, "").CID
 	var listed, opened []string
-	for l, err := range s.Node.List(within(t, patience), root.String()) {
+	for l, err := range s.Node.List(within(t, testTimeout), root.String()) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		listed = append(listed, l.Name)
 	}
 
-	dir, err := s.Node.Open(within(t, patience), root.String())
+	dir, err := s.Node.Open(within(t, testTimeout), root.String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -373,24 +373,24 @@ func suiteRawNames(t *testing.T, s suite) {
 
 func suiteCAR(t *testing.T, s suite) {
 	root := add(t, s.Node, file("f", Noise(t.Name(), 1<<20))(), pinset.AddOptions{}, "").CID
-	want, err := s.Node.DAGSize(within(t, patience), root, pinset.Recursive)
+	want, err := s.Node.DAGSize(within(t, testTimeout), root, pinset.Recursive)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	car, err := s.Node.ExportCAR(within(t, patience), root)
+	car, err := s.Node.ExportCAR(within(t, testTimeout), root)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer car.Close()
 
-	if err := s.Other.ImportCAR(within(t, patience), car); err != nil {
+	if err := s.Other.ImportCAR(within(t, testTimeout), car); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.Other.DAGSize(within(t, patience), root, pinset.Recursive); got != want {
+	if got, err := s.Other.DAGSize(within(t, testTimeout), root, pinset.Recursive); got != want {
 		t.Errorf("the other node has %+v, %v; want %+v", got, err, want)
 	}
-	if _, err := s.Node.ExportCAR(within(t, patience), unknown(t)); err == nil {
+	if _, err := s.Node.ExportCAR(within(t, testTimeout), unknown(t)); err == nil {
 		t.Error("ExportCAR of an unknown DAG: no error")
 	}
 }

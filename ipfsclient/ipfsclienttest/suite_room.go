@@ -28,7 +28,7 @@ func suiteRoom(t *testing.T, s suite) {
 		return true
 	}}
 
-	err := s.Node.Pin(within(t, patience), added.CID, opts)
+	err := s.Node.Pin(within(t, testTimeout), added.CID, opts)
 	wantKind(t, "pin with too small a quota", err, pinset.KindRefused)
 	wantNoPin(t, s.Node, added.CID)
 	if here := used(t, s) - before; most < limit/2 || here > limit+limit/8 { // allow a little more than the limit, because the repository itself needs some space
@@ -43,13 +43,13 @@ func suiteRoom(t *testing.T, s suite) {
 	opts.Progress = func(p pinset.Progress) { last = p }
 	pin(t, s.Node, added.CID, opts)
 	wantPin(t, s.Node, pinset.NodePin{CID: added.CID, Name: "room"})
-	if whole, err := s.Node.DAGSize(within(t, patience), added.CID, pinset.Recursive); err != nil || last != whole {
+	if whole, err := s.Node.DAGSize(within(t, testTimeout), added.CID, pinset.Recursive); err != nil || last != whole {
 		t.Errorf("the last progress report is %+v, but the size of the DAG is %+v, %v", last, whole, err)
 	}
 
 	second := add(t, s.Other, oneFile(t, "g", size), pinset.AddOptions{}, "there")
 	before = used(t, s)
-	err = s.Node.Pin(within(t, patience), second.CID, pinset.PinOptions{Announced: func(n uint64) bool { return n < size/2 }})
+	err = s.Node.Pin(within(t, testTimeout), second.CID, pinset.PinOptions{Announced: func(n uint64) bool { return n < size/2 }})
 	wantKind(t, "pin of a DAG that declares too large a size", err, pinset.KindRefused)
 	if here := used(t, s) - before; here > size/2 {
 		t.Errorf("%d bytes of a DAG were fetched, although the DAG is too large", here)
@@ -59,7 +59,7 @@ func suiteRoom(t *testing.T, s suite) {
 
 func used(t *testing.T, s suite) uint64 {
 	t.Helper()
-	stat, err := s.Node.RepoStat(within(t, patience))
+	stat, err := s.Node.RepoStat(within(t, testTimeout))
 	if err != nil {
 		t.Fatalf("repo stat: %v", err)
 	}

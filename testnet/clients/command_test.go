@@ -94,7 +94,7 @@ func (sh *shell) run(t *testing.T, line string) string {
 		prefix, args = args[0], args[1:]
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, sh.program, append([]string{"--api", sh.api}, args...)...)

@@ -76,7 +76,7 @@ const anyStatus = "status=queued,pinning,pinned,failed"
 
 func (a account) await(id, status string) (found psaAnswer) {
 	a.t.Helper()
-	kubotest.Eventually(a.t, patience, "the request is "+status, func() error {
+	kubotest.Eventually(a.t, testTimeout, "the request is "+status, func() error {
 		all := a.do("GET /pins?limit=100&"+anyStatus, "", 200).Results
 		i := slices.IndexFunc(all, func(r psaAnswer) bool { return r.RequestID == id && r.Status == status })
 		if i < 0 {
@@ -119,7 +119,7 @@ func (p *peer) hasPin(t *testing.T, owner, cid string) bool {
 
 func (p *peer) awaitNoPin(t *testing.T, owner, cid string) {
 	t.Helper()
-	kubotest.Eventually(t, patience, "the pin is gone", func() error {
+	kubotest.Eventually(t, testTimeout, "the pin is gone", func() error {
 		if p.hasPin(t, owner, cid) {
 			return fmt.Errorf("%s has %s", owner, cid)
 		}
@@ -167,7 +167,7 @@ func TestPinRemote(t *testing.T) {
 		for _, name := range []string{"/a", "/b"} {
 			k.Run("files", "cp", "/ipfs/"+kuboFile(t, k, name), name)
 			root := strings.TrimSpace(k.Run("files", "stat", "--hash", "/"))
-			kubotest.Eventually(t, patience, "the policy has pinned MFS", func() error {
+			kubotest.Eventually(t, testTimeout, "the policy has pinned MFS", func() error {
 				if got := a.do("GET /pins?name=mfs", "", 200); got.Count != 1 || got.Results[0].Pin.CID != root {
 					return fmt.Errorf("%+v", got)
 				}
@@ -293,7 +293,7 @@ func TestReplaceAndQuota(t *testing.T) {
 
 		a.pin("", lacksAFile("a"), "a")
 		a.pin("", lacksAFile("b"), "b")
-		kubotest.Eventually(t, patience, "one of them has failed", func() error {
+		kubotest.Eventually(t, testTimeout, "one of them has failed", func() error {
 			if names := a.names("status=failed"); len(names) != 1 {
 				return fmt.Errorf("failed: %q", names)
 			}

@@ -17,8 +17,8 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// patience is the timeout for operations that should succeed.
-const patience = time.Minute
+// testTimeout limits operations that should succeed.
+const testTimeout = time.Minute
 
 func TestMain(m *testing.M) { testnettest.MainAsProgram(m, disktest.UseMemory) }
 
@@ -62,7 +62,7 @@ func portOf(url string) string { return url[strings.LastIndexByte(url, ':')+1:] 
 func (p *peer) call(t *testing.T, request, file string) (status int, body string) {
 	t.Helper()
 	method, path, _ := strings.Cut(request, " ")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 
 	if file != "" {
@@ -87,7 +87,7 @@ func (p *peer) call(t *testing.T, request, file string) (status int, body string
 // await waits until the response for a path of the REST API contains a text at least n times.
 func (p *peer) await(t *testing.T, path, text string, n int) {
 	t.Helper()
-	kubotest.Eventually(t, patience, fmt.Sprintf("%s contains %s %d times", path, text, n), func() error {
+	kubotest.Eventually(t, testTimeout, fmt.Sprintf("%s contains %s %d times", path, text, n), func() error {
 		if _, body := p.call(t, "GET "+path, ""); strings.Count(body, text) < n {
 			return errors.New(body)
 		}

@@ -46,7 +46,7 @@ func (c freshComputer) pinfold(args ...string) string {
 
 func (c freshComputer) prints(text string, args ...string) {
 	c.t.Helper()
-	testnettest.Poll(c.t, testnettest.Patience, "pinfold prints "+text, func() error {
+	testnettest.Poll(c.t, testnettest.Timeout, "pinfold prints "+text, func() error {
 		if out, _ := c.command(args...).Output(); !strings.Contains(string(out), text) {
 			return fmt.Errorf("it prints %s", out)
 		}

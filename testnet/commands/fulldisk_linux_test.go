@@ -63,7 +63,7 @@ func fill(t *testing.T, dir string) (free func()) {
 
 func becomesWell(t *testing.T, p testnettest.Peer) {
 	t.Helper()
-	kubotest.Eventually(t, testnettest.Patience, "no problems", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "no problems", func() error {
 		if code, out, _ := p.Run("health"); code != 0 {
 			return fmt.Errorf("%s", out)
 		}
@@ -196,7 +196,7 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	smallDisk(t, blocks)
 	bob := testnettest.StartPeer(t, "bob", "")
 	p := testnettest.StartPeerIn(t, dir, bob.Invite(), map[string]string{"tracker.reserve": "0B", "give": "100MB"})
-	kubotest.Eventually(t, testnettest.Patience, "both know each other", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "both know each other", func() error {
 		if _, out, _ := bob.Run("peers"); !strings.Contains(out, "2 members") {
 			return fmt.Errorf("%s", out)
 		}
@@ -210,14 +210,14 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 
 	// The message depends on what happens first: a write fails, or the peer measures the free space.
 	diskFull := regexp.MustCompile(`the disk (of the IPFS node )?is (nearly )?full`)
-	kubotest.Eventually(t, testnettest.Patience, "it says why it is not pinned", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "it says why it is not pinned", func() error {
 		if _, out, _ := p.Run("status", theirs); !diskFull.MatchString(testnettest.Unwrap(out)) {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
 
-	kubotest.Eventually(t, testnettest.Patience, "health says so too", func() error { // health counts only pins that the ledger has written to disk
+	kubotest.Eventually(t, testnettest.Timeout, "health says so too", func() error { // health counts only pins that the ledger has written to disk
 		if code, out, _ := p.Run("health"); code != 7 || !diskFull.MatchString(testnettest.Unwrap(out)) || !strings.Contains(testnettest.Unwrap(out), "free some disk space") {
 			return fmt.Errorf("%d %s", code, out)
 		}
@@ -225,7 +225,7 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	})
 
 	free()
-	kubotest.Eventually(t, testnettest.Patience, "it is pinned", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "it is pinned", func() error {
 		if _, out, _ := p.Run("status", theirs); strings.Count(out, "  pinned  ") != 2 {
 			return fmt.Errorf("%s", out)
 		}

@@ -36,7 +36,7 @@ func (b browser) plays(address string) {
 	b.t.Helper()
 	b.open(address)
 	var state string
-	kubotest.Eventually(b.t, testnettest.Patience, address+" loads", func() (err error) {
+	kubotest.Eventually(b.t, testnettest.Timeout, address+" loads", func() (err error) {
 		state, err = b.run(`const v = document.querySelector('video'); return !v ? 'no player' : v.error ? 'error: ' + v.error.message : v.readyState >= 2 ? 'plays' : ''`)
 		if err == nil && state == "" {
 			err = fmt.Errorf("the player has no data")
@@ -52,7 +52,7 @@ func (b browser) plays(address string) {
 func (b browser) showsRedPage(address string) {
 	b.t.Helper()
 	b.open(address)
-	kubotest.Eventually(b.t, testnettest.Patience, address+" is shown", func() error {
+	kubotest.Eventually(b.t, testnettest.Timeout, address+" is shown", func() error {
 		shot, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 		if err != nil {
 			return err

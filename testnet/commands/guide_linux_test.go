@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // TestGuides gives each document a network of its own, so that the usual ports are free and
 // the Internet is out of reach. With -v, it prints all commands and their output.
@@ -220,7 +220,7 @@ func (c *computer) start(command, ready string) (stop func()) {
 		<-ended
 	}
 	t.Cleanup(stop)
-	kubotest.Eventually(t, patience, command, func() error {
+	kubotest.Eventually(t, testTimeout, command, func() error {
 		out, _ := os.ReadFile(log.Name())
 		select {
 		case <-ended:
@@ -240,7 +240,7 @@ func (c *computer) start(command, ready string) (stop func()) {
 // await repeats a command until it succeeds.
 func (c *computer) await(command string) {
 	c.r.t.Helper()
-	testnettest.Poll(c.r.t, patience, command, func() error {
+	testnettest.Poll(c.r.t, testTimeout, command, func() error {
 		if out, err := c.shell(command).CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}

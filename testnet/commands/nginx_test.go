@@ -85,7 +85,7 @@ func startNginx(t *testing.T, server string) {
 	}
 
 	t.Cleanup(func() { _ = cmd.Process.Signal(os.Interrupt); _ = cmd.Wait() })
-	kubotest.Eventually(t, testnettest.Patience, "nginx listens", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "nginx listens", func() error {
 		_, err := os.Stat(filepath.Join(dir, "pid"))
 		return err
 	})
@@ -141,11 +141,11 @@ func TestNginxWithoutATraceIsNotLocal(t *testing.T) {
 
 // testAPIsBehindNginx uses the APIs. https is the port of nginx, followed by the path.
 func testAPIsBehindNginx(t *testing.T, p testnettest.Peer, https string) {
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: testnettest.Patience}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: testnettest.Timeout}
 	defer client.CloseIdleConnections()
 	ask := func(method, path, token string) (code int, body string) {
 		t.Helper()
-		kubotest.Eventually(t, testnettest.Patience, "nginx answers", func() error {
+		kubotest.Eventually(t, testnettest.Timeout, "nginx answers", func() error {
 			r, err := http.NewRequest(method, "https://127.0.0.1:"+https+path, nil)
 			if err != nil {
 				return err

@@ -27,7 +27,7 @@ func newBrowser(t *testing.T) browser {
 	t.Helper()
 	chromium := tiertest.Chromium(t)
 
-	ctx, cancel := context.WithTimeout(context.Background(), 2*testnettest.Patience) // longer than a wait, whose error says what the page shows
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testnettest.Timeout) // longer than a wait, whose error says what the page shows
 	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium), chromedp.NoSandbox,
 		chromedp.Flag("ignore-certificate-errors", true), chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP * 127.0.0.1"))...)
 	ctx, _ = chromedp.NewContext(ctx)
@@ -57,7 +57,7 @@ func (b browser) check(what, script string) {
 
 func (b browser) sees(text string) {
 	b.t.Helper()
-	kubotest.Eventually(b.t, testnettest.Patience, "the page shows "+text, func() error {
+	kubotest.Eventually(b.t, testnettest.Timeout, "the page shows "+text, func() error {
 		shown, err := b.run("return document.readyState === 'complete' ? document.body.innerText : ''")
 		if err == nil && !strings.Contains(shown, text) {
 			err = fmt.Errorf("it shows %q", shown)
@@ -107,7 +107,7 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 		input.files = chosen.files
 		input.dispatchEvent(new Event('change', { bubbles: true }))`)
 
-	kubotest.Eventually(t, testnettest.Patience, "the upload is pinned", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "the upload is pinned", func() error {
 		if _, out, _ := p.Run("pin", "ls"); !strings.Contains(out, "letter.txt") {
 			return errors.New(out)
 		}

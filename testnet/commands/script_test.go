@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { testnettest.MainAsProgram(m) }
 
-// scriptPatience is how long the script command until waits.
-const scriptPatience = 5 * time.Minute
+// scriptTimeout is how long the script command until waits.
+const scriptTimeout = 5 * time.Minute
 
 // TestScripts runs pinfold commands against real daemons with embedded IPFS nodes. It
 // checks the text, the exit codes and the JSON that the commands print. The scripts can
@@ -50,7 +50,7 @@ func TestScripts(t *testing.T) {
 			"interrupt": interrupt,
 			"keep":      testnettest.Keep,
 			"until": func(ts *testscript.TestScript, _ bool, args []string) {
-				testnettest.Poll(scriptFailer{t, ts}, scriptPatience, strings.Join(args, " "), func() error {
+				testnettest.Poll(scriptFailer{t, ts}, scriptTimeout, strings.Join(args, " "), func() error {
 					err := ts.Exec("pinfold", args[1:]...)
 					if out := ts.ReadFile("stdout"); !strings.Contains(out, args[0]) {
 						return errors.Join(err, fmt.Errorf("it prints %q and %q", out, ts.ReadFile("stderr")))

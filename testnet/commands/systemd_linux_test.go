@@ -50,7 +50,7 @@ func TestServiceUnderSystemd(t *testing.T) {
 		args = append(args, "--keep-unit")
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), scriptPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, nspawn, append(args, "--boot", "--", "--unit=script.service")...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS} // leave no mounts behind

@@ -55,7 +55,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			}
 
 			p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL, "ipfs.auth": tc.auth})
-			kubotest.Eventually(t, testnettest.Patience, "health", func() error {
+			kubotest.Eventually(t, testnettest.Timeout, "health", func() error {
 				if _, out, _ := p.Run("health"); !strings.Contains(out, "ipfs-offline") {
 					return fmt.Errorf("%s", out)
 				}
@@ -68,7 +68,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 				testnettest.Command{Args: "pin add " + testnettest.MissingCID, Code: 0, Text: []string{"accepted"}},
 			)
 
-			kubotest.Eventually(t, testnettest.Patience, "this peer has heard of the pin", func() error {
+			kubotest.Eventually(t, testnettest.Timeout, "this peer has heard of the pin", func() error {
 				if _, out, _ := p.Run("queue"); !strings.Contains(out, "1 waiting") {
 					return fmt.Errorf("%s", out)
 				}
@@ -156,7 +156,7 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 	p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL})
 	p.Expect(testnettest.Command{Args: "pin add bafkqabtimvwgy3yk", Code: 0, Text: []string{"accepted"}}) // the CID itself contains the data
 	open.Store(true)
-	kubotest.Eventually(t, testnettest.Patience, "it is pinned", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "it is pinned", func() error {
 		if _, out, _ := p.Run("status", "bafkqabtimvwgy3yk"); !strings.Contains(out, "  pinned  ") {
 			return fmt.Errorf("%s", out)
 		}

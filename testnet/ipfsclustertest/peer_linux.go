@@ -156,7 +156,7 @@ func (r *Peer) Stop(t testing.TB) {
 	if err := r.cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	kubotest.Eventually(t, testnettest.Patience, "ipfs-cluster has stopped", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "ipfs-cluster has stopped", func() error {
 		if r.cmd.Process.Signal(syscall.Signal(0)) == nil {
 			return errors.New("it is still running")
 		}
@@ -167,7 +167,7 @@ func (r *Peer) Stop(t testing.TB) {
 // AwaitMembers waits until the peer has received the metrics of all members.
 func (r *Peer) AwaitMembers(t testing.TB, want int) {
 	t.Helper()
-	kubotest.Eventually(t, testnettest.Patience, "ipfs-cluster's peers know each other", func() error {
+	kubotest.Eventually(t, testnettest.Timeout, "ipfs-cluster's peers know each other", func() error {
 		for _, metric := range []string{"ping", "freespace", "tag:group"} {
 			body, err := r.Ask(t.Context(), http.DefaultClient, http.MethodGet, "/monitor/metrics/"+metric, "", nil)
 			if err != nil {

@@ -60,9 +60,9 @@ func (p peer) label() string {
 	return p.name + ", " + p.node
 }
 
-// patience limits each operation. It is longer than a fault, because some operations wait for
+// testTimeout limits each operation. It is longer than a fault, because some operations wait for
 // the end of one.
-const patience = 3 * time.Minute
+const testTimeout = 3 * time.Minute
 
 type run struct {
 	t         *testing.T
@@ -155,7 +155,7 @@ func (r *run) count(kind string, err error) bool {
 
 // pinfold runs a command at a peer, and returns its output.
 func (r *run) pinfold(p *testnet.Peer, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testTimeout)
 	defer cancel()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, testnettest.Exe, append([]string{"--dir", p.Dir}, args...)...)
@@ -188,7 +188,7 @@ func (r *run) disturb(ctx context.Context) {
 }
 
 func (r *run) cut(duration time.Duration, groups ...string) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), duration+patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), duration+testTimeout)
 	defer cancel()
 	r.t.Logf("%s: cut %v", r.clock(), groups)
 	err := errors.Join(r.net.Cut(ctx, groups...), wait.Sleep(ctx, duration), r.net.Heal(ctx))
@@ -198,7 +198,7 @@ func (r *run) cut(duration time.Duration, groups ...string) {
 }
 
 func (r *run) restart(duration time.Duration, p *testnet.Peer, kill bool) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), duration+2*patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), duration+2*testTimeout)
 	defer cancel()
 	kind, stop := "restart", func() error { return p.Quit(ctx) }
 	if kill {
@@ -212,7 +212,7 @@ func (r *run) restart(duration time.Duration, p *testnet.Peer, kill bool) {
 }
 
 func (r *run) writeProfiles(when string) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testTimeout)
 	defer cancel()
 	dir, err := filepath.Abs(*outDir)
 	r.must(err)
@@ -247,7 +247,7 @@ func (r *run) readEverything() {
 
 // allSafe returns an error unless a peer has the same pins as p1, and reports enough copies of each.
 func (r *run) allSafe(p *testnet.Peer) error {
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testTimeout)
 	defer cancel()
 	for s, err := range p.Client.StatusAll(ctx, nil, nil) {
 		if err != nil {
@@ -268,7 +268,7 @@ func (r *run) allSafe(p *testnet.Peer) error {
 
 // insist repeats a function until it succeeds. After five minutes, it returns the last error.
 func (r *run) insist(try func() error) error {
-	ctx, cancel := context.WithTimeout(r.t.Context(), testnettest.Patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testnettest.Timeout)
 	defer cancel()
 	for {
 		if err := try(); err == nil || wait.Sleep(ctx, 5*time.Second) != nil {

@@ -111,7 +111,7 @@ func (w *worker) remove(i int) {
 	w.items = slices.Delete(w.items, i, i+1)
 	w.must(os.RemoveAll(filepath.Join(w.originals, it.name)))
 	unpin := func(p *testnet.Peer) error {
-		ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+		ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 		defer cancel()
 		_, err := p.Client.Unpin(ctx, pinset.Removal{CID: it.cid})
 		w.count("remove", err)

@@ -40,7 +40,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		}
 
 		var a audit.Audit
-		kubotest.Eventually(t, daemontest.Patience, "both members have reported the pin", func() (err error) {
+		kubotest.Eventually(t, daemontest.Timeout, "both members have reported the pin", func() (err error) {
 			if a, err = client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
 				return err
 			}
@@ -66,7 +66,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		}
 
 		challenged := func(what string, met bool, broken int) {
-			kubotest.Eventually(t, daemontest.Patience, what, func() error { // a busy peer may answer late
+			kubotest.Eventually(t, daemontest.Timeout, what, func() error { // a busy peer may answer late
 				a, err := client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
 				if err == nil && (len(a.Tests) != 1 || a.Tests[0].Met != met || a.Broken != broken) {
 					err = fmt.Errorf("%+v", a)
@@ -77,7 +77,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 
 		challenged("a member with the blocks passes the check", true, 0)
 		var doc audit.SignedReceipt
-		kubotest.Eventually(t, daemontest.Patience, "a receipt", func() (err error) {
+		kubotest.Eventually(t, daemontest.Timeout, "a receipt", func() (err error) {
 			doc, err = client.Call(t.Context(), r.Peers[1], audit.GetReceipt, api.ByCID{CID: root})
 			if err == nil && len(doc.Claims.Holders) != 2 {
 				err = fmt.Errorf("%+v", doc.Claims)

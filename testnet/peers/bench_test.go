@@ -102,13 +102,13 @@ func benchPin(b *testing.B, peers, connections int) {
 	r.AwaitPins(b.N)
 	b.ReportMetric(float64(b.N)/time.Since(begin).Seconds(), "everywhere/s")
 	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/everywhere")
-	atRest()
-	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/at-rest")
+	awaitIdle()
+	b.ReportMetric(float64((daemontest.CPUTime()-cpu).Microseconds())/float64(b.N), "cpu-us/until-idle")
 }
 
-// atRest waits until this process is nearly idle, so that the benchmark includes the work
+// awaitIdle waits until this process is nearly idle, so that the benchmark includes the work
 // that pinfold puts off.
-func atRest() {
+func awaitIdle() {
 	const step, idle = 500 * time.Millisecond, 25 * time.Millisecond
 	look := time.NewTicker(step)
 	defer look.Stop()

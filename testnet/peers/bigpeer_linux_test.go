@@ -93,7 +93,7 @@ func benchMillionPeer(b *testing.B, path, store string) {
 	up.calm(b)
 	b.ReportMetric(up.resident(b), "idle-MiB")
 	b.ReportMetric(up.peak(b), "start-peak-MiB")
-	b.Logf("at rest after %s of processor, load %s", up.spent(b), schedLatency(b))
+	b.Logf("idle after %s of processor, load %s", up.spent(b), schedLatency(b))
 	up.listed(b, *millionPins)
 	up.calm(b)
 	b.ReportMetric(up.resident(b), "listed-MiB")
@@ -142,7 +142,7 @@ func (p *process) calm(b *testing.B) {
 	b.Helper()
 	last := p.spent(b)
 	for quiet := 0; quiet < 10; {
-		rest(time.Second)
+		pause(time.Second)
 		now := p.spent(b)
 		quiet++
 		if now-last > 50*time.Millisecond {

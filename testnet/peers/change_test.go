@@ -130,7 +130,7 @@ func TestOlderFolderOfBlocksIsCheckedAtTheStart(t *testing.T) {
 		}
 	}
 
-	kubotest.Eventually(t, daemontest.Patience, "the tracker has compared its ledger with the node", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the tracker has compared its ledger with the node", func() error {
 		s, err := p.Status(t.Context(), root, false)
 		if err == nil && s.Copies > 0 {
 			err = errors.New("the copy counts")
@@ -142,7 +142,7 @@ func TestOlderFolderOfBlocksIsCheckedAtTheStart(t *testing.T) {
 
 func awaitOwnCopy(t *testing.T, p *daemontest.Peer, root cid.Cid) {
 	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, "the peer has a copy", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the peer has a copy", func() error {
 		s, err := p.Status(t.Context(), root, false)
 		if err == nil && s.Copies == 0 {
 			err = errors.New("no copy")

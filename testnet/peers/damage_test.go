@@ -121,7 +121,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 			r.Holders(k, self)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, d.what+": they agree, and all is well", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, d.what+": they agree, and all is well", func() error {
 			a, err := client.Get(t.Context(), bob, members.GetAgreement)
 			if err == nil && a.Agree != 2 {
 				err = fmt.Errorf("%+v", a)

@@ -120,7 +120,7 @@ func (c *coded) collect(p *daemontest.Peer) {
 
 func (c *coded) awaitCopies(n int) {
 	c.T.Helper()
-	kubotest.Eventually(c.T, daemontest.Patience, fmt.Sprintf("the split pin survives the loss of %d members", n-1), func() error {
+	kubotest.Eventually(c.T, daemontest.Timeout, fmt.Sprintf("the split pin survives the loss of %d members", n-1), func() error {
 		time.Sleep(time.Second)
 		s, err := c.Peers[0].Status(c.T.Context(), c.root, false)
 		if err == nil && s.Split == nil && s.Copies == n {

@@ -37,19 +37,19 @@ func addFiles(t *testing.T, p *daemontest.Peer, names ...string) map[string]cid.
 
 func TestStrangersGetNothingFromTheTrash(t *testing.T) {
 	t.Parallel()
-	for _, door := range []string{"embedded node", "cluster's node", "cluster's node on Kubo"} {
-		t.Run(door, func(t *testing.T) {
+	for _, frontEnd := range []string{"embedded node", "cluster's node", "cluster's node on Kubo"} {
+		t.Run(frontEnd, func(t *testing.T) {
 			t.Parallel()
 			r, stranger := &daemontest.Rig{T: t}, kubotest.Start(t)
 			set := map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "1GB", "node.listen": daemontest.AnyPort}
-			if door == "cluster's node on Kubo" {
+			if frontEnd == "cluster's node on Kubo" {
 				set["ipfs.node"], set["ipfs.api"], set["node.private_kubo"] = "kubo", kubotest.Start(t).API, "true"
 			}
 
 			p := r.Join(set)
 			r.SetPolicy("public", "true")
 			addr := p.AwaitNode(t, 1)[0]
-			if door == "embedded node" {
+			if frontEnd == "embedded node" {
 				addr = daemontest.Must(p.Self(t.Context())).IPFS.Addresses[0]
 			}
 

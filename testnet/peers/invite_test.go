@@ -119,7 +119,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 			r.Start(p)
 		}
 		awaitFinding := func(want bool) {
-			kubotest.Eventually(t, daemontest.Patience, "health changes", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "health changes", func() error {
 				_, findings, err := alice.Health(t.Context())
 				if err == nil && strings.Contains(fmt.Sprint(findings), "an invite for 1: carol, dave") != want {
 					err = fmt.Errorf("%v", findings)

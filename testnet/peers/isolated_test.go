@@ -76,7 +76,7 @@ func TestEverybodyLearnsWhoServesStrangers(t *testing.T) {
 		r.Join(map[string]string{"ipfs.node": "kubo"})
 		await := func(want ...string) {
 			t.Helper()
-			kubotest.Eventually(t, daemontest.Patience, "health and peers name the members", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "health and peers name the members", func() error {
 				var listed, warned []string
 				for p, err := range r.Peers[0].Peers(t.Context()) {
 					if err == nil && p.ServesStrangers {

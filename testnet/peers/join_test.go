@@ -102,7 +102,7 @@ func BenchmarkJoin(b *testing.B) {
 			r.End(r.Peers[0])
 			fill(b, r.Peers[0].Dir, tc.pins, tc.perDelta)
 			joinAnew(r, r.Peers[0])
-			atRest() // wait until the first peer has pinned everything, so that it does not slow down the new peer
+			awaitIdle() // wait until the first peer has pinned everything, so that it does not slow down the new peer
 			b.ResetTimer()
 			for b.Loop() {
 				joinFrom(b, r, roundTrip, tc.pins)

@@ -40,7 +40,7 @@ func seenBy(t *testing.T, p *daemontest.Peer, other *daemontest.Peer) (pinset.Pe
 // eventuallyAt waits until a peer knows what want expects about another one.
 func eventuallyAt(t *testing.T, p *daemontest.Peer, other *daemontest.Peer, what string, want func(pinset.Peer) bool) {
 	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, what, func() error {
+	kubotest.Eventually(t, daemontest.Timeout, what, func() error {
 		m, err := seenBy(t, p, other)
 		if err == nil && !want(m) {
 			err = fmt.Errorf("it sees %+v", m)
@@ -161,7 +161,7 @@ func keptIn(r *daemontest.Rig, n, copies int) {
 		}
 	}
 
-	kubotest.Eventually(r.T, daemontest.Patience, "all pins have their copies", func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, "all pins have their copies", func() error {
 		if have := copiesIn(r, n); slices.Min(have) != copies || slices.Max(have) != copies {
 			return fmt.Errorf("copies: %v", have)
 		}
@@ -172,7 +172,7 @@ func keptIn(r *daemontest.Rig, n, copies int) {
 // watchCopies fails the test if a CID has too few copies before done returns true.
 func watchCopies(r *daemontest.Rig, n, copies int, what string, done func() error) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, daemontest.Patience, what, func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, what, func() error {
 		if have := copiesIn(r, n); slices.Min(have) < copies {
 			r.T.Fatalf("%s: below the minimum of %d: %v", what, copies, have)
 		}
@@ -228,7 +228,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		}
 
 		eventuallyAt(t, boss, other, "the member is a keeper", func(m pinset.Peer) bool { return m.Role == "keeper" })
-		kubotest.Eventually(t, daemontest.Patience, "the keeper pins nothing", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the keeper pins nothing", func() error {
 			_, err := clienttest.Pin(t.Context(), other, daemontest.PinNumber(1), "")
 			if pinset.KindOf(err) != pinset.KindForbidden {
 				return fmt.Errorf("pinning: %v", err)
@@ -267,7 +267,7 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 			t.Errorf("capacity %+v, %v", sum, err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "its own health reports it, too", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "its own health reports it, too", func() error {
 			_, entries, err := p.Health(t.Context())
 			if err == nil && !slices.ContainsFunc(entries, func(e health.Finding) bool { return e.Code == "shared-ipfs-node" }) {
 				err = fmt.Errorf("health: %+v", entries)
@@ -292,7 +292,7 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 		r.Peers = r.Peers[:2]
 		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		r.SetPolicy("absent", "1h") // a busy computer can miss heartbeats
-		kubotest.Eventually(t, daemontest.Patience, "the remaining members hold two copies of everything", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the remaining members hold two copies of everything", func() error {
 			if have := copiesIn(r, n); slices.Min(have) < 2 {
 				return fmt.Errorf("copies: %v", have)
 			}
@@ -325,7 +325,7 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the member with the tag holds the pin", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the member with the tag holds the pin", func() error {
 			s, err := r.Peers[0].Status(t.Context(), pin.CID, false)
 			if err == nil && (s.Copies != 1 || s.Short != 0 || s.Reason != "" || !holdsPin(t, r.Peers[1], 1)) {
 				err = fmt.Errorf("%d copies, short of %d because %q", s.Copies, s.Short, s.Reason)
@@ -360,9 +360,9 @@ func TestMoreCopiesThanMembers(t *testing.T) {
 			}
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the pin has as many copies as there are members", status(2, 1, "the cluster has only 2 members"))
+		kubotest.Eventually(t, daemontest.Timeout, "the pin has as many copies as there are members", status(2, 1, "the cluster has only 2 members"))
 		r.Join(nil)
-		kubotest.Eventually(t, daemontest.Patience, "the pin has all its copies", status(3, 0, ""))
+		kubotest.Eventually(t, daemontest.Timeout, "the pin has all its copies", status(3, 0, ""))
 	})
 }
 
@@ -389,7 +389,7 @@ func TestPauseSurvivesRestart(t *testing.T) {
 		if !holdsPin(t, p, 0) || !holdsPin(t, p, 1) {
 			t.Error("the pause removed pins")
 		}
-		kubotest.Eventually(t, daemontest.Patience, "all new pins are queued", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "all new pins are queued", func() error {
 			self, err := p.Self(t.Context())
 			if err == nil && self.Queued != 4 {
 				err = fmt.Errorf("%d items wait", self.Queued)
@@ -410,7 +410,7 @@ func TestPauseSurvivesRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "all pins have their copies", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "all pins have their copies", func() error {
 			if have := copiesIn(r, 6); slices.Min(have) < 2 {
 				return fmt.Errorf("copies: %v", have)
 			}

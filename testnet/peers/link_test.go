@@ -27,7 +27,7 @@ import (
 // awaitStored waits until the peer reports that a pin has enough copies.
 func awaitStored(t testing.TB, p *daemontest.Peer, i int) {
 	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, fmt.Sprintf("pin number %d has its copies", i), func() error {
+	kubotest.Eventually(t, daemontest.Timeout, fmt.Sprintf("pin number %d has its copies", i), func() error {
 		s, err := p.Status(t.Context(), daemontest.SimulatedCID(i), false)
 		if err == nil && !s.Stored() {
 			err = fmt.Errorf("%+v", s.Holdings)
@@ -109,7 +109,7 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 				awaitStored(t, c.above, 1)
 				tc.damage(t, c)
 				pinVia(t, c.above, 2)
-				kubotest.Eventually(t, daemontest.Patience, "the peer above shows the reason", func() error {
+				kubotest.Eventually(t, daemontest.Timeout, "the peer above shows the reason", func() error {
 					s, err := c.above.Status(t.Context(), daemontest.SimulatedCID(2), false)
 					if err == nil && (s.Copies > 0 || s.Holdings[0].Status != tc.status || !regexp.MustCompile(tc.reason).MatchString(s.Holdings[0].Error)) {
 						err = fmt.Errorf("%+v", s.Holdings)
@@ -196,7 +196,7 @@ func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 		top.PinAt(above, 1, above.ID(t))
 		awaitStored(t, above, 1)
 		top.PinAt(above, 2, above.ID(t))
-		kubotest.Eventually(t, daemontest.Patience, "the second pin exceeds the quota", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the second pin exceeds the quota", func() error {
 			s, err := above.Status(t.Context(), daemontest.SimulatedCID(2), false)
 			if err == nil && (s.Holdings[0].Status != pinset.StatusRefused || !strings.Contains(s.Holdings[0].Error, "cluster base: the quota of 1 GB for top is used up (remove something")) {
 				err = fmt.Errorf("%+v", s.Holdings)
@@ -255,7 +255,7 @@ func TestAddUsesMemberBelowWhoseNodeWorks(t *testing.T) {
 			fakeOf(broken).Stop()
 			root := addFile(t, above, broken.Dir.Socket())
 			fakeOf(broken).Start()
-			kubotest.Eventually(t, daemontest.Patience, "both members below have the file", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "both members below have the file", func() error {
 				for _, p := range base.Peers {
 					if _, err := fakeOf(p).DAGSize(t.Context(), root, pinset.Recursive); err != nil {
 						return err

@@ -26,7 +26,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 	p := r.Join(nil)
 	r.AwaitPins(15_000)
 	node := p.Node.(*ipfsclienttest.Fake)
-	kubotest.Eventually(t, daemontest.Patience, "some are pinned", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "some are pinned", func() error {
 		if node.Calls("pin") < 1000 {
 			return errors.New("not yet")
 		}

@@ -229,7 +229,7 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 		}
 
 		alone := uint64(len(part))
-		kubotest.Eventually(t, daemontest.Patience, "the other member has reported all pins, and this one holds its share", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the other member has reported all pins, and this one holds its share", func() error {
 			if !goes.Daemon.Members().Reports().CoveredEarlier(t.Context(), daemontest.PinNumber(pins-1), stays.ID(t)) {
 				return errors.New("it is not")
 			}
@@ -286,7 +286,7 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 // not sign two histories.
 func awaitReport(t *testing.T, at *daemontest.Peer, id peer.ID) {
 	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, "the member has reported what it holds", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the member has reported what it holds", func() error {
 		a, err := client.Call(t.Context(), at, audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
 		if err != nil {
 			return err

@@ -60,7 +60,7 @@ func TestMonitoringPage(t *testing.T) {
 	defer api.CloseIdleConnections()
 
 	var metrics string
-	kubotest.Eventually(t, daemontest.Patience, "the IPFS node has counted its blocks", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the IPFS node has counted its blocks", func() error {
 		resp, err := api.Get("http://pinfold/metrics")
 		if err != nil {
 			return err

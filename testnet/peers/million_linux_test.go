@@ -123,7 +123,7 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 func BenchmarkMillionLists(b *testing.B) {
 	dir := b.TempDir()
 	r := million(b, map[string]string{"proxy.socket": dir + "/proxy"})
-	rest(3 * time.Second)
+	pause(3 * time.Second)
 	b.Run("pin-ls", func(b *testing.B) {
 		for b.Loop() {
 			streamed(b, overSocket(dir+"/proxy"), "POST", "http://x/api/v0/pin/ls?stream=true&type=recursive")

@@ -37,7 +37,7 @@ func pinOnce(r *daemontest.Rig, p *daemontest.Peer, i int) peer.ID {
 // setMirror waits until the mirror has the expected state.
 func setMirror(t *testing.T, p *daemontest.Peer, what string, want func(pinset.Mirror) bool) {
 	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, what, func() error {
+	kubotest.Eventually(t, daemontest.Timeout, what, func() error {
 		all, err := client.Get(t.Context(), p, cluster.ListMirrors)
 		if err == nil && (len(all) != 1 || !want(all[0])) {
 			err = fmt.Errorf("the mirrors are %+v", all)
@@ -77,7 +77,7 @@ func TestMirrorFollowsMember(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the mirror unpins what is not assigned to it", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the mirror unpins what is not assigned to it", func() error {
 			for i := range pins {
 				s, err := mirror.Status(t.Context(), daemontest.SimulatedCID(i), true)
 				if err != nil {
@@ -112,7 +112,7 @@ func TestMirrorGetsAllPartsOfWhatAMemberAddsAgain(t *testing.T) {
 
 		awaitCopies := func(want int) {
 			t.Helper()
-			kubotest.Eventually(t, daemontest.Patience, fmt.Sprint(want, " members have all parts"), func() error {
+			kubotest.Eventually(t, daemontest.Timeout, fmt.Sprint(want, " members have all parts"), func() error {
 				s, err := alice.Status(ctx, root, false)
 				if err != nil || s.Split == nil {
 					return fmt.Errorf("no split pin: %v", err)

@@ -110,7 +110,7 @@ func TestBadBlocksAtDifferentOffsetsAreRepaired(t *testing.T) {
 			t.Fatal(err)
 		}
 		for k, p := range holders {
-			kubotest.Eventually(t, daemontest.Patience, "the holder has replaced its block", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "the holder has replaced its block", func() error {
 				time.Sleep(5 * time.Second)
 				_, err := p.Node.LocalBlock(t.Context(), k)
 				return err
@@ -120,7 +120,7 @@ func TestBadBlocksAtDifferentOffsetsAreRepaired(t *testing.T) {
 	})
 }
 
-func TestEveryDoorReadsACodedPinWithTwoMembersOff(t *testing.T) {
+func TestEveryFrontEndReadsACodedPinWithTwoMembersOff(t *testing.T) {
 	t.Parallel()
 	stranger := kubotest.Start(t)
 	c := &coded{Rig: daemontest.NewOverTCP(t, 0, nil), data: daemontest.Noise(1, 1_500_000)}
@@ -128,13 +128,13 @@ func TestEveryDoorReadsACodedPinWithTwoMembersOff(t *testing.T) {
 	shares := daemontest.Must(client.Call(t.Context(), c.Peers[0], gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: c.root.String()})))
 	c.lose(t, 2, false)
 
-	download := func(door, url string, header http.Header) {
+	download := func(frontEnd, url string, header http.Header) {
 		req := daemontest.Must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
 		req.Header = header
 		resp := daemontest.Must(http.DefaultClient.Do(req))
 		defer resp.Body.Close()
 		if got, err := io.ReadAll(resp.Body); err != nil || !bytes.Equal(got, c.data) {
-			t.Errorf("%s: status %d, %d of %d bytes: %v", door, resp.StatusCode, len(got), len(c.data), err)
+			t.Errorf("%s: status %d, %d of %d bytes: %v", frontEnd, resp.StatusCode, len(got), len(c.data), err)
 		}
 	}
 

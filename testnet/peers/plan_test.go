@@ -24,7 +24,7 @@ func unequal(t *testing.T, pins int) *daemontest.Rig {
 
 	daemontest.PinAll(t, r.Peers[0], 16, 0, pins)
 	r.AwaitPins(pins)
-	kubotest.Eventually(t, daemontest.Patience, "all peers know all sizes", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "all peers know all sizes", func() error {
 		for _, p := range r.Peers {
 			if o, err := client.Call(t.Context(), p, plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
 				return fmt.Errorf("%s does not know the size of %d pins: %w", p.Dir, o.Unsized, err)
@@ -55,7 +55,7 @@ func TestPlanComesTrue(t *testing.T) {
 		r.Peers = r.Peers[:3]
 		daemontest.AwaitMembers(t, r.Peers[0], 3)
 		held := map[string]uint64{}
-		kubotest.Eventually(t, daemontest.Patience, "the others hold it", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the others hold it", func() error {
 			clear(held)
 			for i := range 60 {
 				s, err := r.Peers[0].Status(t.Context(), daemontest.SimulatedCID(i), false)
@@ -107,7 +107,7 @@ func TestExplainAndBalance(t *testing.T) {
 			t.Errorf("%+v, %v", b, err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the members use what is assigned to them", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the members use what is assigned to them", func() error {
 			b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
 			for _, m := range b.Members {
 				if err == nil && m.Used != m.Assigned.Bytes {

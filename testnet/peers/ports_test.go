@@ -41,7 +41,7 @@ func TestPeersOnAnyPortMeetAfterRestart(t *testing.T) {
 func restartBoth(t *testing.T, r *daemontest.Rig, a, b *daemontest.Peer) {
 	t.Helper()
 	for _, pair := range [][2]*daemontest.Peer{{a, b}, {b, a}} {
-		kubotest.Eventually(t, daemontest.Patience, "each peer has saved the other's address", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "each peer has saved the other's address", func() error {
 			books, err := filepath.Glob(filepath.Join(string(pair[0].Dir), "clusters", "*", "addresses"))
 			if err != nil || len(books) != 1 {
 				return fmt.Errorf("books: %v, %v", books, err)

@@ -26,7 +26,7 @@ import (
 func meetAll(r *daemontest.Rig) {
 	r.T.Helper()
 	for _, p := range r.Peers {
-		kubotest.Eventually(r.T, daemontest.Patience, "all members know each other", func() error {
+		kubotest.Eventually(r.T, daemontest.Timeout, "all members know each other", func() error {
 			n := 0
 			for _, err := range p.Peers(r.T.Context()) {
 				if err != nil {
@@ -150,7 +150,7 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 			t.Fatal("with more space, the pin is not assigned to the same member")
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the temporary copy is unpinned", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the temporary copy is unpinned", func() error {
 			if holdsPin(t, standIn, n) {
 				return fmt.Errorf("it is still there")
 			}
@@ -166,7 +166,7 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 	r.T.Helper()
 	const why = "lent by this peer are used"
-	kubotest.Eventually(r.T, daemontest.Patience, "the member refuses the pin", func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, "the member refuses the pin", func() error {
 		s, err := r.Peers[0].Status(r.T.Context(), c, false)
 		if err != nil {
 			return err
@@ -179,7 +179,7 @@ func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 		return fmt.Errorf("the holdings are %+v", s.Holdings)
 	})
 
-	kubotest.Eventually(r.T, daemontest.Patience, "the member's queue shows the pin with the reason", func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, "the member's queue shows the pin with the reason", func() error {
 		q, err := peerOf(r, by).Queue(r.T.Context(), 100)
 		if err != nil {
 			return err
@@ -196,7 +196,7 @@ func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 // notShort waits until a CID is not listed as having too few copies.
 func notShort(r *daemontest.Rig, c cid.Cid) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, daemontest.Patience, "not listed as lacking copies", func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, "not listed as lacking copies", func() error {
 		for s, err := range client.Summaries(client.Stream(r.T.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
 			if err != nil {
 				return err
@@ -213,7 +213,7 @@ func notShort(r *daemontest.Rig, c cid.Cid) {
 // keeps a temporary copy.
 func lineSays(r *daemontest.Rig, c cid.Cid, refuser, standIn peer.ID) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, daemontest.Patience, "explain shows who refuses and who keeps a temporary copy", func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, "explain shows who refuses and who keeps a temporary copy", func() error {
 		e, err := client.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
 		if err != nil {
 			return err

@@ -53,7 +53,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the other peer knows what was removed, and by whom", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the other peer knows what was removed, and by whom", func() error {
 			n := 0
 			for g, err := range client.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
 				if err != nil {
@@ -95,7 +95,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 		t.Errorf("by name: %d restored", n)
 	}
 
-	kubotest.Eventually(t, daemontest.Patience, "the events tell that the pin was restored", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the events tell that the pin was restored", func() error {
 		var texts []string
 		for e, err := range client.Stream(t.Context(), r.Peers[0], events.List, events.Query{}) {
 			if err != nil {
@@ -139,7 +139,7 @@ func TestEvictedMemberKeepsItsData(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the member knows that the others hold the pin", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the member knows that the others hold the pin", func() error {
 			for _, p := range r.Peers[:2] {
 				if !out.Daemon.Members().Reports().CoveredEarlier(t.Context(), all, p.ID(t)) {
 					return fmt.Errorf("not from %s", p.Dir)
@@ -183,7 +183,7 @@ func TestMemberRemovedDuringPartitionStopsAcceptingPins(t *testing.T) {
 			}
 
 			boss.Daemon.Network().Heal()
-			kubotest.Eventually(t, daemontest.Patience, "the removed member refuses pins", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "the removed member refuses pins", func() error {
 				if _, err := clienttest.Pin(t.Context(), out, daemontest.PinNumber(2), ""); pinset.KindOf(err) != pinset.KindForbidden {
 					return fmt.Errorf("pinning: %v", err)
 				}
@@ -275,14 +275,14 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 				p.Daemon.Network().Heal()
 			}
 
-			kubotest.Eventually(t, daemontest.Patience, "one of them refuses pins", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "one of them refuses pins", func() error {
 				if _, err := clienttest.Pin(t.Context(), rival, daemontest.PinNumber(1), ""); pinset.KindOf(err) != pinset.KindForbidden {
 					return fmt.Errorf("pinning: %v", err)
 				}
 				return nil
 			})
 
-			kubotest.Eventually(t, daemontest.Patience, "the others are members of one cluster", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "the others are members of one cluster", func() error {
 				for _, p := range r.Peers {
 					if a, err := client.Get(t.Context(), p, members.GetAgreement); p != rival && (err != nil || a.Members != n-1 || a.Agree != n-1) {
 						return fmt.Errorf("%s: %+v, %v", p.Dir, a, err)
@@ -311,7 +311,7 @@ func handOver(t *testing.T, p *daemontest.Peer, to *daemontest.Peer) {
 
 func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, "the peer obeys the steward", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the peer obeys the steward", func() error {
 		if s, err := client.Get(t.Context(), p, members.GetSteward); err != nil || s.ID != want.ID(t) {
 			return fmt.Errorf("%+v, %v", s, err)
 		}

@@ -29,7 +29,7 @@ import (
 // returns it. It must be on their disks.
 func awaitSecret(t *testing.T, peers ...*daemontest.Peer) (rendezvous identity.RendezvousKey) {
 	t.Helper()
-	kubotest.Eventually(t, daemontest.Patience, "the members have the same rendezvous key", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the members have the same rendezvous key", func() error {
 		rendezvous = keysOf(t, peers[0]).Newest()
 		for _, p := range peers {
 			if a := p.Daemon.State().Authority(); keysOf(t, p).Newest() != rendezvous || !a.IsCurrentRendezvousKey(rendezvous) || a.RendezvousExposed() {
@@ -128,7 +128,7 @@ func TestAdminDiesWithTheNewSecret(t *testing.T) {
 		r.End(heir)
 		lost := identity.RendezvousKey{1}
 		daemontest.NoError(t, commitRendezvousHash(t.Context(), dies.Daemon.State(), lost))
-		kubotest.Eventually(t, daemontest.Patience, "a member has the hash", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "a member has the hash", func() error {
 			if !writers[0].Daemon.State().Authority().IsCurrentRendezvousKey(lost) {
 				return errors.New("not yet")
 			}
@@ -189,8 +189,8 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 		return root
 	}
 
-	fetch := func(c cid.Cid, patience time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	fetch := func(c cid.Cid, timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		_, err := out.Daemon.Node().Reader(ctx).Get(ctx, c)
 		return err

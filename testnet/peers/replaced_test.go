@@ -57,7 +57,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			}
 
 			r.Start(p)
-			kubotest.Eventually(t, daemontest.Patience, "health offers what is left to do", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "health offers what is left to do", func() error {
 				_, found, err := boss.Health(t.Context())
 				i := slices.IndexFunc(found, func(f health.Finding) bool { return f.Code == "same-name" })
 				if err != nil || i < 0 {

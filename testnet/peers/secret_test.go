@@ -26,7 +26,7 @@ func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
 	r.Start(friend)
 
 	id := friend.ID(t)
-	kubotest.Eventually(t, daemontest.Patience, "the founder confirms the friend, but takes it for a newcomer", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the founder confirms the friend, but takes it for a newcomer", func() error {
 		if got := founder.Daemon.Members().Newcomers(); len(got) != 1 || got[0].ID != id {
 			return fmt.Errorf("the newcomers are %+v", got)
 		}
@@ -37,7 +37,7 @@ func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
 	}
 
 	daemontest.NoError(t, founder.RemovePeer(t.Context(), id))
-	kubotest.Eventually(t, daemontest.Patience, "the evicted peer says that the secret is closed", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the evicted peer says that the secret is closed", func() error {
 		if state, _, err := friend.Daemon.Members().SecretInvite(nil); state != identity.SecretClosed {
 			return fmt.Errorf("it is %s: %v", state, err)
 		}

@@ -98,7 +98,7 @@ func TestStrangersGetNoPartsOfARemovedSplitPin(t *testing.T) {
 	c.Peers = c.Peers[:5]
 	daemontest.Must(c.Peers[0].Unpin(t.Context(), pinset.Removal{CID: c.root}))
 	for _, p := range c.Peers {
-		kubotest.Eventually(t, daemontest.Patience, "the removal has arrived", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the removal has arrived", func() error {
 			if _, _, err := p.PinOf(t.Context(), c.root, ""); err == nil {
 				return errors.New("it is pinned")
 			}

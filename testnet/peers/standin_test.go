@@ -28,7 +28,7 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 		daemontest.AwaitMembers(t, alice, 4)
 		r.PinAt(alice, 1, self)
 		r.Holders(1, self)
-		kubotest.Eventually(t, daemontest.Patience, "the holder has reported the pin", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the holder has reported the pin", func() error {
 			for _, p := range r.Peers[:3] {
 				if !p.Daemon.Members().Reports().CoveredEarlier(t.Context(), daemontest.PinnedAt(1, self), self) {
 					return fmt.Errorf("not to %s", p.Dir)
@@ -58,9 +58,9 @@ func TestTemporaryCopyWhileHolderIsOffline(t *testing.T) {
 			return fmt.Errorf("nobody holds it: %+v", s.Holdings)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "another member holds a temporary copy", func() error { return interim(2) })
+		kubotest.Eventually(t, daemontest.Timeout, "another member holds a temporary copy", func() error { return interim(2) })
 		r.PinAt(alice, 3, self)
-		kubotest.Eventually(t, daemontest.Patience, "another member holds a pin made while the holder was offline", func() error { return interim(3) })
+		kubotest.Eventually(t, daemontest.Timeout, "another member holds a pin made while the holder was offline", func() error { return interim(3) })
 		r.Holders(1, self) // according to its last report
 		r.Peers = r.Peers[:3]
 		r.Start(away)
@@ -99,7 +99,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		}
 
 		var short pinset.Summary
-		kubotest.Eventually(t, daemontest.Patience, "three members hold one temporary copy each, and one pin is short", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "three members hold one temporary copy each, and one pin is short", func() error {
 			at, without := map[peer.ID]int{}, 0
 			for i := range 4 {
 				s, err := alice.Status(t.Context(), daemontest.SimulatedCID(i), false)
@@ -125,7 +125,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 			t.Errorf("%+v", short)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "the list of pins with too few copies shows it, too", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "the list of pins with too few copies shows it, too", func() error {
 			for s, err := range client.Summaries(client.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
 				if err != nil {
 					return err
@@ -140,7 +140,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kubotest.Eventually(t, daemontest.Patience, "with more space, the pin is held", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "with more space, the pin is held", func() error {
 			s, err := alice.Status(t.Context(), short.CID, false)
 			if err == nil && s.Copies != 1 {
 				err = fmt.Errorf("%+v", s)

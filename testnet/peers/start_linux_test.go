@@ -50,7 +50,7 @@ func runWith(b *testing.B, path string, dir datadir.Dir, set ...string) (*proces
 		b.Fatal(err)
 	}
 
-	for tick := time.NewTicker(2 * time.Millisecond); time.Since(begin) < daemontest.Patience; <-tick.C {
+	for tick := time.NewTicker(2 * time.Millisecond); time.Since(begin) < daemontest.Timeout; <-tick.C {
 		if _, err := p.Version(b.Context()); err == nil {
 			tick.Stop()
 			return p, time.Since(begin)
@@ -120,5 +120,5 @@ func (p *process) listed(b *testing.B, pins int) time.Duration {
 	return time.Since(begin)
 }
 
-// rest waits until the work of the start is done.
-func rest(d time.Duration) { <-time.After(d) }
+// pause waits until the work of the start is done.
+func pause(d time.Duration) { <-time.After(d) }

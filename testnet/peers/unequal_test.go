@@ -73,7 +73,7 @@ func awaitSettled(r *daemontest.Rig, what string, see func(map[peer.ID]hashes)) 
 	}
 
 	var have map[peer.ID]hashes
-	kubotest.Eventually(r.T, 3*daemontest.Patience, what, func() error {
+	kubotest.Eventually(r.T, 3*daemontest.Timeout, what, func() error {
 		have = map[peer.ID]hashes{}
 		for i, p := range r.Peers {
 			have[ids[i]] = markedAt(r.T, p)

@@ -38,7 +38,7 @@ func joinWithVersion(r *daemontest.Rig, version string) *daemontest.Peer {
 
 func awaitAgreement(r *daemontest.Rig) {
 	r.T.Helper()
-	kubotest.Eventually(r.T, daemontest.Patience, "all members have the same state", func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, "all members have the same state", func() error {
 		for _, p := range r.Peers {
 			if p.Daemon.State().Summary().Digest != r.Peers[0].Daemon.State().Summary().Digest {
 				return fmt.Errorf("%s differs", p.Dir)
@@ -55,7 +55,7 @@ func compactAll(r *daemontest.Rig) {
 		r.T.Fatal(err)
 	}
 
-	kubotest.Eventually(r.T, daemontest.Patience, "all members have compacted", func() error {
+	kubotest.Eventually(r.T, daemontest.Timeout, "all members have compacted", func() error {
 		for _, p := range r.Peers {
 			if p.Daemon.State().Epoch() != next {
 				return fmt.Errorf("%s has not", p.Dir)

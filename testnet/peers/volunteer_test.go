@@ -219,7 +219,7 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 			if _, err := clienttest.Pin(t.Context(), a.Peers[0], pinset.Pin{CID: root, Split: true, Raid: raid}, ""); err != nil {
 				t.Fatal(err)
 			}
-			kubotest.Eventually(t, daemontest.Patience, "the parts have their copies", func() error {
+			kubotest.Eventually(t, daemontest.Timeout, "the parts have their copies", func() error {
 				s, err := a.Peers[0].Status(t.Context(), root, false)
 				if err == nil && (s.Split == nil || s.Split.Copies < 2) {
 					err = fmt.Errorf("%+v", s.Split)

@@ -142,7 +142,7 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 	owner.expectListing("the owner", dir)
 	owner.switchTo("archive").expectListing("the owner after a switch", dir)
 	owner.send("/web/follow", url.Values{"folder": {dir}})
-	kubotest.Eventually(t, daemontest.Patience, "the folder is followed", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the folder is followed", func() error {
 		if all := daemontest.Must(client.Get(ctx, socket, follow.List)); len(all) != 1 || all[0].Path != dir || all[0].Pins != 1 {
 			return pinset.NotFound("the sources are %+v", all)
 		}

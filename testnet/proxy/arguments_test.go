@@ -124,7 +124,7 @@ func TestTimeoutOption(t *testing.T) {
 		if r := ask(t, p.api, request{path: "pin/rm?arg=" + world}); r.status != 200 {
 			t.Errorf("the claim: %d %s", r.status, r.body)
 		}
-		kubotest.Eventually(t, patience, "nothing runs any more", idle)
+		kubotest.Eventually(t, testTimeout, "nothing runs any more", idle)
 	})
 }
 

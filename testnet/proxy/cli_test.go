@@ -82,7 +82,7 @@ func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 	}
 
 	run := func(api string, in invocation) (code int, stdout, stderr string) {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, bin, append([]string{"--api", api}, strings.Fields(in.args)...)...)
 		cmd.Dir, cmd.Stdin = dir, strings.NewReader(in.stdin)

@@ -31,7 +31,7 @@ func startClusterWith(t *testing.T, set [][]string) []*peer {
 	}
 
 	for _, p := range peers {
-		kubotest.Eventually(t, patience, "all are members", func() error {
+		kubotest.Eventually(t, testTimeout, "all are members", func() error {
 			if r := ask(t, p.api, request{path: "id"}); !strings.Contains(r.body, fmt.Sprintf(`"Peers":%d`, n)) {
 				return errors.New(r.body)
 			}
@@ -56,7 +56,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 	}
 
 	for _, p := range peers[1:] { // the pin itself is on its way to them
-		kubotest.Eventually(t, patience, "the others list it", func() error {
+		kubotest.Eventually(t, testTimeout, "the others list it", func() error {
 			if r := ask(t, p.api, request{path: "pin/ls?arg=" + k}); r.status != 200 {
 				return errors.New(r.body)
 			}

@@ -164,7 +164,7 @@ func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 		}
 		return nil
 	}
-	kubotest.Eventually(t, patience, "the copy counts", counts)
+	kubotest.Eventually(t, testTimeout, "the copy counts", counts)
 	if file := blockFile(kubo.Repo, text); file != "" {
 		t.Fatalf("Kubo has copied the file to %s", file)
 	}
@@ -173,7 +173,7 @@ func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, _ := bad.pinfold("verify") // a sample can find the loss first, so the exit code varies
-	kubotest.Eventually(t, patience, "Kubo has the block itself", func() error {
+	kubotest.Eventually(t, testTimeout, "Kubo has the block itself", func() error {
 		if blockFile(kubo.Repo, text) == "" {
 			return errors.New(out)
 		}
@@ -196,7 +196,7 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 	}
 
 	root, to := strings.Fields(out)[0], filepath.Join(t.TempDir(), "all")
-	kubotest.Eventually(t, patience, "get --all saves the item", func() error {
+	kubotest.Eventually(t, testTimeout, "get --all saves the item", func() error {
 		out, _ := peers[1].pinfold("get", "--all", "-o", to)
 		if got, _ := os.ReadFile(to + "/d/a"); string(got) != text {
 			return fmt.Errorf("%q: %s", got, out)

@@ -68,7 +68,7 @@ func TestDisconnectLeavesNothingBehind(t *testing.T) {
 			t.Run(tc.name, func(t *testing.T) {
 				for range 3 {
 					leave(t, p, strings.Replace(tc.path, "KEPT", kept, 1), tc.body, tc.claims)
-					kubotest.Eventually(t, patience, "nothing runs any more", idle)
+					kubotest.Eventually(t, testTimeout, "nothing runs any more", idle)
 				}
 				want := []string{kept}
 				if tc.claims {
@@ -109,7 +109,7 @@ func leave(t *testing.T, p *peer, path, body string, claims bool) {
 		_, _ = io.WriteString(out, body)
 	}()
 
-	kubotest.Eventually(t, patience, "it is at work", func() error {
+	kubotest.Eventually(t, testTimeout, "it is at work", func() error {
 		select {
 		case <-over:
 			return nil
@@ -151,7 +151,7 @@ func mustHold(t *testing.T, p *peer, want ...string) {
 		return
 	}
 
-	kubotest.Eventually(t, patience, "Kubo has pinned what the cluster has", func() error {
+	kubotest.Eventually(t, testTimeout, "Kubo has pinned what the cluster has", func() error {
 		r := ask(t, p.kubo, request{path: "pin/ls?stream=true&type=recursive"})
 		for line := range strings.Lines(r.body) {
 			var at struct{ Cid string }

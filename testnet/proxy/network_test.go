@@ -26,7 +26,7 @@ func TestEmbeddedNodeFindsMembers(t *testing.T) {
 	added := ask(t, peers[0].api, request{path: "add?pinfold-wait=all", files: []file{{"f", strings.Repeat("known to members", 1<<14), false}}})
 	_, rest, _ := strings.Cut(added.body, `"Hash":"`)
 	root, _, _ := strings.Cut(rest, `"`)
-	kubotest.Eventually(t, patience, "both members provide it", func() error {
+	kubotest.Eventually(t, testTimeout, "both members provide it", func() error {
 		r := ask(t, peers[0].api, request{path: "routing/findprovs?arg=" + root})
 		var got []string
 		for _, at := range found(t, r.body) {

@@ -65,7 +65,7 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 		t.Errorf("import: %s", out)
 	}
 
-	kubotest.Eventually(t, patience, "the imported rule applies", func() error {
+	kubotest.Eventually(t, testTimeout, "the imported rule applies", func() error {
 		if out := successor.must("status", "explain", "letter"); !strings.Contains(out, "4 copies, 20 B each, because of rule all") {
 			return errors.New(out)
 		}

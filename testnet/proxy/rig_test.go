@@ -28,8 +28,8 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// patience is the timeout for operations that should succeed.
-const patience = 5 * time.Minute
+// testTimeout limits operations that should succeed.
+const testTimeout = 5 * time.Minute
 
 func TestMain(m *testing.M) {
 	disktest.UseMemory()
@@ -70,7 +70,7 @@ func runPeer(t testing.TB, invite string, set []string) *peer {
 	usual := []string{"name=p1", "give=8GB", "proxy.listen=127.0.0.1:0"}
 	started := testnettest.StartPeerIn(t, testnettest.NewDir(t), invite, testnettest.Settings(append(usual, set...)...))
 	p := &peer{t: t, dir: datadir.Dir(started.Dir), api: started.Proxy, rest: started.REST, stop: started.Stop}
-	kubotest.Eventually(t, patience, "the peer is a member", func() error {
+	kubotest.Eventually(t, testTimeout, "the peer is a member", func() error {
 		r := ask(t, p.api, request{path: "id"})
 		if r.status != 200 || !strings.Contains(r.body, `"Peers":`) {
 			return errors.New(r.body)
@@ -148,7 +148,7 @@ func ask(t testing.TB, base string, q request) answer {
 		body, kind = form(q.files)
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, base+at, body)
 	if err != nil {

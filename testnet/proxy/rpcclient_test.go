@@ -73,7 +73,7 @@ func TestKuboRPCClient(t *testing.T) {
 	}
 
 	run := func(api string) []string {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, "node", script, api)
 		cmd.Dir = dir

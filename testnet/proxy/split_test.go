@@ -128,7 +128,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 
 	for _, name := range []string{"05", "11"} {
 		want, _ := os.ReadFile(filepath.Join(source, name))
-		kubotest.Eventually(t, patience, "the member on Kubo reads "+name, func() error {
+		kubotest.Eventually(t, testTimeout, "the member on Kubo reads "+name, func() error {
 			if got, _ := b.pinfold("cat", "films/"+name); got != string(want) {
 				return fmt.Errorf("%.100q", got)
 			}
@@ -137,7 +137,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 	}
 
 	a.must("pin", "rm", "--all-versions", "films")
-	kubotest.Eventually(t, patience, "a new split pin that its adder has removed is fresh trash", func() error {
+	kubotest.Eventually(t, testTimeout, "a new split pin that its adder has removed is fresh trash", func() error {
 		if out := b.must("trash"); !strings.Contains(out, "films") || !strings.Contains(out, "fresh") {
 			return errors.New(out)
 		}

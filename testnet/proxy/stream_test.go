@@ -98,7 +98,7 @@ func TestBlockPutRespondsAfterWholeBody(t *testing.T) {
 
 		chunk("--b--\r\n")
 		chunk("")
-		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 		r, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -135,7 +135,7 @@ func TestBrokenUploadPinsNothing(t *testing.T) {
 		if r := ask(t, p.api, request{path: "pin/ls?type=recursive"}); r.body != "{}\n" {
 			t.Errorf("pinned: %s", r.body)
 		}
-		kubotest.Eventually(t, patience, "nothing runs any more", idle)
+		kubotest.Eventually(t, testTimeout, "nothing runs any more", idle)
 	})
 }
 

@@ -34,7 +34,7 @@ func TestPinfoldWaitOption(t *testing.T) {
 		for len(peers) > 3-step.away {
 			peers[len(peers)-1].stop()
 			peers = peers[:len(peers)-1]
-			kubotest.Eventually(t, patience, "it is seen to be away", func() error { return seesConnected(t, p, len(peers)) })
+			kubotest.Eventually(t, testTimeout, "it is seen to be away", func() error { return seesConnected(t, p, len(peers)) })
 		}
 
 		for wait, want := range step.copies {
@@ -83,7 +83,7 @@ func TestPinfoldWaitOption(t *testing.T) {
 func mustGetCopies(t *testing.T, p *peer, k string, copies int) {
 	t.Helper()
 	ask(t, p.api, request{path: "pin/add?pinfold-wait=accepted&arg=" + k})
-	kubotest.Eventually(t, patience, "the copies that there can be", func() error {
+	kubotest.Eventually(t, testTimeout, "the copies that there can be", func() error {
 		if s := statusOf(t, p, k); s.Copies != copies {
 			return fmt.Errorf("%+v", s)
 		}
@@ -106,7 +106,7 @@ func mustListWhatIsStored(t *testing.T, p *peer, k string, away int) {
 		return
 	}
 
-	kubotest.Eventually(t, patience, "it is listed", func() error {
+	kubotest.Eventually(t, testTimeout, "it is listed", func() error {
 		for _, q := range []request{one, many} {
 			if r := ask(t, p.api, q); r.status != 200 || !strings.Contains(r.body, k) {
 				return errors.New(r.body)
@@ -160,7 +160,7 @@ func TestRepoStatShowsUsableSpace(t *testing.T) {
 
 		for i, p := range peers {
 			for _, path := range []string{"repo/stat?size-only=true", "stats/repo"} {
-				kubotest.Eventually(t, patience, "all say so", func() error {
+				kubotest.Eventually(t, testTimeout, "all say so", func() error {
 					r := ask(t, p.api, request{path: path})
 					if want := fmt.Sprintf(`"Copies":%d,"Usable":%d}`, copies, usable); !strings.Contains(r.body, want) || !strings.Contains(r.body, fmt.Sprintf(`"StorageMax":%d`, usable)) {
 						return fmt.Errorf("p%d: %s, want %s", i+1, r.body, want)

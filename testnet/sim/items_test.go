@@ -44,7 +44,7 @@ type family struct {
 	made     int                 // number of files so far
 }
 
-func TestAllDoorsAgreeOnTheNewestVersion(t *testing.T) {
+func TestAllFrontEndsAgreeOnTheNewestVersion(t *testing.T) {
 	tiertest.Second(t, "several peers restart and split data into parts")
 	for seed := range tiertest.Seeds[uint64](1, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -206,7 +206,7 @@ func (f *family) check() {
 	}
 }
 
-// checkItem compares what the doors of a peer call the newest version.
+// checkItem compares what the front ends of a peer call the newest version.
 func (f *family) checkItem(p *daemontest.Peer, name string) {
 	f.t.Helper()
 	ctx := f.t.Context()
@@ -234,9 +234,9 @@ func (f *family) checkItem(p *daemontest.Peer, name string) {
 		newest["follow"] = []cid.Cid{daemontest.Must(client.Get(ctx, p, follow.List))[0].Versions[0].CID}
 	}
 
-	for door, got := range newest {
+	for frontEnd, got := range newest {
 		if !slices.Equal(got, []cid.Cid{want}) {
-			f.t.Errorf("%s: the newest version of %s is %v, want %s", door, name, got, want)
+			f.t.Errorf("%s: the newest version of %s is %v, want %s", frontEnd, name, got, want)
 		}
 	}
 

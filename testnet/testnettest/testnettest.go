@@ -87,10 +87,10 @@ func Start(t *testing.T, opts testnet.Options) *testnet.Network {
 	return n
 }
 
-// Patience is how long tests wait for peers.
-const Patience = 5 * time.Minute
+// Timeout is how long tests wait for peers.
+const Timeout = 5 * time.Minute
 
-// Poll is like kubotest.Eventually, for a check that starts a program. After each try it rests
+// Poll is like kubotest.Eventually, for a check that starts a program. After each try it pauses
 // in proportion to the work, because tests that poll in parallel would leave the peers no
 // processor time.
 func Poll(t testing.TB, timeout time.Duration, what string, check func() error) {
@@ -99,14 +99,14 @@ func Poll(t testing.TB, timeout time.Duration, what string, check func() error) 
 		began := time.Now()
 		err := check()
 		if err != nil {
-			Rest(time.Since(began))
+			Pause(time.Since(began))
 		}
 		return err
 	})
 }
 
-// Rest waits between two tries of a check that has taken the given time.
-func Rest(took time.Duration) { time.Sleep(min(4*took, time.Second)) }
+// Pause waits between two tries of a check that has taken the given time.
+func Pause(took time.Duration) { time.Sleep(min(4*took, time.Second)) }
 
 // Add adds a file at a peer and returns its CID.
 func Add(t *testing.T, p *testnet.Peer, content []byte, copies int) cid.Cid {

@@ -34,7 +34,7 @@ func TestLostStateUnpinsNothing(t *testing.T) {
 		}
 
 		r.Run(bob)
-		kubotest.Eventually(t, daemontest.Patience, "it waits for another member", func() error {
+		kubotest.Eventually(t, daemontest.Timeout, "it waits for another member", func() error {
 			_, h, err := bob.Health(t.Context())
 			if err == nil && !slices.ContainsFunc(h, func(e health.Finding) bool { return e.Code == "state-incomplete" }) {
 				err = fmt.Errorf("health: %+v", h)
