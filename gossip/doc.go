@@ -13,6 +13,8 @@
 //   - /pinfold/sync/1 exchanges heads and status reports, and transfers missing changes,
 //     oldest first. If the connection breaks, the changes that have arrived remain.
 //   - /pinfold/join/1 lets a peer join if it proves that it has an invite.
+//   - /pinfold/secret/1 gives an invite to a peer that proves that it has the cluster's
+//     shared secret, as long as joining with that secret is open.
 //   - /pinfold/ask/1 sends a request to a member and returns its answer.
 //   - /pinfold/rpc/1 carries HTTP connections from a linked cluster to a member's IPFS proxy.
 //   - /pinfold/relay/1 tells a relay its secret.
