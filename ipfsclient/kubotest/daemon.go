@@ -214,6 +214,9 @@ func (d *Daemon) Run(args ...string) string {
 	return string(out)
 }
 
+// Log returns what the daemon has printed so far.
+func (d *Daemon) Log() string { return d.log.String() }
+
 // Addresses returns the multiaddresses at which other nodes can connect to the daemon.
 // Each ends in /p2p/ and the daemon's peer ID.
 func (d *Daemon) Addresses() []string {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -41,6 +42,7 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	ipfsClusterProgram(t)
 	t.Parallel()
 	m := newMove(t)
+	m.logFetches()
 	m.fillOldCluster()
 	m.runOperatorScript()
 	stranger := strings.TrimSpace(m.sh(0, "echo stranger | ipfs add -Q"))
@@ -61,7 +63,7 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 
 	m.step(0, "ipfs-cluster-service state export > cluster.json")
 	m.step(0, "pinfold peers")
-	had, received := m.blocks(), m.blocksReceived()
+	had, fetched := m.blocks(), m.blocksFetched()
 
 	m.fails(0, m.fromGuide("pinfold state import --dry-run cluster.json"), "sharded")
 	m.step(0, "pinfold state import --partial cluster.json")
@@ -69,9 +71,9 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	m.checkOptions()
 	m.awaitCopies()
 	m.step(0, "pinfold status")
-	m.checkOnlyNewBlocksFetched(had, received)
+	m.checkOnlyNewBlocksFetched(had, fetched)
 
-	had, received = m.blocks(), m.blocksReceived()
+	had, fetched = m.blocks(), m.blocksFetched()
 	m.contains(m.sh(1, "pinfold health || true"), "take-over")
 	for i := range m.peers {
 		before := m.pins(i)
@@ -91,8 +93,10 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	}
 
 	m.awaitOnlyAssignedCopies()
-	if now := m.blocksReceived(); !slices.Equal(now, received) {
-		t.Errorf("blocks received: %v before the take-over, %v after it", received, now)
+	for i, all := range m.blocksFetched() {
+		if more := all[len(fetched[i]):]; len(more) > 0 {
+			t.Errorf("Kubo %d has fetched blocks during the take-over: %v", i, more)
+		}
 	}
 
 	// The old peer has other ports than the usual ones.
@@ -302,12 +306,39 @@ func (m *move) blocks() (out [][]string) {
 	return out
 }
 
-// blocksReceived returns how many blocks each Kubo has received through Bitswap.
-func (m *move) blocksReceived() (out []int) {
+// blockName returns a CID as `ipfs refs local` prints it.
+func blockName(k string) string { return cid.NewCidV1(cid.Raw, cid.MustParse(k).Hash()).String() }
+
+// fetchedBlock matches Kubo's log line for a block that arrives while a request waits for it.
+var fetchedBlock = regexp.MustCompile(`Bitswap <- block\s.*"cid": "(\w+)"`)
+
+// logFetches makes the Kubos log the blocks that they fetch, and checks that blocksFetched sees one.
+func (m *move) logFetches() {
 	for _, kubo := range m.kubos {
-		var s struct{ BlocksReceived int }
-		m.check(json.Unmarshal([]byte(kubo.Run("bitswap", "stat", "--enc=json")), &s))
-		out = append(out, s.BlocksReceived)
+		kubo.Run("log", "level", "bitswap/session", "debug")
+	}
+
+	probe := strings.TrimSpace(m.sh(0, "echo probe | ipfs block put"))
+	m.sh(1, "ipfs --timeout 2m block get "+probe)
+	testnettest.Poll(m, time.Minute, "Kubo logs a block that it fetches", func() error {
+		if !slices.Contains(m.blocksFetched()[1], blockName(probe)) {
+			return fmt.Errorf("no line for %s in:\n%s", probe, m.kubos[1].Log())
+		}
+		return nil
+	})
+}
+
+// blocksFetched returns the blocks that each Kubo has requested and received since logFetches, in order.
+//
+// The counters of `ipfs bitswap stat` depend on chance. Bitswap repeats requests, so a new block can
+// arrive more than once, even from one node and after its pin is complete. The counters cannot tell
+// such a duplicate from a block that Kubo had before.
+func (m *move) blocksFetched() [][]string {
+	out := make([][]string, len(m.kubos))
+	for i, kubo := range m.kubos {
+		for _, match := range fetchedBlock.FindAllStringSubmatch(kubo.Log(), -1) {
+			out[i] = append(out[i], blockName(match[1]))
+		}
 	}
 	return out
 }
@@ -357,22 +388,21 @@ func (m *move) awaitCopies() {
 	}
 }
 
-// checkOnlyNewBlocksFetched compares what each Kubo has received with the blocks that it has gained.
-func (m *move) checkOnlyNewBlocksFetched(had [][]string, received []int) {
-	blocks, now, moved := m.blocks(), m.blocksReceived(), 0
-	for i, kubo := range m.kubos {
-		gained, most := 0, 0 // each other Kubo that has a new block can send it once
-		for _, k := range blocks[i] {
-			if !slices.Contains(had[i], k) {
-				gained++
-				most += strings.Count(fmt.Sprint(blocks), k) - 1
+// checkOnlyNewBlocksFetched checks that no Kubo has fetched a block that it had. The arguments are
+// earlier results of blocks and blocksFetched.
+func (m *move) checkOnlyNewBlocksFetched(had, fetchedBefore [][]string) {
+	blocks, moved := m.blocks(), 0
+	for i, all := range m.blocksFetched() {
+		fetched := all[len(fetchedBefore[i]):]
+		for _, k := range fetched {
+			if slices.Contains(had[i], k) {
+				m.Errorf("Kubo %d has fetched the block %s, which it had", i, k)
 			}
 		}
-		moved += gained
-		m.Logf("Kubo %d had %d blocks, has gained %d, and has received %d", i, len(had[i]), gained, now[i]-received[i])
-		if now[i]-received[i] > most {
-			m.Errorf("Kubo %d has fetched blocks that it had:\n%s", i, kubo.Run("bitswap", "stat"))
-		}
+
+		gained := slices.DeleteFunc(blocks[i], func(k string) bool { return slices.Contains(had[i], k) })
+		moved += len(gained)
+		m.Logf("Kubo %d had %d blocks, has gained %d, and has fetched %d", i, len(had[i]), len(gained), len(fetched))
 	}
 
 	if moved == 0 {
@@ -407,7 +437,7 @@ func (m *move) checkRemovalFreesSpace(had [][]string) {
 	for i := range m.kubos {
 		if _, ok := m.pins(i)[m.cids["holiday"]]; ok {
 			for _, k := range strings.Fields(m.cids["holiday"] + " " + m.kubos[i].Run("refs", "-r", m.cids["holiday"])) {
-				gone = append(gone, cid.NewCidV1(cid.Raw, cid.MustParse(k).Hash()).String())
+				gone = append(gone, blockName(k))
 			}
 		}
 	}
