@@ -115,10 +115,24 @@ func (c *Cluster) Measure(ctx context.Context, root cid.Cid, place pinset.Place)
 // it, the root is pinned instead, and its other blocks are kept as a remnant. If that leaves out blocks
 // of the file, the error is of kind Invalid, too, although the roots are pinned.
 func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
+	uploads := new(pinset.PendingUploads)
+	err := c.addCAR(ctx, uploads, file, roots, opts, template)
+
+	var pinned uint64
+	if err == nil && !opts.NoPin {
+		for _, r := range roots {
+			pinned += r.Size
+		}
+	}
+	uploads.Done(pinned)
+	return err
+}
+
+func (c *Cluster) addCAR(ctx context.Context, uploads *pinset.PendingUploads, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
 	if err := c.checkTemplate(template); err != nil {
 		return err
 	}
-	imported, err := c.importCAR(ctx, file, opts.RenameExisting && !opts.NoPin)
+	imported, err := c.importCAR(ctx, uploads, file, opts.RenameExisting && !opts.NoPin)
 	if err != nil {
 		return c.addError(err)
 	}
@@ -134,7 +148,7 @@ func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Add
 			return err
 		case opts.NoPin:
 		case opts.RenameExisting:
-			if roots[i].Size, err = c.adoptIncomplete(ctx, opts, template, r); err != nil {
+			if roots[i].Size, err = c.adoptIncomplete(ctx, uploads, opts, template, r); err != nil {
 				return c.addError(err)
 			}
 		default:
@@ -233,7 +247,7 @@ func (a *adder) protect(ctx context.Context, e pinset.Added) error {
 
 	size := a.measure(ctx, e, place)
 	p.Size = size.LikelySize()
-	settled, err := a.c.tracker.Protect(pinset.WithPlace(ctx, place), e.CID, a.c.tracker.PinName(p.Name), cmp.Or(size.Distinct, e.Size))
+	settled, err := a.c.tracker.Protect(ctx, pinset.ImportedDAG{CID: e.CID, Name: a.c.tracker.PinName(p.Name), Size: cmp.Or(size.Distinct, e.Size), Place: place})
 	if err != nil {
 		return err
 	}

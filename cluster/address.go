@@ -62,9 +62,9 @@ func (c *Cluster) storeWays(ctx context.Context, group []Found) (ways []pinset.A
 	}
 
 	var pinned uint64
-	ctx, done := ipfsclient.PinnedLater(ctx)
-	defer func() { done(pinned) }()
-	if err := c.importBlocks(ctx, all); err != nil {
+	uploads := new(pinset.PendingUploads)
+	defer func() { uploads.Done(pinned) }()
+	if err := c.importBlocks(ctx, uploads, all); err != nil {
 		return none, a.settle, err
 	}
 
@@ -104,7 +104,7 @@ func wrapWay(f Found) (way pinset.Added, all []blocks.Block, err error) {
 }
 
 // importBlocks stores blocks on this peer's IPFS node, without a pin. There must be at least one.
-func (c *Cluster) importBlocks(ctx context.Context, all []blocks.Block) error {
+func (c *Cluster) importBlocks(ctx context.Context, uploads *pinset.PendingUploads, all []blocks.Block) error {
 	seen := cid.NewSet()
 	car := ipfsclient.EncodeCAR(all[len(all)-1].Cid(), func(yield func(blocks.Block, error) bool) {
 		for _, b := range all {
@@ -114,7 +114,7 @@ func (c *Cluster) importBlocks(ctx context.Context, all []blocks.Block) error {
 		}
 	})
 	defer car.Close()
-	return c.node.ImportCAR(ctx, car)
+	return c.node.ImportCAR(ctx, car, pinset.CAROptions{Pending: uploads})
 }
 
 // keep pins a DAG on the IPFS node and protects it, until settle is called.
@@ -123,7 +123,7 @@ func (a *adder) keep(ctx context.Context, dag pinset.Added, name string) error {
 	if err := a.c.node.PinAdded(ctx, dag.CID, pinName, pinset.Base{}); err != nil {
 		return err
 	}
-	settled, err := a.c.tracker.Protect(ctx, dag.CID, pinName, dag.Size)
+	settled, err := a.c.tracker.Protect(ctx, pinset.ImportedDAG{CID: dag.CID, Name: pinName, Size: dag.Size})
 	if err == nil {
 		a.settled = append(a.settled, settled)
 	}

@@ -16,9 +16,9 @@ import (
 )
 
 // importCAR stores the blocks of a CAR file. If list is set, it returns their multihashes.
-func (c *Cluster) importCAR(ctx context.Context, file io.Reader, list bool) (hashes map[string]bool, err error) {
+func (c *Cluster) importCAR(ctx context.Context, uploads *pinset.PendingUploads, file io.Reader, list bool) (hashes map[string]bool, err error) {
 	if !list {
-		return nil, c.node.ImportCAR(ctx, file)
+		return nil, c.node.ImportCAR(ctx, file, pinset.CAROptions{Pending: uploads})
 	}
 
 	hashes = map[string]bool{}
@@ -35,7 +35,7 @@ func (c *Cluster) importCAR(ctx context.Context, file io.Reader, list bool) (has
 		_, _ = io.Copy(io.Discard, r) // a pipe that was closed normally returns no error
 	})
 
-	err = c.node.ImportCAR(ctx, io.TeeReader(file, w))
+	err = c.node.ImportCAR(ctx, io.TeeReader(file, w), pinset.CAROptions{Pending: uploads})
 	_ = w.Close() // Close always returns nil
 	listing.Wait()
 	return hashes, err
@@ -74,14 +74,14 @@ const parallelReads = 8
 
 // adoptIncomplete pins a DAG of which this peer's IPFS node lacks blocks. The blocks that it has are
 // protected as a remnant, like any added data. The result is their size.
-func (c *Cluster) adoptIncomplete(ctx context.Context, opts pinset.AddOptions, template pinset.Pin, root pinset.Added) (bytes uint64, err error) {
+func (c *Cluster) adoptIncomplete(ctx context.Context, uploads *pinset.PendingUploads, opts pinset.AddOptions, template pinset.Pin, root pinset.Added) (bytes uint64, err error) {
 	a := &adder{c: c, opts: opts, template: template}
 	defer a.settle()
 	pins := []pinset.Pin{a.newPin(root)}
 
 	found, err := remnant.Find(ctx, c.node, root.CID)
 	if err == nil {
-		err = a.keepRemnant(ctx, found, pins[0].Name)
+		err = a.keepRemnant(ctx, uploads, found, pins[0].Name)
 	} else if pinset.KindOf(err) == pinset.KindNotFound { // even the root is missing; see checkReachable
 		err = nil
 	}
@@ -94,12 +94,12 @@ func (c *Cluster) adoptIncomplete(ctx context.Context, opts pinset.AddOptions, t
 	return found.Bytes, c.pinRemnant(ctx, root.CID, pins[0].Owner, found)
 }
 
-func (a *adder) keepRemnant(ctx context.Context, found remnant.Found, name string) error {
+func (a *adder) keepRemnant(ctx context.Context, uploads *pinset.PendingUploads, found remnant.Found, name string) error {
 	var own []blocks.Block
 	for _, b := range found.Blocks {
 		own = append(own, b)
 	}
-	if err := a.c.importBlocks(ctx, own); err != nil {
+	if err := a.c.importBlocks(ctx, uploads, own); err != nil {
 		return err
 	}
 	if err := a.keep(ctx, pinset.Added{CID: found.Root, Size: found.Bytes}, name); err != nil {

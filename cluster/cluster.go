@@ -112,8 +112,8 @@ type Network interface {
 type Tracker interface {
 	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
 	// Protect keeps data that was just pinned on the IPFS node, until enough members hold it.
-	// Call settled once the pin is in the pinset, or has failed. pinName comes from PinName.
-	Protect(ctx context.Context, c cid.Cid, pinName string, size uint64) (settled func(), err error)
+	// Call settled once the pin is in the pinset, or has failed. dag.Name comes from PinName.
+	Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error)
 	PinName(name string) string
 	// BaseOf returns the version of a place on which a DAG can be pinned, or zero.
 	BaseOf(c cid.Cid, place pinset.Place) pinset.Base
@@ -130,7 +130,7 @@ type Tracker interface {
 type Node interface {
 	remnant.Node
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
-	ImportCAR(ctx context.Context, data io.Reader) error
+	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
 	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error
 	Sync(ctx context.Context) error
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)

@@ -91,9 +91,9 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 	}
 
 	var added cid.Cid
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (_ cid.Cid, err error) {
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (_ cid.Cid, err error) {
 		if !added.Defined() {
-			if added, err = storeFiles(ctx, f.cluster.node, dir, int(at.CID.Version())); err != nil {
+			if added, err = storeFiles(ctx, e.uploads, f.cluster.node, dir, int(at.CID.Version())); err != nil {
 				return cid.Undef, err
 			}
 		}
@@ -112,7 +112,7 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(at.CID))
 	}
 
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		seen, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
 			return cid.Undef, err
@@ -132,7 +132,7 @@ func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderC
 		return api.NewVersion{}, pinset.Invalid("path: missing")
 	}
 
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		old, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
 			return cid.Undef, err
@@ -149,7 +149,7 @@ func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (a
 }
 
 // mergeConflicts is the folderEdit that adds the new files of all conflicts to the newest version.
-func mergeConflicts(ctx context.Context, e *unixfs.Editor, item pinset.Item) (root cid.Cid, err error) {
+func mergeConflicts(ctx context.Context, e folderEditor, item pinset.Item) (root cid.Cid, err error) {
 	root = item.Newest().CID
 	for _, i := range item.Conflicts {
 		if root, err = e.Add(ctx, root, "", item.Versions[i].CID, item.CommonBase(i)); err != nil {
@@ -256,9 +256,15 @@ func (f *Folders) changeableItem(ctx context.Context, p pinset.Pin, owner string
 	return item, CheckChangeable(item.Newest(), owner)
 }
 
+// folderEditor makes one version of a folder.
+type folderEditor struct {
+	*unixfs.Editor
+	uploads *pinset.PendingUploads // what all attempts of the change have sent to the IPFS node
+}
+
 // folderEdit returns the root of the next version. It is called again if another member has made a
 // version in the meantime.
-type folderEdit func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error)
+type folderEdit func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error)
 
 // errOvertaken means that an item has got another version while an edit was made.
 var errOvertaken = pinset.Errorf(pinset.KindConflict, "somebody has made another version in the meantime").WithHint("try again")
@@ -281,9 +287,9 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 	// Blocks that an attempt has stored must stay for the next one.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ctx, done := ipfsclient.PinnedLater(ctx)
+	uploads := new(pinset.PendingUploads)
 	var pinned uint64
-	defer func() { done(pinned) }()
+	defer func() { uploads.Done(pinned) }()
 
 	var renamed []string
 	for range maxAttempts {
@@ -294,7 +300,7 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 			return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "the newest version of %q already contains the changes of all others", item.Name)
 		}
 
-		made, size, err := f.applyEdit(ctx, item, step)
+		made, size, err := f.applyEdit(ctx, uploads, item, step)
 		if err != nil && !errors.Is(err, errOvertaken) {
 			return api.NewVersion{}, f.cluster.addError(err)
 		}
@@ -314,9 +320,9 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 
 // applyEdit pins the result of an edit as the version after those of an item. It also returns the
 // size of the new version in bytes. The error is errOvertaken if the item has changed meanwhile.
-func (f *Folders) applyEdit(ctx context.Context, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
+func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
 	last := item.Newest()
-	e := unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID))
+	e := folderEditor{unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID)), uploads}
 	root, err := edit(ctx, e, item)
 	if err != nil {
 		return api.NewVersion{}, 0, err
@@ -350,7 +356,7 @@ func (f *Folders) applyEdit(ctx context.Context, item pinset.Item, edit folderEd
 }
 
 // storeFiles puts a folder on the IPFS node without pinning it, and returns its CID.
-func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
+func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
 	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion}, func(pinset.Added) error { return nil })
 	if err != nil {
 		return cid.Undef, err
@@ -373,7 +379,7 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 		}
 	})
 
-	err = node.ImportCAR(ctx, car)
+	err = node.ImportCAR(ctx, car, pinset.CAROptions{Pending: uploads})
 	_ = car.Close() // Close always returns nil
 	if readErr := <-read; readErr != nil && (err == nil || !errors.Is(readErr, io.ErrClosedPipe)) {
 		err = pinset.Wrap(pinset.KindInvalid, readErr, "read the files")
@@ -383,10 +389,10 @@ func storeFiles(ctx context.Context, node Node, dir files.Directory, cidVersion 
 
 // storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
 // bytes.
-func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinset.Pin, item pinset.Item) (pinset.Added, error) {
+func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.Pin, item pinset.Item) (pinset.Added, error) {
 	car := ipfsclient.EncodeCAR(next.CID, e.Blocks())
 	defer car.Close()
-	if err := f.cluster.node.ImportCAR(ctx, car); err != nil {
+	if err := f.cluster.node.ImportCAR(ctx, car, pinset.CAROptions{Pending: e.uploads}); err != nil {
 		return pinset.Added{}, err
 	}
 
@@ -394,14 +400,14 @@ func (f *Folders) storeVersion(ctx context.Context, e *unixfs.Editor, next pinse
 	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
 		return size, err
 	}
-	if err := f.fetchRest(ctx, next, item); err != nil {
+	if err := f.fetchRest(ctx, e.uploads, next, item); err != nil {
 		return pinset.Added{}, err
 	}
 	return f.cluster.Measure(ctx, next.CID, next.Place)
 }
 
 // fetchRest copies the blocks of a new version that only the holders of the older ones have.
-func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, item pinset.Item) error {
+func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads, next pinset.Pin, item pinset.Item) error {
 	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.Place)}
 	last, room := item.Newest(), f.cluster.Room(false)
 	published, err := f.cluster.state.Size(ctx, last.CID)
@@ -430,7 +436,7 @@ func (f *Folders) fetchRest(ctx context.Context, next pinset.Pin, item pinset.It
 	slices.Sort(from)
 	if len(from) > 0 {
 		opts.Reserve = func(bytes uint64) bool { return bytes <= room }
-		err = f.cluster.fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true})
+		err = f.cluster.fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true, Pending: uploads})
 	}
 
 	switch {
@@ -472,7 +478,7 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 		return "", err
 	}
 
-	settled, err := f.cluster.tracker.Protect(pinset.WithPlace(ctx, p.Place), p.CID, name, size)
+	settled, err := f.cluster.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, Place: p.Place})
 	if err != nil {
 		return "", err
 	}

@@ -22,7 +22,7 @@ func (f *Folders) MakeFolder(ctx context.Context, by api.Caller, q NewFolderQuer
 	if err := unixfs.CheckName(q.Name); err != nil {
 		return api.NewVersion{}, err
 	}
-	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		return e.MakeFolder(ctx, item.Newest().CID, gopath.Join(parent, q.Name))
 	})
 }
@@ -34,7 +34,7 @@ func (f *Folders) MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) 
 	if err != nil {
 		return api.NewVersion{}, err
 	}
-	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e *unixfs.Editor, item pinset.Item) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		seen, err := f.entryOf(ctx, q.CID, from)
 		if err != nil {
 			return cid.Undef, err

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"io"
 	"net"
 	"strings"
 	"time"
@@ -25,7 +24,6 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/httpserver"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/web"
 )
@@ -98,19 +96,6 @@ type apiDaemon struct {
 }
 
 func (a apiDaemon) Health(ctx context.Context) []health.Finding { return a.d.health(ctx) }
-
-func (a apiDaemon) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
-	ctx, done := ipfsclient.PinnedLater(ctx)
-	err := a.Cluster.AddCAR(ctx, file, roots, opts, template)
-	var pinned uint64
-	if err == nil && !opts.NoPin {
-		for _, r := range roots {
-			pinned += r.Size
-		}
-	}
-	done(pinned)
-	return err
-}
 
 func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }
 

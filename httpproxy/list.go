@@ -189,7 +189,7 @@ func (c *call) indirectPins() iter.Seq2[cid.Cid, error] {
 		return c.s.deps.Embedded.IndirectPins(c.ctx, c.isOwnPin)
 	}
 	return func(yield func(cid.Cid, error) bool) {
-		r, err := c.s.deps.Kubo.Forward(c.ctx, "pin/ls", "type=indirect&stream=true", nil, nil, false)
+		r, err := c.s.deps.Kubo.Forward(c.ctx, "pin/ls", "type=indirect&stream=true", nil, nil, false, nil)
 		if err != nil {
 			yield(cid.Undef, err)
 			return

@@ -3,7 +3,6 @@ package httpproxy
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -268,13 +267,13 @@ func (c *call) dagImport() error {
 		return err
 	}
 	if c.s.deps.Kubo != nil {
-		uploads, done := ipfsclient.PinnedLater(c.ctx)
+		uploads := new(pinset.PendingUploads)
 		var pinned uint64
 		lines, err := c.importCARs(dir, func(file io.Reader, stats *importStats) error { return c.sendCAR(uploads, file, stats) }, true, func(root cid.Cid) {
 			size, _ := c.s.deps.Node.DAGSize(c.ctx, root, pinset.Recursive) // an incomplete DAG counts as unpinned
 			pinned += size.Bytes
 		})
-		done(pinned)
+		uploads.Done(pinned)
 		return c.writeAfterBody(lines, err)
 	}
 
@@ -298,13 +297,13 @@ func (c *call) dagImport() error {
 // importStats counts the blocks in CAR files, for dag/import --stats.
 type importStats struct{ BlockCount, BlockBytesCount uint64 }
 
-func (c *call) sendCAR(ctx context.Context, file io.Reader, stats *importStats) error {
+func (c *call) sendCAR(uploads *pinset.PendingUploads, file io.Reader, stats *importStats) error {
 	form := files.NewMultiFileReader(files.NewMapDirectory(map[string]files.Node{"car": files.NewReaderFile(file)}), false, false)
 	query := c.query()
 	query.Set("pin-roots", "false")
 	query.Set("stats", "true")
 	header := http.Header{"Content-Type": {"multipart/form-data; boundary=" + form.Boundary()}}
-	r, err := c.s.deps.Kubo.Forward(ctx, c.cmd.name, query.Encode(), header, form, true)
+	r, err := c.s.deps.Kubo.Forward(c.ctx, c.cmd.name, query.Encode(), header, form, true, uploads)
 	if err != nil {
 		return err
 	}

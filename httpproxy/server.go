@@ -163,5 +163,5 @@ type Embedded interface {
 
 // Kubo contains the method of ipfsclient.Client that forwards requests to a Kubo.
 type Kubo interface {
-	Forward(ctx context.Context, command, query string, header http.Header, body io.Reader, pinned bool) (*http.Response, error)
+	Forward(ctx context.Context, command, query string, header http.Header, body io.Reader, pinned bool, pending *pinset.PendingUploads) (*http.Response, error)
 }

@@ -57,7 +57,7 @@ func (a *adder) run(ctx context.Context, dir files.Directory) (err error) {
 	form := files.NewMultiFileReader(dir, true, false) // true adds the mode and the modification time of each file
 	data := io.Reader(form)
 	var upload Upload
-	if start := a.client.startUpload; start != nil && !a.opts.OnlyHash {
+	if start := a.client.startUpload; start != nil && !a.opts.OnlyHash && !a.opts.NotUpload {
 		upload = start(ctx, form) // can wait for a garbage collection, so it comes before the lock
 	}
 

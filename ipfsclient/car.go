@@ -6,13 +6,14 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"sync/atomic"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/ipld/go-car/v2"
 	"github.com/ipld/go-car/v2/storage"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func (c *Client) ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, error) {
@@ -34,62 +35,33 @@ func (e export) Close() error {
 	return nil
 }
 
-type countedKey struct{}
-
-// Counted returns a context for a call of ImportCAR whose data the caller counts towards the
-// disk quota itself.
-func Counted(ctx context.Context) context.Context { return context.WithValue(ctx, countedKey{}, true) }
-
-// IsCounted reports whether a context comes from Counted.
-func IsCounted(ctx context.Context) bool { return ctx.Value(countedKey{}) != nil }
-
-type pendingKey struct{}
-
-// pendingImports are uploads of which it is not known yet whether they will be pinned.
-type pendingImports struct {
-	uploads []Upload
-	read    atomic.Uint64 // in bytes
-}
-
-// pendingImport is one of them. It ends together with the others.
-type pendingImport struct {
+// pendingUpload is an upload that ends together with others.
+type pendingUpload struct {
 	Upload
-	all *pendingImports
+	all *pinset.PendingUploads
 }
 
-func (p pendingImport) Read(b []byte) (int, error) {
+func (p pendingUpload) Read(b []byte) (int, error) {
 	n, err := p.Upload.Read(b)
-	p.all.read.Add(uint64(n))
+	p.all.Count(uint64(n))
 	return n, err
 }
 
-func (pendingImport) Done(bool) {}
+func (pendingUpload) Done(bool) {}
 
-// PinnedLater returns a context for uploads, one after the other, whose data may get no pin. The
-// caller must then call done with the number of bytes that it has pinned. If the files were much
-// larger, they count towards the disk quota until the next garbage collection.
-func PinnedLater(ctx context.Context) (_ context.Context, done func(pinned uint64)) {
-	p := new(pendingImports)
-	return context.WithValue(ctx, pendingKey{}, p), func(pinned uint64) {
-		for _, u := range p.uploads {
-			u.Done(pinned > 0 && p.read.Load() <= pinned+pinned/8+1024) // the file also has a header, and the CID of each block
-		}
-	}
-}
-
-// startPending starts an upload. If ctx comes from PinnedLater, only its function done ends it.
-func (c *Client) startPending(ctx context.Context, data io.Reader) Upload {
+// startPending starts an upload. Unless pending is nil, only pending.Done ends it.
+func (c *Client) startPending(ctx context.Context, data io.Reader, pending *pinset.PendingUploads) Upload {
 	upload := c.startUpload(ctx, data)
-	if p, ok := ctx.Value(pendingKey{}).(*pendingImports); ok {
-		p.uploads = append(p.uploads, upload)
-		return pendingImport{upload, p}
+	if pending == nil {
+		return upload
 	}
-	return upload
+	pending.Add(upload.Done)
+	return pendingUpload{upload, pending}
 }
 
-func (c *Client) ImportCAR(ctx context.Context, data io.Reader) error {
-	if c.startUpload != nil && !IsCounted(ctx) {
-		upload := c.startPending(ctx, data)
+func (c *Client) ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error {
+	if c.startUpload != nil && !opts.NotUpload {
+		upload := c.startPending(ctx, data, opts.Pending)
 		defer upload.Done(true)
 		data = upload
 	}

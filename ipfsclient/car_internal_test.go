@@ -8,6 +8,10 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/ipfs/boxo/files"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 type notedUpload struct {
@@ -23,15 +27,36 @@ func TestImportedDataWithoutAPinCountsAsUnpinned(t *testing.T) {
 		var got []bool
 		c.CountUploads(func(_ context.Context, data io.Reader) Upload { return notedUpload{data, &got} })
 		for _, pinned := range []uint64{0, 100, 99_000} {
-			ctx, done := PinnedLater(t.Context())
-			if err := c.ImportCAR(ctx, bytes.NewReader(make([]byte, 100_000))); err != nil {
+			uploads := new(pinset.PendingUploads)
+			if err := c.ImportCAR(t.Context(), bytes.NewReader(make([]byte, 100_000)), pinset.CAROptions{Pending: uploads}); err != nil {
 				t.Fatal(err)
 			}
-			done(pinned)
+			uploads.Done(pinned)
 		}
 
 		if want := []bool{false, false, true}; !slices.Equal(got, want) {
 			t.Errorf("counted as pinned: %v, want %v", got, want)
+		}
+	})
+}
+
+func TestOnlyUploadsAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := served(t, Config{}, kubo(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
+		var got []bool
+		c.CountUploads(func(_ context.Context, data io.Reader) Upload { return notedUpload{data, &got} })
+		for notUpload, want := range map[bool]int{false: 2, true: 0} {
+			got = nil
+			if err := c.ImportCAR(t.Context(), bytes.NewReader(nil), pinset.CAROptions{NotUpload: notUpload}); err != nil {
+				t.Fatal(err)
+			}
+			dir := files.NewMapDirectory(map[string]files.Node{"a": files.NewBytesFile(nil)})
+			for range c.Add(t.Context(), dir, pinset.AddOptions{NotUpload: notUpload}, "") {
+			}
+
+			if len(got) != want {
+				t.Errorf("NotUpload is %t: %d uploads were counted, want %d", notUpload, len(got), want)
+			}
 		}
 	})
 }

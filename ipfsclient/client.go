@@ -246,11 +246,11 @@ func (c *Client) callWithFile(ctx context.Context, q request, data []byte, v any
 
 // Forward sends another client's request to Kubo, and returns the response, even if it is
 // an error. The caller must close the response. The parameter pinned tells whether the
-// command pins the uploaded data.
-func (c *Client) Forward(ctx context.Context, command, query string, header http.Header, body io.Reader, pinned bool) (*http.Response, error) {
+// command pins the uploaded data. If pending is not nil, pending.Done decides that instead.
+func (c *Client) Forward(ctx context.Context, command, query string, header http.Header, body io.Reader, pinned bool, pending *pinset.PendingUploads) (*http.Response, error) {
 	var upload *countedBody
 	if body != nil && c.startUpload != nil && storesData(command, query) {
-		upload = &countedBody{Upload: c.startPending(ctx, body), body: body, pinned: pinned}
+		upload = &countedBody{Upload: c.startPending(ctx, body, pending), body: body, pinned: pinned}
 		body = upload
 	}
 

@@ -64,7 +64,7 @@ type Adder interface {
 	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error
 
 	// ImportCAR stores the blocks of a CAR file, without pinning them.
-	ImportCAR(ctx context.Context, data io.Reader) error
+	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
 }
 
 // Reader reads data. A path begins with a CID or /ipfs/CID, and file names can follow.

@@ -54,7 +54,7 @@ func (a *adder) add(ctx context.Context, dir files.Directory) error {
 func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f files.Node) (err error) {
 	defer a.node.noteGarbage(&err)
 	a.metadata = metadataOf(f)
-	session := a.node.store.NewSession()
+	session := a.node.store.NewUpload()
 	defer session.End()
 
 	folders := &folderDAG{DAGService: a.dag(session), sizes: map[cid.Cid]uint64{}}

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -84,9 +83,13 @@ func (n *Node) LocalBlocks(ctx context.Context) iter.Seq2[cid.Cid, error] { retu
 
 // Import calls the given function with a DAG service that stores new blocks. Garbage
 // collection keeps these blocks until Import returns, so that the function can pin them.
-func (n *Node) Import(_ context.Context, f func(ipld.DAGService) error) (err error) {
+func (n *Node) Import(_ context.Context, f func(ipld.DAGService) error) error {
+	return n.importInto(n.store.NewUpload(), f)
+}
+
+// importInto is like Import, but uses the given session and ends it.
+func (n *Node) importInto(session *store.Session, f func(ipld.DAGService) error) (err error) {
 	defer n.noteGarbage(&err)
-	session := n.store.NewSession()
 	defer session.End()
 	err = f(sessionDAG{n.dag, session})
 	return cmp.Or(err, n.store.Flush())
@@ -101,9 +104,6 @@ type sessionDAG struct {
 func (d sessionDAG) Add(ctx context.Context, nd ipld.Node) error {
 	if err := cmp.Or(ctx.Err(), checkHash(nd.Cid())); err != nil {
 		return err
-	}
-	if !ipfsclient.IsCounted(ctx) {
-		ctx = context.WithValue(ctx, adding{}, true)
 	}
 	return d.session.Put(ctx, nd)
 }
@@ -170,7 +170,7 @@ func (n *Node) mfsRoot() (root cid.Cid, err error) {
 // that it gets. Until UpdateMFS returns, garbage collection keeps the linked DAGs.
 func (n *Node) UpdateMFS(ctx context.Context, change func(ipld.DAGService, ipld.Node) (ipld.Node, error), linked ...cid.Cid) error {
 	defer n.garbage.Add(1)
-	session := n.store.NewSession()
+	session := n.store.NewUpload()
 	defer session.End()
 	for _, c := range linked {
 		if _, err := n.mark(ctx, c, session.Protect, true); err != nil {

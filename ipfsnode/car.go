@@ -10,6 +10,7 @@ import (
 	ipldlegacy "github.com/ipfs/go-ipld-legacy"
 
 	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func (n *Node) ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, error) {
@@ -19,8 +20,12 @@ func (n *Node) ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, erro
 	return ipfsclient.EncodeCAR(root, n.DAG(n.Offline(ctx), root)), nil
 }
 
-func (n *Node) ImportCAR(ctx context.Context, data io.Reader) error {
-	return n.Import(ctx, func(dag ipld.DAGService) error {
+func (n *Node) ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error {
+	begin := n.store.NewUpload
+	if opts.NotUpload {
+		begin = n.store.NewSession
+	}
+	return n.importInto(begin(), func(dag ipld.DAGService) error {
 		return ipfsclient.DecodeCAR(data, func(b blocks.Block) error {
 			return dag.Add(ctx, &ipldlegacy.LegacyNode{Block: b})
 		})

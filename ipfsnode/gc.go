@@ -209,14 +209,11 @@ func (n *Node) makeSpace(ctx context.Context) {
 	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }
 
-// adding is the context key that marks the blocks that a user sends, through any front end.
-type adding struct{}
-
 // makeSpaceForBlock is called when a block does not fit. If garbage collection is not enough
 // for data that a user adds, it asks the daemon to unpin something.
-func (n *Node) makeSpaceForBlock(ctx context.Context) {
+func (n *Node) makeSpaceForBlock(ctx context.Context, isUpload bool) {
 	n.makeSpace(ctx)
-	if ctx.Value(adding{}) != nil && n.cfg.MakeRoom != nil && n.isFull() {
+	if isUpload && n.cfg.MakeRoom != nil && n.isFull() {
 		n.cfg.MakeRoom(ctx)
 		n.makeSpace(ctx)
 	}

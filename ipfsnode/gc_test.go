@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
@@ -282,20 +283,35 @@ func TestAutoGCRunsNearTheLimit(t *testing.T) {
 
 // Followed folders, edits and the proxy import their blocks without Add.
 func TestEveryUploadAsksForRoom(t *testing.T) {
-	for _, counted := range []bool{false, true} {
+	block := merkledag.NewRawNode(noise(1, 200_000))
+	importBlock := func(n *Node) error {
+		return n.Import(t.Context(), func(dag ipld.DAGService) error { return dag.Add(t.Context(), block) })
+	}
+	importCAR := func(opts pinset.CAROptions) func(*Node) error {
+		return func(n *Node) error {
+			car := ipfsclient.EncodeCAR(block.Cid(), func(yield func(blocks.Block, error) bool) { yield(block, nil) })
+			defer car.Close()
+			return n.ImportCAR(t.Context(), car, opts)
+		}
+	}
+
+	for _, tc := range []struct {
+		name  string
+		store func(*Node) error
+		asks  bool
+	}{
+		{"single block", importBlock, true},
+		{"CAR file", importCAR(pinset.CAROptions{}), true},
+		{"CAR file that is not an upload", importCAR(pinset.CAROptions{NotUpload: true}), false},
+	} {
 		var asked atomic.Bool
 		n := testNode(t, func(c *Config) {
 			c.StorageMax = func() uint64 { return 100_000 }
 			c.MakeRoom = func(context.Context) { asked.Store(true) }
 		})
 
-		ctx := t.Context()
-		if counted {
-			ctx = ipfsclient.Counted(ctx)
-		}
-		err := n.Import(ctx, func(dag ipld.DAGService) error { return dag.Add(ctx, merkledag.NewRawNode(noise(1, 200_000))) })
-		if err == nil || asked.Load() == counted {
-			t.Errorf("counted by the tracker: %t; asked for room: %t; %v", counted, asked.Load(), err)
+		if err := tc.store(n); err == nil || asked.Load() != tc.asks {
+			t.Errorf("%s: asked for room: %t; %v", tc.name, asked.Load(), err)
 		}
 	}
 }

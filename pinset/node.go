@@ -84,6 +84,10 @@ type AddOptions struct {
 	// all pins get the name that Add has received.
 	NodePin func(root Added) (name string, base Base)
 
+	// NotUpload lets a small file of pinfold's own pass the disk quota on Kubo. It must never come
+	// from a client's request.
+	NotUpload bool
+
 	// NodeDefaults takes the options that the user has not given from Kubo's import settings.
 	NodeDefaults bool
 	// Given marks the options whose zero value the user has chosen.
@@ -317,6 +321,8 @@ type CopyOptions struct {
 	PinOptions
 	OnlyNew bool   // Progress and Reserve leave out the blocks that the node already has
 	Active  func() // called from any goroutine while the copy is not stalled; may be nil
+
+	Pending *PendingUploads // see CAROptions; used only if the blocks count as an upload
 }
 
 // Continue returns the options for another attempt to pin the same DAG. This attempt does

@@ -51,16 +51,14 @@ func (t *Tracker) KeepFetched(ctx context.Context) error {
 }
 
 // Protect pins a DAG that was just imported, and keeps it until enough members hold it.
-// The size is in bytes, or 0 if unknown.
 //
 // The caller must call the returned function once the DAG is in the pinset, or could not
 // be added to it.
 //
 // The error is KindConflict if the node's owner has pinned only the root block, and
-// KindRefused if the DAG exceeds the disk quota. If the DAG will be pinned with a placement key, pass it
-// with pinset.WithPlace. The blocks of an earlier version then need no further space.
-func (t *Tracker) Protect(ctx context.Context, c cid.Cid, pinName string, size uint64) (settled func(), err error) {
-	return t.importer.Protect(ctx, c, pinName, size)
+// KindRefused if the DAG exceeds the disk quota.
+func (t *Tracker) Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error) {
+	return t.importer.Protect(ctx, dag)
 }
 
 // Adopt turns a pin that the node's owner made into a pin by pinfold. Call Adopt only at

@@ -278,7 +278,7 @@ func TestAddedAndRemovedAtOnceIsUnpinned(t *testing.T) {
 		defer r.stop()
 		settle(time.Second)
 		c := testCID(1)
-		settled, err := r.Protect(t.Context(), c, r.PinName("file"), 1024)
+		settled, err := r.Protect(t.Context(), pinset.ImportedDAG{CID: c, Name: r.PinName("file"), Size: 1024})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -245,7 +245,7 @@ func TestRefusedAddSaysHowToDeleteItsData(t *testing.T) {
 				defer u.Done(false)
 
 				_, uploaded := io.Copy(io.Discard, u)
-				_, protected := r.Protect(t.Context(), testCID(1), "x", 200*mb)
+				_, protected := r.Protect(t.Context(), pinset.ImportedDAG{CID: testCID(1), Name: "x", Size: 200 * mb})
 				for what, err := range map[string]error{"upload": uploaded, "pin": protected} {
 					if pinset.KindOf(err) != pinset.KindRefused || strings.Contains(pinset.HintOf(err), "ipfs repo gc") == collects {
 						t.Errorf("%s: %v, hint %q", what, err, pinset.HintOf(err))

@@ -564,7 +564,7 @@ func (r *rig) ownerPins(c cid.Cid, mode pinset.Mode, name string) {
 
 // bringIn protects an imported DAG and immediately reports its pin as settled.
 func (r *rig) bringIn(ctx context.Context, c cid.Cid, pinName string, size uint64) error {
-	settled, err := r.Protect(ctx, c, pinName, size)
+	settled, err := r.Protect(ctx, pinset.ImportedDAG{CID: c, Name: pinName, Size: size})
 	if err == nil {
 		settled()
 	}

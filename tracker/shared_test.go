@@ -55,7 +55,7 @@ func testSharedBlocks(t *testing.T, r *rig, node Node) {
 			return err
 		}
 
-		settled, err := r.Protect(t.Context(), root, r.PinName(name), size.Bytes)
+		settled, err := r.Protect(t.Context(), pinset.ImportedDAG{CID: root, Name: r.PinName(name), Size: size.Bytes})
 		if err == nil {
 			r.sets.pin(pinAt(root, name))
 			settled()

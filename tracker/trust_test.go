@@ -31,7 +31,7 @@ func TestImportSurvivesRemovalOfAnOlderPin(t *testing.T) {
 					r.sets.unpin(c, "")
 				}
 
-				settled, err := r.Protect(context.Background(), c, r.PinName("file"), 1024)
+				settled, err := r.Protect(context.Background(), pinset.ImportedDAG{CID: c, Name: r.PinName("file"), Size: 1024})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -49,7 +49,7 @@ func TestImportSurvivesRemovalOfAnOlderPin(t *testing.T) {
 				settle(48 * time.Hour)
 				r.wantStatus(c, pinset.StatusPinned)
 
-				settled, err = r.Protect(context.Background(), c, r.PinName("file"), 1024)
+				settled, err = r.Protect(context.Background(), pinset.ImportedDAG{CID: c, Name: r.PinName("file"), Size: 1024})
 				if err != nil {
 					t.Fatal(err)
 				}

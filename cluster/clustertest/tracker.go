@@ -97,14 +97,14 @@ func (f *Tracker) Measure(ctx context.Context, c cid.Cid, _ pinset.Place) (pinse
 	return pinset.Added{CID: c, Distinct: size.Bytes}, err
 }
 
-func (f *Tracker) Protect(_ context.Context, c cid.Cid, _ string, size uint64) (settled func(), err error) {
+func (f *Tracker) Protect(_ context.Context, dag pinset.ImportedDAG) (settled func(), err error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	if f.Fail != nil {
 		return nil, f.Fail
 	}
 
-	f.Protected, f.Charged = append(f.Protected, c), size
+	f.Protected, f.Charged = append(f.Protected, dag.CID), dag.Size
 	*f.order = append(*f.order, "protect")
 	return func() {
 		f.Mu.Lock()

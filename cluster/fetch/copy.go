@@ -282,9 +282,7 @@ type importer struct {
 func (c *copier) newImporter(ctx context.Context) *importer {
 	im := &importer{blocks: make(chan blocks.Block, 8), result: make(chan error, 1)}
 	ctx, im.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	if c.opts.Progress != nil {
-		ctx = ipfsclient.Counted(ctx)
-	}
+	opts := pinset.CAROptions{NotUpload: c.opts.Progress != nil, Pending: c.opts.Pending}
 
 	car := ipfsclient.EncodeCAR(c.root, func(yield func(blocks.Block, error) bool) {
 		for b := range im.blocks {
@@ -295,7 +293,7 @@ func (c *copier) newImporter(ctx context.Context) *importer {
 	})
 
 	go func() {
-		err := c.ft.node.ImportCAR(ctx, struct{ io.Reader }{car})
+		err := c.ft.node.ImportCAR(ctx, struct{ io.Reader }{car}, opts)
 		_ = car.Close() // Close always returns nil
 		if err != nil {
 			c.stop(err)

@@ -118,7 +118,7 @@ type Node interface {
 	LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error)
 	Reader(ctx context.Context) ipld.DAGService
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
-	ImportCAR(ctx context.Context, data io.Reader) error
+	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
 	Identity(ctx context.Context) (pinset.NodeID, error)
 	Connect(ctx context.Context, addrs ...string) error
 }

@@ -21,7 +21,7 @@ import (
 // Node is this peer's IPFS node.
 type Node interface {
 	remnant.Node
-	ImportCAR(ctx context.Context, data io.Reader) error
+	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
 }
 
 // Prepare is for tracker.Config.PrepareRemnant.
@@ -49,7 +49,7 @@ func (k *Keeper) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, erro
 		}
 	})
 	defer car.Close()
-	return found, k.cfg.Node.ImportCAR(ipfsclient.Counted(ctx), struct{ io.Reader }{car})
+	return found, k.cfg.Node.ImportCAR(ctx, struct{ io.Reader }{car}, pinset.CAROptions{NotUpload: true})
 }
 
 // offerRequest asks a writer to pin the remnant of a member who may not write.

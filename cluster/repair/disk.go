@@ -136,7 +136,7 @@ func (n *Node) storeTestBlock(ctx context.Context) error {
 	k := cid.NewCidV1(cid.Raw, blocks.NewBlock(data).Multihash())
 	car := ipfsclient.EncodeCAR(k, func(yield func(blocks.Block, error) bool) { yield(blocks.NewBlockWithCid(data, k)) })
 	defer car.Close()
-	if err := n.ImportCAR(ipfsclient.Counted(ctx), car); err != nil {
+	if err := n.ImportCAR(ctx, car, pinset.CAROptions{NotUpload: true}); err != nil {
 		return err
 	}
 	_, err := n.LocalBlock(ctx, k)

@@ -442,7 +442,7 @@ func importInto(ctx context.Context, node ipfsclient.Adder, importer *unixfs.Imp
 		}
 	})
 
-	err := node.ImportCAR(ctx, car)
+	err := node.ImportCAR(ctx, car, pinset.CAROptions{})
 	car.Close()
 	if err != nil {
 		cancel()

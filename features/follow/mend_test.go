@@ -24,8 +24,8 @@ func (n countedImports) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (n countedImports) ImportCAR(ctx context.Context, car io.Reader) error {
-	return n.Node.ImportCAR(ctx, io.TeeReader(car, n))
+func (n countedImports) ImportCAR(ctx context.Context, car io.Reader, opts pinset.CAROptions) error {
+	return n.Node.ImportCAR(ctx, io.TeeReader(car, n), opts)
 }
 
 // storedBy returns how many bytes reach the IPFS node while a function runs.

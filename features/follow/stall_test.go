@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // hangingImports is an IPFS node that takes no data until resume is closed.
@@ -20,9 +21,9 @@ type hangingImports struct {
 	resume chan struct{}
 }
 
-func (n hangingImports) ImportCAR(ctx context.Context, car io.Reader) error {
+func (n hangingImports) ImportCAR(ctx context.Context, car io.Reader, opts pinset.CAROptions) error {
 	<-n.resume
-	return n.Node.ImportCAR(ctx, car)
+	return n.Node.ImportCAR(ctx, car, opts)
 }
 
 func TestSourceWhosePassHangsIsNotSaved(t *testing.T) {

@@ -58,7 +58,7 @@ type Cluster interface {
 type Node interface {
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
-	ImportCAR(ctx context.Context, data io.Reader) error
+	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
 }
 
 // Publisher publishes this peer's state, and announces the names of all admins. It is safe for

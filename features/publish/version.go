@@ -147,7 +147,7 @@ func (pb *Publisher) store(ctx context.Context, previous cid.Cid, about exportda
 	})
 	defer car.Close()
 
-	if err := pb.cfg.Node.ImportCAR(ctx, car); err != nil {
+	if err := pb.cfg.Node.ImportCAR(ctx, car, pinset.CAROptions{}); err != nil {
 		return root, err
 	}
 	return <-written, nil

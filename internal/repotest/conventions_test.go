@@ -68,6 +68,45 @@ func TestTestsDoNotSleep(t *testing.T) {
 	}
 }
 
+// contextValues lists the files that may call context.WithValue, each with its reason.
+var contextValues = map[string]string{
+	"gateway/access.go":              "who visits the gateway, which passes through boxo's handler",
+	"httpapi/api/endpoint.go":        "the caller of a request",
+	"internal/httpserver/reverse.go": "the reverse proxy through which a request has come",
+	"internal/httpserver/rules.go":   "what the caller of a request may do without a token",
+	"internal/kuborpc/path.go":       "the linked clusters through which a request has come",
+	"internal/stall/stall.go":        "the watched work to which a call belongs, like a span in a trace",
+	"ipfsnode/fetcher.go":            "that a read is offline, which passes through boxo's DAG service",
+	"web/session.go":                 "the session prefix with which a request has come",
+}
+
+// TestContextsCarryNoArguments finds values in contexts. No signature shows such a value, and it
+// reaches every call below the one for which it was meant.
+func TestContextsCarryNoArguments(t *testing.T) {
+	used := map[string]bool{}
+	for _, s := range sources(t) {
+		if s.test {
+			continue
+		}
+		for n := range ast.Preorder(s.tree) {
+			sel, ok := n.(*ast.SelectorExpr)
+			if !ok || sel.Sel.Name != "WithValue" || types.ExprString(sel.X) != "context" {
+				continue
+			}
+			used[s.path] = true
+			if contextValues[s.path] == "" {
+				t.Errorf("%s:%d: pass this value as an argument, or give a reason in contextValues", s.path, s.line(n.Pos()))
+			}
+		}
+	}
+
+	for path := range contextValues {
+		if !used[path] {
+			t.Errorf("%s no longer calls context.WithValue: remove it from contextValues", path)
+		}
+	}
+}
+
 // TestIfOnlyPreparesItsCondition finds statements that hide inside an if, as in
 // "if c.open--; mode != direct".
 func TestIfOnlyPreparesItsCondition(t *testing.T) {

@@ -48,6 +48,6 @@ func (f *Fake) yieldDAG(root cid.Cid, seen map[cid.Cid]bool, yield func(blocks.B
 }
 
 // ImportCAR implements ipfsclient.Adder.
-func (f *Fake) ImportCAR(ctx context.Context, data io.Reader) error {
+func (f *Fake) ImportCAR(ctx context.Context, data io.Reader, _ pinset.CAROptions) error {
 	return ipfsclient.DecodeCAR(data, func(b blocks.Block) error { return f.dag().store.Put(ctx, b) })
 }

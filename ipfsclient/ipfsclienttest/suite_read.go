@@ -384,7 +384,7 @@ func suiteCAR(t *testing.T, s suite) {
 	}
 	defer car.Close()
 
-	if err := s.Other.ImportCAR(within(t, testTimeout), car); err != nil {
+	if err := s.Other.ImportCAR(within(t, testTimeout), car, pinset.CAROptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := s.Other.DAGSize(within(t, testTimeout), root, pinset.Recursive); got != want {

@@ -46,7 +46,8 @@ type Config struct {
 	// block. An error prevents the deletion.
 	OnDamaged func(multihash.Multihash) error
 	// MakeSpace must collect garbage. It is called if a session has no space for a block.
-	MakeSpace func(context.Context)
+	// isUpload is true if the session comes from NewUpload.
+	MakeSpace func(ctx context.Context, isUpload bool)
 }
 
 // Store implements blockstore.Blockstore. It is safe for concurrent use.
@@ -142,6 +143,8 @@ type Session struct {
 	blocks *BlockSet
 	size   atomic.Uint64 // total size of the distinct blocks that were stored, in bytes
 	ended  bool          // protected by Store.sessionsMu
+
+	isUpload bool
 }
 
 // NewSession begins a session. Blocks that the session stores are protected from garbage
@@ -151,6 +154,13 @@ func (s *Store) NewSession() *Session {
 	s.sessionsMu.Lock()
 	s.sessions[ss] = struct{}{}
 	s.sessionsMu.Unlock()
+	return ss
+}
+
+// NewUpload begins a session for blocks that a user sends; see Config.MakeSpace.
+func (s *Store) NewUpload() *Session {
+	ss := s.NewSession()
+	ss.isUpload = true
 	return ss
 }
 
@@ -199,7 +209,7 @@ func (ss *Session) Put(ctx context.Context, b blocks.Block) error {
 		}
 	}
 	if pinset.KindOf(err) == pinset.KindRefused {
-		ss.store.cfg.MakeSpace(ctx)
+		ss.store.cfg.MakeSpace(ctx, ss.isUpload)
 		err = ss.store.put(ctx, b)
 	}
 	if err != nil || !isNew {

@@ -30,7 +30,7 @@ func openStore(t *testing.T, dir string, edit ...func(*Config)) *testStore {
 	cfg := Config{
 		Dir:   filepath.Join(dir, "blocks"),
 		Limit: func() uint64 { return 1 << 50 }, OnNewBlock: func(context.Context, blocks.Block) {},
-		OnDamaged: func(multihash.Multihash) error { return nil }, MakeSpace: func(context.Context) {},
+		OnDamaged: func(multihash.Multihash) error { return nil }, MakeSpace: func(context.Context, bool) {},
 	}
 
 	for _, e := range edit {

@@ -95,7 +95,7 @@ func (w *world) put(node *ipfsclienttest.Fake, h *holeyItem, files []ipld.Node) 
 		}
 	})
 	defer car.Close()
-	w.must(node.ImportCAR(w.t.Context(), car))
+	w.must(node.ImportCAR(w.t.Context(), car, pinset.CAROptions{}))
 }
 
 // offer makes the source have only the given files.

@@ -66,14 +66,11 @@ func (a *Account) RecordUploads(ctx context.Context) error {
 	}
 }
 
-// MarkerUpload is the context key for a small file that may exceed the disk quota.
-type MarkerUpload struct{}
-
 // recordUpload counts uploaded, unpinned data in the ledger. The entry has the CID of a
 // small file, which garbage collection deletes together with the data.
 func (a *Account) recordUpload(ctx context.Context, bytes uint64) error {
 	text := fmt.Sprintf("%s: %d bytes, recorded on %s\n", a.node.Prefix().PinName("unpinned data"), bytes, time.Now())
-	marker, err := a.node.AddMarker(context.WithValue(ctx, MarkerUpload{}, true), text)
+	marker, err := a.node.AddMarker(ctx, text)
 	if err != nil {
 		return err
 	}

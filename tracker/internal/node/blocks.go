@@ -96,7 +96,7 @@ func (n *Node) AddMarker(ctx context.Context, text string) (marker cid.Cid, err 
 	defer cancel()
 
 	dir := files.NewMapDirectory(map[string]files.Node{"uploads": files.NewBytesFile([]byte(text))})
-	for a, err := range n.cfg.Client.Add(ctx, dir, pinset.AddOptions{CIDVersion: 1}, "") {
+	for a, err := range n.cfg.Client.Add(ctx, dir, pinset.AddOptions{CIDVersion: 1, NotUpload: true}, "") {
 		if err != nil {
 			return cid.Undef, err
 		}

@@ -71,9 +71,9 @@ func (u *Upload) prepare() error {
 	if u.r.account.Left() < MaxUploadStep {
 		_ = u.r.account.RefreshDisk(u.ctx) // the real disk usage can be lower, because DAGs can share blocks
 	}
-	if u.ctx.Value(account.MarkerUpload{}) == nil { // Kubo cannot collect garbage during an upload, so make room before it
-		u.r.reclaimUntil(u.ctx, u.r.roomForUpload(), u.r.account.Left, uploadRoomWait)
-	}
+
+	// Kubo cannot collect garbage during an upload, so make room before it
+	u.r.reclaimUntil(u.ctx, u.r.roomForUpload(), u.r.account.Left, uploadRoomWait)
 	return nil
 }
 
@@ -81,19 +81,19 @@ func (u *Upload) start() error {
 	if u.unprepared != nil {
 		return u.unprepared
 	}
-	if u.ctx.Value(account.MarkerUpload{}) == nil && u.r.account.Lent() == 0 {
+	if u.r.account.Lent() == 0 {
 		return pinset.NothingLent()
 	}
 
 	left, uploading := u.r.account.Left(), u.r.account.Uploading()
 	u.left = left - min(left, uploading)
 	held, fetches := u.r.account.Held()
-	if u.ctx.Value(account.MarkerUpload{}) == nil && held+fetches+uploading > u.r.account.Lent()+UploadStep { // check small uploads, too, because there can be many of them
+	if held+fetches+uploading > u.r.account.Lent()+UploadStep { // check small uploads, too, because there can be many of them
 		return u.refused()
 	}
 
 	u.r.account.RefreshDiskIfOld(u.ctx)
-	if u.ctx.Value(account.MarkerUpload{}) == nil && u.r.account.MayBeBelowReserve() {
+	if u.r.account.MayBeBelowReserve() {
 		_ = u.r.account.RefreshDisk(u.ctx) // RefreshDisk has recorded the error
 		if free, reserve, below := u.r.account.BelowReserve(); below {
 			return u.belowReserve(free, reserve)

@@ -33,32 +33,32 @@ func NewImporter(rc *Reconciler, room Room) *Importer { return &Importer{rc, roo
 
 // Protect pins a DAG that was just imported, and keeps it until enough members hold it.
 // See the tracker's method of this name.
-func (im *Importer) Protect(ctx context.Context, c cid.Cid, pinName string, size uint64) (settled func(), err error) {
-	if !im.rc.prefix.Matches(pinName) {
-		pinName = im.rc.prefix.PinName(pinName)
+func (im *Importer) Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error) {
+	if !im.rc.prefix.Matches(dag.Name) {
+		dag.Name = im.rc.prefix.PinName(dag.Name)
 	}
-	settled = im.rc.markImporting(pinset.V1(c))
-	protect := func(g *inspection) error { return im.protect(ctx, g, pinName, size) }
-	if err = im.rc.pinLocalData(ctx, c, protect); errors.Is(err, pinset.ErrPinnedByOwner) {
-		err = im.rc.pinLocalData(ctx, c, protect) // try again to record the owner's pin, which an ipfs-cluster lists only after a moment
+	settled = im.rc.markImporting(pinset.V1(dag.CID))
+	protect := func(g *inspection) error { return im.protect(ctx, g, dag) }
+	if err = im.rc.pinLocalData(ctx, dag.CID, protect); errors.Is(err, pinset.ErrPinnedByOwner) {
+		err = im.rc.pinLocalData(ctx, dag.CID, protect) // try again to record the owner's pin, which an ipfs-cluster lists only after a moment
 	}
 	if err != nil {
 		settled()
-		return nil, pinset.Wrap(pinset.KindOf(err), err, "pin the imported data %s", c)
+		return nil, pinset.Wrap(pinset.KindOf(err), err, "pin the imported data %s", dag.CID)
 	}
 	return settled, nil
 }
 
-func (im *Importer) protect(ctx context.Context, g *inspection, pinName string, size uint64) error {
+func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.ImportedDAG) error {
 	e := &g.entry
 	if e.Held() == ledger.Nothing {
-		e.Name = pinName
+		e.Name = dag.Name
 	}
 	if err := errors.Join(g.inspectNode(ctx), g.checkFormerClusters(ctx)); err != nil {
 		return err
 	}
 
-	ours := g.node.name == pinName || g.lease.Entry().Actual > ledger.Nothing && g.node.name == g.lease.Entry().Name
+	ours := g.node.name == dag.Name || g.lease.Entry().Actual > ledger.Nothing && g.node.name == g.lease.Entry().Name
 	switch {
 	case g.node.depth == ledger.WholeDAG && ours:
 		e.Name, e.External, e.ExternalName = g.node.name, ledger.Nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
@@ -67,24 +67,24 @@ func (im *Importer) protect(ctx context.Context, g *inspection, pinName string, 
 	case g.node.depth == ledger.OneBlock && !ours:
 		return pinset.Errorf(pinset.KindConflict, "%s", externalPinInTheWay)
 	default:
-		e.Name = pinName
+		e.Name = dag.Name
 	}
 
 	if e.Actual == ledger.Nothing {
 		e.Apply(retention.Provisional{})
 	}
 	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
-	if g.incomplete.name != pinName || !im.rc.node.IsCluster() {
+	if g.incomplete.name != dag.Name || !im.rc.node.IsCluster() {
 		g.incomplete = nodePin{}
 	}
 
 	isNew := e.External == ledger.Nothing && e.Actual < ledger.WholeDAG
-	if place := pinset.PlaceIn(ctx); place != 0 && isNew {
-		e.PlacementKey = uint64(place)
-		im.rc.account.NoteOverlap(&g.lease.Space, im.rc.account.MeasureOverlap(ctx, g.cid, e, size))
+	if dag.Place != 0 && isNew {
+		e.PlacementKey = uint64(dag.Place)
+		im.rc.account.NoteOverlap(&g.lease.Space, im.rc.account.MeasureOverlap(ctx, g.cid, e, dag.Size))
 	}
 
-	err := im.pinAs(ctx, g, ledger.WholeDAG, size, g.node.depth < ledger.WholeDAG && g.incomplete.depth < ledger.WholeDAG)
+	err := im.pinAs(ctx, g, ledger.WholeDAG, dag.Size, g.node.depth < ledger.WholeDAG && g.incomplete.depth < ledger.WholeDAG)
 	if pinset.KindOf(err) != pinset.KindRefused || g.sharedPin {
 		return err
 	}
@@ -92,7 +92,7 @@ func (im *Importer) protect(ctx context.Context, g *inspection, pinName string, 
 		_ = im.rc.node.Unpin(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
 	}
 	if !g.lease.Entry().Exists() && im.rc.node.KeepsUnpinned() {
-		err = errors.Join(err, g.lease.Write(ctx, ledger.GarbageEntry(e.V0, size, time.Now())))
+		err = errors.Join(err, g.lease.Write(ctx, ledger.GarbageEntry(e.V0, dag.Size, time.Now())))
 	}
 	return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("%s", im.room.RefusedAddHint())
 }

@@ -30,7 +30,7 @@ func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := errors.Join(w.Put(t.Context(), root.Cid().KeyString(), root.RawData()),
-		w.Put(t.Context(), kept.Cid().KeyString(), kept.RawData()), p.IPFS.ImportCAR(t.Context(), &car)); err != nil {
+		w.Put(t.Context(), kept.Cid().KeyString(), kept.RawData()), p.IPFS.ImportCAR(t.Context(), &car, pinset.CAROptions{})); err != nil {
 		t.Fatal(err)
 	}
 

@@ -1,0 +1,43 @@
+package pinset
+
+import (
+	"sync/atomic"
+
+	"github.com/ipfs/go-cid"
+)
+
+// ImportedDAG is a DAG that was just stored on the IPFS node, and is not in the pinset yet.
+type ImportedDAG struct {
+	CID   cid.Cid
+	Name  string // name of its pin on the IPFS node
+	Size  uint64 // in bytes, or 0 if unknown
+	Place Place  // place that its pin will have, or 0; blocks of an earlier version need no further space
+}
+
+// CAROptions say how the blocks of a CAR file count towards the disk quota. By default, they are an
+// upload that the caller will pin.
+type CAROptions struct {
+	NotUpload bool            // the caller accounts for the data itself
+	Pending   *PendingUploads // if set, the upload ends only with Pending.Done
+}
+
+// PendingUploads are uploads, one after the other, whose data may get no pin. They end together when
+// the caller calls Done. The zero value is ready to use.
+type PendingUploads struct {
+	ends []func(pinned bool)
+	read atomic.Uint64 // in bytes
+}
+
+// Add registers the function that ends an upload.
+func (p *PendingUploads) Add(end func(pinned bool)) { p.ends = append(p.ends, end) }
+
+// Count records bytes that an upload has sent. Any goroutine may call it.
+func (p *PendingUploads) Count(bytes uint64) { p.read.Add(bytes) }
+
+// Done ends the uploads. pinned is the number of bytes that the caller has pinned. If the uploads
+// were much larger, they count towards the disk quota until the next garbage collection.
+func (p *PendingUploads) Done(pinned uint64) {
+	for _, end := range p.ends {
+		end(pinned > 0 && p.read.Load() <= pinned+pinned/8+1024) // a CAR file also has a header, and the CID of each block
+	}
+}
