@@ -32,7 +32,7 @@ type Item struct {
 // size in the pin, which nobody may have measured.
 func ItemOf(p pinset.Pin, size uint64) Item {
 	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Size: cmp.Or(size, p.Size),
-		Split: p.Split || p.IsLookup(), Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
+		Split: !p.Type().HasHolders(), Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
 }
 
 // PlaceOf returns the place that gives another CID the same holders as a pin has.

@@ -32,7 +32,7 @@ func queueCommand() *cli.Command {
 				name := func(item pinset.QueueItem) string {
 					id, _ := cid.Decode(item.CID)
 					p, _, _ := running.PinOf(c.Context, id, item.Owner) // ignore the error, because the output shows the CID if there is no name
-					if p.IsPart() || p.HasParent() {
+					if p.Type().Fragment() {
 						return "part of " + cmp.Or(p.Name, "an unnamed pin")
 					}
 					return p.Name

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
 	blocks "github.com/ipfs/go-block-format"
@@ -238,7 +237,7 @@ func (c *Cluster) replaceLookup(ctx context.Context, lookup pinset.Pin, file cid
 	return ops, aliasOf(stored, p), err
 }
 
-func isInList(p pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.ListOwner) }
+func isInList(p pinset.Pin) bool { return p.Type().Role == pinset.RoleList }
 
 // joinAddress returns that pin of a file which also serves p from now on. It takes the address of p if
 // it has none, but not in a list, whose report would then lack the plain CID.

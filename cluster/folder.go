@@ -65,7 +65,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	refuse := func(hint pinset.Todo, format string, a ...any) error {
 		return pinset.Errorf(pinset.KindRefused, format, a...).WithHint("%s", hint)
 	}
-	switch source, isFollowed := strings.CutPrefix(p.Owner, pinset.FollowOwner); {
+	switch source, isFollowed := pinset.RoleSource.NameOf(p.Owner); {
 	case isFollowed:
 		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
 	case pinset.UserOf(p.Owner) != pinset.UserOf(owner):

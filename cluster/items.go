@@ -140,7 +140,7 @@ func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err e
 // expects that the pin gets its name. If old comes from `pinfold add` or the web page, it then goes
 // on under a further owner. The result is p, which is then a new item.
 func (a *adder) keepAddedItem(ctx context.Context, p, old pinset.Pin, existing []pinset.Pin) (pinset.Pin, error) {
-	isAddedItem := old.Owner == "" && old.Metadata[pinset.FromMetadata] != "" && !old.Expired(a.c.members.Now())
+	isAddedItem := old.Owner == "" && old.AddedFrom() != "" && !old.Expired(a.c.members.Now())
 	if !isAddedItem || p.Name == old.Name || a.opts.From != "" {
 		return p, nil
 	}

@@ -305,7 +305,7 @@ func (c *Cluster) PinOf(ctx context.Context, k cid.Cid, owner string) (pinset.Pi
 
 // Pins yields all owners' pins, sorted by key. It leaves out derived pins.
 func (c *Cluster) Pins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
-	return stream.Ahead(api.Filter(c.state.Pins(ctx, ""), func(p *pinset.Pin) bool { return !p.IsDerived() }))
+	return stream.Ahead(api.Filter(c.state.Pins(ctx, ""), func(p *pinset.Pin) bool { return p.Type().Listed() }))
 }
 
 // QueryPins yields the pins that match a query. It may miss pins that change meanwhile.

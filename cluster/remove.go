@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -112,7 +111,7 @@ func removalOps(ctx context.Context, state State, p pinset.Pin, before cid.Cid) 
 	for _, other := range all {
 		switch {
 		case other.Owner == p.Owner:
-		case !strings.HasPrefix(other.Owner, pinset.RuleOwner):
+		case other.Type().Role != pinset.RoleRule:
 			return ops[:1], nil
 		case len(ops) < maxOps:
 			ops = append(ops, pinset.Op{Key: other.Key()})

@@ -24,22 +24,21 @@ func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, 
 
 // ExportState is like Cluster.Export, for a peer that is not running.
 func ExportState(ctx context.Context, state State, key identity.Key, now time.Time, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return export(ctx, state, key, now, state.Pins(ctx, ""), writeHeader, writePin)
+	return export(ctx, state, key, now, api.Filter(state.Pins(ctx, ""), isExported), writeHeader, writePin)
 }
 
-// ExportSized is like Export, but the pins contain the sizes that members have published.
-func (c *Cluster) ExportSized(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return export(ctx, c.state, c.cfg.Key, c.members.Now(), c.state.SizedPins(ctx, ""), writeHeader, writePin)
+// ExportPublished is like Export, but for the published list. Its pins contain the sizes that members
+// have measured.
+func (c *Cluster) ExportPublished(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+	return export(ctx, c.state, c.cfg.Key, c.members.Now(), api.Filter(c.state.SizedPins(ctx, ""), isPublished), writeHeader, writePin)
 }
 
 // exportedRecords contains the prefixes of the records that an export carries.
 var exportedRecords = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/"}
 
-// isExported is false for the pins that the cluster makes again by itself. With those of the
-// published state, each version would cause the next one.
-func isExported(p *pinset.Pin) bool {
-	return !p.IsDerived() && !strings.HasPrefix(p.Owner, pinset.StateOwner)
-}
+func isExported(p *pinset.Pin) bool { return p.Type().Exported() }
+
+func isPublished(p *pinset.Pin) bool { return p.Type().Published() }
 
 func definitions(ctx context.Context, state State) (map[string][]byte, error) {
 	all := map[string][]byte{}
@@ -66,7 +65,7 @@ func export(ctx context.Context, state State, key identity.Key, now time.Time, p
 	}
 
 	var digest pinset.ExportDigest
-	for p, err := range api.Filter(pins, isExported) {
+	for p, err := range pins {
 		if err == nil {
 			err = digest.Add(p)
 		}

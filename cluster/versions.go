@@ -219,7 +219,7 @@ func hashFrom(key identity.Key, from string) (string, error) {
 }
 
 func isFrom(p *pinset.Pin, hash string) bool {
-	return strings.Contains(p.Metadata[pinset.FromMetadata], hash)
+	return strings.Contains(p.AddedFrom(), hash)
 }
 
 // maxFrom is the number of hashes in pinset.FromMetadata that a new version keeps.
@@ -302,7 +302,7 @@ func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) 
 func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 	item, found := a.itemToContinue(p.Name)
 	if !found {
-		if from := old.Metadata[pinset.FromMetadata]; old.Name == p.Name && from != "" {
+		if from := old.AddedFrom(); old.Name == p.Name && from != "" {
 			return withFrom(p, from) // somebody else has added the same data, and the item stays theirs
 		}
 		return withFrom(p, a.from)
@@ -322,5 +322,5 @@ func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 	if len(p.Include) == 0 {
 		p.Include = a.c.withoutFormerMembers(last).Include
 	}
-	return withFrom(p, a.from, last.Metadata[pinset.FromMetadata])
+	return withFrom(p, a.from, last.AddedFrom())
 }

@@ -365,7 +365,7 @@ func (d *draft) versionsToRemove(op pinset.Op, blocks []cid.Cid) (out []cid.Cid,
 		if err != nil {
 			return nil, err
 		}
-		if op.IfReplaced && p.Metadata[pinset.ReplacedByMetadata] == "" {
+		if op.IfReplaced && p.ReplacedBy() == "" {
 			continue
 		}
 		if pos < end && (op.ExpiredAt.IsZero() || p.Expired(op.ExpiredAt)) {

@@ -131,7 +131,7 @@ func withoutResolved(removed []pinset.RemovedKey, d *pb.Delta) []pinset.RemovedK
 	})
 	return slices.DeleteFunc(removed, func(r pinset.RemovedKey) bool {
 		k, _, _ := pinset.ParseKey(r.Key) // the state has only valid keys
-		return pinset.Pin{CID: k}.IsLookup() && resolved()[k]
+		return pinset.IsLookupCID(k) && resolved()[k]
 	})
 }
 

@@ -78,7 +78,7 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 	if p.Owner != "" {
 		terms = append(terms, ownerTerm(p.Owner))
 	}
-	if !p.IsDerived() {
+	if p.Type().Listed() {
 		terms = append(terms, itemTerm(p.ID()))
 	}
 	if pinset.AddressPins.Includes(p) {

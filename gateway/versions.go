@@ -40,7 +40,7 @@ func (g *Gateway) itemsOf(ctx context.Context, root cid.Cid) ([]sharedItem, erro
 	pins, err := g.cfg.State.PinsOf(ctx, root)
 	var items []sharedItem
 	for _, p := range pins {
-		if item := sharedItem(p.ItemKey()); !p.IsDerived() && !slices.Contains(items, item) {
+		if item := sharedItem(p.ItemKey()); p.Type().Listed() && !slices.Contains(items, item) {
 			items = append(items, item)
 		}
 	}

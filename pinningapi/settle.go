@@ -234,6 +234,10 @@ func (s *Service) used(ctx context.Context, a *account, r request, replaces stri
 	}
 
 	for _, p := range pins {
+		if p.Type().Quota() != pinset.OwnersQuota {
+			continue
+		}
+
 		k := pinset.V1(p.CID)
 		count, requested := counts[k]
 		if k == pinset.V1(r.cid) || !requested && leaving[plainID(k)] {

@@ -5,6 +5,8 @@
 // and the owner, so two owners can pin the same CID independently. The cluster keeps the
 // data until the last pin of the CID is removed.
 //
+// Each pin has a Type. The tables in type.go say what each type means.
+//
 // The package does no I/O and imports no other package of pinfold except internal/cbor.
 // Every valid pin has exactly one encoding, which does not depend on the clock, the
 // locale or the order of maps. If an older version of pinfold changes a pin, it keeps the

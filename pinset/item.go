@@ -8,7 +8,6 @@ import (
 	"iter"
 	"slices"
 	"strconv"
-	"strings"
 )
 
 // An item is what people see in a list: a file or folder with all its versions. Each version is a
@@ -69,7 +68,7 @@ type ItemKey struct {
 
 // ItemKey returns the key of the pin's item.
 func (p Pin) ItemKey() ItemKey {
-	if strings.HasPrefix(p.Owner, FollowOwner) {
+	if p.Type().Role == RoleSource {
 		return ItemKey{ID: p.ID()}
 	}
 	return ItemKey{User: UserOf(p.Owner), ID: p.ID()}
@@ -110,7 +109,7 @@ func GroupItems(pins []Pin) []Item {
 	var items []Item
 	index := map[ItemKey]int{}
 	for _, p := range pins {
-		if p.IsDerived() {
+		if !p.Type().Listed() {
 			continue
 		}
 		key := p.ItemKey()
@@ -198,7 +197,7 @@ func Items(pins iter.Seq2[Pin, error]) iter.Seq2[Item, error] {
 			case err != nil:
 				yield(Item{}, err)
 				return
-			case p.Item != 0 || p.IsDerived():
+			case p.Item != 0 || !p.Type().Listed():
 			case len(keys) > 0 && keys[p.ItemKey()]:
 				kept = append(kept, p)
 			case !yield(GroupItems([]Pin{p})[0], nil):

@@ -54,7 +54,7 @@ func (k PinKind) Includes(p *Pin) bool {
 	case AddressPins:
 		return p.Address != "" && !p.IsDerived()
 	}
-	return !p.IsDerived()
+	return p.Type().Listed()
 }
 
 // PinQuery selects and sorts pins. The zero PinQuery selects all pins, sorted by CID.

@@ -2,7 +2,6 @@ package pinset
 
 import (
 	"context"
-	"crypto/sha256"
 	"strings"
 
 	"github.com/ipfs/go-cid"
@@ -11,35 +10,6 @@ import (
 // An address with a path is accepted before anybody knows to which CID it leads. Until then, its pin
 // is a lookup: it has the options and the Address, a CID that no data has, and no holders. Package
 // features/paths replaces it by the pin of the file.
-
-// Metadata keys of pins that have an Address.
-const (
-	// NotFoundMetadata says why the search for a lookup has failed. It is missing before the first search.
-	NotFoundMetadata = "pinfold-not-found"
-	// FileMetadata marks an alias, and contains the CID to which its Address leads. An alias is the
-	// pin of a further address of a file that the owner has pinned already. Its CID is that of the way.
-	FileMetadata = "pinfold-file"
-)
-
-// The CID of a lookup looks like that of a raw block, but its hash ends with a fixed text.
-const (
-	lookupPrefix = "\x01\x55\x12\x20"
-	lookupSuffix = "pinfold-path"
-)
-
-// LookupCID returns the CID of the lookup of an address, which is given as ROOT/PATH. It is the same
-// for all spellings of ROOT.
-func LookupCID(address string) cid.Cid {
-	sum := sha256.Sum256([]byte(Pin{Address: address}.At().V1().String()))
-	c, _ := cid.Cast([]byte(lookupPrefix + string(sum[:len(sum)-len(lookupSuffix)]) + lookupSuffix)) // the bytes are always valid
-	return c
-}
-
-// IsLookup reports whether a pin stands for an address whose path is not resolved yet.
-func (p Pin) IsLookup() bool {
-	key := p.CID.KeyString()
-	return strings.HasSuffix(key, lookupSuffix) && strings.HasPrefix(key, lookupPrefix)
-}
 
 // At returns the parts of the pin's Address. The root is undefined if the pin has none.
 func (p Pin) At() Address {
@@ -54,18 +24,6 @@ func (p Pin) At() Address {
 // HasAddress reports whether a pin has the given Address, in any spelling of its root.
 func (p Pin) HasAddress(address string) bool {
 	return p.Address != "" && p.At().V1() == Pin{Address: address}.At().V1()
-}
-
-// AliasOf returns the CID of the file if a pin is an alias, and otherwise cid.Undef.
-func (p Pin) AliasOf() cid.Cid {
-	if p.Address == "" || p.Metadata[FileMetadata] == "" {
-		return cid.Undef
-	}
-	file, err := ParseCID(p.Metadata[FileMetadata])
-	if err != nil {
-		return cid.Undef
-	}
-	return file
 }
 
 // NeedsWay reports whether a pin is safe only together with a way.

@@ -1,7 +1,5 @@
 package pinset
 
-import "strings"
-
 // An owner has one pin for each CID. But people add the same data under several names, and each is
 // an item of its own. So the default owner can have further pins of a CID: a version whose CID
 // another item has under the owner "" gets the owner item:ID.
@@ -10,7 +8,7 @@ import "strings"
 func (id ItemID) FurtherOwner() string { return ItemOwner + id.String() }
 
 // IsFurtherOwner reports whether an owner stands for a further pin of the default owner.
-func IsFurtherOwner(owner string) bool { return strings.HasPrefix(owner, ItemOwner) }
+func IsFurtherOwner(owner string) bool { return RoleOf(owner) == RoleItem }
 
 // UserOf returns the owner as users and tokens know it, which is "" for further pins.
 func UserOf(owner string) string {
@@ -23,7 +21,7 @@ func UserOf(owner string) string {
 // IsFollowedFolder reports whether a pin is a version that a source has made of a folder. The
 // default owner can add versions to the same item.
 func (p Pin) IsFollowedFolder() bool {
-	return p.Metadata[FromMetadata] != "" && strings.HasPrefix(p.Owner, FollowOwner)
+	return p.Type().Role == RoleSource && p.AddedFrom() != ""
 }
 
 // DefaultPins returns the pins of the default owner, with the further ones.
@@ -34,4 +32,16 @@ func DefaultPins(pins []Pin) (own []Pin) {
 		}
 	}
 	return own
+}
+
+// IsReservedOwner reports whether pinfold itself makes the pins of an owner. Tokens and links cannot
+// have such an owner.
+func IsReservedOwner(owner string) bool { return RoleOf(owner) != RoleUser }
+
+// ValidateUserOwner returns an error if a token or a link cannot have this owner.
+func ValidateUserOwner(owner string) error {
+	if IsReservedOwner(owner) {
+		return Invalid("owner %q: pinfold uses this name for its own pins", owner).WithHint("choose another name")
+	}
+	return ValidateOwner(owner)
 }

@@ -29,9 +29,6 @@ const (
 	MaxCopies   = 65536
 )
 
-// FilesMetadata is a metadata key that pinfold no longer writes or reads.
-const FilesMetadata = "pinfold-files"
-
 // LargeDAG is the size in bytes from which a DAG is not assigned to members that lend
 // little disk space. Sizes below it do not influence which members hold a DAG.
 const LargeDAG = 1 << 30

@@ -22,21 +22,6 @@ import (
 // MaxAddress is the maximum length of Pin.Address, in bytes.
 const MaxAddress = 2048
 
-// Metadata keys of remnants and ways.
-const (
-	ParentMetadata = "pinfold-parent" // CID of the parent
-	KeptMetadata   = "pinfold-kept"   // see Kept; ways do not have it
-)
-
-// IsRemnant reports whether a pin keeps what exists of its parent's DAG.
-func (p Pin) IsRemnant() bool { return strings.HasPrefix(p.Owner, RemnantOwner) }
-
-// IsWay reports whether a pin keeps the blocks that lead from the root of its parent's Address to the parent.
-func (p Pin) IsWay() bool { return strings.HasPrefix(p.Owner, WayOwner) }
-
-// HasParent reports whether a pin is a remnant or a way.
-func (p Pin) HasParent() bool { return p.IsRemnant() || p.IsWay() }
-
 // OwnerOfRemnants returns the owner of a pin's remnants.
 func (p Pin) OwnerOfRemnants() string { return RemnantOwner + p.keyHash() }
 
@@ -44,18 +29,6 @@ func (p Pin) OwnerOfRemnants() string { return RemnantOwner + p.keyHash() }
 func (p Pin) OwnerOfWays() string { return WayOwner + p.keyHash() }
 
 func (p Pin) keyHash() string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(p.Key()))) }
-
-// ParentCID returns the CID of the parent of a remnant or a way. It is undefined for other pins.
-func (p Pin) ParentCID() cid.Cid {
-	if !p.HasParent() {
-		return cid.Undef
-	}
-	c, err := ParseCID(p.Metadata[ParentMetadata])
-	if err != nil {
-		return cid.Undef
-	}
-	return V1(c)
-}
 
 // IsParentOf reports whether another pin is a remnant or a way of p.
 func (p Pin) IsParentOf(other Pin) bool {
@@ -106,14 +79,6 @@ func (k Kept) String() string {
 const keptFormat = "%d %d %t %t"
 
 func (k Kept) encode() string { return fmt.Sprintf(keptFormat, k.Have, k.Total, k.Blocks, k.AtLeast) }
-
-// Kept returns what the author of a remnant's pin has counted, or zero if the pin does not say.
-func (p Pin) Kept() (k Kept) {
-	if _, err := fmt.Sscanf(p.Metadata[KeptMetadata], keptFormat, &k.Have, &k.Total, &k.Blocks, &k.AtLeast); err != nil {
-		return Kept{}
-	}
-	return k
-}
 
 // validateAddress returns an error unless Address is empty or has the form ROOT/PATH.
 func (p Pin) validateAddress() error {

@@ -4,14 +4,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/multiformats/go-multihash"
 )
 
 // A pin that is too large for the members is split. Such a pin, the parent, has no holders
@@ -22,16 +19,6 @@ const MaxScale = 11
 
 // MaxShards is the maximum number of shards in a stripe.
 const MaxShards = 32
-
-// ReplacedByMetadata is the metadata key of a split pin that `pin update` has replaced. The value
-// is the new CID. The old pin stays until the new one has its copies, because they share blocks.
-const ReplacedByMetadata = "pinfold-replaced-by"
-
-// IndexMetadata is the metadata key of a part that contains folders or the list of the parts.
-const IndexMetadata = "pinfold-index"
-
-// RootMetadata is the metadata key of a manifest's pin. The value is the CID of the data in the parts.
-const RootMetadata = "pinfold-root"
 
 // Raid is an erasure code: the number of data shards in a stripe times 256, plus the number of
 // parity shards. Zero means no code.
@@ -66,22 +53,6 @@ func (r *Raid) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// IsPart reports whether a pin is a part of a split pin. Shards are parts, too.
-func (p Pin) IsPart() bool { return strings.HasPrefix(p.Owner, PartOwner) }
-
-// IsIndex reports whether a pin is a part without which the other parts cannot be read.
-func (p Pin) IsIndex() bool { return p.IsPart() && p.Shard == 0 && p.Metadata[IndexMetadata] != "" }
-
-// IsPartKey reports whether a key belongs to a part.
-func IsPartKey(key string) bool {
-	owner, _ := ParseOwner(key[strings.LastIndexByte(key, '/')+1:]) // the state has only valid keys
-	return strings.HasPrefix(key, PinPrefix) && strings.HasPrefix(owner, PartOwner)
-}
-
-// IsPlaceholder reports whether a split pin stands for data that a user is still adding. Its CID
-// is not that of the data, so nobody else can continue.
-func (p Pin) IsPlaceholder() bool { return p.Split && p.Manifest == "" && IsPlaceholderKey(p.Key()) }
-
 // UnfinishedSuffix ends the title of a placeholder. It is never stored.
 const UnfinishedSuffix = " (unfinished)"
 
@@ -102,7 +73,7 @@ func (p Pin) Title() string {
 func (p Pin) OwnerOfParts() string {
 	if p.PartSet == "" {
 		sum := sha256.Sum256([]byte(p.Key() + " " + p.Manifest))
-		return PartOwnerPrefix(p.CID) + hex.EncodeToString(sum[:10])
+		return partOwnerPrefix(p.CID) + hex.EncodeToString(sum[:10])
 	}
 	options := fmt.Appendf(nil, "%d %d %d %d", p.Replication.Min, p.Replication.Max, p.Raid, p.Priority)
 	for _, tag := range p.Tags {
@@ -133,20 +104,16 @@ type UnneededPart struct {
 	Replaced bool
 }
 
-// PartOwnerPrefix returns how the owners of all parts of a CID begin, if its split pin has no
-// PartSet. It tells which data parts contain when their split pin is gone.
-func PartOwnerPrefix(k cid.Cid) string {
-	sum := sha256.Sum256(k.Hash())
-	return PartOwner + hex.EncodeToString(sum[:6])
+// BelongsTo reports whether the part was made for a split pin of a CID that had no PartSet.
+func (u UnneededPart) BelongsTo(k cid.Cid) bool {
+	return strings.HasPrefix(u.Owner, partOwnerPrefix(k))
 }
 
-// NotReplaced returns p without ReplacedByMetadata.
-func (p Pin) NotReplaced() Pin {
-	if p.Metadata[ReplacedByMetadata] != "" {
-		p.Metadata = maps.Clone(p.Metadata)
-		delete(p.Metadata, ReplacedByMetadata)
-	}
-	return p
+// partOwnerPrefix returns how the owners of all parts of a CID begin, if its split pin has no
+// PartSet. It tells which data parts contain when their split pin is gone.
+func partOwnerPrefix(k cid.Cid) string {
+	sum := sha256.Sum256(k.Hash())
+	return PartOwner + hex.EncodeToString(sum[:6])
 }
 
 func (p Pin) validateSplit() error {
@@ -224,20 +191,3 @@ type Handover struct {
 	Bytes    uint64   `json:"bytes"`               // size of the parts that have arrived, without parity and index
 	WaitsFor []string `json:"waits_for,omitempty"` // names of the members that have to fetch a part before the next ones can follow
 }
-
-// placeholderText begins the data in the identity CID of a placeholder. Its length makes it end
-// at a letter of the CID's text.
-const placeholderText = "pinfold-add"
-
-// PlaceholderCID returns the CID of the pin that owns the parts while a user is adding data, whose
-// own CID is not known yet. The same text gives the same CID, so the next attempt finds the parts.
-func PlaceholderCID(text string) cid.Cid {
-	sum := sha256.Sum256([]byte(text))
-	return cid.NewCidV1(cid.Raw, slices.Concat([]byte{multihash.IDENTITY, byte(len(placeholderText) + 16)}, []byte(placeholderText), sum[:16]))
-}
-
-// placeholderKeys is the beginning of the keys of all placeholders.
-var placeholderKeys = Key(PlaceholderCID(""), "")[:len(PinPrefix)+1+24]
-
-// IsPlaceholderKey reports whether a key belongs to a pin of a PlaceholderCID.
-func IsPlaceholderKey(key string) bool { return strings.HasPrefix(key, placeholderKeys) }

@@ -13,10 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// FromMetadata is the metadata key that says from which members and folders the versions of an
-// item were added. The value is a list of keyed hashes, separated by spaces.
-const FromMetadata = "pinfold-from"
-
 // CompareVersions orders the versions of an item from the oldest to the newest: by Number, then by
 // CID and owner. No clock takes part, and all peers get the same order.
 func CompareVersions(a, b Pin) int {

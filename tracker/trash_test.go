@@ -28,10 +28,9 @@ func newPin(c cid.Cid) pinset.Pin {
 
 func TestEveryRemovalGoesIntoTheTrash(t *testing.T) {
 	for name, change := range map[string]func(*pinset.Pin){
-		"a pin of today":       func(*pinset.Pin) {},
-		"a root of ipfs files": func(p *pinset.Pin) { p.Metadata = map[string]string{pinset.FilesMetadata: "root"} },
-		"a pin that expires":   func(p *pinset.Pin) { p.ExpireAt = p.Created.Add(time.Minute) },
-		"a pin of a link":      func(p *pinset.Pin) { p.Owner = "tenant" },
+		"a pin of today":     func(*pinset.Pin) {},
+		"a pin that expires": func(p *pinset.Pin) { p.ExpireAt = p.Created.Add(time.Minute) },
+		"a pin of a link":    func(p *pinset.Pin) { p.Owner = "tenant" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

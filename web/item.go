@@ -72,10 +72,10 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	for _, p := range status.Pins {
-		if p.Owner == it.Pin.Owner && strings.HasPrefix(p.Owner, pinset.FollowOwner) {
+		if p.Owner == it.Pin.Owner && p.Type().Role == pinset.RoleSource {
 			continue
 		}
-		if list, ok := strings.CutPrefix(p.Owner, pinset.ListOwner); ok {
+		if list, ok := pinset.RoleList.NameOf(p.Owner); ok {
 			d.Lists = append(d.Lists, list)
 		} else if pinset.UserOf(p.Owner) != "" {
 			d.Owners = append(d.Owners, p.Owner)

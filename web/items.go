@@ -354,9 +354,9 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 			return nil, err
 		}
 
-		listed := slices.DeleteFunc(status.Pins, pinset.Pin.IsDerived)
+		listed := slices.DeleteFunc(status.Pins, func(p pinset.Pin) bool { return !p.Type().Listed() })
 		for _, p := range listed {
-			isOnlyOfSource := len(listed) == 1 && strings.HasPrefix(p.Owner, pinset.FollowOwner)
+			isOnlyOfSource := len(listed) == 1 && p.Type().Role == pinset.RoleSource
 			switch {
 			case p.Owner == ref.Owner || ref.Owner == "" && (isInList(&p) || isOnlyOfSource):
 				out = append(out, p)
@@ -409,7 +409,8 @@ func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 		text = "Restored " + restored[0]
 	}
 	if q.Owner != nil {
-		text = "Restored the list " + strings.TrimPrefix(*q.Owner, pinset.ListOwner) + " with " + plural(len(restored), "item")
+		list, _ := pinset.RoleList.NameOf(*q.Owner)
+		text = "Restored the list " + list + " with " + plural(len(restored), "item")
 	}
 
 	if worst.Warning != "" {

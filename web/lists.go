@@ -44,7 +44,7 @@ func (*listsData) Ref(row lists.Row) string {
 	return row.CID
 }
 
-func isInList(p *pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.ListOwner) }
+func isInList(p *pinset.Pin) bool { return p.Type().Role == pinset.RoleList }
 
 // linkToLists adds a link to an answer about items that were not found, if there are lists.
 func (s *Server) linkToLists(r *http.Request, v *view) {

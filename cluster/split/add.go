@@ -124,7 +124,7 @@ func sinkOf(c *parts.Cutter) ipld.DAGService {
 
 // extend keeps a placeholder from expiring while its add makes progress.
 func (s *Splitter) extend(ctx context.Context, p pinset.Pin) (err error) {
-	if end := s.members.Now().Add(placeholderLife); IsPlaceholder(p) && end.Sub(p.ExpireAt) > 24*time.Hour {
+	if end := s.members.Now().Add(placeholderLife); p.IsPlaceholder() && end.Sub(p.ExpireAt) > 24*time.Hour {
 		_, err = s.change(ctx, p, func(p pinset.Pin) pinset.Pin { p.ExpireAt = end; return p })
 	}
 	return err

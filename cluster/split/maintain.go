@@ -19,10 +19,6 @@ import (
 
 const maxJobs = 2 // maximum number of pins that this peer splits at the same time
 
-// IsPlaceholder reports whether a split pin stands for data that a user is still adding. Its CID
-// is not that of the data, so nobody else can continue.
-func IsPlaceholder(p pinset.Pin) bool { return p.IsPlaceholder() }
-
 func (s *Splitter) keepMaintaining(ctx context.Context, jobs *errgroup.Group) error {
 	loop := wait.Loop{Pause: time.Second, PauseFactor: pauseFactor, Wake: s.wake, Failed: func(err error) {
 		s.members.Log().Warn("cannot check the parts of split pins, will retry", "err", err)
@@ -49,7 +45,7 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 
 	s.forgetOthers(parents)
 	for _, p := range parents {
-		if IsPlaceholder(p) || p.Expired(s.members.Now()) {
+		if p.IsPlaceholder() || p.Expired(s.members.Now()) {
 			continue
 		}
 		work, err := s.workFor(ctx, p)
@@ -95,7 +91,7 @@ func (s *Splitter) workFor(ctx context.Context, p pinset.Pin) (func(context.Cont
 		return s.restoreParts, nil
 	case p.PartSet == "" && s.hasStaleParts(ctx, p), s.partsLackAdders(ctx, p): // after a crash, or after changes on both sides of a network split
 		return s.Written, nil
-	case p.Metadata[pinset.ReplacedByMetadata] != "":
+	case p.ReplacedBy() != "":
 		return s.removeIfReplaced, nil
 	}
 
@@ -338,7 +334,7 @@ func (s *Splitter) writeListed(ctx context.Context, p pinset.Pin, listed []parts
 
 // removeIfReplaced ends `pin update` once the new pin has its copies.
 func (s *Splitter) removeIfReplaced(ctx context.Context, p pinset.Pin) error {
-	k, err := cid.Decode(p.Metadata[pinset.ReplacedByMetadata])
+	k, err := cid.Decode(p.ReplacedBy())
 	if err != nil || k.Equals(p.CID) {
 		return nil // somebody has set the metadata by hand
 	}

@@ -163,7 +163,7 @@ func (s *Splitter) mayBeOnlySource(ctx context.Context, orphans []pinset.Unneede
 		})
 	}
 	for p, err := range s.cfg.State.SizedPins(ctx, "") { // the owner contains only a hash of the CID
-		if err != nil || strings.HasPrefix(orphans[0].Owner, pinset.PartOwnerPrefix(p.CID)) && s.lacksCopies(ctx, p.CID) {
+		if err != nil || orphans[0].BelongsTo(p.CID) && s.lacksCopies(ctx, p.CID) {
 			return true
 		}
 	}

@@ -19,7 +19,7 @@ func (rp *Reporter) withAddresses(ctx context.Context, s pinset.Summary) (pinset
 		switch {
 		case p.IsLookup() && p.Address != "":
 			s.Reason = "the members are looking up " + p.Address
-			if why := p.Metadata[pinset.NotFoundMetadata]; why != "" {
+			if why := p.WhyNotFound(); why != "" {
 				s.Reason = p.Address + " was not found, and the members keep searching: " + why
 			}
 			continue

@@ -40,7 +40,7 @@ func (x *splitIndex) add(p pinset.Pin) {
 		if x.parts[p.Owner] == nil {
 			x.parts[p.Owner] = map[cid.Cid]string{}
 		}
-		x.parts[p.Owner][k] = p.Metadata[pinset.RootMetadata]
+		x.parts[p.Owner][k] = p.ManifestOf()
 		x.owners[k] = append(x.owners[k], p.Owner)
 	}
 }

@@ -56,7 +56,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		if err != nil {
 			return out, err
 		}
-		if !p.IsPart() && !p.HasParent() {
+		if !p.Type().Fragment() {
 			out.Pins++
 		}
 

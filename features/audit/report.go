@@ -173,7 +173,7 @@ func (au *Auditor) pinsToReport(ctx context.Context, k cid.Cid) (pins []pinset.P
 		if pins, err = au.state.PinsOf(ctx, k); err == nil && len(pins) == 0 {
 			err = pinset.NotFound("%s is not pinned", k)
 		}
-		if made := slices.DeleteFunc(slices.Clone(pins), pinset.Pin.IsDerived); len(made) > 0 {
+		if made := slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return !p.Type().Listed() }); len(made) > 0 {
 			pins = made
 		}
 		return pins, err
@@ -183,7 +183,7 @@ func (au *Auditor) pinsToReport(ctx context.Context, k cid.Cid) (pins []pinset.P
 		if err != nil {
 			return nil, err
 		}
-		if !p.IsDerived() {
+		if p.Type().Listed() {
 			pins = append(pins, p)
 		}
 		if len(pins) > maxReportItems {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
@@ -56,7 +55,7 @@ func expiresEarlier(old, p pinset.Pin) bool {
 
 // isRoutine reports whether a change is a source letting one of its own versions expire.
 func isRoutine(p pinset.Pin, r pinset.ReplacedKey, author peer.ID) bool {
-	bySource := strings.HasPrefix(p.Owner, pinset.FollowOwner) || strings.HasPrefix(p.Owner, pinset.StateOwner)
+	bySource := p.Type().Role == pinset.RoleSource || p.Type().Role == pinset.RoleState
 	return bySource && r.OldBy == author
 }
 

@@ -161,7 +161,7 @@ func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
 func summarise(standings overview.Standings) []List {
 	byName := map[string]List{}
 	for p := range standings.InLists() {
-		name := strings.TrimPrefix(p.Owner, pinset.ListOwner)
+		name, _ := pinset.RoleList.NameOf(p.Owner)
 		l, exists := byName[name]
 		if !exists {
 			l = List{Name: name, Counts: map[State]int{}}

@@ -37,10 +37,11 @@ type pinRow struct {
 	created int64         // in Unix seconds
 	item    pinset.ItemID // 0 if the pin is no version
 	number  uint64        // see pinset.Pin.Number
-	hasItem bool          // whether the pin stores its ID; an item with several versions has such a pin
-	here    bool          // whether this peer has the data
-	further bool          // whether an earlier row contains another owner's pin of the same CID
-	hidden  bool          // whether the list leaves the row out, because an earlier one stands for it
+	typ     pinset.Type
+	hasItem bool // whether the pin stores its ID; an item with several versions has such a pin
+	here    bool // whether this peer has the data
+	further bool // whether an earlier row contains another owner's pin of the same CID
+	hidden  bool // whether the list leaves the row out, because an earlier one stands for it
 }
 
 // furtherOwner returns an owner if it is a further one, and otherwise "".
@@ -66,8 +67,8 @@ func (r *pinRow) versionKey() versionKey { return versionKey{r.hash, r.furtherOw
 func appendRow(rows []pinRow, r pinRow) []pinRow {
 	for i := len(rows) - 1; i >= 0 && rows[i].cid == r.cid; i-- {
 		r.further = true
-		r.hidden = r.hidden || rows[i].furtherOwner() == r.furtherOwner() || strings.HasPrefix(r.owner, pinset.RuleOwner)
-		if rows[i].owner == "" && rows[i].name == "" && strings.HasPrefix(r.owner, pinset.ListOwner) {
+		r.hidden = r.hidden || rows[i].furtherOwner() == r.furtherOwner() || !r.typ.Listed()
+		if rows[i].owner == "" && rows[i].name == "" && r.typ.Role == pinset.RoleList {
 			rows[i].name = r.name
 		}
 	}
@@ -171,11 +172,11 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 }
 
 func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
-	r := pinRow{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), name: fold(p.Name), owner: p.Owner, size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
+	r := pinRow{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
 	if !p.Created.IsZero() {
 		r.created = p.Created.Unix()
 	}
-	if !p.IsDerived() && !p.IsPlaceholder() {
+	if p.Type().Listed() && !p.IsPlaceholder() {
 		r.item, r.number, r.hasItem = p.ID(), p.Number, p.Item != 0
 	}
 	return r
@@ -196,7 +197,7 @@ func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 		return nil
 	}
 	counts := func(r *pinRow) bool {
-		return (!q.Owned || r.owner == q.Owner) && !strings.HasPrefix(r.owner, pinset.RuleOwner)
+		return (!q.Owned || r.owner == q.Owner) && r.typ.Listed()
 	}
 	var pins []pinset.Pin
 	for i := range rows {
@@ -305,13 +306,13 @@ func cidPrefix(text string) func(cid string) bool {
 	}
 }
 
-// Owned returns the number and size of an owner's pins, and the size of all pins.
+// Owned returns the number and size of the pins that use an owner's quota, and the size of all pins.
 func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error) {
 	sv.catalog.mu.Lock()
 	defer sv.catalog.mu.Unlock()
 	rows, err := sv.pinRows(ctx)
 	for _, r := range rows {
-		if r.owner == owner {
+		if r.owner == owner && r.typ.Quota() == pinset.OwnersQuota {
 			own.Add(r.size)
 		}
 		if !r.further {

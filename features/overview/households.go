@@ -37,7 +37,7 @@ func (c *householdCount) add(pins []pinset.Pin, it *Item) {
 	}
 
 	for _, p := range pins {
-		if !p.IsDerived() {
+		if p.Type().Listed() {
 			c.items[p.ItemKey()] = true
 		}
 	}

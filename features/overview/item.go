@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -192,7 +191,7 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 	out = it.withRemnants(out, now, all)
 	out.Pin = firstItem(it.Pins)
 	for _, p := range it.Pins {
-		if out.Pin.Name == "" && strings.HasPrefix(p.Owner, pinset.ListOwner) { // the item also stands for the rows of lists
+		if out.Pin.Name == "" && p.Type().Role == pinset.RoleList { // the item also stands for the rows of lists
 			out.Pin.Name = p.Name
 		}
 	}
@@ -209,7 +208,7 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 // lookupState returns the state of an address whose path is not resolved yet. It has no holders.
 func lookupState(pins []pinset.Pin) (ItemState, []MissingCopy) {
 	for _, p := range pins {
-		if why := p.Metadata[pinset.NotFoundMetadata]; why != "" {
+		if why := p.WhyNotFound(); why != "" {
 			return ItemFailed, []MissingCopy{{Cause: CauseNoProvider, Error: why}}
 		}
 	}
@@ -218,10 +217,10 @@ func lookupState(pins []pinset.Pin) (ItemState, []MissingCopy) {
 
 // firstItem returns the pin that stands for a CID if nobody asks for a certain one.
 func firstItem(pins []pinset.Pin) pinset.Pin {
-	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return !p.IsDerived() && !pinset.IsFurtherOwner(p.Owner) }); i >= 0 {
+	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() && !pinset.IsFurtherOwner(p.Owner) }); i >= 0 {
 		return pins[i]
 	}
-	return pins[max(0, slices.IndexFunc(pins, func(p pinset.Pin) bool { return !p.IsDerived() }))]
+	return pins[max(0, slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() }))]
 }
 
 // furtherRows returns how many rows the CID has in the list of items, besides the first.

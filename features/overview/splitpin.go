@@ -15,7 +15,7 @@ func areParts(pins []pinset.Pin) bool {
 }
 
 func isPart(p pinset.Pin) bool {
-	return p.IsPart() || p.HasParent()
+	return p.Type().Fragment()
 }
 
 // newSplitItem is newItem for a split pin. Its holders are the members that have some of it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"strings"
 	"unique"
 
 	"github.com/ipfs/go-cid"
@@ -37,7 +36,7 @@ type listEntry struct {
 // appendListEntries appends those of the pins of one CID that belong to lists.
 func appendListEntries(entries []listEntry, pins []pinset.Pin, size uint64) []listEntry {
 	for _, p := range pins {
-		if strings.HasPrefix(p.Owner, pinset.ListOwner) {
+		if p.Type().Role == pinset.RoleList {
 			entries = append(entries, listEntry{hashOf(p.CID), size, unique.Make(p.Owner)})
 		}
 	}

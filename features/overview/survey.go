@@ -314,7 +314,7 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 		} else if err == nil {
 			next.items += rowsOf(pins, nil)
 			for _, p := range pins {
-				if !p.IsDerived() {
+				if p.Type().Listed() {
 					next.pins++
 				}
 				if p.Item != 0 {

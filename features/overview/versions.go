@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ipfs/go-cid"
 
@@ -22,7 +21,7 @@ func rowsOf(pins []pinset.Pin, newest pinset.Newest) int {
 	further, others := 0, 0
 	for _, p := range pins {
 		switch {
-		case p.IsDerived() || newest.Replaces(p):
+		case !p.Type().Listed() || newest.Replaces(p):
 		case pinset.IsFurtherOwner(p.Owner):
 			further++
 		default:
@@ -108,7 +107,7 @@ func checkConflicts(s *survey) []health.Finding {
 func ConflictAdvice(item pinset.Item, i int) pinset.Todo {
 	k := item.Versions[i].CID
 	save, remove := pinset.DoGet.With(k), pinset.DoPinRm.With("--force", k)
-	if strings.HasPrefix(item.Newest().Owner, pinset.FollowOwner) { // the source would undo a merge
+	if item.Newest().Type().Role == pinset.RoleSource { // the source would undo a merge
 		return pinset.Advise("save version %d with %q, and copy what you need to the source. Then: %s", i+1, save, remove)
 	}
 	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give it up: %s", pinset.DoPinMerge.With(item.Newest().CID), i+1, save, remove)

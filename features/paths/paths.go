@@ -269,7 +269,7 @@ func (f *Finder) updatePlans(own map[source][]pinset.Pin, written map[string]boo
 		for _, pin := range pins {
 			key := pin.Key()
 			keys[key] = true
-			isFresh := pin.Metadata[pinset.NotFoundMetadata] == "" || f.plans != nil && written[key]
+			isFresh := pin.WhyNotFound() == "" || f.plans != nil && written[key]
 			p.woken = p.woken || isFresh && !p.keys[key]
 		}
 		p.keys, next[s] = keys, p

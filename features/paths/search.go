@@ -47,7 +47,7 @@ func (f *Finder) search(ctx context.Context, pins []pinset.Pin, at stage) (failu
 				found = append(found, cluster.Found{Pin: p, File: file, Way: w.way})
 			case w.next.Defined():
 				later, wanted[w.next] = append(later, p), p
-			case p.IsLookup() && p.Metadata[pinset.NotFoundMetadata] == "":
+			case p.IsLookup() && p.WhyNotFound() == "":
 				lost, reasons = append(lost, p), append(reasons, reasonOf(err))
 			}
 		}

@@ -49,7 +49,7 @@ type Config struct {
 // Cluster contains methods of package cluster.
 type Cluster interface {
 	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
-	ExportSized(ctx context.Context, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
+	ExportPublished(ctx context.Context, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 }
@@ -156,7 +156,7 @@ func (pb *Publisher) versions(ctx context.Context) (map[peer.ID][]pinset.Pin, er
 		if err != nil {
 			return nil, err
 		}
-		if text, ok := strings.CutPrefix(p.Owner, pinset.StateOwner); ok && p.ExpireAt.IsZero() {
+		if text, ok := pinset.RoleState.NameOf(p.Owner); ok && p.ExpireAt.IsZero() {
 			if id, err := peer.Decode(text); err == nil && isSignedBy(id, p) {
 				all[id] = append(all[id], p)
 			}

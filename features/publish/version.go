@@ -68,7 +68,7 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 		return last, err
 	}
 
-	end, _, err := pb.cfg.Cluster.ExportSized(ctx, func(pinset.Export, []byte) error { return nil }, func(pinset.Pin) error { return nil })
+	end, _, err := pb.cfg.Cluster.ExportPublished(ctx, func(pinset.Export, []byte) error { return nil }, func(pinset.Pin) error { return nil })
 	if err != nil {
 		return last, err
 	}
@@ -158,7 +158,7 @@ var errStopped = errors.New("the reader has stopped")
 // lines yields the JSON lines of an export.
 func (pb *Publisher) lines(ctx context.Context) iter.Seq2[[]byte, error] {
 	return api.ExportLines(func(writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (pinset.Export, []byte, error) {
-		return pb.cfg.Cluster.ExportSized(ctx, writeHeader, writePin)
+		return pb.cfg.Cluster.ExportPublished(ctx, writeHeader, writePin)
 	})
 }
 

@@ -1,0 +1,245 @@
+package pinset
+
+import (
+	"crypto/sha256"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
+)
+
+// Type says what a pin is. Its two halves are independent: a list can contain a lookup, and a rule
+// can add copies to a split pin.
+//
+// No pin stores its type. Only this file knows how the type follows from the owner, the CID and the
+// metadata. Where a method such as Listed answers your question, prefer it to comparing the fields.
+type Type struct {
+	Role Role
+	Form Form
+}
+
+// Role says why a pin exists.
+type Role uint8
+
+const (
+	RoleUser    Role = iota // a person, a token or a link has asked for it
+	RoleItem                // another item of the default owner has the same CID; see IsFurtherOwner
+	RoleSource              // it belongs to a followed source
+	RoleList                // it belongs to a list of addresses
+	RoleState               // it is a version of the published list
+	RoleRule                // it adds copies to another pin of the same CID
+	RolePart                // it is a part or a shard of a split pin
+	RoleRemnant             // it keeps what exists of its parent's DAG
+	RoleWay                 // it keeps the blocks that lead from the root of its parent's Address to the parent
+	numRoles
+)
+
+// Form says how a pin's CID relates to its data.
+type Form uint8
+
+const (
+	FormWhole       Form = iota // each holder keeps the data of the CID
+	FormSplit                   // the data is in parts
+	FormPlaceholder             // a split pin whose data a user is still adding, so its real CID is not known
+	FormLookup                  // the path of its Address is not resolved, so its real CID is not known
+	FormAlias                   // the CID is that of a way to a file that has another pin; see Pin.AliasOf
+	numForms
+)
+
+// Quota says against which quota of a token or a link a pin counts.
+type Quota uint8
+
+const (
+	NoQuota     Quota = iota + 1
+	OwnersQuota       // that of Pin.Owner, if it has one
+)
+
+// answer is a cell in the tables of traits. Zero means that the answer is missing.
+type answer uint8
+
+const (
+	no answer = iota + 1
+	yes
+)
+
+// roleTraits says what each role means. The methods of Type explain the columns.
+var roleTraits = [numRoles]struct {
+	prefix                                                string // of the owner
+	derived, fragment, listed, trash, exported, published answer
+	quota                                                 Quota
+}{
+	RoleUser:    {derived: no, fragment: no, listed: yes, trash: yes, exported: yes, published: yes, quota: OwnersQuota},
+	RoleItem:    {derived: no, fragment: no, listed: yes, trash: yes, exported: yes, published: yes, quota: OwnersQuota, prefix: ItemOwner},
+	RoleSource:  {derived: no, fragment: no, listed: yes, trash: yes, exported: yes, published: yes, quota: OwnersQuota, prefix: FollowOwner},
+	RoleList:    {derived: no, fragment: no, listed: yes, trash: yes, exported: yes, published: yes, quota: OwnersQuota, prefix: ListOwner},
+	RoleState:   {derived: no, fragment: no, listed: yes, trash: yes, exported: no, published: no, quota: OwnersQuota, prefix: StateOwner},
+	RoleRule:    {derived: yes, fragment: no, listed: no, trash: no, exported: no, published: no, quota: NoQuota, prefix: RuleOwner},
+	RolePart:    {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: PartOwner},
+	RoleRemnant: {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: RemnantOwner},
+	RoleWay:     {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: WayOwner},
+}
+
+// formTraits says what each form means. If both tables have a column, both must say yes.
+var formTraits = [numForms]struct{ holders, exported, published answer }{
+	FormWhole:       {holders: yes, exported: yes, published: yes},
+	FormSplit:       {holders: no, exported: yes, published: yes},
+	FormPlaceholder: {holders: no, exported: yes, published: yes},
+	FormLookup:      {holders: no, exported: yes, published: yes},
+	FormAlias:       {holders: yes, exported: yes, published: yes},
+}
+
+// Derived reports whether a pin exists only because of another one. Users cannot make such a pin.
+func (t Type) Derived() bool { return roleTraits[t.Role].derived == yes }
+
+// Fragment reports whether a pin keeps some blocks for another CID, whose status includes it.
+func (t Type) Fragment() bool { return roleTraits[t.Role].fragment == yes }
+
+// Listed reports whether lists, counts and the history show a pin. The form has no say, because the
+// state counts pins by their keys.
+func (t Type) Listed() bool { return roleTraits[t.Role].listed == yes }
+
+// HasHolders reports whether the allocation assigns a pin's CID to members.
+func (t Type) HasHolders() bool { return formTraits[t.Form].holders == yes }
+
+// UsesTrash reports whether copies go through the trash when a pin is removed or weakened.
+func (t Type) UsesTrash() bool { return roleTraits[t.Role].trash == yes }
+
+// Exported reports whether an export contains a pin. The cluster makes the others again by itself.
+func (t Type) Exported() bool {
+	return roleTraits[t.Role].exported == yes && formTraits[t.Form].exported == yes
+}
+
+// Published reports whether the published list contains a pin. If the list contained its own pins,
+// each version would cause the next one.
+func (t Type) Published() bool {
+	return roleTraits[t.Role].published == yes && formTraits[t.Form].published == yes
+}
+
+// Quota returns whose quota a pin uses.
+func (t Type) Quota() Quota { return roleTraits[t.Role].quota }
+
+// Type returns the type of a pin. It allocates no memory.
+func (p Pin) Type() Type { return typeOf(&p) }
+
+func typeOf(p *Pin) Type {
+	t := Type{Role: RoleOf(p.Owner)}
+	switch {
+	case IsLookupCID(p.CID): // its field Split is meant for the file
+		t.Form = FormLookup
+	case p.Split && p.Manifest == "" && strings.HasPrefix(p.CID.KeyString(), placeholderCIDs):
+		t.Form = FormPlaceholder
+	case p.Split:
+		t.Form = FormSplit
+	case p.isMarkedAsAlias():
+		t.Form = FormAlias
+	}
+	return t
+}
+
+// IsDerived is short for p.Type().Derived().
+func (p Pin) IsDerived() bool { return IsDerivedOwner(p.Owner) }
+
+// IsPart reports whether a pin has RolePart.
+func (p Pin) IsPart() bool { return RoleOf(p.Owner) == RolePart }
+
+// IsRemnant reports whether a pin has RoleRemnant.
+func (p Pin) IsRemnant() bool { return RoleOf(p.Owner) == RoleRemnant }
+
+// HasParent reports whether a pin is a remnant or a way.
+func (p Pin) HasParent() bool {
+	role := RoleOf(p.Owner)
+	return role == RoleRemnant || role == RoleWay
+}
+
+// IsPlaceholder reports whether a pin has FormPlaceholder.
+func (p Pin) IsPlaceholder() bool { return typeOf(&p).Form == FormPlaceholder }
+
+// IsLookup reports whether a pin has FormLookup.
+func (p Pin) IsLookup() bool { return IsLookupCID(p.CID) }
+
+// The owners of pins that pinfold makes itself begin with these texts.
+const (
+	FollowOwner  = "follow:"  // followed by the name of a source
+	RuleOwner    = "rule:"    // followed by the name of a rule
+	ListOwner    = "list:"    // followed by the name of a list of addresses
+	PartOwner    = "part-"    // followed by a hash; see Pin.OwnerOfParts
+	RemnantOwner = "remnant:" // followed by a hash; see Pin.OwnerOfRemnants
+	WayOwner     = "way:"     // followed by a hash; see Pin.OwnerOfWays
+	ItemOwner    = "item:"    // followed by an ItemID; see IsFurtherOwner
+	StateOwner   = "state:"   // followed by the ID of the admin who publishes the state
+)
+
+// RoleOf returns the role of an owner's pins.
+func RoleOf(owner string) Role {
+	if owner == "" {
+		return RoleUser
+	}
+	for r := RoleUser + 1; r < numRoles; r++ {
+		prefix := roleTraits[r].prefix
+		if owner[0] == prefix[0] && strings.HasPrefix(owner, prefix) { // the first test saves most calls
+			return r
+		}
+	}
+	return RoleUser
+}
+
+// NameOf returns the name of the source, list or rule, or the ID, for which an owner of this role
+// stands. For an owner of another role, it returns the owner and false.
+func (r Role) NameOf(owner string) (name string, ok bool) {
+	if RoleOf(owner) != r {
+		return owner, false
+	}
+	return owner[len(roleTraits[r].prefix):], true
+}
+
+// IsDerivedOwner reports whether the pins of an owner are derived; see Type.Derived.
+func IsDerivedOwner(owner string) bool { return roleTraits[RoleOf(owner)].derived == yes }
+
+// IsListedKey reports whether a key belongs to a pin that is listed; see Type.Listed.
+func IsListedKey(key string) bool {
+	if !strings.HasPrefix(key, PinPrefix) {
+		return false
+	}
+	owner, _ := ParseOwner(key[strings.LastIndexByte(key, '/')+1:]) // the state has only valid keys
+	return roleTraits[RoleOf(owner)].listed == yes
+}
+
+// The CID of a lookup looks like that of a raw block, but its hash ends with a fixed text.
+const (
+	lookupPrefix = "\x01\x55\x12\x20"
+	lookupSuffix = "pinfold-path"
+)
+
+// LookupCID returns the CID of the lookup of an address, which is given as ROOT/PATH. It is the same
+// for all spellings of ROOT.
+func LookupCID(address string) cid.Cid {
+	sum := sha256.Sum256([]byte(Pin{Address: address}.At().V1().String()))
+	c, _ := cid.Cast([]byte(lookupPrefix + string(sum[:len(sum)-len(lookupSuffix)]) + lookupSuffix)) // the bytes are always valid
+	return c
+}
+
+// IsLookupCID reports whether a CID is a result of LookupCID, so that no data has it.
+func IsLookupCID(c cid.Cid) bool {
+	return strings.HasSuffix(c.KeyString(), lookupSuffix) && strings.HasPrefix(c.KeyString(), lookupPrefix)
+}
+
+// placeholderText begins the data in the identity CID of a placeholder. Its length makes it end
+// at a letter of the CID's text.
+const placeholderText = "pinfold-add"
+
+// PlaceholderCID returns the CID of the pin that owns the parts while a user is adding data, whose
+// own CID is not known yet. The same text gives the same CID, so the next attempt finds the parts.
+func PlaceholderCID(text string) cid.Cid {
+	sum := sha256.Sum256([]byte(text))
+	return cid.NewCidV1(cid.Raw, slices.Concat([]byte{multihash.IDENTITY, byte(len(placeholderText) + 16)}, []byte(placeholderText), sum[:16]))
+}
+
+// placeholderCIDs is the beginning of the binary CIDs of all placeholders.
+var placeholderCIDs = PlaceholderCID("").KeyString()[:4+len(placeholderText)]
+
+// placeholderKeys is the beginning of the keys of all placeholders.
+var placeholderKeys = Key(PlaceholderCID(""), "")[:len(PinPrefix)+1+24]
+
+// IsPlaceholderKey reports whether a key belongs to a pin of a PlaceholderCID.
+func IsPlaceholderKey(key string) bool { return strings.HasPrefix(key, placeholderKeys) }
