@@ -115,6 +115,12 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 	return c, err
 }
 
+// Pending is like Next, but never waits. The result is zero if nothing has changed.
+func (f *Feed) Pending() pinset.Changes {
+	c, _, _ := f.take()
+	return c
+}
+
 func (f *Feed) next(ctx context.Context) (pinset.Changes, error) {
 	for {
 		c, changed, closed := f.take()

@@ -51,6 +51,11 @@ func TestFeed(t *testing.T) {
 		t.Errorf("own removal: %+v", got)
 	}
 
+	c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(9)))
+	if first, second := f.Pending(), f.Pending(); len(first.CIDs) != 1 || len(second.CIDs) != 0 {
+		t.Errorf("pending changes: %+v, and then %+v", first, second)
+	}
+
 	// A small size is reported separately if nothing else about the CID has changed.
 	c.Commit(s[1], crdtstate.SizeOp(p.CID, 5), crdtstatetest.PinOp(p), crdtstate.SizeOp(crdtstatetest.CID(3), pinset.LargeDAG))
 	if got := next(t, f); len(got.CIDs) != 2 || len(got.Sized) != 0 {

@@ -13,9 +13,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Feed reports changes of the pinset. If there are any, Next returns them even if ctx has ended.
+// Feed reports changes of the pinset.
 type Feed interface {
-	Next(ctx context.Context) (pinset.Changes, error)
+	Pending() pinset.Changes
 }
 
 // splitIndex finds the parts of split pins. It is built and updated when somebody asks, so it
@@ -91,9 +91,7 @@ func (rp *Reporter) withIndex(ctx context.Context, read func(*splitIndex)) error
 func (rp *Reporter) updateIndex(ctx context.Context, x *splitIndex) error {
 	changes := pinset.Changes{Rescan: true}
 	if rp.feed != nil {
-		ended, cancel := context.WithCancel(ctx)
-		cancel()
-		changes, _ = rp.feed.Next(ended) // an error means that nothing has changed
+		changes = rp.feed.Pending()
 	}
 
 	fewerThanChanges := len(x.parents)+len(x.owners) < len(changes.CIDs) // reading them all again is then less work

@@ -47,7 +47,7 @@ func (k *Keeper) keepRecording(ctx context.Context) error {
 
 // recordLast records the changes that are left when ctx has ended. The next start makes up for errors.
 func (k *Keeper) recordLast(ended context.Context, changes pinset.Changes, recorded *[]pinset.Pin) {
-	more, _ := k.cfg.Feed.Next(ended) // an error means that nothing has changed
+	more := k.cfg.Feed.Pending()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ended), lastRecord)
 	defer cancel()
 	_ = k.recordSplitPins(ctx, recorded)

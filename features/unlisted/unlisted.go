@@ -57,6 +57,7 @@ type State interface {
 // Feed reports changes of the pinset.
 type Feed interface {
 	Next(ctx context.Context) (pinset.Changes, error)
+	Pending() pinset.Changes
 }
 
 // Tracker knows which copies this peer keeps. See tracker.Tracker.
