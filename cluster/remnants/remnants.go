@@ -1,4 +1,4 @@
-// Package remnants keeps the pins of remnants in step with their parents; see pinset.Pin.IsRemnant.
+// Package remnants keeps the pins of remnants in step with their parents; see pinset.RoleRemnant.
 //
 // The tracker pins a remnant on the IPFS node when an attempt ends with holes. For each item with
 // remnants, every peer then follows the same rules:
@@ -15,21 +15,17 @@ package remnants
 
 import (
 	"context"
-	"errors"
 	"iter"
-	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/derived"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/remnant"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker"
 )
@@ -37,7 +33,7 @@ import (
 // Config contains the parts of the program that a Keeper uses.
 type Config struct {
 	State   State
-	Feed    Feed
+	Feed    derived.Feed
 	Tracker Tracker
 	Node    Node
 	// Copies counts the copies of a CID from the status reports; see package status.
@@ -54,11 +50,6 @@ type State interface {
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 }
 
-// Feed reports changes of the replicated state.
-type Feed interface {
-	Next(ctx context.Context) (pinset.Changes, error)
-}
-
 // Tracker pins remnants on this peer's IPFS node; see package tracker.
 type Tracker interface {
 	Remnants(item cid.Cid) []tracker.Remnant
@@ -71,12 +62,10 @@ type Tracker interface {
 type Keeper struct {
 	members *members.Members
 	cfg     Config
-	wake    chan struct{}
+	loop    *derived.Loop
 
-	mu     sync.Mutex       // guards the following three fields
-	pinned map[cid.Cid]bool // CIDs whose pins have changed
-	held   map[cid.Cid]bool // CIDs whose status on this peer has changed
-	rescan bool             // whether any pin may have changed
+	mu   sync.Mutex       // guards held
+	held map[cid.Cid]bool // CIDs whose status on this peer has changed
 
 	// Only the loop uses the following fields.
 	children map[cid.Cid][]child // the remnants and ways in the pinset, by the CID of their parent
@@ -103,15 +92,20 @@ type watch struct {
 // New returns a Keeper. Call Run to apply the rules.
 func New(ms *members.Members, cfg Config) *Keeper {
 	k := &Keeper{
-		members: ms, cfg: cfg, wake: make(chan struct{}, 1), pinned: map[cid.Cid]bool{}, held: map[cid.Cid]bool{}, rescan: true,
+		members: ms, cfg: cfg, held: map[cid.Cid]bool{},
 		children: map[cid.Cid][]child{}, parentOf: map[cid.Cid]cid.Cid{}, watched: map[cid.Cid]*watch{},
 	}
+	k.loop = derived.NewLoop(ms, k, derived.Config{
+		State: cfg.State, Feed: cfg.Feed, Stagger: stagger, Pause: stagger, PauseFactor: 1,
+		Failed: func(err error) { ms.Log().Warn("cannot update the pins of incomplete data, will retry", "err", err) },
+	})
+
 	ask.Handle(ms.Mux(), offerRequest, k.answerOffer)
 	cfg.Tracker.Subscribe(func(c cid.Cid) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		k.held[pinset.V1(c)] = true
-		wait.Signal(k.wake)
+		k.loop.Wake()
 	})
 	return k
 }
@@ -120,58 +114,45 @@ const (
 	stagger    = 200 * time.Millisecond // average time between the turns of two writers
 	firstPause = 2 * time.Second        // the pauses between two looks at an item double from this to maxPause
 	maxPause   = 5 * time.Minute
-	maxOps     = 500 // maximum number of changes in one commit
 )
 
 // Run applies the rules until ctx ends or the feed fails.
-func (k *Keeper) Run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		for {
-			changes, err := k.cfg.Feed.Next(ctx)
-			if err != nil {
-				return err
+func (k *Keeper) Run(ctx context.Context) error { return k.loop.Run(ctx) }
+
+// Affected implements derived.Controller.
+func (k *Keeper) Affected(ctx context.Context, changes pinset.Changes) (derived.Parents, error) {
+	changed, err := k.readChanges(ctx, changes)
+	if err != nil || len(changed) == 0 {
+		return nil, err
+	}
+	return func(yield func(cid.Cid, error) bool) {
+		for parent := range changed {
+			if !yield(parent, nil) {
+				return
 			}
-			k.note(changes)
 		}
-	})
-
-	g.Go(func() error {
-		failed := func(err error) {
-			k.members.Log().Warn("cannot update the pins of incomplete data, will retry", "err", err)
-			k.note(pinset.Changes{Rescan: true})
-			_ = wait.Sleep(ctx, time.Minute) // the loop notices if ctx ends
-		}
-		return wait.Loop{Wake: k.wake, Pause: stagger, PauseFactor: 1, Failed: failed}.Run(ctx, k.round)
-	})
-	return g.Wait()
+	}, nil
 }
 
-func (k *Keeper) note(changes pinset.Changes) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.rescan = k.rescan || changes.Rescan
-	for _, c := range changes.CIDs {
-		k.pinned[c] = true
-	}
-	wait.Signal(k.wake)
-}
-
-// round looks at the items that have changed or are due. It returns the time until the next one is due.
-func (k *Keeper) round(ctx context.Context) (time.Duration, error) {
-	changed, err := k.readChanges(ctx)
+// Reconcile implements derived.Controller. It removes the remnants and ways whose parents are gone,
+// and gives the others the options of their parents.
+func (k *Keeper) Reconcile(ctx context.Context, parent cid.Cid) (set, remove []pinset.Pin, err error) {
+	children, err := k.childrenOf(ctx, parent)
 	if err != nil {
-		return 0, err
+		return nil, nil, err
 	}
-	if len(changed) > 0 { // normally, the first writer then makes the changes for all
-		if err := wait.Sleep(ctx, rand.N(stagger*time.Duration(max(1, min(k.members.Count().Online, 10))))); err != nil {
-			return 0, err
-		}
-	}
-	if err := k.followParents(ctx, changed); err != nil {
-		return 0, err
+	pins, err := k.cfg.State.PinsOf(ctx, parent)
+	if err != nil {
+		return nil, nil, err
 	}
 
+	set, remove = follow(pins, children)
+	return set, remove, nil
+}
+
+// Recheck implements derived.Controller. It settles the items that are due. That can read many
+// blocks, so each item commits its own changes while its count of copies is fresh.
+func (k *Keeper) Recheck(ctx context.Context) time.Duration {
 	next := maxPause
 	for item, w := range k.watched {
 		if time.Until(w.due) < w.pause/4 { // items that are nearly due share a round
@@ -183,22 +164,22 @@ func (k *Keeper) round(ctx context.Context) (time.Duration, error) {
 		}
 		next = min(next, time.Until(w.due))
 	}
-	return max(next, stagger), ctx.Err()
+	return max(next, stagger)
 }
 
 // readChanges updates the indexes. It returns the parents whose pins or whose children's pins have changed.
-func (k *Keeper) readChanges(ctx context.Context) (changed map[cid.Cid]bool, err error) {
+func (k *Keeper) readChanges(ctx context.Context, changes pinset.Changes) (changed map[cid.Cid]bool, err error) {
 	k.mu.Lock()
-	pinned, held, rescan := k.pinned, k.held, k.rescan
-	k.pinned, k.held, k.rescan = map[cid.Cid]bool{}, map[cid.Cid]bool{}, false
+	held := k.held
+	k.held = map[cid.Cid]bool{}
 	k.mu.Unlock()
 
 	changed = map[cid.Cid]bool{}
-	if rescan {
+	if changes.Rescan {
 		return changed, k.readAll(ctx, changed)
 	}
 
-	for c := range pinned {
+	for _, c := range changes.CIDs {
 		pins, err := k.cfg.State.PinsOf(ctx, c)
 		if err != nil {
 			return nil, err
@@ -301,56 +282,4 @@ func (k *Keeper) childrenOf(ctx context.Context, item cid.Cid) (pins []pinset.Pi
 		delete(k.children, item)
 	}
 	return pins, nil
-}
-
-// followParents removes the remnants and ways whose parents are gone, and gives the others the
-// options of their parents.
-func (k *Keeper) followParents(ctx context.Context, items map[cid.Cid]bool) error {
-	for group := range slices.Chunk(slices.Collect(maps.Keys(items)), maxOps) {
-		var set, remove []pinset.Pin
-		for _, item := range group {
-			children, err := k.childrenOf(ctx, item)
-			pins, pinsErr := k.cfg.State.PinsOf(ctx, item)
-			if err := errors.Join(err, pinsErr); err != nil {
-				return err
-			}
-			changed, orphans := follow(pins, children)
-			set, remove = append(set, changed...), append(remove, orphans...)
-		}
-
-		if err := k.commit(ctx, set, remove); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// commit changes the pinset, unless this peer may not write.
-func (k *Keeper) commit(ctx context.Context, set, remove []pinset.Pin) error {
-	if len(set)+len(remove) == 0 || k.members.CheckWriter() != nil {
-		return nil
-	}
-	var ops []pinset.Op
-	for _, p := range set {
-		value, err := p.Encode()
-		if err != nil {
-			return err
-		}
-		ops = append(ops, pinset.Op{Key: p.Key(), Value: value})
-	}
-	for _, p := range remove {
-		ops = append(ops, pinset.Op{Key: p.Key()})
-	}
-
-	const fitting = 50 // number of the largest pins that fit into a commit
-	size := maxOps
-	if len(set) > 0 {
-		size = fitting
-	}
-	for group := range slices.Chunk(ops, size) {
-		if _, err := k.cfg.State.Commit(ctx, group...); err != nil {
-			return err
-		}
-	}
-	return nil
 }

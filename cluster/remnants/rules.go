@@ -118,7 +118,7 @@ func (k *Keeper) settle(ctx context.Context, item cid.Cid, w *watch) error {
 		return nil
 	case k.hasCopies(f.item):
 		w.joined, w.own = nil, offer{}
-		return k.commit(ctx, nil, f.pins)
+		return k.loop.Commit(ctx, nil, f.pins)
 	}
 
 	contained, err := k.findContained(ctx, f, w)
@@ -132,7 +132,7 @@ func (k *Keeper) settle(ctx context.Context, item cid.Cid, w *watch) error {
 		}
 	}
 
-	err = cmp.Or(k.commit(ctx, set, remove), err)
+	err = cmp.Or(k.loop.Commit(ctx, set, remove), err)
 	if len(held) == 0 || !k.needsRemnant(f.item) {
 		return err
 	}
@@ -191,7 +191,7 @@ func (k *Keeper) pin(ctx context.Context, o offer) error {
 	if err != nil || !k.needsRemnant(f.item) {
 		return err
 	}
-	return k.commit(ctx, f.appendMissing(nil, o), nil)
+	return k.loop.Commit(ctx, f.appendMissing(nil, o), nil)
 }
 
 // findContained returns the remnants of which a larger one with enough copies has every block. An

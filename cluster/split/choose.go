@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/derived"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -86,15 +86,10 @@ func ScaleOf(view *allocation.View, p pinset.Pin) uint8 {
 	return parts.ScaleFor(lent[len(lent)/4], p.Raid)
 }
 
-// isResponsible reports whether this peer does the background work for a pin. That is the writer
-// who has last changed it, or else the first online writer in its ranking. If two members both
-// do the work, they write the same pins.
+// isResponsible reports whether this peer does the background work for a pin.
 func (s *Splitter) isResponsible(ctx context.Context, p pinset.Pin) bool {
 	author, _, _ := s.cfg.State.Origin(ctx, p.Key()) // after an error, the ranking decides
-	a, offline := s.members.Authority(), s.members.Offline()
-	ranked := slices.Concat([]peer.ID{author}, s.members.Reports().View().Ranked(wholeItem(p)), s.members.IDs())
-	i := slices.IndexFunc(ranked, func(id peer.ID) bool { return a.IsMember(id) && a.CanWrite(id) && !slices.Contains(offline, id) })
-	return i >= 0 && ranked[i] == s.members.ID()
+	return derived.IsResponsible(s.members, author, wholeItem(p))
 }
 
 const (
