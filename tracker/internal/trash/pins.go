@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pinfold/pinfold/allocation"
@@ -23,7 +22,7 @@ func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.P
 	}
 	e.Apply(retention.Listed{})
 
-	pins = withoutRules(pins)
+	pins = usingTrash(pins)
 	if IsRemoved(e, pins) {
 		if e.Actual == ledger.Nothing {
 			e.Apply(retention.Provisional{})
@@ -49,17 +48,17 @@ func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= retention.
 
 // HasNoted reports whether NotePins has seen these pins, and the policy with this hash.
 func HasNoted(e ledger.Entry, policy uint32, pins []pinset.Pin) bool {
-	pins = withoutRules(pins)
+	pins = usingTrash(pins)
 	return len(pins) > 0 && e.Retention.IsPinnedWith(optionsHash(pins), policy)
 }
 
-// withoutRules leaves out the pins of rules. A rule only adds copies, and does not decide about the trash.
-func withoutRules(pins []pinset.Pin) []pinset.Pin {
-	isRule := func(p pinset.Pin) bool { return strings.HasPrefix(p.Owner, pinset.RuleOwner) }
-	if !slices.ContainsFunc(pins, isRule) {
+// usingTrash leaves out the pins that only add copies, and do not decide about the trash.
+func usingTrash(pins []pinset.Pin) []pinset.Pin {
+	skipsTrash := func(p pinset.Pin) bool { return !p.Type().UsesTrash() }
+	if !slices.ContainsFunc(pins, skipsTrash) {
 		return pins
 	}
-	return slices.DeleteFunc(slices.Clone(pins), isRule)
+	return slices.DeleteFunc(slices.Clone(pins), skipsTrash)
 }
 
 // placementKeyOf returns the place of a CID. If its pins differ, one that was given a placement key decides.
