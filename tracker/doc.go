@@ -2,7 +2,8 @@
 // holds exactly what the cluster has assigned to this peer.
 //
 // Tracker only builds the parts, runs them, and answers commands. Each part is a package below
-// internal/, owns its state, and imports only parts that are drawn below it:
+// internal/, owns its state, and imports only parts that are drawn below it. The packages in brackets
+// are its data structures.
 //
 //	reclaimer ─────────── chooses what goes when space is short
 //	    │

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -69,5 +70,52 @@ func TestFetchThatStandsStillGoesPastHoles(t *testing.T) {
 		dag.whole.Store(true)
 		settle(time.Hour)
 		r.wantStatus(c, pinset.StatusPinned)
+	})
+}
+
+// crashingNode goes offline during the first Pin of a DAG with holes. Later ones get no data.
+type crashingNode struct {
+	*ipfsclienttest.Fake
+	torn    cid.Cid
+	crashed atomic.Bool
+}
+
+func (n *crashingNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
+	switch {
+	case c != n.torn:
+		return n.Fake.Pin(ctx, c, opts)
+	case !n.crashed.Swap(true):
+		opts.Progress(pinset.Progress{Blocks: 5, Bytes: 100_000})
+		return pinset.Errorf(pinset.KindUnavailable, "connection reset")
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// DAGSize says that the root block has arrived.
+func (n *crashingNode) DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error) {
+	if c == n.torn && mode == pinset.Direct {
+		return pinset.Progress{Blocks: 1, Bytes: 100}, nil
+	}
+	return n.Fake.DAGSize(ctx, c, mode)
+}
+
+func TestBlocksOfAnEarlierAttemptArePinnedBeforeACollection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, parent, kept := remnantRig(t)
+		r.deps = func(d *Deps) { d.Node = &crashingNode{Fake: r.node, torn: parent} }
+		defer r.start().stop()
+
+		settle(time.Second)
+		r.sets.pin(pinAt(parent, "x"))
+		settle(10 * time.Second)
+		if r.Stats().Fetching != 1 || r.pinned(kept) != "" {
+			t.Fatal("the second attempt does not run, or the first one has made a remnant")
+		}
+
+		if err := r.KeepFetched(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		r.wantPinned(kept, "recursive pinfold:"+testMark+" x")
 	})
 }

@@ -13,7 +13,8 @@
 //
 // Data must also leave the reserve of the disk: Now().Room() is the smaller of Left and the free disk space
 // minus the reserve. Two kinds of used space can be had without a loss. Collectable is the garbage that pinfold may
-// have the node delete, and FreshRoom is fresh trash. free.go has all these figures.
+// have the node delete, and FreshRoom is fresh trash. Left and the reservations come from the quota.DiskQuota
+// in the Account, and free.go has the other figures.
 //
 // # The sizes in a ledger entry
 //

@@ -38,6 +38,7 @@ type watchdog struct {
 	slot     scheduler.Slot
 	mayKeep  bool   // see Request.MayKeep
 	neverHad bool   // see Assignment.NeverHad
+	resumes  bool   // an earlier attempt has left unpinned blocks
 	pauseAt  uint64 // progress in bytes beyond which the fetch pauses if it stands still
 
 	mu           sync.Mutex
@@ -61,6 +62,7 @@ func newWatchdog(a *account.Account, l *scheduler.Lease, r Request) *watchdog {
 	return &watchdog{
 		account: a, lease: l, slot: l.Slot(),
 		mayKeep: r.MayKeep, neverHad: r.Assigned.NeverHad(),
+		resumes: e.UsedBytes() > 0,
 		pauseAt: e.UsedBytes() + a.RemnantSize(l.CID())/keptShare,
 		lost:    e.State == pinset.StatusWaiting,
 	}
@@ -128,7 +130,7 @@ func (w *watchdog) State() scheduler.FetchState {
 		Progress: w.progress, LastProgress: w.lastProgress, Rate: w.speed.perSecond(time.Now()),
 	}
 
-	hasUnpinnedBlocks := w.mayKeep && !w.complete && w.progress.Bytes > 0
+	hasUnpinnedBlocks := w.mayKeep && !w.complete && (w.resumes || w.progress.Bytes > 0)
 	s.HasRareBlocks = hasUnpinnedBlocks && (w.neverHad || w.standsStill())
 
 	isSearching := time.Since(w.lastProgress) > stallTimeout && w.slot.IsSearching()

@@ -40,7 +40,7 @@ func (n *Node) Unpin(ctx context.Context, k cid.Cid, e ledger.Entry, mode pinset
 	if !why.Allowed() {
 		return errKeep(k)
 	}
-	n.cfg.Log.Debug("unpinning", "cid", k, "reason", why.Reason)
+	n.cfg.Log.Debug("unpinning", "cid", e.PinnedCID(k), "reason", why.Reason)
 	k, mode = n.PinTarget(k, e, mode)
 	return n.cfg.Client.Unpin(ctx, k, mode)
 }

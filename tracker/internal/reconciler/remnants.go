@@ -78,23 +78,44 @@ func (rc *Reconciler) KeepFetched(ctx context.Context) error {
 	if rc.cfg.PrepareRemnant == nil {
 		return nil
 	}
-	if err := rc.scheduler.PauseRareFetches(ctx); err != nil {
+
+	defer rc.scheduler.Hold()()
+	replaceable, err := rc.scheduler.PauseRareFetches(ctx)
+	if err != nil {
 		return err
 	}
 
 	for _, k := range rc.scheduler.Unfetched() {
-		e, err := rc.account.Get(ctx, k)
-		if err == nil && e.UsedBytes() > 0 && rc.mayHaveRemnant(e) {
-			_, err = rc.MakeRemnant(ctx, k)
+		if replaceable[k] {
+			continue
 		}
-		if err != nil && !isBeyondHelp(err) {
+		if err := rc.keepUnpinned(ctx, k); err != nil && !isBeyondHelp(err) {
 			return pinset.Wrap(pinset.KindOf(err), err, "pin what has arrived of %s", k)
 		}
 	}
 	return nil
 }
 
-// isBeyondHelp reports whether an error of MakeRemnant is no reason to put off a garbage collection.
+// keepUnpinned makes the remnant of a CID that has unpinned blocks, whoever has its lease.
+func (rc *Reconciler) keepUnpinned(ctx context.Context, k cid.Cid) error {
+	needsRemnant := func(e ledger.Entry) bool { return e.UsedBytes() > 0 && rc.mayHaveRemnant(e) }
+	if e, err := rc.account.Get(ctx, k); err != nil || !needsRemnant(e) {
+		return err
+	}
+
+	l, err := rc.scheduler.Preempt(ctx, k)
+	if err != nil {
+		return err
+	}
+	defer l.ReleaseToWait()
+
+	if needsRemnant(l.Entry()) {
+		_, err = rc.makeRemnant(ctx, l)
+	}
+	return err
+}
+
+// isBeyondHelp reports whether an error of makeRemnant is no reason to put off a garbage collection.
 func isBeyondHelp(err error) bool {
 	switch pinset.KindOf(err) {
 	case pinset.KindNotFound, pinset.KindConflict, pinset.KindRefused, pinset.KindInvalid:

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -132,31 +134,85 @@ func (s *Scheduler) fetches() map[*Lease]Fetch {
 	return all
 }
 
+// Hold lets no job start until resume is called.
+func (s *Scheduler) Hold() (resume func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.holds++
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.holds--
+		wait.Signal(s.dispatchNow)
+	}
+}
+
 // PauseRareFetches pauses the fetches that have rare blocks, and waits until their workers have made
-// their remnants.
-func (s *Scheduler) PauseRareFetches(ctx context.Context) error {
+// their remnants. It returns the CIDs of the other fetches, whose blocks can be had again.
+func (s *Scheduler) PauseRareFetches(ctx context.Context) (others map[cid.Cid]bool, err error) {
+	others = map[cid.Cid]bool{}
 	var pending []<-chan struct{}
 	for l, f := range s.fetches() {
-		if !f.State().HasRareBlocks {
-			continue
+		if f.State().HasRareBlocks {
+			pending = append(pending, s.pause(l.CID()))
+		} else {
+			others[l.CID()] = true
 		}
-
-		s.mu.Lock()
-		if s.running[l.CID()] == l {
-			pending = append(pending, s.nextRelease(l.CID()))
-		}
-		l.paused = true // the worker may be about to begin another fetch
-		latest := l.fetch
-		s.mu.Unlock()
-		latest.Pause()
 	}
 
 	for _, released := range pending {
 		select {
 		case <-released:
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
-	return nil
+	return others, nil
+}
+
+// Preempt is like TryAcquireFamily, but pauses the fetch that is in the way, and waits. Call Hold first,
+// because the next attempt would begin at once.
+func (s *Scheduler) Preempt(ctx context.Context, parent cid.Cid) (*Lease, error) {
+	for {
+		s.mu.Lock()
+		l, inTheWay := s.takeFamily(parent), parent
+		if other := s.families[parent]; other != nil {
+			inTheWay = other.CID()
+		}
+		s.mu.Unlock()
+		if l != nil {
+			return l, s.load(ctx, l)
+		}
+
+		select {
+		case <-s.pause(inTheWay):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// pause pauses each fetch under the present lease of a CID, also one that has yet to begin. The
+// channel is closed once that lease has ended.
+func (s *Scheduler) pause(k cid.Cid) <-chan struct{} {
+	s.mu.Lock()
+	if !s.queue.IsBusy(k) {
+		s.mu.Unlock()
+		ended := make(chan struct{})
+		close(ended)
+		return ended
+	}
+
+	released := s.nextRelease(k)
+	var fetch Fetch
+	if l := s.running[k]; l != nil {
+		l.paused = true
+		fetch = l.fetch
+	}
+	s.mu.Unlock()
+
+	if fetch != nil {
+		fetch.Pause()
+	}
+	return released
 }

@@ -263,9 +263,16 @@ func (s *Scheduler) RefusesOnlyExcess() bool {
 	return s.report.refused > 0
 }
 
-// Unfetched returns the CIDs that are missing, and neither refused nor leased.
-func (s *Scheduler) Unfetched() []cid.Cid {
-	return s.waiting(func(j *queue.Job) bool { return j.Missing() && !j.Refused })
+// Unfetched returns the CIDs that are missing, and not refused.
+func (s *Scheduler) Unfetched() (cids []cid.Cid) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for j := range s.queue.All() {
+		if j.Missing() && !j.Refused {
+			cids = append(cids, j.CID)
+		}
+	}
+	return cids
 }
 
 // waiting returns the CIDs whose jobs match, and on which no worker is busy.

@@ -40,7 +40,7 @@ type Lease struct {
 	activity  activity
 	fetch     Fetch // the latest fetch, or nil
 	isHandoff bool  // that fetch is wanted although the CID is not assigned to this peer
-	paused    bool  // see PauseRareFetches
+	paused    bool  // see Scheduler.pause
 }
 
 // Acquire waits until it has the lease of a CIDv1. It fails if ctx ends first, or if the ledger cannot be read.
@@ -75,17 +75,24 @@ func (s *Scheduler) TryAcquire(ctx context.Context, cids ...cid.Cid) ([]*Lease, 
 }
 
 // TryAcquireFamily is like TryAcquire and ClaimFamily in one step, for the parent of remnants.
-func (s *Scheduler) TryAcquireFamily(ctx context.Context, parent cid.Cid) (l *Lease, err error) {
+func (s *Scheduler) TryAcquireFamily(ctx context.Context, parent cid.Cid) (*Lease, error) {
 	s.mu.Lock()
-	if !s.families[parent] {
-		l = s.take(parent)
-	}
-	if l != nil {
-		l.family = parent
-		s.families[parent] = true
-	}
+	l := s.takeFamily(parent)
 	s.mu.Unlock()
 	return l, s.load(ctx, l)
+}
+
+// takeFamily is like take, and also claims the family.
+func (s *Scheduler) takeFamily(parent cid.Cid) *Lease {
+	if s.families[parent] != nil {
+		return nil
+	}
+	l := s.take(parent)
+	if l != nil {
+		l.family = parent
+		s.families[parent] = l
+	}
+	return l
 }
 
 // Withdraw is like TryAcquire for copies that this peer wants to delete although they are pinned. In the same
@@ -180,13 +187,13 @@ func (l *Lease) ClaimFamily(family cid.Cid) bool {
 	s := l.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.families[family] && l.family != family {
+	if other := s.families[family]; other != nil && other != l {
 		return false
 	}
 
 	delete(s.families, l.family)
 	l.family = family
-	s.families[family] = true
+	s.families[family] = l
 	return true
 }
 

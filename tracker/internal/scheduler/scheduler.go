@@ -54,9 +54,10 @@ type Scheduler struct {
 	queue       *queue.Queue
 	running     map[cid.Cid]*Lease        // the leases of the workers
 	released    map[cid.Cid]chan struct{} // see nextRelease
-	families    map[cid.Cid]bool          // see Lease.ClaimFamily
+	families    map[cid.Cid]*Lease        // see Lease.ClaimFamily
 	withdrawn   map[cid.Cid]bool          // see Withdraw
 	cachedSince time.Time                 // when the first Reading was added to the empty cache; zero while the cache is empty
+	holds       int                       // see Hold
 	evaluated   evaluated
 	report      report
 }
@@ -73,7 +74,7 @@ func New(cfg Config) *Scheduler {
 		queue:     queue.New(queue.Limits{Downloading: cfg.Fetches, Searching: MaxSearches, Checking: cfg.Fetches}),
 		running:   map[cid.Cid]*Lease{},
 		released:  map[cid.Cid]chan struct{}{},
-		families:  map[cid.Cid]bool{},
+		families:  map[cid.Cid]*Lease{},
 		withdrawn: map[cid.Cid]bool{},
 		evaluated: evaluated{advanced: make(chan struct{})},
 	}
@@ -131,6 +132,9 @@ func (s *Scheduler) start() (started []*Lease, next time.Time) {
 
 	if status := s.node.Status(); status.Offline.Present() || status.Identity.Present() {
 		return nil, time.Time{} // Node.Usable wakes Run
+	}
+	if s.holds > 0 {
+		return nil, time.Time{}
 	}
 	if !s.cfg.Holders.HasPinset() {
 		return nil, time.Time{} // a worker would unpin copies whose pins have not arrived yet
