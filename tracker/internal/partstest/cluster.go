@@ -2,6 +2,10 @@ package partstest
 
 import (
 	"context"
+	"errors"
+	"iter"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -14,8 +18,10 @@ import (
 // Cluster is a pinset with two members that are online. Change its fields only while nothing else runs.
 type Cluster struct {
 	Pins      map[cid.Cid][]pinset.Pin
-	Reported  map[cid.Cid]bool // what the status report of Other covers
-	Confirmed map[cid.Cid]bool // what Other confirms when it is asked
+	Reported  map[cid.Cid]bool   // what the status report of Other covers
+	Confirmed map[cid.Cid]bool   // what Other confirms when it is asked
+	Published map[cid.Cid]uint64 // the sizes that this peer has published
+	Download  string             // the last downloaded snapshot
 
 	view *allocation.View
 }
@@ -24,7 +30,8 @@ func newCluster() *Cluster {
 	members := []allocation.Member{{ID: Self, Cap: 1 << 20}, {ID: Other, Cap: 1 << 20}}
 	return &Cluster{
 		Pins: map[cid.Cid][]pinset.Pin{}, Reported: map[cid.Cid]bool{}, Confirmed: map[cid.Cid]bool{},
-		view: allocation.NewView(members, allocation.Policy{Replication: pinset.Replication{Min: 1, Max: 1}}),
+		Published: map[cid.Cid]uint64{},
+		view:      allocation.NewView(members, allocation.Policy{Replication: pinset.Replication{Min: 1, Max: 1}}),
 	}
 }
 
@@ -35,6 +42,25 @@ func (c *Cluster) Pin(k cid.Cid, holder peer.ID) {
 
 func (c *Cluster) PinsOf(_ context.Context, k cid.Cid) ([]pinset.Pin, error) { return c.Pins[k], nil }
 func (c *Cluster) Size(context.Context, cid.Cid) (uint64, error)             { return 0, nil }
+
+func (c *Cluster) SizedPins(context.Context, string) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		for _, k := range slices.SortedFunc(maps.Keys(c.Pins), pinset.CompareCIDs) {
+			for _, p := range c.Pins[k] {
+				if !yield(p, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Known knows no delta, so all heads that a ledger has recorded count as lost.
+func (c *Cluster) Known(context.Context, cid.Cid) (bool, error) { return false, nil }
+
+func (c *Cluster) Vector() pinset.Vector                      { return nil }
+func (c *Cluster) LastDownload() string                       { return c.Download }
+func (c *Cluster) PublishSize(k cid.Cid, bytes uint64, _ int) { c.Published[k] = bytes }
 
 func (c *Cluster) View() *allocation.View   { return c.view }
 func (c *Cluster) Changed() <-chan struct{} { return nil }
@@ -70,3 +96,15 @@ func (c *Cluster) Away() (away, absent map[peer.ID]bool, changed <-chan struct{}
 }
 
 func (c *Cluster) Unable() map[peer.ID]bool { return nil }
+
+// No member sends data, so the node fetches everything itself.
+
+func (c *Cluster) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
+
+func (c *Cluster) CopySources(context.Context, cid.Cid, pinset.PinOptions, []peer.ID) (from []peer.ID, needed bool) {
+	return nil, true
+}
+
+func (c *Cluster) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error {
+	return errors.ErrUnsupported
+}

@@ -50,6 +50,9 @@ func (g *inspection) judgeRemnant(ctx context.Context) error {
 	if len(g.pins) > 0 || g.importing || g.neededByParent {
 		return nil
 	}
+	if e.Held() > ledger.Nothing {
+		e.Apply(retention.Orphaned{At: g.periods.At(g.now)})
+	}
 	g.awaited = isBest && g.rc.cfg.AwaitsRemnant != nil && g.rc.cfg.AwaitsRemnant(ctx, parent)
 	return nil
 }

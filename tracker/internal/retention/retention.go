@@ -34,7 +34,7 @@ type Retention struct{ s Stored }
 type Stored struct {
 	Provisional bool `cbor:"prov,omitempty"` // the data has never counted as a copy, and skips the trash
 
-	FirstSeen   int64 `cbor:"first,omitempty"` // when this peer first saw a pin of the copy, or else its removal
+	FirstSeen   int64 `cbor:"first,omitempty"` // when this peer first saw a pin of the copy; see also Orphaned
 	FirstSeenUp int64 `cbor:"firstup,omitempty"`
 	Part        bool  `cbor:"part,omitempty"` // that pin was a part of a split pin
 	Protected   bool  `cbor:"rely,omitempty"` // others may rely on the copy, so it is never fresh trash
@@ -80,10 +80,11 @@ func (r Retention) After(e Event) Retention {
 }
 
 // Provisional means that this peer stores data that is no copy yet: an import before its pin, data for a pin
-// that does not use the trash, or what a cancelled fetch may still pin. It does not affect a copy that has had a pin.
+// that does not use the trash, or what a cancelled fetch may still pin. It does not affect a copy that has had a pin,
+// or that is in the trash.
 type Provisional struct{}
 
-func (Provisional) apply(s *Stored) { s.Provisional = s.FirstSeen == 0 }
+func (Provisional) apply(s *Stored) { s.Provisional = s.FirstSeen == 0 && s.Trashed == 0 }
 
 // Pinned means that pins that use the trash need all of the copy. It takes the copy out of the trash.
 type Pinned struct {
@@ -141,7 +142,6 @@ func (e Removed) apply(s *Stored) {
 		return
 	}
 	if s.FirstSeen == 0 { // nobody knows how old the copy is
-		s.FirstSeen, s.FirstSeenUp = e.At.millis()
 		s.Protected = true
 	}
 
@@ -149,6 +149,18 @@ func (e Removed) apply(s *Stored) {
 	if s.Trashed <= 0 {
 		s.Trashed, s.TrashedUp = e.At.millis()
 		s.Requested, s.Accepted = false, false // these were about something else
+	}
+}
+
+// Orphaned means that a remnant has no pin, and that its parent does not need it. It can be the only copy
+// of its blocks, so it counts as if it had had a pin until now, even if its entry began as provisional.
+type Orphaned struct{ At Clocks }
+
+func (e Orphaned) apply(s *Stored) {
+	if s.FirstSeen == 0 {
+		s.Provisional = false
+		s.FirstSeen, s.FirstSeenUp = e.At.millis()
+		s.Trashed, s.TrashedUp = 0, 0
 	}
 }
 
@@ -206,10 +218,16 @@ type Needed struct{}
 
 func (Needed) apply(s *Stored) { s.Covered = 0 }
 
-// StateLost means that the copy has no pin in a state that lacks some deltas.
+// StateLost means that the copy has no pin in a state that lacks some deltas, and that WasRemoved is false.
 type StateLost struct{}
 
-func (StateLost) apply(s *Stored) { s.Unlisted, s.Protected = true, true }
+func (StateLost) apply(s *Stored) {
+	s.Unlisted, s.Protected = true, true
+	if s.Trashed > 0 { // a lost delta can contain a pin
+		s.Trashed, s.TrashedUp = 0, 0
+		s.Requested, s.Accepted = false, false
+	}
+}
 
 // StateRecovered means that these deltas are back. A snapshot can claim deltas that it leaves out, so a
 // vanished copy stays unlisted.
@@ -223,7 +241,6 @@ type LedgerRestored struct{}
 
 func (LedgerRestored) apply(s *Stored) {
 	StateLost{}.apply(s)
-	s.Trashed, s.TrashedUp = 0, 0
 	s.Requested, s.Accepted = false, false
 }
 
@@ -240,7 +257,7 @@ type SplitPinVanished struct{}
 
 func (SplitPinVanished) apply(s *Stored) { s.Vanished = s.Vanished || s.Trashed == 0 }
 
-// WasSeen reports whether this peer has seen a pin of the copy, or has put it into the trash.
+// WasSeen reports whether this peer has seen a pin of the copy, or the event Orphaned.
 func (r Retention) WasSeen() bool { return r.s.FirstSeen > 0 }
 
 // Each of these reports the field of Stored that has its name.
@@ -256,8 +273,9 @@ func (r Retention) IsCut() bool       { return r.s.Cut }
 // FirstSeen returns when WasSeen became true, in Unix milliseconds, or 0.
 func (r Retention) FirstSeen() int64 { return r.s.FirstSeen }
 
-// WasRemoved reports whether this peer has seen the removal of the pins.
-func (r Retention) WasRemoved() bool { return r.s.Trashed > 0 }
+// WasRemoved reports whether this peer has seen the removal of the pins. A copy that has never had a
+// pin can be in the trash without that.
+func (r Retention) WasRemoved() bool { return r.WasSeen() && r.s.Trashed > 0 }
 
 // IsPinnedWith reports whether the copy is pinned, and the last event Pinned had these hashes.
 func (r Retention) IsPinnedWith(options, policy uint32) bool {

@@ -177,7 +177,8 @@ func (t *Trash) AwaitRemovals(ctx context.Context) {
 
 // belongsInTrash reports whether a copy is in the trash, or will be once a worker has seen its removal.
 func belongsInTrash(e *ledger.Entry, pins []pinset.Pin) bool {
-	if e.Retention.IsUnlisted() || e.Retention.IsAccepted() || !e.Retention.WasSeen() {
+	awaitsFirstPin := !e.Retention.WasSeen() && !e.Retention.InTrash()
+	if e.Retention.IsUnlisted() || e.Retention.IsAccepted() || awaitsFirstPin {
 		return false
 	}
 	return e.Retention.IsCut() || IsRemoved(e, pins)
