@@ -1,6 +1,7 @@
 package repotest
 
 import (
+	"go/ast"
 	"os"
 	"path"
 	"regexp"
@@ -179,6 +180,26 @@ func TestTrackerPartsKeepTheirOrder(t *testing.T) {
 		for _, imp := range s.imports() {
 			if strings.HasPrefix(imp, module+"/tracker") && slices.Index(order, path.Base(imp)) >= place {
 				t.Errorf("%s imports %s, which comes later: let the Tracker connect the two", s.path, imp)
+			}
+		}
+	}
+}
+
+// With retention.Load, any package could change the state of the trash without an event.
+func TestOnlyTheLedgerLoadsARetention(t *testing.T) {
+	for _, s := range sources(t) {
+		i := slices.Index(s.imports(), module+"/tracker/internal/retention")
+		if i < 0 || s.test || s.dir == "tracker/internal/ledger" {
+			continue
+		}
+		name := "retention"
+		if alias := s.tree.Imports[i].Name; alias != nil {
+			name = alias.Name
+		}
+
+		for n := range ast.Preorder(s.tree) {
+			if sel, ok := n.(*ast.SelectorExpr); ok && sel.Sel.Name == "Load" && lastName(sel.X) == name {
+				t.Errorf("%s:%d: only the ledger may use retention.Load: apply an event", s.path, s.line(n.Pos()))
 			}
 		}
 	}
