@@ -38,14 +38,14 @@ func (t *Tracker) DeleteUnlisted(ctx context.Context, cids []cid.Cid) (deleted p
 	return t.trash.DeleteUnlisted(ctx, cids)
 }
 
-// MakeRemnant pins the remnant of all that the node has of a CID. The error is KindNotFound if the
-// CID needs none, and KindConflict while the CID or one of its remnants is being fetched.
+// MakeRemnant pins the remnant of all that the node has of a DAG. The error is KindNotFound if the
+// DAG needs none, and KindConflict while the DAG or one of its remnants is being fetched.
 func (t *Tracker) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found, error) {
 	return t.reconciler.MakeRemnant(ctx, c)
 }
 
-// KeepFetched pins what has arrived of the CIDs that no member has, so that a garbage collection
-// can follow. It leaves out CIDs that this peer has refused.
+// KeepFetched pins what has arrived of the DAGs that no member has, so that a garbage collection
+// can follow. It leaves out DAGs that this peer has refused.
 func (t *Tracker) KeepFetched(ctx context.Context) error {
 	return t.reconciler.KeepFetched(ctx)
 }
@@ -187,7 +187,7 @@ func (t *Tracker) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 }
 
 // Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
-// of the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
+// with the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
 // the declared size. The error is KindNotFound if the node lacks a block.
 func (t *Tracker) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
 	return t.account.Measure(ctx, c, place)

@@ -58,13 +58,13 @@ type Config struct {
 	// Readable returns those of this peer's copies that it has shown it can read, and with
 	// StatusQueued those that it is still reading. If it is nil, the node's pins are enough.
 	Readable func(context.Context, []pinset.Local) []pinset.Local
-	// PrepareRemnant finds the remnant of what the node has of a CID, and stores the remnant's own
-	// blocks. The error is KindNotFound if the CID has or needs none. If it is nil, this peer makes none.
+	// PrepareRemnant finds the remnant of what the node has of a DAG, and stores the remnant's own
+	// blocks. The error is KindNotFound if the DAG has or needs none. If it is nil, this peer makes none.
 	PrepareRemnant func(context.Context, cid.Cid) (remnant.Found, error)
 	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
 	// called. It can be nil.
 	KeepCopies func(root cid.Cid) (end func())
-	// AwaitsRemnant reports whether nobody has a CID that is pinned, or a remnant of it that is pinned.
+	// AwaitsRemnant reports whether nobody has a DAG that is pinned, or a remnant of it that is pinned.
 	// This peer's largest one does not leave the trash meanwhile. It can be nil.
 	AwaitsRemnant func(context.Context, cid.Cid) bool
 	// DiskError returns pinset.ErrDiskAway while the node's disk is away. It can be nil.

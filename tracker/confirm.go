@@ -60,7 +60,7 @@ func (t *Tracker) stillKept(ctx context.Context, copies []pinset.Local) (out []p
 	return out, nil
 }
 
-// intendedDepth returns how much of a CID this peer holds according to its ledger, and intends to keep.
+// intendedDepth returns how much of a DAG this peer holds according to its ledger, and intends to keep.
 func (t *Tracker) intendedDepth(ctx context.Context, k cid.Cid) (ledger.Depth, ledger.Entry, error) {
 	if t.scheduler.IsWithdrawn(k) {
 		return ledger.Nothing, ledger.Entry{}, nil

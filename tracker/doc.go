@@ -48,13 +48,14 @@
 //   - Slow fetches do not delay other fetches. CIDs without a provider wait in a queue of
 //     their own. Owners with many pins do not delay owners with few.
 //
-// Data without a pin has three names. Trash had a pin whose removal this peer has seen. Unlisted data
-// has no pin for an unknown reason, and stays. Garbage is unpinned, and goes with the next collection.
+// Data without a pin has three names. Trash had a pin whose removal this peer has seen, or is a copy
+// that has never got one. Unlisted data has no pin for an unknown reason, and stays.
+// Garbage is unpinned, and goes with the next collection.
 //
 // A network partition does not change assignments. If a holder stays offline for too long
 // or has no space, another member keeps a temporary copy.
 // In the code, that is a handoff replica, and a copy beyond those that a pin needs is an excess replica.
 //
-// Package allocation decides which members hold an item, package status publishes and
+// Package allocation decides which members hold a CID, package status publishes and
 // collects the status, and package ipfsclient talks to the node.
 package tracker

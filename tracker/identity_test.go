@@ -68,7 +68,7 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 type replaceableNode struct{ Node }
 
 // Another node takes the place of the right one, and a pin is removed before the next
-// sweep. The tracker must not forget the pin on the right node.
+// resync. The tracker must not forget the pin on the right node.
 func TestUnpinAfterNodeWasReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)

@@ -352,7 +352,7 @@ func TestWorkContinuesWhenNodeIsBack(t *testing.T) {
 }
 
 // The tracker notices an offline node although there is no work, and long before the next
-// sweep.
+// resync.
 func TestIdleTrackerNoticesOfflineNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)

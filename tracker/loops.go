@@ -18,7 +18,7 @@ func (t *Tracker) resyncAlways(ctx context.Context) error {
 	return wait.Loop{Wake: t.resyncNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
 		t.trash.SaveUptime(ctx, uptimeInterval)
-		if !t.node.IsOffline() { // when the node is back, t.probe requests a resync
+		if !t.node.IsOffline() { // when the node is back, Node.NoteOnline requests a resync
 			err := t.resync(ctx)
 			if err == nil {
 				err = errors.Join(t.reclaimer.CollectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.trash.ForgetUnlisted(ctx))
@@ -75,7 +75,7 @@ func (t *Tracker) probe(ctx context.Context) error {
 			continue
 		}
 
-		if !t.node.Probe(ctx) || busy { // the dispatcher asks for the free space while workers are busy
+		if !t.node.Probe(ctx) || busy { // the scheduler asks for the free space while workers are busy
 			continue
 		}
 		if n%6 == 0 || t.account.OverheadIsOld() {

@@ -151,7 +151,7 @@ func startCrowd(tb testing.TB, c *crowd) *rig {
 	return r
 }
 
-// A sweep reports each lost pin, recursive or direct, and nothing else.
+// A resync reports each lost pin, recursive or direct, and nothing else.
 func TestSweepOfManyNamesWhatIsLost(t *testing.T) {
 	c := newCrowd(5000)
 	for i := 0; i < 5000; i += 500 {

@@ -34,7 +34,7 @@ type life struct {
 	rng     *rand.Rand
 	log     []string
 	owner   map[cid.Cid]pinset.NodePin // pins that the node's owner made
-	torn    map[cid.Cid]bool           // pinfold's pins that the owner removed since the last sweep
+	torn    map[cid.Cid]bool           // pinfold's pins that the owner removed since the last resync
 	covered bool
 	noticed bool      // the others have held nothing for long enough that the tracker must have noticed
 	since   time.Time // time since which covered is set, after noticed was set

@@ -92,7 +92,7 @@ func TestOwnersPinIsReplacedByOursWhenRemoved(t *testing.T) {
 		r.sets.pin(pinAt(c, "ours"))
 		settle(time.Minute)
 		r.node.Forget(c)
-		settle(2 * time.Hour) // wait for the next sweep
+		settle(2 * time.Hour) // wait for the next resync
 		r.wantPinned(c, "recursive "+r.PinName("ours"))
 		if l := r.wantStatus(c, pinset.StatusPinned); l.External {
 			t.Error("still borrowed")

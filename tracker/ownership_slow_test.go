@@ -58,8 +58,8 @@ func (s kuboStage) cluster(p pinset.Pin, on bool) { fakeStage{s.rig}.cluster(p, 
 func (s kuboStage) show(what string, want map[cid.Cid]string) {
 	for c, w := range want {
 		kubotest.Eventually(s.t, kuboTime, what, func() error {
-			// Request a sweep on every attempt, because a sweep skips pins that are not in
-			// the ledger yet. The next regular sweep would be in an hour.
+			// Request a resync on every attempt, because a resync skips pins that are not in
+			// the ledger yet. The next regular resync would be in an hour.
 			if err := s.RecoverAll(s.t.Context()); err != nil {
 				return err
 			}

@@ -36,7 +36,7 @@ func (t *Tracker) Usage() pinset.Usage {
 	return pinset.Usage{Used: used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
 }
 
-// Stats counts this peer's CIDs, their disk space and the running jobs.
+// Stats counts this peer's replicas, their disk space and the running jobs.
 type Stats struct {
 	Items        map[pinset.Status]uint64
 	Lent         uint64        // bytes that pinfold may use
@@ -59,7 +59,7 @@ type Stats struct {
 }
 
 // Stats returns how much disk space, queue and traffic this peer uses now, and the number
-// of its CIDs by status.
+// of its replicas by status.
 func (t *Tracker) Stats() Stats {
 	s := Stats{Lent: t.account.Lent(), Items: map[pinset.Status]uint64{}, Traffic: t.account.Traffic.Use(time.Now())}
 	s.Fetched, s.Failed = t.reconciler.Attempts()
@@ -127,7 +127,7 @@ func (t *Tracker) UnnamedPins() uint64 {
 // Remnant is a remnant that this peer holds.
 type Remnant = account.Remnant
 
-// Remnants returns this peer's remnants of a CID, the largest first. They include those in the trash.
+// Remnants returns this peer's remnants of a DAG, the largest first. They include those in the trash.
 func (t *Tracker) Remnants(item cid.Cid) []Remnant { return t.account.Remnants(pinset.V1(item)) }
 
 // ItemsWithRemnants returns the CIDs of which this peer holds remnants. It waits until Run has

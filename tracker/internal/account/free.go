@@ -42,8 +42,8 @@ func (a *Account) LeftAfterCollection() uint64 {
 	return s.Lent - min(s.Lent, s.Used)
 }
 
-// FreshRoom returns how much space new data can count on, because fresh trash is reclaimed. That leaves
-// out the bytes that it may share with other replicas.
+// FreshRoom returns how much space new data can count on, because fresh trash can be reclaimed. That leaves
+// out the bytes that this trash may share with other replicas.
 func (a *Account) FreshRoom(fresh, shared uint64) uint64 {
 	if a.node.KeepsUnpinned() && !a.cfg.MayCollect {
 		return 0 // unpinning frees nothing

@@ -23,6 +23,8 @@ func (a *Account) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 	return pinset.Base{CID: base, Added: func(bytes uint64) { a.additions.note(c, base, addition{bytes, true}) }}
 }
 
+// FindBase returns the latest version with the given placement key that can be the base of a DAG. The
+// size is 0 if there is none.
 func (a *Account) FindBase(c cid.Cid, place pinset.Place) (base cid.Cid, size uint64) {
 	base, size = a.latestVersion(pinset.V1(c), uint64(place))
 	if size == 0 || a.node.IsCluster() { // another cluster charges each pin in full
@@ -39,7 +41,7 @@ func (a *Account) SuspectBase(c cid.Cid, place pinset.Place) {
 }
 
 // Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
-// of the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
+// with the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
 // the declared size. The error is KindNotFound if the node lacks a block.
 func (a *Account) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
 	if base, baseSize := a.FindBase(c, place); baseSize > 0 {

@@ -109,6 +109,6 @@ func (a *usage) Space(c *quota.Reservation, size uint64) quota.Space {
 	s := a.DiskQuota.Space(c, size)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s.Trash = a.totals.Trash.Bytes - a.totals.Fresh.Bytes // nobody needs to empty what is reclaimed
+	s.Trash = a.totals.Trash.Bytes - a.totals.Fresh.Bytes // nobody needs to empty fresh trash
 	return s
 }

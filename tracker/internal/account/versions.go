@@ -114,8 +114,8 @@ func unlist[K comparable](lists map[K][]cid.Cid, key K, k cid.Cid) {
 	}
 }
 
-// latestVersion returns the latest pinned replica of a placement key that can be the base of k, in the CID version
-// of its pin. The size is 0 if there is none.
+// latestVersion returns the latest pinned replica that has the placement key and can be the base of k,
+// in the CID version of its pin. The size is 0 if there is none.
 func (a *usage) latestVersion(k cid.Cid, place uint64) (base cid.Cid, size uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

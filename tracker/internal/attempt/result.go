@@ -81,7 +81,7 @@ type failure struct {
 	size     uint64      // size of the DAG in bytes, as found during the fetch, 0 if unknown
 	space    quota.Space // set for OverQuota
 	neverHad bool        // see Assignment.NeverHad
-	kept     uint64      // size in bytes of the CID's remnant, or 0
+	kept     uint64      // size in bytes of the DAG's remnant, or 0
 }
 
 // record returns the ledger entry after the attempt.

@@ -123,7 +123,7 @@ func recordAnswer(got map[cid.Cid]Confirmations, id peer.ID, asked []cid.Cid, ke
 	}
 }
 
-// noteReading remembers the CIDs that a holder is still reading, so that it is asked again soon.
+// noteReading remembers the CIDs whose copies a holder is still reading, so that it is asked again soon.
 func (h *Holders) noteReading(asked []cid.Cid, kept []pinset.Local) {
 	for _, l := range kept {
 		if k := pinset.V1(l.CID); l.Status == pinset.StatusQueued && slices.Contains(asked, k) {
@@ -132,7 +132,7 @@ func (h *Holders) noteReading(asked []cid.Cid, kept []pinset.Local) {
 	}
 }
 
-// WasBeingRead reports whether a holder has said since the last call that it is reading a CID.
+// WasBeingRead reports whether a holder has said since the last call that it is reading its copy of a CID.
 func (h *Holders) WasBeingRead(k cid.Cid) bool {
 	_, ok := h.beingRead.LoadAndDelete(k)
 	return ok

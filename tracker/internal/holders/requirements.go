@@ -160,7 +160,7 @@ func allMet(required []Requirement, counts func(*Requirement, peer.ID) bool) boo
 	return true
 }
 
-// CountPossible returns how many members keep all that is pinned of a CID if all in the requirements do.
+// CountPossible returns how many members keep all that is pinned of a DAG if all members in the requirements do.
 func CountPossible(view *allocation.View, pins []pinset.Pin, required []Requirement) int {
 	return count(view, pins, required, func(*Requirement, peer.ID) bool { return true })
 }
@@ -170,7 +170,7 @@ func (h *Holders) CountConfirmed(ctx context.Context, view *allocation.View, pin
 	return count(view, pins, required, func(r *Requirement, id peer.ID) bool { return h.Confirms(ctx, r, id, got) })
 }
 
-// count returns how many members keep all that is pinned of a CID, if those count for
+// count returns how many members keep all that is pinned of a DAG, if those count for
 // which the function returns true.
 func count(view *allocation.View, pins []pinset.Pin, required []Requirement, counts func(*Requirement, peer.ID) bool) int {
 	holders := map[peer.ID]bool{}

@@ -48,7 +48,7 @@ type Entry struct {
 	External     Depth         `cbor:"lend,omitempty"` // part of the DAG that the node's owner has pinned
 	ExternalName string        `cbor:"onam,omitempty"` // name of the owner's pin
 	Handoff      Depth         `cbor:"temp,omitempty"` // part of the DAG that this peer keeps without an assignment, until enough other members hold it
-	Seen         bool          `cbor:"seen,omitempty"` // the pinset has or had a pin of the replica, or will soon have one
+	Seen         bool          `cbor:"seen,omitempty"` // the pinset has or had a pin of the CID, or will soon have one
 	State        pinset.Status `cbor:"st"`
 	Since        int64         `cbor:"at"`              // time of the last change of State
 	Size         uint64        `cbor:"size,omitempty"`  // size of the pinned data in bytes, as counted on the node
@@ -61,7 +61,7 @@ type Entry struct {
 	Retry        int64         `cbor:"next,omitempty"`
 	Error        string        `cbor:"err,omitempty"`
 	Garbage      bool          `cbor:"garb,omitempty"` // Partial is a copy that pinfold has unpinned, and that the node has not deleted yet
-	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the replica, because another pinfold has pinned the replica on the same node
+	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the CID, because another pinfold has pinned the CID on the same node
 
 	// The following fields let the blocks that two versions have in common count once.
 	PlacementKey uint64 `cbor:"place,omitempty"` // see allocation.PlaceOf
@@ -71,7 +71,7 @@ type Entry struct {
 	OwnSize      uint64 `cbor:"osiz,omitempty"`  // size of the replica in bytes; unlike Size, it stays after unpinning
 	Overlap      uint64 `cbor:"over,omitempty"`  // bytes that the replica has in common with Base
 
-	// Parent is the CID of the replica of which this one is a remnant, or "".
+	// Parent is the CID of the DAG of which this replica is a remnant, or "".
 	Parent string `cbor:"parent,omitempty"`
 
 	// Estimated is true if the node could not measure Size. Such a replica cannot be a base.

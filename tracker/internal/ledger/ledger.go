@@ -164,7 +164,7 @@ func (l *Ledger) write(ctx context.Context, changes []Change) error {
 	return nil
 }
 
-// Replica is the CID with its ledger entry.
+// Replica is a CID with its ledger entry.
 type Replica struct {
 	CID   cid.Cid // always a CIDv1
 	Entry Entry

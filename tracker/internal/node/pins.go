@@ -18,7 +18,7 @@ import (
 // instead, a tiny block of its own that links to the CID. The node then keeps the data until
 // both pins are gone.
 
-// PinTarget returns the CID and the mode of the pin that holds a part of a CID on the node.
+// PinTarget returns the CID and the mode of the pin that holds a part of a DAG on the node.
 func (n *Node) PinTarget(k cid.Cid, e ledger.Entry, mode pinset.Mode) (cid.Cid, pinset.Mode) {
 	if e.Wrapped {
 		return n.cfg.Prefix.Wrapper(e.PinnedCID(k), ledger.DepthOf(mode)), pinset.Recursive

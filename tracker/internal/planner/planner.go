@@ -94,12 +94,12 @@ const (
 	stateRetry = 5 * time.Second // delay before the next attempt to read the pinset
 )
 
-// After an evaluation, the tracker pauses in proportion to the work, so that more changes
+// After an evaluation, the planner pauses in proportion to the work, so that more changes
 // can arrive and then be evaluated together.
 const (
-	pauseFactor    = 3                      // after it has evaluated changed pins, the tracker pauses this many times as long
+	pauseFactor    = 3                      // after it has evaluated changed pins, the planner pauses this many times as long
 	maxPause       = 100 * time.Millisecond // longest pause after changed pins
-	pauseFactorAll = 10                     // after it has evaluated all CIDs, the tracker pauses this many times as long
+	pauseFactorAll = 10                     // after it has evaluated all CIDs, the planner pauses this many times as long
 	maxPauseAll    = time.Second            // longest pause after all CIDs
 )
 

@@ -80,7 +80,7 @@ const (
 type Job struct {
 	CID       cid.Cid       // always a CIDv1
 	Owner     string        // owner of the pin in the cluster; owners take turns
-	Need      uint64        // size of the CID in bytes, 0 if unknown
+	Need      uint64        // size of the DAG in bytes, 0 if unknown
 	place     *list.Element // position of a ready job in its lane
 	due       int64         // time at which a postponed job becomes ready, in Unix milliseconds
 	index     int32         // position in the heap of postponed jobs

@@ -63,7 +63,7 @@ func (r *Reclaimer) NoticeCollection(ctx context.Context, sample ledger.Replica)
 
 // forgetCollected is called after a garbage collection. It deletes the ledger entries of
 // unpinned data that is gone. That includes all garbage from before the given time, at which
-// the collection had not begun. Their root block can still be there, for example in a part.
+// the collection had not begun. Its root blocks can still be there, for example in a part.
 func (r *Reclaimer) forgetCollected(ctx context.Context, before time.Time) error {
 	r.account.ForgetUnpinned()
 	for it, err := range r.account.All(ctx) {

@@ -143,7 +143,7 @@ func (r *Reclaimer) shortage() shortage {
 	return shortage{version: r.scheduler.Stats().Version, fresh: r.account.Totals().Fresh.Bytes, garbage: r.account.Collectable()}
 }
 
-// trashIsInTheWay reports whether a refused copy, which is not an extra one, would fit without the
+// trashIsInTheWay reports whether a refused copy, which is not an excess replica, would fit without the
 // fresh trash and the garbage.
 func (r *Reclaimer) trashIsInTheWay(s shortage) bool {
 	if s.fresh+s.garbage == 0 {

@@ -26,7 +26,7 @@ type facts struct {
 	heldElsewhere   bool         // a cluster that this peer has left still needs the copy
 	pinnedByOthers  bool         // this peer has no wrapper, but the node has another pin of the CID
 	importing       bool         // the DAG was just imported, and its pin is not in the pinset yet
-	neededByParent  bool         // the DAG is the largest remnant of a CID that this peer is fetching
+	neededByParent  bool         // the DAG is the largest remnant of a DAG that this peer is fetching
 	covered         bool         // this peer can remove data that is not assigned to it, because enough other members hold it
 	unconfirmed     bool         // too few of these members have confirmed their copies yet
 	pinned          ledger.Depth // largest part of the DAG that a pin in the pinset needs
@@ -389,8 +389,8 @@ func fetchMissing(now time.Time, f *facts, target ledger.Depth) action {
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
 }
 
-// growth returns the least number of bytes that a CID adds to its earlier version, or 0 if the
-// CID must fit in full.
+// growth returns the least number of bytes that a DAG adds to its earlier version, or 0 if the
+// DAG must fit in full.
 func growth(f *facts) uint64 {
 	if f.node.depth == ledger.WholeDAG {
 		return f.entry.Growth

@@ -128,7 +128,7 @@ func (g *inspection) readPins(ctx context.Context) (err error) {
 	return err
 }
 
-// checkExcess finds out whether this peer may delete the part of a CID that is not assigned
+// checkExcess finds out whether this peer may delete the part of a DAG that is not assigned
 // to it. It asks the holders only when the grace period is over.
 func (g *inspection) checkExcess(ctx context.Context) error {
 	g.covered, g.unconfirmed = false, true
@@ -187,7 +187,7 @@ func (g *inspection) inspectNode(ctx context.Context) error {
 	return nil
 }
 
-// findOwnPin is like FindPin. If another pinfold has pinned the CID, it changes the entry of
+// findOwnPin is like Node.FindPin. If another pinfold has pinned the CID, it changes the entry of
 // the inspection so that this peer uses a wrapper from now on.
 func (g *inspection) findOwnPin(ctx context.Context) (pinset.NodePin, error) {
 	e := g.entry
@@ -240,7 +240,7 @@ func (g *inspection) checkPartial(ctx context.Context) {
 		return
 	}
 
-	// Other CIDs, such as the parts of a split pin, can have saved the root block from the
+	// Other DAGs, such as the parts of a split pin, can have saved the root block from the
 	// collection. Counting takes time, so it is done only while space is short.
 	if err == nil && g.entry.State == pinset.StatusRefused && g.entry.Actual == ledger.Nothing && g.cid.Type() != cid.Raw {
 		if found, err := g.rc.node.StoredBytes(ctx, g.pinnedCID(), g.entry.Partial); err == nil {
@@ -295,8 +295,8 @@ func (g *inspection) sizeOf(ctx context.Context, c cid.Cid) (pinset.Added, error
 	return pinset.Added{Distinct: size.Bytes}, err
 }
 
-// findBase looks for an earlier version of a CID that the node has to fetch. If the node has
-// just pinned the CID, findBase measures what the two have in common.
+// findBase looks for an earlier version of a DAG that the node has to fetch. If the node has
+// just pinned the DAG, findBase measures what the two have in common.
 func (g *inspection) findBase(ctx context.Context) {
 	e := &g.entry
 	g.baseSize = 0
@@ -314,9 +314,9 @@ func (g *inspection) findBase(ctx context.Context) {
 	g.rc.account.NoteOverlap(&g.lease.Space, 0)
 }
 
-// findStored is for CIDs that seem to exceed the disk quota. It checks whether the IPFS
-// node already has all data of the CID, for example as a part of a pinned folder. The
-// CID then needs no more space.
+// findStored is for DAGs that seem to exceed the disk quota. It checks whether the IPFS
+// node already has all blocks of the DAG, for example as a part of a pinned folder. The
+// DAG then needs no more space.
 func (g *inspection) findStored(ctx context.Context) {
 	e := &g.entry
 	need := cmp.Or(max(e.Size, e.Expected, g.assigned.Size), 1<<30) // if the size is unknown, assume 1 GiB

@@ -205,7 +205,7 @@ func (g *inspection) fetch(ctx context.Context, a *action) (fetched bool, err er
 
 var errIncomplete = errors.New("the IPFS node reports the pin, but lacks some of its blocks")
 
-// unpinOversized unpins a CID that does not fit, so that the node stops fetching it.
+// unpinOversized unpins a DAG that does not fit, so that the node stops fetching it.
 func (g *inspection) unpinOversized(ctx context.Context, a *action) {
 	call, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
@@ -284,7 +284,7 @@ func (rc *Reconciler) pinLocalData(ctx context.Context, c cid.Cid, pin func(g *i
 	return nil
 }
 
-// markImporting makes the tracker keep an imported CID until the caller calls the
+// markImporting makes the tracker keep an imported DAG until the caller calls the
 // returned function.
 func (rc *Reconciler) markImporting(k cid.Cid) (arrived func()) {
 	rc.mu.Lock()

@@ -18,10 +18,10 @@ import (
 
 // What an attempt leaves of a DAG with holes is unpinned, so a garbage collection would delete it. The
 // worker therefore pins a remnant of these blocks before it ends. In the same write to the ledger, the
-// remnant takes over the DAG's Partial. If the bytes counted twice, the remnant might not fit.
+// remnant takes over the Partial of the DAG's entry. If the bytes counted twice, the remnant might not fit.
 // Later attempts count only new blocks, because the remnant is the DAG's base.
 //
-// Package cluster/remnants puts remnants into the pinset. They are ordinary DAGs from then on.
+// Package cluster/remnants puts remnants into the pinset. They have pins like other DAGs from then on.
 
 // mayHaveRemnant reports whether a DAG is of a kind for which this peer makes remnants.
 func (rc *Reconciler) mayHaveRemnant(e ledger.Entry) bool {

@@ -119,7 +119,7 @@ func (im *Importer) takeOver(ctx context.Context, g *inspection, c cid.Cid, o pi
 }
 
 // pinGuarded makes pinfold's pin of data that a guard holds. A copy that is not assigned to this
-// peer becomes a temporary one, which stays until the holders confirm theirs. size is in
+// peer becomes a handoff replica, which stays until the holders confirm theirs. size is in
 // bytes, or 0 if it is unknown.
 func (im *Importer) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mode pinset.Mode, size uint64) error {
 	if err := g.readPins(ctx); err != nil {

@@ -181,7 +181,7 @@ func (l *Lease) TakeReading() *Reading {
 // no such request, that is the Unix epoch.
 func (l *Lease) LatePinDeadline() time.Time { return time.UnixMilli(l.job.LatePinDeadline) }
 
-// ClaimFamily reports whether the holder of the lease may fetch now. Only one of a CID and its remnants is
+// ClaimFamily reports whether the holder of the lease may fetch now. Only one of a DAG and its remnants is
 // fetched at a time, because their blocks would otherwise arrive and count twice.
 func (l *Lease) ClaimFamily(family cid.Cid) bool {
 	s := l.s

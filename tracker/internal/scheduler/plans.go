@@ -39,7 +39,7 @@ func (s *Scheduler) isCurrent(c *cached) bool {
 	return c.View == s.cfg.Holders.View() && (time.Since(c.At) < time.Second || s.IsUpToDate())
 }
 
-// dropCached empties the cache if its oldest CID was added at least cacheTime ago.
+// dropCached empties the cache if its oldest reading was added at least cacheTime ago.
 func (s *Scheduler) dropCached() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,7 +47,7 @@ func (l *Lease) ShowUnpinning() {
 	l.s.subscribers.notify(l.CID())
 }
 
-// ShowMeasured tells the subscribers that the size of the CID is known.
+// ShowMeasured tells the subscribers that the size of the DAG is known.
 func (l *Lease) ShowMeasured(c cid.Cid) { l.s.subscribers.notify(c) }
 
 // Describe returns the status of a CIDv1, or false if users see no copy of it on this peer.

@@ -39,7 +39,7 @@ func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.P
 	})
 }
 
-// IsRemoved reports whether the pins need less of a CID than this peer holds.
+// IsRemoved reports whether the pins need less of a DAG than this peer holds.
 func IsRemoved(e *ledger.Entry, pins []pinset.Pin) bool {
 	return ledger.PinnedDepth(pins) < max(e.Actual, ledger.OneBlock)
 }
@@ -61,7 +61,7 @@ func usingTrash(pins []pinset.Pin) []pinset.Pin {
 	return slices.DeleteFunc(slices.Clone(pins), skipsTrash)
 }
 
-// placementKeyOf returns the place of a CID. If its pins differ, one that was given a placement key decides.
+// placementKeyOf returns the placement key of a CID. If its pins differ, one that was given a placement key decides.
 func placementKeyOf(pins []pinset.Pin) uint64 {
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Place != 0 })
 	return uint64(allocation.PlaceOf(pins[max(i, 0)]))
