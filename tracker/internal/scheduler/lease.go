@@ -108,7 +108,8 @@ func (s *Scheduler) Withdraw(ctx context.Context, isAssigned map[cid.Cid]bool) (
 
 		leases[k] = l
 		s.withdrawn[k] = true
-		if j := l.job; assigned {
+		if assigned {
+			j := l.job
 			s.report.update(j, func() { j.Assigned, j.Confirmed, j.Refused = true, false, true })
 		}
 	}
