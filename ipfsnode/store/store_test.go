@@ -40,7 +40,18 @@ func openStore(t *testing.T, dir string, edit ...func(*Config)) *testStore {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &testStore{s}
+
+	b := &testStore{s}
+	t.Cleanup(func() { b.crash(t) })
+	return b
+}
+
+// crash ends the store without saving its usage. Until then, flatfs writes into the folder in the background.
+func (b *testStore) crash(t *testing.T) {
+	t.Helper()
+	if err := b.disk.Close(); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func (b *testStore) close(t *testing.T) {
@@ -93,9 +104,7 @@ func TestUsageIsExactAfterACrash(t *testing.T) {
 	if got := b.Used(); got != 200*800 {
 		t.Errorf("%d bytes used", got)
 	}
-	if err := b.disk.Close(); err != nil { // the usage is not saved
-		t.Fatal(err)
-	}
+	b.crash(t)
 
 	b = openStore(t, dir, func(c *Config) { c.Limit = func() uint64 { return 200*800 + 1000 } })
 	ss = b.NewSession()
@@ -131,9 +140,7 @@ func TestDamagedBlockIsReplacedBeforeRecovery(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(b.cfg.Dir, name[len(name)-3:len(name)-1], name+".data"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.disk.Close(); err != nil { // the usage is not saved
-		t.Fatal(err)
-	}
+	b.crash(t)
 
 	b = openStore(t, dir)
 	defer b.close(t)
@@ -295,7 +302,8 @@ func TestCrashTakesNoSpace(t *testing.T) {
 	}
 
 	crashed.put(t, crashed.NewSession(), block(2, 800))
-	openStore(t, dir, limit) // crashes before it has recovered
+	crashed.crash(t)
+	openStore(t, dir, limit).crash(t) // before it has recovered
 	b := openStore(t, dir, limit)
 	if got := b.Used(); got < 800 || got > 1600 {
 		t.Errorf("%d bytes used, want 800 to 1600", got)
