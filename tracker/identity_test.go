@@ -1,10 +1,17 @@
 package tracker
 
 import (
+	"context"
+	"iter"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -65,15 +72,59 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 }
 
 // replaceableNode is an IPFS node that another one can replace while the tracker runs.
-type replaceableNode struct{ Node }
+type replaceableNode struct {
+	atomic.Pointer[ipfsclienttest.Fake]
+}
+
+func (n *replaceableNode) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
+	return n.Load().PinOf(ctx, c)
+}
+
+func (n *replaceableNode) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
+	return n.Load().Pins(ctx)
+}
+
+func (n *replaceableNode) DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error) {
+	return n.Load().DAGSize(ctx, c, mode)
+}
+
+func (n *replaceableNode) LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error) {
+	return n.Load().LocalBlock(ctx, c)
+}
+
+func (n *replaceableNode) LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error) {
+	return n.Load().LocalLinks(ctx, c)
+}
+
+func (n *replaceableNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
+	return n.Load().Pin(ctx, c, opts)
+}
+
+func (n *replaceableNode) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
+	return n.Load().Unpin(ctx, c, mode)
+}
+
+func (n *replaceableNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
+	return n.Load().RepoStat(ctx)
+}
+
+func (n *replaceableNode) Identity(ctx context.Context) (pinset.NodeID, error) {
+	return n.Load().Identity(ctx)
+}
+
+func (n *replaceableNode) Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error] {
+	return n.Load().Add(ctx, dir, opts, pinName)
+}
 
 // Another node takes the place of the right one, and a pin is removed before the next
 // resync. The tracker must not forget the pin on the right node.
 func TestUnpinAfterNodeWasReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
-		node := &replaceableNode{}
-		r.deps = func(d *Deps) { node.Node, d.Node = d.Node, node }
+		node := new(replaceableNode)
+		r.node = r.world.Node()
+		node.Store(r.node)
+		r.deps = func(d *Deps) { d.Node = node }
 		r.start()
 		defer func() { r.stop() }()
 
@@ -81,10 +132,10 @@ func TestUnpinAfterNodeWasReplaced(t *testing.T) {
 		r.sets.pin(p)
 		settle(time.Minute)
 		r.wantStatus(p.CID, pinset.StatusPinned)
-		node.Node = r.world.Node()
+		node.Store(r.world.Node())
 		r.sets.unpin(p.CID, "")
 		settle(time.Minute)
-		node.Node = r.node
+		node.Store(r.node)
 		settle(2 * time.Hour)
 		r.wantPinned(p.CID, "")
 	})

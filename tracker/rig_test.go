@@ -496,9 +496,7 @@ var errKilled = errors.New("killed")
 func (r *rig) kill() {
 	old := r.store.(*disk)
 	found := old.crash()
-	old.mu.Lock()
-	old.strike = func(string) error { return errKilled }
-	old.mu.Unlock()
+	old.failWith(errKilled)
 	r.stop()
 	r.store = found
 }
@@ -676,4 +674,11 @@ func diskStore(tb testing.TB) ds.Batching {
 	}
 	tb.Cleanup(func() { store.Close() })
 	return store
+}
+
+// failWith makes all writes return an error, or none if it is nil.
+func (d *disk) failWith(err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.strike = func(string) error { return err }
 }

@@ -275,14 +275,14 @@ func TestLedgerFindingDisappears(t *testing.T) {
 		r := newRig(t).start()
 		defer r.stop()
 		settle(time.Minute)
-		r.store.(*disk).strike = func(string) error { return syscall.ENOSPC }
+		r.store.(*disk).failWith(syscall.ENOSPC)
 		r.Relayed(1000)
 		settle(time.Minute)
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ledger" {
 			t.Errorf("health with a full disk: %+v", h)
 		}
 
-		r.store.(*disk).strike = nil
+		r.store.(*disk).failWith(nil)
 		settle(time.Minute)
 		if h := r.Health(); len(h) != 0 {
 			t.Errorf("health after the disk was freed: %+v", h)
