@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/gossip"
+	"github.com/pinfold/pinfold/internal/publicaddr"
 )
 
 // RunRelay relays connections to the peers that know its secret. It passes the value for
@@ -47,7 +48,7 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 	return gossip.RunRelay(ctx, key, secret, config.AddrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
 		best := addrs[0]
 		for _, a := range addrs {
-			if !manet.IsIPLoopback(a) && (manet.IsIPLoopback(best) || manet.IsPublicAddr(a) && !manet.IsPublicAddr(best)) {
+			if !manet.IsIPLoopback(a) && (manet.IsIPLoopback(best) || publicaddr.Is(a) && !publicaddr.Is(best)) {
 				best = a
 			}
 		}

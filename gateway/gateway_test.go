@@ -356,7 +356,7 @@ func TestReachSaysWhoCanOpenALink(t *testing.T) {
 		{"[::]:8081", "", "http://192.168.1.5:8081", Network},
 		{"100.70.1.1:8081", "", "http://100.70.1.1:8081", Network},
 		{"[::]:8081", "http://nas.local:8081", "http://nas.local:8081", Network},
-		{"203.0.113.7:8081", "", "http://203.0.113.7:8081", Internet},
+		{"11.0.0.7:8081", "", "http://11.0.0.7:8081", Internet},
 		{"127.0.0.1:8081", "https://example.org", "https://example.org", Internet},
 	} {
 		r := reachOf(row.addr, row.configured, func() string { return "192.168.1.5" })

@@ -106,14 +106,14 @@ func TestSharePortSaysWhoCanOpenALink(t *testing.T) {
 		url, missing string
 	}{
 		{"127.0.0.1", nil, Computer, "http://127.0.0.1:8082", "no address"},
-		{"203.0.113.7", nil, Internet, "http://203.0.113.7:8082", ""},
+		{"11.0.0.7", nil, Internet, "http://11.0.0.7:8082", ""},
 		{home, nil, Network, inNetwork, "not answered yet"},
 		{home, &portmap.Forwarding{}, Network, inNetwork, "does not forward"},
 		{home, &portmap.Forwarding{HasRouter: true}, Network, inNetwork, "refused"},
 		{home, forwarded("100.70.1.1:8082"), Network, inNetwork, "behind another router"},
 		{home, forwarded("192.168.0.2:8082"), Network, inNetwork, "behind another router"},
 		{home, forwarded("192.0.0.2:8082"), Network, inNetwork, "behind another router"},
-		{home, forwarded("203.0.113.7:18082"), Internet, "http://203.0.113.7:18082", ""},
+		{home, forwarded("11.0.0.7:18082"), Internet, "http://11.0.0.7:18082", ""},
 	} {
 		r := sharePortReach(row.host, 8082, row.router, true)
 		if r.Audience != row.want || r.URL != row.url || !strings.Contains(r.Missing, row.missing) {

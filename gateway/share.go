@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/boxo/path"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/publicaddr"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -270,12 +271,6 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	return out
 }
 
-// carrierNAT contains the addresses that providers and VPNs use behind their routers.
-var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
-
-// dsLite contains the addresses of routers whose provider carries IPv4 over IPv6.
-var dsLite = netip.MustParsePrefix("192.0.0.0/29")
-
 // audienceOf guesses from a host name or IP address who can connect to it.
 func audienceOf(host string) Audience {
 	ip, err := netip.ParseAddr(host)
@@ -283,7 +278,7 @@ func audienceOf(host string) Audience {
 	switch {
 	case host == "localhost" || ip.IsLoopback():
 		return Computer
-	case ip.IsPrivate() || ip.IsLinkLocalUnicast() || carrierNAT.Contains(ip) || dsLite.Contains(ip):
+	case err == nil && !publicaddr.IsIP(ip):
 		return Network
 	case err != nil && slices.Contains([]string{"", ".local", ".lan", ".internal", ".arpa"}, gopath.Ext(host)):
 		return Network

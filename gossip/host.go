@@ -34,9 +34,9 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/transport/websocket"
 	"github.com/libp2p/go-libp2p/x/rate"
 	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/portmap"
+	"github.com/pinfold/pinfold/internal/publicaddr"
 )
 
 func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySource, r *natInfo) (host.Host, error) {
@@ -75,7 +75,7 @@ func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySou
 	}
 
 	// Without public nodes, there may be nobody to test an open port. So believe the user.
-	if slices.ContainsFunc(cfg.Announce, manet.IsPublicAddr) {
+	if slices.ContainsFunc(cfg.Announce, publicaddr.Is) {
 		if err := assumeReachability(h, network.ReachabilityPublic); err != nil {
 			return nil, errors.Join(err, h.Close())
 		}

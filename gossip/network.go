@@ -19,11 +19,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/publicaddr"
 )
 
 // Network connects this peer to the other members of a cluster. It is safe for concurrent
@@ -139,7 +139,7 @@ func (n *Network) InviteAddrs(ctx context.Context) []ma.Multiaddr {
 	}
 
 	for _, a := range own { // libp2p leaves out public addresses until it knows that they are reachable
-		if manet.IsPublicAddr(a) && !slices.ContainsFunc(addrs, a.Equal) {
+		if publicaddr.Is(a) && !slices.ContainsFunc(addrs, a.Equal) {
 			addrs = append(addrs, a)
 		}
 	}

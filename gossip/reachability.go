@@ -14,8 +14,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/holepunch"
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/publicaddr"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -31,7 +31,7 @@ func (n *Network) Connectivity() pinset.Connectivity {
 		for _, a := range n.Listening() {
 			if public := n.nat.ports.GetMapping(a); public != nil {
 				c.PortMapping = true
-				c.Reachable = c.Reachable || manet.IsPublicAddr(public) // AutoNAT notices a new port only after several minutes
+				c.Reachable = c.Reachable || publicaddr.Is(public) // AutoNAT notices a new port only after several minutes
 			}
 		}
 	}
@@ -61,7 +61,7 @@ type observation struct{ ip, port, observer string }
 // observe records this peer's public address and port, as reported by another peer, and
 // detects a symmetric NAT.
 func (r *natInfo) observe(c network.Conn, addr ma.Multiaddr) {
-	if addr == nil || c.Stat().Direction != network.DirOutbound || isRelayed(c.RemoteMultiaddr()) || !manet.IsPublicAddr(addr) {
+	if addr == nil || c.Stat().Direction != network.DirOutbound || isRelayed(c.RemoteMultiaddr()) || !publicaddr.Is(addr) {
 		return
 	}
 	var o observation
@@ -166,7 +166,7 @@ func (n *Network) connectionTo(p peer.ID) (kind pinset.Connection, relay peer.ID
 		case isRelayed(a) && kind == pinset.NotConnected:
 			kind, relay = pinset.ConnectionRelayed, relayOf(a)
 		case isRelayed(a):
-		case manet.IsPublicAddr(a):
+		case publicaddr.Is(a):
 			kind, relay = pinset.ConnectionDirect, ""
 		default:
 			return pinset.ConnectionLocal, ""

@@ -16,9 +16,9 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/publicaddr"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -115,7 +115,7 @@ func preferQUIC(addrs []ma.Multiaddr) []network.AddrDelay {
 	return ranked
 }
 
-func isPublicAndDirect(a ma.Multiaddr) bool { return manet.IsPublicAddr(a) && !isRelayed(a) }
+func isPublicAndDirect(a ma.Multiaddr) bool { return publicaddr.Is(a) && !isRelayed(a) }
 
 // isQUIC reports whether an address leads to a peer on the Internet over QUIC, without a relay.
 func isQUIC(a ma.Multiaddr) bool {

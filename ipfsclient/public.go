@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/internal/publicaddr"
 )
 
 // Exposure describes what strangers get from a Kubo.
@@ -58,7 +59,7 @@ func (k kuboExposure) isPublic() bool {
 func isPublicBootstrap(entry string) bool {
 	host, _, _ := strings.Cut(entry, "/p2p/")
 	a, err := ma.NewMultiaddr(host)
-	return entry == "auto" || err == nil && manet.IsPublicAddr(a)
+	return entry == "auto" || err == nil && publicaddr.Is(a)
 }
 
 func (k kuboExposure) silencedBy() string {

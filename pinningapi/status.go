@@ -13,6 +13,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/publicaddr"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -236,7 +237,7 @@ func addressGroup(a ma.Multiaddr) int {
 	switch {
 	case slices.ContainsFunc(a, func(c ma.Component) bool { return c.Code() == ma.P_WEBRTC_DIRECT || c.Code() == ma.P_WEBTRANSPORT }):
 		return 3
-	case manet.IsPublicAddr(a):
+	case publicaddr.Is(a):
 		return 0
 	case manet.IsIPLoopback(a):
 		return 2

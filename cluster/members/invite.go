@@ -12,6 +12,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/publicaddr"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -113,7 +114,7 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 	for _, p := range peers {
 		p.Addrs = chooseAddrs(p.Addrs, inviteAddrs)
 		for _, a := range p.Addrs {
-			public = public || isPublic(a)
+			public = public || isPublicOrNamed(a)
 			out.Addresses = append(out.Addresses, a.String()+"/p2p/"+p.ID.String())
 		}
 		if len(p.Addrs) > 0 {
@@ -158,7 +159,7 @@ func chooseAddrs(addrs []ma.Multiaddr, limit int) []ma.Multiaddr {
 			kinds[1] = append(kinds[1], a)
 		case relayed:
 			kinds[2] = append(kinds[2], a)
-		case isPublic(a):
+		case isPublicOrNamed(a):
 			kinds[0] = append(kinds[0], a)
 		case !manet.IsIPLoopback(a) && !manet.IsIP6LinkLocal(a) && !manet.IsIPUnspecified(a):
 			kinds[3] = append(kinds[3], a)
@@ -180,10 +181,10 @@ func chooseAddrs(addrs []ma.Multiaddr, limit int) []ma.Multiaddr {
 	return out[:min(len(out), limit)]
 }
 
-// isPublic reports whether an address has a public IP address or a DNS name.
-func isPublic(a ma.Multiaddr) bool {
+// isPublicOrNamed reports whether an address has a public IP address or a DNS name.
+func isPublicOrNamed(a ma.Multiaddr) bool {
 	first, _ := ma.SplitFirst(a)
-	return manet.IsPublicAddr(a) || first != nil && strings.HasPrefix(first.Protocol().Name, "dns")
+	return publicaddr.Is(a) || first != nil && strings.HasPrefix(first.Protocol().Name, "dns")
 }
 
 const noPublicNode = "no node of the public IPFS network answers"

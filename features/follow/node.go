@@ -13,6 +13,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/publicaddr"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -153,7 +154,7 @@ func originsOf(id pinset.NodeID) (origins []string) {
 		text = strings.TrimSuffix(text, suffix) + suffix
 		switch a, err := ma.NewMultiaddr(text); {
 		case err != nil || len(text) > 512:
-		case manet.IsPublicAddr(a):
+		case publicaddr.Is(a):
 			groups[0] = append(groups[0], text)
 		case !manet.IsIPLoopback(a):
 			groups[1] = append(groups[1], text)

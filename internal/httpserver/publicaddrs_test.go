@@ -18,6 +18,8 @@ func TestPublicAddrs(t *testing.T) {
 		"/ip6/fd00::1/tcp/80":         false,
 		"/ip6/::ffff:10.0.0.1/tcp/80": false,
 		"/dns4/example.org/tcp/80":    false,
+		"/ip6/64:ff9b::a00:5/tcp/80":  false,
+		"/ip6/2002:a00:5::1/tcp/80":   false,
 		"/dnsaddr/example.org":        false,
 
 		"/ip4/8.8.8.8/tcp/4001" + id + "/p2p-circuit/ip4/10.0.0.1/tcp/80": false,

@@ -19,9 +19,9 @@ import (
 	dht "github.com/libp2p/go-libp2p-kad-dht"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/publicaddr"
 )
 
 const (
@@ -249,7 +249,7 @@ func subnetOf(a ma.Multiaddr) (subnet netip.Prefix, ok bool) {
 	at, id := peer.SplitAddr(a)
 	isTCP := len(at) == 2 && at[1].Code() == ma.P_TCP
 	isQUIC := len(at) == 3 && at[1].Code() == ma.P_UDP && at[2].Code() == ma.P_QUIC_V1
-	if id == "" || !isTCP && !isQUIC || !manet.IsPublicAddr(at) {
+	if id == "" || !isTCP && !isQUIC || !publicaddr.Is(at) {
 		return subnet, false
 	}
 

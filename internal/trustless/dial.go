@@ -11,43 +11,36 @@ import (
 	"syscall"
 	"time"
 
-	manet "github.com/multiformats/go-multiaddr/net"
-
+	"github.com/pinfold/pinfold/internal/publicaddr"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // ErrPrivate is the reason why Dial refuses an address.
 var ErrPrivate = errors.New("its address is not public")
 
-// These IPv6 addresses lead to the IPv4 address that they contain.
-var (
-	nat64      = netip.MustParsePrefix("64:ff9b::/96")
-	localNAT64 = netip.MustParsePrefix("64:ff9b:1::/48")
-	sixToFour  = netip.MustParsePrefix("2002::/16")
-)
-
 // Dial connects only to public IP addresses. It checks the address that it is about to use, so
 // neither a DNS name nor a redirect leads into a private network.
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	d := net.Dialer{Timeout: 10 * time.Second, Control: func(_, resolved string, _ syscall.RawConn) error {
-		if to, err := netip.ParseAddrPort(resolved); err != nil || !isPublic(to.Addr()) {
+		if to, err := netip.ParseAddrPort(resolved); err != nil || !publicaddr.IsIP(to.Addr()) {
 			return ErrPrivate
 		}
 		return nil
 	}}
-	return d.DialContext(ctx, network, address)
+	conn, err := d.DialContext(ctx, network, address)
+	return conn, withoutAddresses(err)
 }
 
-func isPublic(ip netip.Addr) bool {
-	ip = ip.Unmap().WithZone("")
-	if nat64.Contains(ip) {
-		ip = netip.AddrFrom4([4]byte(ip.AsSlice()[12:]))
+// withoutAddresses returns the cause of a network error. Whoever has named a gateway reads it, and must
+// not learn the address of a private name, of this computer, or of its DNS server.
+func withoutAddresses(err error) error {
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return errors.New("its name cannot be resolved")
 	}
-	if !ip.IsGlobalUnicast() || localNAT64.Contains(ip) || sixToFour.Contains(ip) {
-		return false
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return withoutAddresses(op.Err)
 	}
-	a, err := manet.FromIP(ip.AsSlice())
-	return err == nil && manet.IsPublicAddr(a)
+	return err
 }
 
 // PublicTransport returns a transport that uses Dial. It uses no proxy, because Dial could then
@@ -68,7 +61,7 @@ func ParseURL(text string) (*url.URL, error) {
 	}
 
 	ip, err := netip.ParseAddr(u.Hostname())
-	if err == nil && !isPublic(ip) || strings.EqualFold(u.Hostname(), "localhost") {
+	if err == nil && !publicaddr.IsIP(ip) || strings.EqualFold(u.Hostname(), "localhost") {
 		return nil, pinset.Invalid("gateway %s: %w", u.Host, ErrPrivate)
 	}
 
