@@ -19,13 +19,16 @@ func describeRemnant(r *pinset.Remnant) string {
 	if r.Short > 0 {
 		copies = fmt.Sprintf("%d of %d copies", r.Copies, r.Copies+r.Short)
 	}
-	return fmt.Sprintf("partial, %s, %s", r.Kept, copies)
+	return fmt.Sprintf("partial, %s, %s", r.Amount(), copies)
 }
 
 // isPartial reports whether no member has ever had all of a pin, and what exists has its copies.
 func isPartial(s pinset.Summary) bool {
 	if s.Remnant == nil || s.Remnant.Short > 0 {
 		return false
+	}
+	if s.Split != nil {
+		return s.Split.Gaps > 0
 	}
 	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return p.Size > 0 })
 }

@@ -20,7 +20,11 @@ import (
 // writeSplit is writeSummary for a split pin.
 func writeSplit(out io.Writer, s pinset.Summary, local bool) {
 	a, now := s.Split, time.Now()
-	fmt.Fprintf(out, "%s: %s\n  %s\n", summaryName(s), a.Layout(s.SplitSize()), s.CID)
+	headline := a.Layout(s.SplitSize())
+	if s.Remnant != nil {
+		headline = describeRemnant(s.Remnant)
+	}
+	fmt.Fprintf(out, "%s: %s\n  %s\n", summaryName(s), headline, s.CID)
 	if !local {
 		for _, note := range splitNotes(s, now) {
 			fmt.Fprintf(out, "  %s\n", wrap(note, 2))
@@ -53,6 +57,10 @@ func splitNotes(s pinset.Summary, now time.Time) []string {
 	notes := []string{a.Coverage()}
 	if !a.Complete {
 		return notes
+	}
+	if a.Gaps > 0 {
+		s = s.Existing()
+		notes = []string{a.Layout(0) + "; " + a.Coverage(), "to see what is missing, add --files"}
 	}
 	if s.Short > 0 && a.Raid != 0 && s.Copies > 0 { // without a copy, the first note says more
 		notes = append(notes, strings.TrimSpace("it is less safe than its code promises "+since(s.Since, now)))
@@ -97,7 +105,10 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 		return err
 	}
 	if s.Remnant != nil {
-		return missingFiles(c, running, s)
+		err := missingFiles(c, running, s)
+		if a := s.Split; err != nil || a == nil || !a.Complete || a.Short == 0 && a.Unreachable == 0 {
+			return err
+		}
 	}
 
 	n, err := forEach(client.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
@@ -114,7 +125,7 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 		}
 		return printResult(c, f, fmt.Sprintf("%-8s  %s", state, strings.TrimSuffix(summaryName(s)+"/"+oneLine(f.Path), "/")))
 	})
-	if n == 0 && err == nil && !c.Bool("json") {
+	if n == 0 && err == nil && s.Remnant == nil && !c.Bool("json") {
 		_, err = fmt.Fprintf(c.App.Writer, "every file of %s has enough copies\n", summaryName(s))
 	}
 	return err

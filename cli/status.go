@@ -501,7 +501,7 @@ func isUnknown(s pinset.Summary) bool {
 }
 
 func copyProgress(s pinset.Summary) string {
-	if a := s.Split; a != nil {
+	if a := s.Split; a != nil && s.Remnant == nil {
 		return a.Layout(s.SplitSize()) + "; " + a.Coverage()
 	}
 	out := fmt.Sprintf("%d of %d copies", s.Copies, s.Copies+s.Short)

@@ -20,7 +20,7 @@ import (
 )
 
 // gatewayState adds the policy to the replicated state. It hides the parts of split pins that are
-// in the trash, because the pins of these parts stay for up to several days.
+// in the trash, and their remnants, because the pins of these parts stay for up to several days.
 type gatewayState struct {
 	*timedState
 	reporter *atomic.Pointer[status.Reporter]
@@ -29,6 +29,14 @@ type gatewayState struct {
 func (d *Daemon) gatewayState() gatewayState { return gatewayState{d.timed, &d.reporter} }
 
 func (s gatewayState) isHidden(ctx context.Context, p pinset.Pin) bool {
+	if p.IsRemnant() {
+		parents, err := s.timedState.PinsOf(ctx, p.ParentCID())
+		i := slices.IndexFunc(parents, func(parent pinset.Pin) bool { return parent.IsParentOf(p) })
+		if err != nil || i < 0 {
+			return true
+		}
+		p = parents[i]
+	}
 	if !p.IsPart() {
 		return false
 	}

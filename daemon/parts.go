@@ -149,6 +149,8 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.reporter.Store(d.status)
 	d.remnants = remnants.New(ms, remnants.Config{
 		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Copies: d.status.ReportedCopies, Block: d.fetcher.Blocks().Get,
+		Replaces:    d.status.Replaces,
+		GapsInParts: func(ctx context.Context, item cid.Cid) ([]remnant.Gap, error) { return d.splitter.Gaps(ctx, item) },
 	})
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,

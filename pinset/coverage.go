@@ -34,6 +34,8 @@ func (a *SplitStatus) Layout(size uint64) string {
 	switch {
 	case !a.Complete:
 		return fmt.Sprintf("%s in %s so far", FormatSize(a.Bytes), counted(a.Parts, "part", "parts"))
+	case a.Gaps > 0:
+		return "what exists takes " + FormatSize(a.Bytes) + " in " + counted(a.Parts, "part", "parts")
 	case a.Raid != 0:
 		return fmt.Sprintf("%s, stored as %s in %s", FormatSize(size), a.Raid, FormatSize(a.Bytes))
 	}

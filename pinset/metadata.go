@@ -39,11 +39,12 @@ const IndexMetadata = "pinfold-index"
 // IsIndex reports whether a pin is a part without which the other parts cannot be read.
 func (p Pin) IsIndex() bool { return p.IsPart() && p.Shard == 0 && p.Metadata[IndexMetadata] != "" }
 
-// RootMetadata is the metadata key of a manifest's pin. The value is the CID of the data in the parts.
+// RootMetadata is the metadata key of a manifest's pin, and of the parts of data that no member has
+// had completely. The value is the CID of the data in the parts.
 const RootMetadata = "pinfold-root"
 
-// ManifestOf returns the value of RootMetadata, or "".
-func (p Pin) ManifestOf() string { return p.Metadata[RootMetadata] }
+// PartOf returns the value of RootMetadata, or "".
+func (p Pin) PartOf() string { return p.Metadata[RootMetadata] }
 
 // Metadata keys of pins that have an Address.
 const (

@@ -254,10 +254,13 @@ type PinOptions struct {
 	Progress func(Progress)    // called as blocks arrive; may be nil
 	Fetched  func()            // called when all blocks have arrived and the node only writes them to disk; may be nil
 
-	// Missing is called only if the peer uses another cluster as its IPFS node. The reason
+	// A node calls Missing only if the peer uses another cluster as its IPFS node. The reason
 	// says why that cluster has too few copies, or is "" if there is no problem. Missing may
-	// be nil.
+	// be nil. A copy calls it, from any goroutine, while it waits for blocks that a gateway has not sent.
 	Missing func(reason string)
+
+	// SkipGateways keeps a copy from asking the gateways that the pins name.
+	SkipGateways bool
 
 	// Received is called before Progress, with the number of bytes that the node has
 	// received since it began to pin the DAG. If the node cannot count them, it passes
@@ -316,7 +319,7 @@ func (b Base) Used(added uint64) {
 }
 
 // CopyOptions control a copy of a DAG from other members. Of the PinOptions, a copy uses Mode,
-// Progress, Received, Reserve, Announced and Base. If Progress is nil, the blocks count as an upload.
+// Progress, Received, Reserve, Announced, Missing, SkipGateways and Base. If Progress is nil, the blocks count as an upload.
 type CopyOptions struct {
 	PinOptions
 	OnlyNew bool   // Progress and Reserve leave out the blocks that the node already has

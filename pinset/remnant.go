@@ -39,6 +39,7 @@ func (p Pin) IsParentOf(other Pin) bool {
 // the same holders.
 func (p Pin) Remnant(c cid.Cid, size uint64, place Place, kept Kept) Pin {
 	r := p.child(p.OwnerOfRemnants(), c, size, place)
+	r.Replication, r.Include = p.PlainCopies()
 	r.Metadata[KeptMetadata] = kept.encode()
 	return r
 }

@@ -67,6 +67,16 @@ func (p Pin) Title() string {
 	return p.Name
 }
 
+// PlainCopies returns the options for data that belongs to a pin, but is kept without its erasure
+// code. Such data survives the same losses as the stripes.
+func (p Pin) PlainCopies() (_ Replication, include []peer.ID) {
+	if p.Raid == 0 {
+		return p.Replication, p.Include
+	}
+	copies := p.Raid.Parity() + 1
+	return Replication{Min: copies, Max: copies}, nil
+}
+
 // OwnerOfParts returns the owner of a split pin's parts. With a PartSet, the owner can also have
 // the parts of other versions, so only the manifest tells which belong to this pin. The owner
 // depends on the options that parts copy, so versions never disagree about a pin that they share.
@@ -96,7 +106,7 @@ func SetOfOwner(owner string) (set string, isShared bool) {
 type UnneededPart struct {
 	CID   cid.Cid
 	Owner string
-	Root  string // see RootMetadata; "" if the part is no manifest
+	Root  string // see RootMetadata; can be ""
 
 	// Held is true if a split pin may need the part: it is unfinished, or its manifest cannot be read.
 	Held bool
@@ -139,6 +149,11 @@ type SplitStatus struct {
 	Parts    int  `json:"parts"`    // number of parts in the pinset
 	Complete bool `json:"complete"` // whether all parts are made and in the pinset
 
+	// Gaps is the number of parts of which the members have found only some blocks, or none. The other
+	// fields describe what exists.
+	Gaps    int       `json:"gaps,omitempty"`
+	Lacking []PartGap `json:"-"` // these parts
+
 	Bytes uint64 `json:"bytes"` // total size of the parts, with parity; each counts once
 	// ByCopies[n] is the part of Bytes that has exactly n copies. A stripe that survives the loss
 	// of n-1 members has n copies.
@@ -161,6 +176,12 @@ type SplitStatus struct {
 	Thin map[cid.Cid]int `json:"-"`
 }
 
+// PartGap is a DAG that no member has ever had completely.
+type PartGap struct {
+	CID     cid.Cid
+	Remnant cid.Cid // its largest remnant; undefined if not even its first block was found
+}
+
 // SplitShare is what one member has of a split pin, in bytes.
 type SplitShare struct {
 	Peer    peer.ID `json:"peer"`
@@ -180,6 +201,7 @@ type PartCopies struct {
 	CID       cid.Cid
 	Size      uint64
 	Shard     uint8
+	IsSubtree bool      // whether the CID is that of a hole, and so belongs to the DAG itself
 	Holders   []peer.ID // members that have reported the part
 	Copies    int       // number of members that must be lost to lose the blocks
 	Want      int

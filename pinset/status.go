@@ -114,13 +114,31 @@ type Summary struct {
 }
 
 // Remnant describes what the members keep of data that nobody has completely. If there are several
-// remnants, it describes the largest one that has a copy.
+// remnants, it describes the largest one that has a copy. For a split pin, it describes all parts
+// together, and has no CID and no count of files.
 type Remnant struct {
 	Kept
 	CID    string `json:"cid"`    // CID of the remnant, which links to all that is kept
 	Size   uint64 `json:"size"`   // in bytes
 	Copies int    `json:"copies"` // number of members that hold the remnant
 	Short  int    `json:"short"`  // number of missing copies
+}
+
+// Amount returns a text such as "298 of 300 files", or "29.8 MB kept" if the files are not counted.
+func (r *Remnant) Amount() string {
+	if r.Total == 0 {
+		return FormatSize(r.Size) + " kept"
+	}
+	return r.Kept.String()
+}
+
+// Existing returns the status of a CID as if the data that the members have found were all of it.
+func (s *Summary) Existing() Summary {
+	out := *s
+	if s.Remnant != nil {
+		out.Copies, out.Short = s.Remnant.Copies, s.Remnant.Short
+	}
+	return out
 }
 
 // Stored reports whether the CID has enough copies, or one on each assigned member.

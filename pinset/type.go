@@ -143,6 +143,16 @@ func (p Pin) IsDerived() bool { return IsDerivedOwner(p.Owner) }
 // IsPart reports whether a pin has RolePart.
 func (p Pin) IsPart() bool { return RoleOf(p.Owner) == RolePart }
 
+// IsHole reports whether a pin is a part that stands for a link which could not be read when the DAG
+// was cut. Its CID is that of the link.
+func (p Pin) IsHole() bool { return p.IsPart() && p.Place == 0 }
+
+// MayHaveRemnant reports whether the members keep what exists of a pin's DAG if it has holes. A
+// part with a size was complete when it was cut.
+func (p Pin) MayHaveRemnant() bool {
+	return p.Mode == Recursive && (!p.IsDerived() || p.IsPart() && p.Size == 0)
+}
+
 // IsRemnant reports whether a pin has RoleRemnant.
 func (p Pin) IsRemnant() bool { return RoleOf(p.Owner) == RoleRemnant }
 

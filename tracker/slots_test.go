@@ -2,7 +2,9 @@ package tracker
 
 import (
 	"context"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,16 +25,17 @@ const (
 	partlyThere
 	onMember // the node cannot fetch it, but a member sends it
 	onGateway
-	onBusyMember // like onMember, but the member does not answer in time until busyUntil
+	nowhereButAwaited // the gateway searches for a minute, in vain
+	onBusyMember      // like onMember, but the member does not answer in time until busyUntil
 )
 
 // mixedList is a node and a connector for a list of other people's addresses.
 type mixedList struct {
 	*ipfsclienttest.Fake
-	where   map[cid.Cid]whereabouts
-	turns   chan struct{} // the gateway answers two requests at a time, each after two seconds
-	copied  sync.Map
-	refused sync.Map // what the gateway has said it lacks
+	where  map[cid.Cid]whereabouts
+	turns  chan struct{} // the gateway answers two requests at a time, each after two seconds
+	copied sync.Map
+	waited atomic.Int32 // number of patient requests that have had their full time
 
 	busyUntil time.Time
 }
@@ -52,7 +55,7 @@ func (m *mixedList) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) 
 
 func (*mixedList) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
-func (m *mixedList) CopySources(ctx context.Context, c cid.Cid, _ pinset.PinOptions, _ []peer.ID) (from []peer.ID, needed bool) {
+func (m *mixedList) CopySources(ctx context.Context, c cid.Cid, opts pinset.PinOptions, _ []peer.ID) (from []peer.ID, needed bool) {
 	if wait.Sleep(ctx, 300*time.Millisecond) != nil {
 		return nil, true
 	}
@@ -62,7 +65,7 @@ func (m *mixedList) CopySources(ctx context.Context, c cid.Cid, _ pinset.PinOpti
 	if m.where[c] == onMember || m.where[c] == onBusyMember || m.where[c] == partlyThere {
 		return []peer.ID{other}, true
 	}
-	if _, refused := m.refused.Load(c); !refused {
+	if !opts.SkipGateways {
 		return []peer.ID{self}, true
 	}
 	return nil, true
@@ -77,8 +80,14 @@ func (m *mixedList) Copy(ctx context.Context, c cid.Cid, from []peer.ID, opts pi
 
 	switch m.where[c] {
 	case nowhere:
-		m.refused.Store(c, true)
 		opts.Missing("the gateway does not have the data")
+		return pinset.ErrMissing
+	case nowhereButAwaited:
+		opts.Missing("the gateway does not have the data at hand")
+		beActive(120)
+		if ctx.Err() == nil {
+			m.waited.Add(1)
+		}
 		return pinset.ErrMissing
 	case partlyThere:
 		opts.Progress(partOfFolder)
@@ -115,7 +124,7 @@ func TestWhatExistsWaitsForNoSearch(t *testing.T) {
 		r.deps = func(d *Deps) { d.Node, d.Connector = list, list }
 
 		var pins []pinset.Pin
-		mix := []whereabouts{inNetwork, onMember, onMember, onGateway, onGateway, partlyThere, nowhere, nowhere, nowhere, nowhere, nowhere, nowhere, nowhere, nowhere}
+		mix := []whereabouts{inNetwork, onMember, onMember, onGateway, onGateway, partlyThere, nowhereButAwaited, nowhereButAwaited, nowhere, nowhere, nowhere, nowhere, nowhere, nowhere}
 		for i := range 60 * len(mix) {
 			p := pinAt(testCID(uint64(i)), "x")
 			p.Gateway = "https://gateway.example"
@@ -193,6 +202,29 @@ func TestItemWithHolesNeedsNoDownloadSlot(t *testing.T) {
 			if r.scheduler.Stats().Downloading > 0 {
 				t.Fatal("the item takes a download slot without new data")
 			}
+		}
+	})
+}
+
+func TestAttemptWaitsForAGatewayOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		p := pinAt(testCID(1), "x")
+		p.Gateway = "https://gateway.example"
+		list := &mixedList{Fake: r.node, where: map[cid.Cid]whereabouts{p.CID: nowhereButAwaited}}
+		r.deps = func(d *Deps) { d.Node, d.Connector = list, list }
+
+		r.start()
+		defer r.stop()
+		r.sets.pin(p)
+		settle(30 * time.Second)
+		if l := r.status(p.CID); !strings.Contains(l.Error, "gateway") {
+			t.Errorf("during the request, the item is %s: %q", l.Status, l.Error)
+		}
+
+		settle(100 * time.Second)
+		if n := list.waited.Load(); n != 1 {
+			t.Errorf("the attempt has waited for the gateway %d times", n)
 		}
 	})
 }

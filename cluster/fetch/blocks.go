@@ -132,7 +132,7 @@ func newBlocks(ms *members.Members, cfg Config) *Blocks {
 	ask.HandleStream(ms.Mux(), sharedBlockRequest, b.answerShared)
 	ask.HandleStream(ms.Mux(), publicBlockRequest, b.answerPublic)
 	ask.HandleStream(ms.Mux(), blocksRequest, b.answerBlocks)
-	ask.Handle(ms.Mux(), hasRequest, b.answerHas)
+	ask.Handle(ms.Mux(), HasRequest, b.answerHas)
 	ask.Handle(ms.Mux(), missingRequest, b.answerMissing)
 	return b
 }

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,7 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
-	"github.com/pinfold/pinfold/internal/trustless"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -61,6 +61,8 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ft, root := c.ft, c.root
 	c.sources, c.changed.L = newSources(from), &c.mu
 	c.lastRoom = make(chan struct{}, 1)
+	c.importer = make(chan *importer, 1)
+	c.importer <- nil
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
 	defer context.AfterFunc(ctx, func() { c.update(func() {}) })()
@@ -77,18 +79,9 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	}
 
 	if c.gateway != nil {
-		for range trustless.Requests {
-			workers.Go(func() { c.each(ctx, &c.missing, c.gateway.fetch) })
-		}
+		workers.Go(func() { c.gateway.fetchAll(ctx) })
 	} else if len(from) == 0 {
-		network := ft.node.Reader(ctx)
-		count := nodeWorkers
-		if c.opts.Reserve != nil && !c.opts.OnlyNew {
-			count = tightWorkers
-		}
-		for range count {
-			workers.Go(func() { c.searchByNode(ctx, network) })
-		}
+		c.startNode(ctx, &workers)
 	}
 
 	for _, s := range c.sources {
@@ -102,8 +95,8 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	if err == nil && c.incomplete {
 		err = errNoSource
 	}
-	if c.importer != nil {
-		err = errors.Join(err, c.importer.finish())
+	if failed := c.finishImport(); failed != nil {
+		err = errors.Join(err, failed)
 	}
 	return err
 }
@@ -134,15 +127,14 @@ type copier struct {
 	lackedBy   map[cid.Cid]int // number of members that have not sent a block, while others remain to be asked
 	incomplete bool            // whether there is a block that no member has sent
 
-	// For a copy by the node:
+	// For a copy by the node or from gateways:
 	holes       []hole    // blocks that have not come in time, the oldest first
 	misses      int       // number of requests that have timed out since the latest block came
 	lastBlock   time.Time // when the latest block came
 	lastSilence time.Time // when a request last found that no block had come for holeTime
 
-	lastRoom    chan struct{} // held while the node fetches a block into the last free space
-	startImport sync.Once
-	importer    *importer
+	lastRoom chan struct{}  // held while the node fetches a block into the last free space
+	importer chan *importer // holds the running import or nil, unless a worker uses it
 }
 
 func (c *copier) update(change func()) {
@@ -196,8 +188,7 @@ func (c *copier) each(ctx context.Context, list *[]pinset.Link, do func(context.
 			c.mu.Unlock()
 			return
 		}
-		l := (*list)[len(*list)-1]
-		*list = (*list)[:len(*list)-1]
+		l := takeLink(list, false)
 		c.mu.Unlock()
 		if err := do(ctx, l); err != nil {
 			c.stop(err)
@@ -233,6 +224,10 @@ func (c *copier) count(ctx context.Context, k cid.Cid, size uint64, links []pins
 	if err := c.meter.Announce(k, size, links); err != nil {
 		return err
 	}
+	return c.countStored(ctx, size)
+}
+
+func (c *copier) countStored(ctx context.Context, size uint64) error {
 	if err := c.meter.Reserve(size); err != nil {
 		return err
 	}
@@ -250,8 +245,11 @@ func (c *copier) store(ctx context.Context, l pinset.Link, data []byte) error {
 
 	c.meter.Receive(size)
 	c.active()
-	if err := c.count(ctx, k, size, links); err != nil {
-		return err
+
+	// Like a node, keep the root of a DAG that declares too much. Its size decides whether the pin is split.
+	tooLarge := c.meter.Announce(k, size, links)
+	if err := c.countStored(ctx, size); err != nil {
+		return cmp.Or(tooLarge, err)
 	}
 
 	b, err := blocks.NewBlockWithCid(data, k)
@@ -259,15 +257,38 @@ func (c *copier) store(ctx context.Context, l pinset.Link, data []byte) error {
 		return err
 	}
 
-	c.startImport.Do(func() { c.importer = c.newImporter(ctx) })
-	select {
-	case c.importer.blocks <- b:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := cmp.Or(tooLarge, c.importBlock(ctx, b)); err != nil {
+		return err
 	}
 
 	c.finished(ctx, l, links)
 	return nil
+}
+
+func (c *copier) importBlock(ctx context.Context, b blocks.Block) error {
+	im := <-c.importer
+	if im == nil {
+		im = c.newImporter(ctx)
+	}
+	defer func() { c.importer <- im }()
+
+	select {
+	case im.blocks <- b:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// finishImport waits until the node has stored all blocks so far. While an import runs, Kubo holds
+// its latest blocks back, and collects no garbage.
+func (c *copier) finishImport() error {
+	im := <-c.importer
+	c.importer <- nil
+	if im == nil {
+		return nil
+	}
+	return im.finish()
 }
 
 // importer sends blocks to the IPFS node, as one CAR file.

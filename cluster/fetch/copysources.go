@@ -39,8 +39,8 @@ const (
 	hasSpread  = 100 * time.Millisecond // how long the others have after the first one has said so
 )
 
-// hasRequest reports whether the member has a block.
-const hasRequest ask.Kind[ask.Item, bool] = "has"
+// HasRequest reports whether the member has a block.
+const HasRequest ask.Kind[ask.Item, bool] = "has"
 
 // blocksRequest returns blocks in the order of the request, as one stream of bytes in pieces.
 // Each block begins with its size plus 1 as a varint. A 0 stands for a block that the member
@@ -80,13 +80,14 @@ func (a blocksArgs) span(i int) span {
 
 // CopySources returns the connected members that have the root block of a DAG. needed is false
 // if this peer's IPFS node has the whole DAG, or cannot store copies. Of the options, only Mode,
-// Base and Missing matter. This peer is among the members if it can ask a gateway.
+// Base and SkipGateways matter. This peer is among the members if it can ask a gateway.
 func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, opts pinset.PinOptions, holders []peer.ID) (from []peer.ID, needed bool) {
 	if err := ft.findAll(ctx, k, opts); err == nil || pinset.KindOf(err) == pinset.KindConflict {
 		return nil, false
 	}
 	_, isShard := ft.shardPin(ctx, k) // this peer can rebuild it
-	if _, ok := ft.blocks.spooled(k); ok || isShard || ft.gatewayFor(ctx, k, opts) != nil {
+	hasGateway := !opts.SkipGateways && len(ft.gatewaysOf(ctx, k)) > 0
+	if _, ok := ft.blocks.spooled(k); ok || isShard || hasGateway {
 		from = append(from, ft.self)
 	}
 	return append(from, ft.whoHas(ctx, k, ft.sources(ctx, k, holders))...), true
@@ -114,7 +115,7 @@ func (ft *Fetcher) whoHas(ctx context.Context, k cid.Cid, ids []peer.ID) (from [
 			continue
 		}
 		asking.Go(func() {
-			if has, err := members.AskSlow(ctx, ft.members, id, hasRequest, ask.Item{CID: k}); has && err == nil {
+			if has, err := members.AskSlow(ctx, ft.members, id, HasRequest, ask.Item{CID: k}); has && err == nil {
 				found <- id
 				time.AfterFunc(hasSpread, cancel)
 			}

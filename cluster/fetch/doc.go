@@ -6,7 +6,7 @@
 // The IPFS node first fetches a pin itself. If it makes no progress, or if the blocks are small, the
 // tracker stops it, and copy.go takes over: it walks the DAG, asks members for the blocks that the node
 // lacks, and imports them. It goes past blocks that nobody sends (holes.go), and its last source is a
-// gateway that the pin names (gateway.go).
+// gateway that the pin names (gateway.go and gatewaycopy.go).
 //
 // A new version is copied beside its base, the latest version that the node has pinned. The walk stops
 // at each link that the base has, so it reads about the change.

@@ -87,7 +87,7 @@ func New(ms *members.Members, cfg Config) *Fetcher {
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, node: cfg.Node, network: cfg.Network, tasks: wait.NewTasks(),
 		blocks: newBlocks(ms, cfg), nodes: knownNodes{nodes: map[peer.ID]knownNode{}}, sizes: sizes{waiting: map[cid.Cid]foundSize{}},
 		stripes:  stripes{limits: newParityLimits(), repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)},
-		gateways: gateways{client: trustless.New(trustless.PublicTransport()), failures: map[gatewayDAG]gatewayFailure{}},
+		gateways: gateways{client: trustless.New(trustless.PublicTransport())},
 		kept:     keptDAGs{byRoot: map[cid.Cid]*keptDAG{}}, room: cfg.Room,
 	}
 	ft.blocks.notSent = ft.noteMissing

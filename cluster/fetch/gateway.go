@@ -1,10 +1,8 @@
 package fetch
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/url"
@@ -32,78 +30,33 @@ import (
 const claimRequest ask.Kind[ask.Item, bool] = "gateway-claim"
 
 const (
-	gatewayBackoff = 10 * time.Minute // how long a gateway is not asked for a DAG that it has failed to send
-	gatewayFaults  = 8                // number of faults in a row after which a copy gives up; a missing block is no fault
-	gatewayGrace   = 5 * time.Second  // how long a copy that waits for a gateway does not count as stalled
-	claimTries     = 3
-	claimPause     = 300 * time.Millisecond // maximum pause between two tries
+	claimTries = 3
+	claimPause = 300 * time.Millisecond // maximum pause between two tries
 )
 
 // gateways is what a Fetcher knows about gateways.
 type gateways struct {
 	client *trustless.Client
 	claims sync.Map // contains the roots for which this peer asks a gateway, in version 1
-
-	mu       sync.Mutex
-	failures map[gatewayDAG]gatewayFailure
-	sweptAt  time.Time
 }
 
-type gatewayDAG struct {
-	url  string
-	root cid.Cid
-}
+// gatewaysOf returns the gateways that the given pins and those of the root name, and that may be asked.
+func (ft *Fetcher) gatewaysOf(ctx context.Context, root cid.Cid, more ...pinset.Pin) (urls []*url.URL) {
+	var pins []pinset.Pin
+	if root.Defined() {
+		pins, _ = ft.state.PinsOf(ctx, root) // after an error, the next attempt finds the gateway
+	}
 
-type gatewayFailure struct {
-	cause string
-	at    time.Time
-}
-
-// gatewayFor returns a gateway that a pin of the root names, and that may be asked now, or nil. It
-// tells opts.Missing why a gateway is not asked.
-func (ft *Fetcher) gatewayFor(ctx context.Context, root cid.Cid, opts pinset.PinOptions) *url.URL {
-	pins, _ := ft.state.PinsOf(ctx, root) // after an error, the next attempt finds the gateway
-	for _, p := range pins {
+	for _, p := range slices.Concat(more, pins) {
 		if p.Gateway == "" || p.Shard > 0 || ft.members.Authority().Policy().Isolated {
 			continue
 		}
 		u, err := trustless.ParseURL(p.Gateway)
-		if err != nil {
-			continue
-		}
-
-		cause := ft.gateways.recentFailure(gatewayDAG{u.String(), root})
-		if cause == "" {
-			return u
-		}
-		if opts.Missing != nil {
-			opts.Missing(cause)
+		if err == nil && !slices.ContainsFunc(urls, func(known *url.URL) bool { return *known == *u }) {
+			urls = append(urls, u)
 		}
 	}
-	return nil
-}
-
-func (g *gateways) recentFailure(dag gatewayDAG) (cause string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if f := g.failures[dag]; time.Since(f.at) < gatewayBackoff {
-		return f.cause
-	}
-	return ""
-}
-
-func (g *gateways) noteFailure(dag gatewayDAG, cause string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if time.Since(g.sweptAt) >= gatewayBackoff {
-		g.sweptAt = time.Now()
-		for old, f := range g.failures {
-			if time.Since(f.at) >= gatewayBackoff {
-				delete(g.failures, old)
-			}
-		}
-	}
-	g.failures[dag] = gatewayFailure{cause, time.Now()}
+	return urls
 }
 
 // claim reports whether this peer may ask a gateway for a DAG. If so, the caller must delete the
@@ -163,11 +116,11 @@ func (g *gateways) answerClaim(_ context.Context, _ peer.ID, r ask.Item) (bool, 
 // orFromGateway runs a copy from members, and gets what they lack from a gateway, if a pin names one.
 func (c *copier) orFromGateway(ctx context.Context, from []peer.ID) error {
 	ft := c.ft
-	if !slices.Contains(from, ft.self) {
+	if c.opts.SkipGateways || !slices.Contains(from, ft.self) {
 		return c.run(ctx, from)
 	}
-	gateway := ft.gatewayFor(ctx, c.root, c.opts.PinOptions)
-	if gateway == nil || !ft.claim(ctx, c.root) {
+	urls := ft.gatewaysOf(ctx, c.root)
+	if len(urls) == 0 || !ft.claim(ctx, c.root) {
 		return c.run(ctx, from)
 	}
 	defer ft.gateways.claims.Delete(pinset.V1(c.root))
@@ -179,24 +132,8 @@ func (c *copier) orFromGateway(ctx context.Context, from []peer.ID) error {
 	}
 
 	rest := c.again()
-	rest.gateway = &gatewayCopy{copier: rest, url: gateway}
-	err := rest.run(ctx, nil)
-	cause := rest.gateway.cause
-	if cause == nil || isPaused(ctx) || err != nil && !errors.Is(err, errNoSource) && ctx.Err() == nil {
-		return err
-	}
-
-	ft.gateways.noteFailure(gatewayDAG{gateway.String(), c.root}, cause.Error())
-	if c.opts.Missing != nil {
-		c.opts.Missing(cause.Error())
-	}
-	return errors.Join(errNoSource, cause)
-}
-
-// isPaused reports whether the caller of Copy has ended it only for a moment. That is no failure of a gateway.
-func isPaused(ctx context.Context) bool {
-	var cause interface{ IsPause() bool }
-	return errors.As(context.Cause(ctx), &cause) && cause.IsPause()
+	rest.gateway = &gatewayCopy{copier: rest, urls: urls, settled: map[cid.Cid]bool{}}
+	return rest.run(ctx, nil)
 }
 
 // again returns a copier that walks the same DAG once more, and continues the counts of c.
@@ -212,67 +149,6 @@ func (c *copier) again() *copier {
 	return c.ft.newCopier(c.root, opts, done)
 }
 
-// gatewayCopy gets the missing blocks of a copier from a gateway. The copier's mutex guards its fields.
-type gatewayCopy struct {
-	*copier
-	url    *url.URL
-	cause  error // why the gateway has not sent a block; nil if it has sent all
-	faults int
-}
-
-// fetch gets a block, and usually many below it. If the block does not arrive, the copy goes on without it.
-func (g *gatewayCopy) fetch(ctx context.Context, l pinset.Link) error {
-	// A CAR file would also contain the blocks that the node has from an earlier version.
-	below := g.opts.Mode != pinset.Direct && !g.opts.OnlyNew && !g.opts.Base.CID.Defined()
-	to := &subtree{copier: g.copier, ctx: ctx, below: below, awaited: map[string]pinset.Link{string(l.CID.Hash()): l}}
-
-	// The wait for other requests is no fault of the gateway, and no stall.
-	endGrace := sync.OnceFunc(g.keepActive())
-	defer endGrace()
-	endTurn, err := g.ft.gateways.client.AwaitTurn(ctx, g.url)
-	if err != nil {
-		return err
-	}
-	defer endTurn()
-
-	began := time.Now()
-	grace := time.AfterFunc(gatewayGrace, endGrace)
-	err = g.ft.gateways.client.Fetch(ctx, g.url, l.CID, below, to)
-	grace.Stop()
-	endGrace()
-
-	// The caller of Copy can time out before the client does.
-	if ctx.Err() != nil && to.Wants(l.CID) && time.Since(began) >= gatewayGrace {
-		g.update(func() { g.cause = cmp.Or(g.cause, fmt.Errorf("the gateway %s %w", g.url.Host, trustless.ErrStalls)) })
-	}
-	if to.err != nil || ctx.Err() != nil {
-		return err
-	}
-
-	g.update(func() {
-		if err == nil {
-			g.faults = 0
-			g.unchecked = slices.AppendSeq(g.unchecked, maps.Values(to.awaited))
-			return
-		}
-
-		isFault := !errors.Is(err, trustless.ErrLacks)
-		if isFault || g.cause == nil {
-			g.cause = err
-		}
-		if isFault {
-			g.faults++
-		}
-		if g.faults >= gatewayFaults {
-			g.stop(errNoSource)
-		}
-	})
-	if err != nil {
-		g.finished(ctx, l, nil)
-	}
-	return nil
-}
-
 // subtree receives one answer of a gateway. It wants the block that was asked for, and those to which
 // a received block links.
 type subtree struct {
@@ -281,6 +157,17 @@ type subtree struct {
 	below   bool
 	awaited map[string]pinset.Link // by hash; the copier counts them as open
 	err     error                  // why a block was not stored
+}
+
+func (c *copier) newSubtree(ctx context.Context, l pinset.Link) *subtree {
+	// A CAR file would also contain the blocks that the node has from an earlier version.
+	below := c.opts.Mode != pinset.Direct && !c.opts.OnlyNew && !c.opts.Base.CID.Defined()
+	return &subtree{copier: c, ctx: ctx, below: below, awaited: map[string]pinset.Link{string(l.CID.Hash()): l}}
+}
+
+// queueRest gives the blocks that have not arrived back to the copier.
+func (s *subtree) queueRest() {
+	s.update(func() { s.unchecked = slices.AppendSeq(s.unchecked, maps.Values(s.awaited)) })
 }
 
 func (s *subtree) Wants(k cid.Cid) bool {

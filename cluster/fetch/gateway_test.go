@@ -20,13 +20,14 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 const gatewayURL = "https://gateway.example"
 
-// fakeGateway serves a root with 24 leaves.
+// fakeGateway serves a root with its leaves.
 type fakeGateway struct {
 	blocks   []ipld.Node // the root is first
 	requests atomic.Int32
@@ -35,14 +36,16 @@ type fakeGateway struct {
 	change func(g *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer))
 }
 
-func newFakeGateway() *fakeGateway {
+func newFakeGateway() *fakeGateway { return newGatewayWith(24) }
+
+func newGatewayWith(leaves byte) *fakeGateway {
 	root := merkledag.NodeWithData([]byte{8, 1}) // a folder
 	g := &fakeGateway{blocks: []ipld.Node{root}}
-	for i := range byte(24) {
+	for i := range leaves {
 		data := make([]byte, 10_000)
 		_, _ = rand.NewChaCha8([32]byte{i}).Read(data) // never fails
 		leaf := merkledag.NewRawNode(data)
-		_ = root.AddNodeLink(string(rune('a'+i)), leaf) // the name is valid
+		_ = root.AddNodeLink(string('a'+rune(i)), leaf) // the name is valid
 		g.blocks = append(g.blocks, leaf)
 	}
 	root.Cid() // encodes the block before goroutines share it
@@ -74,6 +77,10 @@ func (g *fakeGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 		status, write = g.change(g, r, honest)
 	}
 
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+
 	body, w := io.Pipe()
 	go func() {
 		write(w)
@@ -101,7 +108,12 @@ func sendsForEver(first []byte) (int, func(io.Writer)) {
 
 // copyAsTracker makes one attempt, and returns what the status would name as the cause.
 func copyAsTracker(t *testing.T, p *member, root cid.Cid) (cause string, done bool) {
-	opts := pinset.PinOptions{Missing: func(reason string) { cause = reason }}
+	var mu sync.Mutex
+	opts := pinset.PinOptions{Missing: func(reason string) {
+		mu.Lock()
+		defer mu.Unlock()
+		cause = reason
+	}}
 	from, needed := p.CopySources(t.Context(), root, opts, nil)
 	done = !needed || len(from) > 0 && p.Copy(t.Context(), root, from, pinset.CopyOptions{PinOptions: opts}) == nil
 	return cause, done
@@ -131,21 +143,21 @@ func TestCopyFromHostileGateways(t *testing.T) {
 			}
 			return sends(honest)
 		}},
-		{"is always busy", 0, 5, "too busy", func(*fakeGateway, *http.Request, []byte) (int, answer) { return fails(http.StatusServiceUnavailable) }},
+		{"is always busy", 0, 10, "too busy", func(*fakeGateway, *http.Request, []byte) (int, answer) { return fails(http.StatusServiceUnavailable) }},
 		{"sends endless extra blocks", 25, 1, "", func(_ *fakeGateway, _ *http.Request, honest []byte) (int, answer) { return sendsForEver(honest) }},
-		{"sends only endless wrong blocks", 0, 2, "nobody has asked for", func(*fakeGateway, *http.Request, []byte) (int, answer) { return sendsForEver(nil) }},
-		{"changes a byte", 24, 2, "wrong data", func(g *fakeGateway, _ *http.Request, honest []byte) (int, answer) {
+		{"sends only endless wrong blocks", 0, 3, "nobody has asked for", func(*fakeGateway, *http.Request, []byte) (int, answer) { return sendsForEver(nil) }},
+		{"changes a byte", 24, 3, "wrong data", func(g *fakeGateway, _ *http.Request, honest []byte) (int, answer) {
 			leaf := g.blocks[24].RawData()
 			return sends(bytes.Replace(honest, leaf, append([]byte{^leaf[0]}, leaf[1:]...), 1))
 		}},
-		{"trickles", 0, 1, "too slowly", func(_ *fakeGateway, r *http.Request, honest []byte) (int, answer) {
+		{"trickles", 0, 3, "too slowly", func(_ *fakeGateway, r *http.Request, honest []byte) (int, answer) {
 			return http.StatusOK, func(w io.Writer) {
 				for i := 0; wait.Sleep(r.Context(), 7*time.Second) == nil; i++ {
 					_, _ = w.Write(honest[i : i+1]) // the client may hang up
 				}
 			}
 		}},
-		{"lacks a block", 24, 22, "does not have", func(g *fakeGateway, r *http.Request, honest []byte) (int, answer) {
+		{"lacks a block", 24, 23, "does not have", func(g *fakeGateway, r *http.Request, honest []byte) (int, answer) {
 			if wantsCAR(r) {
 				return sends(honest[:bytes.Index(honest, g.blocks[4].RawData())])
 			}
@@ -162,11 +174,9 @@ func TestCopyFromHostileGateways(t *testing.T) {
 				p.UseTransport(g)
 				p.WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
 
-				for range 2 { // the second attempt asks nobody, and still knows the cause
-					cause, done := copyAsTracker(t, p, g.root())
-					if done != (c.cause == "") || !strings.Contains(cause, c.cause) || !done && !strings.Contains(cause, "gateway.example") {
-						t.Errorf("done: %t, cause %q, want %q", done, cause, c.cause)
-					}
+				cause, done := copyAsTracker(t, p, g.root())
+				if done != (c.cause == "") || !strings.Contains(cause, c.cause) || !done && !strings.Contains(cause, "gateway.example") {
+					t.Errorf("done: %t, cause %q, want %q", done, cause, c.cause)
 				}
 
 				stored := 0
@@ -187,7 +197,7 @@ func TestOneHolderAsksTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, g := newRig(t, 3), newFakeGateway()
 		g.change = func(_ *fakeGateway, _ *http.Request, honest []byte) (int, func(io.Writer)) {
-			time.Sleep(3 * time.Second)
+			time.Sleep(2 * time.Second)
 			return sends(honest)
 		}
 		r.Peers[0].WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL, Replication: pinset.Replication{Min: 3, Max: 3}})
@@ -228,12 +238,12 @@ func TestGatewayStaysWithinTheQuota(t *testing.T) {
 	}
 }
 
-// The tracker ends a copy that is not active, and the gateway would then be skipped for ten minutes.
+// The tracker ends a copy that is not active.
 func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, g := newRig(t, 1).Peers[0], newFakeGateway()
 		g.change = func(_ *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer)) {
-			_ = wait.Sleep(r.Context(), 3*time.Second) // the client may hang up
+			_ = wait.Sleep(r.Context(), 2500*time.Millisecond) // the client may hang up
 			return sends(honest)
 		}
 		p.UseTransport(g)
@@ -264,9 +274,7 @@ func TestPathIsLookedUpAtTheGateway(t *testing.T) {
 		p, g := newRig(t, 1).Peers[0], newFakeGateway()
 		p.UseTransport(g)
 		search := func() ([]byte, error) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			return p.SearchBlock(ctx, pinset.Pin{Address: g.root().String() + "/a", Gateway: gatewayURL}, g.root())
+			return p.SearchBlock(t.Context(), pinset.Pin{Address: g.root().String() + "/a", Gateway: gatewayURL}, g.root(), time.Minute, true)
 		}
 		if data, err := search(); !bytes.Equal(data, g.blocks[0].RawData()) {
 			t.Errorf("got %d bytes: %v", len(data), err)
@@ -277,4 +285,134 @@ func TestPathIsLookedUpAtTheGateway(t *testing.T) {
 			t.Errorf("the error does not name the gateway that lies: %v", err)
 		}
 	})
+}
+
+func isBrief(r *http.Request) bool { return r.Header.Get("Cache-Control") == "only-if-cached" }
+
+// serve pins the root on a new member, which asks the gateway.
+func (g *fakeGateway) serve(t *testing.T) *member {
+	p := newRig(t, 1).Peers[0]
+	p.UseTransport(g)
+	p.WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
+	return p
+}
+
+func (g *fakeGateway) countOn(t *testing.T, p *member) (stored int) {
+	for _, b := range g.blocks {
+		if _, err := p.Node.LocalBlock(t.Context(), b.Cid()); err == nil {
+			stored++
+		}
+	}
+	return stored
+}
+
+func TestAnyBlockThatAGatewayDoesNotSendIsAHole(t *testing.T) {
+	const silence = 0
+	for _, status := range []int{404, 412, 500, 502, 504, silence} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newFakeGateway()
+			var patient atomic.Int32
+			g.change = func(_ *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer)) {
+				if !isBrief(r) {
+					patient.Add(1)
+				}
+				if !slices.ContainsFunc(g.blocks[5:21], func(dead ipld.Node) bool { return bytes.Contains(honest, dead.RawData()) }) {
+					return sends(honest)
+				}
+				if status == silence {
+					<-r.Context().Done()
+				}
+				return fails(status)
+			}
+			p := g.serve(t)
+
+			for attempt := range int32(2) {
+				var copying sync.WaitGroup
+				copying.Go(func() { copyAsTracker(t, p, g.root()) })
+				time.Sleep(20 * time.Second)
+				if n := g.countOn(t, p); n != 9 {
+					t.Errorf("status %d: %d of 9 living blocks have arrived", status, n)
+				}
+
+				copying.Wait()
+				if n := patient.Swap(0); n != 16 {
+					t.Errorf("status %d, attempt %d: %d patient requests for 16 holes", status, attempt, n)
+				}
+			}
+		})
+	}
+}
+
+func TestSlowGatewayThatIgnoresTheHeaderGivesEverything(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGatewayWith(120)
+		g.change = func(_ *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer)) {
+			_ = wait.Sleep(r.Context(), 10*time.Second) // the client may hang up
+			return sends(honest)
+		}
+		p := g.serve(t)
+
+		time.AfterFunc(80*time.Second, func() {
+			if g.countOn(t, p) < 4 {
+				t.Error("the brief requests keep the gateway from sending anything")
+			}
+		})
+		if cause, done := copyAsTracker(t, p, g.root()); !done || g.countOn(t, p) != len(g.blocks) {
+			t.Errorf("%d of %d blocks have arrived: %s", g.countOn(t, p), len(g.blocks), cause)
+		}
+	})
+}
+
+func TestGatewayThatMustSearchForTheRootSendsTheRestAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway()
+		g.change = func(_ *fakeGateway, _ *http.Request, honest []byte) (int, func(io.Writer)) {
+			if g.requests.Load() == 1 {
+				return fails(http.StatusPreconditionFailed)
+			}
+			return sends(honest)
+		}
+		if cause, done := copyAsTracker(t, g.serve(t), g.root()); !done || g.requests.Load() != 3 {
+			t.Errorf("done: %t after %d requests: %s", done, g.requests.Load(), cause)
+		}
+	})
+}
+
+func TestDataThatTurnsUpWaitsForNoGateway(t *testing.T) {
+	for _, finder := range []string{"the node", "a member"} {
+		synctest.Test(t, func(t *testing.T) {
+			r, c := newRig(t, 2), newCollection(t)
+			p, other := r.Peers[0], r.Peers[1]
+			p.UseTransport(&fakeGateway{blocks: []ipld.Node{c.root}, change: func(_ *fakeGateway, r *http.Request, _ []byte) (int, func(io.Writer)) {
+				<-r.Context().Done()
+				return fails(http.StatusGatewayTimeout)
+			}})
+			p.WritePin(pinset.Pin{CID: c.root.Cid(), Gateway: gatewayURL, Replication: pinset.Replication{Min: 2, Max: 2}})
+			limit := 13 * time.Second
+			if finder == "the node" {
+				limit = 10 * time.Second // before the members are asked again
+				if err := p.Node.Connect(t.Context(), memberstest.Value(other.Node.Identity(t.Context())).Addresses...); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			began := time.Now()
+			time.AfterFunc(8*time.Second, func() { c.give(t, other, func(int) bool { return true }) })
+			copyAsTracker(t, p, c.root.Cid())
+			if took := time.Since(began); took > limit {
+				t.Errorf("%s has the data, but the copy has waited for %s", finder, took)
+			}
+		})
+	}
+}
+
+func TestGatewayBlockNeedsAGateway(t *testing.T) {
+	g := newFakeGateway()
+	p, leaf := g.serve(t), g.blocks[1]
+	if data, err := p.GatewayBlock(t.Context(), pinset.Pin{CID: g.root()}, leaf.Cid(), false); !bytes.Equal(data, leaf.RawData()) {
+		t.Errorf("with the gateway of another pin of the CID: %v", err)
+	}
+	if _, err := p.GatewayBlock(t.Context(), pinset.Pin{CID: leaf.Cid()}, leaf.Cid(), true); err == nil {
+		t.Error("got a block without a gateway")
+	}
 }

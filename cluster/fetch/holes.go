@@ -85,8 +85,25 @@ type hole struct {
 	borrowed bool // whether its current request has borrowed space; see awaitRoom
 }
 
+// startNode starts the workers that let the node fetch blocks.
+func (c *copier) startNode(ctx context.Context, workers *sync.WaitGroup) {
+	network := c.ft.node.Reader(ctx)
+	count := nodeWorkers
+	if c.opts.Reserve != nil && !c.opts.OnlyNew {
+		count = tightWorkers
+	}
+	for range count {
+		workers.Go(func() { c.searchByNode(ctx, network) })
+	}
+}
+
 // searchByNode lets the node fetch missing blocks, until the copy ends.
 func (c *copier) searchByNode(ctx context.Context, network ipld.NodeGetter) {
+	fetch := c.fetchByNode
+	if c.gateway != nil {
+		fetch = c.gateway.tryNode
+	}
+
 	for c.awaitMissing(ctx) {
 		// The room comes first, so that it goes to the most promising block.
 		borrowed, end, err := c.awaitRoom(ctx)
@@ -95,7 +112,7 @@ func (c *copier) searchByNode(ctx context.Context, network ipld.NodeGetter) {
 		}
 		if h, ok := c.takeForNode(); ok {
 			h.borrowed = borrowed
-			err = c.fetchByNode(ctx, network, h)
+			err = fetch(ctx, network, h)
 		}
 		if err != nil {
 			c.stop(err)
@@ -108,29 +125,43 @@ func (c *copier) searchByNode(ctx context.Context, network ipld.NodeGetter) {
 func (c *copier) awaitMissing(ctx context.Context) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.await(ctx, func() bool { return len(c.missing)+len(c.holes) > 0 })
+	return c.await(ctx, c.hasWorkForNode)
+}
+
+// hasWorkForNode reports whether the node may fetch a block. Beside a gateway, it gets only the holes.
+// c.mu must be held.
+func (c *copier) hasWorkForNode() bool {
+	if c.gateway != nil {
+		return len(c.holes) > 0 && c.gateway.maySearch()
+	}
+	return len(c.missing)+len(c.holes) > 0
 }
 
 // takeForNode returns the next block to fetch, or false if other workers have taken all. Holes come last.
 func (c *copier) takeForNode() (h hole, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.missing)+len(c.holes) == 0 {
+	if !c.hasWorkForNode() {
 		return h, false
 	}
-	if len(c.missing) == 0 {
+	if len(c.missing) == 0 || c.gateway != nil {
 		h, c.holes = c.holes[0], c.holes[1:]
 		return h, true
 	}
+	return hole{Link: takeLink(&c.missing, len(c.holes) > 0)}, true
+}
 
-	// Holes are often neighbours. In a fixed order, each attempt would stall at the same ones.
-	last := len(c.missing) - 1
-	if len(c.holes) > 0 {
-		i := last - rand.IntN(min(len(c.missing), shuffled))
-		c.missing[i], c.missing[last] = c.missing[last], c.missing[i]
+// takeLink removes the latest link from a list, or a random one if the DAG has holes. Holes are often
+// neighbours, and in a fixed order each attempt would stall at the same ones.
+func takeLink(list *[]pinset.Link, hasHoles bool) pinset.Link {
+	links := *list
+	last := len(links) - 1
+	if hasHoles {
+		i := last - rand.IntN(min(len(links), shuffled))
+		links[i], links[last] = links[last], links[i]
 	}
-	h.Link, c.missing = c.missing[last], c.missing[:last]
-	return h, true
+	*list = links[:last]
+	return links[last]
 }
 
 // postpone puts a block that has not come behind all others.
@@ -179,12 +210,15 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 }
 
 // awaitSilence waits until a request has had its time, and no block has come for holeTime of it, or
-// until it has lost its space. It returns false if ctx ends first. The first request for a block
+// until it has lost its space or its purpose. It returns false if ctx ends first. The first request for a block
 // keeps the copy active, unless too many were in vain.
 func (c *copier) awaitSilence(ctx context.Context, h hole) bool {
 	began, timeout := time.Now(), holeTime<<min(h.misses, maxDoublings)
 	for wait.Sleep(ctx, roomPause) == nil {
 		if h.borrowed && c.ft.isOverdrawn() {
+			return true
+		}
+		if _, settled := c.gateway.resultFor(h.CID); settled {
 			return true
 		}
 		if h.CID.Equals(c.root) {

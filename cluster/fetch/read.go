@@ -85,7 +85,10 @@ func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
 		return true
 	}
 	pins, err := ft.state.PinsOf(ctx, root)
-	if err != nil || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Size > 0 || p.Split }) {
+	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Split }); i >= 0 {
+		return ft.stripes.splitPins != nil && ft.stripes.splitPins.LacksOnlyHoles(ctx, pins[i])
+	}
+	if err != nil || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Size > 0 }) {
 		return false
 	}
 	if size, err := ft.state.Size(ctx, root); err != nil || size > 0 {
@@ -137,7 +140,7 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 	slow := time.NewTimer(slowSource)
 	defer slow.Stop()
 
-	askNode := sync.OnceFunc(func() { running.Go(func() { results <- r.askNode(ctx, k) }) })
+	askNode := sync.OnceFunc(func() { running.Go(func() { results <- r.askNode(ctx, r.network(), k) }) })
 	var giveUp <-chan time.Time
 	for unanswered := missed; ; {
 		select {
@@ -198,8 +201,8 @@ func (r *reading) scope() scope {
 	return scope{}
 }
 
-func (r *reading) askNode(ctx context.Context, k cid.Cid) fetched {
-	nd, err := r.network().Get(ctx, k)
+func (r *reading) askNode(ctx context.Context, network ipld.NodeGetter, k cid.Cid) fetched {
+	nd, err := network.Get(ctx, k)
 	switch {
 	case err == nil && r.onFetch != nil:
 		return fetched{nd.RawData(), r.onFetch(len(nd.RawData()))}

@@ -26,6 +26,7 @@ const shardsTime = 5 * time.Minute
 type SplitPins interface {
 	SplitPins(ctx context.Context) ([]pinset.Pin, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
+	LacksOnlyHoles(ctx context.Context, parent pinset.Pin) bool
 }
 
 // SetSplitPins lets the Fetcher rebuild shards. It must be called before the first copy or read.

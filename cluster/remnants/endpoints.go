@@ -48,6 +48,9 @@ func (k *Keeper) gapsOf(ctx context.Context, item cid.Cid) ([]remnant.Gap, error
 	if s.Remnant == nil {
 		return nil, pinset.NotFound("the members keep either all of %s, or nothing", item).WithHint("%s", pinset.DoStatus.With(item))
 	}
+	if s.Remnant.CID == "" {
+		return k.cfg.GapsInParts(ctx, item)
+	}
 
 	kept, err := cid.Decode(s.Remnant.CID)
 	if err != nil {

@@ -36,6 +36,9 @@ func (k *Keeper) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, erro
 	}
 
 	found, err := remnant.Find(ctx, k.cfg.Node, item)
+	if err == nil {
+		k.prepared.Add(pinset.V1(item), offerFor(item, found))
+	}
 	isHeld := slices.ContainsFunc(k.cfg.Tracker.Remnants(item), func(r tracker.Remnant) bool { return r.CID == found.Root })
 	if err != nil || isHeld {
 		return found, err
@@ -68,6 +71,10 @@ type offer struct {
 
 func offerOf(item cid.Cid, p pinset.Pin) offer {
 	return offer{Item: item, CID: p.CID, Size: p.Size, Kept: p.Kept()}
+}
+
+func offerFor(item cid.Cid, found remnant.Found) offer {
+	return offer{Item: pinset.V1(item), CID: found.Root, Size: found.Bytes, Kept: found.Kept}
 }
 
 // Check returns an error if a CID is missing.

@@ -6,7 +6,7 @@
 //   - If nobody has the whole item, this peer joins all that it has into one remnant, and pins that if
 //     it is new. A peer that may not write asks a writer to do so.
 //   - If a remnant has its copies and contains every block of another one, the other one goes.
-//   - If the item has its copies, its remnants go.
+//   - If the item has its copies, or its parts have all that exists, its remnants go.
 //   - If a parent is gone, its remnants and ways go. Otherwise they get its options.
 //
 // Remnants only grow, so no leader is needed. The copies of guests justify no removal. A remnant whose
@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/ask"
@@ -38,6 +39,10 @@ type Config struct {
 	Node    Node
 	// Copies counts the copies of a CID from the status reports; see package status.
 	Copies func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
+	// Replaces reports whether the parts of an item have all that some remnants have; see package status.
+	Replaces func(ctx context.Context, item cid.Cid, remnants []cid.Cid) bool
+	// GapsInParts returns what the parts of a split pin lack; see package split.
+	GapsInParts func(ctx context.Context, item cid.Cid) ([]remnant.Gap, error)
 	// Block reads a block from this peer's IPFS node or from a member; see package fetch.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
 }
@@ -63,6 +68,8 @@ type Keeper struct {
 	members *members.Members
 	cfg     Config
 	loop    *derived.Loop
+
+	prepared *lru.Cache[cid.Cid, offer] // the latest results of Prepare, by item
 
 	mu   sync.Mutex       // guards held
 	held map[cid.Cid]bool // CIDs whose status on this peer has changed
@@ -95,6 +102,7 @@ func New(ms *members.Members, cfg Config) *Keeper {
 		members: ms, cfg: cfg, held: map[cid.Cid]bool{},
 		children: map[cid.Cid][]child{}, parentOf: map[cid.Cid]cid.Cid{}, watched: map[cid.Cid]*watch{},
 	}
+	k.prepared, _ = lru.New[cid.Cid, offer](maxPrepared) // fails only if the size is not positive
 	k.loop = derived.NewLoop(ms, k, derived.Config{
 		State: cfg.State, Feed: cfg.Feed, Stagger: stagger, Pause: stagger, PauseFactor: 1,
 		Failed: func(err error) { ms.Log().Warn("cannot update the pins of incomplete data, will retry", "err", err) },
@@ -114,6 +122,8 @@ const (
 	stagger    = 200 * time.Millisecond // average time between the turns of two writers
 	firstPause = 2 * time.Second        // the pauses between two looks at an item double from this to maxPause
 	maxPause   = 5 * time.Minute
+
+	maxPrepared = 1024 // more than the number of fetches that run at the same time
 )
 
 // Run applies the rules until ctx ends or the feed fails.
@@ -146,7 +156,14 @@ func (k *Keeper) Reconcile(ctx context.Context, parent cid.Cid) (set, remove []p
 		return nil, nil, err
 	}
 
+	// A part gets another owner when its options change, and must not lose its remnants by that.
 	set, remove = follow(pins, children)
+	heirs := family{item: pinset.Summary{Pins: pins}, pins: children}
+	for _, orphan := range remove {
+		if orphan.IsRemnant() {
+			set = heirs.appendMissing(set, offerOf(parent, orphan))
+		}
+	}
 	return set, remove, nil
 }
 

@@ -15,7 +15,7 @@ import (
 
 // parentsAmong returns the pins that can have remnants.
 func parentsAmong(pins []pinset.Pin) []pinset.Pin {
-	return slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return p.IsDerived() || p.Mode == pinset.Direct })
+	return slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return !p.MayHaveRemnant() })
 }
 
 // follow compares remnants and ways with the pins of their parent's CID. It returns those that need
@@ -31,6 +31,7 @@ func follow(pins, children []pinset.Pin) (changed, orphans []pinset.Pin) {
 		p, place := pins[i], c.Place
 		if c.IsRemnant() {
 			place = allocation.PlaceOf(p)
+			p.Replication, p.Include = p.PlainCopies()
 		}
 		sameHolders := c.Place == place && c.Replication == p.Replication && slices.Equal(c.Tags, p.Tags) && slices.Equal(c.Include, p.Include)
 		if sameHolders && c.By.Includes(p.By) && c.Name == p.Name && c.Priority == p.Priority {
@@ -96,14 +97,35 @@ func (k *Keeper) hasCopy(s pinset.Summary) bool { return s.Copies > 0 && !k.memb
 
 // needsRemnant reports whether an item is pinned, and nobody has all of it.
 func (k *Keeper) needsRemnant(item pinset.Summary) bool {
-	isSplit := item.Split != nil // its parts keep what exists
-	return len(parentsAmong(item.Pins)) > 0 && !isSplit && !k.hasCopy(item)
+	return len(parentsAmong(item.Pins)) > 0 && !k.hasCopy(item)
+}
+
+// isKept reports whether somebody has a remnant of the item, or whether its parts have what exists.
+func (k *Keeper) isKept(f family) bool {
+	return slices.ContainsFunc(f.listed, k.hasCopy) || k.isInParts(f.item)
+}
+
+func (k *Keeper) isInParts(item pinset.Summary) bool {
+	return item.Split != nil && item.Split.Copies > 0 && k.hasCopy(item.Existing())
+}
+
+// isReplaced reports whether the item or its parts have all that its remnants have, with enough copies.
+func (k *Keeper) isReplaced(ctx context.Context, f family) bool {
+	if len(f.listed) == 0 || !k.isInParts(f.item) || k.members.CheckWriter() != nil {
+		return k.hasCopies(f.item)
+	}
+
+	var old []cid.Cid
+	for _, s := range f.listed {
+		old = append(old, s.CID)
+	}
+	return k.cfg.Replaces(ctx, f.item.CID, old)
 }
 
 // Awaits is for tracker.Config.AwaitsRemnant. If in doubt, it returns true.
 func (k *Keeper) Awaits(ctx context.Context, item cid.Cid) bool {
 	f, err := k.familyOf(ctx, item)
-	return err != nil || k.needsRemnant(f.item) && !slices.ContainsFunc(f.listed, k.hasCopy)
+	return err != nil || k.needsRemnant(f.item) && !k.isKept(f)
 }
 
 // settle applies the rules to an item that has remnants.
@@ -116,7 +138,7 @@ func (k *Keeper) settle(ctx context.Context, item cid.Cid, w *watch) error {
 	case len(f.item.Pins) == 0, len(f.pins)+len(held) == 0: // an event brings the item back
 		delete(k.watched, item)
 		return nil
-	case k.hasCopies(f.item):
+	case k.isReplaced(ctx, f):
 		w.joined, w.own = nil, offer{}
 		return k.loop.Commit(ctx, nil, f.pins)
 	}
@@ -162,16 +184,23 @@ func cidsOf(held []tracker.Remnant) (cids []cid.Cid) {
 func (k *Keeper) pinOwn(ctx context.Context, f family, w *watch, held []tracker.Remnant) error {
 	// A remnant that has lost its pin was replaced by a larger one, unless nobody has one.
 	isNew := func(r tracker.Remnant) bool {
-		return !f.lists(r.CID) && !(r.WasListed && slices.ContainsFunc(f.listed, k.hasCopy))
+		return !f.lists(r.CID) && !(r.WasListed && k.isKept(f))
+	}
+	if k.isInParts(f.item) && !slices.ContainsFunc(held, isNew) {
+		return nil
 	}
 
 	if !slices.Equal(w.joined, cidsOf(held)) || !w.own.CID.Defined() && isNew(held[0]) {
 		found, err := k.cfg.Tracker.MakeRemnant(ctx, f.item.CID)
-		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+		switch {
+		case err == nil || pinset.KindOf(err) == pinset.KindNotFound:
+			w.own = offerFor(f.item.CID, found)
+			w.joined = cidsOf(held) // if the result is a further one, the next look joins again
+		case pinset.KindOf(err) == pinset.KindConflict: // the search runs, and what it has found must not wait for its end
+			w.own, _ = k.prepared.Get(pinset.V1(f.item.CID))
+		default:
 			return err
 		}
-		w.own = offer{Item: pinset.V1(f.item.CID), CID: found.Root, Size: found.Bytes, Kept: found.Kept}
-		w.joined = cidsOf(held) // if the result is a further one, the next look joins again
 		held = k.cfg.Tracker.Remnants(f.item.CID)
 	}
 

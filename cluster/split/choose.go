@@ -173,6 +173,9 @@ func (s *Splitter) search(ctx context.Context, cids []cid.Cid) error {
 // then tells it, but it is read only if a member has no space for the pin.
 func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) error {
 	reports := s.members.Reports()
+	if p.IsHole() {
+		s.considerHole(ctx, p.CID, size)
+	}
 	if p.Split || p.IsDerived() || p.CID.Type() == cid.Raw || p.Expired(s.members.Now()) {
 		return nil
 	}
@@ -215,6 +218,10 @@ func (s *Splitter) readRoot(ctx context.Context, k cid.Cid) (declared uint64, ha
 	if err != nil {
 		return 0, false
 	}
+	return declaredBy(k, data)
+}
+
+func declaredBy(k cid.Cid, data []byte) (declared uint64, hasLinks bool) {
 	links, _ := dagwalk.Links(k, data) // a block in an unknown format has no links to follow
 	return dagwalk.DeclaredSize(uint64(len(data)), links), len(links) > 0
 }

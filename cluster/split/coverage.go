@@ -9,13 +9,13 @@ import (
 	"path"
 	"slices"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -79,6 +79,50 @@ func (s *Splitter) FilesAtRisk(ctx context.Context, k cid.Cid) iter.Seq2[FileAtR
 	}
 }
 
+// Gaps returns the files of a split pin of which the members have found only some blocks, or none.
+func (s *Splitter) Gaps(ctx context.Context, k cid.Cid) (gaps []remnant.Gap, err error) {
+	a, err := s.splitOf(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	missing, err := s.cfg.Status.MissingBlocks(ctx, a.Lacking)
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	w := riskWalk{s.cfg.Fetcher.Reader(ctx, k), map[string]risk{}, func(f FileAtRisk, hasRoot bool) bool {
+		gaps = append(gaps, remnant.Gap{Path: f.Path, HasSome: hasRoot})
+		return true
+	}}
+	for _, block := range missing {
+		w.risks[string(block.Hash())] = risk{exists: true, unreachable: true}
+	}
+	err = w.entry(ctx, k, "", risk{}, 0)
+	return gaps, err
+}
+
+// contentOf returns the blocks and subtrees that a part, a hole or a remnant keeps.
+func contentOf(ctx context.Context, c pinset.PartCopies, block remnant.GetBlock) (content []cid.Cid, err error) {
+	if c.IsSubtree {
+		return []cid.Cid{c.CID}, nil
+	}
+	data, err := block(ctx, parts.Raw(c.CID)) // the index has the block of each data part
+	if err != nil {
+		return nil, err
+	}
+
+	links, isPart := parts.LinksOf(data)
+	if !isPart {
+		return remnant.Content(ctx, block, c.CID)
+	}
+	for _, l := range links {
+		content = append(content, l.Cid)
+	}
+	return content, nil
+}
+
 // risk is the state of the worst of some blocks. The zero value means that all are safe.
 type risk struct {
 	exists, unreachable bool
@@ -96,7 +140,7 @@ func (r risk) or(o risk) risk {
 type riskWalk struct {
 	dag   ipld.NodeGetter
 	risks map[string]risk // by the hash of a block, or of the root of a subtree
-	yield func(FileAtRisk, error) bool
+	yield func(f FileAtRisk, hasRoot bool) bool
 }
 
 var errStopped = errors.New("the caller needs no more files")
@@ -110,20 +154,20 @@ const (
 // wait for missing ones.
 func filesAtRisk(ctx context.Context, a *pinset.SplitStatus, root cid.Cid, dag ipld.NodeGetter, block func(context.Context, cid.Cid) ([]byte, error)) iter.Seq2[FileAtRisk, error] {
 	return func(yield func(FileAtRisk, error) bool) {
-		w, unknown := riskWalk{dag, map[string]risk{}, yield}, 0
+		w := riskWalk{dag, map[string]risk{}, func(f FileAtRisk, _ bool) bool { return yield(f, nil) }}
+		unknown := 0
 		for _, c := range a.Each {
 			if c.Copies >= c.Want && c.Reachable {
 				continue
 			}
-			data, err := block(ctx, parts.Raw(c.CID)) // the index has the block of each data part
-			nd, invalid := merkledag.DecodeProtobuf(data)
-			if err != nil || invalid != nil {
+			content, err := contentOf(ctx, c, block)
+			if err != nil {
 				unknown++
 				continue
 			}
 
-			for _, l := range nd.Links() {
-				hash := string(l.Cid.Hash())
+			for _, k := range content {
+				hash := string(k.Hash())
 				w.risks[hash] = w.risks[hash].or(risk{true, !c.Reachable, c.Copies})
 			}
 		}
@@ -171,7 +215,7 @@ func (w *riskWalk) entry(ctx context.Context, k cid.Cid, name string, above risk
 		}
 		return nil
 	}
-	if r, err = w.below(ctx, nd, r, depth); err == nil && r.exists && !w.yield(FileAtRisk{name, r.copies, !r.unreachable}, nil) {
+	if r, err = w.below(ctx, nd, r, depth); err == nil && r.exists && !w.yield(FileAtRisk{name, r.copies, !r.unreachable}, nd != nil) {
 		return errStopped
 	}
 	return err

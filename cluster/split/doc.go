@@ -4,7 +4,8 @@
 // for other pins. Package internal/parts cuts the DAG, and package status counts the copies.
 //
 //   - handover.go: the parts go through a spool (spool.go) to their holders. A pin gets its
-//     manifest only when all have arrived.
+//     manifest only when all that this peer has read have arrived.
+//   - holes.go: data that no member has had completely, and holes that turn up.
 //   - add.go: data that a user adds goes that way as it is read.
 //   - coverage.go: which files are in the parts that lack copies.
 //   - choose.go: which pins are split, and by whom.

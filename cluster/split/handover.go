@@ -45,13 +45,14 @@ type handover struct {
 	fail   context.CancelCauseFunc
 	cutter *parts.Cutter
 	shared map[cid.Cid]bool // parts whose pins finished versions need, with the same options
+	unread []parts.Listing  // parts whose own blocks are not in an index part yet
 
 	mu       sync.Mutex
 	progress pinset.Handover
 }
 
 // HandOver cuts the DAG that feed passes to the Cutter, and returns when each part has its
-// minimum of copies. The parts belong to unfinished, which must be in the pinset with its Scale.
+// minimum of copies, except those with Listing.Unread. The parts belong to unfinished, which must be in the pinset with its Scale.
 // Parts that have their copies already are not sent again, and the pins that other versions have of
 // them are not written again. report can be nil; its calls do not overlap. The error is KindRefused
 // if the members have no space.
@@ -162,7 +163,22 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 		return err
 	}
 	if parent.PartSet != "" && parts.IsManifest(unit[0].Block) {
-		parent.CID, parent.Manifest = h.cutter.Root(), unit[0].CID.String()
+		if parent.IsPlaceholder() {
+			parent.CID = h.cutter.Root()
+		}
+		parent.Manifest = unit[0].CID.String()
+	}
+
+	switch first := unit[0].Listing; {
+	case first.IsHole():
+		return h.writeNew(ctx, parent, []parts.Listing{first})
+	case first.Unread: // its holders get its own block from the index, and the rest from elsewhere
+		h.unread = append(h.unread, first)
+		return nil
+	}
+	var indexed []parts.Listing
+	if unit[0].Index {
+		indexed, h.unread = h.unread, nil
 	}
 
 	listed := make([]parts.Listing, len(unit))
@@ -171,15 +187,14 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	}
 
 	if h.keep(ctx, listed) {
-		return nil
+		return h.writeNew(ctx, parent, indexed)
 	}
 	remove, err := h.offer(ctx, unit)
 	if err != nil {
 		return err
 	}
 
-	unshared := slices.DeleteFunc(slices.Clone(listed), func(l parts.Listing) bool { return h.shared[l.CID] })
-	if err := h.writeParts(ctx, parent, unshared, always); err != nil {
+	if err := h.writeNew(ctx, parent, slices.Concat(listed, indexed)); err != nil {
 		remove()
 		return err
 	}
@@ -190,6 +205,23 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 		return h.await(ctx, listed, parent.Raid)
 	})
 	return nil
+}
+
+// writeNew writes the pins of those parts that no other version has. Parts can be the only copy of
+// rescued data even if this cut never ends, so they then say what they belong to.
+func (h *handover) writeNew(ctx context.Context, parent pinset.Pin, listed []parts.Listing) error {
+	var pins []pinset.Pin
+	for _, l := range listed {
+		if h.shared[pinset.V1(l.CID)] {
+			continue
+		}
+		p := l.Pin(parent)
+		if h.cutter.IsRescue() && !l.Index {
+			p.Metadata = map[string]string{pinset.RootMetadata: pinset.CIDText(parent.CID)}
+		}
+		pins = append(pins, p)
+	}
+	return h.cfg.Pins.ChangePins(ctx, pins, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return pins[i], true })
 }
 
 // remindHolders makes the holders try again to fetch the parts that had their pins before this
@@ -407,5 +439,6 @@ func always(_, _ pinset.Pin) bool { return true }
 
 // differs compares two pins of a part in what their owner does not decide.
 func differs(current, want pinset.Pin) bool {
-	return current.Name != want.Name || !maps.Equal(current.Metadata, want.Metadata) || !current.By.Includes(want.By)
+	otherMetadata := want.IsIndex() && !maps.Equal(current.Metadata, want.Metadata)
+	return current.Name != want.Name || otherMetadata || !current.By.Includes(want.By)
 }

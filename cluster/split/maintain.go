@@ -93,6 +93,10 @@ func (s *Splitter) workFor(ctx context.Context, p pinset.Pin) (func(context.Cont
 		return s.Written, nil
 	case p.ReplacedBy() != "":
 		return s.removeIfReplaced, nil
+	case len(s.holesToCut(ctx, p)) > 0:
+		return s.cutHoles, nil
+	case s.lacksSizeOfHoles(ctx, p):
+		return s.publishSize, nil
 	}
 
 	s.noteResult(p, nil)
@@ -132,31 +136,50 @@ func (s *Splitter) start(ctx context.Context, jobs *errgroup.Group, p pinset.Pin
 	})
 }
 
-// splitByCID makes the parts of a pin whose data members or other IPFS nodes have.
+// splitByCID makes the parts of a pin whose data members, other IPFS nodes or its gateway have.
 func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
-	dag, done := s.reader(ctx, p)
+	count, done := s.meter(ctx, p)
 	defer done()
+	brief, patient := s.cfg.Fetcher.RescueReaders(ctx, p, count)
+	root, err := patient.Get(ctx, p.CID)
+	if err != nil {
+		return err
+	}
+
+	published, err := s.cfg.State.Size(ctx, p.CID)
+	if err != nil {
+		return err
+	}
+	measured := cmp.Or(p.Size, published)
+	declared, _ := declaredBy(p.CID, root.RawData())
 	view := s.members.Reports().View()
-	if _, err := dag.Get(ctx, p.CID); err != nil {
+	if err := CheckRoom(view, p, cmp.Or(measured, declared)); err != nil {
 		return err
 	}
 
-	size, err := s.cfg.State.Size(ctx, p.CID)
-	declared, _ := s.readRoot(ctx, p.CID)
-	if err == nil {
-		err = CheckRoom(view, p, cmp.Or(p.Size, size, declared))
-	}
-	if p.PartSet == "" && err == nil {
+	if p.PartSet == "" {
 		p.Scale, p.PartSet = ScaleOf(view, p), s.partSetOf(p)
-		_, err = s.change(ctx, p, func(now pinset.Pin) pinset.Pin { now.Scale, now.PartSet = p.Scale, p.PartSet; return now })
-	}
-	if err != nil {
-		return err
+		if _, err := s.change(ctx, p, func(now pinset.Pin) pinset.Pin { now.Scale, now.PartSet = p.Scale, p.PartSet; return now }); err != nil {
+			return err
+		}
 	}
 
-	handed, err := s.HandOver(ctx, p, nil, func(ctx context.Context, c *parts.Cutter) error { return c.Walk(ctx, dag, p.CID) })
+	return s.cut(ctx, p, func(ctx context.Context, c *parts.Cutter) error {
+		if measured > 0 { // a member has had it all, so a missing block is a loss, and no hole
+			return c.Walk(ctx, s.cfg.Fetcher.CountingReader(ctx, p.CID, count), p.CID)
+		}
+		return c.Rescue(ctx, brief, patient, p.CID)
+	})
+}
+
+// cut hands over the parts of a pin with a known CID, and gives it the new manifest.
+func (s *Splitter) cut(ctx context.Context, p pinset.Pin, feed func(context.Context, *parts.Cutter) error) error {
+	handed, err := s.HandOver(ctx, p, nil, feed)
 	if err != nil {
 		return err
+	}
+	if p.Manifest != "" {
+		handed.Bytes += p.Size // the parts that have stayed
 	}
 
 	return s.Complete(ctx, p, handed, func() (pinset.Pin, error) {
@@ -164,10 +187,10 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 	})
 }
 
-// change edits a split pin, unless it was removed or finished in the meantime.
+// change edits a split pin, unless it was removed or has got another manifest in the meantime.
 func (s *Splitter) change(ctx context.Context, p pinset.Pin, edit func(pinset.Pin) pinset.Pin) (pinset.Pin, error) {
 	return p, s.cfg.Pins.ChangePins(ctx, []pinset.Pin{p}, func(_ int, now pinset.Pin, exists bool) (pinset.Pin, bool) {
-		return edit(now), exists && now.Split && now.Manifest == ""
+		return edit(now), exists && now.Split && now.Manifest == p.Manifest
 	})
 }
 
@@ -266,7 +289,7 @@ func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
 	var old []pinset.UnneededPart
 	for _, u := range unneeded {
 		p, err := s.cfg.State.Pin(ctx, u.CID, u.Owner)
-		if err != nil || !isMadeFor(p, parent) || u.Root != "" {
+		if err != nil || !isMadeFor(p, parent) || u.Root != "" && p.IsIndex() {
 			continue // Complete writes what is missing
 		}
 		listed = append(listed, parts.ListingOf(p))

@@ -5,22 +5,20 @@ import (
 	"io"
 	"sync"
 
-	ipld "github.com/ipfs/go-ipld-format"
-
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// reader returns a DAG service for splitting a pin. An erasure code needs every block, and Kubo
-// keeps those that it fetches from the public network. So they count for the disk quota like an
-// upload that is not pinned. The caller must call done.
-func (s *Splitter) reader(ctx context.Context, p pinset.Pin) (dag ipld.DAGService, done func()) {
+// meter returns the function that counts what the IPFS node fetches while a pin is split, or nil. An
+// erasure code needs every block, and Kubo keeps those that it fetches from the public network. So they
+// count for the disk quota like an upload that is not pinned. The caller must call done.
+func (s *Splitter) meter(ctx context.Context, p pinset.Pin) (count func(bytes int) error, done func()) {
 	if p.Raid == 0 || s.cfg.Upload == nil {
-		return s.cfg.Fetcher.Reader(ctx, p.CID), func() {}
+		return nil, func() {}
 	}
 	var mu sync.Mutex
 	var upload ipfsclient.Upload
-	count := func(bytes int) error {
+	count = func(bytes int) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if upload == nil {
@@ -30,7 +28,7 @@ func (s *Splitter) reader(ctx context.Context, p pinset.Pin) (dag ipld.DAGServic
 		return pinset.Wrap(pinset.KindOf(err), err, "Kubo has to fetch all data for the erasure code")
 	}
 
-	return s.cfg.Fetcher.CountingReader(ctx, p.CID, count), func() {
+	return count, func() {
 		mu.Lock()
 		defer mu.Unlock()
 		if upload != nil {

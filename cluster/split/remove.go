@@ -47,11 +47,8 @@ func (s *Splitter) Removed(ctx context.Context, parent pinset.Pin) {
 // RemoveParts removes the parts of a removed split pin now, if they are still in the pinset.
 // They stay while another version, or another pin of the CID, needs them.
 func (s *Splitter) RemoveParts(ctx context.Context, parent pinset.Pin) error {
-	if s.lacksCopies(ctx, parent.CID) {
-		return nil
-	}
 	set, _ := pinset.SetOfOwner(parent.OwnerOfParts())
-	return s.removeOrphans(ctx, set, s.wasPartOf(ctx, parent))
+	return s.removeOrphans(ctx, set, s.wasPartOf(ctx, parent), parent.CID)
 }
 
 // wasPartOf returns a function that reports whether an orphan belonged to a removed pin. Other
@@ -70,7 +67,7 @@ func (s *Splitter) wasPartOf(ctx context.Context, parent pinset.Pin) func(pinset
 	listed, _ := s.listedSoon(ctx, parent) // without the list, maintain removes the parts later
 	own := map[cid.Cid]bool{}
 	for _, l := range listed {
-		own[l.CID] = true
+		own[pinset.V1(l.CID)] = true
 	}
 	return func(u pinset.UnneededPart) bool { return own[u.CID] }
 }
@@ -134,8 +131,8 @@ func (s *Splitter) isDue(u pinset.UnneededPart, wait time.Duration) bool {
 }
 
 // removeOrphans removes those orphans of a set for which want returns true. If another pin still
-// needs the data, they begin their wait again.
-func (s *Splitter) removeOrphans(ctx context.Context, set string, want func(pinset.UnneededPart) bool) error {
+// needs the data, they begin their wait again. roots are DAGs to which they may belong without saying so.
+func (s *Splitter) removeOrphans(ctx context.Context, set string, want func(pinset.UnneededPart) bool, roots ...cid.Cid) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	sets, err := s.cfg.Status.UnneededParts(ctx)
@@ -143,7 +140,12 @@ func (s *Splitter) removeOrphans(ctx context.Context, set string, want func(pins
 	if err != nil || len(orphans) == 0 || orphans[0].Held {
 		return err
 	}
-	if s.mayBeOnlySource(ctx, orphans) {
+	named, err := s.rootsOf(ctx, orphans)
+	if err != nil {
+		return err
+	}
+
+	if slices.ContainsFunc(append(named, roots...), func(root cid.Cid) bool { return s.stillNeeds(ctx, root, orphans) }) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, u := range orphans {
@@ -154,32 +156,44 @@ func (s *Splitter) removeOrphans(ctx context.Context, set string, want func(pins
 	return s.removeParts(ctx, slices.DeleteFunc(orphans, func(u pinset.UnneededPart) bool { return !want(u) }))
 }
 
-// mayBeOnlySource reports whether the orphans of a set contain data whose pin lacks copies.
-func (s *Splitter) mayBeOnlySource(ctx context.Context, orphans []pinset.UnneededPart) bool {
-	if _, isShared := pinset.SetOfOwner(orphans[0].Owner); isShared {
-		return slices.ContainsFunc(orphans, func(u pinset.UnneededPart) bool {
-			root, err := cid.Decode(u.Root)
-			return err == nil && s.lacksCopies(ctx, root)
-		})
-	}
-	for p, err := range s.cfg.State.SizedPins(ctx, "") { // the owner contains only a hash of the CID
-		if err != nil || orphans[0].BelongsTo(p.CID) && s.lacksCopies(ctx, p.CID) {
-			return true
+// rootsOf returns the DAGs of which the orphans of a set are known to be parts.
+func (s *Splitter) rootsOf(ctx context.Context, orphans []pinset.UnneededPart) ([]cid.Cid, error) {
+	roots := cid.NewSet()
+	for _, u := range orphans {
+		if root, err := cid.Decode(u.Root); err == nil {
+			roots.Add(root)
 		}
 	}
-	return false
+	if _, isShared := pinset.SetOfOwner(orphans[0].Owner); isShared {
+		return roots.Keys(), nil
+	}
+
+	for p, err := range s.cfg.State.SizedPins(ctx, "") { // the owner contains only a hash of the CID
+		if err != nil {
+			return nil, err
+		}
+		if orphans[0].BelongsTo(p.CID) {
+			roots.Add(p.CID)
+		}
+	}
+	return roots.Keys(), nil
 }
 
-// lacksCopies reports whether a CID has a recursive pin without its minimum of copies. The parts of
-// an earlier pin may then be its only source: the pin can have another owner, or have won against
-// the split pin.
-func (s *Splitter) lacksCopies(ctx context.Context, k cid.Cid) bool {
-	pins, err := s.cfg.State.PinsOf(ctx, k)
-	if err == nil && !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Mode == pinset.Recursive && !p.Expired(s.members.Now()) }) {
+// stillNeeds reports whether a DAG is pinned, and does not keep all that orphans have of it yet. Its pin
+// can have another owner, or have won against theirs, or be about to get a new manifest.
+func (s *Splitter) stillNeeds(ctx context.Context, root cid.Cid, orphans []pinset.UnneededPart) bool {
+	pins, err := s.cfg.State.PinsOf(ctx, root)
+	isWanted := func(p pinset.Pin) bool { return p.Mode == pinset.Recursive && !p.Expired(s.members.Now()) }
+	if err == nil && !slices.ContainsFunc(pins, isWanted) {
 		return false
 	}
-	status, err := s.cfg.Status.ReportedCopies(ctx, k)
-	return err != nil || !status.Stored() || s.members.RestsOnGuests(status)
+
+	old := make([]cid.Cid, len(orphans))
+	for i, u := range orphans {
+		old[i] = u.CID
+	}
+	isBeingCut := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return len(s.holesToCut(ctx, p)) > 0 })
+	return isBeingCut || !s.cfg.Status.Replaces(ctx, root, old)
 }
 
 // allAnswer reports whether all members answer a request now. After a network split, they still

@@ -65,6 +65,9 @@ type Status interface {
 	HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error)
 	SplitPins(ctx context.Context) ([]pinset.Pin, error)
 	UnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error)
+	HolesOf(ctx context.Context, parent pinset.Pin) []cid.Cid
+	MissingBlocks(ctx context.Context, gaps []pinset.PartGap) ([]cid.Cid, error)
+	Replaces(ctx context.Context, item cid.Cid, old []cid.Cid) bool
 	ConfirmSplit(ctx context.Context, parent pinset.Pin) bool
 }
 
@@ -76,6 +79,7 @@ type Splitter struct {
 	wake    chan struct{} // makes maintain run
 
 	handovers stall.Watch
+	turnedUp  sync.Map // maps the CIDv1 of each hole that is large enough to be cut to its size in bytes
 
 	writing sync.Mutex // held while the parts of a finished pin are written or removed
 

@@ -32,7 +32,8 @@ type manifests struct {
 
 type manifest struct {
 	listed partList
-	retry  time.Time // if listed is nil
+	unread map[cid.Cid]uint64 // the parts with parts.Listing.Unread, and their declared sizes; 0 for a hole
+	retry  time.Time          // if listed is nil
 }
 
 // get returns the parts of a split pin. The result is nil if the pin is unfinished or has no
@@ -54,8 +55,12 @@ func (m *manifests) get(ctx context.Context, parent pinset.Pin) partList {
 		return nil
 	}
 
+	known.unread = map[cid.Cid]uint64{}
 	for _, l := range listed {
-		known.listed = append(known.listed, unique.Make(l.CID))
+		known.listed = append(known.listed, unique.Make(pinset.V1(l.CID)))
+		if l.Unread {
+			known.unread[pinset.V1(l.CID)] = l.Size
+		}
 	}
 	known.retry = time.Now().Add(manifestRetry + 10*time.Since(began))
 	m.mu.Lock()
@@ -65,6 +70,15 @@ func (m *manifests) get(ctx context.Context, parent pinset.Pin) partList {
 		m.known[parent.Manifest] = known
 	}
 	return m.known[parent.Manifest].listed
+}
+
+// unreadOf returns the field unread of a pin's manifest, or nil if get finds none. The caller must
+// not change it.
+func (m *manifests) unreadOf(ctx context.Context, parent pinset.Pin) map[cid.Cid]uint64 {
+	m.get(ctx, parent)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.known[parent.Manifest].unread
 }
 
 func (m *manifests) read(ctx context.Context, parent pinset.Pin) ([]parts.Listing, error) {

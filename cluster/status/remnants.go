@@ -10,7 +10,7 @@ import (
 // remnant occurs once for each of the given pins that has it.
 func (rp *Reporter) RemnantsOf(ctx context.Context, pins []pinset.Pin) (all []pinset.Summary, err error) {
 	for _, parent := range pins {
-		if parent.IsDerived() || parent.Mode == pinset.Direct {
+		if !parent.MayHaveRemnant() {
 			continue
 		}
 
@@ -36,6 +36,10 @@ func (rp *Reporter) withRemnant(ctx context.Context, s pinset.Summary) (pinset.S
 	if s.Copies > 0 {
 		return s, nil
 	}
+	if s.Remnant = existingParts(s.Split); s.Remnant != nil && s.Remnant.Copies > 0 {
+		return s, nil
+	}
+
 	all, err := rp.RemnantsOf(ctx, s.Pins)
 	for _, other := range all {
 		if s.Remnant == nil || describesBetter(other.Remnant, s.Remnant) {

@@ -127,6 +127,8 @@ func (rp *Reporter) recoverHere(ctx context.Context, k cid.Cid) error {
 type State interface {
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// Size returns the published size of a CID in bytes, or 0 if there is none.
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector

@@ -40,7 +40,7 @@ func (x *splitIndex) add(p pinset.Pin) {
 		if x.parts[p.Owner] == nil {
 			x.parts[p.Owner] = map[cid.Cid]string{}
 		}
-		x.parts[p.Owner][k] = p.ManifestOf()
+		x.parts[p.Owner][k] = p.PartOf()
 		x.owners[k] = append(x.owners[k], p.Owner)
 	}
 }
@@ -218,7 +218,7 @@ func (rp *Reporter) IsListedPart(ctx context.Context, part pinset.Pin) bool {
 		return false
 	}
 	set, isShared := pinset.SetOfOwner(part.Owner)
-	handle := unique.Make(part.CID)
+	handle := unique.Make(pinset.V1(part.CID))
 	return slices.ContainsFunc(parents, func(parent pinset.Pin) bool {
 		if own, _ := pinset.SetOfOwner(parent.OwnerOfParts()); own != set || parent.Expired(time.Now()) {
 			return false

@@ -31,8 +31,8 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 
 // withSplit adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
 // copies from the time before it was split count, too. Each member that has or should have parts
-// gets a Holding for its share, which is pinned once the member has the whole share. For other pins,
-// withSplit adds the remnant.
+// gets a Holding for its share, which is pinned once the member has the whole share. A pin with gaps has
+// no copies, whether it is split or not, and gets the field Remnant.
 func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	for _, p := range s.Pins {
 		if !p.Split {
@@ -42,7 +42,7 @@ func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Sum
 		if err != nil {
 			return s, err
 		}
-		if s.Split == nil || a.Copies > s.Split.Copies {
+		if s.Split == nil || isBetter(a, s.Split) {
 			s.Split = a
 		}
 	}
@@ -56,7 +56,7 @@ func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Sum
 		}
 	}
 
-	if a := s.Split; a.Copies >= s.Copies {
+	if a := s.Split; a.Gaps == 0 && a.Copies >= s.Copies {
 		s.Copies, s.Short = a.Copies, max(a.Short, s.Short+s.Copies-a.Copies)
 	}
 	s.Holdings = slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !h.Assigned && h.Status != pinset.StatusPinned })
@@ -69,7 +69,18 @@ func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Sum
 			s.Holdings = append(s.Holdings, rp.shareHolding(s, m))
 		}
 	}
-	return s, nil
+	if s.Copies == 0 {
+		s.Short = max(s.Short, 1)
+	}
+	return rp.withRemnant(ctx, s)
+}
+
+// isBetter reports whether the parts of one pin keep a CID better than those of another.
+func isBetter(a, b *pinset.SplitStatus) bool {
+	if a.Copies > 0 && b.Copies > 0 && a.Gaps != b.Gaps {
+		return a.Gaps < b.Gaps
+	}
+	return a.Copies > b.Copies
 }
 
 // withOwnParts is like withParts for a status that has only this peer's Holding.
@@ -101,6 +112,8 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.H
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Split.Short > 0:
 		h.Status, h.Error = pinset.StatusRefused, "this member has no space for "+pinset.FormatSize(m.Refused)+" of their parts"
+	case s.Split.Gaps > 0:
+		h.Status, h.Error = pinset.StatusWaiting, "this member keeps their share of what exists"
 	default:
 		h.Status = pinset.StatusPinned
 	}
@@ -113,30 +126,31 @@ func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.Spl
 	if err != nil {
 		return nil, err
 	}
-	if !isComplete(parent, cids, exact) {
-		parent.Parts = 0 // parts of other versions must not make it seem complete
+	kept, err := rp.keptOf(ctx, parent, cids)
+	if err != nil {
+		return nil, err
+	}
+
+	// Parts of other versions must not make it seem complete.
+	hasAll := isComplete(parent, cids, exact) && parent.Parts > 0 && kept.parts >= int(parent.Parts)
+	parent.Parts = 0
+	if hasAll {
+		parent.Parts = uint32(len(kept.pieces))
 	}
 
 	offline, isolated := rp.members.OfflineSince()
-	view, owner, shares := rp.reports.View(), parent.OwnerOfParts(), map[peer.ID]pinset.SplitShare{}
+	view, shares := rp.reports.View(), map[peer.ID]pinset.SplitShare{}
 	var all []copies.Part
-	for _, k := range cids {
-		s, err := rp.reportedCopies(ctx, k)
-		if err != nil {
-			return nil, err
+	for _, p := range kept.pieces {
+		c := copies.NewPart(view, p.pin, p.Holdings, offline)
+		if p.declared > 0 {
+			c.Pin.Size, c.NeverHad = p.declared, p.Copies == 0
 		}
-
-		i := slices.IndexFunc(s.Pins, func(p pinset.Pin) bool { return p.Owner == owner })
-		if i < 0 {
-			continue // the part was removed a moment ago
-		}
-
-		c := copies.NewPart(view, s.Pins[i], s.Holdings, offline)
-		for _, h := range s.Holdings {
+		for _, h := range p.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {
 				_, isOffline := offline[h.Peer]
 				share := addToShare(shares[h.Peer], h, c.Pin.Size, isOffline || isolated && h.Peer != rp.self)
-				share.Awaited = share.Awaited || slices.Contains(c.Awaited, h.Peer) && slices.Contains(s.Allocation, h.Peer)
+				share.Awaited = share.Awaited || slices.Contains(c.Awaited, h.Peer) && slices.Contains(p.Allocation, h.Peer)
 				shares[h.Peer] = share
 			}
 		}
@@ -144,6 +158,8 @@ func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.Spl
 	}
 
 	a := copies.CountSplit(parent, all)
+	a.Parts = kept.parts
+	a.Gaps, a.Lacking = len(kept.gaps), kept.gaps
 	a.OneHousehold = copies.RestsOnOneHousehold(view, all, parent.Raid)
 	for id := range copies.SoleHolders(all, parent.Raid) {
 		m := shares[id]
@@ -186,7 +202,7 @@ func isConfirmed(a copies.Assignment, k cid.Cid, kept []pinset.Holding) bool {
 // each part has its minimum of copies. Only then may a whole copy be deleted. It always asks about
 // all parts, so that the holders begin to read them.
 func (rp *Reporter) ConfirmSplit(ctx context.Context, parent pinset.Pin) bool {
-	if a, err := rp.SplitOf(ctx, parent); err != nil || a.Short > 0 {
+	if a, err := rp.SplitOf(ctx, parent); err != nil || a.Short > 0 || a.Gaps > 0 {
 		return false
 	}
 	cids, exact, err := rp.partsOf(ctx, parent)

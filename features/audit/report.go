@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -238,7 +239,11 @@ func (l *itemList) addParts(ctx context.Context, parent pinset.Pin) (longList[ui
 		if err != nil || i < 0 {
 			return nil, err
 		}
-		positions = append(positions, l.position(entry{CID: k, Size: pins[i].Size, Place: pins[i].Place, Shard: pins[i].Shard}))
+		measured, err := l.au.state.Size(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		positions = append(positions, l.position(entry{CID: k, Size: cmp.Or(pins[i].Size, measured), Place: pins[i].Place, Shard: pins[i].Shard}))
 	}
 
 	slices.Sort(positions)

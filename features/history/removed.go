@@ -292,10 +292,11 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 	return out, err
 }
 
-// wasNeverFound reports whether a pin is a lookup, or an address in a list that no member has ever had.
+// wasNeverFound reports whether a pin is a lookup, or a hole or an address in a list that no member has ever had.
 // Members publish the size of what they have fetched, except for direct pins.
 func (h *History) wasNeverFound(ctx context.Context, p pinset.Pin) bool {
-	if p.Type().Role != pinset.RoleList || p.Mode == pinset.Direct {
+	mayBeDead := p.Type().Role == pinset.RoleList || p.IsHole()
+	if !mayBeDead || p.Mode == pinset.Direct {
 		return p.IsLookup()
 	}
 	size, err := h.state.Size(ctx, p.CID)

@@ -65,6 +65,9 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 		}
 	}
 
+	listed = slices.DeleteFunc(listed, func(l parts.Listing) bool {
+		return until[l.CID] == 0 && h.wasNeverFound(ctx, l.Pin(r.Pin))
+	})
 	end := completeUntil(listed, r.Pin.Raid, until)
 	if r.InParts, r.Partial = true, end == 0; !r.Partial {
 		r.DataUntil = time.Unix(min(end, r.RestorableUntil.Unix()), 0).UTC()

@@ -238,7 +238,10 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 			}
 			row := Row{Address: addressOf(p), CID: fileOf(p), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
 			if r := s.Remnant; r != nil {
-				row.Kept, row.Copies, row.Bytes = &r.Kept, r.Copies, r.Size
+				row.Copies, row.Bytes = r.Copies, r.Size
+				if r.Total > 0 {
+					row.Kept = &r.Kept
+				}
 			}
 			if (err != nil || isWanted(state)) && !yield(row, err) {
 				return

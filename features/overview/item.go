@@ -184,7 +184,7 @@ func (sv *Surveyor) circumstances(offline map[peer.ID]time.Time) circumstances {
 // of the members that are fetching something, and can be nil.
 func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 	if it.Split != nil {
-		out = newSplitItem(it.Summary, it.size, now, all)
+		out = it.splitItem(now, all)
 	} else {
 		out = it.wholeItem(now, all[pinset.V1(it.CID)])
 	}
@@ -342,7 +342,7 @@ func (sv *Surveyor) withCircumstances(ctx context.Context, s pinset.Summary, off
 
 	if s.Split != nil {
 		it.size = cmp.Or(it.size, s.Split.Bytes)
-		return it, nil
+		return it, sv.inspectRemnants(ctx, it, offline)
 	}
 	if s.Short > 0 {
 		it.spares = sv.spares(s, it.size, offline)

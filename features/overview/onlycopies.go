@@ -34,11 +34,11 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID, s *survey) (
 // isOnlyOn reports whether no other member has reported the item, and one of the given members
 // has it or may have it without having reported it.
 func isOnlyOn(it Item, ids []peer.ID) bool {
-	if it.Split != nil {
-		return isSplitOnlyOn(it, ids)
-	}
 	if len(it.Keepers) > 0 {
 		return areAmong(it.Keepers, ids)
+	}
+	if it.Split != nil {
+		return isSplitOnlyOn(it, ids)
 	}
 	if len(it.Holders) > 0 {
 		return areAmong(it.Holders, ids)

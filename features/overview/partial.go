@@ -37,6 +37,20 @@ func (sv *Surveyor) inspectRemnants(ctx context.Context, it *incomplete, offline
 	return nil
 }
 
+// splitItem returns the state of a split pin. One with gaps takes the state of the parts that exist.
+func (it *incomplete) splitItem(now circumstances, all memberFetches) Item {
+	if it.Remnant == nil || it.Remnant.CID != "" {
+		return newSplitItem(it.Summary, it.size, now, all)
+	}
+
+	out := newSplitItem(it.Existing(), max(it.Remnant.Size, 1), now, all)
+	out.Copies, out.Online = 0, 0
+	if out.State == ItemSafe {
+		out.State = ItemPartial
+	}
+	return out
+}
+
 // withRemnants adds an item's remnants to its own state.
 func (it *incomplete) withRemnants(out Item, now circumstances, all memberFetches) Item {
 	out.Remnant = it.Remnant

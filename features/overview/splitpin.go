@@ -97,7 +97,7 @@ func missingShares(a *pinset.SplitStatus, size uint64, c circumstances, fetches 
 
 		for id, l := range members {
 			m := missingCopy(pinset.Holding{Local: l, Peer: id, Name: c.name(id)}, c)
-			if m.Cause == CauseNoProvider && (copies > 0 || !a.Complete) {
+			if m.Cause == CauseNoProvider && (copies > 0 || !a.Complete || a.Unreachable == 0) {
 				m.Cause = CauseUnconfirmed
 			}
 			noProvider = noProvider || m.Cause == CauseNoProvider

@@ -29,8 +29,8 @@ type Config struct {
 	State State
 	Feed  Feed
 	Pins  Pins
-	// Block searches for a block on the way of a pin until ctx ends; see package fetch.
-	Block func(ctx context.Context, p pinset.Pin, k cid.Cid) ([]byte, error)
+	// Block searches for a block on the way of a pin; see package fetch.
+	Block func(ctx context.Context, p pinset.Pin, k cid.Cid, timeout time.Duration, patient bool) ([]byte, error)
 }
 
 // State is the replicated state.

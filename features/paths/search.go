@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -53,7 +52,7 @@ func (f *Finder) search(ctx context.Context, pins []pinset.Pin, at stage) (failu
 		}
 
 		failure = errors.Join(failure, f.cfg.Pins.KeepFound(ctx, found))
-		f.fetch(ctx, known, wanted, budgets[at].timeout)
+		f.fetch(ctx, known, wanted, at)
 		pins = later
 	}
 
@@ -88,16 +87,14 @@ type knownBlocks struct {
 }
 
 // fetch searches for blocks. wanted maps each one to a pin that needs it.
-func (f *Finder) fetch(ctx context.Context, known *knownBlocks, wanted map[cid.Cid]pinset.Pin, timeout time.Duration) {
+func (f *Finder) fetch(ctx context.Context, known *knownBlocks, wanted map[cid.Cid]pinset.Pin, at stage) {
 	var g errgroup.Group
 	g.SetLimit(parallelBlocks)
 	for k, p := range wanted {
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
 			data, err := []byte(nil), errTooLarge
 			if known.hasRoom() {
-				data, err = f.cfg.Block(ctx, p, k)
+				data, err = f.cfg.Block(ctx, p, k, budgets[at].timeout, at != quick)
 			}
 			known.add(k, data, err)
 			return nil

@@ -158,7 +158,7 @@ func (k *Keeper) single(ctx context.Context, same []root) Item {
 func (k *Keeper) partsOf(ctx context.Context, p pinset.Pin) (cids []cid.Cid) {
 	listed, _ := parts.ReadManifest(ctx, unixfs.NewReader(1, k.cfg.Node.LocalBlock), p)
 	for _, l := range listed {
-		cids = append(cids, l.CID)
+		cids = append(cids, pinset.V1(l.CID))
 	}
 	return cids
 }

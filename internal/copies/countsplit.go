@@ -18,6 +18,8 @@ type Part struct {
 	Limit   int // number of copies beyond which they do not count, or 0
 	Holders []Holder
 	Awaited []peer.ID // members that should have the part, and may have it without having reported it
+
+	NeverHad bool // no member has had the part yet, so it is not lost
 }
 
 // NewPart returns the Part for the pin of a part and its status at the members.
@@ -107,7 +109,7 @@ func CountSplit(parent pinset.Pin, parts []Part) *pinset.SplitStatus {
 func addPart(a *pinset.SplitStatus, p Part, n Count, needed int) {
 	own := CountWhole(p.Holders) // a data shard can be read even if its stripe cannot be rebuilt
 	each := pinset.PartCopies{
-		CID: p.Pin.CID, Size: p.Pin.Size, Shard: p.Pin.Shard,
+		CID: p.Pin.CID, Size: p.Pin.Size, Shard: p.Pin.Shard, IsSubtree: p.Pin.IsHole(),
 		Copies: max(n.Copies, own.Copies), Want: needed, Reachable: n.Online > 0 || own.Online > 0,
 	}
 	for _, h := range p.Holders {
@@ -121,7 +123,7 @@ func addPart(a *pinset.SplitStatus, p Part, n Count, needed int) {
 
 	a.Bytes += p.Pin.Size
 	a.ByCopies[n.Copies] += p.Pin.Size
-	if isParity := int(p.Pin.Shard) > a.Raid.Data(); !each.Reachable && !isParity {
+	if isParity := int(p.Pin.Shard) > a.Raid.Data(); !each.Reachable && !isParity && !p.NeverHad {
 		a.Unreachable += p.Pin.Size
 	}
 	if own.Online == 0 || p.Pin.Shard == 0 && n.Copies < needed {

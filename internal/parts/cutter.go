@@ -2,6 +2,7 @@ package parts
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -51,6 +52,7 @@ type Cutter struct {
 	emitted     map[cid.Cid]bool
 	bytes       uint64
 	root        cid.Cid
+	search      *search // nil unless the DAG can have holes
 }
 
 // run contains the entries of the next part.
@@ -131,6 +133,7 @@ func (c *Cutter) cut(r *run) error {
 	}
 
 	p.Index = r == &c.index
+	p.Unread = c.search != nil && slices.ContainsFunc(entries, func(e Entry) bool { return e.Data == nil && e.Load == nil })
 	return c.pass([]Part{p})
 }
 
@@ -159,12 +162,17 @@ func (c *Cutter) list(l Listing, block Entry) error {
 	return c.extend(&c.index, block)
 }
 
+// flush ends the current parts.
+func (c *Cutter) flush() error {
+	if err := c.cut(&c.data); err != nil {
+		return err
+	}
+	return c.cut(&c.index)
+}
+
 // Finish cuts the last parts, and the manifest. It returns all parts, the manifest last.
 func (c *Cutter) Finish() ([]Listing, error) {
-	if err := c.cut(&c.data); err != nil {
-		return nil, err
-	}
-	if err := c.cut(&c.index); err != nil {
+	if err := c.flush(); err != nil {
 		return nil, err
 	}
 	manifest, err := newManifest(c.listed)
@@ -201,6 +209,8 @@ func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, de
 			case c.seen[l.Cid]:
 			case c.prior.hasLeaf(l):
 				err = c.add(lazyLeaf(ctx, dag, l), false)
+			case children[i] == nil && !c.isEntry(l) && c.search != nil:
+				err = c.search.postpone(l.Cid)
 			case children[i] == nil && !c.isEntry(l): // the block was seen before, but the list has just been cleared
 			case children[i] == nil:
 				err = c.add(Entry{CID: l.Cid, Size: l.Size}, false)
@@ -217,14 +227,23 @@ func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, de
 	return c.Add(nd)
 }
 
-// read returns the blocks of those links that cannot be entries as they are.
+// read returns the blocks of those links that cannot be entries as they are. In a search, it leaves
+// out those that do not come soon.
 func (c *Cutter) read(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Link) ([]ipld.Node, error) {
+	if c.search != nil {
+		dag = c.search.brief
+	}
+
 	out := make([]ipld.Node, len(links))
 	g, ctx := errgroup.WithContext(ctx)
 	for i, l := range links {
-		if !c.isEntry(l) && !c.seen[l.Cid] && !c.prior.hasLeaf(l) {
-			g.Go(func() (err error) { out[i], err = dag.Get(ctx, l.Cid); return err })
+		if c.isEntry(l) || c.seen[l.Cid] || c.prior.hasLeaf(l) || c.search.isPostponed(l.Cid) {
+			continue
 		}
+		g.Go(func() (err error) {
+			out[i], err = c.get(ctx, dag, l.Cid)
+			return err
+		})
 	}
 	return out, g.Wait()
 }

@@ -5,6 +5,8 @@
 // other blocks, under the raw CID of the same hash, so that a pin does not follow their links.
 // Where a part ends depends only on the blocks near that place, so two versions of a DAG share
 // most parts. The package knows nothing about files or directories.
+//
+// A manifest covers the whole DAG: each block is in a part, or at or below a listed hole.
 package parts
 
 import (
@@ -65,7 +67,14 @@ type Listing struct {
 	Place pinset.Place `cbor:"p"` // the shards of a stripe have the same place
 	Index bool         `cbor:"i,omitempty"`
 	Shard uint8        `cbor:"n,omitempty"` // number in the stripe, counted from 1; 0 for other parts
+
+	// Unread is true if nobody is known to have all blocks of the part. Size is then only what its
+	// links declare. A hole is such a part with the CID of a link, and without size and place.
+	Unread bool `cbor:"u,omitempty"`
 }
+
+// IsHole reports whether the Cutter could not read the block with the listed CID.
+func (l Listing) IsHole() bool { return l.Unread && l.Place == 0 }
 
 // Part is a part that has just been cut.
 type Part struct {
@@ -125,6 +134,9 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, Place: l.Place, Shard: l.Shard, Name: parent.Name, Created: parent.Created,
 		Replication: parent.Replication, Tags: parent.Tags, Include: parent.Include, By: parent.By, Priority: parent.Priority, Origins: parent.Origins, Gateway: parent.Gateway,
 	}
+	if l.Unread {
+		p.Size = 0 // a size would say that a member has had the data
+	}
 	if l.Index {
 		p.Metadata = map[string]string{pinset.IndexMetadata: "true"}
 	}
@@ -132,16 +144,14 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 		p.Metadata[pinset.RootMetadata] = pinset.V1(parent.CID).String()
 	}
 
-	switch copies := parent.Raid.Parity() + 1; {
-	case l.Shard > 0:
+	p.Replication, p.Include = parent.PlainCopies()
+	if l.Shard > 0 {
 		p.Raid, p.Replication, p.Include = parent.Raid, pinset.Replication{Min: 1, Max: 1}, nil
-	case parent.Raid != 0:
-		p.Replication, p.Include = pinset.Replication{Min: copies, Max: copies}, nil
 	}
 	return p
 }
 
-// ListingOf is the inverse of Listing.Pin.
+// ListingOf is the inverse of Listing.Pin, except that it lacks a size that was only declared.
 func ListingOf(part pinset.Pin) Listing {
-	return Listing{CID: part.CID, Size: part.Size, Place: part.Place, Index: part.IsIndex(), Shard: part.Shard}
+	return Listing{CID: part.CID, Size: part.Size, Place: part.Place, Index: part.IsIndex(), Shard: part.Shard, Unread: part.Size == 0}
 }

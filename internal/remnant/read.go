@@ -132,6 +132,28 @@ type Gap struct {
 // Gaps returns what a remnant lacks of the DAG below root. A folder that occurs twice is listed once.
 // The error is KindInvalid if the remnant links to anything that is not in this DAG.
 func Gaps(ctx context.Context, get GetBlock, remnant, root cid.Cid) ([]Gap, error) {
+	o, err := outlineOf(ctx, get, remnant, root)
+	if err != nil {
+		return nil, err
+	}
+	return o.gaps, nil
+}
+
+// Holes is like Gaps, but returns the links that lead out of the remnant. Some can occur twice.
+func Holes(ctx context.Context, get GetBlock, remnant, root cid.Cid) ([]cid.Cid, error) {
+	o, err := outlineOf(ctx, get, remnant, root)
+	if err != nil {
+		return nil, err
+	}
+	return o.holes, nil
+}
+
+// Content returns the subtrees and single blocks of a remnant.
+func Content(ctx context.Context, get GetBlock, remnant cid.Cid) ([]cid.Cid, error) {
+	return linksOf(ctx, get, remnant)
+}
+
+func outlineOf(ctx context.Context, get GetBlock, remnant, root cid.Cid) (*outline, error) {
 	links, err := linksOf(ctx, get, remnant)
 	if err != nil {
 		return nil, err
@@ -149,7 +171,7 @@ func Gaps(ctx context.Context, get GetBlock, remnant, root cid.Cid) ([]Gap, erro
 	if o.reached.Len() < len(o.kept) {
 		return nil, pinset.Invalid("%s is no remnant of %s", remnant, root)
 	}
-	return o.gaps, nil
+	return o, nil
 }
 
 // outline walks the blocks that a remnant has without all that is below them.
@@ -159,6 +181,7 @@ type outline struct {
 	reached, read *cid.Set
 	todo          []entry
 	gaps          []Gap
+	holes         []cid.Cid
 }
 
 type entry struct {
@@ -174,6 +197,7 @@ func (o *outline) visit(ctx context.Context, e entry) error {
 		return nil
 	}
 	if !o.kept[parts.Raw(e.cid)] {
+		o.holes = append(o.holes, e.cid)
 		o.list(e, e.isInside)
 		return nil
 	}

@@ -15,28 +15,35 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ipfs/boxo/verifcid"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Requests is the maximum number of concurrent requests to one host.
-const Requests = 4
+// A Manner says how a gateway is asked.
+type Manner int
 
 const (
-	blockTime    = 30 * time.Second          // time that a gateway has for each wanted block
+	// Brief asks for a block that the gateway has at hand.
+	Brief Manner = iota
+	// BriefTree is like Brief, and also asks for the blocks below.
+	BriefTree
+	// Patient lets the gateway search for a block. Such a request yields to all brief ones.
+	Patient
+)
+
+const (
+	briefTime    = 3 * time.Second           // time without a byte after which a brief request ends
+	blockTime    = time.Minute               // time that a gateway has for each wanted block
 	maxUnwanted  = 4 << 20                   // bytes by which the unwanted part of an answer may exceed the wanted part
 	maxSection   = pinset.MaxSentBlock + 256 // maximum size of a block with its CID
 	maxRedirects = 3
-	busyTries    = 5                // number of requests after which Fetch gives up on a busy gateway
-	maxPause     = time.Minute      // maximum pause for a busy gateway
-	noCARsTime   = 10 * time.Minute // how long a gateway that has sent no CAR is asked only for single blocks
+	busyTries    = 5 // number of requests after which Fetch gives up on a busy gateway
 )
 
 // These errors say what a gateway has done. Each continues the sentence "the gateway".
@@ -46,6 +53,11 @@ var (
 	ErrStalls = errors.New("sends nothing, or too slowly")
 	ErrFloods = errors.New("sends data that nobody has asked for")
 	ErrBusy   = errors.New("is too busy")
+	ErrDenies = errors.New("denies access")
+
+	ErrUnreachable = errors.New("cannot be reached")
+
+	errNotCached = fmt.Errorf("%w at hand", ErrLacks)
 )
 
 // A Receiver takes the blocks of one call of Fetch.
@@ -62,15 +74,6 @@ type Client struct {
 	hosts sync.Map // maps the name of each host to its *host
 }
 
-// host is what all requests to one host share.
-type host struct {
-	slots chan struct{}
-
-	mu          sync.Mutex
-	pausedUntil time.Time
-	noCARsUntil time.Time
-}
-
 // New returns a client. Outside tests, the transport must be PublicTransport.
 func New(transport http.RoundTripper) *Client {
 	return &Client{http: http.Client{Transport: transport, CheckRedirect: checkRedirect}}
@@ -83,35 +86,33 @@ func checkRedirect(next *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// AwaitTurn waits until fewer than Requests callers use the gateway's host. The caller of Fetch
-// must have a turn, and must call end afterwards.
-func (c *Client) AwaitTurn(ctx context.Context, gateway *url.URL) (end func(), err error) {
-	h := c.hostOf(gateway)
-	select {
-	case h.slots <- struct{}{}:
-		return func() { <-h.slots }, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
-
 func (c *Client) hostOf(gateway *url.URL) *host {
-	v, _ := c.hosts.LoadOrStore(gateway.Host, &host{slots: make(chan struct{}, Requests)})
+	v, _ := c.hosts.LoadOrStore(strings.TrimSuffix(gateway.Host, ":443"), &host{})
 	return v.(*host)
 }
 
-// Fetch passes the block k to the receiver. If below is true, it asks for the blocks below k in the
-// same request, and passes on those that arrive. The error is nil if the receiver has got k, and
+// Fetch waits for a slot at the gateway's host, and passes the block k to the receiver. With BriefTree,
+// it also passes on the blocks below k that arrive. The error is nil if the receiver has got a block, and
 // has returned no error. Otherwise it names the gateway, unless it comes from ctx or the receiver.
-func (c *Client) Fetch(ctx context.Context, gateway *url.URL, k cid.Cid, below bool, to Receiver) error {
-	f := &fetch{client: c, host: c.hostOf(gateway), url: gateway.JoinPath("ipfs", k.String()).String(), root: k, to: to}
-	err := f.run(ctx, below)
+func (c *Client) Fetch(ctx context.Context, gateway *url.URL, k cid.Cid, how Manner, to Receiver) error {
+	h := c.hostOf(gateway)
+	release, err := h.slots.take(ctx, how)
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	f := &fetch{client: c, host: h, url: gateway.JoinPath("ipfs", k.String()).String(), root: k, how: how, to: to}
+	err = f.run(ctx)
 	switch {
 	case f.refusal != nil:
 		return f.refusal
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case f.wanted > 0:
+	}
+
+	h.noteResult(err)
+	if f.wanted > 0 {
 		return nil
 	}
 	return fmt.Errorf("the gateway %s %w", gateway.Host, err)
@@ -123,6 +124,7 @@ type fetch struct {
 	host   *host
 	url    string
 	root   cid.Cid
+	how    Manner
 	to     Receiver
 
 	stall   *time.Timer // ends the current request
@@ -130,24 +132,26 @@ type fetch struct {
 	refusal error       // error of the receiver
 }
 
-func (f *fetch) run(ctx context.Context, below bool) error {
-	f.host.mu.Lock()
-	hasCARs := !time.Now().Before(f.host.noCARsUntil)
-	f.host.mu.Unlock()
-	if !below || !hasCARs || f.root.Type() == cid.Raw {
+func (f *fetch) run(ctx context.Context) error {
+	if f.how != BriefTree || f.root.Type() == cid.Raw {
 		return f.ask(ctx, "raw", f.readBlock)
 	}
 
-	err := f.ask(ctx, "car", f.readCAR)
-	if f.wanted > 0 || errors.Is(err, ErrStalls) || errors.Is(err, ErrBusy) {
-		return err
+	triesCAR := f.host.hasCARs()
+	if triesCAR {
+		err := f.ask(ctx, "car", f.readCAR)
+		if f.wanted > 0 || errors.Is(err, errNotCached) || errors.Is(err, ErrBusy) {
+			return err
+		}
+	}
+	if !f.to.Wants(f.root) {
+		return ErrLacks
 	}
 
-	err = f.ask(ctx, "raw", f.readBlock)
-	if err == nil {
-		f.host.mu.Lock()
-		f.host.noCARsUntil = time.Now().Add(noCARsTime)
-		f.host.mu.Unlock()
+	// A gateway can hold back a whole CAR file while it searches for one of its blocks.
+	err := f.ask(ctx, "raw", f.readBlock)
+	if err == nil && triesCAR {
+		f.host.noteNoCARs()
 	}
 	return err
 }
@@ -155,10 +159,7 @@ func (f *fetch) run(ctx context.Context, below bool) error {
 // ask repeats a request while the gateway is busy.
 func (f *fetch) ask(ctx context.Context, format string, read func(io.Reader) error) error {
 	for range busyTries {
-		f.host.mu.Lock()
-		pause := time.Until(f.host.pausedUntil)
-		f.host.mu.Unlock()
-		if err := wait.Sleep(ctx, max(pause, 0)); err != nil {
+		if err := f.host.awaitPause(ctx); err != nil {
 			return err
 		}
 		if err := f.request(ctx, format, read); !errors.Is(err, ErrBusy) {
@@ -181,53 +182,69 @@ func (f *fetch) request(ctx context.Context, format string, read func(io.Reader)
 
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, f.url+"?format="+format, nil)
 	if err != nil {
-		return unreachable(err)
+		return fmt.Errorf("cannot be asked: %w", err)
 	}
 	req.Header.Set("Accept", "application/vnd.ipld."+format)
 	req.Header.Set("User-Agent", "pinfold")
+	patience := blockTime
+	if f.how != Patient {
+		req.Header.Set("Cache-Control", "only-if-cached")
+		patience = briefTime
+	}
+
+	silence := time.AfterFunc(patience, func() { cancel(ErrStalls) })
 	resp, err := f.client.http.Do(req)
+	silence.Stop()
 	if err != nil {
-		return unreachable(err)
+		return unreachable(req, err)
 	}
 	defer resp.Body.Close()
 
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return read(resp.Body)
-	case http.StatusNotFound, http.StatusGone:
+		return read(timedReader{resp.Body, silence, patience})
+	case http.StatusPreconditionFailed:
+		return errNotCached
+	case http.StatusNotFound, http.StatusGone, http.StatusGatewayTimeout:
 		return ErrLacks
+	case http.StatusUnauthorized, http.StatusPaymentRequired, http.StatusForbidden:
+		return fmt.Errorf("%w (status %d)", ErrDenies, resp.StatusCode)
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		f.host.pause(resp.Header.Get("Retry-After"))
+		f.host.noteBusy(resp.Header.Get("Retry-After"))
 		return ErrBusy
 	}
 	return fmt.Errorf("answers with status %d", resp.StatusCode)
 }
 
-func unreachable(err error) error {
-	if request, ok := errors.AsType[*url.Error](err); ok {
-		err = request.Err // leaves out the long URL
+// unreachable explains why a request has got no answer. A bad redirect concerns only its block, so it
+// is not ErrUnreachable.
+func unreachable(req *http.Request, err error) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // leaves out the long URL
+		if failed.URL != req.URL.String() {
+			return fmt.Errorf("cannot be reached: %w", withoutAddresses(err))
+		}
 	}
-	return fmt.Errorf("cannot be reached: %w", err)
+	return fmt.Errorf("%w: %w", ErrUnreachable, withoutAddresses(err))
 }
 
-// pause delays all further requests to the host.
-func (h *host) pause(retryAfter string) {
-	pause := 5 * time.Second
-	if seconds, err := strconv.ParseUint(retryAfter, 10, 32); err == nil {
-		pause = min(time.Duration(max(seconds, 1))*time.Second, maxPause)
-	}
+// timedReader runs a timer while it waits for bytes.
+type timedReader struct {
+	from  io.Reader
+	timer *time.Timer
+	limit time.Duration
+}
 
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if end := time.Now().Add(pause); end.After(h.pausedUntil) {
-		h.pausedUntil = end
-	}
+func (r timedReader) Read(b []byte) (int, error) {
+	r.timer.Reset(r.limit)
+	defer r.timer.Stop()
+	return r.from.Read(b)
 }
 
 func (f *fetch) readBlock(body io.Reader) error {
 	data, err := io.ReadAll(io.LimitReader(body, pinset.MaxSentBlock+1))
 	if err != nil {
-		return fmt.Errorf("has broken off: %w", err)
+		return fmt.Errorf("has broken off: %w", withoutAddresses(err))
 	}
 	if len(data) > pinset.MaxSentBlock {
 		return ErrFloods

@@ -5,8 +5,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -39,20 +39,6 @@ func TestParseURL(t *testing.T) {
 	}
 }
 
-func TestIsPublic(t *testing.T) {
-	for want, addresses := range map[bool][]string{
-		true: {"8.8.8.8", "2606:4700::1111", "64:ff9b::8.8.8.8"},
-		false: {"127.0.0.1", "0.0.0.0", "10.0.0.1", "172.16.0.1", "192.168.0.1", "100.64.0.1", "169.254.169.254", "224.0.0.1",
-			"::", "::1", "::ffff:10.0.0.1", "fd00::1", "fe80::1%eth0", "64:ff9b::10.0.0.1", "2002:a00:1::"},
-	} {
-		for _, a := range addresses {
-			if isPublic(netip.MustParseAddr(a)) != want {
-				t.Errorf("%s: want %t", a, want)
-			}
-		}
-	}
-}
-
 // redirecting answers for gateway.example with a redirect, and leaves the rest to PublicTransport.
 type redirecting struct{ to string }
 
@@ -76,12 +62,24 @@ func TestNothingReachesThisComputer(t *testing.T) {
 		host := net.JoinHostPort(name, port)
 		client := New(redirecting{"https://" + host})
 		for _, first := range []string{host, "gateway.example"} {
-			if err := client.Fetch(t.Context(), &url.URL{Scheme: "https", Host: first}, k, true, nil); !errors.Is(err, ErrPrivate) {
+			err := client.Fetch(t.Context(), &url.URL{Scheme: "https", Host: first}, k, Brief, nil)
+			if !errors.Is(err, ErrPrivate) || err.Error() != "the gateway "+first+" cannot be reached: its address is not public" {
 				t.Errorf("%s through %s: %v", host, first, err)
 			}
 		}
 	}
 	if n := connections.Load(); n > 0 {
 		t.Errorf("the server has seen %d connections", n)
+	}
+}
+
+func TestErrorsNameNoAddress(t *testing.T) {
+	for _, err := range []error{
+		&net.OpError{Op: "dial", Err: &net.DNSError{Name: "nas", Server: "10.0.0.1:53"}},
+		&net.OpError{Op: "read", Source: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 5)}, Err: net.ErrClosed},
+	} {
+		if text := withoutAddresses(err).Error(); strings.Contains(text, "10.0.0.") {
+			t.Error(text)
+		}
 	}
 }

@@ -57,9 +57,6 @@ type stop struct {
 
 func (s stop) Error() string { return s.err.Error() }
 
-// IsPause tells the Connector that its sources have not failed.
-func (s stop) IsPause() bool { return s.end == Paused }
-
 var (
 	errStalled     = stop{end: Stalled, err: errors.New("no provider found")}
 	errNotSearched = stop{end: NotSearched, err: errors.New("waits for its turn to search for a provider")}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -50,6 +51,8 @@ type transfer struct {
 	copied    bool // whether the node has fetched through a copy
 	restarted bool // whether the pin was begun again because of errStoredBeside
 	pastHoles bool // whether the node has stood still, so that it fetches through a copy from now on
+
+	askedGateway atomic.Bool // a gateway is asked once in each attempt
 
 	mu       sync.Mutex
 	step     pinset.Progress // progress of the current step
@@ -113,7 +116,7 @@ func (x *transfer) isRepair() bool {
 }
 
 func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
-	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base, Missing: x.opts.Missing}
+	opts := pinset.PinOptions{Mode: x.opts.Mode, Base: x.base, SkipGateways: x.askedGateway.Load()}
 	from, needed = x.a.Connector.CopySources(ctx, x.a.pinnedCID(), opts, x.holders())
 	if len(from) == 0 && ctx.Err() == nil {
 		x.a.watchdog.noteAnswered()
@@ -125,7 +128,7 @@ func (x *transfer) sources(ctx context.Context) (from []peer.ID, needed bool) {
 // pin names one.
 func (x *transfer) copyFrom(ctx context.Context, from []peer.ID) error {
 	namesGateway := func(p pinset.Pin) bool { return p.Gateway != "" && p.Shard == 0 }
-	asksGateway := slices.Contains(from, x.a.Self) && slices.ContainsFunc(x.a.Pins, namesGateway)
+	asksGateway := !x.askedGateway.Load() && slices.Contains(from, x.a.Self) && slices.ContainsFunc(x.a.Pins, namesGateway)
 	x.a.watchdog.setAtGateway(asksGateway && len(from) == 1)
 	err := x.copy(ctx, from)
 	x.a.watchdog.setAtGateway(false)
@@ -211,9 +214,9 @@ func (x *transfer) watch(ctx context.Context) []peer.ID {
 }
 
 // mayHaveHoles reports whether the node's Pin has the root of somebody's DAG, and stands still.
-// Members have made the parts of split pins, and repairs have their own way past lost blocks.
+// Repairs have their own way past lost blocks.
 func (x *transfer) mayHaveHoles() bool {
-	if x.a.entry.Growth > 0 || x.a.entry.Retention.IsPart() || x.isRepair() || x.a.Node.IsCluster() {
+	if x.a.entry.Growth > 0 || x.isRepair() || x.a.Node.IsCluster() {
 		return false
 	}
 	x.mu.Lock()
@@ -303,6 +306,11 @@ func (x *transfer) noteStep(p pinset.Progress, stored uint64) {
 func (x *transfer) copy(ctx context.Context, from []peer.ID) error {
 	opts := pinset.CopyOptions{PinOptions: x.beginStep(), OnlyNew: x.a.entry.Growth > 0, Active: x.a.watchdog.noteActive}
 	opts.Base = x.base
+	opts.SkipGateways = x.askedGateway.Load()
+	opts.Missing = func(reason string) {
+		x.askedGateway.Store(true)
+		x.a.watchdog.noteHoleAtGateway(reason)
+	}
 	return x.a.Connector.Copy(ctx, x.a.pinnedCID(), from, opts)
 }
 

@@ -100,7 +100,7 @@ func (w *watchdog) isRunning() bool {
 func (w *watchdog) stop(why stop) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.cancel != nil && !(why.IsPause() && w.complete) {
+	if w.cancel != nil && !(why.end == Paused && w.complete) {
 		w.cancel(why)
 	}
 }
@@ -135,7 +135,7 @@ func (w *watchdog) State() scheduler.FetchState {
 
 	isSearching := time.Since(w.lastProgress) > stallTimeout && w.slot.IsSearching()
 	isIdle := !w.idleSince.IsZero() && time.Since(w.idleSince) > nextBlockTime
-	if isSearching || isIdle || w.lost {
+	if isSearching || isIdle || w.lost || w.searchesAtGateway() {
 		s.WaitsFor = cmp.Or(w.missing, errStalled.Error())
 	}
 	return s
@@ -224,7 +224,10 @@ func (w *watchdog) noteProgress(p pinset.Progress) {
 func (w *watchdog) noteActive() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.cancel != nil {
+
+	// A patient request for the first block is a search. So the fetch must stall, and get a slot for that.
+	needsSearchSlot := w.searchesAtGateway() && !w.slot.IsSearching()
+	if w.cancel != nil && !needsSearchSlot {
 		w.keepAlive()
 	}
 }
@@ -244,6 +247,9 @@ func (w *watchdog) keepAlive() {
 		w.slot.Progressed()
 	}
 }
+
+// searchesAtGateway reports whether the fetch asks a gateway patiently for its first block. w.mu must be held.
+func (w *watchdog) searchesAtGateway() bool { return w.atGateway && w.missing != "" }
 
 // standsStill reports whether the fetch expects no new data soon. w.mu must be held.
 func (w *watchdog) standsStill() bool { return w.lost || !w.idleSince.IsZero() }
@@ -286,6 +292,13 @@ func (w *watchdog) noteMissing(reason string) {
 	defer w.mu.Unlock()
 	w.missing = reason
 	w.answered = true
+}
+
+// noteHoleAtGateway records that the fetch waits for a block that a gateway does not have at hand.
+func (w *watchdog) noteHoleAtGateway(reason string) {
+	w.noteMissing(reason)
+	w.setAtGateway(true)
+	w.noteIdle()
 }
 
 // noteAnswered records that neither the members nor a gateway send the data.

@@ -25,7 +25,7 @@ import (
 
 // mayHaveRemnant reports whether a DAG is of a kind for which this peer makes remnants.
 func (rc *Reconciler) mayHaveRemnant(e ledger.Entry) bool {
-	return rc.cfg.PrepareRemnant != nil && e.Parent == "" && !e.Retention.IsPart() && e.Actual == ledger.Nothing
+	return rc.cfg.PrepareRemnant != nil && e.Parent == "" && e.Actual == ledger.Nothing
 }
 
 // judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.

@@ -1,0 +1,153 @@
+package sim_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/cluster/remnants"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
+)
+
+// withHoles is like simulate, but leaves out the final checks, which expect complete parts.
+func withHoles(t *testing.T, members int, lent uint64, scenario func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0)
+		w.skipsFetchChecks = true
+		defer w.end()
+		for range members {
+			w.join(lent)
+		}
+		time.Sleep(5 * time.Second)
+		scenario(w)
+	})
+}
+
+// awaitGaps waits until every peer says that the parts of an item have their copies, and lack only these files.
+func (w *world) awaitGaps(h *holeyItem, names ...string) {
+	w.t.Helper()
+	w.awaitNoComplaint(func() string {
+		for _, c := range w.computers {
+			s, err := c.api.Status(w.t.Context(), h.cid, false)
+			w.must(err)
+			if s.Split == nil || s.Split.Short > 0 || (s.Copies > 0) != (len(names) == 0) {
+				return fmt.Sprintf("%s counts %d copies, with the parts %+v", c, s.Copies, s.Split)
+			}
+
+			var missing []string
+			for f, err := range client.Stream(w.t.Context(), c.api, remnants.ListMissing, api.ByCID{CID: h.cid}) {
+				if err == nil {
+					missing = append(missing, f.Path)
+				}
+			}
+			if !slices.Equal(missing, names) {
+				return fmt.Sprintf("%s misses %q, want %q", c, missing, names)
+			}
+		}
+		return ""
+	})
+}
+
+// expectSurvivors lets all that has no pin vanish, and checks that so many nodes still have some blocks.
+func (w *world) expectSurvivors(h *holeyItem, blocks []ipld.Node, copies int) {
+	w.t.Helper()
+	w.emptyTrash()
+	time.Sleep(time.Minute)
+	w.collectEverywhere(h)
+	for i, b := range blocks {
+		lacks := func(c *computer) bool { return len(c.node.Blocks(b.Cid())) == 0 }
+		if n := len(slices.DeleteFunc(slices.Clone(w.computers), lacks)); n < copies {
+			w.t.Errorf("%d nodes have block %d, want %d", n, i, copies)
+		}
+	}
+}
+
+// The item is split after its source has gone, so its remnant is all that the parts can be made from.
+func TestSplittingKeepsWhatExists(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	for how, copies := range map[string]int{split: 2, coded: 1} {
+		t.Run(how, func(t *testing.T) {
+			withHoles(t, 3, 20*mb, func(w *world) {
+				a, h := w.computers[0], w.newHoleyItem(12, 100_000)
+				living := h.leaves[2:]
+				w.offer(h, living)
+				w.must(a.pin(h.file, ""))
+				w.awaitKept(h, len(living))
+				w.collectEverywhere(h)
+				whole, err := a.api.Status(t.Context(), h.cid, false)
+				w.must(err)
+
+				w.must(a.pin(h.file, how))
+				w.awaitGaps(h, "0", "1")
+				w.awaitNoComplaint(func() string {
+					if s, err := a.api.Status(t.Context(), cid.MustParse(whole.Remnant.CID), true); err != nil || len(s.Pins) > 0 {
+						return fmt.Sprint("the item's own remnant is still pinned: ", err)
+					}
+					return ""
+				})
+				w.expectSurvivors(h, living, copies)
+
+				began := time.Now()
+				if _, _, err := a.api.Read(t.Context(), h.cid.String()+"/0"); err == nil || time.Since(began) > time.Second {
+					t.Errorf("reading a hole takes %s, and returns %v", time.Since(began), err)
+				}
+			})
+		})
+	}
+}
+
+// Each side of a partition finds other files. One cut loses the merge, or never gets its manifest.
+func TestCutsWithDifferentHolesAreJoined(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	for _, crashes := range []bool{false, true} {
+		t.Run(fmt.Sprint("crash=", crashes), func(t *testing.T) {
+			withHoles(t, 3, 20*mb, func(w *world) {
+				a, b, h := w.computers[0], w.computers[1], w.newHoleyItem(9, 100_000)
+				w.put(a.node, h, h.leaves[1:5])
+				w.put(b.node, h, h.leaves[5:])
+				w.divide(b)
+				w.must(a.pin(h.file, coded))
+				w.must(b.pin(h.file, split))
+				time.Sleep(15 * time.Minute)
+				if crashes {
+					a.shutDown()
+					a.start()
+				}
+
+				w.divide()
+				w.awaitGaps(h, "0")
+				time.Sleep(15 * time.Minute) // the other cut goes
+				w.expectSurvivors(h, h.leaves[1:], 1)
+			})
+		})
+	}
+}
+
+func TestHoleThatFitsNobodyIsCutWhenItTurnsUp(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	withHoles(t, 4, 7*mb, func(w *world) {
+		a, film, h := w.computers[0], w.newHoleyItem(32, mb/4), w.newHoleyItem(4, 10_000)
+		dir := h.root.Copy().(*merkledag.ProtoNode)
+		w.must(dir.AddNodeLink("film", film.root))
+		h = &holeyItem{file: &file{cid: dir.Cid(), name: "torn"}, root: dir, leaves: h.leaves, source: h.source}
+		w.offer(h, h.leaves)
+		w.must(a.pin(h.file, ""))
+		w.awaitGaps(h, "film")
+		w.expectSurvivors(h, h.leaves, 2)
+
+		w.offer(film, film.leaves)
+		_, err := a.api.Recover(t.Context(), h.cid)
+		w.must(err)
+		w.awaitGaps(h)
+		time.Sleep(15 * time.Minute) // the old manifest and the hole go
+		w.expectSurvivors(film, slices.Concat(h.leaves, film.leaves), 2)
+	})
+}
