@@ -46,7 +46,7 @@ func addressListCommand() *cli.Command {
 			Action:      withPeer(printListLinks),
 		}, {
 			Name: "rm", Usage: "remove a list with all its pins", ArgsUsage: "NAME",
-			Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "remove it even if it has a large part of all pins"}},
+			Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "remove it even if it has a large part of all pins"}, yesToRemovalFlag()},
 			Action: withPeer(removeAddressList),
 		}},
 	}
@@ -175,6 +175,10 @@ func printListLinks(c *cli.Context, running *client.Client) error {
 }
 
 func removeAddressList(c *cli.Context, running *client.Client) error {
+	if err := confirmRescueRemoval(c, running); err != nil {
+		return err
+	}
+
 	list := listNamed(c)
 	removed, err := client.Call(c.Context, running, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
 	if pinset.KindOf(err) == pinset.KindRefused && !c.Bool("force") {
@@ -185,5 +189,5 @@ func removeAddressList(c *cli.Context, running *client.Client) error {
 	}
 
 	undo := inCluster(c.App, fmt.Sprintf("to undo: pinfold pin restore --owner %s --since %s", removed.Owner, removed.Since.Format(time.RFC3339)))
-	return printResult(c, removed, fmt.Sprintf("removed the list %s with %s\n%s", list.Name, count(removed.Pins, "pin"), undo))
+	return printResult(c, removed, fmt.Sprintf("removed the list %s with %s\n%s\n%s", list.Name, count(removed.Pins, "pin"), pinset.UndoNote, undo))
 }

@@ -59,7 +59,7 @@ func pinCommand() *cli.Command {
 				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
 				"without that file or folder. An address that was pinned stands for its pin.\n\n" +
 				"Example: pinfold pin rm CID",
-			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"),
+			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"), yesToRemovalFlag(),
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version with files that no other one has"}},
 			Action: withPeer(pinRemove),
 		},
@@ -492,6 +492,14 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		removals = append(removals, more...)
 	}
 
+	note := trashNote
+	if slices.ContainsFunc(removals, func(r pinset.Removal) bool { return isNewRescue(c, running, r) }) {
+		note = pinset.UndoNote
+		if err := confirmRescueRemoval(c, running); err != nil {
+			return err
+		}
+	}
+
 	for i, r := range removals {
 		r.Force = c.Bool("force")
 		if i == 0 {
@@ -517,11 +525,16 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 	}
 
 	if len(removals) == 1 {
-		mentionTrash(c, removals[0].CID.String())
+		mentionTrashWith(c, note, removals[0].CID.String())
 	} else if c.NArg() == 1 {
-		mentionTrash(c, c.Args().First())
+		mentionTrashWith(c, note, c.Args().First())
 	} else if len(removals) > 1 {
-		mentionTrash(c, "")
+		mentionTrashWith(c, note, "")
 	}
 	return nil
+}
+
+func isNewRescue(c *cli.Context, running *client.Client, r pinset.Removal) bool {
+	p, _, err := running.PinOf(c.Context, r.CID, r.Owner)
+	return err == nil && p.IsNewRescue(time.Now()) // the removal itself reports a missing pin
 }

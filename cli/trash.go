@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -25,7 +26,8 @@ func trashCommand() *cli.Command {
 			"`pinfold policy show`, and each member's setting tracker.keep), so that\n" +
 			"`pinfold pin restore` can bring it back. It counts as used disk space. Only\n" +
 			"fresh trash goes earlier, when a member needs its space: data that the member\n" +
-			"had for less than a day, and that nobody relies on.",
+			"had for less than a day, and that nobody relies on. If it was pinned by its\n" +
+			"CID or in a list, it stays for at least an hour.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			if c.Args().Present() {
 				return commandMissing(c)
@@ -138,7 +140,12 @@ func acceptEmptying(c *cli.Context, running *client.Client) error {
 
 // mentionTrash tells the user that removed data is not gone, because it may be private. name is
 // what was removed, or "" if there were several.
-func mentionTrash(c *cli.Context, name string) {
+func mentionTrash(c *cli.Context, name string) { mentionTrashWith(c, trashNote, name) }
+
+const trashNote = "The members keep the data in their trash, usually for 7 days."
+
+// mentionTrashWith is like mentionTrash, but begins with the given sentence.
+func mentionTrashWith(c *cli.Context, note, name string) {
 	if c.Bool("json") {
 		return
 	}
@@ -147,7 +154,30 @@ func mentionTrash(c *cli.Context, name string) {
 		name = strconv.Quote(name)
 	}
 
-	fmt.Fprintln(c.App.ErrWriter, "The members keep the data in their trash, usually for 7 days.")
+	fmt.Fprintln(c.App.ErrWriter, note)
 	fmt.Fprintln(c.App.ErrWriter, "  to bring it back: pinfold pin restore", name)
 	fmt.Fprintln(c.App.ErrWriter, "  an admin can delete it: pinfold trash empty", name)
+}
+
+// confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.
+// At a terminal, it asks whether to go on.
+func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
+	o, err := client.Get(c.Context, running, overview.Get)
+	isFull := func(o overview.Obstacle) bool { return o.Cause == overview.CauseFull }
+	if err != nil || !slices.ContainsFunc(o.Obstacles, isFull) {
+		return nil // a token may be allowed to remove pins, but not to read the overview
+	}
+
+	const warning = "pins are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
+	ask := asker(c)
+	if ask == nil || c.Bool("yes") {
+		fmt.Fprintln(c.App.ErrWriter, "warning:", warning)
+	} else if !ask("Other " + warning + ". Remove it?") {
+		return pinset.Errorf(pinset.KindRefused, "nothing was removed")
+	}
+	return nil
+}
+
+func yesToRemovalFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "yes", Usage: "do not ask if other pins are waiting for the space"}
 }

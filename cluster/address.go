@@ -259,7 +259,7 @@ func joinAddress(items []pinset.Pin, p pinset.Pin) pinset.Pin {
 func aliasOf(file, p pinset.Pin) pinset.Pin {
 	alias := pinset.Pin{
 		Owner: pinset.UserOf(p.Owner), Name: p.Name, Address: p.Address, Place: allocation.PlaceOf(file), Created: p.Created, ExpireAt: p.ExpireAt,
-		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, Gateway: p.Gateway,
+		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, Gateway: p.Gateway, Rescued: p.Rescued,
 		Metadata: map[string]string{pinset.FileMetadata: file.CID.String()},
 	}
 	if !isInList(alias) {
@@ -302,7 +302,7 @@ func (c *Cluster) aliasRemovals(ctx context.Context, p pinset.Pin, r pinset.Remo
 func (c *Cluster) pinFurtherAddress(ctx context.Context, file pinset.Pin, address string) error {
 	lookup := pinset.Pin{
 		CID: pinset.LookupCID(address), Owner: pinset.UserOf(file.Owner), Address: address, Mode: file.Mode, ExpireAt: file.ExpireAt,
-		Replication: file.Replication, Tags: file.Tags, Include: file.Include, Priority: file.Priority, Gateway: file.Gateway,
+		Replication: file.Replication, Tags: file.Tags, Include: file.Include, Priority: file.Priority, Gateway: file.Gateway, Rescued: file.Rescued,
 	}
 	_, _, err := c.Pin(ctx, lookup)
 	return err

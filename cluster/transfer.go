@@ -194,6 +194,7 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	}
 	if l.Foreign && !exists {
 		p.Salt = c.chooseSalt(p, pins)
+		p.Rescued = true
 	}
 
 	op, _, err = c.pinOp(p, pins)

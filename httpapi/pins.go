@@ -63,6 +63,7 @@ func (s *Server) pin(c *call) error {
 
 		p.CID, p.Owner, p.Place = id, to.owner, cmp.Or(p.Place, to.place)
 		p.Address = cmp.Or(address, p.Address)
+		p.Rescued = c.grant.Rescues()
 		if !exists {
 			p.Item = cmp.Or(p.Item, to.item)
 		}

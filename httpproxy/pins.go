@@ -138,6 +138,7 @@ func (c *call) pin(k cid.Cid, address string, recursive bool) error {
 
 		p.CID, p.Mode = k, pinset.Recursive
 		p.Address = cmp.Or(address, p.Address)
+		p.Rescued = c.grant.Rescues()
 		switch {
 		case c.has("name") && c.grant.Link:
 			if err := setNodePin(&p, c.options["name"], c.options[kuborpc.MetadataOption]); err != nil {
@@ -240,6 +241,7 @@ func (c *call) movePin(old pinset.Pin, to cid.Cid, level waitLevel) error {
 	// The old pin can refer to members that have left the cluster. Remove them, because a new
 	// pin must not refer to former members.
 	pin.Include = slices.DeleteFunc(slices.Clone(pin.Include), func(id peer.ID) bool { return !c.s.deps.Cluster.IsMember(id) })
+	pin.Rescued = c.grant.Rescues()
 	_, change, err := c.s.deps.Cluster.Pin(c.ctx, pin)
 	if err != nil {
 		return err

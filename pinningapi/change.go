@@ -153,6 +153,7 @@ func (s *Service) pin(ctx context.Context, r, old request, records []pinset.Op) 
 	}
 
 	fresh.Name = strings.ToValidUTF8(r.Name[:min(len(r.Name), pinset.MaxName)], "")
+	fresh.Rescued = httpserver.Grant{Owner: r.Owner}.Rescues()
 	_, _, err := s.cfg.Pins.ChangePinWith(ctx, r.cid, r.Owner, records, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists || !isUsable(p) {
 			p = fresh

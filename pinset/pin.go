@@ -181,6 +181,7 @@ type Pin struct {
 	By          Adders            `cbor:"by,omitempty" json:"-"`                                      // members that have added the pin; no request can set it
 	Size        uint64            `cbor:"size,omitempty" json:"size,omitempty"`                       // size in bytes, with repeated blocks counted once; 0 if not known
 	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                       // number that influences which members hold the pin; set when the CID is pinned for the first time
+	Rescued     bool              `cbor:"rescued,omitempty" json:"rescued,omitempty"`                 // whether a member has pinned the CID without bringing its data, so that nobody may have an original
 	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                     // selects the holders in place of CID and salt; all versions of an item have the same one
 	Item        ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                       // ID of the item of which the pin is a version; most first versions have none
 	Number      uint64            `cbor:"n,omitempty" json:"number,omitempty"`                        // orders the versions of an item; higher than in the version before
@@ -259,6 +260,7 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 		}
 	}
 
+	p.Rescued = old.Rescued || p.Rescued && p.IsDerived() // other options do not make an upload a rescue, but versions share parts
 	p.Salt, p.extra = old.Salt, old.extra
 	return p.AddedBy(old.By)
 }
@@ -267,6 +269,15 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 func (p Pin) Expired(now time.Time) bool {
 	return !p.ExpireAt.IsZero() && !now.Before(p.ExpireAt)
 }
+
+// FreshTime is the time for which a peer must have had a copy so that it is never fresh trash.
+const FreshTime = 24 * time.Hour
+
+// UndoNote tells users how long they can undo the removal of a pin for which IsNewRescue is true.
+const UndoNote = "You can usually undo this for 7 days, or for one hour if the space is needed."
+
+// IsNewRescue reports whether a removal of the pin would now leave fresh trash of a rescue.
+func (p Pin) IsNewRescue(now time.Time) bool { return p.Rescued && now.Sub(p.Created) < FreshTime }
 
 // Validate returns an error of KindInvalid if a field of the pin is out of range.
 func (p Pin) Validate() error {

@@ -16,7 +16,7 @@ import (
 //   - The remnant proper has all that exists of the parent's DAG. It goes when the parent has its copies.
 //   - A way has the blocks between the root of the parent's Address and the parent. It stays as long as the parent.
 //
-// Both can be the only copy of their blocks, so both go through the trash. Package cluster/remnants
+// Both can be the only copy of their blocks, so both go through the trash like their parent. Package cluster/remnants
 // removes both when the parent is gone.
 
 // MaxAddress is the maximum length of Pin.Address, in bytes.
@@ -52,7 +52,7 @@ func (p Pin) Way(c cid.Cid, size uint64, place Place) Pin {
 func (p Pin) child(owner string, c cid.Cid, size uint64, place Place) Pin {
 	return Pin{
 		CID: c, Owner: owner, Size: size, Place: place, Name: p.Name, Created: p.Created,
-		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority,
+		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, Rescued: p.Rescued,
 		Metadata: map[string]string{ParentMetadata: CIDText(p.CID)},
 	}
 }

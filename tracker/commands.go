@@ -142,8 +142,8 @@ func (t *Tracker) MakeMoreRoom(ctx context.Context) {
 	t.reclaimer.MakeMoreRoom(ctx)
 }
 
-// DeleteFreshTrash unpins all fresh trash, so that the next garbage collection deletes it. If that
-// fails for a copy, the copy stays in the trash.
+// DeleteFreshTrash unpins all fresh trash, also that of rescues, so that the next garbage collection deletes it.
+// If that fails for a copy, the copy stays in the trash.
 func (t *Tracker) DeleteFreshTrash(ctx context.Context) {
 	t.reclaimer.DeleteFreshTrash(ctx)
 }

@@ -38,7 +38,7 @@
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
 //     copy only if they confirm theirs.
 //   - It keeps the data of a removed pin in the trash for some days. Only fresh trash,
-//     which nobody relies on, goes earlier when its space is needed.
+//     which nobody relies on, goes earlier when its space is needed; that of a rescue after an hour.
 //   - It unpins a copy only if package deletion allows it. A copy whose pin went
 //     missing without a removal stays.
 //   - It pins what exists of data with holes, as a remnant.

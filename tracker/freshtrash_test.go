@@ -99,6 +99,103 @@ func TestOnlyFreshTrashGivesWay(t *testing.T) {
 	}
 }
 
+func rescuedPin(c cid.Cid) pinset.Pin {
+	p := newPin(c)
+	p.Rescued = true
+	return p
+}
+
+func TestRemovedRescueStaysForAnHour(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, removed, next := tightRig(t, 1), rescuedPin(testCID(1)), sizedPin(2, 1024)
+		r.sets.pin(removed)
+		settle(2 * time.Hour)
+		r.sets.pin(next)
+		r.sets.unpin(removed.CID, "")
+		settle(30 * time.Minute)
+
+		r.stop()
+		settle(5 * time.Hour) // does not count
+		r.start()
+		settle(29 * time.Minute)
+		r.wantKept("after 59 minutes of running time", removed.CID, true)
+		if r.Report().Trash == 0 {
+			t.Error("the report counts its space as free")
+		}
+
+		settle(3 * time.Minute)
+		r.wantKept("after the hour", removed.CID, false)
+		r.wantKept("the next pin", next.CID, true)
+	})
+}
+
+func TestRemovedRescueCountsAsRoomAfterItsHour(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := collectingRig(t)
+		r.cfg.ResyncInterval = time.Minute
+		r.start().sets.pin(rescuedPin(testCID(1)))
+		settle(time.Minute)
+		r.sets.unpin(testCID(1), "")
+		settle(time.Minute)
+		if used := r.Usage().Used; used != 60*mb {
+			t.Errorf("in the hour, %d bytes are used", used)
+		}
+
+		settle(time.Hour + time.Minute)
+		r.wantKept("while nothing needs its space", testCID(1), true)
+		if used := r.Usage().Used; used != 0 {
+			t.Errorf("after the hour, %d bytes are used", used)
+		}
+	})
+}
+
+// No Keeper runs, so the remnant gets no pin by itself.
+func TestRemnantIsAsFreshAsItsItem(t *testing.T) {
+	for name, tc := range map[string]struct {
+		rescued bool
+		listed  bool          // the remnant has had a pin, and is in the trash before its item
+		pinned  time.Duration // until the item is removed
+		stays   time.Duration // at least
+		goes    bool          // in the next four minutes
+	}{
+		"a token's pin":         {false, false, time.Minute, 0, true},
+		"a rescue":              {true, false, 3 * time.Hour, 58 * time.Minute, true},
+		"a replaced remnant":    {true, true, 3 * time.Hour, 58 * time.Minute, true},
+		"a rescue of yesterday": {true, false, 25 * time.Hour, 2 * time.Hour, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, item, kept := remnantRig(t)
+				r.cfg.Keep = week
+				r.cfg.Lent = func() uint64 { return 3 * mb }
+				defer r.start().stop()
+
+				p := newPin(item)
+				p.Rescued = tc.rescued
+				r.sets.pin(p)
+				if tc.listed {
+					settle(time.Minute)
+					child := p.Remnant(kept, 100_000, 0, pinset.Kept{})
+					r.sets.pin(child)
+					settle(time.Minute)
+					r.sets.unpin(kept, child.Owner)
+				}
+				settle(tc.pinned)
+				r.wantKept("while its item is pinned", kept, true)
+
+				r.sets.unpin(item, "")
+				r.sets.pin(sizedPin(3, 3*mb-1000))
+				if tc.stays > 0 {
+					settle(tc.stays)
+					r.wantKept("although its space is needed", kept, true)
+				}
+				settle(4 * time.Minute)
+				r.wantKept("in the end", kept, !tc.goes)
+			})
+		})
+	}
+}
+
 func TestFreshnessNeedsBothClocks(t *testing.T) {
 	const hour, day = 3_600_000, 24 * 3_600_000
 	for _, tc := range []struct {
@@ -144,14 +241,14 @@ func TestOldestFreshTrashGivesWayFirst(t *testing.T) {
 func TestDeleteFreshTrashLeavesEverythingElse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := tightRig(t, 10)
-		fresh, old, pinned := newPin(testCID(1)), pinAt(testCID(2), "x", self), newPin(testCID(3))
+		fresh, old, pinned := rescuedPin(testCID(1)), pinAt(testCID(2), "x", self), newPin(testCID(3))
 		r.sets.pin(fresh, old, pinned)
 		settle(time.Minute)
 		r.sets.unpin(fresh.CID, "")
 		r.sets.unpin(old.CID, "")
 
 		r.DeleteFreshTrash(t.Context())
-		r.wantKept("fresh trash", fresh.CID, false)
+		r.wantKept("fresh trash, even of a rescue", fresh.CID, false)
 		r.wantKept("other trash", old.CID, true)
 		r.wantKept("a pin", pinned.CID, true)
 	})

@@ -237,7 +237,9 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now t
 			d.InTrash++
 		case len(r.Holders) > 0:
 			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
-			if r.Fresh {
+			if r.Fresh && r.Pin.Rescued {
+				row.Text += " It was new, so it stays only for one hour if its space is needed."
+			} else if r.Fresh {
 				row.Text += " It was new, so it goes earlier if its space is needed."
 			}
 			d.InTrash++
@@ -336,6 +338,9 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	text := "Removed " + plural(len(pins), "item")
 	if len(pins) == 1 {
 		text = "Removed " + nameOf(&pins[0])
+	}
+	if slices.ContainsFunc(all, func(p pinset.Pin) bool { return p.IsNewRescue(time.Now()) }) {
+		text += ". " + pinset.UndoNote
 	}
 	return &notice{Text: text, Undo: "/web/items/restore", With: map[string]string{"form": "restore", "cid": strings.Join(removed, " ")}}, nil
 }

@@ -99,7 +99,7 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 	case "remove", "force":
 		removed, err := client.Call(ctx, s.API, lists.Remove, lists.RemoveQuery{ByName: list, Force: form.Get("do") == "force"})
 		undo := map[string]string{"do": "restore", "form": "list", "list": list.Name, "since": fmt.Sprint(removed.Since.Unix())}
-		return &notice{Text: "Removed the list " + list.Name, Undo: "/web/lists", With: undo}, err
+		return &notice{Text: "Removed the list " + list.Name + ". " + pinset.UndoNote, Undo: "/web/lists", With: undo}, err
 	case "restore":
 		since, err := strconv.ParseInt(form.Get("since"), 10, 64)
 		if err != nil {

@@ -440,5 +440,6 @@ func always(_, _ pinset.Pin) bool { return true }
 // differs compares two pins of a part in what their owner does not decide.
 func differs(current, want pinset.Pin) bool {
 	otherMetadata := want.IsIndex() && !maps.Equal(current.Metadata, want.Metadata)
-	return current.Name != want.Name || otherMetadata || !current.By.Includes(want.By)
+	lacksMark := want.Rescued && !current.Rescued
+	return current.Name != want.Name || otherMetadata || lacksMark || !current.By.Includes(want.By)
 }

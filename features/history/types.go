@@ -157,6 +157,9 @@ type ContestedPin struct {
 
 func (r *Removed) dataEnd() string {
 	end := r.DataUntil.Local().Format("2006-01-02 15:04")
+	if r.Fresh && r.Pin.Rescued {
+		return end + ", or for one hour after the removal if its space is needed, because it is fresh trash"
+	}
 	if r.Fresh {
 		return end + ", or until its space is needed, because it is fresh trash"
 	}

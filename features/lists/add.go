@@ -152,6 +152,7 @@ func (k *Keeper) addresses(ctx context.Context, list ByName) (map[pinset.Address
 // store pins targets, and counts those that cannot be pinned.
 func (k *Keeper) store(ctx context.Context, model pinset.Pin, targets []target) (o Tally, err error) {
 	model.By = k.members.AsAdder()
+	model.Rescued = true
 
 	var pins []pinset.Pin
 	index := map[string]int{}

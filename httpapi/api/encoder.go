@@ -56,6 +56,9 @@ func (e *Encoder) Pin(b []byte, p Pin) []byte {
 	if p.Salt > 0 {
 		b = strconv.AppendUint(append(b, `,"salt":`...), uint64(p.Salt), 10)
 	}
+	if p.Rescued {
+		b = append(b, `,"rescued":true`...)
+	}
 	if p.Change != nil {
 		change, _ := json.Marshal(p.Change) // cannot fail, because it contains only strings and a number
 		b = append(append(b, `,"change":`...), change...)
@@ -128,6 +131,7 @@ func (e *Encoder) holding(b []byte, h pinset.Holding) []byte {
 
 func (e *Encoder) hasRareFields(p pinset.Pin) bool {
 	p.CID, p.Name, p.Replication, p.Include, p.ExpireAt, p.Created, p.Owner, p.Tags, p.Size, p.Salt = cid.Undef, "", pinset.Replication{}, nil, time.Time{}, time.Time{}, "", nil, 0, 0
+	p.Rescued = false
 	p.By = nil // is not in the JSON
 	e.rest = p
 	return !reflect.ValueOf(&e.rest).Elem().IsZero()

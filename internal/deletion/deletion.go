@@ -33,6 +33,8 @@ type Facts struct {
 	Keep      time.Duration // the local setting tracker.keep
 	Age       Age
 	Needed    bool // the copy is fresh trash, and its space is needed, which ends Trash and Keep
+	Rescued   bool // the data came from the network, so Needed counts only after UndoTime
+	Collected bool // a client has asked this peer to collect garbage, which ends UndoTime
 	Requested bool // an admin has asked to empty the trash, which ends Trash but not Keep
 	Awaited   bool // a restored split pin may need the data, although its pin is not back yet
 
@@ -72,6 +74,10 @@ func (v Verdict) Allowed() bool { return v.Reason != None }
 // change counts as a removal.
 const SafeHolders = 2
 
+// UndoTime is the running time for which fresh trash of a rescue stays although its space is needed.
+// Nobody may have an original, and a mistaken removal must be noticed first.
+const UndoTime = time.Hour
+
 // Decide returns whether data may be deleted now, and why. The result depends only on the facts.
 func Decide(f Facts) Verdict {
 	switch {
@@ -107,14 +113,18 @@ func decidePinned(f Facts) Verdict {
 }
 
 func (f Facts) timeLeft() time.Duration {
-	if f.Needed {
-		return 0
-	}
 	left := remaining(f.Keep, f.Age.Running)
-	if f.Requested {
-		return left
+	if !f.Requested {
+		left = max(left, remaining(f.Trash, f.Age.Clock))
 	}
-	return max(left, remaining(f.Trash, f.Age.Clock))
+
+	switch {
+	case !f.Needed:
+		return left
+	case f.Rescued && !f.Collected:
+		return min(left, remaining(UndoTime, f.Age.Running))
+	}
+	return 0
 }
 
 // remaining returns how much of a period is left. A negative age comes from a clock that was set

@@ -3,7 +3,7 @@
 // A peer deletes data that it keeps for the cluster for one of three reasons, and for no other:
 //
 //   - The cluster has given it up, and the holder's own time has passed. For fresh trash, that time
-//     ends when its space is needed.
+//     ends when its space is needed, but for a rescue only after an hour.
 //   - Others keep it, and have shown that they can read it.
 //   - The person at this computer says so.
 //

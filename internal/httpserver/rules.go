@@ -209,6 +209,10 @@ func (g Grant) Has(s pinset.Scope) bool {
 	return slices.Contains(g.Scopes, s) || slices.Contains(g.Scopes, pinset.ScopeAdmin)
 }
 
+// Rescues reports whether a CID that the client pins is a rescue; see pinset.Pin.Rescued. That holds
+// for a member, and not for a link or the token of one owner.
+func (g Grant) Rescues() bool { return g.Owner == "" }
+
 // Name returns the name of the user, for error messages.
 func (g Grant) Name() string { return cmp.Or(g.User, "this token") }
 

@@ -133,6 +133,7 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 	p := pinset.Pin{
 		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, Place: l.Place, Shard: l.Shard, Name: parent.Name, Created: parent.Created,
 		Replication: parent.Replication, Tags: parent.Tags, Include: parent.Include, By: parent.By, Priority: parent.Priority, Origins: parent.Origins, Gateway: parent.Gateway,
+		Rescued: parent.Rescued,
 	}
 	if l.Unread {
 		p.Size = 0 // a size would say that a member has had the data

@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
 
-// WithRemnants returns the given DAGs and their remnants, each once.
+// WithRemnants returns the given DAGs and their remnants, each once and as a CIDv1.
 func (a *Account) WithRemnants(cids []cid.Cid) []cid.Cid {
 	all := cid.NewSet()
 	for _, c := range cids {

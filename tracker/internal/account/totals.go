@@ -24,7 +24,7 @@ type Totals struct {
 	Bytes     uint64        // total size in bytes of the assigned replicas that this peer holds
 	Garbage   uint64        // bytes of unpinned data that the node has not deleted yet
 	Trash     pinset.Amount // copies of removed pins
-	Fresh     pinset.Amount // those of them that are reclaimed when their space is needed
+	Fresh     pinset.Amount // those of them that are reclaimed if their space is needed now
 	Requested pinset.Amount // those of them that an admin has asked to delete
 	Cut       uint64        // how many of those are copies of pins that still exist
 	Unlisted  pinset.Amount // copies whose pins are missing
@@ -71,7 +71,7 @@ func (a *usage) count(e ledger.Entry, n int) {
 		if !e.Retention.IsAccepted() { // otherwise a worker is about to unpin it
 			addCopy(&a.totals.Trash, m, e)
 		}
-		if e.Retention.IsFresh() && !e.Retention.IsCut() && !e.Retention.IsAccepted() {
+		if e.Retention.GivesWay() && !e.Retention.IsCut() && !e.Retention.IsAccepted() {
 			addCopy(&a.totals.Fresh, m, e)
 		}
 		if e.Retention.IsRequested() && !e.Retention.IsAccepted() {

@@ -3,6 +3,7 @@
 package planner
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -187,13 +188,9 @@ func (pl *Planner) evaluate(ctx context.Context, changes <-chan pinset.Changes) 
 func (pl *Planner) EvaluateChanges(ctx context.Context, view *allocation.View, c pinset.Changes) error {
 	for part := range slices.Chunk(c.CIDs, batchSize) {
 		began := time.Now()
-		cids := make([]cid.Cid, len(part))
-		for i, c := range part {
-			cids[i] = pinset.V1(c)
-		}
-
+		cids := pl.cfg.Account.WithRemnants(part) // a remnant may have no pin whose change would show the item's removal
 		slices.SortFunc(cids, pinset.CompareCIDs)
-		cids = slices.Compact(cids) // the changes can contain the same CID in version 0 and 1
+
 		items := make([]assignedCID, len(cids))
 		for i, k := range cids {
 			pins, w, err := pl.holders.Read(ctx, view, k)
@@ -229,7 +226,8 @@ func (pl *Planner) EvaluateAll(ctx context.Context, isNew bool) (*allocation.Vie
 		pl.correctSize(k, e, pins, 0)
 		w := pl.holders.AssignmentOf(ctx, view, pins, 0)
 		it := assignedCID{k, w, pins}
-		if e.InTrash() && !e.Retention.IsCut() && len(pins) == 0 {
+		dependsOnPins := e.Retention.IsCut() || e.Retention.IsItemPinned()
+		if e.InTrash() && !dependsOnPins && len(pins) == 0 {
 			return nil
 		}
 		if heldAsAssigned(e, w, len(pins)) && (!e.Exists() || trash.HasNoted(e, policy, pins)) {
@@ -283,6 +281,7 @@ func (pl *Planner) enqueue(ctx context.Context, view *allocation.View, readAt ti
 		return err
 	}
 
+	var failed error
 	plans := make([]scheduler.Plan, 0, len(items))
 	for i, it := range items {
 		l := leases[i]
@@ -296,7 +295,8 @@ func (pl *Planner) enqueue(ctx context.Context, view *allocation.View, readAt ti
 
 		e := it.assigned.Plan(time.Now(), l.Entry(), len(it.pins))
 		pl.cfg.Trash.NotePins(&e, view, it.pins)
+		failed = cmp.Or(failed, pl.cfg.Trash.NoteItem(ctx, &e)) // no worker looks at a remnant that is in the trash already
 		plans = append(plans, scheduler.Plan{Update: scheduler.Update{Lease: l, Entry: e}, Reading: read})
 	}
-	return pl.scheduler.Enqueue(ctx, plans, isNew)
+	return cmp.Or(pl.scheduler.Enqueue(ctx, plans, isNew), failed)
 }

@@ -17,7 +17,8 @@ import (
 
 // Trash is fresh if this peer had the copy for less than a day, and nobody relies on it (see
 // Retention.IsFresh). When an upload or a required copy does not fit, fresh trash is reclaimed, the
-// oldest first. So a wrong add, or a script that pins and unpins all day, blocks nobody.
+// oldest first. So a wrong add, or a script that pins and unpins all day, blocks nobody. The
+// data of a rescue may have no original, so it gives way only after deletion.UndoTime.
 //
 // An old holder deletes its copy only after a new one has confirmed it, and a confirmed copy is never
 // fresh. So nobody can make old data fresh by removing its pin and adding it again.
@@ -32,14 +33,15 @@ const (
 // every further pin would be refused once.
 func (r *Reclaimer) margin() uint64 { return min(r.account.Lent()/4, maxMargin) }
 
-// findFresh returns the fresh trash, the oldest first.
-func (r *Reclaimer) findFresh(ctx context.Context) (fresh []ledger.Replica, err error) {
+// findFresh returns the fresh trash that gives way for a cause, the oldest first.
+func (r *Reclaimer) findFresh(ctx context.Context, why reconciler.Cause) (fresh []ledger.Replica, err error) {
 	if !r.holders.HasPinset() {
 		return nil, nil // a pin may only seem to be removed
 	}
 	r.trash.AwaitRemovals(ctx)
 
 	now, periods := time.Now(), r.trash.Periods()
+	periods.NeedsSpace, periods.Collects = true, why == reconciler.Collection
 	for it, err := range r.account.All(ctx) {
 		if err != nil {
 			return nil, err
@@ -49,7 +51,7 @@ func (r *Reclaimer) findFresh(ctx context.Context) (fresh []ledger.Replica, err 
 			continue
 		}
 		e.Apply(retention.Removed{At: periods.At(now)}) // a worker may not have seen the removal yet
-		if !e.Retention.IsFresh() {
+		if !e.Retention.IsFresh() || e.Retention.TimeLeft(now, periods) > 0 {
 			continue
 		}
 
@@ -77,7 +79,7 @@ func usedBy(items []ledger.Replica) (bytes uint64) {
 
 // reclaimFresh unpins the first of the given copies, until they make up the lacking bytes and the margin.
 // It returns the size of those that are gone.
-func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Replica, lacking uint64) uint64 {
+func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Replica, lacking uint64, why reconciler.Cause) uint64 {
 	if lacking == 0 {
 		return 0
 	}
@@ -97,7 +99,7 @@ func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Replica, la
 
 		chosen += it.Entry.UsedBytes()
 		unpins.Go(func() error {
-			gone, err := r.unpinFresh(ctx, it)
+			gone, err := r.unpinFresh(ctx, it, why)
 			if gone {
 				freed.Add(it.Entry.UsedBytes())
 			}
@@ -112,20 +114,20 @@ func (r *Reclaimer) reclaimFresh(ctx context.Context, fresh []ledger.Replica, la
 }
 
 // unpinFresh unpins a copy if it is still fresh trash.
-func (r *Reclaimer) unpinFresh(ctx context.Context, it ledger.Replica) (gone bool, err error) {
+func (r *Reclaimer) unpinFresh(ctx context.Context, it ledger.Replica, why reconciler.Cause) (gone bool, err error) {
 	l, err := r.scheduler.Acquire(ctx, it.CID)
 	if err != nil {
 		return false, err
 	}
 	defer l.ReleaseForCheck()
 
-	out, err := r.reconciler.Reconcile(ctx, l, reconciler.FreshTrash)
+	out, err := r.reconciler.Reconcile(ctx, l, why)
 	return err == nil && !out.Entry.Exists(), err
 }
 
 // reclaimFreshFor deletes fresh trash, and nothing else, if the given number of bytes do not fit.
 func (r *Reclaimer) reclaimFreshFor(ctx context.Context, bytes uint64) {
-	r.endFresh(ctx, r.account.AfterCollection().Lacking(bytes))
+	r.endFresh(ctx, r.account.AfterCollection().Lacking(bytes), reconciler.FreshTrash)
 }
 
 // keepMargin keeps the margin free on a node that deletes data only in a garbage collection. That
@@ -138,16 +140,18 @@ func (r *Reclaimer) keepMargin(ctx context.Context) {
 
 // DeleteFreshTrash unpins all fresh trash, so that the next garbage collection deletes it.
 // See the tracker's method of this name.
-func (r *Reclaimer) DeleteFreshTrash(ctx context.Context) { r.endFresh(ctx, math.MaxUint64) }
+func (r *Reclaimer) DeleteFreshTrash(ctx context.Context) {
+	r.endFresh(ctx, math.MaxUint64, reconciler.Collection)
+}
 
-func (r *Reclaimer) endFresh(ctx context.Context, lacking uint64) {
+func (r *Reclaimer) endFresh(ctx context.Context, lacking uint64, why reconciler.Cause) {
 	if lacking == 0 || r.begin(ctx) != nil {
 		return
 	}
 	defer r.end()
 
-	fresh, _ := r.findFresh(ctx) // after an error, the trash stays
-	if r.reclaimFresh(ctx, fresh, lacking) > 0 {
+	fresh, _ := r.findFresh(ctx, why) // after an error, the trash stays
+	if r.reclaimFresh(ctx, fresh, lacking, why) > 0 {
 		r.requestCollection()
 	}
 }

@@ -230,7 +230,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 
 	var fresh []ledger.Replica
 	if forTrash > 0 && space.Lacking(forTrash) > 0 {
-		if fresh, err = r.findFresh(ctx); err != nil {
+		if fresh, err = r.findFresh(ctx, reconciler.FreshTrash); err != nil {
 			return 0, false, err
 		}
 	}
@@ -254,7 +254,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 	}
 
 	if forTrash > 0 {
-		freed = r.reclaimFresh(ctx, fresh, space.Lacking(forTrash))
+		freed = r.reclaimFresh(ctx, fresh, space.Lacking(forTrash), reconciler.FreshTrash)
 	}
 
 	n := 0

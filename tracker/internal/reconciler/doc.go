@@ -8,8 +8,9 @@
 // reason at the level debug, as "unpinning". Unless another place is named, keepDepth in decide.go gets the verdict:
 //
 //   - "given up": the last pin was removed, and the time in the trash is over. With the cause FreshTrash, a
-//     copy that is less than a day old, and on which nobody relies, does not wait for that. An admin's request
-//     to empty the trash ends the policy's part of that time, but not tracker.keep.
+//     copy that is less than a day old, and on which nobody relies, does not wait for that; a rescue waits for
+//     an hour, except with the cause Collection. An admin's request to empty the trash ends the policy's part
+//     of that time, but not tracker.keep.
 //   - "kept by others": the copy is not assigned to this peer, the grace period is over, and the holders
 //     have confirmed theirs (checkExcess). With the cause Confirmed, the space was needed, so there is no grace period.
 //     If a change of options has left only one holder, the time in the trash is over, too.

@@ -81,6 +81,7 @@ func (g *inspection) measure(ctx context.Context) error {
 	g.findStored(ctx)
 	g.now, g.periods = time.Now(), g.rc.trash.Periods()
 	g.periods.NeedsSpace = g.cause.freshTrash || g.cause.excess != nil && g.cause.excess.isValid(g)
+	g.periods.Collects = g.cause.collects
 	g.awaited = g.rc.trash.IsAwaited(ctx, g.entry, g.pins)
 	if err := g.judgeRemnant(ctx); err != nil {
 		return err

@@ -75,6 +75,7 @@ func (rc *Reconciler) Attempts() (fetched, failed uint64) { return rc.fetched.Lo
 // Cause is the reason for a reconciliation.
 type Cause struct {
 	freshTrash bool
+	collects   bool
 	excess     *Excess
 }
 
@@ -83,6 +84,8 @@ var (
 	Routine = Cause{}
 	// FreshTrash says that the space of the copy is needed, if it is fresh trash.
 	FreshTrash = Cause{freshTrash: true}
+	// Collection is like FreshTrash, but a client has asked for it, so a rescue does not get its hour.
+	Collection = Cause{freshTrash: true, collects: true}
 )
 
 // Confirmed says that the space of a copy is needed, and that enough holders have just confirmed theirs.

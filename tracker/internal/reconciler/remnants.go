@@ -31,9 +31,13 @@ func (rc *Reconciler) mayHaveRemnant(e ledger.Entry) bool {
 // judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.
 func (g *inspection) judgeRemnant(ctx context.Context) error {
 	e := &g.entry
+	if err := g.rc.trash.NoteItem(ctx, e); err != nil {
+		return err
+	}
 	if e.Parent == "" || g.assigned.Depth > ledger.Nothing || g.cause.excess != nil {
 		return nil
 	}
+
 	parent := e.Family(g.cid)
 	isLarger := func(o account.Remnant) bool { return o.Size > e.Size }
 	isBest := g.isOurs(g.node) && !slices.ContainsFunc(g.rc.account.Remnants(parent), isLarger)
@@ -45,7 +49,7 @@ func (g *inspection) judgeRemnant(ctx context.Context) error {
 	}
 	isFetched := max(of.Desired, of.Handoff) == ledger.WholeDAG && of.Held() < ledger.WholeDAG && of.State != pinset.StatusRefused
 	wasRemoved := e.Retention.WasSeen() && len(g.pins) == 0
-	g.neededByParent = isBest && isFetched && !wasRemoved
+	g.neededByParent = isBest && isFetched && e.Retention.IsItemPinned() && !wasRemoved
 
 	if len(g.pins) > 0 || g.importing || g.neededByParent {
 		return nil
@@ -187,7 +191,9 @@ func (g *inspection) pinRemnant(ctx context.Context, size uint64, handover sched
 
 	e.Parent = pinset.CIDText(handover.Lease.CID())
 	e.Seen = true
-	e.Apply(retention.Protected{})
+	if err := g.rc.trash.NoteItem(ctx, e); err != nil {
+		return err
+	}
 	e.PlacementKey = handover.Entry.PlacementKey
 	if e.Name == "" {
 		e.Name = g.rc.prefix.PinName(g.rc.prefix.ClusterName(handover.Entry.Name))

@@ -56,7 +56,7 @@ func (rc *Reconciler) Resync(ctx context.Context, l Listing) (sample ledger.Repl
 				sample = it
 			}
 		}
-		if e.InTrash() && e.Retention.TimeLeft(time.Now(), periods) == 0 {
+		if e.InTrash() && e.Retention.IsDue(time.Now(), periods) {
 			rc.scheduler.CheckUnassigned(it.CID)
 			continue
 		}

@@ -21,10 +21,11 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // FreshTime is the time for which a peer must have had a copy so that it is never fresh trash.
-const FreshTime = 24 * time.Hour
+const FreshTime = pinset.FreshTime
 
 // Retention is the state of one copy. Only After changes it. The zero value is a new copy.
 type Retention struct{ s Stored }
@@ -38,12 +39,19 @@ type Stored struct {
 	FirstSeenUp int64 `cbor:"firstup,omitempty"`
 	Part        bool  `cbor:"part,omitempty"` // that pin was a part of a split pin
 	Protected   bool  `cbor:"rely,omitempty"` // others may rely on the copy, so it is never fresh trash
+	Rescued     bool  `cbor:"resc,omitempty"` // a pin of the copy, or of its item, was a rescue
+
+	// These fields are only for a remnant, which is as fresh as its item.
+	ItemSeen   int64 `cbor:"item,omitempty"` // when this peer first saw a pin of the item
+	ItemSeenUp int64 `cbor:"itemup,omitempty"`
+	ItemPinned bool  `cbor:"itempin,omitempty"` // the item still has a pin
 
 	Trashed   int64 `cbor:"trash,omitempty"` // start of the time in the trash
 	TrashedUp int64 `cbor:"trashup,omitempty"`
-	Requested bool  `cbor:"ask,omitempty"` // an admin has asked to empty the trash
-	Accepted  bool  `cbor:"yes,omitempty"` // the person at this computer has agreed to delete the copy
-	Damaged   bool  `cbor:"dmg,omitempty"` // the copy has lost blocks, and is not repaired while it has no pin
+	UndoOver  bool  `cbor:"undo,omitempty"` // the last event Removed came after deletion.UndoTime; only for counting free space
+	Requested bool  `cbor:"ask,omitempty"`  // an admin has asked to empty the trash
+	Accepted  bool  `cbor:"yes,omitempty"`  // the person at this computer has agreed to delete the copy
+	Damaged   bool  `cbor:"dmg,omitempty"`  // the copy has lost blocks, and is not repaired while it has no pin
 
 	Unlisted bool `cbor:"lost,omitempty"` // the pin went missing together with a part of the state, and not by a removal
 	Vanished bool `cbor:"gone,omitempty"` // it, or its split pin, went missing with a downloaded snapshot, so no delta can show that it was removed
@@ -70,6 +78,8 @@ type Clocks struct {
 
 func (c Clocks) millis() (wall, uptime int64) { return c.Wall.UnixMilli(), c.Uptime.Milliseconds() }
 
+func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
 // An Event is something that has happened to a copy or its pins.
 type Event interface{ apply(*Stored) }
 
@@ -92,11 +102,13 @@ type Pinned struct {
 	Options, Policy uint32 // hashes of what selects the holders; never 0
 	IsPart          bool
 	IsOld           bool // a pin is older than FreshTime, so a new holder can soon have its only copy
+	IsRescued       bool
 	IsAssigned      bool
 }
 
 func (e Pinned) apply(s *Stored) {
 	s.Provisional = false
+	s.Rescued = s.Rescued || e.IsRescued
 	if s.FirstSeen == 0 {
 		s.FirstSeen, s.FirstSeenUp = e.At.millis()
 		s.Part = e.IsPart
@@ -150,6 +162,34 @@ func (e Removed) apply(s *Stored) {
 		s.Trashed, s.TrashedUp = e.At.millis()
 		s.Requested, s.Accepted = false, false // these were about something else
 	}
+	s.UndoOver = s.Rescued && e.At.Uptime-millis(s.TrashedUp) >= deletion.UndoTime
+}
+
+// ItemChecked says what has become of the item of a remnant. The item's removal begins the remnant's
+// time in the trash anew, so that a restore finds it.
+type ItemChecked struct {
+	At   Clocks
+	Item Retention // zero if the ledger has no entry of the item
+
+	IsPinned, IsOld, IsRescued bool // what the item's pins say; see Pinned
+}
+
+func (e ItemChecked) apply(s *Stored) {
+	item := e.Item.s
+	s.Protected = s.Protected || item.Protected || e.IsOld && s.ItemSeen == 0
+	s.Rescued = s.Rescued || item.Rescued || e.IsRescued
+
+	if s.ItemSeen == 0 {
+		s.ItemSeen, s.ItemSeenUp = e.At.millis()
+		if e.Item.WasSeen() {
+			s.ItemSeen, s.ItemSeenUp = item.FirstSeen, item.FirstSeenUp
+		}
+	}
+
+	if s.ItemPinned && !e.IsPinned && s.Trashed > 0 {
+		s.Trashed, s.TrashedUp = e.At.millis()
+	}
+	s.ItemPinned = e.IsPinned
 }
 
 // Orphaned means that a remnant has no pin, and that its parent does not need it. It can be the only copy
@@ -262,13 +302,15 @@ func (r Retention) WasSeen() bool { return r.s.FirstSeen > 0 }
 
 // Each of these reports the field of Stored that has its name.
 
-func (r Retention) IsPart() bool      { return r.s.Part }
-func (r Retention) IsRequested() bool { return r.s.Requested }
-func (r Retention) IsAccepted() bool  { return r.s.Accepted }
-func (r Retention) IsDamaged() bool   { return r.s.Damaged }
-func (r Retention) IsUnlisted() bool  { return r.s.Unlisted }
-func (r Retention) HasVanished() bool { return r.s.Vanished }
-func (r Retention) IsCut() bool       { return r.s.Cut }
+func (r Retention) IsPart() bool       { return r.s.Part }
+func (r Retention) IsRequested() bool  { return r.s.Requested }
+func (r Retention) IsAccepted() bool   { return r.s.Accepted }
+func (r Retention) IsDamaged() bool    { return r.s.Damaged }
+func (r Retention) IsUnlisted() bool   { return r.s.Unlisted }
+func (r Retention) HasVanished() bool  { return r.s.Vanished }
+func (r Retention) IsCut() bool        { return r.s.Cut }
+func (r Retention) IsRescued() bool    { return r.s.Rescued }
+func (r Retention) IsItemPinned() bool { return r.s.ItemPinned }
 
 // FirstSeen returns when WasSeen became true, in Unix milliseconds, or 0.
 func (r Retention) FirstSeen() int64 { return r.s.FirstSeen }
@@ -291,10 +333,11 @@ func (r Retention) GraceEnd(grace time.Duration) (time.Time, bool) {
 func (r Retention) InTrash() bool { return r.s.Trashed > 0 || r.s.Cut }
 
 // IsFresh reports whether the copy's time in the trash began less than FreshTime after this peer
-// got it, by the clock and by the running time, and whether nobody relies on it.
+// got it, by the clock and by the running time, and whether nobody relies on it. A remnant counts
+// from the first sight of its item, and only once that has no pin.
 func (r Retention) IsFresh() bool {
 	s := r.s
-	if s.Protected || s.Unlisted || !r.WasSeen() {
+	if s.Protected || s.Unlisted || s.ItemPinned || !r.WasSeen() {
 		return false
 	}
 	began, beganUp := s.Trashed, s.TrashedUp
@@ -302,15 +345,29 @@ func (r Retention) IsFresh() bool {
 		began, beganUp = s.Changed, s.ChangedUp
 	}
 
-	byClock := time.Duration(began-s.FirstSeen) * time.Millisecond
-	running := time.Duration(beganUp-s.FirstSeenUp) * time.Millisecond
-	return began != 0 && byClock.Abs() < FreshTime && running < FreshTime
+	isRecent := func(wall, uptime int64) bool {
+		return millis(began-wall).Abs() < FreshTime && millis(beganUp-uptime) < FreshTime
+	}
+	if s.ItemSeen > 0 && !isRecent(s.ItemSeen, s.ItemSeenUp) {
+		return false
+	}
+	return began != 0 && isRecent(s.FirstSeen, s.FirstSeenUp)
+}
+
+// GivesWay reports whether the space of a removed copy can be had now, as of the last event Removed.
+func (r Retention) GivesWay() bool { return r.IsFresh() && (!r.s.Rescued || r.s.UndoOver) }
+
+// IsDue reports whether a worker should look at a copy in the trash, because its time there is over, or
+// the hour of a rescue.
+func (r Retention) IsDue(now time.Time, p Periods) bool {
+	p.NeedsSpace = !r.s.Cut && !r.GivesWay()
+	return r.TimeLeft(now, p) == 0
 }
 
 // CouldBecomeFresh reports whether a later removal could leave the copy as fresh trash. It ignores the
 // clock, which can be set back, and allows for the running time that a crash can lose.
 func (r Retention) CouldBecomeFresh(uptime time.Duration) bool {
-	had := uptime - time.Duration(r.s.FirstSeenUp)*time.Millisecond
+	had := uptime - millis(r.s.FirstSeenUp)
 	return !r.s.Protected && (!r.WasSeen() || r.IsFresh() || had < 2*FreshTime)
 }
 
@@ -321,6 +378,7 @@ type Periods struct {
 	Uptime time.Duration // see Clocks
 
 	NeedsSpace bool // the space of this copy is needed, which ends both periods if it is fresh
+	Collects   bool // see deletion.Facts.Collected
 }
 
 // At returns the present moment, given the wall clock.
@@ -356,9 +414,9 @@ func (r Retention) Excess(now time.Time, p Periods, holders int) deletion.Facts 
 func (r Retention) since(now time.Time, p Periods, wall, uptime int64) deletion.Facts {
 	return deletion.Facts{
 		Trash: p.Trash, Keep: p.Keep,
-		Age:     deletion.Age{Clock: now.Sub(time.UnixMilli(wall)), Running: p.Uptime - time.Duration(uptime)*time.Millisecond},
+		Age:     deletion.Age{Clock: now.Sub(time.UnixMilli(wall)), Running: p.Uptime - millis(uptime)},
 		Consent: r.s.Accepted, Requested: r.s.Requested,
-		Needed: p.NeedsSpace && r.IsFresh(),
+		Needed: p.NeedsSpace && r.IsFresh(), Rescued: r.s.Rescued, Collected: p.Collects,
 	}
 }
 

@@ -1,11 +1,14 @@
 package trash
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
@@ -35,8 +38,32 @@ func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.P
 	e.Apply(retention.Pinned{
 		At:      retention.Clocks{Wall: time.Now(), Uptime: t.uptime.now()},
 		Options: optionsHash(pins), Policy: PolicyHash(view),
-		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsAssigned: e.Desired > ledger.Nothing,
+		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsRescued: slices.ContainsFunc(pins, isRescued),
+		IsAssigned: e.Desired > ledger.Nothing,
 	})
+}
+
+// NoteItem records in the entry of a remnant what the trash needs to know about its item. It does not
+// change other entries.
+func (t *Trash) NoteItem(ctx context.Context, e *ledger.Entry) error {
+	if e.Parent == "" {
+		return nil
+	}
+	item := e.Family(cid.Undef)
+	of, err := t.account.Get(ctx, item)
+	if err != nil {
+		return err
+	}
+	pins, err := t.holders.Pins(ctx, item)
+	if err != nil {
+		return err
+	}
+
+	e.Apply(retention.ItemChecked{
+		At: t.Periods().At(time.Now()), Item: of.Retention,
+		IsPinned: len(pins) > 0, IsOld: slices.ContainsFunc(pins, isOld), IsRescued: slices.ContainsFunc(pins, isRescued),
+	})
+	return nil
 }
 
 // IsRemoved reports whether the pins need less of a DAG than this peer holds.
@@ -46,9 +73,14 @@ func IsRemoved(e *ledger.Entry, pins []pinset.Pin) bool {
 
 func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= retention.FreshTime }
 
+func isRescued(p pinset.Pin) bool { return p.Rescued }
+
 // HasNoted reports whether NotePins has seen these pins, and the policy with this hash.
 func HasNoted(e ledger.Entry, policy uint32, pins []pinset.Pin) bool {
 	pins = usingTrash(pins)
+	if !e.Retention.IsRescued() && slices.ContainsFunc(pins, isRescued) {
+		return false
+	}
 	return len(pins) > 0 && e.Retention.IsPinnedWith(optionsHash(pins), policy)
 }
 
@@ -70,9 +102,6 @@ func placementKeyOf(pins []pinset.Pin) uint64 {
 // noteParent records in a ledger entry what the CID is a remnant of.
 func noteParent(e *ledger.Entry, pins []pinset.Pin) {
 	for _, p := range pins {
-		if p.HasParent() { // it can be the only copy, however new it is
-			e.Apply(retention.Protected{})
-		}
 		if parent := p.ParentCID(); e.Parent == "" && p.IsRemnant() && parent.Defined() && parent != pinset.V1(p.CID) {
 			e.Parent = pinset.CIDText(parent)
 		}
