@@ -186,13 +186,13 @@ func (f *fetch) request(ctx context.Context, format string, read func(io.Reader)
 	}
 	req.Header.Set("Accept", "application/vnd.ipld."+format)
 	req.Header.Set("User-Agent", "pinfold")
-	patience := blockTime
+	timeout := blockTime
 	if f.how != Patient {
 		req.Header.Set("Cache-Control", "only-if-cached")
-		patience = briefTime
+		timeout = briefTime
 	}
 
-	silence := time.AfterFunc(patience, func() { cancel(ErrStalls) })
+	silence := time.AfterFunc(timeout, func() { cancel(ErrStalls) })
 	resp, err := f.client.http.Do(req)
 	silence.Stop()
 	if err != nil {
@@ -202,7 +202,7 @@ func (f *fetch) request(ctx context.Context, format string, read func(io.Reader)
 
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return read(timedReader{resp.Body, silence, patience})
+		return read(timedReader{resp.Body, silence, timeout})
 	case http.StatusPreconditionFailed:
 		return errNotCached
 	case http.StatusNotFound, http.StatusGone, http.StatusGatewayTimeout:
