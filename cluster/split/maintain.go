@@ -334,9 +334,11 @@ func (s *Splitter) Listed(ctx context.Context, parent pinset.Pin) ([]parts.Listi
 // restoreParts writes the parts of a pin that was restored, or whose author was interrupted. The
 // other side of a long network split can also have removed parts that a new version shares.
 func (s *Splitter) restoreParts(ctx context.Context, p pinset.Pin) error {
-	listed, err := s.Listed(ctx, p)
+	// After an import, only the nodes of another cluster have the manifest.
+	_, anywhere := s.cfg.Fetcher.RescueReaders(ctx, p, nil)
+	listed, err := parts.ReadManifest(ctx, anywhere, p)
 	if err != nil {
-		return err
+		return pinset.Wrap(pinset.KindOf(err), err, "read the list of its parts")
 	}
 	return s.writeListed(ctx, p, listed)
 }
