@@ -229,6 +229,9 @@ func (s Summary) DataSize() (size uint64) {
 	for _, p := range s.Pins {
 		size = max(size, p.Size)
 	}
+	if s.Remnant != nil { // it has taken over the bytes of the fetches
+		size = max(size, s.Remnant.Size)
+	}
 	if a := s.Split; a != nil { // a member has only a share, and parity is not part of the data
 		if size > 0 && a.Complete {
 			return size
