@@ -2,6 +2,7 @@ package trash
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -26,7 +27,13 @@ import (
 // whose pins vanish with it are unlisted, too. Only their pin or the person at this computer ends that.
 // A part vanishes with its split pin. Its own pin goes later, when a member finds it unneeded.
 
-const retryDelay = 5 * time.Second
+const (
+	retryDelay = 5 * time.Second
+
+	// manifestWait is how long markVanishedParts waits for manifests. A newcomer reads them only
+	// after it has begun to fetch parts.
+	manifestWait = time.Minute
+)
 
 // NoteRescan says that any pin may have changed.
 func (t *Trash) NoteRescan() { wait.Signal(t.rescanned) }
@@ -111,7 +118,7 @@ func (t *Trash) markVanishedParts(ctx context.Context) error {
 	if t.cfg.UnneededParts == nil {
 		return nil
 	}
-	sets, err := t.cfg.UnneededParts(ctx)
+	sets, err := t.awaitUnneededParts(ctx)
 	if err != nil {
 		return err
 	}
@@ -131,6 +138,21 @@ func (t *Trash) markVanishedParts(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// awaitUnneededParts returns the parts that no split pin lists. After manifestWait, the result also
+// has those of which that is not known.
+func (t *Trash) awaitUnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
+	isUnknown := func(parts []pinset.UnneededPart) bool { return parts[0].Held }
+	for end := time.Now().Add(manifestWait); ; {
+		sets, err := t.cfg.UnneededParts(ctx)
+		if err != nil || time.Now().After(end) || !slices.ContainsFunc(slices.Collect(maps.Values(sets)), isUnknown) {
+			return sets, err
+		}
+		if err := wait.Sleep(ctx, retryDelay); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // FindUnlisted marks the copies without a pin if the state has lost deltas since the last run, or
