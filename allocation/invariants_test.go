@@ -250,7 +250,7 @@ func TestUnusedTagsDoNotMatter(t *testing.T) {
 	})
 }
 
-func TestDrainingAndEmptyMembersHoldNothingUnlessNamed(t *testing.T) {
+func TestDrainingMemberHoldsNothingAndEmptyOneOnlyIfNamed(t *testing.T) {
 	var d dice
 	members := d.flat(10)
 	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
@@ -268,9 +268,11 @@ func TestDrainingAndEmptyMembersHoldNothingUnlessNamed(t *testing.T) {
 		if !slices.Contains(pl.Holders, members[1].ID) || !v.Holds(members[1].ID, it) {
 			t.Fatalf("the mirror is not among %v", pl.Holders)
 		}
-		it.Include = []peer.ID{members[0].ID, members[1].ID}
-		if pl = v.Allocate(it); len(pl.Holders) != 5 || !slices.Contains(pl.Holders, members[0].ID) || pl.Appended != 0 {
-			t.Fatalf("a draining member and a mirror that were named: %+v", pl)
+		it.Include = []peer.ID{members[0].ID, members[1].ID, members[2].ID}
+		pl = v.Allocate(it)
+		isRight := !slices.Contains(pl.Holders, members[0].ID) && slices.Contains(pl.Holders, members[2].ID)
+		if len(pl.Holders) != 5 || !isRight || pl.Appended != 0 {
+			t.Fatalf("a draining member, a mirror and an empty member that were named: %+v", pl)
 		}
 	}
 }

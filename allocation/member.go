@@ -22,7 +22,7 @@ type State uint8
 
 const (
 	Active   State = iota
-	Draining       // holds only pins for which the user chose this member
+	Draining       // holds no pins, but keeps its copies until others have them
 	Left           // holds no pins
 )
 

@@ -398,7 +398,7 @@ func naiveChoose(members []Member, p Policy, it Item) (Placement, []peer.ID) {
 	var inc, rest, apart []Member
 	named := map[peer.ID]bool{}
 	for _, m := range members {
-		if slices.Contains(it.Include, m.ID) && m.State != Left {
+		if slices.Contains(it.Include, m.ID) && m.State == Active {
 			named[m.ID] = true
 			inc = append(inc, m)
 		}

@@ -231,14 +231,14 @@ func (v *View) ids(at []int32) []peer.ID {
 }
 
 // query returns the requirements of a pin, with the policy's defaults filled in. Members
-// that the user chose for the pin are left out if they have left the cluster.
+// that the user chose for the pin are left out if they drain, or have left the cluster.
 func (v *View) query(it *Item) query {
 	want := it.Replication.Or(v.replication)
 	q := query{min: max(want.Min, 0), max: max(want.Max, 0), class: sizeClass(it.Size), tags: it.Tags}
 	q.every = want.Min == pinset.Everywhere || want.Max == pinset.Everywhere
 	q.max = max(q.max, q.min)
 	for _, id := range it.Include {
-		if i, ok := v.index[id]; ok && v.members[i].State != Left && !slices.Contains(q.include, i) {
+		if i, ok := v.index[id]; ok && v.members[i].State == Active && !slices.Contains(q.include, i) {
 			q.include = append(q.include, i)
 		}
 	}
