@@ -32,7 +32,7 @@ const (
 	RolePart                // it is a part or a shard of a split pin
 	RoleRemnant             // it keeps what exists of its parent's DAG
 	RoleWay                 // it keeps the blocks that lead from the root of its parent's Address to the parent
-	numRoles
+	NumRoles                // the number of roles
 )
 
 // Form says how a pin's CID relates to its data.
@@ -44,7 +44,7 @@ const (
 	FormPlaceholder             // a split pin whose data a user is still adding, so its real CID is not known
 	FormLookup                  // the path of its Address is not resolved, so its real CID is not known
 	FormAlias                   // the CID is that of a way to a file that has another pin; see Pin.AliasOf
-	numForms
+	NumForms                    // the number of forms
 )
 
 // Quota says against which quota of a token or a link a pin counts.
@@ -64,7 +64,7 @@ const (
 )
 
 // roleTraits says what each role means. The methods of Type explain the columns.
-var roleTraits = [numRoles]struct {
+var roleTraits = [NumRoles]struct {
 	prefix                                                string // of the owner
 	derived, fragment, listed, trash, exported, published answer
 	quota                                                 Quota
@@ -81,7 +81,7 @@ var roleTraits = [numRoles]struct {
 }
 
 // formTraits says what each form means. If both tables have a column, both must say yes.
-var formTraits = [numForms]struct{ holders, exported, published answer }{
+var formTraits = [NumForms]struct{ holders, exported, published answer }{
 	FormWhole:       {holders: yes, exported: yes, published: yes},
 	FormSplit:       {holders: no, exported: yes, published: yes},
 	FormPlaceholder: {holders: no, exported: yes, published: yes},
@@ -185,7 +185,7 @@ func RoleOf(owner string) Role {
 	if owner == "" {
 		return RoleUser
 	}
-	for r := RoleUser + 1; r < numRoles; r++ {
+	for r := RoleUser + 1; r < NumRoles; r++ {
 		prefix := roleTraits[r].prefix
 		if owner[0] == prefix[0] && strings.HasPrefix(owner, prefix) { // the first test saves most calls
 			return r

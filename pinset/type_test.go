@@ -21,7 +21,7 @@ func TestEveryTypeHasAllAnswers(t *testing.T) {
 }
 
 func TestEveryRoleHasItsOwnPrefix(t *testing.T) {
-	for r := range numRoles {
+	for r := range NumRoles {
 		if name, ok := r.NameOf(roleTraits[r].prefix + "x"); !ok || name != "x" {
 			t.Errorf("role %d: got %q, %t", r, name, ok)
 		}

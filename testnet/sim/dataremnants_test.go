@@ -400,39 +400,6 @@ func TestHoleWithoutRoomRefusesNothing(t *testing.T) {
 	})
 }
 
-func TestRemnantIsRestoredAndCompleted(t *testing.T) {
-	simulate(t, 0, []uint64{50 * mb, 50 * mb}, func(w *world) {
-		a, h := w.computers[0], w.newHoleyItem(6, 10_000)
-		living := h.leaves[1:]
-		w.offer(h, living)
-		a.pinHoley(h)
-		w.awaitKept(h, len(living))
-
-		w.setPinned(h, false)
-		w.must(a.remove(h.file))
-		time.Sleep(time.Minute)
-		if n := a.remnantPins(); n > 0 {
-			w.t.Errorf("%d remnants have stayed pinned", n)
-		}
-
-		w.collectEverywhere(h)
-		a.shutDown()
-		a.start()
-		for _, err := range client.Stream(w.t.Context(), a.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{h.cid}}}) {
-			w.must(err)
-		}
-		w.setPinned(h, true)
-		w.awaitKept(h, len(living))
-		w.expectFiles(h, living)
-
-		w.offer(h, h.leaves[:1])
-		_, err := a.api.Recover(w.t.Context(), h.cid)
-		w.must(err)
-		w.awaitKept(h, len(h.leaves))
-		w.expectUsed(h) // the remnant is in the trash
-	})
-}
-
 // The only writer holds nothing, and the two keepers each have other files.
 func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")

@@ -266,15 +266,3 @@ func TestShardsAreRebuilt(t *testing.T) {
 		}
 	})
 }
-
-func TestSplitPinIsRestored(t *testing.T) {
-	tiertest.Second(t, "many peers run for a long virtual time")
-	withSplit(t, func(w *world, f *file, a, b *computer) {
-		w.must(b.remove(f))
-		time.Sleep(2 * time.Minute)
-		a.expectOnly()
-		a.restorePin(f)
-		w.expectSafe(f)
-		a.expectOnly(f)
-	})
-}

@@ -44,6 +44,8 @@ type world struct {
 	began   time.Time
 	hosts   int
 
+	settings map[string]string // of members that join, besides the usual ones
+
 	skipsFetchChecks bool // for scenarios with many pins, because each check reads all that a node stores
 
 	mu        sync.Mutex // guards the following fields, and the maps and flags of members and computers
@@ -101,7 +103,8 @@ type computer struct {
 	// they belong to the node's owner: pinfold never removes them, and they use nothing that is lent.
 	unknown map[cid.Cid]bool
 
-	api  *client.Client // nil while the peer is stopped
+	api  *client.Client                                                    // nil while the peer is stopped
+	dial func(ctx context.Context, network, addr string) (net.Conn, error) // connects to the API
 	stop func() error
 }
 
@@ -193,12 +196,14 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 	c := w.newComputer(m)
 	w.must(os.MkdirAll(c.dir, 0o700))
 	dir := datadir.Dir(c.dir)
-	cfg, err := dir.LoadConfig(map[string]string{
+	settings := map[string]string{
 		"name": m.name, "give": fmt.Sprint(lent, "B"), "tracker.grace": "10s", "ipfs.gc": "true", "state.store": "pebble",
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
 		"network.relay": "false", "network.heartbeat": "10s", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
-	})
+	}
+	maps.Copy(settings, w.settings)
 
+	cfg, err := dir.LoadConfig(settings)
 	w.must(err)
 	w.must(dir.SaveConfig(cfg))
 	if apart {
@@ -254,6 +259,7 @@ func (c *computer) start() {
 	done := make(chan error, 1)
 	c.w.mu.Lock()
 	c.id, c.api, c.stop = id, client.NewWithDialer("http://pinfold", api.Dial), func() error { cancel(); return <-done }
+	c.dial = api.Dial
 	c.w.noteLocked("%s starts", c)
 	c.w.mu.Unlock()
 	go func() { done <- d.Run(ctx) }()

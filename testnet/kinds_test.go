@@ -1,0 +1,187 @@
+//go:build secondtier
+
+package testnet_test
+
+import (
+	"context"
+	"encoding/base32"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/kindtest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+// The simulation takes each kind of data through all events, but its nodes are fakes, and it cannot kill.
+func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
+	source := kubotest.Start(t)
+	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "500MB"})
+	ctx, steward := t.Context(), n.Peers[0].Client
+
+	// Data that the last member should hold, and cannot, is split.
+	_, err := n.Peers[3].Client.Set(ctx, map[string]string{"give": "3MB"})
+	must(t, err)
+	_, err = client.Call(ctx, steward, members.SetPolicy, api.BodyOf(map[string]string{"replication": "2..4"}))
+	must(t, err)
+
+	var samples []*kindtest.Data
+	for _, k := range kindtest.All() {
+		blockSize := 2000
+		if k.SplitsBySize() {
+			blockSize = kindtest.LargeBlocks
+		}
+		d := kindtest.New(t, k, blockSize)
+		if k.Way.Fetched {
+			offer(t, source, d)
+		}
+		samples = append(samples, d)
+	}
+
+	connect(t, source, n)
+	for i, d := range samples {
+		if err := d.HandIn(ctx, authorAt(n.Peers[i%3], steward)); err != nil {
+			t.Fatalf("%s: %v", d.Name, err)
+		}
+	}
+
+	collectAndKill(t, n) // most data is still on its way
+	connect(t, source, n)
+	awaitSamples(t, steward, samples)
+
+	source.Kill()
+	collectAndKill(t, n)
+	for _, p := range n.Peers {
+		_, _, err := p.Client.GC(ctx)
+		must(t, err)
+	}
+
+	onDisks := countBlockFiles(t, n)
+	for i, d := range samples {
+		expectOnDisks(t, d, onDisks)
+		for _, f := range d.Files {
+			if !f.Dead {
+				must(t, f.Check(ctx, n.Peers[i%len(n.Peers)].Client.Read))
+			}
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func authorAt(p *testnet.Peer, admin *client.Client) kindtest.Author {
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return disk.WithSocketPath(datadir.Dir(p.Dir).Socket(), func(at string) (net.Conn, error) { return net.Dial("unix", at) })
+	}
+	return kindtest.Author{API: p.Client, Dial: dial, Admin: admin}
+}
+
+// offer stores what exists of a sample on a stranger's Kubo.
+func offer(t *testing.T, source *kubotest.Daemon, d *kindtest.Data) {
+	car, err := io.ReadAll(kindtest.CAR(d.Living))
+	must(t, err)
+	path := filepath.Join(t.TempDir(), "data.car")
+	must(t, os.WriteFile(path, car, 0o600))
+	source.Run("dag", "import", "--pin-roots=false", path)
+}
+
+func connect(t *testing.T, source *kubotest.Daemon, n *testnet.Network) {
+	for _, p := range n.Peers {
+		self, err := p.Client.Self(t.Context())
+		must(t, err)
+		i := slices.IndexFunc(self.IPFS.Addresses, func(a string) bool { return strings.HasPrefix(a, "/ip4/127.0.0.1/tcp/") })
+		if i < 0 {
+			t.Fatalf("the node of %s has the addresses %v", p.Name, self.IPFS.Addresses)
+		}
+		source.Run("swarm", "connect", self.IPFS.Addresses[i])
+	}
+}
+
+// collectAndKill collects garbage on all peers, kills them, and starts them again.
+func collectAndKill(t *testing.T, n *testnet.Network) {
+	for _, p := range n.Peers {
+		_, _, err := p.Client.GC(t.Context())
+		must(t, err)
+	}
+	for _, p := range n.Peers {
+		must(t, p.Kill())
+	}
+	for _, p := range n.Peers {
+		must(t, p.Start(t.Context()))
+	}
+}
+
+// awaitSamples waits until a peer says that each sample has its form, and that what exists has its copies.
+func awaitSamples(t *testing.T, c *client.Client, samples []*kindtest.Data) {
+	check := func(d *kindtest.Data) error {
+		s, err := c.Status(t.Context(), d.Root, false)
+		if err != nil {
+			return err
+		}
+
+		hasParts := s.Split != nil && s.Split.Complete
+		isKept := len(s.Pins) > 0 && s.Short == 0
+		if d.Holes {
+			isKept = s.Remnant != nil && s.Remnant.Short == 0 && s.Remnant.Size >= d.LivingBytes()-1000
+		}
+		if !isKept || hasParts != (d.Form != kindtest.Whole) {
+			return fmt.Errorf("%s: %d copies, remnant %+v, has parts: %v, %+v", d.Name, s.Copies, s.Remnant, hasParts, s.Holdings)
+		}
+		return nil
+	}
+
+	testnettest.Poll(t, 10*time.Minute, "all kinds have their copies", func() (all error) {
+		for _, d := range samples {
+			all = errors.Join(all, check(d))
+		}
+		return all
+	})
+}
+
+// countBlockFiles returns how many peers have each file of a block, by its name.
+func countBlockFiles(t *testing.T, n *testnet.Network) map[string]int {
+	count := map[string]int{}
+	for _, p := range n.Peers {
+		must(t, filepath.WalkDir(p.Dir, func(_ string, e fs.DirEntry, err error) error {
+			if err == nil { // the peer runs, and can remove a temporary file
+				count[e.Name()]++
+			}
+			return nil
+		}))
+	}
+	return count
+}
+
+func expectOnDisks(t *testing.T, d *kindtest.Data, onDisks map[string]int) {
+	want := 2
+	if d.Form == kindtest.Coded {
+		want = 1
+	}
+	for _, b := range d.Living {
+		name := base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(b.Cid().Hash()) + ".data"
+		if onDisks[name] < want {
+			t.Errorf("%s: %d disks have the block %s, want %d", d.Name, onDisks[name], b.Cid(), want)
+			return
+		}
+	}
+}

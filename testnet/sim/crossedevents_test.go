@@ -1,0 +1,496 @@
+package sim_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/lists"
+	"github.com/pinfold/pinfold/features/publish"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/testnet/kindtest"
+)
+
+// event is something that happens to data. No event destroys more than the copies can bear.
+type event struct {
+	name   string
+	when   moment
+	happen func(*crossing)
+	needs  func(kindtest.Kind) bool // nil if it can happen to all kinds
+}
+
+type moment int
+
+const (
+	before   moment = iota // the data is handed in afterwards
+	arriving               // the peer has just acknowledged the data
+	settled                // the data has its copies, and its source is gone
+)
+
+var events = []event{
+	{name: "gc", when: settled, happen: (*crossing).collectEverywhere},
+	{name: "restart", when: arriving, happen: (*crossing).killAll},
+	{name: "restore", when: settled, happen: (*crossing).removeAndRestore},
+	{name: "dies", when: settled, happen: (*crossing).loseHolder},
+	{name: "evicted", when: settled, happen: (*crossing).evictHolder},
+	{name: "drains", when: settled, happen: (*crossing).drainHolder},
+	{name: "full", when: before, happen: (*crossing).fillHolder},
+	{name: "small-member", when: settled, happen: (*crossing).joinSmallMember},
+	{name: "mirror", when: settled, happen: (*crossing).joinMirror},
+	{name: "partition", when: settled, happen: (*crossing).changeOnBothSides},
+	{name: "compaction", when: settled, happen: (*crossing).compact},
+	{name: "weeks", when: settled, happen: (*crossing).passWeeks},
+	{name: "export", when: settled, happen: (*crossing).moveToNewCluster},
+	{name: "source-goes", when: arriving, happen: (*crossing).loseSourceEarly, needs: func(k kindtest.Kind) bool { return k.Way.Fetched }},
+	{name: "turns-up", when: settled, happen: (*crossing).fillHoles, needs: func(k kindtest.Kind) bool { return k.Holes }},
+}
+
+func (e *event) suits(k kindtest.Kind) bool { return e.needs == nil || e.needs(k) }
+
+// crossing is the world of one cell: four members, who keep two copies of everything.
+type crossing struct {
+	*world
+	data   *kindtest.Data
+	source *ipfsclienttest.Fake
+	author *computer
+
+	living  []*computer // the members that run; the first is the steward
+	dead    []*computer // members that have stopped for good, but whose last reports still count
+	leaving *computer   // a member whose copies do not count, because it drains
+	mirror  *computer
+
+	wanted []blocks.Block // the blocks that must have their copies
+	lacks  bool           // some blocks of the data are not among them
+}
+
+const (
+	crossedMembers = 4
+	crossedCopies  = 2
+)
+
+func newCrossing(t *testing.T, k kindtest.Kind) *crossing {
+	x := &crossing{world: newWorld(t, 0), data: kindtest.New(t, k, kindtest.LargeBlocks), lacks: k.Holes}
+	x.skipsFetchChecks = true
+	x.settings = map[string]string{"tracker.keep": "1m", "tracker.outage": "2m", "network.heartbeat": "30s"}
+	x.source = x.ipfs.Node()
+	x.found()
+	x.author = x.living[1]
+	return x
+}
+
+// found starts a cluster.
+func (x *crossing) found() {
+	x.living = []*computer{x.joinBy("", false, x.lent())}
+	x.mirror = nil
+	x.setPolicy("replication", fmt.Sprint(crossedCopies))
+	x.fillSeats()
+}
+
+// lent returns what an ordinary member lends, in bytes.
+func (x *crossing) lent() uint64 {
+	if x.data.Form == kindtest.Whole {
+		return 16 * mb
+	}
+	return 8 * mb
+}
+
+func (x *crossing) steward() *computer { return x.living[0] }
+
+func (x *crossing) invite(lent uint64) *computer {
+	c := x.joinWith(x.steward(), members.DefaultInvite(), lent)
+	x.living = append(x.living, c)
+	return c
+}
+
+// fillSeats invites members until the cluster can lose one.
+func (x *crossing) fillSeats() {
+	isOrdinary := func(c *computer) bool { return c.member.lent == x.lent() }
+	for countFunc(x.living, isOrdinary) < crossedMembers {
+		x.invite(x.lent())
+	}
+	time.Sleep(5 * time.Second)
+}
+
+func countFunc[T any](all []T, counts func(T) bool) (n int) {
+	for _, v := range all {
+		if counts(v) {
+			n++
+		}
+	}
+	return n
+}
+
+func (x *crossing) setPolicy(key, value string) {
+	_, err := client.Call(x.t.Context(), x.steward().api, members.SetPolicy, api.BodyOf(map[string]string{key: value}))
+	x.must(err)
+}
+
+// offer lets the stranger have some blocks.
+func (x *crossing) offer(all []blocks.Block) {
+	car := kindtest.CAR(all)
+	defer car.Close()
+	x.must(x.source.ImportCAR(x.t.Context(), car, pinset.CAROptions{}))
+}
+
+func (x *crossing) endSource() { x.collect(x.source) }
+
+func (x *crossing) asAuthor() kindtest.Author {
+	return kindtest.Author{API: x.author.api, Dial: x.author.dial, Admin: x.steward().api}
+}
+
+func (x *crossing) handIn() {
+	if x.data.Way.Fetched {
+		x.offer(x.data.Living)
+	}
+
+	ctx, cancel := context.WithTimeout(x.t.Context(), settleTime)
+	defer cancel()
+	x.must(x.data.HandIn(ctx, x.asAuthor()))
+	x.wanted = x.data.Living
+	x.note("%s has acknowledged the data", x.author)
+}
+
+// pins returns the pins that the members list, without those of the published list.
+func (x *crossing) pins(c *computer) (all []pinset.Pin) {
+	for p, err := range c.api.Pins(x.t.Context()) {
+		x.must(err)
+		if p.Type().Role != pinset.RoleState {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// collectEverywhere lets pinfold collect garbage, and then the owners of the nodes.
+func (x *crossing) collectEverywhere() {
+	for _, c := range x.living {
+		_, _, err := c.api.GC(x.t.Context())
+		x.must(err)
+		x.collect(c.node)
+	}
+}
+
+// killAll starts all peers again with what was on their disks at one moment.
+func (x *crossing) killAll() {
+	time.Sleep(20 * time.Millisecond)
+	var disks []*snapshot
+	for _, c := range x.living {
+		disks = append(disks, c.snapshot())
+	}
+
+	// A peer that stops would tell the others, and finish its work on the node.
+	for _, c := range x.living {
+		c.node.Stop()
+	}
+	for _, c := range x.living {
+		c.shutDown()
+	}
+
+	for i, c := range x.living {
+		c.restore(disks[i], true)
+		c.start()
+	}
+}
+
+// remove removes the data as a user would, at the steward.
+func (x *crossing) remove() {
+	ctx, admin := x.t.Context(), x.steward().api
+	if x.data.Way.Name == "list" {
+		_, err := client.Call(ctx, admin, lists.Remove, lists.RemoveQuery{ByName: lists.ByName{Name: x.data.Name}, Force: true})
+		x.must(err)
+	}
+	x.unpin(x.steward(), slices.DeleteFunc(x.pins(x.steward()), isBallast))
+}
+
+func (x *crossing) unpin(c *computer, pins []pinset.Pin) {
+	for _, p := range pins {
+		_, err := c.api.Unpin(x.t.Context(), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
+		if pinset.KindOf(err) != pinset.KindNotFound { // an alias goes with its file
+			x.must(err)
+		}
+	}
+	x.note("%s removes %d pins", c, len(pins))
+}
+
+// removeAll removes all pins, and stops all that would make new ones.
+func (x *crossing) removeAll() {
+	ctx, admin := x.t.Context(), x.steward().api
+	sources, err := client.Get(ctx, admin, follow.List)
+	x.must(err)
+	for _, s := range sources {
+		x.must(client.Do(ctx, admin, follow.Remove, follow.RemoveQuery{Name: s.Name, Unpin: true, Force: true}))
+	}
+	x.must(client.Do(ctx, admin, publish.Stop, api.None{}))
+
+	x.remove()
+	x.unpin(x.steward(), x.pins(x.steward()))
+}
+
+// removeAndRestore undoes a removal after some minutes. Nobody may have an original of a rescue, so
+// that must work even if other pins wait for its space.
+func (x *crossing) removeAndRestore() {
+	if x.data.IsRescue() {
+		for _, c := range x.living {
+			x.pinBallast(c, c.member.lent)
+		}
+		time.Sleep(30 * time.Second)
+	}
+
+	began := time.Now().Add(-time.Second)
+	x.remove()
+	time.Sleep(3 * time.Minute)
+	x.collectEverywhere()
+	x.must(kindtest.Errors(client.Stream(x.t.Context(), x.steward().api, history.Restore, history.RestoreQuery{Query: history.Query{Since: began}})))
+	x.note("the pins are restored")
+
+	if x.data.IsRescue() {
+		time.Sleep(time.Minute)
+		x.dropBallast()
+	}
+}
+
+const ballastName = "ballast"
+
+func isBallast(p pinset.Pin) bool { return p.Name == ballastName }
+
+// pinBallast pins so many bytes of other data on one member.
+func (x *crossing) pinBallast(c *computer, bytes uint64) {
+	for range bytes / (mb / 2) {
+		data := make([]byte, mb/2)
+		_, _ = rand.NewChaCha8([32]byte{byte(x.rand.Uint32()), byte(x.rand.Uint32()), byte(x.rand.Uint32()), byte(x.rand.Uint32())}).Read(data)
+		b := merkledag.NewRawNode(data)
+		x.offer([]blocks.Block{b})
+
+		q := url.Values{"name": {ballastName}, "replication-min": {"1"}, "replication-max": {"1"}, "user-allocations": {c.id.String()}}
+		_, err := x.steward().api.PinWith(x.t.Context(), b.Cid().String(), q)
+		x.must(err)
+	}
+}
+
+// dropBallast frees the space that the ballast takes.
+func (x *crossing) dropBallast() {
+	x.unpin(x.steward(), slices.DeleteFunc(x.pins(x.steward()), func(p pinset.Pin) bool { return !isBallast(p) }))
+	_, err := client.Call(x.t.Context(), x.steward().api, history.EmptyTrash, history.EmptyQuery{Query: history.Query{Name: ballastName}})
+	x.must(err)
+	time.Sleep(5 * time.Second)
+	for _, c := range x.living {
+		_, err := client.Get(x.t.Context(), c.api, history.AcceptEmptying)
+		x.must(err)
+	}
+	x.endSource()
+}
+
+// fillHolder fills a member that would otherwise get a share.
+func (x *crossing) fillHolder() {
+	c := x.living[2]
+	x.pinBallast(c, c.member.lent)
+	x.await(settleTime, func() string {
+		if kept := readDisk(c).bytes(); kept+mb <= c.member.lent {
+			return fmt.Sprintf("%s has only %d bytes of ballast", c, kept)
+		}
+		return ""
+	})
+	time.Sleep(10 * time.Second)
+}
+
+// fullestHolder returns the member with most of the data, except for the steward and the mirror.
+func (x *crossing) fullestHolder() *computer {
+	x.fillSeats()
+	share := func(c *computer) int {
+		if c == x.mirror {
+			return -1
+		}
+		d := readDisk(c)
+		return countFunc(x.wanted, d.has)
+	}
+	return slices.MaxFunc(x.living[1:], func(a, b *computer) int { return share(a) - share(b) })
+}
+
+// stop ends a member for good.
+func (x *crossing) stop(c *computer) {
+	c.shutDown()
+	x.living = slices.DeleteFunc(x.living, func(other *computer) bool { return other == c })
+}
+
+// loseHolder ends a member without telling the others, who wait for less than the usual three days.
+func (x *crossing) loseHolder() {
+	c := x.fullestHolder()
+	x.setPolicy("absent", "5m")
+	x.stop(c)
+	x.dead = append(x.dead, c)
+
+	x.expectKept()
+	x.await(settleTime, func() string {
+		for p, err := range x.steward().api.Peers(x.t.Context()) {
+			if err != nil || p.ID == c.id {
+				return fmt.Sprintf("%s is still a member: %v", c, err)
+			}
+		}
+		return ""
+	})
+	x.dead = nil
+	x.setPolicy("absent", "72h")
+}
+
+func (x *crossing) evictHolder() {
+	c := x.fullestHolder()
+	x.stop(c)
+	x.must(x.steward().api.RemovePeer(x.t.Context(), c.id))
+}
+
+// drainHolder removes a member once the others have all copies without it.
+func (x *crossing) drainHolder() {
+	c := x.fullestHolder()
+	x.must(client.Do(x.t.Context(), x.steward().api, members.Drain, members.ByID{ID: c.id}))
+	x.leaving = c
+	x.expectKept()
+
+	x.leaving = nil
+	x.stop(c)
+	x.must(x.steward().api.RemovePeer(x.t.Context(), c.id))
+}
+
+// joinSmallMember adds a member that should have a copy, but has no room for all of the data.
+func (x *crossing) joinSmallMember() {
+	x.invite(3 * mb)
+	x.setPolicy("replication", fmt.Sprint(crossedCopies, "..", len(x.living)))
+	time.Sleep(3 * time.Minute)
+}
+
+func (x *crossing) joinMirror() {
+	x.mirror = x.invite(32 * mb)
+	x.must(client.Do(x.t.Context(), x.mirror.api, members.AddMirror, members.Mirrored{Of: "*"}))
+}
+
+// changeOnBothSides removes the pins on one side of a partition, and changes them on the other.
+// A removal removes only what its author knew, so the data is still wanted afterwards.
+func (x *crossing) changeOnBothSides() {
+	others := x.living[len(x.living)/2:]
+	x.divide(others...)
+	for _, p := range x.pins(others[0]) {
+		q := url.Values{"merge": {"true"}, "owner": {p.Owner}, "meta-note": {"changed"}}
+		_, err := others[0].api.PinWith(x.t.Context(), p.CID.String(), q)
+		x.must(err)
+	}
+	x.remove()
+
+	time.Sleep(12 * time.Minute)
+	x.collectEverywhere()
+	x.divide()
+}
+
+// compact replaces the history by a snapshot, from which a newcomer then begins.
+func (x *crossing) compact() {
+	x.must(x.steward().api.Compact(x.t.Context()))
+	x.invite(x.lent())
+}
+
+// passWeek lets more time pass than the trash keeps anything. Peers that run cost real time, so they
+// run only at the end, for longer than tracker.keep.
+func (x *crossing) passWeek() {
+	for _, c := range x.living {
+		c.shutDown()
+	}
+	time.Sleep(8 * 24 * time.Hour)
+	for _, c := range x.living {
+		c.start()
+	}
+	time.Sleep(3 * time.Minute)
+}
+
+// passWeeks lets more time pass than removed pins are remembered.
+func (x *crossing) passWeeks() {
+	for range 4 {
+		x.passWeek()
+	}
+}
+
+// moveToNewCluster imports an export into a cluster of other computers. The old one ends when the new
+// one has all copies.
+func (x *crossing) moveToNewCluster() {
+	var export bytes.Buffer
+	for line, err := range x.steward().api.Export(x.t.Context()) {
+		x.must(err)
+		export.WriteString(strings.TrimSpace(string(line)) + "\n")
+	}
+
+	old := x.living
+	x.found()
+	result, err := x.steward().api.Import(x.t.Context(), &export, pinset.ImportOptions{})
+	x.must(err)
+	x.note("the import says %+v", result)
+
+	x.expectKept()
+	for _, c := range old {
+		c.shutDown()
+	}
+}
+
+// loseSourceEarly ends the source while the members still search, and collects garbage at once.
+func (x *crossing) loseSourceEarly() {
+	arrived := func(b blocks.Block) bool {
+		return slices.ContainsFunc(x.living, func(c *computer) bool { return c.node.Has(b.Cid()) })
+	}
+	for end := time.Now().Add(settleTime); countFunc(x.wanted, arrived) < len(x.wanted); time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(end) {
+			x.t.Fatalf("only %d of %d blocks arrive\n%s", countFunc(x.wanted, arrived), len(x.wanted), x.describe())
+		}
+	}
+
+	x.endSource()
+	for _, c := range x.living {
+		_, _, err := c.api.GC(x.t.Context())
+		x.must(err)
+	}
+}
+
+// fillHoles lets a stranger offer only what was missing, until the members have it.
+func (x *crossing) fillHoles() {
+	x.offer(x.data.Dead)
+	x.wanted, x.lacks = slices.Concat(x.data.Living, x.data.Dead), false
+	_, err := x.steward().api.Recover(x.t.Context(), x.data.Root)
+	x.must(err)
+
+	x.expectKept()
+	x.endSource()
+}
+
+// nodePins returns the status of each CID that a node has pinned.
+func (x *crossing) nodePins() (all []pinset.Summary) {
+	seen := cid.NewSet()
+	for _, c := range x.living {
+		for _, k := range readDisk(c).pins {
+			if !seen.Visit(k) {
+				continue
+			}
+			s, err := x.steward().api.Status(x.t.Context(), k, false)
+			x.must(err)
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// notePins adds all pins to those that the cell has seen.
+func (x *crossing) notePins() {
+	x.data.Pins = append(x.data.Pins, x.pins(x.steward())...)
+	for _, s := range x.nodePins() {
+		x.data.Pins = append(x.data.Pins, s.Pins...)
+	}
+}

@@ -1,0 +1,330 @@
+package sim_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/features/lists"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/testnet/kindtest"
+)
+
+// The oracle of the crossed test takes the truth from the nodes, and from docs/protocol.md for the
+// format of shards. It asks the peers only to compare what they say.
+
+// nodeDisk is what the pins of one node keep.
+type nodeDisk struct {
+	blocks map[string][]byte // by multihash
+	pins   []cid.Cid
+}
+
+func readDisk(c *computer) (d nodeDisk) {
+	d.blocks, d.pins = c.node.Kept()
+	return d
+}
+
+func (d nodeDisk) has(b blocks.Block) bool { return d.blocks[string(b.Cid().Hash())] != nil }
+
+func (d nodeDisk) bytes() (n uint64) {
+	for _, data := range d.blocks {
+		n += uint64(len(data))
+	}
+	return n
+}
+
+// shard is the block of a shard.
+type shard struct {
+	stripe       string
+	number, need int
+	links        []string // multihashes
+}
+
+func parseShard(data []byte) (s shard, ok bool) {
+	nd, err := merkledag.DecodeProtobuf(data)
+	if err != nil {
+		return s, false
+	}
+	var parity int
+	if _, err := fmt.Sscanf(string(nd.Data()), "pinfold/part/1 shard %d of %d+%d %s", &s.number, &s.need, &parity, &s.stripe); err != nil {
+		return s, false
+	}
+
+	for _, l := range nd.Links() {
+		s.links = append(s.links, string(l.Cid.Hash()))
+	}
+	return s, true
+}
+
+// placement says which members have each block, with one bit for each member.
+type placement struct {
+	members int
+	holders map[string]uint // by multihash
+	stripes map[string][]shard
+}
+
+func placementOn(members []*computer) placement {
+	p := placement{members: len(members), holders: map[string]uint{}, stripes: map[string][]shard{}}
+	for i, c := range members {
+		for hash, data := range readDisk(c).blocks {
+			isNew := p.holders[hash] == 0
+			p.holders[hash] |= 1 << i
+			if !isNew || len(data) > 10_000 {
+				continue
+			}
+			if s, ok := parseShard(data); ok {
+				p.stripes[s.stripe] = append(p.stripes[s.stripe], s)
+			}
+		}
+	}
+	return p
+}
+
+// survives reports whether a block can be read or computed after the loss of some members.
+func (p placement) survives(hash string, lost uint) bool {
+	isGone := func(hash string) bool { return p.holders[hash]&^lost == 0 }
+	if !isGone(hash) {
+		return true
+	}
+
+	isLeft := func(s shard) bool { return !slices.ContainsFunc(s.links, isGone) }
+	hasBlock := func(s shard) bool { return slices.Contains(s.links, hash) }
+	for _, shards := range p.stripes {
+		if slices.ContainsFunc(shards, hasBlock) && countFunc(shards, isLeft) >= shards[0].need {
+			return true
+		}
+	}
+	return false
+}
+
+// copies returns how many members must be lost to lose one of some blocks.
+func (p placement) copies(all []blocks.Block) int {
+	least := p.members
+	for lost := range uint(1) << p.members {
+		isLost := func(b blocks.Block) bool { return !p.survives(string(b.Cid().Hash()), lost) }
+		if n := bits.OnesCount(lost); n < least && slices.ContainsFunc(all, isLost) {
+			least = n
+		}
+	}
+	return least
+}
+
+// expectKept waits until all wanted blocks have their copies, and all peers say so. Meanwhile, no
+// member may keep more than it lends, and no count may stay too high for longer than a report takes.
+func (x *crossing) expectKept() {
+	x.t.Helper()
+	lastTrue := time.Now()
+	x.await(settleTime, func() string {
+		if text := x.overLimit(); text != "" {
+			x.t.Fatal(text, "\n", x.describe())
+		}
+
+		tooHigh, tooLow := x.wrongCounts()
+		if tooHigh == "" {
+			lastTrue = time.Now()
+		} else if time.Since(lastTrue) > reportTime {
+			x.t.Fatal(tooHigh, "\n", x.describe())
+		}
+		return cmp.Or(x.missingCopies(), tooHigh, tooLow)
+	})
+	x.note("all is kept")
+}
+
+func (x *crossing) overLimit() string {
+	for _, c := range x.living {
+		if kept := readDisk(c).bytes(); kept > c.member.lent {
+			return fmt.Sprintf("limit: %s keeps %d bytes, but lends %d", c, kept, c.member.lent)
+		}
+	}
+	return ""
+}
+
+func (x *crossing) missingCopies() string {
+	staying := slices.DeleteFunc(slices.Clone(x.living), func(c *computer) bool { return c == x.leaving })
+	p := placementOn(staying)
+	if p.copies(x.wanted) < crossedCopies {
+		has := map[int]int{}
+		for _, b := range x.wanted {
+			has[p.copies([]blocks.Block{b})]++
+		}
+		return fmt.Sprintf("copies: the number of wanted blocks, by their copies, is %v", has)
+	}
+
+	if x.mirror != nil && placementOn([]*computer{x.mirror}).copies(x.wanted) == 0 {
+		return "copies: the mirror lacks some blocks"
+	}
+	return ""
+}
+
+// blocksOf returns the wanted blocks of the DAG below a CID, or nil if the CID is not part of the data.
+func (x *crossing) blocksOf(k cid.Cid) (all []blocks.Block) {
+	i := slices.IndexFunc(x.wanted, func(b blocks.Block) bool { return b.Cid() == k })
+	if i < 0 {
+		return nil
+	}
+
+	all = x.wanted[i : i+1 : i+1]
+	if nd, ok := x.wanted[i].(*merkledag.ProtoNode); ok {
+		for _, l := range nd.Links() {
+			all = append(all, x.blocksOf(l.Cid)...)
+		}
+	}
+	return all
+}
+
+// wrongCounts describes a claim of a peer that is better than the truth, and one that denies that
+// all is kept.
+func (x *crossing) wrongCounts() (tooHigh, tooLow string) {
+	truth := placementOn(slices.Concat(x.living, x.dead))
+	for _, c := range x.living {
+		sawRoot := false
+		judge := func(where string, k cid.Cid, said verdict) {
+			existing := x.blocksOf(k)
+			if existing == nil {
+				return
+			}
+
+			sawRoot = sawRoot || k == x.data.Root
+			has, lacks := truth.copies(existing), x.lacks && k == x.data.Root
+			text := fmt.Sprintf("count: the %s of %s says %+v; what exists has %d copies, and holes: %v", where, c, said, has, lacks)
+			switch {
+			case max(said.copies, said.copiesOfRest) > has, lacks && (said.copies > 0 || said.safe), said.safe && has < crossedCopies:
+				tooHigh = text
+			case !said.safe && !(lacks && said.partial):
+				tooLow = text
+			}
+		}
+
+		x.askAbout(c, judge)
+		if !sawRoot {
+			tooLow = fmt.Sprintf("count: %s does not list the data", c)
+		}
+	}
+	return tooHigh, tooLow
+}
+
+// verdict is what one view says about an item.
+type verdict struct {
+	state        string
+	copies       int
+	copiesOfRest int  // of what exists of an item with holes
+	safe         bool // the item has its copies
+	partial      bool // what exists has its copies
+}
+
+// askAbout calls judge with all that the views of a peer say about its items.
+func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, said verdict)) {
+	ctx := x.t.Context()
+	for s, err := range c.api.StatusAll(ctx, nil, nil) {
+		x.must(err)
+		said := verdict{copies: s.Copies, safe: s.Short == 0}
+		if r := s.Remnant; r != nil {
+			said.copiesOfRest, said.partial = r.Copies, r.Short == 0
+		}
+		judge("status", s.CID, said)
+	}
+
+	page, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
+	x.must(err)
+	for _, it := range page.Items {
+		said := verdict{state: string(it.State), copies: it.Copies, safe: it.State == overview.ItemSafe, partial: it.State == overview.ItemPartial}
+		judge("item", it.Pin.CID, said)
+	}
+
+	if x.data.Way.Name == "list" {
+		for row, err := range client.Stream(ctx, c.api, lists.Show, lists.ShowQuery{ByName: lists.ByName{Name: x.data.Name}}) {
+			k, _ := cid.Decode(row.CID)
+			if err == nil { // a peer can lack the list for a while
+				judge("list", k, verdict{state: string(row.State), copiesOfRest: row.Copies, safe: row.State == lists.Saved, partial: row.State == lists.Partly})
+			}
+		}
+	}
+}
+
+// expectForm checks that the cell tests the form that it names.
+func (x *crossing) expectForm() {
+	x.t.Helper()
+	wantsParts := x.data.Form != kindtest.Whole
+	x.await(settleTime, func() string {
+		s, err := x.steward().api.Status(x.t.Context(), x.data.Root, false)
+		x.must(err)
+		if hasParts := s.Split != nil && s.Split.Complete; hasParts != wantsParts {
+			return fmt.Sprintf("form: the parts are %+v", s.Split)
+		}
+		if isCoded := len(placementOn(x.living).stripes) > 0; isCoded != (x.data.Form == kindtest.Coded) {
+			return fmt.Sprintf("form: the nodes have shards: %v", isCoded)
+		}
+		return ""
+	})
+}
+
+// expectReadable reads each file that exists under its address, at one member after the other.
+func (x *crossing) expectReadable() {
+	x.t.Helper()
+	ctx, cancel := context.WithTimeout(x.t.Context(), 10*time.Minute)
+	defer cancel()
+	for i, f := range x.data.Files {
+		if f.Dead && x.lacks {
+			continue
+		}
+		c := x.living[i%len(x.living)]
+		if err := f.Check(ctx, c.api.Read); err != nil {
+			x.t.Fatalf("readable: %s: %v\n%s", c, err, x.describe())
+		}
+	}
+}
+
+// expectQuota checks that the token is told the truth, and gets no more than its quota.
+func (x *crossing) expectQuota() {
+	x.t.Helper()
+	if !x.data.Way.Token || !slices.Contains(x.living, x.author) { // a token works only at its own peer
+		return
+	}
+	hasStatus := func(k cid.Cid, want func(string) bool) func() string {
+		return func() string {
+			status, err := x.data.RequestStatus(x.t.Context(), x.asAuthor(), k)
+			x.must(err)
+			if !want(status) {
+				return fmt.Sprintf("quota: the request for %s is %q", k, status)
+			}
+			return ""
+		}
+	}
+	x.await(reportTime, hasStatus(x.data.Root, func(status string) bool { return (status == "pinned") != x.lacks && status != "failed" }))
+
+	// The further data would fit if what the members keep for the token did not count.
+	kept := uint64(0)
+	for _, b := range x.wanted {
+		kept += uint64(len(b.RawData()))
+	}
+	further := kindtest.Filler(x.data.Quota() - kept + mb/4)
+	x.offer(further)
+	err := x.data.Request(x.t.Context(), x.asAuthor(), further[0].Cid())
+	if !errors.Is(err, kindtest.ErrOverQuota) {
+		x.must(err)
+		x.await(settleTime, hasStatus(further[0].Cid(), func(status string) bool { return status == "failed" }))
+	}
+}
+
+// expectFree checks that the nodes keep nothing once the trash has ended.
+func (x *crossing) expectFree() {
+	x.t.Helper()
+	keeps := func(c *computer) bool { return len(readDisk(c).pins) > 0 }
+	time.Sleep(10 * time.Second)
+	for range 3 { // derived pins can go only after their parent, and then begin their own time in the trash
+		if x.passWeek(); !slices.ContainsFunc(x.living, keeps) {
+			return
+		}
+		time.Sleep(10 * time.Minute)
+	}
+	x.t.Fatal("free: the nodes still have pins\n", x.describe())
+}
