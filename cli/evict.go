@@ -111,12 +111,17 @@ func memberOrFormer(c *cli.Context, running *client.Client, name string) (peer.I
 		return "", err
 	}
 
-	var claimers []members.FormerMember
+	var claimers, unconfirmed []members.FormerMember
 	for _, claim := range steward.Claims {
-		claimers = append(claimers, members.FormerMember{ID: claim.ID, Name: claim.Name})
+		m := members.FormerMember{ID: claim.ID, Name: claim.Name}
+		if claim.Confirmed {
+			claimers = append(claimers, m)
+		} else {
+			unconfirmed = append(unconfirmed, m)
+		}
 	}
 
-	for _, group := range [][]members.FormerMember{claimers, list.Former, list.Excluded} {
+	for _, group := range [][]members.FormerMember{claimers, list.Former, list.Excluded, unconfirmed} {
 		if id, err := formerNamed(group, name); id != "" || err != nil {
 			return id, err
 		}

@@ -23,7 +23,7 @@ func peersCommand() *cli.Command {
 	return &cli.Command{
 		Name: "peers", Usage: "list the members; confirm, replace or evict one, or set its role",
 		Description: "With --wide, this also shows why a member cannot be reached.",
-		Subcommands: []*cli.Command{confirmCommand(), roleCommand(), replaceCommand(), evictCommand()},
+		Subcommands: []*cli.Command{confirmCommand(), vouchCommand(), roleCommand(), replaceCommand(), evictCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			var members []pinset.Peer
 			_, err := forEach(running.Peers(c.Context), func(p pinset.Peer) error {

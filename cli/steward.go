@@ -66,14 +66,18 @@ func printSteward(c *cli.Context, s members.Steward) {
 	t.Flush()
 	say := func(text string) { fmt.Fprintln(c.App.Writer, "\n"+wrap(inCluster(c.App, text), 0)) }
 	for _, claim := range s.Claims {
+		if !claim.Confirmed {
+			say(fmt.Sprintf("Unconfirmed: %s. This peer cannot accept it.", claim.WhyUnconfirmed()))
+			continue
+		}
 		if claim.Rival {
 			say(fmt.Sprintf("Other members obey %s. Agree on one steward. The other side then gets an invite from that member, and runs: pinfold join --again", claim.Name))
 			continue
 		}
-		say(fmt.Sprintf("%s wants to replace %s. %s If you have heard this from %[1]s in person: pinfold steward accept %[1]s", claim.Name, s.Name, acceptedBy(claim)))
+		say(fmt.Sprintf("%s wants to replace %s. %s If you have heard this from %[1]s in person: pinfold steward accept %[1]s", claim.Name, s.Name, aboutClaim(claim)))
 	}
 
-	if s.Away && len(s.Claims) == 0 {
+	if s.Away && !s.HasConfirmedClaim() {
 		say("If that computer is lost, a member can become the steward: pinfold steward claim")
 	}
 }
@@ -90,11 +94,15 @@ func stewardState(s members.Steward) string {
 	return "last seen " + ago(s.LastSeen)
 }
 
-func acceptedBy(claim members.Claim) string {
-	if len(claim.Accepted) == 0 {
-		return "Nobody has accepted yet."
+// aboutClaim names the other stewards that a claim adds, and the members that have accepted it.
+func aboutClaim(claim members.Claim) (text string) {
+	if len(claim.Between) > 0 {
+		text = fmt.Sprintf("You would also accept these stewards before %s: %s. ", claim.Name, strings.Join(claim.Between, ", "))
 	}
-	return "Accepted by: " + strings.Join(claim.Accepted, ", ") + "."
+	if len(claim.Accepted) == 0 {
+		return text + "Nobody has accepted yet."
+	}
+	return text + "Accepted by: " + strings.Join(claim.Accepted, ", ") + "."
 }
 
 func giveSteward(c *cli.Context, running *client.Client, id peer.ID) error {
@@ -166,7 +174,7 @@ func printClaimInTheWay(c *cli.Context, running *client.Client, a pinset.Agreeme
 	}
 	_, findings, _ := running.Health(c.Context) // the rest of the output is true without this
 	for _, f := range findings {
-		if slices.Contains([]string{"steward-claim", "steward-rival", "steward-not-accepted"}, f.Code) {
+		if slices.Contains([]string{"steward-claim", "steward-rival", "steward-unconfirmed", "steward-not-accepted"}, f.Code) {
 			text := fmt.Sprintf("Waiting will not bring the members in sync, because %s. What to do: %s", f.Title, f.Advice)
 			fmt.Fprintln(c.App.Writer, wrap(inCluster(c.App, text), 0))
 		}
@@ -239,5 +247,5 @@ func askAboutAccepting(c *cli.Context, running *client.Client, change members.Ch
 
 	printPlanned(c, running, plan)
 	return insist(c, fmt.Sprintf("%s wants to replace %s (%s) as the steward, and could then evict anybody. %s Have you heard this from %[1]s in person?",
-		claim.Name, s.Name, stewardState(s), acceptedBy(claim)))
+		claim.Name, s.Name, stewardState(s), aboutClaim(claim)))
 }

@@ -204,26 +204,26 @@ func (d *delivery) mustWait(b *blocklog.Checked) (why, err error) {
 	if why := d.whyParentWaits(b); why != nil {
 		return why, nil
 	}
-	term, ok := charterTerm(b)
-	if !ok {
+	line := charterLine(b)
+	if line == nil {
 		return nil, nil
 	}
 	authority, err := d.s.epoch.Authority()
-	if err != nil || authority.Obeys(d.s.Stewards(), term, b.Author) {
+	if err != nil || authority.Obeys(d.s.Stewards(), line) {
 		return nil, err
 	}
 	return identity.ErrOtherSteward, nil
 }
 
-// charterTerm returns the term of the charter in a block. identity.Authority.Check refuses a
-// block with several.
-func charterTerm(b *blocklog.Checked) (uint64, bool) {
+// charterLine returns the line that the charter in a block names, or nil. identity.Authority.Check
+// refuses a block with several charters, or with a malformed one.
+func charterLine(b *blocklog.Checked) identity.Line {
 	for _, change := range b.Changes {
-		if term, ok := identity.CharterTerm(change.Key); ok {
-			return term, true
+		if line := identity.CharterLine(identity.Entry{Author: b.Author, Key: change.Key, Value: change.Value}); line != nil {
+			return line
 		}
 	}
-	return 0, false
+	return nil
 }
 
 // admitStaged admits the staged blocks that a current member has signed, and their
@@ -355,8 +355,7 @@ func (d *delivery) isByMember(b *blocklog.Checked) (bool, error) {
 	}
 
 	// The former steward may have evicted the new one, whom this peer has accepted.
-	term, ok := charterTerm(b)
-	return ok && term > authority.Term(), nil
+	return len(charterLine(b)) > len(authority.Line()), nil
 }
 
 // admit adds a staged block and its staged ancestors to the log.

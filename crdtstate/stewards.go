@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,10 +28,7 @@ func (s *State) AcceptStewards(line identity.Line) error {
 // IfAccepted returns the Authority that would result from accepting a line, as far as its changes
 // have arrived. It returns false if the charter of the line's last steward has not.
 func (s *State) IfAccepted(line identity.Line) (*identity.Authority, bool) {
-	entries := slices.DeleteFunc(s.claims.of(line), func(e identity.Entry) bool {
-		term, isCharter := identity.CharterTerm(e.Key)
-		return isCharter && (term >= uint64(len(line)) || line[term] != e.Author)
-	})
+	entries := slices.DeleteFunc(s.claims.of(line), func(e identity.Entry) bool { return !line.BeginsWith(identity.CharterLine(e)) })
 	a := s.Authority().With(entries...)
 	return a, slices.Equal(a.Line(), line)
 }
@@ -49,7 +44,11 @@ func (s *State) lineWith(entries []identity.Entry) (identity.Line, error) {
 	slices.SortFunc(charters, func(x, y identity.Entry) int { return cmp.Compare(term(x), term(y)) })
 	accepted, known, own := s.Stewards(), s.Authority(), s.founding()
 	for _, e := range charters {
-		if !known.Obeys(accepted, term(e), e.Author) {
+		named := identity.CharterLine(e)
+		if named == nil {
+			return nil, fmt.Errorf("%w: a charter is malformed", ErrRefused)
+		}
+		if !known.Obeys(accepted, named) {
 			s.claims.add(limitClaim(entries))
 			return nil, identity.ErrOtherSteward
 		}
@@ -85,10 +84,10 @@ const (
 	maxClaimBytes = 4 << 20
 )
 
-// claims contains signed control entries that were not admitted, for each rival steward.
+// claims contains signed control entries that were not admitted, for each line of stewards.
 type claims struct {
 	mu      sync.Mutex
-	entries map[peer.ID][]identity.Entry
+	entries map[string][]identity.Entry // by the result of Line.Marshal
 }
 
 // limitClaim returns as many of the entries as a claim may have.
@@ -103,30 +102,29 @@ func limitClaim(entries []identity.Entry) []identity.Entry {
 	return entries
 }
 
-// add stores entries under the author of their latest charter.
+// add stores entries under the line of their latest charter.
 func (c *claims) add(entries []identity.Entry) {
-	var steward peer.ID
-	var latest uint64
+	var latest identity.Line
 	for _, e := range entries {
-		if term, ok := identity.CharterTerm(e.Key); ok && term >= latest {
-			steward, latest = e.Author, term
+		if line := identity.CharterLine(e); len(line) >= len(latest) {
+			latest = line
 		}
 	}
 
-	if steward == "" {
+	if latest == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if c.entries == nil || len(c.entries) >= maxClaims {
-		c.entries = map[peer.ID][]identity.Entry{} // the next transfers bring the other claims again
+		c.entries = map[string][]identity.Entry{} // the next transfers bring the other claims again
 	}
-	c.entries[steward] = entries
+	c.entries[string(latest.Marshal())] = entries
 }
 
 func (c *claims) of(line identity.Line) []identity.Entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.entries[line.Steward()])
+	return slices.Clone(c.entries[string(line.Marshal())])
 }

@@ -34,7 +34,7 @@ func opsOf(elems ...identity.Element) (ops []pinset.Op) {
 // claim makes the i-th peer the steward of the next term in its own state, and evicts the old one.
 func claim(c *crdtstatetest.Cluster, s *crdtstate.State, i int) {
 	a := s.Authority()
-	c.Commit(s, opsOf(valueOf(a.NewCharter(c.ID(i), a.Term()+1, nil, "")), identity.Eviction(a.Steward(), c.ID(i)))...)
+	c.Commit(s, opsOf(valueOf(a.NewCharter(valueOf(a.NextTerm(c.Keys[i])), nil, "")), identity.Eviction(a.Steward(), c.ID(i)))...)
 }
 
 func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
@@ -73,6 +73,30 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 	}
 }
 
+// Bob's charter follows Alice's. A peer has Mallory in her place, as a false invite can make it.
+func TestTrueCharterDoesNotCountBehindFalsePredecessor(t *testing.T) {
+	c := crdtstatetest.New(t, 5)
+	s := c.All()
+	alice, bob, mallory, victim := s[1], s[2], s[3], s[4]
+	claim(c, alice, 1)
+	must(t, bob.AcceptStewards(alice.Stewards()))
+	c.Pull(bob, alice)
+	a := bob.Authority()
+	trueCharter := valueOf(a.NewCharter(valueOf(a.NextTerm(c.Keys[2])), nil, ""))
+	entry := identity.Entry{Author: c.ID(2), Key: trueCharter.Key, Value: trueCharter.Value}
+
+	claim(c, mallory, 3)
+	falseLine := mallory.Stewards().Then(c.ID(2))
+	must(t, victim.AcceptStewards(falseLine))
+	c.Pull(victim, mallory)
+	if victim.Authority().Obeys(falseLine, identity.CharterLine(entry)) {
+		t.Error("the peer would take Bob's charter from a snapshot")
+	}
+	if err := victim.Authority().Check(c.ID(2), []identity.Element{trueCharter}); err == nil {
+		t.Error("Bob's charter is valid in a block on top of Mallory's")
+	}
+}
+
 // The old steward's key can sign a second handover, but who has obeyed the first one keeps to it.
 func TestPeersFollowOneHandover(t *testing.T) {
 	c := crdtstatetest.New(t, 4)
@@ -80,9 +104,9 @@ func TestPeersFollowOneHandover(t *testing.T) {
 	thief := c.Open(0)
 	c.Pull(thief, s[0])
 	handOver := func(from, to *crdtstate.State, heir int) {
-		c.Commit(from, opsOf(valueOf(from.Authority().NewCharter(c.ID(0), 0, []peer.ID{c.ID(heir)}, c.ID(heir))))...)
+		c.Commit(from, opsOf(valueOf(from.Authority().NewCharter(from.Authority().SignedLine(), []peer.ID{c.ID(heir)}, c.ID(heir))))...)
 		c.Pull(to, from)
-		c.Commit(to, opsOf(valueOf(to.Authority().NewCharter(c.ID(heir), 1, []peer.ID{c.ID(0)}, "")))...)
+		c.Commit(to, opsOf(valueOf(to.Authority().NewCharter(valueOf(to.Authority().NextTerm(c.Keys[heir])), []peer.ID{c.ID(0)}, "")))...)
 	}
 
 	handOver(s[0], s[1], 1)

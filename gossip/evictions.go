@@ -24,7 +24,7 @@ func (n *Network) explainRefusal(p peer.ID, resp *wire.JoinResponse) {
 	default:
 		resp.Excluded = string(identity.Dropped)
 	}
-	resp.Stewards, resp.StewardName = n.ownStewards()
+	resp.Stewards, resp.StewardName, resp.StewardSignature = n.ownStewards()
 }
 
 // noteResponse stores whether p has said that this peer has no place.
@@ -32,7 +32,7 @@ func (n *Network) noteResponse(p peer.ID, resp *wire.JoinResponse) {
 	why := identity.Exclusion(resp.Excluded)
 	if why != identity.Evicted && why != identity.Dropped {
 		n.noteRefusal(p, "")
-	} else if n.deps.Authority().EverMember(p) && n.peers.setStewards(p, resp.Stewards, resp.StewardName) {
+	} else if n.deps.Authority().EverMember(p) && n.peers.setStewards(p, resp.Stewards, resp.StewardName, resp.StewardSignature) {
 		n.noteRefusal(p, why)
 	}
 }

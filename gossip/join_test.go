@@ -354,7 +354,7 @@ func TestOutdatedEvictionIsIgnored(t *testing.T) {
 		c := newTestCluster(t, 3)
 		founder, admin, evicted := c.keys[0].ID(), c.keys[1].ID(), c.keys[2]
 		var own atomic.Pointer[identity.Authority]
-		charter, err := c.Authority().NewCharter(founder, 0, []peer.ID{admin}, "")
+		charter, err := c.Authority().NewCharter(c.Authority().SignedLine(), []peer.ID{admin}, "")
 		if err != nil {
 			t.Fatal(err)
 		}

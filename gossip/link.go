@@ -37,7 +37,7 @@ func OpenLink(cfg Config, invite identity.LinkInvite) (*Link, error) {
 	cfg.Key, cfg.Bootstrap = invite.Key, invite.Peers
 	noMembers := func() *identity.Authority { return new(identity.Authority) }
 	n := &Network{
-		cfg: cfg, deps: Deps{Authority: noMembers}, log: cfg.Log.With("component", "link"), peers: newPeerTable(""),
+		cfg: cfg, deps: Deps{Authority: noMembers}, log: cfg.Log.With("component", "link"), peers: newPeerTable(nil),
 		gater: newGater(noMembers, invite.Peers),
 	}
 	n.public = newPublicNetwork(cfg.Public)

@@ -91,7 +91,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 
 	n := &Network{
 		cfg: cfg, deps: deps, log: cfg.Log.With("component", "gossip"),
-		peers: newPeerTable(cfg.Founding.Founder()), packer: packer,
+		peers: newPeerTable(cfg.Founding), packer: packer,
 		outbox: outbox{wake: make(chan struct{}, 1)}, inbox: inbox{wake: make(chan struct{}, 1)},
 		heartbeatSoon: make(chan struct{}, 1),
 		wanted:        make(map[peer.ID][]cid.Cid), refusals: make(map[peer.ID]identity.Exclusion), offenders: make(map[peer.ID]health.Finding),

@@ -33,7 +33,7 @@ type peerInfo struct {
 
 // peerTable stores a peerInfo for each known peer. It is safe for concurrent use.
 type peerTable struct {
-	founder peer.ID
+	founding *identity.Founding
 
 	mu    sync.Mutex
 	peers map[peer.ID]*peerInfo
@@ -44,8 +44,8 @@ const (
 	maxRedialTime = 2 * time.Minute
 )
 
-func newPeerTable(founder peer.ID) *peerTable {
-	return &peerTable{founder: founder, peers: make(map[peer.ID]*peerInfo)}
+func newPeerTable(founding *identity.Founding) *peerTable {
+	return &peerTable{founding: founding, peers: make(map[peer.ID]*peerInfo)}
 }
 
 // get must be called with t.mu held.
@@ -68,7 +68,7 @@ func (t *peerTable) update(p peer.ID, f func(*peerInfo)) {
 // heartbeat is invalid.
 func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, ok bool) {
 	heads, err := wire.ParseCIDs(h.Heads, wire.MaxHeads)
-	if err != nil || len(h.Digest) != 32 || !t.setStewards(p, h.Stewards, h.StewardName) {
+	if err != nil || len(h.Digest) != 32 || !t.setStewards(p, h.Stewards, h.StewardName, h.StewardSignature) {
 		return nil, false
 	}
 	t.update(p, func(info *peerInfo) {
@@ -80,27 +80,33 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 	return heads, true
 }
 
-// setStewards stores the stewards after the founder that p has accepted, and the name of the last
-// one, unless they are invalid.
-func (t *peerTable) setStewards(p peer.ID, later []peer.ID, name string) (ok bool) {
+// setStewards stores the stewards after the founder that p has accepted, the name of the last
+// one, and whether that one has signed the line. It stores nothing if they are malformed.
+func (t *peerTable) setStewards(p peer.ID, later []peer.ID, name string, signature []byte) (ok bool) {
 	if identity.Line(later).Validate() != nil || name != "" && !identity.IsMemberName(name) {
 		return false
 	}
+
+	line := append(identity.Line{t.founding.Founder()}, later...)
+	isSigned := identity.SignedLine{Line: line, Signature: signature}.IsValid(t.founding)
 	t.update(p, func(info *peerInfo) {
-		info.Stewards = append([]peer.ID{t.founder}, later...)
+		info.Stewards, info.StewardsSigned = line, isSigned
 		info.stewardName = name
 	})
 	return true
 }
 
-// ownStewards returns the stewards after the founder that this peer has accepted, and the name of
-// the last one if it is known.
-func (n *Network) ownStewards() (later []peer.ID, name string) {
-	line := n.cfg.Stewards.Line()
-	if m, ok := n.deps.Authority().LastRecord(line.Steward()); ok && len(line) > 1 {
+// ownStewards returns the stewards after the founder that this peer has accepted. It also returns
+// the name of the last one and its signature of the line, if they are known.
+func (n *Network) ownStewards() (later []peer.ID, name string, signature []byte) {
+	a, line := n.deps.Authority(), n.cfg.Stewards.Line()
+	if m, ok := a.LastRecord(line.Steward()); ok && len(line) > 1 {
 		name = m.Name
 	}
-	return line[1:], name
+	if signed := a.SignedLine(); slices.Equal(signed.Line, line) {
+		signature = signed.Signature
+	}
+	return line[1:], name, signature
 }
 
 // StewardName returns what the members that obey a steward call it, or "". A peer that has been
@@ -108,7 +114,8 @@ func (n *Network) ownStewards() (later []peer.ID, name string) {
 func (n *Network) StewardName(steward peer.ID) (name string) {
 	for _, p := range n.others() {
 		n.peers.update(p, func(info *peerInfo) {
-			if name == "" && identity.Line(info.Stewards).Steward() == steward {
+			isBetter := name == "" || info.StewardsSigned && info.stewardName != ""
+			if isBetter && identity.Line(info.Stewards).Steward() == steward {
 				name = info.stewardName
 			}
 		})

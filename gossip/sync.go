@@ -49,7 +49,7 @@ func (n *Network) heartbeat(withAddrs bool) wire.Heartbeat {
 		Count: s.Count, Digest: s.Digest[:], Height: s.Height, Blocks: s.Blocks, Seq: n.deps.StatusReports.Seqs()[n.ID()],
 		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(),
 	}
-	h.Stewards, h.StewardName = n.ownStewards()
+	h.Stewards, h.StewardName, h.StewardSignature = n.ownStewards()
 	if withAddrs {
 		h.Addrs = n.signedAddrs(n.ID())
 	}

@@ -188,6 +188,9 @@ func (f *fake) Replace(_ context.Context, old, by peer.ID) error {
 func (f *fake) Drain(_ context.Context, id peer.ID) error        { return f.recordCall("drain", id) }
 func (f *fake) Steward(context.Context) (members.Steward, error) { return members.Steward{}, nil }
 
+func (f *fake) ListNewcomers(context.Context) ([]members.NewMember, error) { return nil, nil }
+func (f *fake) Vouch(context.Context, []peer.ID) error                     { return nil }
+
 func (f *fake) Change(_ context.Context, c members.Change) (members.Outcome, error) {
 	return members.Outcome{}, f.recordCall("change", c.Member)
 }

@@ -49,7 +49,8 @@ func randomEntries(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 			e := identity.Confirmation(c.ID(j), identity.Role(rnd.Intn(4)))
 			add(i/2, e.Key, e.Value)
 		case 9:
-			e := must1(identity.NewAuthority(c.Founding, all...).NewCharter(c.ID(i), uint64(rnd.Intn(2)), []peer.ID{c.ID(j)}, ""))
+			line := identity.Line{c.ID(0)}[:rnd.Intn(2)].Then(c.ID(i))
+			e := must1(identity.NewAuthority(c.Founding, all...).NewCharter(must1(line.Sign(c.Founding, c.Keys[i])), []peer.ID{c.ID(j)}, ""))
 			add(i, e.Key, e.Value)
 		case 7:
 			switch rnd.Intn(6) {

@@ -58,6 +58,9 @@ type charter struct {
 	Keep   [][]byte  `cbor:"keep,omitempty"`   // IDs of entries that count although their authors are no admins; sorted
 	Next   peer.ID   `cbor:"next,omitempty"`   // admin who may begin the next term, or ""
 
+	Before    Line   `cbor:"before,omitempty"` // the stewards of all earlier terms
+	Signature []byte `cbor:"sig,omitempty"`    // of the line, so that members can show it without the charter
+
 	term    uint64
 	steward peer.ID
 }
@@ -83,7 +86,29 @@ func decodeCharter(author peer.ID, e Element) (charter, error) {
 	return c, nil
 }
 
+// CharterLine returns the line that a charter names, which ends with its author. It returns nil for
+// any other entry, and for a charter that is malformed.
+func CharterLine(e Entry) Line {
+	if prefix(e.Key) != 'o' {
+		return nil
+	}
+	c, err := decodeCharter(e.Author, Element{Key: e.Key, Value: e.Value})
+	if err != nil {
+		return nil
+	}
+	return c.line()
+}
+
+func (c charter) line() Line { return c.Before.Then(c.steward) }
+
 func (c charter) validate() error {
+	if uint64(len(c.Before)) != c.term {
+		return errors.New("the charter does not name one steward for each earlier term")
+	}
+	if err := c.Before.Validate(); err != nil {
+		return err
+	}
+
 	for i, id := range c.Admins {
 		if err := checkPeer(id); err != nil {
 			return err
@@ -142,13 +167,14 @@ func (a *Authority) Admins() []peer.ID {
 	return slices.DeleteFunc(a.AllAdmins(), func(id peer.ID) bool { return !a.IsMember(id) })
 }
 
-// NewCharter returns the change with which a steward lists the admins of a term. next is the
+// NewCharter returns the change with which the last steward of a line lists the admins. next is the
 // admin who shall begin the following term, or "". The charter keeps what counts in a and was
 // written by others than these admins, except their invites.
 //
 // An admin who is left out needs a Confirmation in the same block, to stay a member.
-func (a *Authority) NewCharter(steward peer.ID, term uint64, admins []peer.ID, next peer.ID) (Element, error) {
-	c := charter{Next: next, steward: steward}
+func (a *Authority) NewCharter(signed SignedLine, admins []peer.ID, next peer.ID) (Element, error) {
+	steward, term := signed.Line.Steward(), uint64(len(signed.Line)-1)
+	c := charter{Next: next, Before: signed.Line[:term], Signature: signed.Signature, steward: steward}
 	c.Admins = slices.DeleteFunc(slices.Clone(admins), func(id peer.ID) bool { return id == steward })
 	slices.Sort(c.Admins)
 	c.Admins = slices.Compact(c.Admins)
@@ -197,6 +223,10 @@ func (a *Authority) checkCharter(author peer.ID, e Element) error {
 		return fmt.Errorf("%s: the current term is %d", e.Key, a.Term())
 	case !a.EverMember(author):
 		return fmt.Errorf("%s: %s was never a member", e.Key, author)
+	case !a.line.BeginsWith(c.Before):
+		return fmt.Errorf("%s: it names other stewards than those before it", e.Key)
+	case !SignedLine{c.line(), c.Signature}.IsValid(a.founding):
+		return fmt.Errorf("%s: the line of stewards: %w", e.Key, ErrForged)
 	}
 	return nil
 }

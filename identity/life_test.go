@@ -184,7 +184,12 @@ func (l *life) charter(h *history, base history, author peer.ID, term uint64, ad
 			elems = append(elems, identity.Confirmation(id, identity.RoleWriter))
 		}
 	}
-	l.order(h, base, author, append(elems, must1(base.NewCharter(author, term, admins, next)))...)
+
+	line := h.SignedLine()
+	if term > h.Term() {
+		line = must1(h.NextTerm(l.keys[author]))
+	}
+	l.order(h, base, author, append(elems, must1(base.NewCharter(line, admins, next)))...)
 }
 
 func without(ids []peer.ID, id peer.ID) []peer.ID {
@@ -379,7 +384,7 @@ func (l *life) handOverTo(heir peer.ID) {
 	}
 	h, line := &l.now, l.now.Line()
 	l.charter(h, *h, l.steward, h.Term(), append(h.AllAdmins(), heir), heir)
-	if !h.Obeys(line, h.Term()+1, heir) || h.Obeys(line, h.Term()+1, l.steward) {
+	if !h.Obeys(line, line.Then(heir)) || h.Obeys(line, line.Then(l.steward)) {
 		l.t.Fatal("(d) peers do not follow the handover, and only that")
 	}
 	l.charter(h, *h, heir, h.Term()+1, h.AllAdmins(), "")
@@ -389,7 +394,7 @@ func (l *life) handOverTo(heir peer.ID) {
 // claim is `pinfold steward claim`, with the admins and the kept entries of base.
 func (l *life) claim(base history, heir peer.ID) {
 	h := &l.now
-	if h.Obeys(h.Line(), h.Term()+1, heir) && h.NextSteward() != heir {
+	if h.Obeys(h.Line(), h.Line().Then(heir)) && h.NextSteward() != heir {
 		l.t.Fatal("(c) peers obey a claim that their users have not accepted")
 	}
 	l.charter(h, base, heir, h.Term()+1, without(base.AllAdmins(), l.steward), "", identity.Eviction(l.steward, heir))
@@ -502,7 +507,9 @@ func (l *life) anything(h history, author peer.ID, keys []peer.ID) identity.Elem
 	}
 	switch l.dice.Intn(8) {
 	case 0:
-		return must1(identity.NewAuthority(l.c.Founding).NewCharter(author, uint64(l.dice.Intn(len(h.Line()))), []peer.ID{own}, ""))
+		line := h.Line()[:l.dice.Intn(len(h.Line()))].Then(author)
+		signed := must1(line.Sign(l.c.Founding, l.keys[author]))
+		return must1(identity.NewAuthority(l.c.Founding).NewCharter(signed, []peer.ID{own}, ""))
 	case 1:
 		return identity.Confirmation(own, identity.RoleWriter)
 	case 2:
@@ -550,8 +557,7 @@ func (l *life) backdate() {
 // the attacker does not have.
 func (l *life) obeyed(entries []identity.Entry) []identity.Entry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e identity.Entry) bool {
-		term, isCharter := identity.CharterTerm(e.Key)
-		return isCharter && !l.now.Obeys(l.now.Line(), term, e.Author)
+		return !l.now.Obeys(l.now.Line(), identity.CharterLine(e))
 	})
 }
 
@@ -627,9 +633,9 @@ func TestLastClaimSkipsHandovers(t *testing.T) {
 	}{{1, true, 0}, {2, false, 2}, {0, true, 2}, {1, false, 4}} {
 		next := c.ID(step.steward)
 		if step.handover {
-			a = a.After(a.Steward(), must1(a.NewCharter(a.Steward(), a.Term(), []peer.ID{next}, next)))
+			a = a.After(a.Steward(), must1(a.NewCharter(a.SignedLine(), []peer.ID{next}, next)))
 		}
-		a = a.After(next, must1(a.NewCharter(next, a.Term()+1, nil, "")))
+		a = a.After(next, must1(a.NewCharter(must1(a.NextTerm(c.Keys[step.steward])), nil, "")))
 		if got := a.LastClaim(); got != step.want {
 			t.Errorf("in term %d, the last claim is in term %d, want %d", a.Term(), got, step.want)
 		}
@@ -640,15 +646,15 @@ func TestThiefCannotUseUpTheTerms(t *testing.T) {
 	c := identitytest.New(t, 3)
 	a := c.Authority(3)
 	for heir := 1; ; heir = 1 - heir {
-		a = a.After(a.Steward(), must1(a.NewCharter(a.Steward(), a.Term(), []peer.ID{c.ID(heir)}, c.ID(heir))))
-		first := must1(a.NewCharter(c.ID(heir), a.Term()+1, nil, ""))
-		if !a.Obeys(a.Line(), a.Term()+1, c.ID(heir)) || a.Check(c.ID(heir), []identity.Element{first}) != nil {
+		a = a.After(a.Steward(), must1(a.NewCharter(a.SignedLine(), []peer.ID{c.ID(heir)}, c.ID(heir))))
+		first := must1(a.NewCharter(must1(a.NextTerm(c.Keys[heir])), nil, ""))
+		if !a.Obeys(a.Line(), a.Line().Then(c.ID(heir))) || a.Check(c.ID(heir), []identity.Element{first}) != nil {
 			break
 		}
 		a = a.After(c.ID(heir), first)
 	}
 
-	if err := a.Check(c.ID(2), []identity.Element{must1(a.NewCharter(c.ID(2), a.Term()+1, nil, ""))}); err != nil {
+	if err := a.Check(c.ID(2), []identity.Element{must1(a.NewCharter(must1(a.NextTerm(c.Keys[2])), nil, ""))}); err != nil {
 		t.Errorf("a claim after %d handovers: %v", a.Term(), err)
 	}
 }

@@ -57,17 +57,66 @@ func (l Line) Validate() error {
 	return nil
 }
 
-// Obeys reports whether a peer that has accepted the given line admits a charter. Besides the
-// stewards of that line, it obeys the one to whom the current steward hands over.
-func (a *Authority) Obeys(accepted Line, term uint64, author peer.ID) bool {
+// Then returns the line with one more steward.
+func (l Line) Then(steward peer.ID) Line { return append(slices.Clip(l), steward) }
+
+// SignedLine is a line for which its last steward vouches. Anybody can announce a line that ends
+// with an honest steward and has a false one before it, so a line alone proves nothing.
+type SignedLine struct {
+	Line      Line
+	Signature []byte // by the last steward; nil if the line has only the founder
+}
+
+func lineMessage(c ClusterID, l Line) []byte {
+	return append([]byte("pinfold/stewards/1\x00"+string(c)+"\x00"), l.Marshal()...)
+}
+
+// Sign vouches for a line with the key of its last steward.
+func (l Line) Sign(f *Founding, steward Key) (SignedLine, error) {
+	if len(l) == 1 {
+		return SignedLine{Line: l}, nil
+	}
+	signature, err := steward.private.Sign(lineMessage(f.id, l))
+	if err != nil {
+		return SignedLine{}, fmt.Errorf("sign the line of stewards: %w", err)
+	}
+	return SignedLine{l, signature}, nil
+}
+
+// IsValid reports whether the last steward has signed all of the line, for this cluster.
+func (s SignedLine) IsValid(f *Founding) bool {
+	if len(s.Line) <= 1 {
+		return s.Line.Steward() == f.founder && len(s.Signature) == 0
+	}
+
+	public, err := s.Line.Steward().ExtractPublicKey()
+	if err != nil {
+		return false
+	}
+	ok, err := public.Verify(lineMessage(f.id, s.Line), s.Signature)
+	return err == nil && ok
+}
+
+// SignedLine returns the line of the current charter.
+func (a *Authority) SignedLine() SignedLine { return SignedLine{a.line, a.charter.Signature} }
+
+// NextTerm returns the line with which a peer begins the next term.
+func (a *Authority) NextTerm(steward Key) (SignedLine, error) {
+	return a.line.Then(steward.ID()).Sign(a.founding, steward)
+}
+
+// Obeys reports whether a peer that has accepted a line admits a charter that names the given one.
+// Besides the stewards that it has accepted, it obeys the one to whom the current steward hands over.
+func (a *Authority) Obeys(accepted, named Line) bool {
 	if !accepted.BeginsWith(a.line) {
 		accepted = a.line // the log is ahead
 	}
-	if term < uint64(len(accepted)) {
-		return accepted[term] == author
+	if len(named) <= len(accepted) {
+		return accepted.BeginsWith(named)
 	}
-	isNext := term == uint64(len(accepted)) && term == a.Term()+1
-	return isNext && term <= maxHandover && author == a.NextSteward()
+
+	mayFollow := len(accepted) == len(a.line) && len(a.line) <= maxHandover
+	return mayFollow && slices.Equal(named, a.line.Then(a.NextSteward()))
 }
 
 // LastClaim returns the latest term that has begun without a handover, or 0. A peer whose line

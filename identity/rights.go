@@ -138,22 +138,12 @@ func (a *Authority) derive(grants []*grant) {
 
 func (r *rights) chooseCharter(founder peer.ID) {
 	r.charter = charter{steward: founder}
-	stewards := map[uint64]peer.ID{}
 	for _, g := range r.grants {
-		c, ok := g.what.(charter)
-		if !ok {
-			continue
-		}
-		stewards[c.term] = c.steward
-		if c.term >= r.charter.term {
+		if c, ok := g.what.(charter); ok && c.term >= r.charter.term {
 			r.charter = c
 		}
 	}
-
-	r.line = Line{founder}
-	for term := uint64(1); stewards[term] != ""; term++ {
-		r.line = append(r.line, stewards[term])
-	}
+	r.line = r.charter.line()
 }
 
 // needsAdmin reports whether only an admin can write the entry. For a closing, that is so

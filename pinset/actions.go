@@ -47,6 +47,7 @@ const (
 	DoPeersEvict           ActionKind = "peers evict"
 	DoPeersReplace         ActionKind = "peers replace"
 	DoPeersRole            ActionKind = "peers role"
+	DoPeersVouchAll        ActionKind = "peers vouch --all"
 	DoPeersWide            ActionKind = "peers --wide"
 	DoPinAdd               ActionKind = "pin add"
 	DoPinDeleted           ActionKind = "pin deleted"

@@ -124,8 +124,10 @@ type PeerState struct {
 	Epoch        uint64        // number of compactions that the member has behind it
 	StatusReport uint64        // sequence number of the member's latest report about the pins that it holds
 	Error        string        // error of the last connection attempt, or ""
-	Stewards     []peer.ID     // stewards that the member has accepted, beginning with the founder; nil if not known
 	Sync         *SyncProgress // progress of the running transfer of deltas, or nil if none is running
+
+	Stewards       []peer.ID // stewards that the member has accepted, beginning with the founder; nil if not known
+	StewardsSigned bool      // whether the member has shown that the last of them has signed this line
 }
 
 // Newcomer is a peer that an admin has confirmed.

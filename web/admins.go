@@ -49,7 +49,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	}
 
 	n.Reports = slices.DeleteFunc(slices.Clone(v.Findings), func(f health.Finding) bool {
-		return !slices.Contains([]string{"steward-awaited", "steward-not-accepted", "refused-by-member", "change-void"}, f.Code)
+		return !slices.Contains([]string{"steward-awaited", "steward-unconfirmed", "steward-not-accepted", "refused-by-member", "change-void"}, f.Code)
 	})
 	if has("steward-claim") || has("steward-rival") || has("steward-away") {
 		steward, err := client.Get(r.Context(), s.API, members.GetSteward)

@@ -86,6 +86,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoMirrorLs:        inTerminal,
 	pinset.DoOtherProgram:    asItIs,
 	pinset.DoPeersConfirm:    inTerminal,
+	pinset.DoPeersVouchAll:   inTerminal,
 	pinset.DoPeersWide:       inTerminal,
 	pinset.DoPinAdd:          inTerminal,
 	pinset.DoPinDeleted:      inTerminal,

@@ -55,11 +55,19 @@ func TestAdminDecidesAboutGuests(t *testing.T) {
 func TestMemberAcceptsAndClaims(t *testing.T) {
 	a := harbourStreet()
 	a.members[0].Role, a.members[1].Steward = "keeper", true
-	a.findings = []health.Finding{{Code: "steward-claim", Severity: health.Warning}}
-	a.steward = members.Steward{ID: testPeer("bilal-nas"), Name: "bilal-nas", Claims: []members.Claim{{ID: testPeer("attic"), Name: "attic", Accepted: []string{"yuki 雪"}}}}
+	a.findings = []health.Finding{
+		{Code: "steward-claim", Severity: health.Warning},
+		{Code: "steward-unconfirmed", Severity: health.Warning, Title: "attic has not confirmed that"},
+	}
+	a.steward = members.Steward{ID: testPeer("bilal-nas"), Name: "bilal-nas", Claims: []members.Claim{
+		{ID: testPeer("attic"), Name: "attic", Confirmed: true, Between: []string{"cellar"}, Accepted: []string{"yuki 雪"}},
+		{ID: testPeer("attic"), Name: "attic", Between: []string{"mallory"}},
+	}}
 	a.outcome.Changes = []string{"attic becomes the steward", "bilal-nas is evicted"}
 	b := open(t, a, "/", desktop)
+	b.sees("attic has not confirmed that")
 	b.press("Look at the claim")
+	b.sees("You would also accept these stewards before attic: cellar.")
 	b.sees("Have you heard this from attic in person?")
 	b.sees("bilal-nas is evicted")
 	b.views("accept-steward")

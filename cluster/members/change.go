@@ -300,7 +300,7 @@ func (p *plan) setAdmins(ms *Members, admins []peer.ID, next peer.ID) error {
 	if !slices.Contains(admins, next) {
 		next = ""
 	}
-	e, err := p.base.NewCharter(ms.self, p.now.Term(), admins, next)
+	e, err := p.base.NewCharter(p.now.SignedLine(), admins, next)
 	p.elems = append(p.elems, e)
 	return charterError(err)
 }

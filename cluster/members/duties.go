@@ -46,7 +46,12 @@ func (ms *Members) beginTerm(ctx context.Context) error {
 	if a.NextSteward() != ms.self || !slices.Equal(ms.state.Stewards(), a.Line()) {
 		return nil
 	}
-	e, err := a.NewCharter(ms.self, a.Term()+1, a.AllAdmins(), "")
+
+	line, err := a.NextTerm(ms.cfg.Key)
+	if err != nil {
+		return err
+	}
+	e, err := a.NewCharter(line, a.AllAdmins(), "")
 	if err != nil {
 		return err
 	}

@@ -87,6 +87,8 @@ type service interface {
 	Replace(ctx context.Context, old, by peer.ID) error
 	Change(ctx context.Context, c Change) (Outcome, error)
 	Steward(ctx context.Context) (Steward, error)
+	ListNewcomers(ctx context.Context) ([]NewMember, error)
+	Vouch(ctx context.Context, ids []peer.ID) error
 	RotateSecret(ctx context.Context) (Rotated, error)
 	Policy(ctx context.Context) ([]pinset.Rule, error)
 	SetPolicy(ctx context.Context, rules map[string]string) error
@@ -107,6 +109,13 @@ func Routes(s service) []api.Route {
 		api.Act(Replace, func(ctx context.Context, in Replacement) error { return s.Replace(ctx, in.ID, in.By) }),
 		api.Handle(ChangeRights, func(ctx context.Context, in api.Body[Change]) (Outcome, error) { return s.Change(ctx, in.Value) }),
 		api.Answer(GetSteward, s.Steward),
+		api.Answer(ListNewcomers, s.ListNewcomers),
+		api.Act(Vouch, func(ctx context.Context, in api.Body[[]peer.ID]) error {
+			if !api.CallerOf(ctx).Local {
+				return pinset.Forbidden("a token may not vouch for new members").WithHint("on the computer of that peer, run: %s", pinset.DoPeersVouchAll.Elsewhere())
+			}
+			return s.Vouch(ctx, in.Value)
+		}),
 		api.Answer(RotateSecret, s.RotateSecret),
 		api.Answer(GetPolicy, s.Policy),
 		api.Handle(SetPolicy, func(ctx context.Context, in api.Body[map[string]string]) ([]pinset.Rule, error) {

@@ -37,6 +37,7 @@ type Config struct {
 
 	OnlineTimeout time.Duration // time without a message after which a member counts as offline, 90 s by default
 	Outage        time.Duration // offline time after which other members make temporary copies of a member's pins, 10 min by default
+	Keep          time.Duration // the setting tracker.keep, which is also how long a member is new; none by default
 
 	Clock func() time.Time // time.Now by default
 	Log   *slog.Logger
@@ -58,7 +59,7 @@ type Members struct {
 
 	tasks      *wait.Tasks
 	presence   *presence
-	newcomers  newcomerCache
+	newcomers  *newcomers
 	arrivals   *arrivals
 	changing   sync.Mutex // held while a change of rights is computed and committed
 	probes     probes
@@ -88,6 +89,9 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	}
 	if err == nil {
 		ms.arrivals, err = openArrivals(ctx, cfg.Store)
+	}
+	if err == nil {
+		ms.newcomers, err = openNewcomers(ctx, cfg.Store)
 	}
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")

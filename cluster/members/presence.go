@@ -54,6 +54,7 @@ type memberPresence struct {
 	unable   time.Time     // time since which the member reports that it cannot serve its copies, or zero
 
 	stewards  identity.Line // stewards that the member had accepted when this peer last heard from it; stored on disk
+	signed    bool          // whether the last of them had signed that line; stored on disk
 	otherLine time.Time     // time since which these differ from this peer's, or zero
 }
 
@@ -62,10 +63,10 @@ func (m memberPresence) disagrees(now time.Time, longerThan time.Duration) bool 
 	return !m.otherLine.IsZero() && now.Sub(m.otherLine) > longerThan
 }
 
-// noteStewards records the line in a member's latest message, which may be nil.
-func (m *memberPresence) noteStewards(now time.Time, theirs, own identity.Line) {
-	if theirs != nil {
-		m.stewards = theirs
+// noteStewards records the line in a member's latest message, if there is one.
+func (m *memberPresence) noteStewards(now time.Time, s pinset.PeerState, own identity.Line) {
+	if s.Stewards != nil {
+		m.stewards, m.signed = s.Stewards, s.StewardsSigned
 	}
 	if m.stewards == nil || slices.Equal(m.stewards, own) {
 		m.otherLine = time.Time{}
@@ -99,6 +100,7 @@ type presenceRow struct {
 	LastSeen uint64  `cbor:"at,omitempty"` // time of the member's last message, in Unix seconds
 
 	Stewards identity.Line `cbor:"o,omitempty"`
+	Signed   bool          `cbor:"signed,omitempty"`
 }
 
 // openPresence reads the stored offline times, and ignores damaged ones.
@@ -110,7 +112,7 @@ func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration,
 	}
 
 	for _, r := range rec.Rows {
-		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards}
+		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards, signed: r.Signed}
 		if r.LastSeen > 0 {
 			m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
 		}
@@ -174,8 +176,9 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 			m.offline = 0
 		}
 
-		save = save || wasOffline != (m.offline > 0) || s.Stewards != nil && !slices.Equal(m.stewards, s.Stewards)
-		m.noteStewards(now, s.Stewards, authority.Line())
+		hasNewLine := s.Stewards != nil && (!slices.Equal(m.stewards, s.Stewards) || m.signed != s.StewardsSigned)
+		save = save || wasOffline != (m.offline > 0) || hasNewLine
+		m.noteStewards(now, s, authority.Line())
 		m.noteSync(now, isOffline || slices.Contains(a.Behind, id))
 		members[id] = m
 		if !authority.IsMember(id) {
@@ -233,7 +236,7 @@ func (p *presence) save(ctx context.Context) error {
 	var rec presenceRecord
 	for _, id := range slices.Sorted(maps.Keys(p.members)) {
 		m := p.members[id]
-		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards})
+		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards, m.signed})
 	}
 	if err := p.stored.Save(ctx, rec); err != nil {
 		return fmt.Errorf("write offline times: %w", err)
@@ -277,6 +280,13 @@ func (p *presence) updateRefusals(now time.Time, version uint64, scanTime time.D
 		p.notifiedVersion, p.settled = version, now
 		p.notify()
 	}
+}
+
+// checkAgain makes the tracker check all pins.
+func (p *presence) checkAgain() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.notify()
 }
 
 // notify closes the channel that Away has returned. p.mu must be held.

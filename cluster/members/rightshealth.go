@@ -24,9 +24,14 @@ func (ms *Members) RightsHealth() []health.Finding {
 // checkClaims leaves out a handover, whose charter arrives a moment after the heartbeat.
 func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 	for _, c := range s.Claims {
-		if c.ID == ms.state.Authority().NextSteward() && !c.Rival {
+		if c.ID == ms.state.Authority().NextSteward() && !c.Rival && len(c.Between) == 0 {
 			continue
 		}
+		if !c.Confirmed {
+			out = append(out, unconfirmedFinding(s, c))
+			continue
+		}
+
 		f := health.Finding{
 			Code: "steward-claim", Severity: health.Warning,
 			Title:  fmt.Sprintf("%s wants to replace %s as the steward, who appoints the admins", c.Name, s.Name),
@@ -46,6 +51,19 @@ func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 		out = append(out, f)
 	}
 	return out
+}
+
+func unconfirmedFinding(s Steward, c Claim) health.Finding {
+	f := health.Finding{
+		Code: "steward-unconfirmed", Severity: health.Warning,
+		Title:  c.WhyUnconfirmed(),
+		Detail: "anybody can say that, so this peer cannot accept it",
+		Todo:   pinset.Advise("ask %s in person. If they have claimed the role, wait until their computer is online", c.Name),
+	}
+	if c.ID == s.ID {
+		f.Todo = pinset.Advise("ask that member why. If it is a mistake, they get an invite from %s, and run: %s", s.Name, pinset.DoJoinAgain.Elsewhere())
+	}
+	return f
 }
 
 // checkBehind reports online members that have not accepted this peer's steward. The steward also
@@ -109,7 +127,7 @@ func (ms *Members) checkRefusals() (out []health.Finding) {
 }
 
 func (ms *Members) checkStewardAway(s Steward) []health.Finding {
-	if !s.Away || len(s.Claims) > 0 {
+	if !s.Away || s.HasConfirmedClaim() {
 		return nil
 	}
 	f := health.Finding{

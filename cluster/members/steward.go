@@ -35,14 +35,22 @@ type Steward struct {
 	Claims   []Claim   `json:"claims,omitempty"`
 }
 
-// Claim describes a member whom others obey as the steward, but this peer does not.
+// Claim describes a line of stewards that other members obey, but this peer does not. ID and Name
+// are those of its last steward. Several lines can end with one steward; the best one comes first.
 type Claim struct {
-	ID       peer.ID  `json:"id"`
-	Name     string   `json:"name"`
-	Accepted []string `json:"accepted"` // names of the other members that have accepted it
-	Rival    bool     `json:"rival"`    // true if this peer has obeyed another steward in that term; only joining again helps then
+	ID        peer.ID  `json:"id"`
+	Name      string   `json:"name"`
+	Confirmed bool     `json:"confirmed"`         // true if this steward has signed the line; no other line can be accepted
+	Between   []string `json:"between,omitempty"` // names of the earlier stewards that the line also adds, the oldest first
+	Accepted  []string `json:"accepted"`          // names of the other members that say that they have accepted it
+	Rival     bool     `json:"rival"`             // true if this peer has obeyed another steward in that term; only joining again helps then
 
 	line identity.Line
+}
+
+// HasConfirmedClaim reports whether somebody has really claimed the role.
+func (s Steward) HasConfirmedClaim() bool {
+	return slices.ContainsFunc(s.Claims, func(c Claim) bool { return c.Confirmed })
 }
 
 // Steward returns the steward whom this peer obeys, and the claims of others.
@@ -70,9 +78,11 @@ func (ms *Members) stewardOf() Steward {
 	for _, member := range slices.Sorted(maps.Keys(lines)) {
 		s.addLine(a, member, lines[member])
 	}
-	for i, c := range s.Claims {
-		s.Claims[i].Name = ms.uniqueName(a, c.ID)
+	for i := range s.Claims {
+		ms.describeClaim(a, &s.Claims[i])
 	}
+	sortClaims(s.Claims, lines)
+
 	for _, member := range ms.yetToAccept(a) {
 		if lines[member] == nil {
 			s.Behind = append(s.Behind, lastName(a, member))
@@ -102,6 +112,53 @@ func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.L
 	if member != line.Steward() {
 		s.Claims[i].Accepted = append(s.Claims[i].Accepted, lastName(a, member))
 	}
+}
+
+// describeClaim sets the names in a claim, and whether it is confirmed.
+func (ms *Members) describeClaim(a *identity.Authority, c *Claim) {
+	c.Name = ms.uniqueName(a, c.ID)
+	c.Confirmed = ms.isSigned(c.line)
+	for term, id := range c.line[:len(c.line)-1] {
+		if !a.Line().BeginsWith(c.line[:term+1]) {
+			c.Between = append(c.Between, ms.uniqueName(a, id))
+		}
+	}
+}
+
+// isSigned reports whether a member has shown that the last steward of a line has signed it.
+func (ms *Members) isSigned(line identity.Line) bool {
+	if ms.state.Stewards().BeginsWith(line) {
+		return true // this peer has accepted it
+	}
+
+	for id, s := range ms.States() {
+		theirs, signed := s.Stewards, s.StewardsSigned
+		if theirs == nil {
+			last := ms.presence.of(id)
+			theirs, signed = last.stewards, last.signed
+		}
+		if signed && slices.Equal(theirs, line) {
+			return true
+		}
+	}
+	return false
+}
+
+// sortClaims puts the confirmed claims first. A steward that has joined again can have signed
+// several lines, so the one that it announces itself comes before the others.
+func sortClaims(claims []Claim, lines map[peer.ID]identity.Line) {
+	rank := func(c Claim) int {
+		switch {
+		case !c.Confirmed:
+			return 3
+		case slices.Equal(c.line, lines[c.ID]):
+			return 0
+		case c.Rival:
+			return 2
+		}
+		return 1
+	}
+	slices.SortStableFunc(claims, func(x, y Claim) int { return cmp.Compare(rank(x), rank(y)) })
 }
 
 // uniqueName is like lastName, but takes the name of a steward that this peer does not know from the
@@ -327,7 +384,11 @@ func (p *plan) claim(ms *Members, roleName string) error {
 		}
 	}
 
-	e, err := p.base.NewCharter(ms.self, p.now.Term()+1, admins, "")
+	line, err := p.now.NextTerm(ms.cfg.Key)
+	if err != nil {
+		return err
+	}
+	e, err := p.base.NewCharter(line, admins, "")
 	p.elems, p.promoted = append(p.elems, e), ms.self
 	return charterError(err)
 }
@@ -351,9 +412,15 @@ func mustAcceptNote(after *identity.Authority) []string {
 // accept makes this peer obey a member who has claimed the role of steward.
 func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	before := ms.state.Authority()
-	line, err := ms.claimedLine(c.Member)
+	claim, err := ms.claimOf(c.Member)
 	if err != nil {
 		return Outcome{}, err
+	}
+
+	line := claim.line
+	var earlier []string
+	for _, name := range claim.Between {
+		earlier = append(earlier, name+" counts as a steward before "+claim.Name)
 	}
 
 	after, arrived := ms.state.IfAccepted(line)
@@ -361,9 +428,10 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	if arrived {
 		out.addCosts(before, after, nil)
 	} else {
-		out.Changes = []string{ms.uniqueName(before, c.Member) + " becomes the steward"}
+		out.Changes = []string{claim.Name + " becomes the steward"}
 		out.Notes = []string{"the new steward's changes have not arrived yet, so pinfold cannot say what else changes"}
 	}
+	out.Changes = slices.Concat(earlier, out.Changes)
 	if !before.EverMember(c.Member) {
 		out.Notes = append(out.Notes, "this peer does not know the new steward yet, and anybody can choose a name. Ask whether their peer ID is "+c.Member.String())
 	}
@@ -374,30 +442,45 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 		return out, err
 	}
 	if waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Line().BeginsWith(line) || ms.IsEvicted() }) && !ms.IsEvicted() {
-		return Outcome{Changes: differences(before, ms.state.Authority())}, nil
+		return Outcome{Changes: slices.Concat(earlier, differences(before, ms.state.Authority()))}, nil
 	}
 
 	out.Notes = []string{"this peer obeys the new steward as soon as it has got the changes. If that takes long: pinfold health"}
 	return out, nil
 }
 
-// claimedLine returns the line that ends with a member. The member's own word comes first.
-func (ms *Members) claimedLine(id peer.ID) (identity.Line, error) {
+// claimOf returns the best claim of a member, or an error if this peer cannot accept that.
+func (ms *Members) claimOf(id peer.ID) (Claim, error) {
 	s := ms.stewardOf()
-	claims := slices.DeleteFunc(s.Claims, func(c Claim) bool { return c.ID != id })
-	own := ms.linesOf()[id]
-	i := max(0, slices.IndexFunc(claims, func(c Claim) bool { return slices.Equal(c.line, own) }))
+	var c Claim
+	if i := slices.IndexFunc(s.Claims, func(c Claim) bool { return c.ID == id }); i >= 0 {
+		c = s.Claims[i]
+	}
+
 	switch name := ms.uniqueName(ms.state.Authority(), id); {
-	case len(claims) == 0 && s.ID == id:
-		return nil, pinset.Errorf(pinset.KindConflict, "%s is the steward already", name)
-	case len(claims) == 0:
-		return nil, pinset.NotFound("this peer has not heard that %s claims the role of steward", name).
+	case !c.Confirmed && s.ID == id:
+		return c, pinset.Errorf(pinset.KindConflict, "%s is the steward already", name)
+	case c.line == nil:
+		return c, pinset.NotFound("this peer has not heard that %s claims the role of steward", name).
 			WithHint("wait until %s is online. If they stay offline here, ask them for an invite, and run: %s", name, pinset.DoJoinAgain)
-	case claims[i].Rival:
-		return nil, pinset.Errorf(pinset.KindConflict, "this peer has obeyed another steward than %s, so the two have different histories", name).
+	case !c.Confirmed:
+		return c, pinset.Errorf(pinset.KindConflict, "%s, so this peer cannot accept it", c.WhyUnconfirmed()).
+			WithHint("wait until %s is online. If they stay offline here, ask them for an invite, and run: %s", name, pinset.DoJoinAgain)
+	case c.Rival:
+		return c, pinset.Errorf(pinset.KindConflict, "this peer has obeyed another steward than %s, so the two have different histories", name).
 			WithHint("ask %s for an invite, and run: %s", name, pinset.DoJoinAgain)
 	}
-	return claims[i].line, nil
+	return c, nil
+}
+
+// WhyUnconfirmed says who announces the line of an unconfirmed claim, and who has not signed it.
+func (c Claim) WhyUnconfirmed() string {
+	who := cmp.Or(strings.Join(c.Accepted, ", "), "a member")
+	stewards := c.Name
+	if len(c.Between) > 0 {
+		stewards += ", after " + strings.Join(c.Between, ", ")
+	}
+	return "according to " + who + ", the steward is " + stewards + ", but " + c.Name + " has not confirmed that"
 }
 
 // follow accepts a line, and fetches the changes that have waited for that.

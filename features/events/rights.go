@@ -93,7 +93,7 @@ const urgent = eventInterval
 // problemKey returns what tells a finding from others, and how long it must last to become an event.
 func problemKey(f health.Finding) (key string, delay time.Duration) {
 	switch f.Code {
-	case "steward-claim", "steward-rival", "change-void", "late-change":
+	case "steward-claim", "steward-rival", "steward-unconfirmed", "change-void", "late-change":
 		return f.Code + " " + f.Title, urgent // the title names the member, and one must not hide the next
 	case "steward-not-accepted":
 		return f.Code, urgent

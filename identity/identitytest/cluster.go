@@ -129,7 +129,7 @@ func RoleChange(t testing.TB, a *identity.Authority, id peer.ID, role identity.R
 		rest = append(rest, identity.Confirmation(id, role), identity.RoleChange(id, role))
 	}
 
-	charter, err := a.NewCharter(a.Steward(), a.Term(), admins, "")
+	charter, err := a.NewCharter(a.SignedLine(), admins, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,9 @@ import (
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // circle is a group of two to four writers. The founder is the steward, and has added a file.
@@ -235,6 +237,52 @@ func TestNewStewardSeesWhoMustAccept(t *testing.T) {
 	})
 }
 
+// Bob claims the role, and goes offline. Mallory claims it too, and then announces that Bob has followed her.
+func TestFalseStewardCannotHideBeforeTheTrueOne(t *testing.T) {
+	inCircles(t, []int{4}, func(c *circle) {
+		bob, carol := c.friends[0], c.friends[1]
+		c.founder.shutDown()
+		carol.shutDown()
+		bob.does(takeover())
+		bob.shutDown()
+
+		c.mallory.does(takeover())
+		c.mallory.shutDown()
+		falseLine := identity.Line{c.founder.id, c.mallory.id, bob.id}
+		c.must(os.WriteFile(c.mallory.clusterDir().Path("stewards"), falseLine.Marshal(), 0o600))
+		c.mallory.start()
+
+		carol.start()
+		carol.awaitWarning("steward-unconfirmed", "according to B, the steward is C, after B, but C has not confirmed that")
+		if _, err := carol.tries(acceptance(bob)); pinset.KindOf(err) != pinset.KindConflict {
+			c.t.Fatalf("accept the false line: %v", err)
+		}
+
+		bob.start()
+		carol.accepts(bob)
+		c.awaitAdmins([]*computer{carol}, bob)
+		c.awaitPins([]*computer{carol})
+	})
+}
+
+// Bob claims the role, and goes offline. A member that has accepted him shows his signature.
+func TestClaimIsConfirmedThroughAFollower(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	inCircles(t, []int{4}, func(c *circle) {
+		bob, carol := c.friends[0], c.friends[1]
+		c.founder.shutDown()
+		carol.shutDown()
+		bob.does(takeover())
+		c.mallory.accepts(bob)
+		c.awaitAdmins([]*computer{c.mallory}, bob)
+		bob.shutDown()
+
+		carol.start()
+		carol.accepts(bob)
+		c.awaitAdmins([]*computer{carol}, bob)
+	})
+}
+
 func (c *computer) hasCopyOf(f *file) error {
 	if !c.node.Holds(f.cid) {
 		return fmt.Errorf("%s lacks %s", c, f.name)
@@ -289,8 +337,12 @@ func TestSleeperIsAskedAboutAName(t *testing.T) {
 		c.mallory.awaitWarning("steward-claim", newcomer.name+" wants to replace A as the steward, who appoints the admins")
 		question := acceptance(newcomer)
 		question.DryRun = true
-		if notes := c.mallory.does(question).Notes; !strings.Contains(strings.Join(notes, "\n"), newcomer.id.String()) {
-			c.t.Errorf("the question does not show the peer ID: %q", notes)
+		plan := c.mallory.does(question)
+		if !strings.Contains(strings.Join(plan.Notes, "\n"), newcomer.id.String()) {
+			c.t.Errorf("the question does not show the peer ID: %q", plan.Notes)
+		}
+		if !slices.Contains(plan.Changes, claimer.name+" counts as a steward before "+newcomer.name) {
+			c.t.Errorf("the question does not name the steward in between: %q", plan.Changes)
 		}
 
 		c.mallory.accepts(newcomer)

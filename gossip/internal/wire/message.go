@@ -95,9 +95,10 @@ type Heartbeat struct {
 	Seq              uint64    `cbor:"s,omitempty"` // sequence number of the sender's latest status report
 	Addrs            []byte    `cbor:"a,omitempty"` // addresses of the sender, as a signed peer record
 	Epoch            uint64    `cbor:"e,omitempty"`
-	CompactionDigest []byte    `cbor:"z,omitempty"` // digest of the compaction records that the sender has
-	Stewards         []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted
-	StewardName      string    `cbor:"w,omitempty"` // name of the last of these, if the sender knows it
+	CompactionDigest []byte    `cbor:"z,omitempty"`  // digest of the compaction records that the sender has
+	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted
+	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
+	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the line, if the sender has its charter
 }
 
 // Message is a pubsub message on the cluster's topic.
@@ -177,8 +178,9 @@ type JoinResponse struct {
 	Founding       []byte   `cbor:"f,omitempty"`
 	Addresses      [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
 
-	Stewards    []peer.ID `cbor:"o,omitempty"` // stewards after the founder that the sender has accepted; only with Excluded
-	StewardName string    `cbor:"w,omitempty"` // name of the last of these, if the sender knows it
+	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted; only with Excluded
+	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
+	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the line, if the sender has its charter
 
 	Namesake     []byte `cbor:"n,omitempty"` // ID of an offline member with the same name as the receiver
 	NamesakeSeen uint64 `cbor:"t,omitempty"` // how many seconds ago this offline member was last seen; 0 if unknown

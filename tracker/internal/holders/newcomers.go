@@ -13,7 +13,8 @@ import (
 
 // The thief of an admin's key can confirm keys of its own, and let them attract all pins. So for
 // the time in tracker.keep, this peer does not give up an older copy on the word of newcomers and
-// their admins alone. One holder that has nothing to do with them is enough.
+// their admins alone. One holder that has nothing to do with them is enough. So is the word of
+// the person at this computer, after which a member is no longer a newcomer.
 
 // newcomersSince returns the members that were confirmed within tracker.keep, and after a time in
 // Unix milliseconds.
@@ -78,10 +79,11 @@ func (h *Holders) checkNewcomers(lacksSpace bool) []health.Finding {
 		Code: "kept-for-newcomers", Severity: health.Info,
 		Title:  "this peer keeps some copies that have moved to new members: " + strings.Join(names, ", "),
 		Detail: "that protects the files if an admin's key is stolen, and ends on " + latest.Add(h.cfg.Keep).Local().Format("2006-01-02 15:04"),
-		Todo:   pinset.Advise("no action is needed. If you know these members and need the space now, lower the setting tracker.keep"),
+		Todo:   pinset.Advise("no action is needed. If you know these members and need the space now: %s", pinset.DoPeersVouchAll),
 	}
 	if lacksSpace {
 		f.Severity = health.Warning
+		f.Todo = pinset.Advise("this peer needs the space. If you know these members: %s", pinset.DoPeersVouchAll)
 	}
 	return []health.Finding{f}
 }

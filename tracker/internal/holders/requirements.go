@@ -54,6 +54,9 @@ func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pin
 			continue
 		}
 		if p.Split {
+			for _, n := range newcomers { // any of them can hold a part
+				h.newcomers.Store(n.ID, true)
+			}
 			if len(newcomers) > 0 || h.cfg.ConfirmSplit == nil || !h.cfg.ConfirmSplit(ctx, p) {
 				return nil, false, nil
 			}
