@@ -58,7 +58,8 @@ func (c *Cluster) checkReachable(ctx context.Context, roots []pinset.Added, impo
 
 	total := len(imported)
 	for _, r := range roots {
-		if err := dagwalk.Walk(ctx, r.CID, parallelReads, cid.NewSet().Visit, visit); err != nil {
+		seen := dagwalk.Set{}
+		if err := dagwalk.Walk(ctx, r.CID, parallelReads, seen.Visit, visit); err != nil {
 			return err
 		}
 	}

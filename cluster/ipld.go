@@ -17,6 +17,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/carfile"
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -121,25 +122,8 @@ func (c *Cluster) BlockLinks(ctx context.Context, path string) iter.Seq2[pinset.
 			return
 		}
 
-		for _, l := range namedLinks(nd) {
-			if !yield(pinset.Link{Name: l.Name, CID: l.Cid, Size: l.Size}, nil) {
-				return
-			}
-		}
+		dagblock.NamedLinks(nd.Cid(), nd.RawData())(yield)
 	}
-}
-
-func namedLinks(nd ipld.Node) (links []*ipld.Link) {
-	if nd.Cid().Type() == cid.DagProtobuf {
-		return nd.Links()
-	}
-	for _, inside := range nd.Tree("", -1) {
-		l, rest, err := nd.ResolveLink(strings.Split(inside, "/"))
-		if err == nil && len(rest) == 0 {
-			links = append(links, &ipld.Link{Name: inside, Cid: l.Cid})
-		}
-	}
-	return links
 }
 
 // OpenCAR returns the DAG at a path as a CAR file, which always has the same bytes. It reads as

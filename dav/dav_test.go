@@ -28,6 +28,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -269,7 +270,7 @@ func TestOtherDataIsACARFile(t *testing.T) {
 	picture := w.raw("picture")
 	data := append([]byte("\xa1\x65image\xd8\x2a\x58\x25\x00"), picture.Cid().Bytes()...)
 	k, _ := cid.V1Builder{Codec: cid.DagCBOR, MhType: multihash.SHA2_256}.Sum(data)
-	token, err := unixfs.DecodeNode(k, data)
+	token, err := dagblock.Decode(k, data)
 	w.check(err)
 	w.pin("token", w.put(token), 1, 1, "")
 	album := w.folder("meta", token)

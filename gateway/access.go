@@ -94,6 +94,8 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 		if v.access > forMembers || !v.local || g.public() {
 			next = cors.Wrap(next)
 		}
+		v.tree.isOff = asksForRawBlock(r)
+		defer v.tree.end()
 		next.ServeHTTP(v, r.WithContext(context.WithValue(r.Context(), visitKey{}, v)))
 	})
 }

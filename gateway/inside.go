@@ -7,7 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,10 +75,9 @@ func (g *Gateway) search(ctx context.Context) map[cid.Cid]cid.Cid {
 			continue // the other pins can still be served
 		}
 		read += len(b.RawData())
-		if node, err := unixfs.DecodeNode(b.Cid(), b.RawData()); err == nil {
-			for _, l := range node.Links() {
-				note(l.Cid, roots[pinset.V1(b.Cid())])
-			}
+		links, _ := dagblock.Links(b.Cid(), b.RawData()) // a block in an unknown format has no links to follow
+		for _, l := range links {
+			note(l.CID, roots[pinset.V1(b.Cid())])
 		}
 	}
 	return roots

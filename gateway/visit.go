@@ -8,13 +8,14 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/boxo/blockservice"
 	"github.com/ipfs/boxo/blockstore"
+	"github.com/ipfs/boxo/files"
 	boxo "github.com/ipfs/boxo/gateway"
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/path"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -22,6 +23,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -31,6 +33,8 @@ import (
 const (
 	maxListed = 20_000  // before the response begins
 	maxInCAR  = 200_000 // in a CAR file
+
+	maxListedLocally = 500_000 // replaces maxListed for a request from this computer
 )
 
 const (
@@ -63,6 +67,52 @@ type visit struct {
 	replaced  atomic.Bool  // whether boxo's response is dropped, because another one was sent
 
 	latest atomic.Pointer[blocks.Block] // the block that was read last
+	tree   treeRoom
+}
+
+// treeRoom is a request's share of the budget for decoded blocks. boxo decodes all values of a block
+// to follow a path into it, to show it, or to put it into a CAR file.
+type treeRoom struct {
+	mu      sync.Mutex
+	release func() // nil at first
+	isOff   bool   // whether the request decodes nothing, or has ended
+}
+
+// reserve replaces the room for the previous block.
+func (t *treeRoom) reserve(ctx context.Context, b blocks.Block) (err error) {
+	if codec := b.Cid().Type(); codec == cid.Raw || codec == cid.DagProtobuf { // noteLinks limits these
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.isOff {
+		return nil
+	}
+	if t.release != nil {
+		t.release()
+	}
+
+	t.release, err = dagblock.Reserve(ctx, b.Cid(), b.RawData())
+	if err != nil && pinset.KindOf(err) == pinset.KindRefused {
+		return boxo.NewErrorStatusCode(fmt.Errorf("%w: ask for /ipfs/%s?format=raw", err, b.Cid()), http.StatusForbidden)
+	}
+	return ctx.Err() // a malformed block can still be served as it is
+}
+
+func (t *treeRoom) end() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isOff = true
+	if t.release != nil {
+		t.release()
+	}
+}
+
+// asksForRawBlock reports whether a request wants only the bytes of a block, without a path to it.
+func asksForRawBlock(r *http.Request) bool {
+	format := r.URL.Query().Get("format")
+	isRaw := format == "raw" || format == "" && r.Header.Get("Accept") == "application/vnd.ipld.raw"
+	return isRaw && strings.HasPrefix(r.URL.Path, "/ipfs/") && strings.Count(strings.TrimSuffix(r.URL.Path, "/"), "/") == 2
 }
 
 type visitKey struct{}
@@ -121,23 +171,27 @@ func (v *visit) noteLinks(b blocks.Block) error {
 	if b.Cid().Type() == cid.Raw || v.onlyRoot {
 		return nil
 	}
-	node, err := unixfs.DecodeNode(b.Cid(), b.RawData())
+	links, err := dagblock.Links(b.Cid(), b.RawData())
 	if err != nil {
 		return nil // the block can still be served as it is
 	}
 
-	links := node.Links()
 	for _, l := range links {
 		if !v.byAddress { // the other files in the folders on the way stay private
-			v.g.reached.Add(link{pinset.V1(l.Cid), v.local}, v.root)
+			v.g.reached.Add(link{pinset.V1(l.CID), v.local}, v.root)
 		}
 	}
 
 	before, most := v.links.Add(int64(len(links)))-int64(len(links)), int64(maxListed)
-	if v.begun.Load() {
+	switch {
+	case v.local && v.begun.Load():
+		return nil
+	case v.local:
+		most = maxListedLocally
+	case v.begun.Load():
 		most = maxInCAR
 	}
-	if !v.local && !v.streaming.Load() && before > most {
+	if !v.streaming.Load() && before > most {
 		return boxo.NewErrorStatusCode(fmt.Errorf("this has more than %d entries or blocks, so ask for its parts, or for ?format=tar", most), http.StatusForbidden)
 	}
 	return nil
@@ -175,6 +229,9 @@ func (e exchange) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, error)
 		return nil, boxo.NewErrorStatusCode(errUnavailable, http.StatusGatewayTimeout) // err can name members and their files
 	}
 	if err := v.noteLinks(b); err != nil {
+		return nil, err
+	}
+	if err := v.tree.reserve(ctx, b); err != nil {
 		return nil, err
 	}
 	v.latest.Store(&b)
@@ -216,14 +273,21 @@ func (exchange) Close() error                                           { return
 // backend is boxo's backend on a blockstore that stores nothing.
 type backend struct {
 	*boxo.BlocksBackend
-	dag ipld.NodeGetter
+	dag ipld.DAGService
 }
 
 func newBackend(g *Gateway) (backend, error) {
 	nothing := blockstore.NewIdStore(blockstore.NewBlockstore(ds.NewNullDatastore()))
 	service := blockservice.New(nothing, exchange{g})
 	b, err := boxo.NewBlocksBackend(service)
-	return backend{b, merkledag.NewDAGService(service)}, err
+	dag := unixfs.NewReader(readsPerFile, func(ctx context.Context, k cid.Cid) ([]byte, error) {
+		block, err := service.GetBlock(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		return block.RawData(), nil
+	})
+	return backend{b, dag}, err
 }
 
 // Get lets boxo resolve the path, but reads a file with unixfs.File.
@@ -251,6 +315,20 @@ func (b backend) Get(ctx context.Context, p path.ImmutablePath, ranges ...boxo.B
 	return about, boxo.NewGetResponseFromReader(file, size), nil
 }
 
+// GetAll lets boxo resolve the path, but reads a directory with package unixfs, which limits its memory.
+func (b backend) GetAll(ctx context.Context, p path.ImmutablePath) (boxo.ContentPathMetadata, files.Node, error) {
+	about, all, err := b.BlocksBackend.GetAll(ctx, p)
+	if _, isDir := all.(files.Directory); err != nil || !isDir {
+		return about, all, err
+	}
+	node, err := b.dag.Get(ctx, about.LastSegment.RootCid())
+	if err != nil {
+		return about, nil, err
+	}
+	all, err = unixfs.OpenNode(ctx, b.dag, node)
+	return about, all, err
+}
+
 // fileAt returns the file whose first block boxo has just read, or nil if k is something else.
 func (b backend) fileAt(ctx context.Context, k cid.Cid) *unixfs.File {
 	v, ok := ctx.Value(visitKey{}).(*visit)
@@ -262,7 +340,7 @@ func (b backend) fileAt(ctx context.Context, k cid.Cid) *unixfs.File {
 		return nil
 	}
 
-	node, err := unixfs.DecodeNode(k, (*latest).RawData())
+	node, err := dagblock.Decode(k, (*latest).RawData())
 	if err != nil {
 		return nil
 	}

@@ -14,6 +14,8 @@ import (
 	cidlink "github.com/ipld/go-ipld-prime/linking/cid"
 	"github.com/ipld/go-ipld-prime/multicodec"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/ipfsclient"
 )
@@ -25,12 +27,15 @@ type value struct {
 	datamodel.Node
 	block  cid.Cid  // block that contains the data
 	inside []string // path to the data inside this block
+
+	release func() // gives back the memory of the block's tree
 }
 
 // pathInside returns the path to the data inside its block, such as "/a/0", or "" for the whole block.
 func (v value) pathInside() string { return strings.Join(append([]string{""}, v.inside...), "/") }
 
-// valueAt returns the data at a path. The path can end inside a block.
+// valueAt returns the data at a path. The path can end inside a block. Unless there is an error,
+// the caller must release the result.
 func (c *call) valueAt(arg string) (v value, err error) {
 	_, path, err := c.ipfsPath(arg)
 	if err != nil {
@@ -45,9 +50,22 @@ func (c *call) valueAt(arg string) (v value, err error) {
 
 	v, err = c.valueOf(root)
 	for names := segments[1:]; err == nil && len(names) > 0; names = names[1:] {
-		v, err = c.child(v, names[0])
+		parent := v
+		if v, err = c.child(parent, names[0]); err != nil {
+			parent.release()
+		}
 	}
 	return v, err
+}
+
+// placeOf is like valueAt, but leaves out the data, so there is nothing to release.
+func (c *call) placeOf(arg string) (value, error) {
+	v, err := c.valueAt(arg)
+	if err != nil {
+		return value{}, err
+	}
+	v.release()
+	return value{block: v.block, inside: v.inside}, nil
 }
 
 func (c *call) valueOf(k cid.Cid) (value, error) {
@@ -59,13 +77,23 @@ func (c *call) valueOf(k cid.Cid) (value, error) {
 	if err != nil {
 		return value{}, err
 	}
+
+	release, err := dagblock.Reserve(c.ctx, k, data)
+	if err != nil {
+		return value{}, err
+	}
 	nd, err := ipldlegacy.NewDecoder().DecodeNode(c.ctx, b)
-	return value{Node: nd, block: k}, err
+	if err != nil {
+		release()
+		return value{}, err
+	}
+	return value{Node: nd, block: k, release: release}, nil
 }
 
-// child returns a directory entry, a field or a list element. It follows links.
+// child returns a directory entry, a field or a list element. It follows links, and then releases v.
 func (c *call) child(v value, name string) (value, error) {
 	if v.block.Type() == cid.DagProtobuf {
+		v.release()
 		k, err := c.source().Resolve(c.ctx, "/ipfs/"+v.block.String()+"/"+name)
 		if err != nil {
 			return v, plain(err)
@@ -80,9 +108,10 @@ func (c *call) child(v value, name string) (value, error) {
 
 	link, _ := next.AsLink() // nil if the data is not a link
 	if to, ok := link.(cidlink.Link); ok {
+		v.release()
 		return c.valueOf(to.Cid)
 	}
-	return value{next, v.block, append(v.inside, name)}, nil
+	return value{next, v.block, append(v.inside, name), v.release}, nil
 }
 
 func (c *call) dagGet() error {
@@ -100,6 +129,7 @@ func (c *call) dagGet() error {
 	if err != nil {
 		return err
 	}
+	defer v.release()
 	return encode(v.Node, c.startBytes("text/plain", -1))
 }
 
@@ -108,7 +138,7 @@ func (c *call) dagResolve() error {
 	k, _, err := parsePath(c.args[0])
 	v.block = k
 	if err == nil && !k.Defined() { // a plain CID needs no block
-		v, err = c.valueAt(c.args[0])
+		v, err = c.placeOf(c.args[0])
 	}
 	if err != nil {
 		return err
@@ -133,7 +163,7 @@ type dagSummary struct {
 }
 
 func (c *call) dagStat() error {
-	sum, earlier := dagSummary{Ratio: 1}, cid.NewSet()
+	sum, earlier := dagSummary{Ratio: 1}, dagwalk.Set{}
 	for i, arg := range c.args {
 		root, inside, err := c.resolveInside(arg)
 		if err != nil {
@@ -155,7 +185,7 @@ func (c *call) dagStat() error {
 				continue
 			}
 			if i < len(c.args)-1 { // so a single DAG needs no memory
-				earlier.Add(b.Cid())
+				earlier.Visit(b.Cid())
 			}
 			sum.UniqueBlocks, sum.TotalSize = sum.UniqueBlocks+1, sum.TotalSize+size
 		}

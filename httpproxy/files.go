@@ -15,7 +15,9 @@ import (
 	"github.com/ipfs/boxo/mfs"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/kuborpc"
+	folders "github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -197,10 +199,14 @@ func (c *call) filesLs() error {
 		return nil
 	}
 
-	dir, err := uio.NewDirectoryFromNode(dag, nd)
+	_, err = uio.NewDirectoryFromNode(dag, nd)
 	switch {
 	case err == nil:
-		err = dir.ForEachLink(c.ctx, func(l *ipld.Link) error {
+		var held dagblock.Held
+		err = folders.ForEachEntry(c.ctx, dag, nd, func(l *ipld.Link) (err error) {
+			if held, err = held.Add(1, len(l.Name)); err != nil {
+				return err
+			}
 			return list(l.Name, func() (ipld.Node, error) { return l.GetNode(c.ctx, dag) })
 		})
 	case errors.Is(err, uio.ErrNotADir):

@@ -15,6 +15,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
@@ -92,7 +93,21 @@ func linksOf(ctx context.Context, dag ipld.DAGService, nd ipld.Node) ([]*ipld.Li
 	if err != nil {
 		return nil, err
 	}
-	return dir.Links(ctx)
+
+	var links []*ipld.Link
+	var held dagblock.Held
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for found := range dir.EnumLinksAsync(ctx) { // a few blocks can stand for any number of entries
+		if found.Err != nil {
+			return nil, found.Err
+		}
+		if held, err = held.AddLinks([]*ipld.Link{found.Link}); err != nil {
+			return nil, err
+		}
+		links = append(links, found.Link)
+	}
+	return links, ctx.Err()
 }
 
 // entry describes a link. It fetches the linked block only if the client wants to know the
@@ -174,13 +189,14 @@ func (w *refWalk) walk(root cid.Cid) error {
 	type level struct {
 		parent cid.Cid
 		links  []pinset.Link // links that were not sent yet
+		held   dagblock.Held
 	}
 	links, err := w.c.links(root)
 	if err != nil || w.maxDepth == 0 {
 		return err
 	}
 
-	for path := []level{{root, links}}; len(path) > 0; {
+	for path := []level{{root, links, 0}}; len(path) > 0; {
 		at := &path[len(path)-1]
 		if len(at.links) == 0 {
 			path = path[:len(path)-1]
@@ -199,9 +215,15 @@ func (w *refWalk) walk(root cid.Cid) error {
 		if err != nil {
 			return err
 		}
-		if descend {
-			path = append(path, level{l.CID, links})
+		if !descend {
+			continue
 		}
+
+		held, err := at.held.AddList(links)
+		if err != nil {
+			return err
+		}
+		path = append(path, level{l.CID, links, held})
 	}
 	return nil
 }

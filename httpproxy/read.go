@@ -50,7 +50,7 @@ func (c *call) resolveInside(arg string) (k cid.Cid, inside string, err error) {
 	if c.s.deps.Kubo == nil || c.remote != nil {
 		k, err = c.source().Resolve(c.ctx, path)
 		if pinset.KindOf(err) == pinset.KindNotFound {
-			if v, err := c.valueAt(path); err == nil {
+			if v, err := c.placeOf(path); err == nil {
 				return v.block, v.pathInside(), nil
 			}
 		}

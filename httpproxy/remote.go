@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"iter"
 	"mime"
@@ -15,7 +16,9 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // This file lets the reading commands get other members' data without storing it in the IPFS
@@ -136,20 +139,18 @@ func (s remoteSource) Resolve(ctx context.Context, path string) (cid.Cid, error)
 // DAG yields the blocks of a DAG in the order of CAR files.
 func (s remoteSource) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Block, error] {
 	return func(yield func(blocks.Block, error) bool) {
-		seen := cid.NewSet()
-		for todo := []cid.Cid{root}; len(todo) > 0; {
-			k := todo[len(todo)-1]
-			todo = todo[:len(todo)-1]
-			if !seen.Visit(k) {
-				continue
-			}
+		err := dagwalk.InOrder(ctx, dagwalk.Set{}.Visit, root, func(k cid.Cid) ([]pinset.Link, error) {
 			nd, err := s.dag.Get(ctx, k)
-			if !yield(nd, err) || err != nil {
-				return
+			if err != nil {
+				return nil, err
 			}
-			for _, l := range slices.Backward(nd.Links()) {
-				todo = append(todo, l.Cid)
+			if !yield(nd, nil) {
+				return nil, io.ErrClosedPipe
 			}
+			return dagwalk.Links(k, nd.RawData())
+		})
+		if err != nil && !errors.Is(err, io.ErrClosedPipe) {
+			yield(nil, err)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 		opts.Received = func(bytes uint64) { received(bytes - min(bytes, opts.FetchedEarlier)) }
 	}
 	meter := dagwalk.NewMeter(root, opts, pinset.Progress{})
-	err = dagwalk.Walk(ctx, root, fetchWorkers, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	err = dagwalk.Walk(ctx, root, fetchWorkers, dagwalk.Set{}.Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		most := l.Size // the size of the whole DAG below the link, or 0 if not known
 		if most == 0 || most > pinset.MaxBlock {
 			most = pinset.MaxBlock

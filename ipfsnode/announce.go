@@ -17,6 +17,9 @@ import (
 	"github.com/libp2p/go-libp2p-kad-dht/provider/keystore"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
+	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -176,7 +179,6 @@ func (a *announcer) entities(ctx context.Context, pins iter.Seq2[pinRecord, erro
 		return err
 	}
 
-	load := walker.NodeFetcherFromBlockstore(a.node.store)
 	for r, err := range pins {
 		if err != nil {
 			return err
@@ -185,15 +187,34 @@ func (a *announcer) entities(ctx context.Context, pins iter.Seq2[pinRecord, erro
 			continue
 		}
 
-		err = walker.WalkEntityRoots(ctx, r.cid, func(ctx context.Context, c cid.Cid) ([]cid.Cid, walker.EntityType, error) {
-			if c.Type() == cid.Raw || r.mode == pinset.Direct {
-				return nil, walker.EntityFile, nil // do not read the block, because a raw block has no links, and a direct pin covers only its root
+		err = dagwalk.InOrder(ctx, visited.Visit, r.cid, func(c cid.Cid) (links []pinset.Link, err error) {
+			if c.Type() != cid.Raw && r.mode != pinset.Direct { // a direct pin covers only its root
+				if links, err = a.entitiesIn(ctx, c); err != nil {
+					return nil, nil // the other entities can still be announced
+				}
 			}
-			return load(ctx, c)
-		}, emit, walker.WithVisitedTracker(visited))
-		if err != nil {
-			return err
+			if c.Prefix().MhType != multihash.IDENTITY && !emit(c) {
+				return nil, errStopped
+			}
+			return links, nil
+		})
+		if errors.Is(err, errStopped) || ctx.Err() != nil { // a DAG that is too wide must not hide the other pins
+			return ctx.Err()
 		}
 	}
 	return nil
+}
+
+// entitiesIn returns the links in a block, unless it belongs to a file.
+func (a *announcer) entitiesIn(ctx context.Context, c cid.Cid) ([]pinset.Link, error) {
+	b, err := a.node.store.Get(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+
+	var entry pinset.Link
+	if nd, err := dagblock.Decode(c, b.RawData()); err == nil && unixfs.Describe(&entry, nd) && !entry.Dir {
+		return nil, nil
+	}
+	return dagblock.Links(c, b.RawData())
 }

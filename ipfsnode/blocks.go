@@ -7,7 +7,6 @@ import (
 	"iter"
 
 	"github.com/ipfs/boxo/blockservice"
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -26,7 +25,7 @@ func (n *Node) Block(ctx context.Context, c cid.Cid) ([]byte, error) {
 	}
 	b, err := n.store.Get(ctx, c)
 	if ipld.IsNotFound(err) {
-		b, err = n.dag.Get(ctx, c)
+		b, err = n.swarm.dag.blocks.GetBlock(ctx, c)
 	}
 	if err != nil {
 		return nil, err
@@ -135,7 +134,7 @@ func (n *Node) MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error) {
 	}
 
 	// If the root is missing, return an error instead of waiting for other nodes.
-	root, err := merkledag.NewDAGService(blockservice.New(n.store, nil)).Get(ctx, c)
+	root, err := newBlockDAG(blockservice.New(n.store, nil)).Get(ctx, c)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read MFS root: %w", err)
 	}

@@ -7,8 +7,8 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	ipldlegacy "github.com/ipfs/go-ipld-legacy"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,7 +27,7 @@ func (n *Node) ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROpt
 	}
 	return n.importInto(begin(), func(dag ipld.DAGService) error {
 		return ipfsclient.DecodeCAR(data, func(b blocks.Block) error {
-			return dag.Add(ctx, &ipldlegacy.LegacyNode{Block: b})
+			return dag.Add(ctx, dagblock.Opaque{Block: b})
 		})
 	})
 }

@@ -7,17 +7,46 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/ipfs/boxo/blockservice"
+	"github.com/ipfs/boxo/ipld/merkledag"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	_ "github.com/ipld/go-ipld-prime/codec/dagcbor" // this import and the next one register codecs, which are needed to find the links in blocks
-	_ "github.com/ipld/go-ipld-prime/codec/dagjson"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// blockDAG is boxo's DAG service, except that it decodes blocks with package dagblock.
+type blockDAG struct {
+	ipld.DAGService
+	blocks blockservice.BlockService
+	reader ipld.NodeGetter
+}
+
+func newBlockDAG(service blockservice.BlockService) blockDAG {
+	return blockDAG{merkledag.NewDAGService(service), service, readerOf(service)}
+}
+
+func (d blockDAG) Get(ctx context.Context, c cid.Cid) (ipld.Node, error) { return d.reader.Get(ctx, c) }
+
+func (d blockDAG) GetMany(ctx context.Context, cs []cid.Cid) <-chan *ipld.NodeOption {
+	return d.reader.GetMany(ctx, cs)
+}
+
+func readerOf(source blockservice.BlockGetter) ipld.DAGService {
+	return unixfs.NewReader(maxParallelFetches, func(ctx context.Context, c cid.Cid) ([]byte, error) {
+		b, err := source.GetBlock(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		return b.RawData(), nil
+	})
+}
 
 // DAG yields the blocks of a DAG in the order of CAR files: depth first, a parent before
 // its children, and each block once. It fetches missing blocks.
@@ -69,11 +98,12 @@ func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, comple
 	type level struct {
 		cid   cid.Cid
 		size  uint64        // size of the block and of the links that were visited
-		links []pinset.Link // links that were not visited yet
+		links []dagwalk.Ref // links that were not visited yet
+		held  dagblock.Held
 	}
 
 	sizes := map[cid.Cid]uint64{} // of the finished blocks with links, so that a repeated part of the DAG is read only once
-	path, complete := []level{{links: []pinset.Link{{CID: root}}}}, true
+	path, complete := []level{{links: []dagwalk.Ref{{CID: root}}}}, true
 	for ctx.Err() == nil {
 		at := &path[len(path)-1]
 		if len(at.links) == 0 {
@@ -100,7 +130,11 @@ func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, comple
 		case len(links) == 0:
 			at.size += size
 		default:
-			path = append(path, level{c, size, links})
+			held, err := at.held.Add(len(links), int(size))
+			if err != nil {
+				return 0, false, err
+			}
+			path = append(path, level{c, size, dagwalk.Refs(links), held})
 		}
 	}
 	return 0, false, ctx.Err()

@@ -12,12 +12,10 @@ import (
 	"github.com/ipfs/boxo/bitswap/client"
 	"github.com/ipfs/boxo/blockservice"
 	"github.com/ipfs/boxo/blockstore"
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/peering"
 	"github.com/ipfs/boxo/verifcid"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
-	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p"
 	dht "github.com/libp2p/go-libp2p-kad-dht"
 	"github.com/libp2p/go-libp2p/core/crypto"
@@ -51,7 +49,7 @@ type swarm struct {
 	strangers *strangerServer
 	fetcher   *fetcher
 	peering   *peering.PeeringService // keeps the node connected to the IPFS nodes of members
-	dag       ipld.DAGService
+	dag       blockDAG
 	bandwidth *metrics.BandwidthCounter
 	dht       *dht.IpfsDHT       // nil if the node does not use the public network
 	http      *httpProviders     // nil if dht is nil
@@ -97,7 +95,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 	)
 
 	s.fetcher = newFetcher(s.bitswap, cfg.FetchRate)
-	s.dag = merkledag.NewDAGService(blockservice.New(st, s.fetcher))
+	s.dag = newBlockDAG(blockservice.New(st, s.fetcher))
 	s.peering = peering.NewPeeringService(s.host)
 	if err := s.peering.Start(); err != nil {
 		return nil, errors.Join(err, s.close())

@@ -21,10 +21,9 @@ import (
 // lacks, many at a time. So nothing is sent twice, and an interrupted copy needs no state.
 
 const (
-	checkWorkers = 8       // number of blocks that are looked up on the IPFS node at the same time
-	nodeWorkers  = 32      // number of blocks that the IPFS node fetches at the same time
-	tightWorkers = 8       // replaces nodeWorkers if space is short, because each worker borrows room for a block of the maximum size
-	maxLinks     = 4 << 20 // maximum number of links that wait; only a DAG that was built to do harm needs more
+	checkWorkers = 8  // number of blocks that are looked up on the IPFS node at the same time
+	nodeWorkers  = 32 // number of blocks that the IPFS node fetches at the same time
+	tightWorkers = 8  // replaces nodeWorkers if space is short, because each worker borrows room for a block of the maximum size
 )
 
 var errNoSource = pinset.NotFound("no member that is online has the rest of the data")
@@ -54,7 +53,7 @@ func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.
 	if opts.OnlyNew || opts.Mode == pinset.Direct { // the size of the whole DAG does not matter
 		opts.Announced = nil
 	}
-	return &copier{ft: ft, root: root, opts: opts, seen: cid.NewSet(), lackedBy: map[cid.Cid]int{}, meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
+	return &copier{ft: ft, root: root, opts: opts, seen: dagwalk.Set{}, lackedBy: map[cid.Cid]int{}, meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
 }
 
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
@@ -70,9 +69,9 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	defer ft.KeepCopies(root)()
 	c.keep = ft.kept.of(root)
 
-	c.seen.Add(root)
+	c.seen.Visit(root)
 	c.base = dagwalk.NewBase(c.opts.Base.CID, ft.node.LocalLinks)
-	c.update(func() { c.add([]pinset.Link{{CID: root}}) })
+	c.update(func() { c.add([]dagwalk.Ref{{CID: root}}) })
 	var workers sync.WaitGroup
 	for range checkWorkers {
 		workers.Go(func() { c.each(ctx, &c.unchecked, c.check) })
@@ -116,10 +115,11 @@ type copier struct {
 
 	mu        sync.Mutex
 	changed   sync.Cond
-	seen      *cid.Set
+	seen      dagwalk.Set
+	limit     dagwalk.Limit
 	base      *dagwalk.Base // nil if there is none
-	unchecked []pinset.Link // blocks that the node may have
-	missing   []pinset.Link // blocks that the node lacks, and that nobody was asked for yet
+	unchecked []dagwalk.Ref // blocks that the node may have
+	missing   []dagwalk.Ref // blocks that the node lacks, and that nobody was asked for yet
 	open      int           // number of blocks in a list or in the hands of a worker
 
 	// For a copy from members:
@@ -145,24 +145,24 @@ func (c *copier) update(change func()) {
 }
 
 // add queues links. c.mu must be held.
-func (c *copier) add(links []pinset.Link) {
-	for _, l := range links {
-		c.unchecked = append(c.unchecked, pinset.Link{CID: l.CID, Size: l.Size})
-		c.open++
-	}
-	if c.open+c.base.Waiting() > maxLinks {
-		c.stop(pinset.Invalid("the DAG has too many links: more than %d blocks wait to be read", maxLinks))
-	}
+func (c *copier) add(links []dagwalk.Ref) {
+	c.unchecked = append(c.unchecked, links...)
+	c.open += len(links)
 }
 
 // finished ends the work on a block, and queues those of its links that are new.
-func (c *copier) finished(ctx context.Context, block pinset.Link, links []pinset.Link) {
+func (c *copier) finished(ctx context.Context, block dagwalk.Ref, links []dagwalk.Ref) {
 	c.update(func() {
 		c.open--
 		if c.opts.Mode == pinset.Direct {
 			return
 		}
-		c.add(c.base.Filter(block, dagwalk.NewLinks(links, c.seen.Visit)))
+		links = dagwalk.NewLinks(links, c.seen.Visit)
+		if err := c.limit.Check(links, c.open+c.base.Waiting()+len(links)); err != nil {
+			c.stop(err)
+			return
+		}
+		c.add(c.base.Filter(block, links))
 		if c.open == 0 && c.base.Waiting() > 0 { // the other workers have nothing to do until then
 			defer c.keepActive()()
 			next, _ := c.base.Next(ctx) // run returns the cause of the context
@@ -181,7 +181,7 @@ func (c *copier) await(ctx context.Context, hasWork func() bool) bool {
 
 // each takes links from a list until the copy ends. It takes the latest first, which keeps the
 // list short.
-func (c *copier) each(ctx context.Context, list *[]pinset.Link, do func(context.Context, pinset.Link) error) {
+func (c *copier) each(ctx context.Context, list *[]dagwalk.Ref, do func(context.Context, dagwalk.Ref) error) {
 	for {
 		c.mu.Lock()
 		if !c.await(ctx, func() bool { return len(*list) > 0 }) {
@@ -197,7 +197,7 @@ func (c *copier) each(ctx context.Context, list *[]pinset.Link, do func(context.
 }
 
 // check looks for a block on the IPFS node.
-func (c *copier) check(ctx context.Context, l pinset.Link) error {
+func (c *copier) check(ctx context.Context, l dagwalk.Ref) error {
 	c.keep(l.CID)
 	links, size, err := c.ft.node.LocalLinks(ctx, l.CID)
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
@@ -215,7 +215,7 @@ func (c *copier) check(ctx context.Context, l pinset.Link) error {
 		}
 	}
 
-	c.finished(ctx, l, links)
+	c.finished(ctx, l, dagwalk.Refs(links))
 	return nil
 }
 
@@ -236,7 +236,7 @@ func (c *copier) countStored(ctx context.Context, size uint64) error {
 }
 
 // store hands a block that a member has sent to the IPFS node.
-func (c *copier) store(ctx context.Context, l pinset.Link, data []byte) error {
+func (c *copier) store(ctx context.Context, l dagwalk.Ref, data []byte) error {
 	k, size := l.CID, uint64(len(data))
 	links, err := dagwalk.Links(k, data)
 	if err != nil {
@@ -248,6 +248,7 @@ func (c *copier) store(ctx context.Context, l pinset.Link, data []byte) error {
 
 	// Like a node, keep the root of a DAG that declares too much. Its size decides whether the pin is split.
 	tooLarge := c.meter.Announce(k, size, links)
+	below := dagwalk.Refs(links) // the import can take long
 	if err := c.countStored(ctx, size); err != nil {
 		return cmp.Or(tooLarge, err)
 	}
@@ -261,7 +262,7 @@ func (c *copier) store(ctx context.Context, l pinset.Link, data []byte) error {
 		return err
 	}
 
-	c.finished(ctx, l, links)
+	c.finished(ctx, l, below)
 	return nil
 }
 

@@ -203,7 +203,7 @@ func (c *copier) active() {
 func sizeInRequest(k cid.Cid) int { return k.ByteLen() + 8 }
 
 // takeBatch takes missing blocks until they have about the given size, which it returns.
-func (c *copier) takeBatch(s *source, budget uint64) (batch []pinset.Link, bytes uint64) {
+func (c *copier) takeBatch(s *source, budget uint64) (batch []dagwalk.Ref, bytes uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	list := &c.missing
@@ -227,7 +227,7 @@ func (c *copier) takeBatch(s *source, budget uint64) (batch []pinset.Link, bytes
 }
 
 // request asks a member for blocks and stores them. It returns those that have not arrived.
-func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (lacking []pinset.Link, err error) {
+func (c *copier) request(ctx context.Context, id peer.ID, batch []dagwalk.Ref) (lacking []dagwalk.Ref, err error) {
 	if len(batch) == 0 {
 		return nil, nil
 	}
@@ -263,7 +263,7 @@ func (c *copier) request(ctx context.Context, id peer.ID, batch []pinset.Link) (
 }
 
 // ask is like Blocks.ask, and keeps the copy active.
-func (c *copier) ask(ctx context.Context, id peer.ID, root cid.Cid, batch []pinset.Link) (answer *bufio.Reader, end func()) {
+func (c *copier) ask(ctx context.Context, id peer.ID, root cid.Cid, batch []dagwalk.Ref) (answer *bufio.Reader, end func()) {
 	args := blocksArgs{Root: root}
 	for _, l := range batch {
 		args.CIDs = append(args.CIDs, l.CID)
@@ -322,7 +322,7 @@ func readBlock(r *bufio.Reader) (data []byte, found bool, err error) {
 
 // fetchByNode lets the IPFS node fetch a block.
 func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, h hole) error {
-	l, most := h.Link, h.toReserve()
+	l, most := h.Ref, h.toReserve()
 	if err := c.meter.Reserve(most); err != nil {
 		return err
 	}
@@ -348,7 +348,7 @@ func (c *copier) fetchByNode(ctx context.Context, network ipld.NodeGetter, h hol
 		return err
 	}
 
-	c.finished(ctx, l, links)
+	c.finished(ctx, l, dagwalk.Refs(links))
 	return nil
 }
 

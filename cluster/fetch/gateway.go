@@ -155,14 +155,14 @@ type subtree struct {
 	*copier
 	ctx     context.Context
 	below   bool
-	awaited map[string]pinset.Link // by hash; the copier counts them as open
+	awaited map[string]dagwalk.Ref // by hash; the copier counts them as open
 	err     error                  // why a block was not stored
 }
 
-func (c *copier) newSubtree(ctx context.Context, l pinset.Link) *subtree {
+func (c *copier) newSubtree(ctx context.Context, l dagwalk.Ref) *subtree {
 	// A CAR file would also contain the blocks that the node has from an earlier version.
 	below := c.opts.Mode != pinset.Direct && !c.opts.OnlyNew && !c.opts.Base.CID.Defined()
-	return &subtree{copier: c, ctx: ctx, below: below, awaited: map[string]pinset.Link{string(l.CID.Hash()): l}}
+	return &subtree{copier: c, ctx: ctx, below: below, awaited: map[string]dagwalk.Ref{string(l.CID.Hash()): l}}
 }
 
 // queueRest gives the blocks that have not arrived back to the copier.
@@ -193,12 +193,18 @@ func (s *subtree) Take(k cid.Cid, data []byte) error {
 // awaitLinks takes the new links of a block, so that the copier does not queue them.
 func (s *subtree) awaitLinks(k cid.Cid, data []byte) {
 	links, _ := dagwalk.Links(k, data) // store returns the same error
+	below := dagwalk.Refs(links)
 	s.update(func() {
-		for _, l := range links {
+		taken := below[:0]
+		for _, l := range below {
 			if !s.Wants(l.CID) && s.seen.Visit(l.CID) {
-				s.awaited[string(l.CID.Hash())] = pinset.Link{CID: l.CID, Size: l.Size}
+				s.awaited[string(l.CID.Hash())] = l
 				s.open++
+				taken = append(taken, l)
 			}
+		}
+		if err := s.limit.Check(taken, s.open); err != nil {
+			s.stop(err)
 		}
 	})
 }

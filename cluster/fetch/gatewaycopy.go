@@ -11,9 +11,9 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/trustless"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // A copy asks the gateways briefly for each block. A block that does not come is a hole, whatever the
@@ -30,7 +30,7 @@ type gatewayCopy struct {
 	*copier
 	urls []*url.URL
 
-	unasked   []pinset.Link    // holes whose patient request has not begun
+	unasked   []dagwalk.Ref    // holes whose patient request has not begun
 	unsettled int              // number of holes whose patient request has not ended
 	settled   map[cid.Cid]bool // for the other holes, whether a gateway has sent them
 	silences  int              // number of brief requests in a row that have got no answer
@@ -63,7 +63,7 @@ func (g *gatewayCopy) maySearch() bool { return g.open == g.unsettled || g.silen
 func (g *gatewayCopy) mayAskBriefly() bool { return g.silences < maxSilences || len(g.unasked) == 0 }
 
 // work takes links from a list whenever it is their turn, until the copy ends.
-func (g *gatewayCopy) work(ctx context.Context, list *[]pinset.Link, hasTurn func() bool, ask func(context.Context, pinset.Link) error) {
+func (g *gatewayCopy) work(ctx context.Context, list *[]dagwalk.Ref, hasTurn func() bool, ask func(context.Context, dagwalk.Ref) error) {
 	for {
 		g.mu.Lock()
 		if !g.await(ctx, func() bool { return len(*list) > 0 && hasTurn() }) {
@@ -83,7 +83,7 @@ func (g *gatewayCopy) work(ctx context.Context, list *[]pinset.Link, hasTurn fun
 }
 
 // askBriefly gets a block, and usually many below it, or makes it a hole.
-func (g *gatewayCopy) askBriefly(ctx context.Context, l pinset.Link) error {
+func (g *gatewayCopy) askBriefly(ctx context.Context, l dagwalk.Ref) error {
 	to := g.newSubtree(ctx, l)
 	err := g.fill(ctx, l.CID, to)
 	if to.err != nil || ctx.Err() != nil {
@@ -100,7 +100,7 @@ func (g *gatewayCopy) askBriefly(ctx context.Context, l pinset.Link) error {
 		if errors.Is(err, trustless.ErrStalls) {
 			g.silences++
 		}
-		g.holes = append(g.holes, hole{Link: l})
+		g.holes = append(g.holes, hole{Ref: l})
 		g.unasked = append(g.unasked, l)
 		g.unsettled++
 	})
@@ -123,7 +123,7 @@ func (g *gatewayCopy) fill(ctx context.Context, k cid.Cid, to *subtree) (err err
 }
 
 // askPatiently lets the gateways search for a hole. If it does not come, the copy goes on without it.
-func (g *gatewayCopy) askPatiently(ctx context.Context, l pinset.Link) error {
+func (g *gatewayCopy) askPatiently(ctx context.Context, l dagwalk.Ref) error {
 	data, err := g.awaitHole(ctx, l.CID)
 	if ctx.Err() != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // A hole is a block that nobody sends. A copy goes past holes, so that it gets all the rest of a DAG.
@@ -30,7 +30,7 @@ var errHole = errors.New("the block has not come in time")
 type source struct {
 	id     peer.ID
 	next   *source       // the sources form a ring
-	passed []pinset.Link // blocks that the previous source has not sent
+	passed []dagwalk.Ref // blocks that the previous source has not sent
 	failed bool
 }
 
@@ -47,7 +47,7 @@ func newSources(from []peer.ID) []*source {
 
 // passOn hands the blocks that a member has not sent to the next one, so that each member is asked
 // for each block once. It returns the blocks for which no member is left.
-func (c *copier) passOn(s *source, lacking []pinset.Link, failed bool) (holes []pinset.Link) {
+func (c *copier) passOn(s *source, lacking []dagwalk.Ref, failed bool) (holes []dagwalk.Ref) {
 	c.update(func() {
 		if failed {
 			lacking = append(lacking, s.passed...)
@@ -80,7 +80,7 @@ func (c *copier) passOn(s *source, lacking []pinset.Link, failed bool) (holes []
 
 // hole is a block that the node is to fetch, with the number of its requests that have timed out.
 type hole struct {
-	pinset.Link
+	dagwalk.Ref
 	misses   int
 	borrowed bool // whether its current request has borrowed space; see awaitRoom
 }
@@ -148,12 +148,12 @@ func (c *copier) takeForNode() (h hole, ok bool) {
 		h, c.holes = c.holes[0], c.holes[1:]
 		return h, true
 	}
-	return hole{Link: takeLink(&c.missing, len(c.holes) > 0)}, true
+	return hole{Ref: takeLink(&c.missing, len(c.holes) > 0)}, true
 }
 
 // takeLink removes the latest link from a list, or a random one if the DAG has holes. Holes are often
 // neighbours, and in a fixed order each attempt would stall at the same ones.
-func takeLink(list *[]pinset.Link, hasHoles bool) pinset.Link {
+func takeLink(list *[]dagwalk.Ref, hasHoles bool) dagwalk.Ref {
 	links := *list
 	last := len(links) - 1
 	if hasHoles {

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -57,7 +58,7 @@ func (c *copier) storeRebuilt(ctx context.Context, rebuilt map[cid.Cid][]byte, l
 	again := c.ft.newCopier(c.root, opts, done)
 	again.rebuilt = rebuilt
 	for _, b := range lost {
-		again.seen.Add(b.CID)
+		again.seen.Visit(b.CID)
 	}
 
 	if again.rebuilt[c.root], err = c.ft.blocks.Get(ctx, cid.Undef, c.root); err != nil {
@@ -236,7 +237,7 @@ func (c *copier) loadFrom(ctx context.Context, id peer.ID, shard cid.Cid, entrie
 		}
 		defer release()
 
-		links := make([]pinset.Link, len(entries))
+		links := make([]dagwalk.Ref, len(entries))
 		for i, e := range entries {
 			links[i].CID = e.CID
 		}

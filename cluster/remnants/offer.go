@@ -100,7 +100,7 @@ func (k *Keeper) sendOffer(ctx context.Context, o offer) error {
 }
 
 // answerOffer pins a member's remnant. It first checks that the remnant links only to blocks of
-// the item, because the member could otherwise pin anything.
+// the item, because the member could otherwise pin anything. It also corrects the size and the count.
 func (k *Keeper) answerOffer(ctx context.Context, from peer.ID, o offer) (ask.None, error) {
 	o.Item, o.CID = pinset.V1(o.Item), pinset.V1(o.CID)
 	if err := k.members.CheckWriter(); err != nil {
@@ -117,8 +117,10 @@ func (k *Keeper) answerOffer(ctx context.Context, from peer.ID, o offer) (ask.No
 		return ask.None{}, pinset.Errorf(pinset.KindRefused, "%s has too many remnants", o.Item)
 	}
 
-	if _, err := remnant.Gaps(ctx, k.block, o.CID, o.Item); err != nil {
+	checked, err := remnant.Check(ctx, k.block, o.CID, o.Item, remnant.Figures{Bytes: o.Size, Kept: o.Kept})
+	if err != nil {
 		return ask.None{}, err
 	}
+	o.Size, o.Kept = checked.Bytes, checked.Kept
 	return ask.None{}, k.pin(ctx, o)
 }

@@ -76,7 +76,7 @@ func (n *Node) readTwice(ctx context.Context, k cid.Cid) ([]byte, error) {
 func (n *Node) walk(ctx context.Context, root cid.Cid, mode pinset.Mode, visit func(ctx context.Context, k cid.Cid, data []byte, lost error) []byte) error {
 	ctx, end := n.beginReading(ctx)
 	defer end()
-	return dagwalk.Walk(ctx, root, parallel, cid.NewSet().Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	return dagwalk.Walk(ctx, root, parallel, dagwalk.Set{}.Visit, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		data, err := n.readTwice(ctx, l.CID)
 		if err := n.nodeError(ctx, err); err != nil {
 			return nil, err

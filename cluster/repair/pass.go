@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -30,7 +31,7 @@ const (
 type pass struct {
 	n *Node
 
-	intact  *cid.Set         // the DAGs that this pass has found intact; if nil, it uses the notes on disk
+	intact  dagwalk.Set      // the DAGs that this pass has found intact; if nil, it uses the notes on disk
 	quick   bool             // whether it is enough that a leaf is there
 	bad     map[string]bool  // multihashes of the blocks that a quick pass reads all the same
 	readAt  func() time.Time // returns when a block that is intact now was read; nil if that is not known
@@ -44,14 +45,14 @@ func (n *Node) slowPass() *pass { return &pass{n: n, readAt: time.Now, resumed: 
 // and has found the bad ones.
 func (n *Node) passAfterVerify(began time.Time, bad map[string]bool, complete bool) *pass {
 	return &pass{
-		n: n, intact: cid.NewSet(), bad: bad, quick: complete && !n.cfg.TrustsBlocks,
+		n: n, intact: dagwalk.Set{}, bad: bad, quick: complete && !n.cfg.TrustsBlocks,
 		readAt: func() time.Time { return began },
 	}
 }
 
 // searchPass finds the copies that contain one of the given blocks.
 func (n *Node) searchPass(bad map[string]bool) *pass {
-	return &pass{n: n, intact: cid.NewSet(), bad: bad, quick: true}
+	return &pass{n: n, intact: dagwalk.Set{}, bad: bad, quick: true}
 }
 
 var (
@@ -73,9 +74,9 @@ func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	defer end()
 
 	w := &copyWalk{pass: p, root: root, generation: p.n.generation.Load(), damaged: cid.NewSet(), tell: held && p.readAt != nil}
-	found, err := w.all(ctx, []pinset.Link{{CID: root}}, 0)
+	found, err := w.all(ctx, []pinset.Link{{CID: root}}, 0, 0)
 	switch {
-	case errors.Is(err, errTooDeep):
+	case errors.Is(err, errTooDeep), errors.Is(err, dagblock.ErrTooLarge):
 		return p.n.check(ctx, root)
 	case errors.Is(err, errRemoved):
 		return nil, nil
@@ -142,19 +143,27 @@ type block struct {
 }
 
 // all checks the DAGs below some links.
-func (w *copyWalk) all(ctx context.Context, links []pinset.Link, depth int) (sum verdict, err error) {
+func (w *copyWalk) all(ctx context.Context, links []pinset.Link, depth int, above dagblock.Held) (sum verdict, err error) {
 	if depth > maxDepth {
 		return sum, errTooDeep
 	}
-	seen := cid.NewSet()
+	seen := dagwalk.Set{}
 	links = slices.DeleteFunc(links, func(l pinset.Link) bool { return !seen.Visit(l.CID) })
 	for some := range slices.Chunk(links, w.width()) {
 		if err := w.pause(ctx); err != nil {
 			return sum, err
 		}
 		stall.Progress(ctx)
-		for _, b := range w.open(ctx, some, &sum) {
-			found, err := w.below(ctx, b, depth)
+		opened := w.open(ctx, some, &sum)
+		held := above
+		for _, b := range opened {
+			if held, err = held.AddList(b.links); err != nil {
+				return sum, err
+			}
+		}
+
+		for _, b := range opened {
+			found, err := w.below(ctx, b, depth, held)
 			if err != nil {
 				return sum, err
 			}
@@ -193,7 +202,7 @@ func (w *copyWalk) open(ctx context.Context, links []pinset.Link, sum *verdict) 
 }
 
 // below checks the DAG of a block that was opened.
-func (w *copyWalk) below(ctx context.Context, b *block, depth int) (verdict, error) {
+func (w *copyWalk) below(ctx context.Context, b *block, depth int, held dagblock.Held) (verdict, error) {
 	if b.err != nil {
 		if err := w.n.nodeError(ctx, b.err); err != nil {
 			return verdict{}, err
@@ -202,7 +211,7 @@ func (w *copyWalk) below(ctx context.Context, b *block, depth int) (verdict, err
 	}
 
 	own := w.now()
-	found, err := w.all(ctx, b.links, depth+1)
+	found, err := w.all(ctx, b.links, depth+1, held)
 	found.add(own)
 	isChunk := len(b.links) == 0 && b.Name == "" // there are too many of them for notes
 	switch {
@@ -253,7 +262,7 @@ func (w *copyWalk) recall(ctx context.Context, k cid.Cid) (found verdict, ok boo
 // note records that a DAG is intact.
 func (w *copyWalk) note(ctx context.Context, k cid.Cid, oldest time.Time) error {
 	if w.intact != nil {
-		w.intact.Add(k)
+		w.intact.Visit(k)
 	}
 	if w.readAt == nil {
 		return nil

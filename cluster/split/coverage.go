@@ -14,6 +14,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
@@ -80,7 +81,7 @@ func (s *Splitter) FilesAtRisk(ctx context.Context, k cid.Cid) iter.Seq2[FileAtR
 }
 
 // Gaps returns the files of a split pin of which the members have found only some blocks, or none.
-func (s *Splitter) Gaps(ctx context.Context, k cid.Cid) (gaps []remnant.Gap, err error) {
+func (s *Splitter) Gaps(ctx context.Context, k cid.Cid) ([]remnant.Gap, error) {
 	a, err := s.splitOf(ctx, k)
 	if err != nil {
 		return nil, err
@@ -92,15 +93,17 @@ func (s *Splitter) Gaps(ctx context.Context, k cid.Cid) (gaps []remnant.Gap, err
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	var gaps remnant.GapList
+	var tooMany error
 	w := riskWalk{s.cfg.Fetcher.Reader(ctx, k), map[string]risk{}, func(f FileAtRisk, hasRoot bool) bool {
-		gaps = append(gaps, remnant.Gap{Path: f.Path, HasSome: hasRoot})
-		return true
+		tooMany = gaps.Add(remnant.Gap{Path: f.Path, HasSome: hasRoot})
+		return tooMany == nil
 	}}
 	for _, block := range missing {
 		w.risks[string(block.Hash())] = risk{exists: true, unreachable: true}
 	}
-	err = w.entry(ctx, k, "", risk{}, 0)
-	return gaps, err
+	err = w.entry(ctx, k, "", risk{}, level{})
+	return gaps.All, cmp.Or(tooMany, err)
 }
 
 // contentOf returns the blocks and subtrees that a part, a hole or a remnant keeps.
@@ -143,6 +146,18 @@ type riskWalk struct {
 	yield func(f FileAtRisk, hasRoot bool) bool
 }
 
+// level is the position of a riskWalk.
+type level struct {
+	depth int
+	held  dagblock.Held
+}
+
+// enter returns the level of the links in a block, which can be nil.
+func (l level) enter(nd ipld.Node, path string) (level, error) {
+	held, err := (l.held + dagblock.Held(len(path))).AddNodes(nd)
+	return level{l.depth + 1, held}, err
+}
+
 var errStopped = errors.New("the caller needs no more files")
 
 const (
@@ -174,7 +189,7 @@ func filesAtRisk(ctx context.Context, a *pinset.SplitStatus, root cid.Cid, dag i
 
 		var err error
 		if len(w.risks)+unknown > 0 {
-			err = w.entry(ctx, root, "", risk{}, 0)
+			err = w.entry(ctx, root, "", risk{}, level{})
 		}
 		if err == nil && unknown > 0 {
 			err = pinset.Errorf(pinset.KindUnavailable, "more files may be affected, because no member who is online knows the content of %d of the parts", unknown)
@@ -186,9 +201,9 @@ func filesAtRisk(ctx context.Context, a *pinset.SplitStatus, root cid.Cid, dag i
 }
 
 // read returns a block and the risk for it. The block is nil if it is a leaf or cannot be read.
-func (w *riskWalk) read(ctx context.Context, k cid.Cid, isLeaf bool, above risk, depth int) (ipld.Node, risk, error) {
+func (w *riskWalk) read(ctx context.Context, k cid.Cid, isLeaf bool, above risk, at level) (ipld.Node, risk, error) {
 	r := above.or(w.risks[string(k.Hash())])
-	if depth > maxWalkDepth {
+	if at.depth > maxWalkDepth {
 		return nil, r, pinset.Invalid("the DAG has more than %d levels", maxWalkDepth)
 	}
 	if isLeaf || k.Type() == cid.Raw || r.unreachable {
@@ -202,36 +217,43 @@ func (w *riskWalk) read(ctx context.Context, k cid.Cid, isLeaf bool, above risk,
 }
 
 // entry yields a file if it is at risk, or such files in a folder.
-func (w *riskWalk) entry(ctx context.Context, k cid.Cid, name string, above risk, depth int) error {
-	nd, r, err := w.read(ctx, k, false, above, depth)
+func (w *riskWalk) entry(ctx context.Context, k cid.Cid, name string, above risk, at level) error {
+	nd, r, err := w.read(ctx, k, false, above, at)
+	if err == nil {
+		at, err = at.enter(nd, name)
+	}
 	if err != nil {
 		return err
 	}
 	if prefix, isFolder := folderPrefix(nd); isFolder {
 		for _, l := range nd.Links() {
-			if err := w.entry(ctx, l.Cid, path.Join(name, l.Name[min(prefix, len(l.Name)):]), r, depth+1); err != nil {
+			if err := w.entry(ctx, l.Cid, path.Join(name, l.Name[min(prefix, len(l.Name)):]), r, at); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	if r, err = w.below(ctx, nd, r, depth); err == nil && r.exists && !w.yield(FileAtRisk{name, r.copies, !r.unreachable}, nd != nil) {
+	if r, err = w.below(ctx, nd, r, at); err == nil && r.exists && !w.yield(FileAtRisk{name, r.copies, !r.unreachable}, nd != nil) {
 		return errStopped
 	}
 	return err
 }
 
 // below adds the risk for all blocks below a block of a file, which can be nil.
-func (w *riskWalk) below(ctx context.Context, nd ipld.Node, r risk, depth int) (risk, error) {
+func (w *riskWalk) below(ctx context.Context, nd ipld.Node, r risk, at level) (risk, error) {
 	if nd == nil {
 		return r, nil
 	}
 	file, notFile := ft.ExtractFSNode(nd)
 	for i, l := range nd.Links() {
 		isLeaf := notFile == nil && i < file.NumChildren() && l.Size > 0 && l.Size <= file.BlockSize(i)+leafOverhead
-		child, own, err := w.read(ctx, l.Cid, isLeaf, risk{}, depth+1)
+		child, own, err := w.read(ctx, l.Cid, isLeaf, risk{}, at)
+		inside := at
 		if err == nil {
-			own, err = w.below(ctx, child, own, depth+1)
+			inside, err = at.enter(child, "")
+		}
+		if err == nil {
+			own, err = w.below(ctx, child, own, inside)
 		}
 		r = r.or(own)
 		if err != nil {

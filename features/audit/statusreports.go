@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/internal/dagblock"
 )
 
 // FindContradictions returns proofs that a member has signed two versions of a status
@@ -99,7 +99,7 @@ func RandomLink(c cid.Cid, data []byte) cid.Cid {
 	if c.Type() != cid.DagProtobuf {
 		return cid.Undef
 	}
-	nd, err := merkledag.DecodeProtobuf(data)
+	nd, err := dagblock.Protobuf(data)
 	if err != nil || len(nd.Links()) == 0 {
 		return cid.Undef
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -74,7 +75,7 @@ func (f indexedFile) recordedRoot() (ipld.Node, error) {
 	if len(f.Inner) == 0 {
 		return nil, errors.New("the file has only one block, which is not recorded")
 	}
-	return unixfs.DecodeNode(f.CID, f.Inner[len(f.Inner)-1])
+	return dagblock.Decode(f.CID, f.Inner[len(f.Inner)-1])
 }
 
 func (p *folderPass) format() string {

@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -63,7 +64,7 @@ func (k *Keeper) searchPin(ctx context.Context, f *linkFinder, root cid.Cid) err
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f.hasHoles = isPartial
-	return f.search(ctx, k.cfg.Reader(ctx, root), root, 0)
+	return f.search(ctx, k.cfg.Reader(ctx, root), root, 0, 0)
 }
 
 // linkFinder is one search for links.
@@ -85,7 +86,7 @@ func (f *linkFinder) unlessHole(err error) error {
 }
 
 // search reads a file, or all files below a folder.
-func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid, depth int) error {
+func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid, depth int, held dagblock.Held) error {
 	isUnixFS := k.Type() == cid.DagProtobuf || k.Type() == cid.Raw
 	if !isUnixFS || depth > maxDepth || !f.visited.Visit(k) {
 		return nil
@@ -96,7 +97,7 @@ func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid,
 	}
 
 	if l, err := unixfs.StatNode(node, ""); err == nil && l.Dir {
-		return f.searchFolder(ctx, dag, node, depth)
+		return f.searchFolder(ctx, dag, node, depth, held)
 	}
 	opened, err := unixfs.OpenNode(ctx, dag, node)
 	file, isFile := opened.(*unixfs.File)
@@ -115,10 +116,15 @@ func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid,
 	return f.searchJSON(bytes.TrimPrefix(data, []byte("\ufeff")))
 }
 
-func (f *linkFinder) searchFolder(ctx context.Context, dag ipld.DAGService, folder ipld.Node, depth int) error {
+func (f *linkFinder) searchFolder(ctx context.Context, dag ipld.DAGService, folder ipld.Node, depth int, held dagblock.Held) error {
 	links, missing := unixfs.EntriesOf(ctx, dag, folder)
+	held, err := held.AddLinks(links)
+	if err != nil {
+		return err
+	}
+
 	for _, l := range links {
-		if err := f.search(ctx, dag, l.Cid, depth+1); err != nil {
+		if err := f.search(ctx, dag, l.Cid, depth+1, held); err != nil {
 			return err
 		}
 	}

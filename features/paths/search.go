@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -112,7 +112,7 @@ func (b *knownBlocks) hasRoom() bool {
 func (b *knownBlocks) add(k cid.Cid, data []byte, err error) {
 	var nd ipld.Node
 	if err == nil {
-		if nd, err = unixfs.DecodeNode(k, data); err != nil {
+		if nd, err = dagblock.Decode(k, data); err != nil {
 			err = fmt.Errorf("decode %s: %w", k, err)
 		}
 	}

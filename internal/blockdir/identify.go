@@ -1,16 +1,14 @@
 package blockdir
 
 import (
-	"github.com/ipfs/boxo/ipld/merkledag"
 	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	_ "github.com/ipld/go-ipld-prime/codec/dagcbor" // registers the codec
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/remnant"
-	"github.com/pinfold/pinfold/internal/unixfs"
 )
 
 // WrapperLinks reports whether pinfold has made a block to keep some blocks of another DAG, as a part
@@ -28,18 +26,18 @@ func Identify(hash multihash.Multihash, data []byte) (cid.Cid, []*ipld.Link) {
 	if links, isWrapper := WrapperLinks(data); isWrapper {
 		return cid.NewCidV1(cid.DagProtobuf, hash), links
 	}
-	if nd, err := merkledag.DecodeProtobuf(data); err == nil && isUnixFS(nd) {
+	if nd, err := dagblock.Decode(cid.NewCidV1(cid.DagProtobuf, hash), data); err == nil && isUnixFS(nd) {
 		return protobufCID(hash, nd.Links()), nd.Links()
 	}
 	asCBOR := cid.NewCidV1(cid.DagCBOR, hash)
-	if nd, err := unixfs.DecodeNode(asCBOR, data); err == nil && len(nd.Links()) > 0 {
+	if nd, err := dagblock.Decode(asCBOR, data); err == nil && len(nd.Links()) > 0 {
 		return asCBOR, nd.Links()
 	}
 	return cid.NewCidV1(cid.Raw, hash), nil
 }
 
-func isUnixFS(nd *merkledag.ProtoNode) bool {
-	_, err := ft.FSNodeFromBytes(nd.Data())
+func isUnixFS(nd ipld.Node) bool {
+	_, err := ft.ExtractFSNode(nd)
 	return err == nil
 }
 

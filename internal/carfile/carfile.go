@@ -39,7 +39,7 @@ func open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mo
 	return ipfsclient.EncodeCAR(root, func(yield func(blocks.Block, error) bool) {
 		var missing error
 		var waited time.Duration // whole seconds, so the holes that cost no wait do not add up
-		err := dagwalk.InOrder(ctx, cid.NewSet().Visit, root, func(k cid.Cid) ([]pinset.Link, error) {
+		err := dagwalk.InOrder(ctx, dagwalk.Set{}.Visit, root, func(k cid.Cid) ([]pinset.Link, error) {
 			began := time.Now()
 			nd, err := dag.Get(ctx, k)
 			waited += time.Since(began).Truncate(time.Second)

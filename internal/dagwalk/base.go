@@ -24,11 +24,12 @@ type LinksFunc func(context.Context, cid.Cid) (links []pinset.Link, size uint64,
 // A nil Base has no blocks. A Base is not safe for concurrent use.
 type Base struct {
 	links   LinksFunc
-	known   map[cid.Cid]*branch // all links of the base that were seen; the value is nil for a leaf
-	closed  queue               // links of the base that were not opened
-	waiting queue               // links of the walk that the base may still turn out to have
-	wanted  map[cid.Cid]bool    // the CIDs in waiting
-	unsized map[cid.Cid]uint64  // ranks of the links without a size that the walk is visiting
+	known   map[key]*branch // all links of the base that were seen; the value is nil for a leaf
+	closed  queue           // links of the base that were not opened
+	waiting queue           // links of the walk that the base may still turn out to have
+	wanted  map[key]bool    // the CIDs in waiting
+	unsized map[key]uint64  // ranks of the links without a size that the walk is visiting
+	memory  int             // estimate for known and closed, in bytes
 }
 
 // branch is a link of the base that can lead to further blocks.
@@ -42,31 +43,31 @@ func NewBase(root cid.Cid, links LinksFunc) *Base {
 	if !root.Defined() {
 		return nil
 	}
-	b := &Base{links: links, known: map[cid.Cid]*branch{}, wanted: map[cid.Cid]bool{}, unsized: map[cid.Cid]uint64{}}
-	b.learn(ranked{pinset.Link{CID: root}, math.MaxUint64})
+	b := &Base{links: links, known: map[key]*branch{}, wanted: map[key]bool{}, unsized: map[key]uint64{}}
+	b.learn(ranked{Ref{CID: root}, math.MaxUint64}, false)
 	return b
 }
 
 // Filter takes the links in a block that the walk has visited, and returns those that it can visit
 // now. Next returns the others later, unless the base has them.
-func (b *Base) Filter(parent pinset.Link, links []pinset.Link) []pinset.Link {
+func (b *Base) Filter(parent Ref, links []Ref) []Ref {
 	if b == nil {
 		return links
 	}
 	above := ranked{parent, parent.Size}
-	if rank, ok := b.unsized[parent.CID]; ok {
+	if rank, ok := b.unsized[keyOf(parent.CID)]; ok {
 		above.rank = rank
-		delete(b.unsized, parent.CID)
+		delete(b.unsized, keyOf(parent.CID))
 	} else if parent.Size == 0 { // the root
 		above.rank = math.MaxUint64
 	}
 
 	for _, l := range links {
-		if br, ok := b.known[pinset.V1(l.CID)]; ok {
+		if br, ok := b.known[keyOfV1(l.CID)]; ok {
 			br.share()
 			continue
 		}
-		b.wanted[pinset.V1(l.CID)] = true
+		b.wanted[keyOfV1(l.CID)] = true
 		heap.Push(&b.waiting, above.child(l))
 	}
 	return b.release()
@@ -82,7 +83,7 @@ func (b *Base) Waiting() int {
 
 // Next reads the base until it knows links that the walk must visit. Call it when the walk has
 // nothing else to do. If it returns no links, the walk is complete. The only error is that of ctx.
-func (b *Base) Next(ctx context.Context) ([]pinset.Link, error) {
+func (b *Base) Next(ctx context.Context) ([]Ref, error) {
 	for b.hasWaiting() && b.hasClosed() {
 		if b.closed[0].rank < b.waiting[0].rank/2 { // going this far lets the walk take many links at once
 			break
@@ -96,7 +97,7 @@ func (b *Base) Next(ctx context.Context) ([]pinset.Link, error) {
 }
 
 func (b *Base) open(ctx context.Context, parent ranked) {
-	key := pinset.V1(parent.CID)
+	key := keyOfV1(parent.CID)
 	links, _, err := b.links(ctx, parent.CID)
 	if err != nil {
 		delete(b.known, key) // the walk must not rely on this block
@@ -104,7 +105,8 @@ func (b *Base) open(ctx context.Context, parent ranked) {
 	}
 	br := b.known[key]
 	for _, l := range links {
-		if below := b.learn(parent.child(l)); below != nil {
+		isChunk := l.Name == "" && l.Size > 0 && l.Size <= maxLeaf
+		if below := b.learn(parent.child(Ref{l.CID, l.Size}), isChunk); below != nil {
 			br.below = append(br.below, below)
 		}
 	}
@@ -113,19 +115,29 @@ func (b *Base) open(ctx context.Context, parent ranked) {
 // maxLeaf is the declared size in bytes of a full leaf of a file, with the default chunker.
 const maxLeaf = 256<<10 + 64
 
+// A base is not opened any further once it has maxBaseMemory. The walk then visits more. All are in bytes.
+const (
+	maxBaseMemory = 96 << 20
+	leafMemory    = 30
+	branchMemory  = 80
+)
+
+func keyOfV1(k cid.Cid) key { return keyOf(pinset.V1(k)) }
+
 // learn records a link of the base. It returns nil if the link is known, or probably a leaf.
-func (b *Base) learn(l ranked) *branch {
-	key := pinset.V1(l.CID)
+func (b *Base) learn(l ranked, isChunk bool) *branch {
+	key := keyOfV1(l.CID)
 	if _, ok := b.known[key]; ok {
 		return nil
 	}
 
-	isChunk := l.Name == "" && l.Size > 0 && l.Size <= maxLeaf
+	b.memory += leafMemory
 	if isChunk || l.CID.Type() == cid.Raw {
 		b.known[key] = nil
 		return nil
 	}
 
+	b.memory += branchMemory + l.CID.ByteLen()
 	br := &branch{shared: b.wanted[key]}
 	b.known[key] = br
 	heap.Push(&b.closed, l)
@@ -145,10 +157,10 @@ func (br *branch) share() {
 
 // hasClosed reports whether the base has a link that is worth opening. That is then the first one.
 func (b *Base) hasClosed() bool {
-	for len(b.closed) > 0 && b.known[pinset.V1(b.closed[0].CID)].isDone() {
+	for len(b.closed) > 0 && b.known[keyOfV1(b.closed[0].CID)].isDone() {
 		heap.Pop(&b.closed)
 	}
-	return len(b.closed) > 0
+	return len(b.closed) > 0 && b.memory < maxBaseMemory
 }
 
 func (br *branch) isDone() bool { return br == nil || br.shared }
@@ -156,7 +168,7 @@ func (br *branch) isDone() bool { return br == nil || br.shared }
 // hasWaiting reports whether a link waits that the base is not known to have. That is then the first one.
 func (b *Base) hasWaiting() bool {
 	for b.Waiting() > 0 {
-		if _, ok := b.known[pinset.V1(b.waiting[0].CID)]; !ok {
+		if _, ok := b.known[keyOfV1(b.waiting[0].CID)]; !ok {
 			return true
 		}
 		b.takeWaiting()
@@ -166,32 +178,32 @@ func (b *Base) hasWaiting() bool {
 
 func (b *Base) takeWaiting() ranked {
 	l := heap.Pop(&b.waiting).(ranked)
-	delete(b.wanted, pinset.V1(l.CID))
+	delete(b.wanted, keyOfV1(l.CID))
 	return l
 }
 
 // release returns the waiting links that are too large to be below a closed link of the base.
-func (b *Base) release() (links []pinset.Link) {
+func (b *Base) release() (links []Ref) {
 	for b.hasWaiting() {
 		if b.hasClosed() && b.waiting[0].rank <= b.closed[0].rank {
 			break
 		}
 		l := b.takeWaiting()
 		if l.Size == 0 {
-			b.unsized[l.CID] = l.rank
+			b.unsized[keyOf(l.CID)] = l.rank
 		}
-		links = append(links, l.Link)
+		links = append(links, l.Ref)
 	}
 	return links
 }
 
 // ranked is a link with its place in the order. The rank is the declared size, if there is one.
 type ranked struct {
-	pinset.Link
+	Ref
 	rank uint64
 }
 
-func (parent ranked) child(l pinset.Link) ranked {
+func (parent ranked) child(l Ref) ranked {
 	if l.Size == 0 { // DAGs without sizes are compared level by level
 		return ranked{l, parent.rank / 4}
 	}
@@ -225,6 +237,6 @@ func Added(ctx context.Context, root, base cid.Cid, links LinksFunc) (uint64, er
 		added.Add(size)
 		return below, err
 	}
-	err := WalkBeside(ctx, root, NewBase(base, links), addedReads, cid.NewSet().Visit, visit)
+	err := WalkBeside(ctx, root, NewBase(base, links), addedReads, Set{}.Visit, visit)
 	return added.Load(), err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"slices"
+	"sync"
 
 	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
@@ -12,6 +13,7 @@ import (
 	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -109,7 +111,7 @@ func ContentOf(nd ipld.Node) string {
 // and only the first block of a file. Everything that is not a directory counts as a file.
 func Compare(ctx context.Context, before, after Tree) (Difference, error) {
 	d := differ{before: before.DAG, after: after.DAG}
-	if err := d.compare(ctx, []pair{{before: &ipld.Link{Cid: before.Root}, after: &ipld.Link{Cid: after.Root}}}, 0); err != nil {
+	if err := d.compare(ctx, []pair{{before: &ipld.Link{Cid: before.Root}, after: &ipld.Link{Cid: after.Root}}}, 0, 0); err != nil {
 		return Difference{}, err
 	}
 	for _, files := range [][]File{d.Added, d.Changed, d.Removed} {
@@ -120,7 +122,7 @@ func Compare(ctx context.Context, before, after Tree) (Difference, error) {
 
 // pair contains the entries at one path in both trees. An entry is nil if the path does not exist.
 type pair struct {
-	path          string
+	folder, name  string // folder is empty, or ends with a slash
 	before, after *ipld.Link
 }
 
@@ -145,27 +147,27 @@ const (
 const readAhead = 64
 
 // compare finds the differences at and below several paths.
-func (d *differ) compare(ctx context.Context, pairs []pair, depth int) error {
+func (d *differ) compare(ctx context.Context, pairs []pair, depth int, above dagblock.Held) error {
 	if depth > maxDiffDepth {
 		return pinset.Invalid("more than %d directories are nested", maxDiffDepth)
 	}
 	pairs = slices.DeleteFunc(pairs, pair.isEqual)
 	for _, p := range pairs {
-		d.memory += pairMemory + len(p.path)
+		d.memory += pairMemory + 2*(len(p.folder)+len(p.name))
 	}
 
 	if d.memory > maxDiffMemory {
 		return pinset.Invalid("too many files differ")
 	}
 	for part := range slices.Chunk(pairs, readAhead) {
-		sides, err := d.read(ctx, part)
+		sides, held, err := d.read(ctx, part, above)
 		if err != nil {
 			return err
 		}
 		for i, p := range part {
 			before, after := sides[i][0], sides[i][1]
 			d.note(before.file, after.file)
-			if err := d.compare(ctx, pairsBelow(p.path, before.entries, after.entries), depth+1); err != nil {
+			if err := d.compare(ctx, pairsBelow(p.folder+p.name, before.entries, after.entries), depth+1, held); err != nil {
 				return err
 			}
 		}
@@ -190,11 +192,11 @@ func pairsBelow(path string, before, after map[string]*ipld.Link) (below []pair)
 		path += "/"
 	}
 	for name, l := range before {
-		below = append(below, pair{path + name, l, after[name]})
+		below = append(below, pair{path, name, l, after[name]})
 	}
 	for name, l := range after {
 		if before[name] == nil {
-			below = append(below, pair{path: path + name, after: l})
+			below = append(below, pair{folder: path, name: name, after: l})
 		}
 	}
 	return below
@@ -204,23 +206,36 @@ func pairsBelow(path string, before, after map[string]*ipld.Link) (below []pair)
 type side struct {
 	file    *File
 	entries map[string]*ipld.Link
+	held    dagblock.Held // size of the entries
 }
 
-// read reads both sides of the pairs, all at the same time.
-func (d *differ) read(ctx context.Context, pairs []pair) ([][2]side, error) {
-	sides := make([][2]side, len(pairs))
+// read reads both sides of the pairs, all at the same time. It adds their entries to held.
+func (d *differ) read(ctx context.Context, pairs []pair, held dagblock.Held) ([][2]side, dagblock.Held, error) {
+	var mu sync.Mutex // guards held
 	g, ctx := errgroup.WithContext(ctx)
-	for i, p := range pairs {
-		g.Go(func() (err error) {
-			sides[i][0], err = readSide(ctx, d.before, p.path, p.before)
-			return err
-		})
-		g.Go(func() (err error) {
-			sides[i][1], err = readSide(ctx, d.after, p.path, p.after)
+	start := func(to *side, dag ipld.NodeGetter, path string, l *ipld.Link) {
+		g.Go(func() error {
+			s, err := readSide(ctx, dag, path, l)
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if held, err = held.Add(0, int(s.held)); err == nil {
+				*to = s
+			}
 			return err
 		})
 	}
-	return sides, g.Wait()
+
+	sides := make([][2]side, len(pairs))
+	for i, p := range pairs {
+		path := p.folder + p.name
+		start(&sides[i][0], d.before, path, p.before)
+		start(&sides[i][1], d.after, path, p.after)
+	}
+	err := g.Wait()
+	return sides, held, err
 }
 
 func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Link) (side, error) {
@@ -248,7 +263,8 @@ func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Lin
 	for _, l := range links {
 		entries[l.Name] = l
 	}
-	return side{entries: entries}, err
+	held, _ := dagblock.Held(0).AddLinks(links) // EntriesOf has checked that
+	return side{entries: entries, held: held}, err
 }
 
 // StatContent is like unixfs.Stat, and also returns the hash of the content.

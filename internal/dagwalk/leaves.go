@@ -1,9 +1,10 @@
 package dagwalk
 
 import (
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/dagblock"
 )
 
 // leastLinkSize is how many bytes a link adds to a block at least.
@@ -15,12 +16,12 @@ func Leaves(c cid.Cid, block []byte) (leaves []cid.Cid) {
 	if c.Type() != cid.DagProtobuf {
 		return nil
 	}
-	nd, err := merkledag.DecodeProtobuf(block)
+	nd, err := dagblock.Decode(c, block)
 	if err != nil {
 		return nil
 	}
 
-	file, err := unixfs.FSNodeFromBytes(nd.Data())
+	file, err := unixfs.ExtractFSNode(nd)
 	if err != nil || file.NumChildren() != len(nd.Links()) {
 		return nil
 	}

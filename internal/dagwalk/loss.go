@@ -7,6 +7,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -72,7 +73,7 @@ func FindLosses(ctx context.Context, old, next Tree) (d *Losses, err error) {
 		return nil, err
 	}
 
-	d.top, err = d.compare(ctx, d.root, nextRoot, 0)
+	d.top, err = d.compare(ctx, d.root, nextRoot, level{})
 	return d, err
 }
 
@@ -89,18 +90,18 @@ func rootLink(ctx context.Context, dag ipld.NodeGetter, k cid.Cid) (link, error)
 }
 
 // compare returns nil if the two entries are equal.
-func (d *Losses) compare(ctx context.Context, old, next link, depth int) (*change, error) {
+func (d *Losses) compare(ctx context.Context, old, next link, at level) (*change, error) {
 	pair := [2]cid.Cid{old.cid, next.cid}
 	if c := d.changes[pair]; c != nil || old.cid == next.cid {
 		return c, nil
 	}
 
-	before, err := readEntry(ctx, d.old, old.cid, depth)
+	before, err := readEntry(ctx, d.old, old.cid, at)
 	if err != nil {
 		return nil, err
 	}
 
-	after, err := readEntry(ctx, d.next, next.cid, depth)
+	after, err := readEntry(ctx, d.next, next.cid, level{at.depth, before.below.held})
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +118,7 @@ func (d *Losses) compare(ctx context.Context, old, next link, depth int) (*chang
 	for name, l := range before.entries {
 		if other, ok := after.entries[name]; !ok {
 			c.gone = append(c.gone, l)
-		} else if below, err := d.compare(ctx, l, other, depth+1); err != nil {
+		} else if below, err := d.compare(ctx, l, other, after.below); err != nil {
 			return nil, err
 		} else if below != nil {
 			c.below = append(c.below, below)
@@ -135,18 +136,18 @@ func (d *Losses) compare(ctx context.Context, old, next link, depth int) (*chang
 // FindMoved notes everything in the added entries, so that it does not count as lost.
 func (d *Losses) FindMoved(ctx context.Context) error {
 	for _, l := range d.added {
-		if err := d.notePresent(ctx, l.cid, 0); err != nil {
+		if err := d.notePresent(ctx, l.cid, level{}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *Losses) notePresent(ctx context.Context, k cid.Cid, depth int) error {
+func (d *Losses) notePresent(ctx context.Context, k cid.Cid, at level) error {
 	if d.present[k.KeyString()] {
 		return nil
 	}
-	e, err := readEntry(ctx, d.next, k, depth)
+	e, err := readEntry(ctx, d.next, k, at)
 	if err != nil {
 		return err
 	}
@@ -157,7 +158,7 @@ func (d *Losses) notePresent(ctx context.Context, k cid.Cid, depth int) error {
 	}
 
 	for _, l := range e.entries {
-		if err := d.notePresent(ctx, l.cid, depth+1); err != nil {
+		if err := d.notePresent(ctx, l.cid, e.below); err != nil {
 			return err
 		}
 	}
@@ -178,7 +179,7 @@ func (d *Losses) lostBy(ctx context.Context, c *change) (sum Loss, err error) {
 		return l, nil
 	}
 	for _, entry := range c.gone {
-		l, err := d.missingOf(ctx, entry, 0)
+		l, err := d.missingOf(ctx, entry, level{})
 		if err != nil {
 			return sum, err
 		}
@@ -199,30 +200,30 @@ func (d *Losses) lostBy(ctx context.Context, c *change) (sum Loss, err error) {
 }
 
 // missingOf adds up the files in an entry of the old tree that are not known to be elsewhere.
-func (d *Losses) missingOf(ctx context.Context, at link, depth int) (sum Loss, err error) {
-	if l, known := d.missing[at.cid]; known || d.present[at.cid.KeyString()] {
+func (d *Losses) missingOf(ctx context.Context, of link, at level) (sum Loss, err error) {
+	if l, known := d.missing[of.cid]; known || d.present[of.cid.KeyString()] {
 		return l, nil
 	}
-	e, err := readEntry(ctx, d.old, at.cid, depth)
+	e, err := readEntry(ctx, d.old, of.cid, at)
 	if err != nil {
 		return sum, err
 	}
 	if e.entries == nil && !d.present[e.content] {
-		sum = Loss{Files: 1, Bytes: at.size, Gone: at.size}
-		if at.size >= largeFile {
+		sum = Loss{Files: 1, Bytes: of.size, Gone: of.size}
+		if of.size >= largeFile {
 			sum.Large = 1
 		}
 	}
 
 	for _, child := range e.entries {
-		l, err := d.missingOf(ctx, child, depth+1)
+		l, err := d.missingOf(ctx, child, e.below)
 		if err != nil {
 			return sum, err
 		}
 		sum = sum.plus(l)
 	}
 
-	d.missing[at.cid] = sum
+	d.missing[of.cid] = sum
 	return sum, nil
 }
 
@@ -231,21 +232,21 @@ func (d *Losses) Size() uint64 { return d.root.size }
 
 // CountFiles counts the files in the old tree. It stops when it has found enough.
 func (d *Losses) CountFiles(ctx context.Context, enough uint64) (uint64, error) {
-	return d.countFiles(ctx, d.root.cid, enough, 0)
+	return d.countFiles(ctx, d.root.cid, enough, level{})
 }
 
 // countFiles counts the files in a tree. It stops when it has found enough.
-func (d *Losses) countFiles(ctx context.Context, k cid.Cid, enough uint64, depth int) (n uint64, err error) {
+func (d *Losses) countFiles(ctx context.Context, k cid.Cid, enough uint64, at level) (n uint64, err error) {
 	if n, known := d.files[k]; known {
 		return n, nil
 	}
-	e, err := readEntry(ctx, d.old, k, depth)
+	e, err := readEntry(ctx, d.old, k, at)
 	if e.entries == nil {
 		return 1, err
 	}
 
 	for _, child := range e.entries {
-		more, err := d.countFiles(ctx, child.cid, enough-n, depth+1)
+		more, err := d.countFiles(ctx, child.cid, enough-n, e.below)
 		n = min(n+more, maxCount)
 		if err != nil || n >= enough {
 			return n, err
@@ -260,10 +261,17 @@ func (d *Losses) countFiles(ctx context.Context, k cid.Cid, enough uint64, depth
 type treeEntry struct {
 	entries map[string]link // by their names; nil for a file
 	content string          // the same for files that differ only in date and mode; "" for a directory
+	below   level           // of the entries
 }
 
-func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, depth int) (treeEntry, error) {
-	if depth > maxDepth {
+// level is the position of a walk in a tree.
+type level struct {
+	depth int
+	held  dagblock.Held
+}
+
+func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, at level) (treeEntry, error) {
+	if at.depth > maxDepth {
 		return treeEntry{}, pinset.Invalid("it has more than %d levels of directories", maxDepth)
 	}
 	found, err := readSide(ctx, dag, "", &ipld.Link{Cid: k})
@@ -271,12 +279,16 @@ func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, depth int) (
 		return treeEntry{}, err
 	}
 	if found.file != nil {
-		return treeEntry{content: "content " + found.file.Content}, nil // differs from all CIDs
+		return treeEntry{content: "content " + found.file.Content, below: at}, nil // differs from all CIDs
+	}
+	held, err := at.held.Add(0, int(found.held))
+	if err != nil {
+		return treeEntry{}, err
 	}
 
 	entries := make(map[string]link, len(found.entries))
 	for name, l := range found.entries {
 		entries[name] = link{l.Cid, min(l.Size, maxCount)}
 	}
-	return treeEntry{entries: entries}, nil
+	return treeEntry{entries: entries, below: level{at.depth + 1, held}}, nil
 }

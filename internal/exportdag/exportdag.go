@@ -8,6 +8,7 @@ package exportdag
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/ipld/go-ipld-prime/codec/dagjson"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -153,6 +155,12 @@ func (get Getter) value(k cid.Cid, v any) error {
 	if err != nil {
 		return err
 	}
+	release, err := dagblock.Reserve(context.Background(), cid.NewCidV1(cid.DagCBOR, k.Hash()), data)
+	if err != nil {
+		return pinset.Wrap(pinset.KindInvalid, err, "%s is not a part of an export", k)
+	}
+	defer release()
+
 	n, err := ipld.Decode(data, dagcbor.Decode)
 	if err == nil {
 		data, err = ipld.Encode(n, dagjson.Encode)

@@ -1,6 +1,7 @@
 package parts
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -192,16 +194,18 @@ func (c *Cutter) Walk(ctx context.Context, dag ipld.NodeGetter, root cid.Cid) er
 	if c.prior != nil {
 		c.prior.readLeaves(ctx)
 	}
-	return c.walk(ctx, dag, nd, 0)
+	return c.walk(ctx, dag, nd, 0, 0)
 }
 
-func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, depth int) error {
+func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, depth int, above dagblock.Held) error {
 	if depth > maxDepth {
 		return pinset.Invalid("the DAG has more than %d levels", maxDepth)
 	}
 	for links := nd.Links(); len(links) > 0; {
 		group := links[:min(len(links), max(1, readAhead-depth))] // deep DAGs must not fill the memory
 		children, err := c.read(ctx, dag, group)
+		held, tooLarge := above.AddNodes(children...)
+		err = cmp.Or(err, tooLarge)
 		for i, l := range group {
 			switch {
 			case err != nil:
@@ -215,7 +219,7 @@ func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, de
 			case children[i] == nil:
 				err = c.add(Entry{CID: l.Cid, Size: l.Size}, false)
 			default:
-				err = c.walk(ctx, dag, children[i], depth+1)
+				err = c.walk(ctx, dag, children[i], depth+1, held)
 			}
 		}
 

@@ -74,7 +74,7 @@ func (c *Cutter) Rescue(ctx context.Context, brief, patient ipld.NodeGetter, roo
 		if err != nil {
 			return err
 		}
-		if err := c.walk(ctx, patient, nd, 0); err != nil {
+		if err := c.walk(ctx, patient, nd, 0, 0); err != nil {
 			return err
 		}
 	}
@@ -108,7 +108,7 @@ func (c *Cutter) readAgain(ctx context.Context, dag ipld.NodeGetter, links []cid
 		if found[i] == nil {
 			err = c.addHole(links[i])
 		} else {
-			err = c.walk(ctx, dag, found[i], 0)
+			err = c.walk(ctx, dag, found[i], 0, 0)
 		}
 	}
 	return err

@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -36,7 +36,7 @@ func newManifest(listed []Listing) (Part, error) {
 
 // IsManifest reports whether a block is that of a manifest.
 func IsManifest(block []byte) bool {
-	nd, err := merkledag.DecodeProtobuf(block)
+	nd, err := dagblock.Protobuf(block)
 	return err == nil && string(nd.Data()) == marker+manifestLabel
 }
 

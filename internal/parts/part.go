@@ -23,6 +23,7 @@ import (
 	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -116,7 +117,7 @@ func hashOf(k cid.Cid, n int) uint64 {
 
 // LinksOf returns the links in the block of a part. isPart is false for every other block.
 func LinksOf(block []byte) (links []*ipld.Link, isPart bool) {
-	nd, err := merkledag.DecodeProtobuf(block)
+	nd, err := dagblock.Protobuf(block)
 	if err != nil || !bytes.HasPrefix(nd.Data(), []byte(marker)) {
 		return nil, false
 	}

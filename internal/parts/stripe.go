@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 	"github.com/klauspost/reedsolomon"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -120,7 +120,7 @@ func join(entries []Entry, length uint64) []byte {
 // shard that is larger than any that a Cutter makes.
 func DecodeShard(block []byte) (s Shard, err error) {
 	invalid := pinset.Invalid("the block is not that of a shard")
-	nd, err := merkledag.DecodeProtobuf(block)
+	nd, err := dagblock.Protobuf(block)
 	if err != nil {
 		return s, invalid
 	}

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,34 +39,33 @@ type Found struct {
 // because the node has all of the DAG, or not even its root.
 func Find(ctx context.Context, node Node, root cid.Cid) (Found, error) {
 	root = pinset.V1(root)
-	s := &search{blocks: map[cid.Cid]*block{}}
-	read := func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) { return s.read(ctx, node, l.CID) }
-	if err := walk(ctx, root, read); err != nil {
+	s := &search{
+		node: node, blocks: pinset.Kept{Blocks: true}, judged: map[cid.Cid]verdict{},
+		inner: dagwalk.Set{}, folders: dagwalk.Set{}, missing: dagwalk.Set{}, linked: dagwalk.Set{},
+	}
+	if err := walk(ctx, root, s.read); err != nil {
 		return Found{}, err
 	}
-
-	top, err := s.judge(root, 0)
-	if err != nil {
-		return Found{}, err
-	}
-	if top.isMissing || top.isComplete {
+	if len(s.missing) == 0 || s.missing.Has(root) {
 		return Found{}, pinset.NotFound("the IPFS node has all of %s, or nothing", root)
 	}
 
-	w, err := Wrap(s.subtrees, s.single)
-	found := Found{Wrapper: w, Bytes: w.Size(), Kept: top.files}
-	for _, b := range s.blocks {
-		found.Bytes += b.size
+	top, err := s.judge(ctx, root, 0, 0)
+	if err != nil {
+		return Found{}, err
 	}
-	if top.kind == file {
-		found.Kept = s.countBlocks()
+
+	w, err := Wrap(s.subtrees, s.single)
+	found := Found{Wrapper: w, Bytes: w.Size() + s.bytes, Kept: top.files}
+	if !s.folders.Has(root) {
+		found.Kept = s.blocks
 	}
 	return found, err
 }
 
 // walk visits each block once, whatever the versions of its CIDs.
 func walk(ctx context.Context, root cid.Cid, visit func(context.Context, pinset.Link) ([]pinset.Link, error)) error {
-	seen := cid.NewSet()
+	seen := dagwalk.Set{}
 	return dagwalk.Walk(ctx, root, parallelReads, func(k cid.Cid) bool { return seen.Visit(pinset.V1(k)) }, visit)
 }
 
@@ -78,8 +78,11 @@ const (
 )
 
 func kindOf(k cid.Cid, data []byte) (_ kind, prefix int) {
-	nd, err := merkledag.DecodeProtobuf(data)
-	if k.Type() != cid.DagProtobuf || err != nil {
+	if k.Type() != cid.DagProtobuf {
+		return file, 0
+	}
+	nd, err := dagblock.Protobuf(data)
+	if err != nil {
 		return file, 0
 	}
 	fs, err := ft.FSNodeFromBytes(nd.Data())
@@ -94,83 +97,126 @@ func kindOf(k cid.Cid, data []byte) (_ kind, prefix int) {
 	return folder, prefix
 }
 
-// block is what a search knows about a block.
-type block struct {
-	links []cid.Cid
-	size  uint64
-	kind  kind
-	files pinset.Kept // the files at and below the block
-
-	isMissing, isJudged, isComplete bool
-}
-
+// search reads a DAG twice. First it finds out which blocks exist, several at a time. Then it reads
+// those with links again, depth first. So it never has all links in memory.
 type search struct {
-	mu     sync.Mutex // guards blocks during the walk
-	blocks map[cid.Cid]*block
+	node Node
 
+	mu                      sync.Mutex // guards the following fields during the first reading
+	inner, folders, missing dagwalk.Set
+	blocks                  pinset.Kept
+	bytes                   uint64
+
+	judged           map[cid.Cid]verdict // the inner blocks
+	linked           dagwalk.Set         // the CIDs in subtrees
 	subtrees, single []cid.Cid
 }
 
-func (s *search) read(ctx context.Context, node Node, k cid.Cid) ([]pinset.Link, error) {
-	links, size, err := node.LocalLinks(ctx, k)
-	b := &block{size: size}
-	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
-		b = &block{isMissing: true}
-	} else if err != nil {
+// verdict is what a search knows about a subtree.
+type verdict struct {
+	files      pinset.Kept
+	isComplete bool
+}
+
+func (s *search) read(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	k := l.CID
+	links, size, err := s.node.LocalLinks(ctx, k)
+	isMissing := err != nil && pinset.KindOf(err) == pinset.KindNotFound
+	if err != nil && !isMissing {
 		return nil, err
 	}
-	for _, l := range links {
-		b.links = append(b.links, pinset.V1(l.CID))
-	}
 
+	kind := file
 	hasNames := slices.ContainsFunc(links, func(l pinset.Link) bool { return l.Name != "" })
-	if !b.isMissing && k.Type() == cid.DagProtobuf && (hasNames || size <= maxEmptyBlock) {
-		data, err := node.LocalBlock(ctx, k)
+	if !isMissing && k.Type() == cid.DagProtobuf && (hasNames || size <= maxEmptyBlock) {
+		data, err := s.node.LocalBlock(ctx, k)
 		if err != nil {
 			return nil, err
 		}
-		b.kind, _ = kindOf(k, data)
+		kind, _ = kindOf(k, data)
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.blocks[pinset.V1(k)] = b
+	k = pinset.V1(k)
+	s.blocks.Total++
+	if isMissing {
+		s.missing.Visit(k)
+		s.blocks.AtLeast = s.blocks.AtLeast || k.Type() != cid.Raw
+		return nil, nil
+	}
+
+	s.blocks.Have++
+	s.bytes += size
+	if len(links) > 0 {
+		s.inner.Visit(k)
+	}
+	if kind == folder {
+		s.folders.Visit(k)
+	}
 	return links, nil
 }
 
 // judge finds out whether a subtree is complete, counts its files, and collects the remnant's links.
-func (s *search) judge(k cid.Cid, depth int) (*block, error) {
-	b := s.blocks[k]
-	if b.isJudged {
-		return b, nil
+func (s *search) judge(ctx context.Context, k cid.Cid, depth int, held dagblock.Held) (v verdict, err error) {
+	if v, ok := s.judged[k]; ok {
+		return v, nil
 	}
-	if depth > maxDepth {
-		return nil, pinset.Invalid("the DAG is more than %d blocks deep", maxDepth)
-	}
-
-	b.isJudged, b.isComplete = true, !b.isMissing
-	for _, l := range b.links {
-		below, err := s.judge(l, depth+1)
-		if err != nil {
-			return nil, err
-		}
-		b.isComplete = b.isComplete && below.isComplete
-		b.files = sum(b.files, below.files)
-	}
-
-	if b.kind == file {
-		b.files = pinset.Kept{Total: 1, AtLeast: b.isMissing && k.Type() == cid.DagProtobuf} // a missing block can be a folder
-		if b.isComplete {
-			b.files.Have = 1
+	isMissing, isInner := s.missing.Has(k), s.inner.Has(k)
+	v.isComplete = !isMissing
+	if isInner {
+		if v, err = s.judgeLinks(ctx, k, depth, held); err != nil {
+			return v, err
 		}
 	}
 
-	if !b.isComplete && !b.isMissing {
-		s.single = append(s.single, k)
-		s.subtrees = append(s.subtrees, slices.DeleteFunc(b.links, func(l cid.Cid) bool { return !s.blocks[l].isComplete })...)
+	if !s.folders.Has(k) {
+		v.files = pinset.Kept{Total: 1, AtLeast: isMissing && k.Type() == cid.DagProtobuf} // a missing block can be a folder
+		if v.isComplete {
+			v.files.Have = 1
+		}
 	}
-	return b, nil
+	if isInner {
+		s.judged[k] = v
+	}
+	return v, nil
 }
+
+func (s *search) judgeLinks(ctx context.Context, k cid.Cid, depth int, held dagblock.Held) (verdict, error) {
+	if depth > maxDepth {
+		return verdict{}, pinset.Invalid("the DAG is more than %d blocks deep", maxDepth)
+	}
+	links, size, err := s.node.LocalLinks(ctx, k)
+	if err != nil { // not KindNotFound, which means that there is no remnant
+		return verdict{}, pinset.Errorf(pinset.KindUnavailable, "read block %s again: %v", k, err)
+	}
+	if held, err = held.Add(0, 2*int(size)+len(links)*refSize); err != nil {
+		return verdict{}, err
+	}
+
+	v := verdict{isComplete: true}
+	var complete []cid.Cid
+	for _, l := range dagwalk.Refs(links) {
+		child := pinset.V1(l.CID)
+		below, err := s.judge(ctx, child, depth+1, held)
+		if err != nil {
+			return verdict{}, err
+		}
+		v = verdict{sum(v.files, below.files), v.isComplete && below.isComplete}
+		if below.isComplete {
+			complete = append(complete, child)
+		}
+	}
+
+	if !v.isComplete {
+		s.single = append(s.single, k)
+		s.subtrees = append(s.subtrees, slices.DeleteFunc(complete, func(l cid.Cid) bool { return !s.linked.Visit(l) })...)
+	}
+	return v, nil
+}
+
+// refSize is the memory for a link in judgeLinks without its CID, in bytes.
+const refSize = 40
 
 // sum adds two counts. It cannot overflow, although a small DAG can repeat a folder very often.
 func sum(a, b pinset.Kept) pinset.Kept {
@@ -178,24 +224,12 @@ func sum(a, b pinset.Kept) pinset.Kept {
 	return pinset.Kept{Have: min(a.Have+b.Have, most), Total: min(a.Total+b.Total, most), AtLeast: a.AtLeast || b.AtLeast}
 }
 
-func (s *search) countBlocks() pinset.Kept {
-	kept := pinset.Kept{Total: uint64(len(s.blocks)), Blocks: true}
-	for k, b := range s.blocks {
-		if b.isMissing {
-			kept.AtLeast = kept.AtLeast || k.Type() != cid.Raw
-		} else {
-			kept.Have++
-		}
-	}
-	return kept
-}
-
 // Shared returns the size of the blocks that two complete DAGs on a node have in common. Unlike
 // dagwalk.Added, it does not need them to have a similar shape.
 func Shared(ctx context.Context, node Node, a, b cid.Cid) (bytes uint64, err error) {
 	var mu sync.Mutex
-	sizes := map[string]uint64{} // by multihash
-	note := func(k cid.Cid, size uint64) { sizes[string(k.Hash())] = size }
+	inFirst, counted := dagwalk.Set{}, dagwalk.Set{} // as raw CIDs
+	note := func(k cid.Cid, _ uint64) { inFirst.Visit(parts.Raw(k)) }
 	visit := func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		links, size, err := node.LocalLinks(ctx, l.CID)
 		mu.Lock()
@@ -207,9 +241,10 @@ func Shared(ctx context.Context, node Node, a, b cid.Cid) (bytes uint64, err err
 		return 0, err
 	}
 
-	note = func(k cid.Cid, _ uint64) {
-		bytes += sizes[string(k.Hash())]
-		delete(sizes, string(k.Hash()))
+	note = func(k cid.Cid, size uint64) {
+		if raw := parts.Raw(k); inFirst.Has(raw) && counted.Visit(raw) {
+			bytes += size
+		}
 	}
 	if err := walk(ctx, b, visit); err != nil {
 		return 0, err

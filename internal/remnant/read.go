@@ -1,11 +1,14 @@
 package remnant
 
 import (
+	"cmp"
 	"context"
 	"path"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/pinset"
@@ -17,7 +20,7 @@ import (
 type GetBlock func(context.Context, cid.Cid) ([]byte, error)
 
 // maxKept limits the links of a remnant that a peer reads.
-const maxKept = 4 << 20
+const maxKept = 2 << 20
 
 // ownLinks returns the links in a remnant's own block. isOwn is false for every other block.
 func ownLinks(ctx context.Context, get GetBlock, k cid.Cid) (links []cid.Cid, isOwn bool, err error) {
@@ -39,6 +42,7 @@ func ownLinks(ctx context.Context, get GetBlock, k cid.Cid) (links []cid.Cid, is
 // linksOf returns the subtrees and single blocks of a remnant. The error is KindInvalid unless Wrap
 // has made it, so its own blocks hide nothing else.
 func linksOf(ctx context.Context, get GetBlock, root cid.Cid) ([]cid.Cid, error) {
+	seen := dagwalk.Set{}
 	for level := []cid.Cid{root}; ; {
 		var below []cid.Cid
 		for _, k := range level {
@@ -46,8 +50,14 @@ func linksOf(ctx context.Context, get GetBlock, root cid.Cid) ([]cid.Cid, error)
 			if err != nil {
 				return nil, err
 			}
-			if !isOwn || len(links) == 0 || len(below) > maxKept {
+			if !isOwn || len(links) == 0 {
 				return level, checkWrapped(root, level)
+			}
+			if len(links) > maxLinks || !seen.Visit(k) { // a few blocks could stand for any number of links
+				return nil, pinset.Invalid("%s is no remnant", root)
+			}
+			if len(below)+len(links) > maxKept {
+				return nil, pinset.Errorf(pinset.KindRefused, "the remnant %s has more than %d links", root, maxKept)
 			}
 			below = append(below, links...)
 		}
@@ -75,52 +85,53 @@ func Contains(ctx context.Context, get GetBlock, large, small cid.Cid) (bool, er
 	}
 
 	// What the two have in common is read last, because it rarely contains what is still wanted.
-	var common []cid.Cid
-	next, err := linksOf(ctx, get, large)
-	for seen := cid.NewSet(); err == nil; {
-		var fresh []cid.Cid
-		for _, k := range next {
-			k = pinset.V1(k)
-			isFirst := seen.Visit(k)
-			if isFirst && wanted[k] {
-				common = append(common, k)
-			} else if isFirst {
-				fresh = append(fresh, k)
-			}
-			delete(wanted, k)
-			delete(wanted, parts.Raw(k))
+	var fresh, common []cid.Cid
+	seen := dagwalk.Set{}
+	note := func(k cid.Cid) {
+		k = pinset.V1(k)
+		switch {
+		case k.Type() == cid.Raw || !seen.Visit(k):
+		case wanted[k]:
+			common = append(common, k)
+		default:
+			fresh = append(fresh, k)
 		}
+		delete(wanted, k)
+		delete(wanted, parts.Raw(k))
+	}
 
+	if links, err = linksOf(ctx, get, large); err != nil {
+		return false, err
+	}
+	for _, k := range links {
+		note(k)
+	}
+
+	for len(wanted) > 0 && len(fresh)+len(common) > 0 {
 		if len(fresh) == 0 {
 			fresh, common = common, nil
 		}
-		if len(wanted) == 0 || len(fresh) == 0 {
-			return len(wanted) == 0, nil
+		if len(fresh) > maxKept {
+			return false, dagblock.ErrTooLarge
 		}
-		next, err = linksBelow(ctx, get, fresh)
+
+		below, _, err := readLinks(ctx, get, fresh[0])
+		if err != nil {
+			return false, err
+		}
+		fresh = fresh[1:]
+		for _, l := range below {
+			note(l.CID)
+		}
 	}
-	return false, err
+	return len(wanted) == 0, nil
 }
 
-func linksBelow(ctx context.Context, get GetBlock, blocks []cid.Cid) (below []cid.Cid, err error) {
-	for _, k := range blocks {
-		if k.Type() == cid.Raw {
-			continue
-		}
-		data, err := get(ctx, k)
-		if err != nil {
-			return nil, err
-		}
-
-		links, err := dagwalk.Links(k, data)
-		if err != nil {
-			return nil, err
-		}
-		for _, l := range links {
-			below = append(below, l.CID)
-		}
+func readLinks(ctx context.Context, get GetBlock, k cid.Cid) (links []pinset.Link, data []byte, err error) {
+	if data, err = get(ctx, k); err == nil {
+		links, err = dagwalk.Links(k, data)
 	}
-	return below, nil
+	return links, data, err
 }
 
 // Gap is a file or folder of which a remnant lacks something.
@@ -129,23 +140,49 @@ type Gap struct {
 	HasSome bool   // whether the remnant has some of its blocks
 }
 
+// GapList collects gaps. A few blocks can describe any number of them, with paths of any length.
+type GapList struct {
+	All  []Gap
+	held dagblock.Held
+}
+
+// Add appends a gap, unless it repeats the last one. The error is dagblock.ErrTooLarge if the list is too large.
+func (l *GapList) Add(gap Gap) (err error) {
+	if len(l.All) > 0 && l.All[len(l.All)-1] == gap {
+		return nil
+	}
+	if l.held, err = l.held.Add(1, len(gap.Path)); err == nil {
+		l.All = append(l.All, gap)
+	}
+	return err
+}
+
 // Gaps returns what a remnant lacks of the DAG below root. A folder that occurs twice is listed once.
 // The error is KindInvalid if the remnant links to anything that is not in this DAG.
 func Gaps(ctx context.Context, get GetBlock, remnant, root cid.Cid) ([]Gap, error) {
-	o, err := outlineOf(ctx, get, remnant, root)
-	if err != nil {
+	var gaps GapList
+	o := outline{get: get, onGap: func(at *name, hasSome bool) error { return gaps.Add(Gap{at.path(), hasSome}) }}
+	if err := o.walk(ctx, remnant, root); err != nil {
 		return nil, err
 	}
-	return o.gaps, nil
+	return gaps.All, nil
 }
 
-// Holes is like Gaps, but returns the links that lead out of the remnant. Some can occur twice.
-func Holes(ctx context.Context, get GetBlock, remnant, root cid.Cid) ([]cid.Cid, error) {
-	o, err := outlineOf(ctx, get, remnant, root)
-	if err != nil {
+// Holes is like Gaps, but returns the links that lead out of the remnant.
+func Holes(ctx context.Context, get GetBlock, remnant, root cid.Cid) (holes []cid.Cid, err error) {
+	var held dagblock.Held
+	seen := dagwalk.Set{}
+	o := outline{get: get, onHole: func(k cid.Cid) (err error) {
+		if seen.Visit(k) {
+			holes = append(holes, k)
+			held, err = held.Add(0, 2*k.ByteLen())
+		}
+		return err
+	}}
+	if err := o.walk(ctx, remnant, root); err != nil {
 		return nil, err
 	}
-	return o.holes, nil
+	return holes, nil
 }
 
 // Content returns the subtrees and single blocks of a remnant.
@@ -153,86 +190,127 @@ func Content(ctx context.Context, get GetBlock, remnant cid.Cid) ([]cid.Cid, err
 	return linksOf(ctx, get, remnant)
 }
 
-func outlineOf(ctx context.Context, get GetBlock, remnant, root cid.Cid) (*outline, error) {
-	links, err := linksOf(ctx, get, remnant)
-	if err != nil {
-		return nil, err
-	}
-	o := &outline{get: get, kept: map[cid.Cid]bool{}, reached: cid.NewSet(), read: cid.NewSet()}
-	for _, k := range links {
-		o.kept[k] = true
-	}
-
-	for o.todo = []entry{{cid: pinset.V1(root)}}; len(o.todo) > 0; o.todo = o.todo[1:] {
-		if err := o.visit(ctx, o.todo[0]); err != nil {
-			return nil, err
-		}
-	}
-	if o.reached.Len() < len(o.kept) {
-		return nil, pinset.Invalid("%s is no remnant of %s", remnant, root)
-	}
-	return o, nil
-}
-
 // outline walks the blocks that a remnant has without all that is below them.
 type outline struct {
-	get           GetBlock
-	kept          map[cid.Cid]bool // the links of the remnant
-	reached, read *cid.Set
+	get    GetBlock
+	onGap  func(at *name, hasSome bool) error // if it is nil, the walk keeps no names
+	onHole func(cid.Cid) error                // can be nil
+
+	kept, reached dagwalk.Set // the links of the remnant, and those of them that are in the DAG
+	queued        dagwalk.Set
+	kinds         map[cid.Cid]kind // of the blocks that were read; only for onGap
 	todo          []entry
-	gaps          []Gap
-	holes         []cid.Cid
+	held          dagblock.Held
 }
 
 type entry struct {
 	cid      cid.Cid
-	path     string
-	isInside bool // whether the block is a further one of the file or folder at path
-	isListed bool // whether gaps has the path already
+	name     *name // nil for the root
+	isInside bool  // whether the block is a further one of the file or folder with this name
+	isListed bool  // whether onGap has had the name already
 }
 
-func (o *outline) visit(ctx context.Context, e entry) error {
-	if o.kept[e.cid] {
-		o.reached.Add(e.cid)
-		return nil
-	}
-	if !o.kept[parts.Raw(e.cid)] {
-		o.holes = append(o.holes, e.cid)
-		o.list(e, e.isInside)
-		return nil
-	}
+// name is the end of a path. Entries share the rest, which can be far longer than their blocks.
+type name struct {
+	folder *name
+	text   string
+}
 
-	o.reached.Add(parts.Raw(e.cid))
-	data, err := o.get(ctx, e.cid)
+func (n *name) path() string {
+	var names []string
+	for ; n != nil; n = n.folder {
+		names = append(names, n.text)
+	}
+	slices.Reverse(names)
+	return path.Join(names...)
+}
+
+func (o *outline) walk(ctx context.Context, remnant, root cid.Cid) error {
+	links, err := linksOf(ctx, o.get, remnant)
 	if err != nil {
 		return err
 	}
-	links, err := dagwalk.Links(e.cid, data)
-	if err != nil {
-		return err
+	o.kept, o.reached, o.queued = dagwalk.Set{}, dagwalk.Set{}, dagwalk.Set{}
+	o.kinds = map[cid.Cid]kind{}
+	for _, k := range links {
+		o.kept.Visit(k)
 	}
 
-	kind, prefix := kindOf(e.cid, data)
-	if kind == file {
-		o.list(e, true)
+	err = o.reach(entry{cid: pinset.V1(root)})
+	for ; err == nil && len(o.todo) > 0; o.todo = o.todo[1:] {
+		err = o.open(ctx, o.todo[0])
 	}
-	if !o.read.Visit(e.cid) {
+	if err == nil && len(o.reached) < len(o.kept) {
+		return pinset.Invalid("%s is no remnant of %s", remnant, root)
+	}
+	return err
+}
+
+// reach looks at a link, and queues it if the remnant has only a part of its DAG.
+func (o *outline) reach(e entry) (err error) {
+	if o.kept.Has(e.cid) {
+		o.reached.Visit(e.cid)
 		return nil
 	}
-	for _, l := range links {
-		below := entry{cid: pinset.V1(l.CID), path: e.path, isInside: true, isListed: e.isListed || kind == file}
-		if !below.isListed && len(l.Name) > prefix {
-			below.path, below.isInside = path.Join(e.path, l.Name[prefix:]), false
+	if !o.kept.Has(parts.Raw(e.cid)) {
+		if o.onHole != nil {
+			err = o.onHole(e.cid)
 		}
-		o.todo = append(o.todo, below)
+		return cmp.Or(err, o.list(e, e.isInside))
+	}
+
+	o.reached.Visit(parts.Raw(e.cid))
+	if isNew := o.queued.Visit(e.cid); !isNew && (o.onGap == nil || e.isListed) {
+		return nil
+	}
+	o.todo = append(o.todo, e)
+
+	bytes := 0
+	if e.name != nil && !e.isInside {
+		bytes = len(e.name.text)
+	}
+	o.held, err = o.held.Add(1, bytes)
+	return err
+}
+
+func (o *outline) open(ctx context.Context, e entry) error {
+	if kind, wasRead := o.kinds[e.cid]; wasRead {
+		if kind == file {
+			return o.list(e, true)
+		}
+		return nil
+	}
+
+	links, data, err := readLinks(ctx, o.get, e.cid)
+	if err != nil {
+		return err
+	}
+	kind, prefix := file, 0
+	if o.onGap != nil {
+		kind, prefix = kindOf(e.cid, data)
+		o.kinds[e.cid] = kind
+	}
+	if kind == file {
+		if err := o.list(e, true); err != nil {
+			return err
+		}
+	}
+
+	for _, l := range links {
+		below := entry{cid: pinset.V1(l.CID), name: e.name, isInside: true, isListed: e.isListed || kind == file}
+		if !below.isListed && len(l.Name) > prefix {
+			below.name, below.isInside = &name{e.name, l.Name[prefix:]}, false
+		}
+		if err := o.reach(below); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-func (o *outline) list(e entry, hasSome bool) {
-	gap := Gap{Path: e.path, HasSome: hasSome}
-	isRepeat := len(o.gaps) > 0 && o.gaps[len(o.gaps)-1] == gap
-	if !e.isListed && !isRepeat {
-		o.gaps = append(o.gaps, gap)
+func (o *outline) list(e entry, hasSome bool) error {
+	if e.isListed || o.onGap == nil {
+		return nil
 	}
+	return o.onGap(e.name, hasSome)
 }

@@ -8,10 +8,13 @@ import (
 	"strings"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -38,7 +41,7 @@ func (w Wrapper) Size() (size uint64) {
 func Wrap(subtrees, single []cid.Cid) (w Wrapper, err error) {
 	level := make([]cid.Cid, 0, len(subtrees)+len(single))
 	for _, k := range subtrees {
-		level = append(level, cid.NewCidV1(k.Type(), k.Hash()))
+		level = append(level, pinset.V1(k))
 	}
 	for _, k := range single {
 		level = append(level, parts.Raw(k))
@@ -65,7 +68,7 @@ func LinksOf(data []byte) (links []*ipld.Link, isOwn bool) {
 	if !bytes.HasSuffix(data, []byte(marker)) { // in dag-pb, the data field comes last
 		return nil, false
 	}
-	nd, err := merkledag.DecodeProtobuf(data)
+	nd, err := dagblock.Protobuf(data)
 	if err != nil || string(nd.Data()) != marker {
 		return nil, false
 	}
@@ -83,11 +86,16 @@ func (w *Wrapper) add(links []cid.Cid) error {
 			return err
 		}
 	}
-	if _, err := nd.EncodeProtobuf(false); err != nil {
+	data, err := nd.EncodeProtobuf(false)
+	if err != nil {
+		return err
+	}
+	b, err := blocks.NewBlockWithCid(data, nd.Cid())
+	if err != nil {
 		return err
 	}
 
 	w.Root = nd.Cid()
-	w.Blocks = append(w.Blocks, nd)
+	w.Blocks = append(w.Blocks, dagblock.Opaque{Block: b}) // a decoded block is five times as large
 	return nil
 }

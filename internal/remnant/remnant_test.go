@@ -2,9 +2,12 @@ package remnant_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
@@ -12,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
@@ -152,6 +156,62 @@ func TestRemnantWithOtherDataIsInvalid(t *testing.T) {
 	for _, k := range []cid.Cid{smuggled.Root, a.sub.Cid()} {
 		if _, err := remnant.Gaps(t.Context(), a.all.LocalBlock, k, a.root.Cid()); err == nil || pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%s: %v", k, err)
+		}
+	}
+}
+
+func TestLongNamesAreNotRepeated(t *testing.T) {
+	a := newArchive(t)
+	top := ft.EmptyDirNode()
+	long := strings.Repeat("n", 500_000)
+	if err := top.AddNodeLink(long, a.root); err != nil {
+		t.Fatal(err)
+	}
+	a.all.put(top)
+	found := a.without(top.Cid(), a.small[0])
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	gaps, err := remnant.Gaps(t.Context(), a.all.LocalBlock, found.Root, top.Cid())
+	runtime.ReadMemStats(&after)
+	if err != nil || !slices.Equal(gaps, []remnant.Gap{{Path: long + "/0"}}) {
+		t.Errorf("got %d gaps: %v", len(gaps), err)
+	}
+	if n := after.TotalAlloc - before.TotalAlloc; n > 20<<20 {
+		t.Errorf("allocated %d bytes", n)
+	}
+
+	// The list of all these paths is refused, but the remnant is not.
+	found = a.without(top.Cid(), a.small...)
+	if _, err := remnant.Gaps(t.Context(), a.all.LocalBlock, found.Root, top.Cid()); !errors.Is(err, dagblock.ErrTooLarge) {
+		t.Errorf("600 long paths: %v", err)
+	}
+	if _, err := remnant.Check(t.Context(), a.all.LocalBlock, found.Root, top.Cid(), remnant.Figures{}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestCheckCorrectsFalseFigures(t *testing.T) {
+	a := newArchive(t)
+	found := a.without(a.root.Cid(), a.small[0])
+	truth := remnant.Figures{Bytes: found.Bytes, Kept: found.Kept}
+	lies := []remnant.Figures{{}, {Bytes: 1 << 50, Kept: pinset.Kept{Have: 9, Total: 9, Blocks: true}}}
+	for _, claim := range append(lies, truth) {
+		if got, err := remnant.Check(t.Context(), a.all.LocalBlock, found.Root, a.root.Cid(), claim); err != nil || got != truth {
+			t.Errorf("%+v became %+v, want %+v: %v", claim, got, truth, err)
+		}
+	}
+
+	// Without one of its blocks, the remnant cannot be counted again, like a large one.
+	delete(a.all, string(a.small[1].Cid().Hash()))
+	if got, err := remnant.Check(t.Context(), a.all.LocalBlock, found.Root, a.root.Cid(), truth); err != nil || got != truth {
+		t.Errorf("the truth became %+v: %v", got, err)
+	}
+	for _, claim := range lies {
+		got, err := remnant.Check(t.Context(), a.all.LocalBlock, found.Root, a.root.Cid(), claim)
+		isNear := got.Bytes > truth.Bytes/2 && got.Bytes < 2*truth.Bytes
+		if err != nil || !isNear || got.Kept.Have >= got.Kept.Total || got.Kept.Blocks {
+			t.Errorf("%+v became %+v: %v", claim, got, err)
 		}
 	}
 }

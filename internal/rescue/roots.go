@@ -7,13 +7,13 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/blockdir"
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -93,11 +93,11 @@ func isDir(c cid.Cid, data []byte) bool {
 	if c.Type() != cid.DagProtobuf {
 		return false
 	}
-	nd, err := merkledag.DecodeProtobuf(data)
+	nd, err := dagblock.Decode(c, data)
 	if err != nil {
 		return false
 	}
-	fsn, err := ft.FSNodeFromBytes(nd.Data())
+	fsn, err := ft.ExtractFSNode(nd)
 	return err == nil && fsn.IsDir()
 }
 

@@ -4,27 +4,12 @@ import (
 	"context"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
-	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	ipldlegacy "github.com/ipfs/go-ipld-legacy"
 	"golang.org/x/sync/errgroup"
-)
 
-// DecodeNode decodes the data of a block.
-func DecodeNode(c cid.Cid, data []byte) (ipld.Node, error) {
-	b, err := blocks.NewBlockWithCid(data, c)
-	if err != nil {
-		return nil, err
-	}
-	switch c.Type() {
-	case cid.DagProtobuf:
-		return merkledag.DecodeProtobufBlock(b)
-	case cid.Raw:
-		return merkledag.DecodeRawBlock(b)
-	}
-	return ipldlegacy.NewDecoder().DecodeNode(context.Background(), b)
-}
+	"github.com/pinfold/pinfold/internal/dagblock"
+)
 
 // NewReader returns a read-only DAG service that gets its blocks from a function. GetMany
 // reads at most parallel blocks at the same time.
@@ -42,7 +27,7 @@ func (g nodeGetter) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return DecodeNode(k, data)
+	return dagblock.Decode(k, data)
 }
 
 // GetMany sends errors last, because readers of files drop all blocks that follow an error.

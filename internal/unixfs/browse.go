@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/boxo/ipld/unixfs"
@@ -19,15 +20,17 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
-	keptFolders    = 4       // number of large folders whose names a Browser remembers
-	maxKeptNames   = 100_000 // number of names above which it does not remember a folder
-	maxFound       = 1000    // number of results at which a search ends
-	maxSearchPath  = 4096    // length in bytes above which a search leaves out a path
-	maxSearchDepth = 64      // number of folders inside each other that a search opens
+	keptFolders    = 4        // number of large folders whose names a Browser remembers
+	maxKeptSize    = 20 << 20 // size in bytes of about 100,000 names, above which it does not remember a folder
+	maxFound       = 1000     // number of results at which a search ends
+	maxSearchPath  = 4096     // length in bytes above which a search leaves out a path
+	maxSortedName  = 1024     // number of bytes of a name that decide about its place
+	maxSearchDepth = 64       // number of folders inside each other that a search opens
 )
 
 // Browser lists folders page by page, in an order for people. It is safe for concurrent use.
@@ -77,7 +80,7 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 	if words := strings.Fields(fold(q.Search)); len(words) > 0 {
 		searching, cancel := context.WithTimeout(ctx, q.SearchTime)
 		s := search{browser: b, dag: dag, words: words}
-		s.folder(searching, "", links, 0)
+		s.folder(searching, "", links, 0, 0)
 		cancel()
 		links, p.Incomplete = s.found, p.Incomplete || s.incomplete
 	}
@@ -124,7 +127,8 @@ func (b *Browser) sortedLinks(ctx context.Context, dag ipld.NodeGetter, dir ipld
 	links = slices.SortedFunc(slices.Values(links), func(a, b *ipld.Link) int {
 		return cmp.Or(strings.Compare(keys[a], keys[b]), strings.Compare(a.Name, b.Name))
 	})
-	if inSeveralBlocks := len(links) > len(dir.Links()); inSeveralBlocks && err == nil && len(links) <= maxKeptNames {
+	size, _ := dagblock.Held(0).AddLinks(links) // EntriesOf has checked that
+	if inSeveralBlocks := len(links) > len(dir.Links()); inSeveralBlocks && err == nil && size <= maxKeptSize {
 		b.names.Add(dir.Cid(), links)
 	}
 	return links, err
@@ -138,11 +142,14 @@ var (
 // sortKey ignores case, and puts 9 before 10. Only an entry's own block says whether it is a
 // folder, so names without an extension come first instead.
 func sortKey(name string) string {
-	name, group := fold(name), "0"
+	name, group := fold(name[:min(len(name), maxSortedName)]), "0"
 	if anyExtension.MatchString(gopath.Ext(name)) {
 		group = "1"
 	}
-	return group + digits.ReplaceAllStringFunc(name, func(n string) string { return strings.Repeat("0", max(0, 20-len(n))) + n })
+	return group + digits.ReplaceAllStringFunc(name, func(n string) string {
+		n = strings.TrimLeft(n, "0")
+		return "0" + string(rune(min(len(n), unicode.MaxASCII))) + n // the longer number is the greater one
+	})
 }
 
 func fold(text string) string { return cases.Fold().String(norm.NFC.String(text)) }
@@ -161,7 +168,13 @@ type search struct {
 }
 
 // folder searches the entries of a folder, and then the folders among them.
-func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, depth int) {
+func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, depth int, held dagblock.Held) {
+	held, err := held.AddLinks(links)
+	if err != nil {
+		s.incomplete = true
+		return
+	}
+
 	var unknown []*ipld.Link
 	for _, l := range links {
 		if len(path)+len(l.Name) > maxSearchPath {
@@ -189,19 +202,19 @@ func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, de
 			return
 		}
 		for _, e := range entries {
-			if e.Missing || e.Dir && s.open(ctx, path+e.Name+"/", e.CID, depth+1) != nil {
+			if e.Missing || e.Dir && s.open(ctx, path+e.Name+"/", e.CID, depth+1, held) != nil {
 				s.incomplete = true
 			}
 		}
 	}
 }
 
-func (s *search) open(ctx context.Context, path string, k cid.Cid, depth int) error {
+func (s *search) open(ctx context.Context, path string, k cid.Cid, depth int, held dagblock.Held) error {
 	dir, err := s.dag.Get(ctx, k)
 	if err != nil {
 		return err
 	}
 	links, err := s.browser.sortedLinks(ctx, s.dag, dir)
-	s.folder(ctx, path, links, depth)
+	s.folder(ctx, path, links, depth, held)
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,6 +24,7 @@ const (
 
 	blocksWithoutSeek = 10 // so many blocks are always read ahead in a file that has had no seek
 	maxBlocksAhead    = 16
+	maxLevelsAhead    = 4 // what was read ahead further up is dropped, and read again later
 )
 
 // File reads a UnixFS file. The reader in boxo fetches ten blocks or more after each seek, at each
@@ -66,6 +68,7 @@ type child struct {
 type branch struct {
 	children []child
 	fetches  []chan fetched // for the first children
+	held     dagblock.Held  // this branch and those above it
 }
 
 type fetched struct {
@@ -214,7 +217,16 @@ func (f *File) enter(b block) {
 	skipped := min(f.skip, uint64(len(b.data)))
 	f.data = b.data[skipped:]
 	f.skip -= skipped
-	f.path = append(f.path, &branch{children: b.children})
+
+	var held dagblock.Held
+	if len(f.path) > 0 {
+		held = f.path[len(f.path)-1].held
+	}
+	held, f.err = held.Add(len(b.children)+1, 0)
+	f.path = append(f.path, &branch{children: b.children, held: held})
+	if far := len(f.path) - 1 - maxLevelsAhead; far >= 0 {
+		f.path[far].fetches = nil
+	}
 }
 
 // step leaves a block that has been read, skips a child, or enters one. It never leaves the root
@@ -247,7 +259,7 @@ func (f *File) step() error {
 	}
 
 	f.enter(got.block)
-	return nil
+	return f.err
 }
 
 // fetchAhead starts to fetch the next child of b, and those that the user will probably need.

@@ -10,6 +10,7 @@ import (
 	uio "github.com/ipfs/boxo/ipld/unixfs/io"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -29,11 +30,16 @@ func Open(ctx context.Context, dag ipld.DAGService, path string) (files.Node, er
 
 // OpenNode is like Open, for a block that has been read.
 func OpenNode(ctx context.Context, dag ipld.DAGService, nd ipld.Node) (files.Node, error) {
+	return openNode(ctx, dag, nd, 0)
+}
+
+// openNode gets what the open directories above the block hold.
+func openNode(ctx context.Context, dag ipld.DAGService, nd ipld.Node, above dagblock.Held) (files.Node, error) {
 	fsn, err := unixfs.ExtractFSNode(nd)
 	switch {
 	case err != nil: // a raw block, or no part of a file at all
 	case fsn.IsDir():
-		return openDirectory(ctx, dag, nd, fsn)
+		return openDirectory(ctx, dag, nd, fsn, above)
 	case fsn.Type() == unixfs.TSymlink:
 		return files.NewSymlinkFile(string(fsn.Data()), fsn.ModTime()), nil
 	case fsn.Type() == unixfs.TMetadata && len(nd.Links()) > 0: // early versions of IPFS put such a block above a file
@@ -49,25 +55,32 @@ func OpenNode(ctx context.Context, dag ipld.DAGService, nd ipld.Node) (files.Nod
 	return f, nil
 }
 
+// directoryMemory is the size of an open directory without its block, and of its readers' stacks, in bytes.
+const directoryMemory = 32 << 10
+
 // directory is like the directory of boxo, whose entries would have the reader of boxo.
 type directory struct {
-	ctx   context.Context
-	dag   ipld.DAGService
-	links uio.Directory
-	stat  *unixfs.FSNode
-	size  uint64
+	ctx  context.Context
+	dag  ipld.DAGService
+	node ipld.Node
+	stat *unixfs.FSNode
+	size uint64
+	held dagblock.Held
 }
 
-func openDirectory(ctx context.Context, dag ipld.DAGService, nd ipld.Node, stat *unixfs.FSNode) (files.Node, error) {
-	links, err := uio.NewDirectoryFromNode(dag, nd)
+func openDirectory(ctx context.Context, dag ipld.DAGService, nd ipld.Node, stat *unixfs.FSNode, above dagblock.Held) (files.Node, error) {
+	held, err := (above + directoryMemory).AddNodes(nd)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := uio.NewDirectoryFromNode(dag, nd); err != nil {
 		return nil, err
 	}
 	size, err := nd.Size()
 	if err != nil {
 		return nil, err
 	}
-	return directory{ctx, dag, links, stat, size}, nil
+	return directory{ctx, dag, nd, stat, size, held}, nil
 }
 
 func (d directory) Close() error         { return nil }
@@ -79,7 +92,7 @@ func (d directory) Entries() files.DirIterator {
 	it := &entries{dir: d, links: make(chan ipld.Link, readAhead)}
 	go func() {
 		defer close(it.links)
-		it.listErr = d.links.ForEachLink(d.ctx, func(l *ipld.Link) error {
+		it.listErr = ForEachEntry(d.ctx, d.dag, d.node, func(l *ipld.Link) error {
 			select {
 			case it.links <- *l:
 				return nil
@@ -119,7 +132,7 @@ func (it *entries) Next() bool {
 	nd, err := it.dir.dag.Get(it.dir.ctx, l.Cid)
 	if err == nil {
 		it.name = l.Name
-		it.node, err = OpenNode(it.dir.ctx, it.dir.dag, nd)
+		it.node, err = openNode(it.dir.ctx, it.dir.dag, nd, it.dir.held)
 	}
 	it.err = err
 	return err == nil

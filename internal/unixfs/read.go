@@ -9,7 +9,9 @@ import (
 	"os"
 	gopath "path"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/ipfs/boxo/ipld/unixfs"
 	uio "github.com/ipfs/boxo/ipld/unixfs/io"
@@ -17,8 +19,8 @@ import (
 	"github.com/ipfs/boxo/verifcid"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -86,49 +88,129 @@ func list(ctx context.Context, dag ipld.DAGService, path string, read entryReade
 // maxShardDepth is the maximum depth of a sharded directory, which uses hashes of 64 bits.
 const maxShardDepth = 64
 
+// maxShardLinks is the largest fanout of a sharded directory that IPFS allows.
+const maxShardLinks = 1024
+
 // EntriesOf returns the entries of a directory. If blocks of a sharded directory are missing, it
-// returns the entries in the other blocks, and an error that wraps pinset.ErrMissing.
+// returns the entries in the other blocks, and an error that wraps pinset.ErrMissing. It refuses a
+// directory with more than about a million entries.
 func EntriesOf(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) (links []*ipld.Link, missing error) {
-	seen := cid.NewSet()
-	for level, depth := []ipld.Node{dir}, 0; len(level) > 0; depth++ {
-		var below []cid.Cid
-		for _, nd := range level {
-			fsn, err := unixfs.ExtractFSNode(nd)
-			if err == nil && depth == 0 && fsn.Type() != unixfs.THAMTShard {
-				return nd.Links(), nil
-			}
-			if err != nil || fsn.Type() != unixfs.THAMTShard || depth > maxShardDepth {
-				return nil, pinset.Invalid("block %s is not a valid part of a directory", nd.Cid())
-			}
+	if fsn, err := unixfs.ExtractFSNode(dir); err == nil && fsn.Type() != unixfs.THAMTShard {
+		return dir.Links(), nil
+	}
+	s := &shards{seen: cid.NewSet()}
+	if err := s.add(dir); err != nil {
+		return nil, err
+	}
 
-			prefix := len(fmt.Sprintf("%X", fsn.Fanout()-1)) // each name begins with its position in the block
-			for _, l := range nd.Links() {
-				if len(l.Name) > prefix {
-					links = append(links, &ipld.Link{Name: l.Name[prefix:], Size: l.Size, Cid: l.Cid})
-				} else if seen.Visit(l.Cid) {
-					below = append(below, l.Cid)
-				}
-			}
+	for depth := 1; len(s.below) > 0; depth++ {
+		if depth > maxShardDepth {
+			return nil, errNoShard(s.below[0])
 		}
-
-		level = make([]ipld.Node, len(below))
-		errs := make([]error, len(below))
-		var g errgroup.Group
-		g.SetLimit(readAhead)
-		for i, k := range below {
-			g.Go(func() error { level[i], errs[i] = dag.Get(ctx, k); return nil })
-		}
-
-		_ = g.Wait()
-		for _, err := range errs {
-			if err != nil && !errors.Is(err, pinset.ErrMissing) {
+		level := s.below
+		s.below = nil
+		for part := range slices.Chunk(level, readAhead) {
+			if err := s.read(ctx, dag, part); err != nil {
 				return nil, err
 			}
-			missing = cmp.Or(missing, err)
 		}
-		level = slices.DeleteFunc(level, func(nd ipld.Node) bool { return nd == nil })
 	}
-	return links, missing
+	return s.entries, s.missing
+}
+
+// shards collects the entries in the blocks of a sharded directory.
+type shards struct {
+	entries []*ipld.Link
+	below   []cid.Cid // the blocks of the next level
+	seen    *cid.Set
+	held    dagblock.Held
+	missing error
+}
+
+// read adds some blocks. It reads them at the same time.
+func (s *shards) read(ctx context.Context, dag ipld.NodeGetter, ks []cid.Cid) error {
+	nodes, errs := make([]ipld.Node, len(ks)), make([]error, len(ks))
+	var reads sync.WaitGroup
+	for i, k := range ks {
+		reads.Go(func() {
+			nodes[i], errs[i] = dag.Get(ctx, k)
+			if errs[i] == nil && len(nodes[i].Links()) > maxShardLinks {
+				nodes[i], errs[i] = nil, errNoShard(k)
+			}
+		})
+	}
+	reads.Wait()
+
+	for i, err := range errs {
+		if err == nil {
+			err = s.add(nodes[i])
+		}
+		if err != nil && !errors.Is(err, pinset.ErrMissing) {
+			return err
+		}
+		s.missing = cmp.Or(s.missing, err)
+	}
+	return nil
+}
+
+func (s *shards) add(nd ipld.Node) error {
+	fsn, err := unixfs.ExtractFSNode(nd)
+	if err != nil || fsn.Type() != unixfs.THAMTShard {
+		return errNoShard(nd.Cid())
+	}
+	links := nd.Links()
+	if s.held, err = s.held.AddLinks(links); err != nil {
+		return err
+	}
+
+	prefix := shardPrefix(fsn)
+	for _, l := range links {
+		if len(l.Name) > prefix {
+			s.entries = append(s.entries, &ipld.Link{Name: l.Name[prefix:], Size: l.Size, Cid: l.Cid})
+		} else if s.seen.Visit(l.Cid) {
+			s.below = append(s.below, l.Cid)
+		}
+	}
+	return nil
+}
+
+// ForEachEntry calls f for the entries of a directory, in their stored order, until the first error.
+// Unlike boxo, it forgets the blocks that it has left, so the directory can have any size.
+func ForEachEntry(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node, f func(*ipld.Link) error) error {
+	return forEachEntry(ctx, dag, dir, 0, f)
+}
+
+func forEachEntry(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, depth int, f func(*ipld.Link) error) error {
+	fsn, err := unixfs.ExtractFSNode(nd)
+	links, isShard := nd.Links(), err == nil && fsn.Type() == unixfs.THAMTShard
+	if depth > 0 && (!isShard || len(links) > maxShardLinks) || depth > maxShardDepth {
+		return errNoShard(nd.Cid())
+	}
+
+	for _, l := range links {
+		switch {
+		case !isShard:
+			err = f(l)
+		case len(l.Name) > shardPrefix(fsn):
+			err = f(&ipld.Link{Name: l.Name[shardPrefix(fsn):], Size: l.Size, Cid: l.Cid})
+		default:
+			var below ipld.Node
+			if below, err = dag.Get(ctx, l.Cid); err == nil {
+				err = forEachEntry(ctx, dag, below, depth+1, f)
+			}
+		}
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shardPrefix returns the length of the position with which each name in a shard begins.
+func shardPrefix(shard *unixfs.FSNode) int { return len(strconv.FormatUint(shard.Fanout()-1, 16)) }
+
+func errNoShard(k cid.Cid) error {
+	return pinset.Invalid("block %s is not a valid part of a directory", k)
 }
 
 // Stat describes the file, directory or symbolic link at a path.

@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -109,7 +110,7 @@ func (im *Importer) replay(ctx context.Context, f replayedFile) (ipld.Node, erro
 
 // add passes on a block with links, after all below it. Its content begins at offset in the file.
 func (r *replay) add(ctx context.Context, k cid.Cid, offset uint64) error {
-	nd, err := DecodeNode(k, r.inner[k])
+	nd, err := dagblock.Decode(k, r.inner[k])
 	if err != nil {
 		return r.fail(err)
 	}

@@ -6,8 +6,9 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/parts"
-	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -53,13 +54,11 @@ func (n *Node) FindData(ctx context.Context, k cid.Cid) error {
 // StoredBytes returns the size of those blocks of a DAG that the node has and that can be reached
 // from the root. It stops counting at limit.
 func (n *Node) StoredBytes(ctx context.Context, root cid.Cid, limit uint64) (bytes uint64, err error) {
-	seen := cid.NewSet()
-	for todo := []cid.Cid{root}; len(todo) > 0 && bytes < limit; {
-		k := todo[len(todo)-1]
+	seen := dagwalk.Set{}
+	var room dagwalk.Limit
+	for todo := []dagwalk.Ref{{CID: root}}; len(todo) > 0 && bytes < limit; {
+		k := todo[len(todo)-1].CID
 		todo = todo[:len(todo)-1]
-		if !seen.Visit(k) {
-			continue
-		}
 
 		size, err := n.DAGSize(ctx, k, pinset.Direct)
 		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
@@ -78,14 +77,16 @@ func (n *Node) StoredBytes(ctx context.Context, root cid.Cid, limit uint64) (byt
 			return 0, err
 		}
 
-		decoded, err := unixfs.DecodeNode(k, block)
+		links, err := dagblock.Links(k, block)
 		if err != nil {
 			return 0, err
 		}
 
-		for _, l := range decoded.Links() {
-			todo = append(todo, l.Cid)
+		below := dagwalk.NewLinks(dagwalk.Refs(links), seen.Visit)
+		if err := room.Check(below, len(todo)+len(below)); err != nil {
+			return 0, err
 		}
+		todo = append(todo, below...)
 	}
 	return min(bytes, limit), nil
 }

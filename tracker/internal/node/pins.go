@@ -7,8 +7,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/deletion"
-	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 )
@@ -72,7 +72,7 @@ func (n *Node) Unwrap(c cid.Cid) cid.Cid {
 	if err != nil || hash.Code != multihash.IDENTITY {
 		return c
 	}
-	nd, err := unixfs.DecodeNode(c, hash.Digest)
+	nd, err := dagblock.Decode(c, hash.Digest)
 	if err != nil || len(nd.Links()) != 1 || n.cfg.Prefix.Wrapper(nd.Links()[0].Cid, ledger.WholeDAG) != c {
 		return c
 	}
