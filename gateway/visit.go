@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -68,51 +67,6 @@ type visit struct {
 
 	latest atomic.Pointer[blocks.Block] // the block that was read last
 	tree   treeRoom
-}
-
-// treeRoom is a request's share of the budget for decoded blocks. boxo decodes all values of a block
-// to follow a path into it, to show it, or to put it into a CAR file.
-type treeRoom struct {
-	mu      sync.Mutex
-	release func() // nil at first
-	isOff   bool   // whether the request decodes nothing, or has ended
-}
-
-// reserve replaces the room for the previous block.
-func (t *treeRoom) reserve(ctx context.Context, b blocks.Block) (err error) {
-	if codec := b.Cid().Type(); codec == cid.Raw || codec == cid.DagProtobuf { // noteLinks limits these
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.isOff {
-		return nil
-	}
-	if t.release != nil {
-		t.release()
-	}
-
-	t.release, err = dagblock.Reserve(ctx, b.Cid(), b.RawData())
-	if err != nil && pinset.KindOf(err) == pinset.KindRefused {
-		return boxo.NewErrorStatusCode(fmt.Errorf("%w: ask for /ipfs/%s?format=raw", err, b.Cid()), http.StatusForbidden)
-	}
-	return ctx.Err() // a malformed block can still be served as it is
-}
-
-func (t *treeRoom) end() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.isOff = true
-	if t.release != nil {
-		t.release()
-	}
-}
-
-// asksForRawBlock reports whether a request wants only the bytes of a block, without a path to it.
-func asksForRawBlock(r *http.Request) bool {
-	format := r.URL.Query().Get("format")
-	isRaw := format == "raw" || format == "" && r.Header.Get("Accept") == "application/vnd.ipld.raw"
-	return isRaw && strings.HasPrefix(r.URL.Path, "/ipfs/") && strings.Count(strings.TrimSuffix(r.URL.Path, "/"), "/") == 2
 }
 
 type visitKey struct{}
@@ -179,6 +133,12 @@ func (v *visit) noteLinks(b blocks.Block) error {
 	for _, l := range links {
 		if !v.byAddress { // the other files in the folders on the way stay private
 			v.g.reached.Add(link{pinset.V1(l.CID), v.local}, v.root)
+		}
+	}
+
+	if !v.streaming.Load() {
+		if err := v.tree.enter(b, links); err != nil {
+			return boxo.NewErrorStatusCode(err, http.StatusForbidden)
 		}
 	}
 

@@ -34,8 +34,7 @@ func Reserve(ctx context.Context, k cid.Cid, data []byte) (release func(), err e
 		return release, err
 	}
 
-	memory := 2*int64(len(data)) + int64(size.values)*valueMemory + int64(size.keys)*keyMemory +
-		int64(size.maps)*mapMemory + int64(size.links)*linkMemory
+	memory := treeSize(size, data)
 	if memory > maxTrees {
 		return release, pinset.Errorf(pinset.KindRefused, "block %s has too many values to decode, so you can only get its bytes", k)
 	}
@@ -47,6 +46,11 @@ func Reserve(ctx context.Context, k cid.Cid, data []byte) (release func(), err e
 		return release, err
 	}
 	return sync.OnceFunc(func() { trees.Release(memory) }), nil
+}
+
+func treeSize(size shape, data []byte) int64 {
+	return 2*int64(len(data)) + int64(size.values)*valueMemory + int64(size.keys)*keyMemory +
+		int64(size.maps)*mapMemory + int64(size.links)*linkMemory
 }
 
 // Held estimates in bytes what one walk keeps in memory. A depth-first walk passes it down, and adds
@@ -83,6 +87,12 @@ func (h Held) AddNodes(nodes ...ipld.Node) (_ Held, err error) {
 		}
 	}
 	return h, err
+}
+
+// AddTree is like Add for all values of a block.
+func (h Held) AddTree(k cid.Cid, data []byte) (Held, error) {
+	size, _ := measure(k, data) // a malformed block has no tree
+	return (h + Held(treeSize(size, data))).Add(0, 0)
 }
 
 // AddLinks is like Add for the entries of a folder.
