@@ -96,6 +96,7 @@ func add(c *cli.Context) error {
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
 		options.Set("progress", "true")
 	}
+	options.Set("report-waits", "true")
 
 	uploads, err := planUploads(c, running, ins, options)
 	if err != nil {
@@ -118,8 +119,17 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 	read := map[string]uint64{} // how many bytes of each file the daemon has read so far, by file name
 	var last api.Added
 	var parts *handoverProgress
+	var waiting string // for what the daemon has last said that it waits
 	onlyRoots := onTerminal(c.App.Writer) && !c.Bool("verbose") && !c.Bool("only-hash")
 	_, err := forEach(added, func(a api.Added) error {
+		if a.Waiting != "" {
+			if a.Waiting != waiting { // each block of a file can wait
+				_ = bar.Clear()
+				fmt.Fprintln(c.App.ErrWriter, a.Waiting)
+			}
+			waiting = a.Waiting
+			return nil
+		}
 		if a.Handover != nil {
 			if parts == nil {
 				parts = newHandoverProgress(c, bar)

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -57,6 +58,15 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 			return
 		}
 
+		uploader := pinset.Uploader{Size: a.newBytes}
+		if opts.ReportWaits {
+			reports := &sharedYield{yield: yield}
+			defer reports.end()
+			yield = reports.call
+			uploader.Waits = func(why string) { reports.call(pinset.Added{Waiting: why}, nil) }
+		}
+		ctx := pinset.WithUploader(ctx, uploader)
+
 		opts.NodePin = func(root pinset.Added) (string, pinset.Base) {
 			p := a.newPin(root)
 			place, _ := a.placeOf(ctx, p) // protect reports the error
@@ -74,6 +84,26 @@ func (c *Cluster) Add(ctx context.Context, dir files.Directory, opts pinset.AddO
 		}
 		a.flush(ctx, yield)
 	}
+}
+
+// sharedYield lets several goroutines yield the results of Add.
+type sharedYield struct {
+	mu    sync.Mutex
+	yield func(pinset.Added, error) bool
+	ended bool
+}
+
+func (y *sharedYield) call(e pinset.Added, err error) bool {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	y.ended = y.ended || !y.yield(e, err)
+	return !y.ended
+}
+
+func (y *sharedYield) end() {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	y.ended = true
 }
 
 // addError returns the error that users see if an import fails. It explains a full disk
@@ -197,6 +227,7 @@ type adder struct {
 	opts     pinset.AddOptions
 	template pinset.Pin
 	pinName  string // name of the new pins on the IPFS node
+	newBytes uint64 // see pinset.Uploader.Size
 
 	from  string                // hash of opts.From
 	items map[string]namedItems // items of which the roots can be new versions, by name; nil without opts.From

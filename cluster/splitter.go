@@ -87,6 +87,9 @@ func (a *adder) planSplit(ctx context.Context, dir files.Directory) (_ files.Dir
 	}
 
 	p, isVersion, err := a.splitOptions(ctx, first)
+	if !isVersion {
+		a.newBytes = a.opts.Size
+	}
 	if err == nil {
 		split, err = a.c.splitter.Plan(p, a.opts.Size, a.opts.Size <= a.c.Room(isVersion))
 	}

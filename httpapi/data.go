@@ -71,6 +71,7 @@ func (p params) addOptions() pinset.AddOptions {
 	}
 
 	o.RenameExisting = p.flag("merge")
+	o.ReportWaits = p.flag("report-waits")
 	o.NodeDefaults = p.flag("node-defaults")
 	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = p.Get("cid-version") != "", p.Get("hash") != "", p.Get("layout") != ""
 	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)

@@ -115,6 +115,7 @@ var parameterDocs = map[string]string{
 	"prefix":              "only pins whose names begin with this text",
 	"address":             "only pins that were made of this address with a path",
 	"progress":            "boolean: report the progress of each file",
+	"report-waits":        "boolean: report when the add waits for disk space",
 	"quiet":               "boolean: no effect",
 	"quieter":             "boolean: no effect",
 	"raw-leaves":          "boolean: as in Kubo",

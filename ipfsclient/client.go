@@ -31,6 +31,8 @@ type Client struct {
 	conns   atomic.Pointer[http.Transport]
 	user    atomic.Pointer[string] // ID of the cluster that uses the node; nil if SetCluster was not called
 
+	inodes inodeCounter
+
 	versionOK atomic.Bool // whether the client has checked Kubo's version
 
 	failovers atomic.Int64 // how many times the client has switched to another member, if the server is another pinfold cluster

@@ -58,6 +58,7 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	// Kubo reports the usable space as total_space. Its free_space includes space that only
 	// root can use.
 	stat.Free = min(sys.DiskInfo.Free, sys.DiskInfo.Total)
+	stat.Inodes = c.inodes.count(c.baseURL)
 	store, err := c.datastore(ctx)
 	for _, kind := range []string{"flatfs", "pebbleds"} { // Badger updates its size only once a minute, and an S3 datastore does not count its blocks
 		stat.Exact = stat.Exact || err == nil && bytes.Contains(store.Spec, []byte(kind))

@@ -174,7 +174,7 @@ func (n *Node) nearlyFull() bool {
 		available := used + free - min(free, n.cfg.KeepFree)
 		limit = min(limit, available)
 	}
-	return used > 0 && used >= limit-limit/10
+	return used > 0 && (used >= limit-limit/10 || n.store.Inodes().Lack(1))
 }
 
 // noteGarbage records that a failed operation has left unused blocks.
@@ -219,9 +219,9 @@ func (n *Node) makeSpaceForBlock(ctx context.Context, isUpload bool) {
 	}
 }
 
-// isFull reports whether a large block would exceed StorageMax, or leave less than KeepFree.
+// isFull reports whether a large block would exceed StorageMax, or leave less than KeepFree, or too few inodes.
 func (n *Node) isFull() bool {
-	if n.store.Taken()+pinset.MaxSentBlock > n.cfg.StorageMax() {
+	if n.store.Taken()+pinset.MaxSentBlock > n.cfg.StorageMax() || n.store.Inodes().Lack(1) {
 		return true
 	}
 	free, err := n.store.Free()

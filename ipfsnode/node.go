@@ -284,7 +284,7 @@ func (n *Node) RepoStat(context.Context) (pinset.RepoStat, error) {
 	if err != nil {
 		return pinset.RepoStat{}, err
 	}
-	return pinset.RepoStat{Used: n.store.Used(), Overhead: n.store.Overhead(), Max: n.cfg.StorageMax(), Free: free, Exact: true}, nil
+	return pinset.RepoStat{Used: n.store.Used(), Overhead: n.store.Overhead(), Max: n.cfg.StorageMax(), Free: free, Inodes: n.store.Inodes(), Exact: true}, nil
 }
 
 // loadKey returns the private key of this IPFS node, from which its peer ID is made. If

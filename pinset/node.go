@@ -2,6 +2,7 @@ package pinset
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 	"time"
@@ -34,6 +35,8 @@ type RepoStat struct {
 	Max  uint64 `json:"max"`  // disk space that the node may use according to its configuration, 0 for no limit
 	Free uint64 `json:"free"` // free space on the file system, 0 if not known
 
+	Inodes Inodes `json:"inodes,omitzero"` // of the file system
+
 	// Overhead is the disk space that the node takes in addition to the sizes of its blocks, because
 	// files take whole blocks of the file system. For Kubo, it is an estimate.
 	Overhead uint64 `json:"overhead,omitempty"`
@@ -44,6 +47,27 @@ type RepoStat struct {
 	Exact   bool   `json:"exact"`
 	Cluster string `json:"cluster,omitempty"` // name of the other cluster that the peer uses in place of an IPFS node, or ""
 }
+
+// Inodes counts the files that a file system can hold. Each block of an IPFS node is a file. The zero
+// value means that the file system has no such limit, or does not report it.
+type Inodes struct {
+	Free  uint64 `json:"free"`
+	Total uint64 `json:"total"`
+}
+
+// Reserve returns how many inodes pinfold leaves for other programs, and for its own state.
+func (n Inodes) Reserve() uint64 { return min(n.Total/20, 100_000) }
+
+// Lack reports whether the given number of new files would take inodes of the reserve.
+func (n Inodes) Lack(files uint64) bool { return n.Total > 0 && n.Free < n.Reserve()+files }
+
+// Shortage tells users that the inodes have run out.
+func (n Inodes) Shortage() string {
+	return fmt.Sprintf("the disk has room for only %d more files (inodes), and pinfold leaves %d for other programs", n.Free, n.Reserve())
+}
+
+// InodesAdvice tells users what to do then.
+const InodesAdvice = "delete files that you do not need, or use a disk with more inodes; df -i counts them"
 
 // NodeID describes an IPFS node and how to reach it.
 type NodeID struct {
@@ -61,6 +85,7 @@ type AddOptions struct {
 	Wrap           bool   // wrap the files in a directory
 	UnnamedDir     bool   // the files are one directory without a name, so the paths of its entries have no prefix
 	Progress       bool   // report how many bytes of each file have been read
+	ReportWaits    bool   // report when the add waits for disk space
 	Name           string // name of the pin; "" means the name of the added file
 	Unnamed        bool   // leave the pin without a name, instead of naming it after the file
 	RenameExisting bool   // if the CID is already pinned, change only the name of the pin
@@ -128,6 +153,7 @@ type Added struct {
 	Bytes uint64
 
 	Handover *Handover // set only in the progress reports of data that is split
+	Waiting  string    // for what the add waits; set only in a report of that, see AddOptions.ReportWaits
 
 	Distinct uint64 // size of the DAG in bytes, with repeated blocks counted once; 0 if not known
 

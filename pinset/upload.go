@@ -1,6 +1,7 @@
 package pinset
 
 import (
+	"context"
 	"sync/atomic"
 
 	"github.com/ipfs/go-cid"
@@ -40,4 +41,23 @@ func (p *PendingUploads) Done(pinned uint64) {
 	for _, end := range p.ends {
 		end(pinned > 0 && p.read.Load() <= pinned+pinned/8+1024) // a CAR file also has a header, and the CID of each block
 	}
+}
+
+// Uploader describes the caller of an upload to the code that makes room for it.
+type Uploader struct {
+	Size  uint64           // how many bytes of space the data needs, or 0 if that is not known
+	Waits func(why string) // called from any goroutine when the upload waits for space; can be nil
+}
+
+type uploaderKey struct{}
+
+// WithUploader returns the context for an upload.
+func WithUploader(ctx context.Context, u Uploader) context.Context {
+	return context.WithValue(ctx, uploaderKey{}, u)
+}
+
+// UploaderOf returns what WithUploader has received, or the zero value.
+func UploaderOf(ctx context.Context) Uploader {
+	u, _ := ctx.Value(uploaderKey{}).(Uploader)
+	return u
 }

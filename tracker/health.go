@@ -61,10 +61,17 @@ func (t *Tracker) Health() (out []health.Finding) {
 		space += ", but " + pinset.FormatSize(reserve) + " must stay free"
 	}
 
+	todo := pinset.Advise("free some disk space; pinfold continues by itself")
+	if inodes := t.account.Now().Inodes; inodes.Lack(1) {
+		space, todo = pinset.FormatSize(free)+" are free, but "+inodes.Shortage(), pinset.Advise(pinset.InodesAdvice)
+	}
+
 	add(belowReserve && !p.Storage.Present(), health.Finding{Code: "disk-reserve", Severity: health.Error,
 		Title:  "the disk of the IPFS node is nearly full; nothing new is fetched",
 		Detail: space,
-		Todo:   pinset.Advise("free some disk space; pinfold continues by itself")})
+		Todo:   todo})
+	wait, isWaiting := t.reclaimer.LongestWait()
+	add(isWaiting, health.Finding{Code: "add-waits", Severity: health.Info, Title: "an add waits for space", Detail: wait.Reason, Since: wait.Since})
 	addProblem(t.account.Problems().Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
 		Todo: pinset.Advise("check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold")})
 	addProblem(t.planner.Problem(), health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})

@@ -1,7 +1,9 @@
 package tracker
 
 import (
+	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -151,5 +154,118 @@ func TestImportWaitsWhileAFullHolderMakesRoom(t *testing.T) {
 		if err := r.bringIn(t.Context(), testCID(2000), "new", 1024); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// requiredRig returns a tracker that is full with a copy for which it is the required holder. The
+// holder after it has an extra copy.
+func requiredRig(t *testing.T, change func(*pinset.Pin)) (*rig, cid.Cid) {
+	r := newRig(t, self, other, third)
+	r.cfg.Lent = func() uint64 { return 1500 }
+	r.start()
+	t.Cleanup(func() { r.stop() })
+
+	p := r.rankedPin(0, 0)
+	change(&p)
+	r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
+	r.sets.pin(p)
+	settle(time.Minute)
+	r.wantStatus(p.CID, pinset.StatusPinned)
+	return r, p.CID
+}
+
+func TestExtraCopyOfAnotherMemberMakesRoomForAnAdd(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*pinset.Pin)
+		fits   bool
+	}{
+		"an extra copy":           {func(*pinset.Pin) {}, true},
+		"all copies are required": {func(p *pinset.Pin) { p.Replication.Min = 2 }, false},
+		"the pin names this peer": {func(p *pinset.Pin) { p.Include = []peer.ID{self} }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, held := requiredRig(t, tc.change)
+				if err := r.bringIn(t.Context(), testCID(2000), "new", 1024); (err == nil) != tc.fits {
+					t.Errorf("add: %v", err)
+				}
+				r.wantKept("after the add", held, !tc.fits)
+			})
+		})
+	}
+}
+
+func TestCopyThatMadeRoomForAnAddReturnsLater(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, held := requiredRig(t, func(*pinset.Pin) {})
+		r.Upload(pinset.WithUploader(t.Context(), pinset.Uploader{Size: 1024}), zeros{}).Done(true)
+		settle(time.Minute)
+		r.wantKept("while the add may need its space", held, false)
+
+		settle(time.Hour)
+		r.wantKept("later", held, true)
+	})
+}
+
+func TestAddSaysForWhatItWaits(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, _ := requiredRig(t, func(p *pinset.Pin) { p.Created = time.Now() })
+		r.sets.cover(func(pinset.Pin, peer.ID) bool { return false }) // the extra copy never arrives
+
+		isWaiting := func(f health.Finding) bool { return f.Code == "add-waits" }
+		var told []string
+		ctx := pinset.WithUploader(t.Context(), pinset.Uploader{Waits: func(why string) {
+			if slices.ContainsFunc(r.Health(), isWaiting) {
+				told = append(told, why)
+			}
+		}})
+
+		began := time.Now()
+		err := r.bringIn(ctx, testCID(2000), "new", 1024)
+		if waited := time.Since(began); pinset.KindOf(err) != pinset.KindRefused || waited > time.Minute {
+			t.Errorf("after %s: %v", waited, err)
+		}
+		if len(told) != 1 || slices.ContainsFunc(r.Health(), isWaiting) {
+			t.Errorf("it has said %q, and health is %v", told, r.Health())
+		}
+	})
+}
+
+// inodesNode reports the given inodes.
+type inodesNode struct {
+	Node
+	inodes *atomic.Pointer[pinset.Inodes]
+}
+
+func (n inodesNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
+	stat, err := n.Node.RepoStat(ctx)
+	stat.Free, stat.Inodes = 3*gb, *n.inodes.Load()
+	return stat, err
+}
+
+func TestLastInodesStayFree(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, c := newRig(t), testCID(1)
+		r.node = r.world.Node()
+		var inodes atomic.Pointer[pinset.Inodes]
+		inodes.Store(&pinset.Inodes{Free: 50, Total: 1000})
+		r.deps = func(d *Deps) { d.Node = inodesNode{d.Node, &inodes} }
+		defer r.start().stop()
+
+		r.sets.pin(newPin(c))
+		settle(time.Minute)
+		r.wantStatus(c, pinset.StatusRefused)
+		if !slices.ContainsFunc(r.Health(), func(f health.Finding) bool { return strings.Contains(f.Detail, "inodes") }) {
+			t.Errorf("health: %v", r.Health())
+		}
+		u := r.Upload(t.Context(), zeros{})
+		if _, err := u.Read(make([]byte, 1)); pinset.KindOf(err) != pinset.KindRefused {
+			t.Errorf("upload: %v", err)
+		}
+		u.Done(false)
+
+		inodes.Store(&pinset.Inodes{}) // as on btrfs
+		settle(time.Minute)
+		r.wantStatus(c, pinset.StatusPinned)
 	})
 }

@@ -23,12 +23,13 @@ type Added struct {
 	Size  uint64  `json:"size,omitempty"`
 
 	Handover    *pinset.Handover `json:"handover,omitempty"`    // set only in the progress reports of data that is split
+	Waiting     string           `json:"waiting,omitempty"`     // for what the add waits; only with report-waits=true, in a line without a CID
 	Allocations []peer.ID        `json:"allocations,omitempty"` // members that are assigned to the new pin; empty for files below a pinned directory
 }
 
 // NewAdded returns the JSON object of an added file.
 func NewAdded(a pinset.Added) Added {
-	o := Added{Name: a.Path, Bytes: a.Bytes, Size: a.Size, Handover: a.Handover}
+	o := Added{Name: a.Path, Bytes: a.Bytes, Size: a.Size, Handover: a.Handover, Waiting: a.Waiting}
 	if a.CID.Defined() {
 		s := a.CID.String()
 		o.CID = &s

@@ -389,6 +389,12 @@ func (s *Store) AllKeysChan(context.Context) (<-chan cid.Cid, error) {
 // Free returns the free space on the disk in bytes.
 func (s *Store) Free() (uint64, error) { return disk.Free(s.cfg.Dir) }
 
+// Inodes counts the files that the disk can hold.
+func (s *Store) Inodes() (n pinset.Inodes) {
+	n.Free, n.Total = disk.Inodes(s.cfg.Dir)
+	return n
+}
+
 // inlineData returns the data of blocks that are never stored: identity CIDs contain their
 // data, and the empty block has none. Bitswap never sends the empty block, so a pin could
 // wait for it forever.

@@ -157,6 +157,7 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	if err != nil {
 		free = math.MaxUint64 // the free space is not known, so assume that there is enough; if the disk is full, writing the block fails
 	}
+	inodes := s.Inodes()
 
 	u := &s.usage
 	u.mu.Lock()
@@ -176,6 +177,9 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	if free < s.cfg.KeepFree+uint64(n) {
 		return pinset.Errorf(pinset.KindRefused, "%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(free), pinset.FormatSize(s.cfg.KeepFree)).
 			WithHint("free some disk space, or remove something and then run: %s", pinset.DoGC)
+	}
+	if inodes.Lack(1) {
+		return pinset.Errorf(pinset.KindRefused, "%w: %s", pinset.ErrDiskFull, inodes.Shortage()).WithHint(pinset.InodesAdvice)
 	}
 	if total+padding > u.saved.Bound+u.saved.Padding {
 		if err := u.save(usageRecord{Bound: total + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced}); err != nil {

@@ -102,6 +102,19 @@ function send(upload) {
 	request.open('POST', upload.into ? folderAddress(upload.into, '') : prefix + '/add?' + query)
 	request.send(body)
 	show(upload, 'Uploading', 0)
+	showWaits(upload, request)
+}
+
+// showWaits says for what an upload waits if this computer is full. The response comes only at the end,
+// so it asks for the health.
+function showWaits(upload, request) {
+	const timer = setInterval(async () => {
+		const health = await fetch(prefix + '/health').then((response) => response.json()).catch(() => ({}))
+		const wait = health.entries?.find((finding) => finding.code === 'add-waits')
+		if (!wait || request.readyState === XMLHttpRequest.DONE || request.readyState === XMLHttpRequest.UNSENT) return
+		show(upload, 'Paused: ' + wait.detail, upload.row.querySelector('progress').value)
+	}, 3000)
+	request.addEventListener('loadend', () => clearInterval(timer))
 }
 
 function finish(upload) {

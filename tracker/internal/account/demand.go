@@ -23,10 +23,21 @@ type Demand struct {
 func (d *Demand) Bytes() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	return d.fetches + d.recentUpload()
+}
+
+// UploadBytes returns the part of the demand that is for an upload.
+func (d *Demand) UploadBytes() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.recentUpload()
+}
+
+func (d *Demand) recentUpload() uint64 {
 	if time.Since(d.uploadAt) > demandTime {
-		return d.fetches
+		return 0
 	}
-	return d.fetches + d.upload
+	return d.upload
 }
 
 // ForFetches sets the bytes that refused fetches need.

@@ -28,6 +28,7 @@ type Assignment struct {
 	Size     uint64       // size of the DAG in bytes, 0 if unknown
 	Owner    string       // owner of the CID's most urgent pin in the pinset
 	Priority pinset.Priority
+	Named    bool // whether a pin names this peer as a holder
 }
 
 // NeverHad reports whether nothing shows that a member has ever had the data. The pin of added data
@@ -77,7 +78,8 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 			w.Rank = rank
 		}
 
-		needed = needed || rank < at.Required || slices.Contains(p.Include, h.cfg.Self) || h.takesOver(ctx, p, at, rank)
+		w.Named = w.Named || slices.Contains(p.Include, h.cfg.Self)
+		needed = needed || rank < at.Required || w.Named || h.takesOver(ctx, p, at, rank)
 		w.Required = w.Required || rank < at.Required
 		if w.Depth == ledger.Nothing || p.Priority.Before(w.Priority) {
 			w.Owner, w.Priority = p.Owner, p.Priority

@@ -10,6 +10,9 @@ import (
 
 const statTime = 5 * time.Second
 
+// TinyBlock is the size in bytes that an estimate of the inodes assumes for each block.
+const TinyBlock = 100
+
 // RepoStater is an IPFS node that reports its disk space.
 type RepoStater interface {
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
@@ -34,6 +37,14 @@ type diskState struct {
 }
 
 func (d *diskState) fresh() bool { return !d.at.IsZero() && time.Since(d.at) < statTime }
+
+// free returns the free bytes of the disk. Without inodes, none beyond the reserve can be used.
+func (d *diskState) free() uint64 {
+	if d.stat.Inodes.Lack(1) {
+		return min(d.stat.Free, d.reserve)
+	}
+	return d.stat.Free
+}
 
 // Fresh reports whether the known disk space is recent enough to use.
 func (q *DiskQuota) Fresh() bool {
@@ -87,12 +98,13 @@ func (q *DiskQuota) Refresh(ctx context.Context, from RepoStater) error {
 }
 
 // MayBeBelowReserve reports whether the data that has arrived since the last Refresh
-// could have left too little free disk space.
+// could have left too little free disk space, or too few inodes.
 func (q *DiskQuota) MayBeBelowReserve() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	d := &q.disk
-	return d.known && d.stat.Free-min(d.stat.Free, d.received-d.receivedBefore) < d.reserve
+	received := d.received - d.receivedBefore
+	return d.known && d.stat.Free-min(d.stat.Free, received) < d.reserve || d.stat.Inodes.Lack(1+received/TinyBlock)
 }
 
 // Expire makes the tracker ask the IPFS node for its disk space again, at most once a
@@ -105,12 +117,12 @@ func (q *DiskQuota) Expire() {
 	}
 }
 
-// BelowReserve returns the free space and the reserve, and whether too little is free.
+// BelowReserve returns the free space and the reserve, and whether too few bytes or inodes are free.
 func (q *DiskQuota) BelowReserve() (free, reserve uint64, below bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	d := &q.disk
-	return d.stat.Free, d.reserve, d.known && d.stat.Free < max(d.reserve, 1)
+	return d.stat.Free, d.reserve, d.known && d.stat.Free < max(d.reserve, 1) || d.stat.Inodes.Lack(1)
 }
 
 // overhead returns how many bytes of the disk the replicas take in addition to their sizes. The node

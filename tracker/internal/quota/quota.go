@@ -137,7 +137,7 @@ func (q *DiskQuota) Space(c *Reservation, size uint64) Space {
 	defer q.mu.Unlock()
 	return Space{
 		Lent: lent, Used: q.usedByOthers(c, size) + q.reserved - c.reserved,
-		Free: q.disk.stat.Free, Known: q.disk.known, Reserve: q.disk.reserve, Cluster: q.disk.stat.Cluster, Overhead: q.overhead(c),
+		Free: q.disk.free(), Inodes: q.disk.stat.Inodes, Known: q.disk.known, Reserve: q.disk.reserve, Cluster: q.disk.stat.Cluster, Overhead: q.overhead(c),
 	}
 }
 
@@ -324,6 +324,7 @@ type Space struct {
 	Trash    uint64 // the part of Used that the data of removed pins uses, except fresh trash
 	Overhead uint64 // the part of Used that files take in addition to their sizes
 	Wanted   uint64 // bytes that the replica must leave for more important data
+	Inodes   pinset.Inodes
 	Known    bool
 	Cluster  string // name of the cluster that provides the space, or "" if a disk does
 }
@@ -392,6 +393,8 @@ func (s Space) Refusal(need uint64) string {
 		return s.Reason(need)
 	case s.Wanted > 0 && s.Over(need+s.Wanted):
 		return "this copy is an extra one, and this peer needs its remaining space for pins with too few copies"
+	case s.Inodes.Lack(1):
+		return s.Inodes.Shortage()
 	case s.Known && (s.Free < s.Reserve || need > s.Free-s.Reserve):
 		if s.Cluster != "" {
 			return fmt.Sprintf("cluster %s has only %s free", s.Cluster, pinset.FormatSize(s.Free))

@@ -32,10 +32,38 @@ func totalBytes(copies []Candidate) (total uint64) {
 	return total
 }
 
+// kind says how readily a copy is given up, the first kind first.
+type kind uint8
+
+const (
+	unassigned  kind = iota
+	extra            // this peer is ranked after the required holders
+	replaceable      // this peer is a required holder, but later ones have extra copies
+	needed
+)
+
+func kindOf(w holders.Assignment) kind {
+	switch {
+	case w.Handoff > ledger.Nothing, w.Named:
+		return needed
+	case w.Depth == ledger.Nothing:
+		return unassigned
+	case w.Excess:
+		return extra
+	}
+	return replaceable
+}
+
 // FindExcess returns copies that enough other members confirm, until they have the given total
 // size. Those that are not assigned to this peer come first.
 func (r *Reclaimer) FindExcess(ctx context.Context, bytes uint64) (found []Candidate, soon bool, err error) {
-	for _, assigned := range []bool{false, true} {
+	return r.findCopies(ctx, bytes, extra)
+}
+
+// findCopies is like FindExcess for all kinds up to the given one.
+func (r *Reclaimer) findCopies(ctx context.Context, bytes uint64, last kind) (found []Candidate, soon bool, err error) {
+	for k := range last + 1 {
+		assigned := k != unassigned
 		for batch, err := range ledger.InBatches(r.account.All(ctx), holders.MaxBatch) {
 			if err != nil {
 				return nil, false, err
@@ -47,7 +75,7 @@ func (r *Reclaimer) FindExcess(ctx context.Context, bytes uint64) (found []Candi
 				if mustStay || e.Actual == ledger.Nothing || e.State != pinset.StatusPinned || (e.Desired > ledger.Nothing) != assigned {
 					continue
 				}
-				if c, err := r.asExcess(ctx, it); err != nil {
+				if c, err := r.asExcess(ctx, it, k); err != nil {
 					return nil, false, err
 				} else if c != nil {
 					candidates = append(candidates, *c)
@@ -66,18 +94,21 @@ func (r *Reclaimer) FindExcess(ctx context.Context, bytes uint64) (found []Candi
 	return found, soon, nil
 }
 
-// asExcess returns nil if a pin needs this peer's copy of a DAG, or if the copy is not pinned
-// any more, and so belongs into the trash.
-func (r *Reclaimer) asExcess(ctx context.Context, it ledger.Replica) (*Candidate, error) {
+// asExcess returns nil if this peer's copy of a DAG is not of the given kind, if a pin needs it, or if it
+// is not pinned any more, and so belongs into the trash.
+func (r *Reclaimer) asExcess(ctx context.Context, it ledger.Replica, k kind) (*Candidate, error) {
 	view := r.holders.View()
 	pins, w, err := r.holders.Read(ctx, view, it.CID)
-	if err != nil || ledger.PinnedDepth(pins) < it.Entry.Actual || w.Handoff > ledger.Nothing || w.Depth > ledger.Nothing && !w.Excess {
+	if err != nil || ledger.PinnedDepth(pins) < it.Entry.Actual || kindOf(w) != k {
 		return nil, err
 	}
 
 	required, possible, err := r.holders.Requirements(ctx, view, pins, ledger.Nothing, it.Entry.Retention.FirstSeen())
 	if err != nil || !possible {
 		return nil, err
+	}
+	if k == replaceable && !r.holders.IsCovered(ctx, required) && r.holders.IsDeclined(it.CID) {
+		return nil, nil // it has no extra copy, and will get none
 	}
 	r.holders.AddHandoffs(it.CID, required)
 

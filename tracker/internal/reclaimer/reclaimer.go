@@ -4,7 +4,8 @@
 // When the disk quota has no space for a copy that a pin needs, or for data that a user adds, fresh trash is
 // reclaimed (freshtrash.go). If that is not enough, excess replicas follow (excess.go): first those that are not
 // assigned to this peer, without their grace period, and then those for which it is ranked after the required
-// holders. In both cases, enough other members must confirm their copies at that moment.
+// holders. An add must pass through this peer, so for it, other copies follow as well, if later holders can take their
+// place. In all cases, enough other members must confirm their copies at that moment.
 package reclaimer
 
 import (
@@ -59,7 +60,8 @@ type Reclaimer struct {
 	trash      *trash.Trash
 	reconciler *reconciler.Reconciler
 
-	turn chan struct{} // contains a value while a search for space runs
+	turn  chan struct{} // contains a value while a search for space runs
+	waits waits
 }
 
 // New returns a Reclaimer.
@@ -201,6 +203,7 @@ func (r *Reclaimer) reclaimUntil(ctx context.Context, bytes uint64, left func() 
 	r.account.Demand.ForUpload(bytes)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	defer r.announceWait(ctx, timeout)()
 
 	for delay := 50 * time.Millisecond; left() < bytes; delay = min(2*delay, time.Second) {
 		freed, soon, err := r.reclaim(ctx, []uint64{bytes}, true)
@@ -238,7 +241,11 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 	after := space.Without(usedBy(fresh))
 	var excess []Candidate
 	if target > 0 && after.Over(target) && r.holders.IsMember() {
-		if excess, soon, err = r.FindExcess(ctx, after.Used+target-after.Lent); err != nil {
+		last := extra
+		if upload {
+			last = replaceable
+		}
+		if excess, soon, err = r.findCopies(ctx, after.Used+target-after.Lent, last); err != nil {
 			return 0, false, err
 		}
 	}

@@ -73,7 +73,15 @@ func (u *Upload) prepare() error {
 	}
 
 	// Kubo cannot collect garbage during an upload, so make room before it
-	u.r.reclaimUntil(u.ctx, u.r.roomForUpload(), u.r.account.Left, uploadRoomWait)
+	room, timeout := u.r.roomForUpload(), uploadRoomWait
+	if size := pinset.UploaderOf(u.ctx).Size; size > 0 && size <= u.r.account.Lent() {
+		size = min(size+size/16, u.r.account.Lent()) // blocks take more space than their data
+		if size <= u.r.account.Left() && room == u.r.roomStep() {
+			return nil
+		}
+		room, timeout = max(room, size), importRoomWait
+	}
+	u.r.reclaimUntil(u.ctx, room, u.r.account.Left, timeout)
 	return nil
 }
 
@@ -96,7 +104,7 @@ func (u *Upload) start() error {
 	if u.r.account.MayBeBelowReserve() {
 		_ = u.r.account.RefreshDisk(u.ctx) // RefreshDisk has recorded the error
 		if free, reserve, below := u.r.account.BelowReserve(); below {
-			return u.belowReserve(free, reserve)
+			return u.belowReserve(free, reserve, u.r.account.Now().Inodes)
 		}
 	}
 
@@ -105,6 +113,7 @@ func (u *Upload) start() error {
 	if u.r.account.MayBeBelowReserve() {
 		u.next = UploadStep
 	}
+	u.next = min(u.next, bytesFor(u.r.account.Now().Inodes))
 	return nil
 }
 
@@ -113,8 +122,10 @@ func (u *Upload) checkSpace() error {
 	if err != nil {
 		return err
 	}
-	if reserve := u.r.account.Now().Reserve; stat.Free > 0 && stat.Free < reserve { // 0 means that the free space is not known
-		return u.belowReserve(stat.Free, reserve)
+	reserve := u.r.account.Now().Reserve
+	lacksBytes := stat.Free > 0 && stat.Free < reserve // 0 means that the free space is not known
+	if lacksBytes || stat.Inodes.Lack(1) {
+		return u.belowReserve(stat.Free, reserve, stat.Inodes)
 	}
 
 	taken := stat.Used + stat.Overhead
@@ -132,12 +143,25 @@ func (u *Upload) checkSpace() error {
 		return u.refused()
 	}
 
-	u.next = u.read + min(max(u.left-used, UploadStep), MaxUploadStep)
+	u.next = u.read + min(max(u.left-used, UploadStep), MaxUploadStep, bytesFor(stat.Inodes))
 	return nil
 }
 
-func (u *Upload) belowReserve(free, reserve uint64) error {
+// bytesFor returns how many bytes an upload may read before the inodes are counted again. Even tiny files
+// then take only half of the reserve.
+func bytesFor(n pinset.Inodes) uint64 {
+	if n.Total == 0 {
+		return MaxUploadStep
+	}
+	files := n.Free - min(n.Free, n.Reserve()/2)
+	return max(min(files, MaxUploadStep), 1) * quota.TinyBlock
+}
+
+func (u *Upload) belowReserve(free, reserve uint64, inodes pinset.Inodes) error {
 	u.r.account.Demand.ForUpload(max(2*u.read, UploadStep)) // so that the next attempt gets further
+	if inodes.Lack(1) {
+		return pinset.Errorf(pinset.KindRefused, "%w: %s", account.ErrDiskReserve, inodes.Shortage()).WithHint(pinset.InodesAdvice)
+	}
 	return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", account.ErrDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
 		WithHint("free some disk space")
 }

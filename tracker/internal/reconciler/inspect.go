@@ -89,13 +89,31 @@ func (g *inspection) measure(ctx context.Context) error {
 
 	g.space, g.traffic = g.rc.account.Space(&g.lease.Space, g.lease.Entry().UsedBytes()), quota.Decision{}
 	g.entry.Growth = growth(&g.facts)
-	if g.assigned.Excess && !g.fetched {
-		g.space.Wanted = g.rc.account.Demand.Bytes()
+	if !g.fetched {
+		g.space.Wanted = g.wantedSpace(ctx)
 	}
 	if !g.fetched && g.lease.MayFetch() { // the traffic limits matter only if a fetch can follow
 		g.traffic = g.rc.account.Traffic.May(time.Now(), &g.lease.Traffic, attempt.TrafficFor(g.lease, g.entry, g.assigned))
 	}
 	return nil
+}
+
+// wantedSpace returns how many bytes a fetch must leave for more important data. Even a required holder
+// leaves the space for an upload if enough others have the data, because it may have given up its copy for that.
+func (g *inspection) wantedSpace(ctx context.Context) uint64 {
+	if g.assigned.Excess {
+		return g.rc.account.Demand.Bytes()
+	}
+	upload := g.rc.account.Demand.UploadBytes()
+	if upload == 0 || g.assigned.Named || g.entry.Held() >= g.assigned.Depth {
+		return 0
+	}
+
+	required, possible, err := g.rc.holders.Requirements(ctx, g.view, g.pins, ledger.Nothing, g.entry.Retention.FirstSeen())
+	if err != nil || !possible || !g.rc.holders.IsCovered(ctx, required) {
+		return 0
+	}
+	return upload
 }
 
 func (g *inspection) inspectPins(ctx context.Context) (err error) {

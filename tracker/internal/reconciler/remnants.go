@@ -173,6 +173,11 @@ func (rc *Reconciler) makeRemnant(ctx context.Context, parent *scheduler.Lease) 
 	if err != nil {
 		return found, err
 	}
+
+	// The planner cannot have seen this remnant if the item was removed before it was made.
+	if pins, err := rc.holders.Pins(ctx, k); err == nil && len(pins) == 0 {
+		rc.scheduler.CheckUnassigned(found.Root)
+	}
 	return found, rc.rebaseRemnants(ctx, k, found.Root)
 }
 

@@ -176,10 +176,13 @@ type ItemChecked struct {
 
 func (e ItemChecked) apply(s *Stored) {
 	item := e.Item.s
-	s.Protected = s.Protected || item.Protected || e.IsOld && s.ItemSeen == 0
+	s.Protected = s.Protected || item.Protected
 	s.Rescued = s.Rescued || item.Rescued || e.IsRescued
 
 	if s.ItemSeen == 0 {
+		hasUnknownAge := !e.IsPinned && !e.Item.WasSeen() && s.FirstSeen == 0
+		s.Protected = s.Protected || e.IsOld || hasUnknownAge
+
 		s.ItemSeen, s.ItemSeenUp = e.At.millis()
 		if e.Item.WasSeen() {
 			s.ItemSeen, s.ItemSeenUp = item.FirstSeen, item.FirstSeenUp
