@@ -89,7 +89,7 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("created %v, change %+v", got.Created, change)
 	}
 
-	want.Created = got.Created
+	want.Created, want.Rescued = got.Created, true
 	if diff := cmp.Diff(want, got, same); diff != "" {
 		t.Errorf("pin (-want +got)\n%s", diff)
 	}

@@ -58,6 +58,7 @@ func TestPinUpdate(t *testing.T) {
 	want.Place = allocation.PlaceOf(old)
 	want.Item, want.Number = stored.ID(), 1
 	want.Name = "site 2"
+	want.Rescued = true
 	if diff := cmp.Diff(want, got, same, cmpopts.IgnoreFields(pinset.Pin{}, "Created")); diff != "" {
 		t.Errorf("the new pin (-want +got)\n%s", diff)
 	}
@@ -82,7 +83,7 @@ func TestPinningAgainKeepsOtherOptions(t *testing.T) {
 	c := client.New(s.socket, "")
 	defer c.Close()
 	old := pinset.Pin{CID: testCID("x"), Name: "holiday", Replication: pinset.Replication{Min: 1, Max: 4}, Tags: []string{"ssd"}, Include: []peer.ID{testPeer("bob")},
-		Metadata: map[string]string{"k": "v"}, Priority: pinset.PriorityHigh, ExpireAt: time.Now().Add(time.Hour).UTC().Truncate(time.Second), Mode: pinset.Direct}
+		Metadata: map[string]string{"k": "v"}, Priority: pinset.PriorityHigh, ExpireAt: time.Now().Add(time.Hour).UTC().Truncate(time.Second), Mode: pinset.Direct, Rescued: true}
 	for _, tc := range []struct {
 		query   string
 		want    func(p *pinset.Pin)

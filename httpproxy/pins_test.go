@@ -83,11 +83,11 @@ func TestExpiredPinCountsAsRemoved(t *testing.T) {
 		code       int
 	}{
 		{"what has time left keeps it", "pin/add?name=b&arg=" + held.String(), "", pinset.Pin{Name: "a", ExpireAt: future, Include: both},
-			map[string]pinset.Pin{held.String(): {CID: held, Name: "b", ExpireAt: future, Include: both}}, 200},
+			map[string]pinset.Pin{held.String(): {CID: held, Name: "b", ExpireAt: future, Include: both, Rescued: true}}, 200},
 		{"what is over is pinned for good", "pin/add?arg=" + held.String(), "", pinset.Pin{Name: "a", ExpireAt: past, Include: both, Priority: pinset.PriorityHigh},
-			map[string]pinset.Pin{held.String(): {CID: held}}, 200},
+			map[string]pinset.Pin{held.String(): {CID: held, Rescued: true}}, 200},
 		{"directly, too", "pin/add?recursive=false&arg=" + held.String(), "", pinset.Pin{ExpireAt: past},
-			map[string]pinset.Pin{held.String(): {CID: held, Mode: pinset.Direct}}, 200},
+			map[string]pinset.Pin{held.String(): {CID: held, Mode: pinset.Direct, Rescued: true}}, 200},
 		{"not directly while it lasts", "pin/add?recursive=false&arg=" + held.String(), "", pinset.Pin{ExpireAt: future},
 			map[string]pinset.Pin{held.String(): {CID: held, ExpireAt: future}}, 500},
 		{"a prefix holds for it", "pin/add?name=x-b&arg=" + held.String(), "x-", pinset.Pin{Name: "a", ExpireAt: past},
@@ -95,7 +95,7 @@ func TestExpiredPinCountsAsRemoved(t *testing.T) {
 		{"what is over moves nowhere", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{ExpireAt: past},
 			map[string]pinset.Pin{held.String(): {CID: held, ExpireAt: past}}, 500},
 		{"a member that is gone is not named anew", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{Name: "a", ExpireAt: future, Include: both},
-			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}, Place: allocation.PlaceOf(pinset.Pin{CID: held}), Item: pinset.Pin{CID: held}.ID(), Number: 1}}, 200},
+			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}, Place: allocation.PlaceOf(pinset.Pin{CID: held}), Item: pinset.Pin{CID: held}.ID(), Number: 1, Rescued: true}}, 200},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.old.CID = held

@@ -232,3 +232,16 @@ func TestNearest(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyANewPinBecomesARescue(t *testing.T) {
+	upload, rescue := Pin{}, Pin{Rescued: true}
+	if rescue.InPlaceOf(upload).Rescued {
+		t.Error("other options have made an upload a rescue")
+	}
+	if !upload.InPlaceOf(rescue).Rescued {
+		t.Error("a rescue has lost its mark")
+	}
+	if part := (Pin{Owner: PartOwner + "x", Rescued: true}); !part.InPlaceOf(upload).Rescued {
+		t.Error("a part that a rescue shares with an upload has no mark")
+	}
+}

@@ -77,6 +77,7 @@ var contextValues = map[string]string{
 	"internal/kuborpc/path.go":       "the linked clusters through which a request has come",
 	"internal/stall/stall.go":        "the watched work to which a call belongs, like a span in a trace",
 	"ipfsnode/fetcher.go":            "that a read is offline, which passes through boxo's DAG service",
+	"pinset/upload.go":               "who waits for an upload, which passes through boxo's importer",
 	"web/session.go":                 "the session prefix with which a request has come",
 }
 
