@@ -209,6 +209,7 @@ func TestItemWithHolesNeedsNoDownloadSlot(t *testing.T) {
 func TestAttemptWaitsForAGatewayOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
+		r.node = r.world.Node()
 		p := pinAt(testCID(1), "x")
 		p.Gateway = "https://gateway.example"
 		list := &mixedList{Fake: r.node, where: map[cid.Cid]whereabouts{p.CID: nowhereButAwaited}}
