@@ -31,36 +31,42 @@ import (
 // The simulation takes each kind of data through all events, but its nodes are fakes, and it cannot kill.
 func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
 	source := kubotest.Start(t)
-	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "500MB"})
+	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "9MB"})
 	ctx, steward := t.Context(), n.Peers[0].Client
-
-	// Data that the last member should hold, and cannot, is split.
-	_, err := n.Peers[3].Client.Set(ctx, map[string]string{"give": "3MB"})
+	_, err := client.Call(ctx, steward, members.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
 	must(t, err)
-	_, err = client.Call(ctx, steward, members.SetPolicy, api.BodyOf(map[string]string{"replication": "2..4"}))
-	must(t, err)
+	connect(t, source, n)
 
 	var samples []*kindtest.Data
-	for _, k := range kindtest.All() {
-		blockSize := 2000
-		if k.SplitsBySize() {
-			blockSize = kindtest.LargeBlocks
-		}
+	handIn := func(k kindtest.Kind, blockSize int) *kindtest.Data {
 		d := kindtest.New(t, k, blockSize)
 		if k.Way.Fetched {
 			offer(t, source, d)
 		}
+		if err := d.HandIn(ctx, authorAt(n.Peers[len(samples)%len(n.Peers)], steward)); err != nil {
+			t.Fatalf("%s: %v", d.Name, err)
+		}
 		samples = append(samples, d)
+		return d
 	}
 
-	connect(t, source, n)
-	for i, d := range samples {
-		if err := d.HandIn(ctx, authorAt(n.Peers[i%3], steward)); err != nil {
-			t.Fatalf("%s: %v", d.Name, err)
+	// Some kinds are split only while the members lend little.
+	for _, k := range kindtest.All() {
+		if k.SplitsBySize() {
+			awaitSplit(t, steward, handIn(k, kindtest.LargeBlocks))
+		}
+	}
+	for _, p := range n.Peers {
+		_, err := p.Client.Set(ctx, map[string]string{"give": "500MB"})
+		must(t, err)
+	}
+	for _, k := range kindtest.All() {
+		if !k.SplitsBySize() {
+			handIn(k, 2000)
 		}
 	}
 
-	collectAndKill(t, n) // most data is still on its way
+	collectAndKill(t, n) // some data is still on its way
 	connect(t, source, n)
 	awaitSamples(t, steward, samples)
 
@@ -131,6 +137,16 @@ func collectAndKill(t *testing.T, n *testnet.Network) {
 	}
 }
 
+func awaitSplit(t *testing.T, c *client.Client, d *kindtest.Data) {
+	testnettest.Poll(t, 2*time.Minute, d.Name+" is split", func() error {
+		s, err := c.Status(t.Context(), d.Root, false)
+		if err == nil && s.Split == nil {
+			err = fmt.Errorf("its holders are %+v", s.Holdings)
+		}
+		return err
+	})
+}
+
 // awaitSamples waits until a peer says that each sample has its form, and that what exists has its copies.
 func awaitSamples(t *testing.T, c *client.Client, samples []*kindtest.Data) {
 	check := func(d *kindtest.Data) error {
@@ -150,7 +166,7 @@ func awaitSamples(t *testing.T, c *client.Client, samples []*kindtest.Data) {
 		return nil
 	}
 
-	testnettest.Poll(t, 10*time.Minute, "all kinds have their copies", func() (all error) {
+	testnettest.Poll(t, 5*time.Minute, "all kinds have their copies", func() (all error) {
 		for _, d := range samples {
 			all = errors.Join(all, check(d))
 		}

@@ -335,8 +335,12 @@ func TestAnyBlockThatAGatewayDoesNotSendIsAHole(t *testing.T) {
 				}
 
 				copying.Wait()
-				if n := patient.Swap(0); n != 16 {
-					t.Errorf("status %d, attempt %d: %d patient requests for 16 holes", status, attempt, n)
+				holes := int32(16)
+				if status == http.StatusPreconditionFailed && attempt == 0 {
+					holes++ // as the answer for the whole DAG, this status says that the root is not at hand
+				}
+				if n := patient.Swap(0); n != holes {
+					t.Errorf("status %d, attempt %d: %d patient requests for %d holes", status, attempt, n, holes)
 				}
 			}
 		})

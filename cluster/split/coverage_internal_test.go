@@ -52,7 +52,7 @@ func TestFilesAtRisk(t *testing.T) {
 
 	a, blocks := &pinset.SplitStatus{}, map[string][]byte{}
 	addPart := func(c pinset.PartCopies, entry cid.Cid) {
-		nd := new(merkledag.ProtoNode)
+		nd := merkledag.NodeWithData([]byte("pinfold/part/1"))
 		must(nd.AddRawLink("", &ipld.Link{Cid: entry}))
 		c.CID, c.Want, blocks[string(nd.Cid().Hash())] = nd.Cid(), 2, nd.RawData()
 		a.Each = append(a.Each, c)

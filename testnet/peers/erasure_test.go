@@ -268,7 +268,7 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 		}
 
 		time.Sleep(5 * time.Minute)
-		if s, err := r.Peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || daemontest.Finding(t, r.Peers[0], "split-failed") == nil {
+		if s, err := r.Peers[0].Status(t.Context(), root.Cid(), false); err != nil || s.Copies > 0 || daemontest.Finding(t, r.Peers[0], "copies-missing") == nil {
 			t.Errorf("%d copies, %v, and health says %+v", s.Copies, err, r.Peers[0].Warnings(t))
 		}
 

@@ -50,7 +50,7 @@ func cells() (all []cell) {
 // firstTierCells together have every type of pin.
 var firstTierCells = []string{
 	"added-split-complete,gc",
-	"path-whole-holes,small-member",
+	"path-whole-holes,drains",
 	"list-whole-complete,restore",
 	"CAR-whole-complete,restart",
 	"followed-coded-complete,evicted",

@@ -51,7 +51,7 @@ var events = []event{
 	{name: "evicted", when: settled, happen: (*crossing).evictHolder},
 	{name: "drains", when: settled, happen: (*crossing).drainHolder},
 	{name: "full", when: before, happen: (*crossing).fillHolder},
-	{name: "small-member", when: settled, happen: (*crossing).joinSmallMember},
+	{name: "small-member", when: settled, happen: (*crossing).joinSmallMembers},
 	{name: "mirror", when: settled, happen: (*crossing).joinMirror},
 	{name: "partition", when: settled, happen: (*crossing).changeOnBothSides},
 	{name: "compaction", when: settled, happen: (*crossing).compact},
@@ -87,6 +87,7 @@ const (
 func newCrossing(t *testing.T, k kindtest.Kind) *crossing {
 	x := &crossing{world: newWorld(t, 0), data: kindtest.New(t, k, kindtest.LargeBlocks), lacks: k.Holes}
 	x.skipsFetchChecks = true
+	x.anyPinMayHaveHoles = k.Holes
 	x.settings = map[string]string{"tracker.keep": "1m", "tracker.outage": "2m", "network.heartbeat": "30s"}
 	x.source = x.ipfs.Node()
 	x.found()
@@ -366,11 +367,14 @@ func (x *crossing) drainHolder() {
 	x.must(x.steward().api.RemovePeer(x.t.Context(), c.id))
 }
 
-// joinSmallMember adds a member that should have a copy, but has no room for all of the data.
-func (x *crossing) joinSmallMember() {
-	x.invite(3 * mb)
-	x.setPolicy("replication", fmt.Sprint(crossedCopies, "..", len(x.living)))
-	time.Sleep(3 * time.Minute)
+// joinSmallMembers adds two members without room for all of the data. For a while, one of them must
+// hold a copy, so whole data is split.
+func (x *crossing) joinSmallMembers() {
+	x.invite(4 * mb)
+	x.invite(4 * mb)
+	x.setPolicy("replication", fmt.Sprint(len(x.living)-1))
+	x.expectParts(true)
+	x.setPolicy("replication", fmt.Sprint(crossedCopies))
 }
 
 func (x *crossing) joinMirror() {

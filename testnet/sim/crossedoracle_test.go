@@ -253,15 +253,20 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 // expectForm checks that the cell tests the form that it names.
 func (x *crossing) expectForm() {
 	x.t.Helper()
-	wantsParts := x.data.Form != kindtest.Whole
+	x.expectParts(x.data.Form != kindtest.Whole)
+	if isCoded := len(placementOn(x.living).stripes) > 0; isCoded != (x.data.Form == kindtest.Coded) {
+		x.t.Fatalf("form: the nodes have shards: %v", isCoded)
+	}
+}
+
+// expectParts waits until the data is split, or is not.
+func (x *crossing) expectParts(want bool) {
+	x.t.Helper()
 	x.await(settleTime, func() string {
 		s, err := x.steward().api.Status(x.t.Context(), x.data.Root, false)
 		x.must(err)
-		if hasParts := s.Split != nil && s.Split.Complete; hasParts != wantsParts {
+		if hasParts := s.Split != nil && s.Split.Complete; hasParts != want {
 			return fmt.Sprintf("form: the parts are %+v", s.Split)
-		}
-		if isCoded := len(placementOn(x.living).stripes) > 0; isCoded != (x.data.Form == kindtest.Coded) {
-			return fmt.Sprintf("form: the nodes have shards: %v", isCoded)
 		}
 		return ""
 	})
@@ -321,7 +326,8 @@ func (x *crossing) expectFree() {
 	keeps := func(c *computer) bool { return len(readDisk(c).pins) > 0 }
 	time.Sleep(10 * time.Second)
 	for range 3 { // derived pins can go only after their parent, and then begin their own time in the trash
-		if x.passWeek(); !slices.ContainsFunc(x.living, keeps) {
+		x.passWeek()
+		if !slices.ContainsFunc(x.living, keeps) {
 			return
 		}
 		time.Sleep(10 * time.Minute)

@@ -69,7 +69,7 @@ func (w *world) newHoleyItem(files, size int) *holeyItem {
 // only the end, but asks for the space of each block.
 func (w *world) withProgress(k cid.Cid, opts pinset.PinOptions) pinset.PinOptions {
 	w.mu.Lock()
-	isHoley := slices.ContainsFunc(w.holey, func(h *holeyItem) bool { return h.cid == k })
+	isHoley := w.anyPinMayHaveHoles || slices.ContainsFunc(w.holey, func(h *holeyItem) bool { return h.cid == k })
 	w.mu.Unlock()
 	if !isHoley || opts.Reserve == nil {
 		return opts

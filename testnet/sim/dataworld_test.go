@@ -46,7 +46,8 @@ type world struct {
 
 	settings map[string]string // of members that join, besides the usual ones
 
-	skipsFetchChecks bool // for scenarios with many pins, because each check reads all that a node stores
+	skipsFetchChecks   bool // for scenarios with many pins, because each check reads all that a node stores
+	anyPinMayHaveHoles bool // see withProgress
 
 	mu        sync.Mutex // guards the following fields, and the maps and flags of members and computers
 	members   []*member
