@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -180,6 +181,17 @@ type SplitStatus struct {
 type PartGap struct {
 	CID     cid.Cid
 	Remnant cid.Cid // its largest remnant; undefined if not even its first block was found
+
+	Refusers []peer.ID // holders that have no space to search for the rest; nil if one of the holders searches
+}
+
+// RefusersOfGaps returns the Refusers of all gaps, sorted.
+func (a *SplitStatus) RefusersOfGaps() (ids []peer.ID) {
+	for _, gap := range a.Lacking {
+		ids = append(ids, gap.Refusers...)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // SplitShare is what one member has of a split pin, in bytes.

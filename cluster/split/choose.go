@@ -199,11 +199,12 @@ func (s *Splitter) WillSplit(ctx context.Context, p pinset.Pin) bool {
 	return err == nil && p.Mode == pinset.Recursive && p.CID.Type() != cid.Raw && s.fitsOnlyInParts(ctx, p, max(size, p.Size))
 }
 
-// fitsOnlyInParts reads the root block of a pin. size is 0 if it is unknown.
+// fitsOnlyInParts reads the root block of a pin if size is 0, which means unknown. With a size, all
+// members can have refused the pin before they fetched that block.
 func (s *Splitter) fitsOnlyInParts(ctx context.Context, p pinset.Pin, size uint64) bool {
-	declared, hasLinks := s.readRoot(ctx, p.CID)
+	hasLinks := size > pinset.MaxSentBlock
 	if size == 0 {
-		size = declared
+		size, hasLinks = s.readRoot(ctx, p.CID)
 	}
 	view := s.members.Reports().View()
 	return hasLinks && TooLarge(view, p, size) && CheckRoom(view, p, size) == nil

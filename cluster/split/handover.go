@@ -380,7 +380,11 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 		h.update(func(p *pinset.Handover) {
 			p.WaitsFor = nil
 			for _, m := range awaited {
-				p.WaitsFor = append(p.WaitsFor, m.Name)
+				name := m.Name
+				if m.Status == pinset.StatusRefused {
+					name += " (" + m.Error + ")"
+				}
+				p.WaitsFor = append(p.WaitsFor, name)
 			}
 		})
 	}

@@ -69,7 +69,7 @@ func (s *Splitter) cutHoles(ctx context.Context, p pinset.Pin) error {
 	count, done := s.meter(ctx, p)
 	defer done()
 	brief, patient := s.cfg.Fetcher.RescueReaders(ctx, p, count)
-	return s.cut(ctx, p, func(ctx context.Context, c *parts.Cutter) error {
+	return s.cut(ctx, p, p.Size, func(ctx context.Context, c *parts.Cutter) error {
 		c.Keep(kept)
 		return c.Rescue(ctx, brief, patient, roots...)
 	})

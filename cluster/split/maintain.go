@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
@@ -164,23 +165,28 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 		}
 	}
 
-	return s.cut(ctx, p, func(ctx context.Context, c *parts.Cutter) error {
-		if measured > 0 { // a member has had it all, so a missing block is a loss, and no hole
+	// A size alone shows nothing, because it can come from an import.
+	status, err := s.cfg.Status.ReportedCopies(ctx, p.CID)
+	if err != nil {
+		return err
+	}
+
+	return s.cut(ctx, p, 0, func(ctx context.Context, c *parts.Cutter) error {
+		if measured > 0 && status.Copies > 0 { // a member has it all, so a missing block is worth waiting for
 			return c.Walk(ctx, s.cfg.Fetcher.CountingReader(ctx, p.CID, count), p.CID)
 		}
 		return c.Rescue(ctx, brief, patient, p.CID)
 	})
 }
 
-// cut hands over the parts of a pin with a known CID, and gives it the new manifest.
-func (s *Splitter) cut(ctx context.Context, p pinset.Pin, feed func(context.Context, *parts.Cutter) error) error {
+// cut hands over the parts of a pin with a known CID, and gives it the new manifest. kept is the size in
+// bytes of the parts that stay from its old manifest.
+func (s *Splitter) cut(ctx context.Context, p pinset.Pin, kept uint64, feed func(context.Context, *parts.Cutter) error) error {
 	handed, err := s.HandOver(ctx, p, nil, feed)
 	if err != nil {
 		return err
 	}
-	if p.Manifest != "" {
-		handed.Bytes += p.Size // the parts that have stayed
-	}
+	handed.Bytes += kept
 
 	return s.Complete(ctx, p, handed, func() (pinset.Pin, error) {
 		return s.change(ctx, p, func(now pinset.Pin) pinset.Pin { return handed.Into(now, p) })
@@ -337,10 +343,24 @@ func (s *Splitter) restoreParts(ctx context.Context, p pinset.Pin) error {
 	// After an import, only the nodes of another cluster have the manifest.
 	_, anywhere := s.cfg.Fetcher.RescueReaders(ctx, p, nil)
 	listed, err := parts.ReadManifest(ctx, anywhere, p)
-	if err != nil {
+	if err == nil {
+		return s.writeListed(ctx, p, listed)
+	}
+
+	if pinset.KindOf(err) != pinset.KindNotFound || !s.hasOnlyOriginal(ctx, p, anywhere) {
 		return pinset.Wrap(pinset.KindOf(err), err, "read the list of its parts")
 	}
-	return s.writeListed(ctx, p, listed)
+	return s.splitByCID(ctx, p)
+}
+
+// hasOnlyOriginal reports whether somebody has the root of a split pin whose manifest nobody has, or
+// should have. Whoever has parts has both blocks, so that is a source of the data itself.
+func (s *Splitter) hasOnlyOriginal(ctx context.Context, p pinset.Pin, anywhere ipld.NodeGetter) bool {
+	if _, err := s.manifestPin(ctx, p); pinset.KindOf(err) != pinset.KindNotFound {
+		return false
+	}
+	_, err := anywhere.Get(ctx, p.CID)
+	return err == nil
 }
 
 // writeListed brings the pins of the parts in a manifest in step with their split pin.

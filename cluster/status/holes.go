@@ -72,16 +72,21 @@ func (rp *Reporter) keptOf(ctx context.Context, parent pinset.Pin, cids []cid.Ci
 
 // addIncomplete adds a part that no member has ever had.
 func (k *keptParts) addIncomplete(p piece, remnants []pinset.Summary) {
-	has := func(status pinset.Status) bool {
-		return slices.ContainsFunc(p.Holdings, func(h pinset.Holding) bool { return h.Status == status })
+	gap := pinset.PartGap{CID: p.CID}
+	isSearching := slices.ContainsFunc(p.Holdings, func(h pinset.Holding) bool { return h.Status == pinset.StatusWaiting })
+	for _, h := range p.Holdings {
+		if h.Status == pinset.StatusRefused && !isSearching {
+			gap.Refusers = append(gap.Refusers, h.Peer)
+		}
 	}
-	wasSearched := has(pinset.StatusWaiting) || len(remnants) > 0 && !has(pinset.StatusRefused)
+
+	// A refusal must not hide what an earlier search has found. For a hole, that search was the splitter's.
+	wasSearched := isSearching || len(remnants) > 0 || p.pin.IsHole() && len(gap.Refusers) > 0
 	if !wasSearched {
 		k.pieces = append(k.pieces, p)
 		return
 	}
 
-	gap := pinset.PartGap{CID: p.CID}
 	slices.SortFunc(remnants, func(a, b pinset.Summary) int { return cmp.Compare(a.Remnant.Size, b.Remnant.Size) })
 	for _, r := range remnants {
 		if i := slices.IndexFunc(r.Pins, p.pin.IsParentOf); i >= 0 {

@@ -112,6 +112,8 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.H
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Split.Short > 0:
 		h.Status, h.Error = pinset.StatusRefused, "this member has no space for "+pinset.FormatSize(m.Refused)+" of their parts"
+	case slices.Contains(s.Split.RefusersOfGaps(), m.Peer):
+		h.Status, h.Error = pinset.StatusRefused, "this member has no space to search for the rest"
 	case s.Split.Gaps > 0:
 		h.Status, h.Error = pinset.StatusWaiting, "this member keeps their share of what exists"
 	default:

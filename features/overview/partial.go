@@ -45,8 +45,15 @@ func (it *incomplete) splitItem(now circumstances, all memberFetches) Item {
 
 	out := newSplitItem(it.Existing(), max(it.Remnant.Size, 1), now, all)
 	out.Copies, out.Online = 0, 0
-	if out.State == ItemSafe {
-		out.State = ItemPartial
+	if out.State != ItemSafe {
+		return out
+	}
+
+	// As without parts, the rest may exist if nobody has space to search for it.
+	out.State = ItemPartial
+	for _, id := range it.Split.RefusersOfGaps() {
+		out.State = ItemShort
+		out.Missing = append(out.Missing, MissingCopy{Cause: CauseFull, Peer: id, Name: now.name(id)})
 	}
 	return out
 }

@@ -69,11 +69,13 @@ type crossing struct {
 	data   *kindtest.Data
 	source *ipfsclienttest.Fake
 	author *computer
+	lent   uint64 // what an ordinary member lends, in bytes
 
 	living  []*computer // the members that run; the first is the steward
 	dead    []*computer // members that have stopped for good, but whose last reports still count
 	leaving *computer   // a member whose copies do not count, because it drains
 	mirror  *computer
+	areFull bool // no member has space left
 
 	wanted []blocks.Block // the blocks that must have their copies
 	lacks  bool           // some blocks of the data are not among them
@@ -90,6 +92,11 @@ func newCrossing(t *testing.T, k kindtest.Kind) *crossing {
 	x.anyPinMayHaveHoles = k.Holes
 	x.settings = map[string]string{"tracker.keep": "1m", "tracker.outage": "2m", "network.heartbeat": "30s"}
 	x.source = x.ipfs.Node()
+	x.lent = 8 * mb
+	if k.Form == kindtest.Whole {
+		x.lent = 16 * mb
+	}
+
 	x.found()
 	x.author = x.living[1]
 	return x
@@ -97,18 +104,10 @@ func newCrossing(t *testing.T, k kindtest.Kind) *crossing {
 
 // found starts a cluster.
 func (x *crossing) found() {
-	x.living = []*computer{x.joinBy("", false, x.lent())}
+	x.living = []*computer{x.joinBy("", false, x.lent)}
 	x.mirror = nil
 	x.setPolicy("replication", fmt.Sprint(crossedCopies))
 	x.fillSeats()
-}
-
-// lent returns what an ordinary member lends, in bytes.
-func (x *crossing) lent() uint64 {
-	if x.data.Form == kindtest.Whole {
-		return 16 * mb
-	}
-	return 8 * mb
 }
 
 func (x *crossing) steward() *computer { return x.living[0] }
@@ -121,9 +120,9 @@ func (x *crossing) invite(lent uint64) *computer {
 
 // fillSeats invites members until the cluster can lose one.
 func (x *crossing) fillSeats() {
-	isOrdinary := func(c *computer) bool { return c.member.lent == x.lent() }
+	isOrdinary := func(c *computer) bool { return c.member.lent == x.lent }
 	for countFunc(x.living, isOrdinary) < crossedMembers {
-		x.invite(x.lent())
+		x.invite(x.lent)
 	}
 	time.Sleep(5 * time.Second)
 }
@@ -262,6 +261,9 @@ func (x *crossing) removeAndRestore() {
 
 	if x.data.IsRescue() {
 		time.Sleep(time.Minute)
+		x.areFull = true
+		x.expectKept()
+		x.areFull = false
 		x.dropBallast()
 	}
 }
@@ -287,6 +289,8 @@ func (x *crossing) pinBallast(c *computer, bytes uint64) {
 // dropBallast frees the space that the ballast takes.
 func (x *crossing) dropBallast() {
 	x.unpin(x.steward(), slices.DeleteFunc(x.pins(x.steward()), func(p pinset.Pin) bool { return !isBallast(p) }))
+	time.Sleep(30 * time.Second) // until the holders have it in their trash
+
 	_, err := client.Call(x.t.Context(), x.steward().api, history.EmptyTrash, history.EmptyQuery{Query: history.Query{Name: ballastName}})
 	x.must(err)
 	time.Sleep(5 * time.Second)
@@ -402,7 +406,7 @@ func (x *crossing) changeOnBothSides() {
 // compact replaces the history by a snapshot, from which a newcomer then begins.
 func (x *crossing) compact() {
 	x.must(x.steward().api.Compact(x.t.Context()))
-	x.invite(x.lent())
+	x.invite(x.lent)
 }
 
 // passWeek lets more time pass than the trash keeps anything. Peers that run cost real time, so they
@@ -428,22 +432,29 @@ func (x *crossing) passWeeks() {
 // moveToNewCluster imports an export into a cluster of other computers. The old one ends when the new
 // one has all copies.
 func (x *crossing) moveToNewCluster() {
-	var export bytes.Buffer
-	for line, err := range x.steward().api.Export(x.t.Context()) {
-		x.must(err)
-		export.WriteString(strings.TrimSpace(string(line)) + "\n")
-	}
-
-	old := x.living
+	export, old := x.export(), x.living
 	x.found()
-	result, err := x.steward().api.Import(x.t.Context(), &export, pinset.ImportOptions{})
-	x.must(err)
-	x.note("the import says %+v", result)
+	x.importPins(export)
 
 	x.expectKept()
 	for _, c := range old {
 		c.shutDown()
 	}
+}
+
+func (x *crossing) export() *bytes.Buffer {
+	export := new(bytes.Buffer)
+	for line, err := range x.steward().api.Export(x.t.Context()) {
+		x.must(err)
+		export.WriteString(strings.TrimSpace(string(line)) + "\n")
+	}
+	return export
+}
+
+func (x *crossing) importPins(export *bytes.Buffer) {
+	result, err := x.steward().api.Import(x.t.Context(), export, pinset.ImportOptions{})
+	x.must(err)
+	x.note("the import says %+v", result)
 }
 
 // loseSourceEarly ends the source while the members still search, and collects garbage at once.

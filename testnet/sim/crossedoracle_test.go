@@ -195,11 +195,12 @@ func (x *crossing) wrongCounts() (tooHigh, tooLow string) {
 
 			sawRoot = sawRoot || k == x.data.Root
 			has, lacks := truth.copies(existing), x.lacks && k == x.data.Root
+			cannotSearch := x.areFull && said.copiesOfRest >= crossedCopies
 			text := fmt.Sprintf("count: the %s of %s says %+v; what exists has %d copies, and holes: %v", where, c, said, has, lacks)
 			switch {
 			case max(said.copies, said.copiesOfRest) > has, lacks && (said.copies > 0 || said.safe), said.safe && has < crossedCopies:
 				tooHigh = text
-			case !said.safe && !(lacks && said.partial):
+			case !said.safe && !(lacks && (said.partial || cannotSearch)):
 				tooLow = text
 			}
 		}
@@ -237,6 +238,9 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 	x.must(err)
 	for _, it := range page.Items {
 		said := verdict{state: string(it.State), copies: it.Copies, safe: it.State == overview.ItemSafe, partial: it.State == overview.ItemPartial}
+		if it.Remnant != nil {
+			said.copiesOfRest = it.Remnant.Copies
+		}
 		judge("item", it.Pin.CID, said)
 	}
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
 // withHoles is like simulate, but leaves out the final checks, which expect complete parts.
@@ -152,4 +154,41 @@ func TestHoleThatFitsNobodyIsCutWhenItTurnsUp(t *testing.T) {
 		time.Sleep(15 * time.Minute) // the old manifest and the hole go
 		w.expectSurvivors(film, slices.Concat(h.leaves, film.leaves), 2)
 	})
+}
+
+// The old cluster is gone with its parts, and the source has since lost a file. The export has a size,
+// which fits no member of the new cluster.
+func TestImportedPinIsCutFromItsOriginal(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	for _, k := range kindtest.All() {
+		if k.Way.Name != "added" {
+			continue
+		}
+		t.Run(string(k.Form), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				x := newCrossing(t, k)
+				defer x.end()
+				x.handIn()
+				x.expectKept()
+				export := x.export()
+				for _, c := range x.living {
+					c.shutDown()
+				}
+
+				isDead := func(b blocks.Block) bool { return slices.Equal(b.RawData(), x.data.Files[0].Content) }
+				x.wanted, x.lacks = slices.DeleteFunc(slices.Clone(x.wanted), isDead), true
+				x.offer(x.wanted)
+				x.lent = 4 * mb
+				x.found()
+				x.invite(x.lent)
+				x.importPins(export)
+				x.expectKept()
+
+				x.endSource()
+				x.passWeek()
+				x.collectEverywhere()
+				x.expectKept()
+			})
+		})
+	}
 }
