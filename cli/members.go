@@ -235,7 +235,6 @@ func drainCommand() *cli.Command {
 		Name: "drain", Usage: "hand over all data before leaving", ArgsUsage: "[NAME]",
 		Description: "The peer takes no new pins and keeps its data until other members have it.\n" +
 			"`pinfold status` tells you when you can leave.\n" +
-			"A pin that names the peer stays until you move it: pin add --on NAME CID\n" +
 			"An admin can drain another member by its name.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new pins again"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {

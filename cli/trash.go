@@ -169,13 +169,11 @@ func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
 	}
 
 	const warning = "pins are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
-	ask := asker(c)
-	if ask == nil || c.Bool("yes") {
+	if asker(c) == nil || c.Bool("yes") {
 		fmt.Fprintln(c.App.ErrWriter, "warning:", warning)
-	} else if !ask("Other " + warning + ". Remove it?") {
-		return pinset.Errorf(pinset.KindRefused, "nothing was removed")
+		return nil
 	}
-	return nil
+	return insist(c, "Other "+warning+". Remove it?")
 }
 
 func yesToRemovalFlag() cli.Flag {

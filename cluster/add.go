@@ -114,7 +114,7 @@ func (c *Cluster) addError(err error) error {
 	case !errors.As(err, &e):
 	case e.Kind == pinset.KindRefused && c.tracker.Usage().Trash > 0 && !errors.Is(err, pinset.ErrDiskFull):
 		return pinset.Errorf(e.Kind, "cannot store this, because %s are in the trash: %w", pinset.FormatSize(c.tracker.Usage().Trash), e).
-			WithHint("try again in a moment, because fresh trash gives way. An admin can delete the rest for good: %s. Or lend more disk space: %s",
+			WithHint("fresh trash gives way in a moment, or after an hour if it was a rescue. An admin can delete the rest for good: %s. Or lend more disk space: %s",
 				pinset.DoTrashEmpty, pinset.DoConfigSetGive.With("SIZE"))
 	case e.Kind == pinset.KindRefused:
 		return e

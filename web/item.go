@@ -102,7 +102,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 	if d.Coverage = s.coverageOf(r, &it); d.Coverage != nil {
 		d.addShares(&it, v.Members, v.Now)
-		d.Ready = len(it.Split.Whole) > 0 || it.Split.Copies > 0
+		d.Ready = len(it.Split.Whole) > 0 || it.Split.Copies > 0 && it.Split.Gaps == 0
 	} else {
 		d.addMembers(&it, v.Members, v.Now)
 	}

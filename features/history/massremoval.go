@@ -295,7 +295,8 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 	for _, m := range all {
 		detail := "the policy's trash is 0, so only members with their own tracker.keep have kept the data"
 		if trash := h.trashTime(); trash > 0 {
-			detail = "the members keep the data in the trash until " + m.Since.Add(trash).Local().Format("2006-01-02 15:04")
+			detail = "the members keep the data in the trash until " + m.Since.Add(trash).Local().Format("2006-01-02 15:04") +
+				". What was pinned less than a day before can go earlier, if its space is needed"
 		}
 		if m.OldReplication != "" {
 			out = append(out, policyFinding(m, detail))

@@ -54,7 +54,7 @@ func PublicTransport() *http.Transport {
 func ParseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" {
-		return nil, pinset.Invalid("gateway %q: want an address such as https://gateway.example.org", text)
+		return nil, pinset.Invalid("gateway %q: want an HTTPS address, such as https://gateway.example.org", text)
 	}
 	if u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 		return nil, pinset.Invalid("gateway %s: its address cannot have a login or parameters, because all members can read it", u.Host)
