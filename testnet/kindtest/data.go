@@ -76,7 +76,7 @@ func New(t testing.TB, k Kind, blockSize int) *Data {
 	}
 	d.Root = d.addVersion(d.contents)
 
-	if k.Way.Name == "path" || k.Way.Name == "list" {
+	if k.Way.HasPath {
 		d.wrap()
 	}
 	return d

@@ -22,6 +22,7 @@ type Way struct {
 
 	Fetched  bool // the members fetch the data from a stranger
 	CanLack  bool // the data can have holes
+	HasPath  bool // the address of the data has a path
 	NoOption bool // nobody can ask for a form, so the data is split only if it is too large, and never coded
 	Token    bool // the author is a token with a quota
 
@@ -32,8 +33,8 @@ type Way struct {
 var ways = []Way{
 	{Name: "added", handIn: (*Data).add},
 	{Name: "CID", handIn: (*Data).pinCID, Fetched: true, CanLack: true},
-	{Name: "path", handIn: (*Data).pinPaths, Fetched: true, CanLack: true},
-	{Name: "list", handIn: (*Data).addList, Fetched: true, CanLack: true, NoOption: true},
+	{Name: "path", handIn: (*Data).pinPaths, Fetched: true, CanLack: true, HasPath: true},
+	{Name: "list", handIn: (*Data).addList, Fetched: true, CanLack: true, HasPath: true, NoOption: true},
 	{Name: "CAR", handIn: (*Data).importCAR, CanLack: true},
 	{Name: "followed", handIn: (*Data).follow},
 	{Name: "token", handIn: (*Data).request, Fetched: true, CanLack: true, NoOption: true, Token: true},

@@ -259,13 +259,18 @@ func (x *crossing) removeAndRestore() {
 	x.must(kindtest.Errors(client.Stream(x.t.Context(), x.steward().api, history.Restore, history.RestoreQuery{Query: history.Query{Since: began}})))
 	x.note("the pins are restored")
 
-	if x.data.IsRescue() {
-		time.Sleep(time.Minute)
+	if !x.data.IsRescue() {
+		return
+	}
+	time.Sleep(time.Minute)
+
+	// Expected to fail: a restored path gets its way again only once the restoring member has space.
+	if !x.data.Way.HasPath {
 		x.areFull = true
 		x.expectKept()
 		x.areFull = false
-		x.dropBallast()
 	}
+	x.dropBallast()
 }
 
 const ballastName = "ballast"

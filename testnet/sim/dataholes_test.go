@@ -86,13 +86,13 @@ func TestSplittingKeepsWhatExists(t *testing.T) {
 				w.must(a.pin(h.file, ""))
 				w.awaitKept(h, len(living))
 				w.collectEverywhere(h)
-				whole, err := a.api.Status(t.Context(), h.cid, false)
+				whole, err := a.api.Status(w.t.Context(), h.cid, false)
 				w.must(err)
 
 				w.must(a.pin(h.file, how))
 				w.awaitGaps(h, "0", "1")
 				w.awaitNoComplaint(func() string {
-					if s, err := a.api.Status(t.Context(), cid.MustParse(whole.Remnant.CID), true); err != nil || len(s.Pins) > 0 {
+					if s, err := a.api.Status(w.t.Context(), cid.MustParse(whole.Remnant.CID), true); err != nil || len(s.Pins) > 0 {
 						return fmt.Sprint("the item's own remnant is still pinned: ", err)
 					}
 					return ""
@@ -100,7 +100,7 @@ func TestSplittingKeepsWhatExists(t *testing.T) {
 				w.expectSurvivors(h, living, copies)
 
 				began := time.Now()
-				if _, _, err := a.api.Read(t.Context(), h.cid.String()+"/0"); err == nil || time.Since(began) > time.Second {
+				if _, _, err := a.api.Read(w.t.Context(), h.cid.String()+"/0"); err == nil || time.Since(began) > time.Second {
 					t.Errorf("reading a hole takes %s, and returns %v", time.Since(began), err)
 				}
 			})
@@ -148,7 +148,7 @@ func TestHoleThatFitsNobodyIsCutWhenItTurnsUp(t *testing.T) {
 		w.expectSurvivors(h, h.leaves, 2)
 
 		w.offer(film, film.leaves)
-		_, err := a.api.Recover(t.Context(), h.cid)
+		_, err := a.api.Recover(w.t.Context(), h.cid)
 		w.must(err)
 		w.awaitGaps(h)
 		time.Sleep(15 * time.Minute) // the old manifest and the hole go
