@@ -81,7 +81,7 @@ type Splitter struct {
 	handovers stall.Watch
 	turnedUp  sync.Map // maps the CIDv1 of each hole that is large enough to be cut to its size in bytes
 
-	writing sync.Mutex // held while the parts of a finished pin are written or removed
+	writing slowLock // held while the parts of a finished pin are written or removed
 
 	mu       sync.Mutex
 	orphaned map[string]time.Time   // when this peer first saw that a part is not needed, by the key of its pin
@@ -101,10 +101,17 @@ type failure struct {
 // New returns a Splitter. Call Run to split pins in the background.
 func New(ms *members.Members, cfg Config) *Splitter {
 	return &Splitter{
-		cfg: cfg, members: ms, spool: cfg.Spool, wake: make(chan struct{}, 1),
+		cfg: cfg, members: ms, spool: cfg.Spool, wake: make(chan struct{}, 1), writing: make(slowLock, 1),
 		orphaned: map[string]time.Time{}, failures: map[string]failure{}, jobs: map[string]func(){}, adds: map[string]*runningAdd{},
 	}
 }
+
+// slowLock is a mutex whose holder can wait for other members. Its capacity is 1. A goroutine that
+// waited for a sync.Mutex would stop the virtual time of tests, so the holder would never get its answer.
+type slowLock chan struct{}
+
+func (l slowLock) Lock()   { l <- struct{}{} }
+func (l slowLock) Unlock() { <-l }
 
 // Run splits the pins that do not fit whole, and keeps the parts in step with their split pins,
 // until ctx ends.
