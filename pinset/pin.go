@@ -189,6 +189,7 @@ type Pin struct {
 	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                 // addresses of peers that have the data, as multiaddresses with /p2p/
 	Gateway     string            `cbor:"gateway,omitempty" json:"gateway,omitempty" query:"gateway"` // address of an HTTPS gateway that has the data
 	Address     string            `cbor:"addr,omitempty" json:"address,omitempty"`                    // ROOT/PATH, if the user has asked for the pin under an address with a path
+	Linked      string            `cbor:"linked,omitempty" json:"linked,omitempty"`                   // for a folder block that is pinned under its raw CID, the CID by which it is linked
 	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                     // key-value pairs that the user can choose freely
 	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"`  // high, normal or bulk
 	Split       bool              `cbor:"split,omitempty" json:"split,omitempty" query:"split"`       // keep the data in parts, on different members

@@ -108,9 +108,19 @@ type Summary struct {
 	Short      int          `json:"short"`                  // number of missing copies
 	Reason     string       `json:"short_reason,omitempty"` // why the assigned members cannot hold enough copies, or ""
 	Split      *SplitStatus `json:"split,omitempty"`        // copies of the parts, if a pin of the CID is split
+	Had        bool         `json:"had,omitempty"`          // only set if there is no copy: whether a member has ever had the data
 	Since      time.Time    `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
 
 	Remnant *Remnant `json:"remnant,omitempty"` // what the members keep of the data, if nobody has all of it
+
+	Path *PathStatus `json:"path,omitempty"` // how far the path is resolved, if the CID stands for an address with a path
+}
+
+// PathStatus says where an address with a path leads. All fields are empty while the members search for its folders.
+type PathStatus struct {
+	Target string `json:"target,omitempty"` // CID at the end of the path
+	Size   uint64 `json:"size,omitempty"`   // of the target in bytes, 0 if not known
+	Wrong  string `json:"wrong,omitempty"`  // why the path leads nowhere, such as: the folder has no "5.png"
 }
 
 // Remnant describes what the members keep of data that nobody has completely. If there are several

@@ -18,6 +18,8 @@ type Standings struct{ survey *survey }
 type Standing struct {
 	State   ItemState
 	Refused bool // whether it is short, and a member refuses it
+	Wrong   bool // whether it is an address whose folder lacks the name
+	Lost    bool // whether it has failed, although a member has had it
 }
 
 // ListPin is a pin whose owner is a list.
