@@ -33,6 +33,9 @@ const (
 	NotFound State = "not-found" // no member has it, and they have searched in vain
 	Waiting  State = "waiting"   // it lacks copies for any other reason
 	Refused  State = "refused"   // it lacks copies, because members have no space for it
+	Short    State = "short"     // it is on a disk, but has too few copies
+	Lost     State = "lost"      // it is not found, although a member has had it
+	Wrong    State = "wrong"     // its folder lacks the name in its path
 )
 
 // States returns all states, in the order in which people see them.
