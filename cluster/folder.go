@@ -333,7 +333,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 		return result, 0, nil
 	}
 
-	model := f.cluster.withoutFormerMembers(last.NotReplaced())
+	model := f.cluster.withoutFormerMembers(last)
 	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.members.Now())
 	size, err := f.storeVersion(ctx, e, next, item)
 	if err != nil {

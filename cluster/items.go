@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"maps"
 	"slices"
 
 	"github.com/pinfold/pinfold/allocation"
@@ -152,8 +151,7 @@ func (a *adder) keepAddedItem(ctx context.Context, p, old pinset.Pin, existing [
 		_, err = a.c.state.Commit(ctx, op)
 	}
 
-	p.Metadata = maps.Clone(p.Metadata)
-	delete(p.Metadata, pinset.FromMetadata)
+	p = p.WithNotes(func(n *pinset.Notes) { n.From = "" })
 	return p.AsNewItem(newItemID()), err
 }
 

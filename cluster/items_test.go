@@ -37,7 +37,7 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 
 			items := memberstest.Value(alice.Items(t.Context(), overview.ItemQuery{Limit: 10})).Items
 			isFirst := func(it overview.Item) bool {
-				return it.Pin.Name == "Photos" && it.Pin.Metadata[pinset.FromMetadata] == first.Metadata[pinset.FromMetadata]
+				return it.Pin.Name == "Photos" && it.Pin.AddedFrom() == first.AddedFrom()
 			}
 			if len(items) != tc.items || !slices.ContainsFunc(items, isFirst) {
 				t.Fatalf("the items are %+v, want %d with the first one", items, tc.items)
@@ -101,5 +101,22 @@ func TestOverviewCountsItems(t *testing.T) {
 	page := memberstest.Value(alice.Items(t.Context(), overview.ItemQuery{}))
 	if o := memberstest.Value(alice.Overview(t.Context())); o.Items != page.All {
 		t.Errorf("the overview counts %d items, and the list %d", o.Items, page.All)
+	}
+}
+
+func TestRequestsDoNotChangeNotes(t *testing.T) {
+	alice := clustertest.New(t, 1).Peers[0]
+	noted := pinset.Pin{CID: memberstest.CID(1), Notes: &pinset.Notes{From: "here", Held: "files are missing"}}
+	memberstest.Value(alice.Repin(t.Context(), []pinset.Pin{noted}))
+
+	alice.MustPin(pinset.Pin{CID: noted.CID, Metadata: map[string]string{"from": "there", "held": ""}})
+	got := memberstest.Value(alice.PinOf(t.Context(), noted.CID, ""))
+	if !got.Noted().Equal(noted.Noted()) {
+		t.Errorf("after a request, the notes are %+v", got.Notes)
+	}
+
+	next := memberstest.Value(alice.NextVersion(t.Context(), got, memberstest.CID(2)))
+	if !next.Noted().Equal(pinset.Notes{From: "here"}) {
+		t.Errorf("the next version has the notes %+v", next.Notes)
 	}
 }

@@ -55,6 +55,9 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 			return op, pinset.Invalid("pin %s: it names %d members but asks for at most %d copies", p.CID, len(p.Include), n).
 				WithHint("name fewer members, or ask for more copies")
 		}
+		if p.Notes == nil && !current.Expired(c.members.Now()) { // a request replaces only the options
+			p.Notes = current.NotReplaced().Notes
+		}
 		op, p, err = c.pinOp(p.AddedBy(c.members.AsAdder()), existing)
 		return op, err
 	}, records...)

@@ -49,10 +49,7 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 			if !exists {
 				return p, pinset.NotFound("%s is not pinned", r.CID)
 			}
-			meta := map[string]string{}
-			maps.Copy(meta, p.Metadata)
-			meta[pinset.ReplacedByMetadata], p.Metadata = r.ReplacedBy.String(), meta
-			return p, nil
+			return p.WithNotes(func(n *pinset.Notes) { n.ReplacedBy = r.ReplacedBy.String() }), nil
 		})
 	}
 

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -198,7 +197,7 @@ func NameAt(name, path string) NewName {
 	return NewName{Name: name, From: HashPaths("path", path)}
 }
 
-// AddedFrom returns the hash that stands for a path on this computer in pinset.FromMetadata. It also
+// AddedFrom returns the hash that stands for a path on this computer in pinset.Notes.From. It also
 // returns the newest version of the item that was added from there under a name, or zero.
 func (c *Cluster) AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error) {
 	if from, err = hashFrom(c.cfg.Key, NameAt(name, path).From); err != nil {
@@ -209,7 +208,7 @@ func (c *Cluster) AddedFrom(ctx context.Context, name, path string) (from string
 	return from, item.Newest(), err
 }
 
-// hashFrom returns the hash that stands for this peer and a folder in pinset.FromMetadata. It
+// hashFrom returns the hash that stands for this peer and a folder in pinset.Notes.From. It
 // depends on the private key, so other members cannot test a guess of the folder's path.
 func hashFrom(key identity.Key, from string) (string, error) {
 	secret, err := key.Private().Raw()
@@ -222,10 +221,10 @@ func isFrom(p *pinset.Pin, hash string) bool {
 	return strings.Contains(p.AddedFrom(), hash)
 }
 
-// maxFrom is the number of hashes in pinset.FromMetadata that a new version keeps.
+// maxFrom is the number of hashes in pinset.Notes.From that a new version keeps.
 const maxFrom = 16
 
-// withFrom returns a pin whose pinset.FromMetadata contains the hashes in the given lists.
+// withFrom returns a pin whose pinset.Notes.From contains the hashes in the given lists.
 func withFrom(p pinset.Pin, lists ...string) pinset.Pin {
 	var hashes []string
 	for hash := range strings.FieldsSeq(strings.Join(lists, " ")) {
@@ -235,10 +234,7 @@ func withFrom(p pinset.Pin, lists ...string) pinset.Pin {
 	}
 
 	if len(hashes) > 0 {
-		meta := map[string]string{}
-		maps.Copy(meta, p.Metadata)
-		meta[pinset.FromMetadata] = strings.Join(hashes, " ")
-		p.Metadata = meta
+		p = p.WithNotes(func(n *pinset.Notes) { n.From = strings.Join(hashes, " ") })
 	}
 	return p
 }

@@ -379,7 +379,7 @@ func TestPinThatIsNoLongerReplacedStays(t *testing.T) {
 	c := crdtstatetest.New(t, 1)
 	s := c.Founded()
 	again, replaced := crdtstatetest.Pin(1), crdtstatetest.Pin(2)
-	replaced.Metadata = map[string]string{pinset.ReplacedByMetadata: crdtstatetest.CID(3).String()}
+	replaced.Notes = &pinset.Notes{ReplacedBy: crdtstatetest.CID(3).String()}
 	c.Commit(s, crdtstatetest.PinOp(again), crdtstatetest.PinOp(replaced))
 	c.Commit(s, pinset.Op{Key: again.Key(), IfReplaced: true}, pinset.Op{Key: replaced.Key(), IfReplaced: true})
 	if _, err := s.Pin(t.Context(), again.CID, ""); err != nil || s.Summary().Count != 1 {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"maps"
 	"math"
 	"net/http"
 	"path"
@@ -162,32 +161,26 @@ func (c *call) linkPinLs() error {
 	return c.writeJSON(kuborpc.Pin{Cid: c.enc.encode(k), Name: fullName(p), Type: p.Mode.String(), Incomplete: !s.Stored()})
 }
 
-// fullNameKey is the metadata key for the full name that a peer of another cluster has
-// given to its pin. The name begins with a prefix by which that peer recognizes its pins.
-// Users see the name without this prefix.
-const fullNameKey = "link-name"
-
 // setNodePin sets the name and the metadata of a pin. If metadata is empty, the pin keeps
-// its old metadata.
+// its old metadata. The name begins with a prefix by which the other cluster recognizes its pins.
+// Users see the name without this prefix.
 func setNodePin(p *pinset.Pin, name, metadata string) error {
-	m := maps.Clone(p.Metadata)
 	if metadata != "" {
-		m = nil
-		if err := json.Unmarshal([]byte(metadata), &m); err != nil {
+		p.Metadata = nil
+		if err := json.Unmarshal([]byte(metadata), &p.Metadata); err != nil {
 			return badRequest("%s: %v", kuborpc.MetadataOption, err)
 		}
 	}
-	if m == nil || len(m) >= pinset.MaxMetadata { // if there is too much metadata, pin the data without it
-		m = map[string]string{}
+	if len(p.Metadata) > pinset.MaxMetadata { // if there is too much metadata, pin the data without it
+		p.Metadata = nil
 	}
 
-	m[fullNameKey] = name
+	*p = p.WithNotes(func(n *pinset.Notes) { n.LinkName = name })
 	_, p.Name, _ = strings.Cut(name, " ")
-	p.Metadata = m
 	return nil
 }
 
-func fullName(p *pinset.Pin) string { return cmp.Or(p.Metadata[fullNameKey], p.Name) }
+func fullName(p *pinset.Pin) string { return cmp.Or(p.Noted().LinkName, p.Name) }
 
 // linkRepoStat answers the command repo/stat with the size of the client's pins, and how
 // much more the client can pin. It ignores the used disk space, which changes while

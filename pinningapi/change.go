@@ -149,6 +149,7 @@ func (s *Service) pin(ctx context.Context, r, old request, records []pinset.Op) 
 			}
 			fresh.Include = slices.DeleteFunc(slices.Clone(fresh.Include), func(id peer.ID) bool { return !s.cfg.Members.IsMember(id) })
 			fresh.Metadata, fresh.Origins = nil, nil
+			fresh.Notes = nil
 		}
 	}
 

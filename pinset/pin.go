@@ -202,6 +202,8 @@ type Pin struct {
 	Created     time.Time         `cbor:"-" json:"-"`                                                 // when the pin was created, in whole seconds and UTC
 	ExpireAt    time.Time         `cbor:"-" json:"-" query:"expire-at"`                               // when the pin expires, in whole seconds and UTC; zero means never
 
+	Notes *Notes `cbor:"notes,omitempty" json:"notes,omitempty"` // what pinfold has recorded for its own use; copies of a pin share it
+
 	extra cbor.Extra // fields that a newer version of pinfold has added
 }
 
@@ -215,7 +217,8 @@ func (p Pin) ForCID(to cid.Cid) Pin {
 	p.Parts, p.Manifest, p.PartSet = 0, "", ""
 	p.Gateway = "" // it must not learn a CID that may be private
 	p.Address = ""
-	return p.AsNewItem(0)
+	p.Linked = ""
+	return p.WithNotes((*Notes).keepForNextVersion).AsNewItem(0)
 }
 
 // expiresKey is the key of the expiry time in the result of Pin.NodeMetadata.
@@ -460,5 +463,5 @@ type Removal struct {
 	ReplacedBy cid.Cid
 	Replaced   ChangeID // change that added the new pin
 
-	IfReplaced bool // remove the pin only if it still has ReplacedByMetadata; the error then has KindConflict
+	IfReplaced bool // remove the pin only if it still has Notes.ReplacedBy; the error then has KindConflict
 }

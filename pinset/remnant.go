@@ -40,7 +40,7 @@ func (p Pin) IsParentOf(other Pin) bool {
 func (p Pin) Remnant(c cid.Cid, size uint64, place Place, kept Kept) Pin {
 	r := p.child(p.OwnerOfRemnants(), c, size, place)
 	r.Replication, r.Include = p.PlainCopies()
-	r.Metadata[KeptMetadata] = kept.encode()
+	r.Notes.Kept = kept
 	return r
 }
 
@@ -53,7 +53,7 @@ func (p Pin) child(owner string, c cid.Cid, size uint64, place Place) Pin {
 	return Pin{
 		CID: c, Owner: owner, Size: size, Place: place, Name: p.Name, Created: p.Created,
 		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, Rescued: p.Rescued,
-		Metadata: map[string]string{ParentMetadata: CIDText(p.CID)},
+		Notes: &Notes{Parent: CIDText(p.CID)},
 	}
 }
 
@@ -76,10 +76,6 @@ func (k Kept) String() string {
 	}
 	return fmt.Sprintf("%s of %s %s", humanize.Comma(int64(k.Have)), total, unit)
 }
-
-const keptFormat = "%d %d %t %t"
-
-func (k Kept) encode() string { return fmt.Sprintf(keptFormat, k.Have, k.Total, k.Blocks, k.AtLeast) }
 
 // validateAddress returns an error unless Address is empty or has the form ROOT/PATH.
 func (p Pin) validateAddress() error {

@@ -16,7 +16,7 @@ type Op struct {
 	ExpiredAt time.Time // if set, remove the pin only if it had expired by this time
 	Before    cid.Cid   // if set, remove the pin only if it is older than this delta
 
-	IfReplaced bool // if set, remove the pin only if it still has ReplacedByMetadata
+	IfReplaced bool // if set, remove the pin only if it still has Notes.ReplacedBy
 }
 
 // Vector says which changes of each author a peer has merged.

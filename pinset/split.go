@@ -107,7 +107,7 @@ func SetOfOwner(owner string) (set string, isShared bool) {
 type UnneededPart struct {
 	CID   cid.Cid
 	Owner string
-	Root  string // see RootMetadata; can be ""
+	Root  string // see Notes.Root; can be ""
 
 	// Held is true if a split pin may need the part: it is unfinished, or its manifest cannot be read.
 	Held bool

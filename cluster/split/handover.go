@@ -3,7 +3,6 @@ package split
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -217,7 +216,7 @@ func (h *handover) writeNew(ctx context.Context, parent pinset.Pin, listed []par
 		}
 		p := l.Pin(parent)
 		if h.cutter.IsRescue() && !l.Index {
-			p.Metadata = map[string]string{pinset.RootMetadata: pinset.CIDText(parent.CID)}
+			p.Notes = &pinset.Notes{Root: pinset.CIDText(parent.CID)}
 		}
 		pins = append(pins, p)
 	}
@@ -443,7 +442,7 @@ func always(_, _ pinset.Pin) bool { return true }
 
 // differs compares two pins of a part in what their owner does not decide.
 func differs(current, want pinset.Pin) bool {
-	otherMetadata := want.IsIndex() && !maps.Equal(current.Metadata, want.Metadata)
+	otherNotes := want.IsIndex() && !current.Noted().Equal(want.Noted())
 	lacksMark := want.Rescued && !current.Rescued
-	return current.Name != want.Name || otherMetadata || lacksMark || !current.By.Includes(want.By)
+	return current.Name != want.Name || otherNotes || lacksMark || !current.By.Includes(want.By)
 }

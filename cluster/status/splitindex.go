@@ -23,7 +23,7 @@ type Feed interface {
 type splitIndex struct {
 	mu      sync.Mutex
 	parents map[cid.Cid][]pinset.Pin      // split pins by their CIDs; nil until the pinset was read
-	parts   map[string]map[cid.Cid]string // for each owner, its parts with their pinset.RootMetadata
+	parts   map[string]map[cid.Cid]string // for each owner, its parts with their pinset.Notes.Root
 	owners  map[cid.Cid][]string          // for each part, its owners
 
 	changes  uint64 // counts the changes after which a split pin can lack parts

@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"reflect"
 	"testing"
@@ -75,7 +74,7 @@ func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
 	online = true
 	pass(bad)
 	if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); !isHeld(got) || !endOf(got).IsZero() {
-		t.Errorf("the last good version has metadata %v and expires at %v", got.Metadata, got.ExpireAt)
+		t.Errorf("the last good version has notes %+v and expires at %v", got.Notes, got.ExpireAt)
 	}
 }
 
@@ -105,7 +104,7 @@ func TestVersionIsHeldUntilAllItsFilesAreBack(t *testing.T) {
 	} {
 		save(step.first, step.last)
 		if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); isHeld(got) != step.held {
-			t.Errorf("%s: metadata %v", step.name, got.Metadata)
+			t.Errorf("%s: notes %+v", step.name, got.Notes)
 		}
 	}
 }
@@ -129,8 +128,8 @@ func TestOnlyASignedRecordOutdatesAnother(t *testing.T) {
 	name := ipns.NameFromPeer(memberstest.Value(peer.IDFromPrivateKey(key)))
 	for _, signer := range []crypto.PrivKey{key, forger} {
 		ended := memberstest.Value(ipns.NewRecord(signer, path.FromCid(memberstest.CID(1)), 9, time.Now().Add(-time.Hour), 0))
-		stored := base64.StdEncoding.EncodeToString(memberstest.Value(ipns.MarshalRecord(ended)))
-		versions := []pinset.Pin{{Metadata: map[string]string{nameKey: name.String(), recordKey: stored}}}
+		stored := memberstest.Value(ipns.MarshalRecord(ended))
+		versions := []pinset.Pin{{Notes: &pinset.Notes{IPNS: name.String(), Record: stored}}}
 		if got := isOutdated(ipfsclient.NameRecord{Name: name, Seq: 5}, versions); got != (signer == key) {
 			t.Errorf("signed by the owner: %v, outdated: %v", signer == key, got)
 		}

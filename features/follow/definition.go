@@ -54,18 +54,6 @@ const (
 	maxName     = pinset.MaxOwner - len(pinset.FollowOwner)
 )
 
-// The metadata that a pass stores with pins.
-const (
-	heldKey    = "held"     // why the pin never expires by itself
-	checkedKey = "compared" // set once the version was compared with the next one
-	lossKey    = "loss"     // set if an earlier version was held because of this one
-	damagedKey = "damaged"  // set if the version comes after a loss that nobody has accepted
-	endsKey    = "ends"     // when a version that is no longer kept may go, in Unix seconds
-	earlierKey = "earlier"  // the times of creation that the version has had before, in Unix seconds
-	nameKey    = "ipns"     // the IPNS key that has led to the version
-	recordKey  = "record"   // its best known record, in base64
-)
-
 // kind returns the kind of the source, or "" if this version of pinfold does not know it.
 func (d Definition) kind() string {
 	switch {
@@ -97,10 +85,9 @@ func (d Definition) options() (p pinset.Pin, err error) {
 		return p, pinset.Invalid("--split and --raid work only for a folder")
 	}
 
-	own := []string{pinset.FromMetadata, heldKey, checkedKey, lossKey, damagedKey, endsKey, earlierKey, nameKey, recordKey, manifestKey, archiveKey, totalKey}
 	q := url.Values{}
 	for name, value := range d.Options {
-		if key, isMeta := strings.CutPrefix(name, "meta-"); isMeta && slices.Contains(own, key) || !isMeta && !slices.Contains(allowed, name) {
+		if !strings.HasPrefix(name, "meta-") && !slices.Contains(allowed, name) {
 			return p, pinset.Invalid("the pins of a source cannot have the option %s", name)
 		}
 		q.Set(name, value)

@@ -76,7 +76,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 			if err != nil {
 				return Source{}, err
 			}
-			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Metadata[heldKey], LastGood: i == good})
+			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Noted().Held, LastGood: i == good})
 		}
 	}
 	if problems := s.problems(ctx); len(problems) > 0 {
@@ -197,7 +197,7 @@ func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string
 			continue
 		}
 		if !s.def.hasVersions() {
-			return p.Metadata[heldKey] + "; the cluster keeps them", pinset.Advise("if that was intended, %s", accept)
+			return p.Noted().Held + "; the cluster keeps them", pinset.Advise("if that was intended, %s", accept)
 		}
 
 		versions, _ := s.pins(ctx) // after an error, p stands for the held versions
@@ -215,12 +215,12 @@ func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pi
 	listAll := pinset.DoPinVersions.With(strconv.Quote(p.Name))
 	good := slices.IndexFunc(versions, isLastGood)
 	if good < 0 {
-		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Metadata[heldKey], p.Created.Local().Format(minute))
+		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Noted().Held, p.Created.Local().Format(minute))
 		return detail, pinset.Advise("%s\nTo list the versions: %s", advice, listAll)
 	}
 
 	p = versions[good]
-	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Metadata[heldKey], p.Created.Local().Format(minute))
+	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Noted().Held, p.Created.Local().Format(minute))
 	advice = pinset.Advise("%s\nTo get the files back: %s", advice, pinset.DoGet.With(p.CID))
 	if slices.ContainsFunc(versions[good+1:], isHeld) {
 		advice = pinset.Advise("%s\nLater versions stay, too. They have newer files, but can be damaged: %s", advice, listAll)

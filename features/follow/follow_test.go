@@ -21,7 +21,7 @@ import (
 )
 
 func TestUnfetchedVersionPushesNothingOut(t *testing.T) {
-	old := withMeta(pinset.Pin{CID: memberstest.CID(1)}, checkedKey, "true")
+	old := pinset.Pin{CID: memberstest.CID(1)}.WithNotes(func(n *pinset.Notes) { n.Compared = true })
 	versions := []pinset.Pin{old, {CID: memberstest.CID(2)}}
 	for _, reached := range []bool{false, true} {
 		got, waits := planExpiry(versions, expiryRules{

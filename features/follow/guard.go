@@ -16,7 +16,7 @@ const lookBack = 7 * 24 * time.Hour
 
 // awaitsComparison reports whether a version may still turn out to be the last good one. That holds
 // until it has expired, because its holders can have been offline or cut off so far.
-func awaitsComparison(v pinset.Pin) bool { return !isHeld(v) && v.Metadata[checkedKey] == "" }
+func awaitsComparison(v pinset.Pin) bool { return !isHeld(v) && !v.Noted().Compared }
 
 // compareVersions compares each version once with the next one that a member has. It returns a
 // copy of the versions, in which those before a large loss are held, until all their files are back.
@@ -39,10 +39,10 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copi
 			return versions, err
 		}
 
-		versions[i] = withMeta(versions[i], checkedKey, "true")
+		versions[i] = versions[i].WithNotes(func(n *pinset.Notes) { n.Compared = true })
 		for held, v := range versions[:i] {
 			if isHeld(v) && copiesOf(held).exist && s.hasAllFiles(ctx, v.CID, versions[next].CID) {
-				versions[held] = withMeta(v, heldKey, "")
+				versions[held] = withHold(v, "")
 			}
 		}
 		markDamaged(versions[:next+1])
@@ -52,7 +52,7 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copi
 
 // isLastGood reports whether a version is held because a loss has begun after it. Other held
 // versions come from the time of such a loss.
-func isLastGood(v pinset.Pin) bool { return isHeld(v) && v.Metadata[damagedKey] == "" }
+func isLastGood(v pinset.Pin) bool { return isHeld(v) && !v.Noted().Damaged }
 
 // markDamaged marks the versions after the last good one. The mark outlasts the hold of that
 // version, so that none of them takes its place in the advice.
@@ -60,11 +60,11 @@ func markDamaged(versions []pinset.Pin) {
 	good := slices.IndexFunc(versions, isLastGood)
 	if good < 0 {
 		last := len(versions) - 1
-		versions[last] = withMeta(versions[last], damagedKey, "") // the source can have returned to it
+		versions[last] = versions[last].WithNotes(func(n *pinset.Notes) { n.Damaged = false }) // the source can have returned to it
 		return
 	}
 	for i := good + 1; i < len(versions); i++ {
-		versions[i] = withMeta(versions[i], damagedKey, "true")
+		versions[i] = versions[i].WithNotes(func(n *pinset.Notes) { n.Damaged = true })
 	}
 }
 
@@ -73,7 +73,7 @@ func markDamaged(versions []pinset.Pin) {
 // distances double, so that they are few.
 func baselines(versions []pinset.Pin, last int) (older []int) {
 	since, first := versions[last+1].Created.Add(-lookBack), last
-	for first > 0 && versions[first].Metadata[lossKey] == "" && versions[first].Created.After(since) {
+	for first > 0 && !versions[first].Noted().Loss && versions[first].Created.After(since) {
 		first--
 	}
 	for distance := 2; last+1-distance > first; distance *= 2 {
@@ -115,13 +115,13 @@ func (s source) holdBeforeLoss(ctx context.Context, versions []pinset.Pin, older
 		return ctx.Err()
 	}
 
-	versions[good] = withMeta(versions[good], heldKey, cmp.Or(lost.text, most.text))
+	versions[good] = withHold(versions[good], cmp.Or(lost.text, most.text))
 	for i, l := range large {
 		if i > good || !lost.covers(l) {
-			versions[i] = withMeta(versions[i], heldKey, l.text)
+			versions[i] = withHold(versions[i], l.text)
 		}
 	}
-	versions[later] = withMeta(versions[later], lossKey, "true")
+	versions[later] = versions[later].WithNotes(func(n *pinset.Notes) { n.Loss = true })
 	return nil
 }
 
@@ -182,9 +182,9 @@ func (s source) acceptLosses(ctx context.Context, accepted []pinset.Pin) error {
 
 	var changed []pinset.Pin
 	for _, v := range versions {
-		next := withMeta(v, damagedKey, "")
+		next := v.WithNotes(func(n *pinset.Notes) { n.Damaged = false })
 		if isHeld(v) && slices.ContainsFunc(accepted, func(a pinset.Pin) bool { return a.Key() == v.Key() }) {
-			next = withMeta(withMeta(next, heldKey, ""), checkedKey, "true")
+			next = withHold(next, "").WithNotes(func(n *pinset.Notes) { n.Compared = true })
 		}
 		if !isSame(next, v) {
 			changed = append(changed, next)

@@ -130,7 +130,7 @@ func TestRestoredVersionGetsItsTimeAgain(t *testing.T) {
 		retention: retention{last: 1, zone: time.UTC}, hold: time.Hour, now: now, corrected: now,
 		current: func(pinset.Pin) bool { return false }, copies: func(int) copies { return copies{reached: true} },
 	}
-	versions, _ := planExpiry([]pinset.Pin{withMeta(pinset.Pin{}, endsKey, formatUnix(now)), {Created: now}}, rules)
+	versions, _ := planExpiry([]pinset.Pin{{Notes: &pinset.Notes{Ends: now.Unix()}}, {Created: now}}, rules)
 	if versions[0].ExpireAt.IsZero() {
 		t.Fatal("the version does not expire at its end")
 	}
@@ -228,7 +228,7 @@ func TestGuard(t *testing.T) {
 				memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 				c.change(p, pass)
 			}
-			got := memberstest.Value(s.pins(t.Context()))[0].Metadata[heldKey]
+			got := memberstest.Value(s.pins(t.Context()))[0].Noted().Held
 			if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 				t.Errorf("held because of %q, want %q", got, c.want)
 			}
@@ -246,7 +246,7 @@ func TestGuardSeesLargeFilesThatAreOverwritten(t *testing.T) {
 		root := p.store(t, dag, 1000).Cid()
 		memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 	}
-	if got := memberstest.Value(s.pins(t.Context()))[0].Metadata[heldKey]; !strings.Contains(got, "in 6 files") {
+	if got := memberstest.Value(s.pins(t.Context()))[0].Noted().Held; !strings.Contains(got, "in 6 files") {
 		t.Errorf("held because of %q", got)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -25,13 +24,6 @@ import (
 
 // A volunteer follows the published state of another cluster, and keeps the items that fit. This
 // file reads the list, which a stranger has written. share.go chooses the items.
-
-// The metadata of the pins of a list.
-const (
-	manifestKey = "manifest" // for a part, the manifest that lists it
-	archiveKey  = "archive"  // for the list itself, the name of the cluster that has published it
-	totalKey    = "items"    // for the list itself, the number of its items
-)
 
 const (
 	listBlockTimeout = 2 * time.Minute
@@ -266,7 +258,7 @@ func (s source) readManifests(ctx context.Context, a *archive, split map[string]
 	_ = g.Wait() // the functions return no errors
 }
 
-func isList(p pinset.Pin) bool { return p.Metadata[totalKey] != "" }
+func isList(p pinset.Pin) bool { return p.Noted().List }
 
 // pin returns the pin of the list itself. It carries the IPNS record, so volunteers keep the name
 // alive. It keeps only the root block if the list would take more than a tenth of the space.
@@ -278,7 +270,11 @@ func (a *archive) pin(found content, template pinset.Pin, lists []pinset.Pin, sp
 
 	template.Item = pinset.ItemIDFor(template.Owner)
 	p, _ := planVersion(lists, found, template.After(lists, "", now))
-	return withMeta(withMeta(p, archiveKey, a.name), totalKey, strconv.Itoa(len(a.items)))
+	return p.WithNotes(func(n *pinset.Notes) {
+		n.List = true
+		n.Archive = a.name
+		n.Items = uint64(len(a.items))
+	})
 }
 
 // describeList adds what only a list has.
@@ -289,8 +285,8 @@ func (s source) describeList(d *Source, pins []pinset.Pin) {
 		switch {
 		case !p.ExpireAt.IsZero():
 		case isList(p):
-			share.Archive, d.Share, d.Changed, d.RecordEnds = p.Metadata[archiveKey], &share, p.Created, recordEnd(p)
-			share.Total, _ = strconv.Atoi(p.Metadata[totalKey]) // only for display
+			share.Archive, d.Share, d.Changed, d.RecordEnds = p.Noted().Archive, &share, p.Created, recordEnd(p)
+			share.Total = int(p.Noted().Items) // only for display
 		case !isHeld(p):
 			share.Items, share.Bytes = share.Items+1, share.Bytes+p.Size
 		}

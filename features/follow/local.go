@@ -34,7 +34,7 @@ type location struct {
 
 	Schedule Schedule `json:"schedule,omitzero"`
 
-	From  string        `json:"from,omitempty"`  // stands for the folder in pinset.FromMetadata
+	From  string        `json:"from,omitempty"`  // stands for the folder in pinset.Notes.From
 	Place pinset.Place  `json:"place,omitempty"` // of the versions, if it is not the usual one
 	Item  pinset.ItemID `json:"item,omitempty"`  // that `pinfold add` had made of the folder before
 

@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"path"
 	"slices"
@@ -32,8 +31,8 @@ func (s source) forgetRecords(ctx context.Context) error {
 	}
 	var changed []pinset.Pin
 	for _, p := range pins {
-		if p.Metadata[recordKey] != "" {
-			changed = append(changed, withMeta(withMeta(p, recordKey, ""), nameKey, ""))
+		if p.Noted().Record != nil {
+			changed = append(changed, p.WithNotes(func(n *pinset.Notes) { n.IPNS, n.Record = "", nil }))
 		}
 	}
 	return s.commit(ctx, pins, changed)
@@ -112,11 +111,10 @@ func (b *bestRecords) NameRecord(ctx context.Context, name ipns.Name) ([]byte, e
 
 // storedRecord returns the record of a name that is stored with a version, or nil.
 func storedRecord(v pinset.Pin, name ipns.Name) []byte {
-	data, err := base64.StdEncoding.DecodeString(v.Metadata[recordKey])
-	if err != nil || v.Metadata[nameKey] != name.String() {
+	if v.Noted().IPNS != name.String() {
 		return nil
 	}
-	return data
+	return v.Noted().Record
 }
 
 // isOutdated reports whether a version has a record of the same name with a higher sequence
@@ -144,8 +142,7 @@ func highestSeq(name ipns.Name, versions []pinset.Pin) (highest uint64) {
 
 // recordEnd returns when the IPNS record of a version ends, or zero if it has none.
 func recordEnd(v pinset.Pin) (end time.Time) {
-	data, _ := base64.StdEncoding.DecodeString(v.Metadata[recordKey]) // the next call refuses what is left after an error
-	if r, err := ipns.UnmarshalRecord(data); err == nil {
+	if r, err := ipns.UnmarshalRecord(v.Noted().Record); err == nil {
 		end, _ = r.Validity()
 	}
 	return end

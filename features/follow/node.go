@@ -189,7 +189,7 @@ func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template 
 		key := old.Key()
 		if found, ok := listed[key]; ok {
 			delete(listed, key)
-			p := withMeta(old, heldKey, "")
+			p := withHold(old, "")
 			p.Name, p.Mode, p.ExpireAt = shorten(found.Name, pinset.MaxName), min(found.Mode, old.Mode), time.Time{} // a recursive pin cannot become direct
 			if !isSame(p, old) {
 				changed = append(changed, p)
@@ -201,9 +201,9 @@ func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template 
 
 	for _, p := range lost {
 		if !force && isMassLoss(uint64(len(lost)), total, percent) {
-			p = withMeta(p, heldKey, fmt.Sprintf("%d of %d pins were removed", len(lost), total))
+			p = withHold(p, fmt.Sprintf("%d of %d pins were removed", len(lost), total))
 		} else {
-			p = withMeta(p, heldKey, "")
+			p = withHold(p, "")
 			p.ExpireAt = expiry
 		}
 		changed = append(changed, p)

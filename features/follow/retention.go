@@ -3,7 +3,6 @@ package follow
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -167,8 +166,8 @@ type appearance struct {
 func historyOf(versions []pinset.Pin) (history []appearance) {
 	for i, v := range slices.Backward(versions) {
 		history = append(history, appearance{v.Created, i})
-		for text := range strings.FieldsSeq(v.Metadata[earlierKey]) {
-			history = append(history, appearance{parseUnix(text), i})
+		for _, seconds := range v.Noted().Earlier {
+			history = append(history, appearance{notedTime(seconds), i})
 		}
 	}
 	slices.SortStableFunc(history, func(a, b appearance) int { return b.at.Compare(a.at) })
@@ -181,26 +180,23 @@ const maxEarlier = 32
 // withEarlier returns a version that remembers its time of creation. A source can return to an old
 // version, which then gets a new time, but is still the last one of its day, month or year.
 func withEarlier(v pinset.Pin) pinset.Pin {
-	times := append(strings.Fields(v.Metadata[earlierKey]), formatUnix(v.Created))
+	times := append(slices.Clone(v.Noted().Earlier), v.Created.Unix())
 	if len(times) > maxEarlier {
 		times = slices.Delete(times, maxEarlier/2, len(times)-maxEarlier/2)
 	}
-	return withMeta(v, earlierKey, strings.Join(times, " "))
+	return v.WithNotes(func(n *pinset.Notes) { n.Earlier = times })
 }
 
-func formatUnix(t time.Time) string { return strconv.FormatInt(t.Unix(), 10) }
-
-// parseUnix returns the zero time if the text is not a number.
-func parseUnix(text string) time.Time {
-	seconds, err := strconv.ParseInt(text, 10, 40)
-	if err != nil {
+// notedTime converts Unix seconds in the notes of a pin. It returns zero if they are missing or absurd.
+func notedTime(seconds int64) time.Time {
+	if seconds <= 0 || seconds >= 1<<39 {
 		return time.Time{}
 	}
 	return time.Unix(seconds, 0).UTC()
 }
 
 // endOf returns when a version that the retention does not keep may go, or zero.
-func endOf(v pinset.Pin) time.Time { return parseUnix(v.Metadata[endsKey]) }
+func endOf(v pinset.Pin) time.Time { return notedTime(v.Noted().Ends) }
 
 // expiryRules contains the inputs of planExpiry besides the versions.
 type expiryRules struct {
@@ -225,16 +221,16 @@ func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits 
 		end := endOf(v)
 		switch {
 		case kept[i] || isHeld(v) || r.current(v):
-			next[i] = withMeta(v, endsKey, "")
+			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 			next[i].ExpireAt = time.Time{}
 		case !v.ExpireAt.IsZero() || r.corrected.Before(end):
 		case !r.isReplaced(versions, kept, i):
 			waits = true
 		case end.IsZero():
-			next[i] = withMeta(v, endsKey, formatUnix(r.now.Add(r.hold)))
+			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = r.now.Add(r.hold).Unix() })
 		default:
 			// If somebody restores the version, its time begins again.
-			next[i] = withMeta(v, endsKey, "")
+			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 			next[i].ExpireAt = r.now.Add(min(r.hold, time.Minute) + time.Second) // pins store whole seconds, and must not have expired when they are stored
 		}
 	}

@@ -80,7 +80,7 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 			continue
 		}
 		space -= min(space, p.Size+r.overhead) // the pin stays for now
-		if !listed && !a.unread[p.Metadata[manifestKey]] && p.ExpireAt.IsZero() && (r.force || !isHeld(p)) {
+		if !listed && !a.unread[p.Noted().Manifest] && p.ExpireAt.IsZero() && (r.force || !isHeld(p)) {
 			gone = append(gone, p)
 		}
 	}
@@ -101,13 +101,13 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 			p.CID, p.Mode = it.cid, it.mode
 		}
 		p.Name, p.Size, p.Mode, p.ExpireAt = it.name, it.size, min(p.Mode, it.mode), time.Time{} // a recursive pin cannot become direct
-		keep(withMeta(withMeta(p, heldKey, ""), manifestKey, it.manifest))
+		keep(withHold(p, "").WithNotes(func(n *pinset.Notes) { n.Manifest = it.manifest }))
 	}
 
 	for _, p := range existing {
 		if _, unwanted := replaceable[p.Key()]; unwanted && (p.ExpireAt.IsZero() || p.ExpireAt.After(r.soon)) {
 			p.ExpireAt = r.soon
-			changed = append(changed, withMeta(p, heldKey, ""))
+			changed = append(changed, withHold(p, ""))
 		}
 	}
 	return changed
@@ -117,9 +117,9 @@ func planShare(a *archive, existing []pinset.Pin, list pinset.Pin, r shareRules)
 func planGone(gone []pinset.Pin, total int, r shareRules) (changed []pinset.Pin) {
 	for _, p := range gone {
 		if !r.force && isMassLoss(uint64(len(gone)), uint64(total), r.percent) {
-			p = withMeta(p, heldKey, fmt.Sprintf("the published list no longer has %d of the items that this peer keeps", len(gone)))
+			p = withHold(p, fmt.Sprintf("the published list no longer has %d of the items that this peer keeps", len(gone)))
 		} else {
-			p = withMeta(p, heldKey, "")
+			p = withHold(p, "")
 			p.ExpireAt = r.afterHold
 		}
 		changed = append(changed, p)

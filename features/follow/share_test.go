@@ -20,7 +20,7 @@ func TestVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
 
 	unread := items(50, 100)
 	unread.unread = map[string]bool{"m": true}
-	list := withMeta(pinset.Pin{CID: memberstest.CID(1000)}, totalKey, "50")
+	list := pinset.Pin{CID: memberstest.CID(1000), Notes: &pinset.Notes{List: true, Items: 50}}
 	rules := shareRules{self: "volunteer", space: 500, percent: 20, soon: time.Unix(1, 0), afterHold: time.Unix(2, 0)}
 	before := planShare(items(0, 50), nil, list, rules)
 	for name, tc := range map[string]struct {

@@ -217,7 +217,7 @@ func (s source) template(here bool) (pinset.Pin, error) {
 	}
 	p.By = s.members.AsAdder()
 	p.Normalise()
-	return withMeta(p, pinset.FromMetadata, s.at.From), err
+	return p.WithNotes(func(n *pinset.Notes) { n.From = s.at.From }), err
 }
 
 // commit stores changed pins. before contains the pins from which the changes were planned. A pin
@@ -239,24 +239,14 @@ func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error 
 // isSame reports whether two states of a pin agree in all that a pass changes.
 func isSame(a, b pinset.Pin) bool {
 	hasSameTimes := a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt)
-	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && maps.Equal(a.Metadata, b.Metadata)
+	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && a.Noted().Equal(b.Noted()) && maps.Equal(a.Metadata, b.Metadata)
 }
 
-func isHeld(p pinset.Pin) bool { return p.Metadata[heldKey] != "" }
+func isHeld(p pinset.Pin) bool { return p.Noted().Held != "" }
 
-// withMeta returns a copy of a pin with one changed entry of its metadata. "" removes the entry.
-func withMeta(p pinset.Pin, key, value string) pinset.Pin {
-	if p.Metadata[key] == value {
-		return p
-	}
-	meta := map[string]string{}
-	maps.Copy(meta, p.Metadata)
-	meta[key] = value
-	if value == "" {
-		delete(meta, key)
-	}
-	p.Metadata = meta
-	return p
+// withHold returns a copy of a pin that is held for a reason. "" ends the hold.
+func withHold(p pinset.Pin, reason string) pinset.Pin {
+	return p.WithNotes(func(n *pinset.Notes) { n.Held = reason })
 }
 
 // fewFiles is the number of files or pins up to which a source may lose all of them at once.

@@ -3,7 +3,6 @@ package follow
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"slices"
 	"time"
 
@@ -141,7 +140,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 		p = versions[i]
 	}
 
-	p = withMeta(p, endsKey, "")
+	p = p.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
 	if i >= 0 && i < len(versions)-1 {
 		isTied := p.Number == versions[len(versions)-1].Number // neither is known to be older
@@ -152,7 +151,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 	if r := found.record; r != nil {
 		p.Number = max(p.Number, r.Seq)
 		if len(r.Data) <= maxStoredRecord {
-			p = withMeta(withMeta(p, nameKey, r.Name.String()), recordKey, base64.StdEncoding.EncodeToString(r.Data))
+			p = p.WithNotes(func(n *pinset.Notes) { n.IPNS, n.Record = r.Name.String(), r.Data })
 		}
 	}
 	return p, i < 0 || !isSame(p, versions[i])
@@ -160,7 +159,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 
 // asNewest returns an older version in the position of the next one.
 func asNewest(p, next pinset.Pin) pinset.Pin {
-	p = withMeta(withMeta(withMeta(p, heldKey, ""), checkedKey, ""), lossKey, "")
+	p = withHold(p, "").WithNotes(func(n *pinset.Notes) { n.Compared, n.Loss = false, false })
 	p.Item, p.Number, p.Seen = next.Item, next.Number, next.Seen
 	p.Created = next.Created
 	return p

@@ -8,14 +8,12 @@ package publish
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"io"
 	"iter"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -172,8 +170,7 @@ func (pb *Publisher) versions(ctx context.Context) (map[peer.ID][]pinset.Pin, er
 // isSignedBy reports whether an admin has signed the CID and the sequence number of a version, even
 // if the record has ended. Any writer can make a pin with the owner of the admin's versions.
 func isSignedBy(admin peer.ID, version pinset.Pin) bool {
-	data, _ := base64.StdEncoding.DecodeString(version.Metadata[recordKey]) // the next call refuses anything else
-	record, err := ipns.UnmarshalRecord(data)
+	record, err := ipns.UnmarshalRecord(version.Noted().Record)
 	if err != nil {
 		return false
 	}
@@ -211,8 +208,7 @@ func (pb *Publisher) announce(ctx context.Context, admin peer.ID, version pinset
 }
 
 func recordOf(admin peer.ID, version pinset.Pin) (ipfsclient.NameRecord, error) {
-	data, _ := base64.StdEncoding.DecodeString(version.Metadata[recordKey]) // CheckNameRecord refuses anything else
-	return ipfsclient.CheckNameRecord(ipns.NameFromPeer(admin), data)
+	return ipfsclient.CheckNameRecord(ipns.NameFromPeer(admin), version.Noted().Record)
 }
 
 // ListPublished returns the newest version of each admin.
@@ -227,7 +223,7 @@ func (pb *Publisher) ListPublished(ctx context.Context) ([]Published, error) {
 
 func (pb *Publisher) describe(admin peer.ID, version pinset.Pin) Published {
 	out := Published{Name: ipns.NameFromPeer(admin).AsPath().String(), By: pb.members.NameOf(admin), CID: version.CID.String(), At: version.Created}
-	out.Pins, _ = strconv.ParseUint(version.Metadata[pinsKey], 10, 64) // only for display
+	out.Pins = version.Noted().Items
 	pb.mu.Lock()
 	defer pb.mu.Unlock()
 	if err := pb.unannounced[admin]; err != nil {

@@ -17,9 +17,7 @@ func TestWriterCannotChooseTheSequenceNumber(t *testing.T) {
 	admin, writer := r.Peers[0], r.Peers[1]
 	pb := New(admin.Members, Config{Key: r.IDs.Keys[0], Cluster: admin.Cluster, Node: admin.Node})
 	first := memberstest.Value(pb.publish(t.Context()))
-	forged := pinset.Pin{CID: memberstest.CID(1), Owner: first.Owner, Name: first.Name, Item: first.Item, Number: math.MaxUint64 - 1, Metadata: map[string]string{
-		recordKey: first.Metadata[recordKey],
-	}}
+	forged := pinset.Pin{CID: memberstest.CID(1), Owner: first.Owner, Name: first.Name, Item: first.Item, Number: math.MaxUint64 - 1, Notes: first.Notes}
 	writer.MustPin(forged)
 	writer.MustPin(pinset.Pin{CID: memberstest.CID(2)})
 	if next := memberstest.Value(pb.publish(t.Context())); next.Number <= first.Number || next.Number > first.Number+3600 {

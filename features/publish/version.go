@@ -3,13 +3,11 @@ package publish
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
-	"strconv"
 	"time"
 
 	"github.com/ipfs/boxo/ipns"
@@ -29,13 +27,6 @@ const (
 	keep       = 10                   // number of versions that stay
 	recordLife = 365 * 24 * time.Hour // validity of an IPNS record; a new version is made when half of it is over
 	allMembers = 1000                 // number of copies; with pinset.Everywhere, each offline member would make the pin unsafe
-)
-
-// Metadata keys of a version.
-const (
-	recordKey = "ipns"   // the signed IPNS record, in base64
-	digestKey = "digest" // hash of everything in the version but its time
-	pinsKey   = "pins"   // number of pins
 )
 
 // publish makes a new version, unless nothing has changed. It returns the newest version.
@@ -76,9 +67,9 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 	digest := sha256.Sum256(fmt.Appendf(nil, "%x %v %s %s", end.Digest, end.Records, about.Members, about.Allocations))
 	next := pinset.Pin{
 		Owner: pinset.StateOwner + self.String(), Name: pinName, Replication: pinset.Replication{Min: 1, Max: allMembers},
-		Metadata: map[string]string{digestKey: hex.EncodeToString(digest[:]), pinsKey: strconv.FormatUint(end.Pins, 10)},
+		Notes: &pinset.Notes{Digest: hex.EncodeToString(digest[:]), Items: end.Pins},
 	}
-	if record, err := recordOf(self, last); err == nil && last.Metadata[digestKey] == next.Metadata[digestKey] && record.Ends.Sub(pb.members.Now()) > recordLife/2 {
+	if record, err := recordOf(self, last); err == nil && last.Noted().Digest == next.Noted().Digest && record.Ends.Sub(pb.members.Now()) > recordLife/2 {
 		return last, nil
 	}
 	if next, err = pb.addVersion(ctx, next, last, about); err != nil {
@@ -109,7 +100,7 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 		return next, err
 	}
 
-	next.Metadata[recordKey] = base64.StdEncoding.EncodeToString(signed)
+	next = next.WithNotes(func(n *pinset.Notes) { n.Record = signed })
 	return next, pb.cfg.Cluster.Adopt(ctx, next, pinset.Added{CID: next.CID})
 }
 

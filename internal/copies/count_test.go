@@ -224,7 +224,7 @@ func TestTwoStripesAtOnePlaceCountAsTheWorse(t *testing.T) {
 
 func TestFurtherCopiesOfTheIndexDoNotCount(t *testing.T) {
 	tr, view := newTrial(0, false), allocation.NewView(nil, allocation.Policy{})
-	index := pinset.Pin{Owner: pinset.PartOwner, Metadata: map[string]string{pinset.IndexMetadata: "true"}, Size: 1, Replication: pinset.Replication{Min: 2, Max: 3}}
+	index := pinset.Pin{Owner: pinset.PartOwner, Notes: &pinset.Notes{Index: true}, Size: 1, Replication: pinset.Replication{Min: 2, Max: 3}}
 	a := CountSplit(pinset.Pin{Parts: 1}, []Part{NewPart(view, index, tr.holdings(tr.Perm(trialMembers)), nil)})
 	if a.Copies != 3 || !slices.Equal(a.ByCopies, []uint64{0, 0, 0, 1}) {
 		t.Errorf("got %d copies and the bytes by copies %v", a.Copies, a.ByCopies)

@@ -140,10 +140,10 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 		p.Size = 0 // a size would say that a member has had the data
 	}
 	if l.Index {
-		p.Metadata = map[string]string{pinset.IndexMetadata: "true"}
+		p.Notes = &pinset.Notes{Index: true}
 	}
 	if l.Index && parent.PartSet != "" && l.CID.String() == parent.Manifest {
-		p.Metadata[pinset.RootMetadata] = pinset.V1(parent.CID).String()
+		p.Notes.Root = pinset.V1(parent.CID).String()
 	}
 
 	p.Replication, p.Include = parent.PlainCopies()

@@ -126,7 +126,7 @@ func writtenBy(n ast.Node) (operands []ast.Expr) {
 	case *ast.KeyValueExpr:
 		return []ast.Expr{n.Key}
 	case *ast.CallExpr:
-		if slices.Contains([]string{"len", "delete", "Sprintf", "withMeta"}, lastName(n.Fun)) {
+		if slices.Contains([]string{"len", "delete", "Sprintf"}, lastName(n.Fun)) {
 			return n.Args
 		}
 	case *ast.AssignStmt:
