@@ -368,11 +368,6 @@ func printPinned(c *cli.Context, p api.Pin) error {
 		return printJSON(c, p)
 	}
 
-	if p.IsLookup() { // its CID changes when the path is found
-		_, err := fmt.Fprintf(c.App.Writer, "accepted %s\nthe members look for the folders on its path\nnext: %s\n", oneLine(p.Address), inCluster(c.App, "pinfold status"))
-		return err
-	}
-
 	note := ""
 	switch {
 	case len(p.Changed) > 0:
@@ -390,7 +385,15 @@ func printPinned(c *cli.Context, p api.Pin) error {
 	if strings.HasPrefix(c.String("wait"), "pinned") {
 		state = "pinned"
 	}
-	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %[2]s\n", state, p.Pin.CID, note, inCluster(c.App, "pinfold status"))
+
+	what := p.Pin.CID.String()
+	if p.IsLookup() {
+		what = oneLine(p.Address)
+		if state == "accepted" && p.Changed == nil {
+			note += "the members look for the folders on its path\n"
+		}
+	}
+	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %s\n", state, what, note, inCluster(c.App, "pinfold status"), p.Pin.CID)
 	return err
 }
 

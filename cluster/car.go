@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/remnant"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -119,6 +120,33 @@ func (c *Cluster) pinRemnant(ctx context.Context, item cid.Cid, owner string, fo
 	value, err := p.Encode()
 	if err == nil {
 		_, err = c.state.Commit(ctx, pinset.Op{Key: p.Key(), Value: value})
+	}
+	return err
+}
+
+// importBlocks stores blocks on this peer's IPFS node, without a pin. There must be at least one.
+func (c *Cluster) importBlocks(ctx context.Context, uploads *pinset.PendingUploads, all []blocks.Block) error {
+	seen := cid.NewSet()
+	car := ipfsclient.EncodeCAR(all[len(all)-1].Cid(), func(yield func(blocks.Block, error) bool) {
+		for _, b := range all {
+			if seen.Visit(b.Cid()) && !yield(b, nil) {
+				return
+			}
+		}
+	})
+	defer car.Close()
+	return c.node.ImportCAR(ctx, car, pinset.CAROptions{Pending: uploads})
+}
+
+// keep pins a DAG on the IPFS node and protects it, until settle is called.
+func (a *adder) keep(ctx context.Context, dag pinset.Added, name string) error {
+	pinName := a.c.tracker.PinName(name)
+	if err := a.c.node.PinAdded(ctx, dag.CID, pinName, pinset.Base{}); err != nil {
+		return err
+	}
+	settled, err := a.c.tracker.Protect(ctx, pinset.ImportedDAG{CID: dag.CID, Name: pinName, Size: dag.Size})
+	if err == nil {
+		a.settled = append(a.settled, settled)
 	}
 	return err
 }

@@ -55,6 +55,7 @@ type Cluster struct {
 
 	onRead   atomic.Pointer[func(root cid.Cid, path string)]
 	splitter Splitter // nil in a peer that cannot split pins
+	paths    Paths    // can be nil
 	changing pinLocks
 	removals removalGuard
 	salts    allocation.Balancer

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -33,6 +34,7 @@ func (c *Cluster) Resolve(ctx context.Context, path string) (cid.Cid, error) {
 	limited, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 
+	path = c.dataPath(ctx, path)
 	k, err := resolve(limited, c.fetcher.Reader(limited, rootOf(path)), path)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		return k, pinset.Errorf(pinset.KindTimeout, "path %s: nobody has sent its directories within %s", path, pinset.FormatDuration(resolveTimeout))
@@ -45,54 +47,83 @@ func resolve(ctx context.Context, dag ipld.DAGService, path string) (cid.Cid, er
 	if err != nil {
 		return cid.Undef, err
 	}
-	return Follow(ctx, dag, at)
+	k, _, err := Follow(ctx, dag, at)
+	return k, err
 }
 
 // keptTimeout limits the wait for a member that hangs.
 const keptTimeout = 5 * time.Second
 
 // ResolveKept is like Resolve, but reads only blocks that members have, so it does not wait for a search.
-// If they lack one, it returns the CID of the address's lookup.
+// If they lack one, or if the address has a row already, it returns the CID of the row.
 func (c *Cluster) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error) {
+	if rows, err := c.state.PinsOf(ctx, at.Row()); err != nil || len(rows) > 0 {
+		return at.Row(), err
+	}
 	limited, cancel := context.WithTimeout(ctx, keptTimeout)
 	defer cancel()
 
 	isMissing := false
-	k, err := Follow(limited, unixfs.NewReader(1, func(ctx context.Context, k cid.Cid) ([]byte, error) {
+	k, _, err := Follow(limited, unixfs.NewReader(1, func(ctx context.Context, k cid.Cid) ([]byte, error) {
 		data, err := c.fetcher.Blocks().Get(ctx, cid.Undef, k)
 		isMissing = err != nil
 		return data, err
 	}), at)
 	if isMissing {
-		return pinset.LookupCID(at.String()), ctx.Err()
+		return at.Row(), ctx.Err()
 	}
 	return k, err
 }
 
-// Follow returns the CID to which an address leads. It reads the blocks on the way one after the other,
-// with dag.Get, and no others. The error is KindNotFound if a name does not exist.
-func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (cid.Cid, error) {
-	k := at.Root
-	if err := verifcid.ValidateCid(verifcid.DefaultAllowlist, k); err != nil {
-		return cid.Undef, pinset.Invalid("path /ipfs/%s: %w", at, err)
+// Follow returns the CID to which an address leads, and the index of the first of its readings that
+// exists; see pinset.Address.Readings. It reads the blocks on the path one after the other, with
+// dag.Get, and no others. The error is KindNotFound if a name does not exist.
+func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (k cid.Cid, reading int, err error) {
+	if err := verifcid.ValidateCid(verifcid.DefaultAllowlist, at.Root); err != nil {
+		return cid.Undef, 0, pinset.Invalid("path /ipfs/%s: %w", at, err)
 	}
 
+	lacking := ""
+	for i, a := range at.Readings() {
+		k, name, err := followLiterally(ctx, dag, a)
+		if err == nil && name == "" && at.Path != "" {
+			err = CheckData(k)
+		}
+		if name == "" {
+			return k, i, err
+		}
+		lacking = cmp.Or(lacking, name)
+	}
+	return cid.Undef, 0, pinset.NotFound("path /ipfs/%s: %q does not exist", at, lacking)
+}
+
+// CheckData returns an error of KindInvalid if no IPFS node can fetch a CID on a path.
+func CheckData(k cid.Cid) error {
+	if !pinset.NamesData(k) || verifcid.ValidateCid(verifcid.DefaultAllowlist, k) != nil {
+		return pinset.Invalid("the path leads to %.100s, which names no data that can be fetched", k)
+	}
+	return nil
+}
+
+// followLiterally returns the CID at a path, or the first name that does not exist.
+func followLiterally(ctx context.Context, dag ipld.DAGService, at pinset.Address) (k cid.Cid, lacking string, err error) {
+	k = at.Root
 	for names := strings.FieldsFunc(at.Path, func(r rune) bool { return r == '/' }); len(names) > 0; {
 		nd, err := dag.Get(ctx, k)
 		if err != nil {
-			return cid.Undef, err
+			return cid.Undef, "", err
 		}
 
 		link, rest, err := nextLink(ctx, dag, nd, names)
 		if errors.Is(err, os.ErrNotExist) {
-			return cid.Undef, pinset.NotFound("path /ipfs/%s: %q does not exist", at, names[0])
+			return cid.Undef, names[0], nil
 		}
 		if err != nil {
-			return cid.Undef, err
+			return cid.Undef, "", err
 		}
 		k, names = link.Cid, rest
 	}
-	return k, nil
+	return k, "", nil
 }
 
 // nextLink returns the link with which a path begins, and the rest of the path. In other codecs than
@@ -113,6 +144,7 @@ func nextLink(ctx context.Context, dag ipld.DAGService, nd ipld.Node, names []st
 // BlockLinks yields the links in the block at a path, each named by its path inside the block. It
 // does not read the blocks that they lead to.
 func (c *Cluster) BlockLinks(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
+	path = c.dataPath(ctx, path)
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -130,6 +162,7 @@ func (c *Cluster) BlockLinks(ctx context.Context, path string) iter.Seq2[pinset.
 // Open does. Of a direct pin, it contains only the block. It leaves out the blocks that are missing,
 // and then ends with an error.
 func (c *Cluster) OpenCAR(ctx context.Context, path string) (io.ReadCloser, error) {
+	path = c.dataPath(ctx, path)
 	c.NoteRead(path)
 	dag := c.fetcher.Reader(ctx, rootOf(path))
 	root, err := unixfs.Resolve(ctx, dag, path)

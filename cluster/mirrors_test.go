@@ -155,7 +155,6 @@ func TestOnlyUsersBecomeAddersOfAPin(t *testing.T) {
 	expect("the next version", pinset.Pin{}.After([]pinset.Pin{pin}, janitor.ID(), janitor.Now()))
 	expect("a part", parts.Listing{}.Pin(pin))
 	expect("a remnant", pin.Remnant(k, 1, 1, pinset.Kept{}))
-	expect("a way", pin.Way(k, 1, 1))
 
 	removed, _, err := janitor.Unpin(ctx, pinset.Removal{CID: k})
 	memberstest.Must(t, removed, err)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"hash/maphash"
 	"iter"
 	"slices"
@@ -41,16 +42,12 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 		return p, change, err
 	}
 
-	further := "" // an address that the pin cannot take, because it has another one
 	change, err = c.changePins(ctx, []pinset.Pin{{CID: k, Owner: owner}}, func(_ int, existing []pinset.Pin) (op pinset.Op, err error) {
 		current, exists := pinBy(existing, owner)
 		if p, err = edit(current.NotReplaced(), exists); err != nil {
 			return op, err
 		}
 		p.CID, p.Owner = k, owner
-		if p.Address != "" && current.Address != "" && !current.HasAddress(p.Address) {
-			further, p.Address = p.Address, current.Address
-		}
 		if n := p.Replication.Max; n > 0 && len(p.Include) > n {
 			return op, pinset.Invalid("pin %s: it names %d members but asks for at most %d copies", p.CID, len(p.Include), n).
 				WithHint("name fewer members, or ask for more copies")
@@ -61,9 +58,6 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 		op, p, err = c.pinOp(p.AddedBy(c.members.AsAdder()), existing)
 		return op, err
 	}, records...)
-	if err == nil && further != "" {
-		err = c.pinFurtherAddress(ctx, p, further)
-	}
 	if err != nil {
 		return pinset.Pin{}, change, err
 	}
@@ -158,6 +152,10 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 		p = p.NotReplaced() // a restored pin must not be removed again
 	}
 
+	if p.IsLookup() { // the state has both for the target
+		p.Size, p.Resolution = 0, nil
+	}
+
 	isNew := p.Created.IsZero() // restored and imported pins keep their time and salt
 	if isNew {
 		p.Created = now
@@ -190,10 +188,10 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 	}
 
 	ops := slices.Clone(records)
-	var parents []pinset.Op
+	var parents, written []pinset.Op
 	defer func() { // runs after the locks are released
 		if err == nil {
-			err = rewriteParts(ctx, c.splitter, parents)
+			err = errors.Join(rewriteParts(ctx, c.splitter, parents), c.rewritePaths(ctx, written))
 		}
 	}()
 	defer c.changing.lock(keys...)()
@@ -212,12 +210,13 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 			ops = append(ops, op)
 		}
 
-		wasSplit := func(old pinset.Pin) bool { return old.Split && old.Key() == op.Key }
+		wasSplit := func(old pinset.Pin) bool { return old.IsSplit() && old.Key() == op.Key }
 		if op.Value != nil && slices.ContainsFunc(existing, wasSplit) {
 			parents = append(parents, op)
 		}
 	}
 
+	written = ops
 	for len(ops) > 0 {
 		n, bytes := 0, 0
 		for n < min(len(ops), maxOps) && bytes < maxBytes {

@@ -17,6 +17,7 @@ import (
 // is not stored on this peer's IPFS node. If a block is on no member and does not arrive in
 // time, the error wraps pinset.ErrMissing. Cancel ctx when you have finished reading.
 func (c *Cluster) Open(ctx context.Context, path string) (files.Node, error) {
+	path = c.dataPath(ctx, path)
 	c.NoteRead(path)
 	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
 }
@@ -34,6 +35,7 @@ func (c *Cluster) NoteRead(path string) {
 // List yields the entries of the directory at a path that starts with /ipfs/CID. It reads as
 // Open does, and continues after a missing block; see unixfs.List.
 func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
+	path = c.dataPath(ctx, path)
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -43,17 +45,19 @@ func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, 
 
 // OpenEntry is like Open for a path whose CID is known from List. It does not resolve the path.
 func (c *Cluster) OpenEntry(ctx context.Context, path string, k cid.Cid) (files.Node, error) {
+	path = c.dataPath(ctx, path)
 	c.NoteRead(path)
-	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), k.String())
+	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), c.dataPath(ctx, k.String()))
 }
 
 // ListEntry is like List for a path whose CID is known, and also yields the content of small files.
 // It does not resolve the path.
 func (c *Cluster) ListEntry(ctx context.Context, path string, k cid.Cid) iter.Seq2[pinset.Link, error] {
+	path = c.dataPath(ctx, path)
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		for l, err := range unixfs.ListWithContent(ctx, c.fetcher.Reader(ctx, rootOf(path)), k.String()) {
+		for l, err := range unixfs.ListWithContent(ctx, c.fetcher.Reader(ctx, rootOf(path)), c.dataPath(ctx, k.String())) {
 			if l.Content != nil {
 				c.NoteRead(path + "/" + l.Name)
 			}
@@ -66,6 +70,7 @@ func (c *Cluster) ListEntry(ctx context.Context, path string, k cid.Cid) iter.Se
 
 // Stat describes the file, directory or symbolic link at a path. It reads as Open does.
 func (c *Cluster) Stat(ctx context.Context, path string) (pinset.Link, error) {
+	path = c.dataPath(ctx, path)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	return unixfs.Stat(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)

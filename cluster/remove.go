@@ -23,10 +23,15 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	if err := c.members.CheckWriter(); err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
-	p, err := c.PinOf(ctx, r.CID, r.Owner)
+	p, err := c.pinOrTarget(ctx, r.CID, r.Owner)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
+	if pinset.PathPins.Includes(&p) {
+		return c.unpinRows(ctx, p, r)
+	}
+	c.noteRemoval(p)
+
 	if !r.Force && !r.AllVersions {
 		if err := c.checkNoConflict(ctx, p); err != nil {
 			return pinset.Pin{}, pinset.ChangeID{}, err
@@ -44,7 +49,7 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy)
 		}
 	}
-	if r.ReplacedBy.Defined() && p.Split {
+	if r.ReplacedBy.Defined() && p.IsSplit() {
 		return c.ChangePin(ctx, p.CID, p.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 			if !exists {
 				return p, pinset.NotFound("%s is not pinned", r.CID)
@@ -54,11 +59,6 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	}
 
 	ops, err := removalOps(ctx, c.state, p, r.Replaced.Head)
-	if err != nil {
-		return pinset.Pin{}, pinset.ChangeID{}, err
-	}
-
-	aliases, err := c.aliasRemovals(ctx, p, r)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
@@ -73,14 +73,8 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "it was pinned again in the meantime")
 		}
 	}
-	if p.Split && c.splitter != nil {
+	if p.IsSplit() && c.splitter != nil {
 		c.splitter.Removed(ctx, p)
-	}
-
-	for group := range slices.Chunk(aliases, maxOps) {
-		if _, err := c.state.Commit(ctx, group...); err != nil {
-			return pinset.Pin{}, pinset.ChangeID{}, err
-		}
 	}
 	return p, change, nil
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -67,6 +68,9 @@ func export(ctx context.Context, state State, key identity.Key, now time.Time, p
 	var digest pinset.ExportDigest
 	for p, err := range pins {
 		if err == nil {
+			p, err = withResolution(ctx, state, p)
+		}
+		if err == nil {
 			err = digest.Add(p)
 		}
 		if err == nil {
@@ -108,9 +112,9 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			continue
 		}
 
-		out.Lines++
-		if l.Err == nil {
-			l.Err = checkNotDerived(l.Pin.Owner)
+		if l.Err != nil || !pinset.PathPins.Includes(&l.Pin) {
+			out.Lines++
+			l.Err = cmp.Or(l.Err, checkNotDerived(l.Pin.Owner))
 		}
 		if l.Err != nil {
 			out.AddBadLine(l.Line, l.Text, l.Err)
@@ -159,19 +163,30 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 	for i, l := range group {
 		pins[i] = l.Pin
 	}
-	_, err := c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (pinset.Op, error) {
+	records, err := c.importedPaths(ctx, group)
+	if err != nil {
+		return err
+	}
+	if o.DryRun {
+		records = nil
+	}
+
+	_, err = c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (pinset.Op, error) {
 		op, err := c.importPin(group[i], existing, o, out)
 		if o.DryRun {
 			op = pinset.Op{}
 		}
 		return op, err
-	})
+	}, records...)
 	return err
 }
 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
 func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
+	if l.Pin.IsDerived() { // its rows make it again
+		return op, nil
+	}
 	if l.Pin.Expired(c.members.Now()) {
 		out.Expired++
 		return op, nil

@@ -171,6 +171,8 @@ func changedCIDs(e *epoch.Epoch, r epoch.Result) []changedCID {
 		if id := blocklog.KeyCID(c.Key); id.Defined() {
 			sized := strings.HasPrefix(c.Key, identity.SizePrefix) && isAlwaysSmall(e, id)
 			out = append(out, changedCID{id, sized})
+		} else if row := pinset.RowOfResolution(c.Key); row.Defined() {
+			out = append(out, changedCID{cid: row})
 		}
 	}
 	return out
@@ -178,7 +180,7 @@ func changedCIDs(e *epoch.Epoch, r epoch.Result) []changedCID {
 
 func changesRecords(r epoch.Result) bool {
 	for _, c := range r.Changed {
-		if strings.HasPrefix(c.Key, pinset.RecordPrefix) {
+		if strings.HasPrefix(c.Key, pinset.RecordPrefix) && !pinset.RowOfResolution(c.Key).Defined() {
 			return true
 		}
 	}

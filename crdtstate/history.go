@@ -6,9 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"sync"
 
-	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-ds-crdt/pb"
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -110,29 +108,10 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 	}
 
 	out.Removed, out.Replaced = separateReplaced(gone, b.Delta)
-	out.Removed = withoutResolved(out.Removed, b.Delta)
 	if !out.Concurrent {
 		return out, nil
 	}
 	return out, findConflicts(e, &out)
-}
-
-// withoutResolved leaves out the lookups that a delta has replaced by a pin with the same address.
-// Nobody has removed these, and there is nothing to restore.
-func withoutResolved(removed []pinset.RemovedKey, d *pb.Delta) []pinset.RemovedKey {
-	resolved := sync.OnceValue(func() map[cid.Cid]bool {
-		lookups := map[cid.Cid]bool{}
-		for _, el := range d.Elements {
-			if p, err := pinset.Check(el.Key, el.Value); err == nil && p.Address != "" && !p.IsLookup() {
-				lookups[pinset.LookupCID(p.Address)] = true
-			}
-		}
-		return lookups
-	})
-	return slices.DeleteFunc(removed, func(r pinset.RemovedKey) bool {
-		k, _, _ := pinset.ParseKey(r.Key) // the state has only valid keys
-		return pinset.IsLookupCID(k) && resolved()[k]
-	})
 }
 
 func isListedPin(key string) bool { return pinset.IsListedKey(key) && !pinset.IsPlaceholderKey(key) }

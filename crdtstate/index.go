@@ -69,6 +69,8 @@ func kindTerm(kind pinset.PinKind) term { return term(kind) }
 
 func addressTerm(address string) term { return nameTerm(pinset.LookupCID(address).KeyString()) }
 
+func familyTerm(family string, kind pinset.PinKind) term { return ownerTerm(family) + kindTerm(kind) }
+
 // appendTerms appends the terms under which a pin can be found. The default owner is left out,
 // because it usually has nearly all pins.
 func appendTerms(terms []term, p *pinset.Pin) []term {
@@ -81,10 +83,18 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 	if p.Type().Listed() {
 		terms = append(terms, itemTerm(p.ID()))
 	}
-	if pinset.AddressPins.Includes(p) {
-		terms = append(terms, addressTerm(p.Address))
+	for _, a := range p.Addresses() {
+		for _, reading := range a.Readings() {
+			terms = append(terms, addressTerm(reading.String()))
+		}
 	}
-	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.SplitPins, pinset.RemnantPins, pinset.AddressPins} {
+
+	for _, kind := range []pinset.PinKind{pinset.AddressPins, pinset.PathPins} {
+		if kind.Includes(p) {
+			terms = append(terms, kindTerm(kind), familyTerm(pinset.FamilyOf(p.Owner), kind))
+		}
+	}
+	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.SplitPins, pinset.RemnantPins} {
 		if kind.Includes(p) {
 			terms = append(terms, kindTerm(kind))
 		}
@@ -97,6 +107,8 @@ func termOf(q *pinset.PinQuery) (term, bool) {
 	switch {
 	case q.Address != "":
 		return addressTerm(q.Address), true
+	case q.Family != "":
+		return familyTerm(q.Family, q.Kind), true
 	case q.Item != 0:
 		return itemTerm(q.Item), true
 	case q.Owned && q.Owner != "" && (q.Name == "" || isPattern(q.Name)):

@@ -164,22 +164,32 @@ func (s *State) readPage(ctx context.Context, page *[]pinset.Pin, from, to []byt
 // Records returns the values of all records whose key has the given prefix, by their keys; see
 // pinset.RecordKind.
 func (s *State) Records(ctx context.Context, prefix string) (map[string][]byte, error) {
+	var out map[string][]byte
+	err := s.read(func(e *epoch.Epoch) (err error) {
+		out, err = epochRecords{e}.Records(ctx, prefix)
+		return err
+	})
+	return out, err
+}
+
+// epochRecords reads records for a caller that has the epoch already.
+type epochRecords struct{ *epoch.Epoch }
+
+func (e epochRecords) Records(ctx context.Context, prefix string) (map[string][]byte, error) {
 	from, err := merge.StoreKey(prefix)
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
 
 	out := map[string][]byte{}
-	return out, s.read(func(e *epoch.Epoch) error {
-		return e.DB().Scan(from, store.PrefixEnd(from), func(k, v []byte) error {
-			state, err := merge.DecodeKeyState(v)
-			if err != nil || state.Value == nil {
-				return err
-			}
-			key, err := merge.ParseStoreKey(k)
-			out[key] = bytes.Clone(state.Value)
+	return out, e.DB().Scan(from, store.PrefixEnd(from), func(k, v []byte) error {
+		state, err := merge.DecodeKeyState(v)
+		if err != nil || state.Value == nil {
 			return err
-		})
+		}
+		key, err := merge.ParseStoreKey(k)
+		out[key] = bytes.Clone(state.Value)
+		return err
 	})
 }
 

@@ -129,15 +129,36 @@ func chooseSize(a *identity.Authority, claims []sizeClaim) (size uint64) {
 }
 
 // Size returns the size of a DAG in bytes, as measured by a confirmed member, or 0 if unknown.
+// A row has the size of its target.
 func (s *State) Size(ctx context.Context, c cid.Cid) (size uint64, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
 	err = s.read(func(e *epoch.Epoch) error {
-		claims, _, err := claimsOf(e, pinset.V1(c))
-		size = chooseSize(s.Authority(), claims)
+		size, err = s.sizeIn(e, c)
 		return err
 	})
+	return size, err
+}
+
+func (s *State) sizeIn(e *epoch.Epoch, c cid.Cid) (uint64, error) {
+	data, err := pinset.DataOf(context.Background(), epochRecords{e}, c)
+	if err != nil {
+		return 0, err
+	}
+	claims, _, err := claimsOf(e, pinset.V1(data))
+	size := chooseSize(s.Authority(), claims)
+	if err != nil || size > 0 || data == c {
+		return size, err
+	}
+
+	// Nobody holds a split target as a whole, so only its pin has the size.
+	var pins []pinset.Pin
+	from, to := merge.PinsOf(pinset.V1(data))
+	err = e.DB().Scan(from, to, func(k, v []byte) error { return appendPin(&pins, k, v) })
+	for _, p := range pins {
+		size = max(size, p.Size)
+	}
 	return size, err
 }
 
@@ -165,6 +186,15 @@ func (s *State) addSizes(e *epoch.Epoch, pins []pinset.Pin) error {
 	if len(pins) == 0 {
 		return nil
 	}
+	for i := range pins {
+		if pinset.IsLookupCID(pins[i].CID) {
+			var err error
+			if pins[i].Size, err = s.sizeIn(e, pins[i].CID); err != nil {
+				return err
+			}
+		}
+	}
+
 	states := map[cid.Cid]merge.KeyState{}
 	from, to := merge.SizesBetween(pinset.V1(pins[0].CID), pinset.V1(pins[len(pins)-1].CID))
 	err := e.DB().Scan(from, to, func(k, v []byte) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/paths"
 	"github.com/pinfold/pinfold/cluster/remnants"
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/split"
@@ -30,7 +31,6 @@ import (
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/features/overview"
-	"github.com/pinfold/pinfold/features/paths"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi"
@@ -146,7 +146,7 @@ type Daemon struct {
 	ready          atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
 
 	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
-	paths    atomic.Pointer[paths.Finder]
+	paths    *paths.Keeper
 
 	status   *status.Reporter
 	remnants *remnants.Keeper

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/cluster/paths"
 	"github.com/pinfold/pinfold/cluster/remnants"
 	"github.com/pinfold/pinfold/cluster/repair"
 	"github.com/pinfold/pinfold/cluster/split"
@@ -31,7 +32,6 @@ import (
 	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/features/lists"
 	"github.com/pinfold/pinfold/features/overview"
-	"github.com/pinfold/pinfold/features/paths"
 	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/features/rules"
@@ -144,7 +144,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		return err
 	}
 
-	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Recover: d.recoverPaths, Block: d.fetcher.Blocks().Get})
+	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get})
 	d.fetcher.SetSplitPins(d.status)
 	d.reporter.Store(d.status)
 	d.remnants = remnants.New(ms, remnants.Config{
@@ -157,6 +157,10 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		Settings: d.node.Node,
 	})
 	d.openSplitter(spool)
+	d.paths = paths.New(ms, paths.Config{
+		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Block: d.fetcher.Blocks().Get, RemovedSplit: d.splitter.Removed,
+	})
+	d.cluster.SetPaths(d.paths)
 	d.folders = cluster.NewFolders(d.cluster)
 	changes, rights := d.state.SubscribeRecords(), d.state.SubscribeRecords()
 	d.parts = []part{
@@ -176,6 +180,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
 		{name: "split", run: d.splitter.Run, routes: split.Routes(d.splitter), health: d.splitter.Health},
 		{name: "remnants", run: d.remnants.Run, routes: remnants.Routes(d.remnants)},
+		{name: "paths", run: d.paths.Run, health: d.paths.Health},
 		{name: "folders", routes: cluster.FolderRoutes(d.folders)},
 	}
 	return nil
@@ -343,8 +348,6 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	}
 
 	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Survey: d.overview, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
-	finder := paths.New(ms, paths.Config{State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Block: d.fetcher.SearchBlock})
-	d.paths.Store(finder)
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
@@ -360,7 +363,6 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "lists", routes: lists.Routes(addresses), health: addresses.Health},
-		{name: "paths", run: finder.Run},
 		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
 		clusterNode,
 		d.openUnlisted(),
@@ -369,12 +371,6 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},
 	}...)
 	return nil
-}
-
-func (d *Daemon) recoverPaths(k cid.Cid) {
-	if finder := d.paths.Load(); finder != nil { // members can ask before the features exist
-		finder.Recover(k)
-	}
 }
 
 // observe returns a text that changes when the members, the problems or the pause of this peer change.

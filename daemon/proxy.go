@@ -85,6 +85,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	if at.Members {
 		deps.PeerListener, deps.AuthorisePeer = d.network.ListenProxy(), d.authorisePeer
 		deps.Quotas = d.linkQuotas
+		deps.FolderBytes = d.paths.FolderBytes
 	}
 
 	d.proxy, err = httpproxy.New(cfg, deps)

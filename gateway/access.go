@@ -264,7 +264,7 @@ func (g *Gateway) authoriseAddress(v *visit, p path.ImmutablePath) error {
 
 	v.root = file
 	err = g.authorise(v)
-	if v.onlyRoot { // the visit could not read the way
+	if v.onlyRoot { // the visit could not read the folders
 		v.access = refused
 	}
 	v.byAddress = v.access != refused

@@ -120,7 +120,15 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 		return cid.Undef, record{}, pinset.Invalid("path %q: want CID or CID/PATH", text)
 	}
 
-	root, below := p.RootCid(), p.Segments()[2:]
+	below := p.Segments()[2:]
+	root, err := pinset.DataOf(ctx, g.cfg.State, p.RootCid())
+	if err != nil {
+		return cid.Undef, record{}, err
+	}
+	if pinset.IsLookupCID(root) {
+		return cid.Undef, record{}, pinset.NotFound("the members have not found this address yet").WithHint("%s", pinset.DoStatus.With(root))
+	}
+
 	pin, found, err := g.pinOf(ctx, root)
 	if err != nil {
 		return cid.Undef, record{}, err
@@ -150,7 +158,7 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 			return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the folder")
 		}
 		return b.RawData(), nil
-	}), p.String())
+	}), "/ipfs/"+root.String()+"/"+r.Path)
 
 	r.Dir = link.Dir
 	if len(below) == 0 {

@@ -41,6 +41,12 @@ func fill(t *testing.T, v reflect.Value) {
 		fill(t, reflect.ValueOf(r).Elem())
 		v.Set(reflect.ValueOf(r))
 		return
+	case *pinset.Resolution:
+		v.Set(reflect.ValueOf(&pinset.Resolution{Folders: []string{"x"}, Target: "x", Reading: 1, Wrong: "x"}))
+		return
+	case *pinset.PathStatus: // Pins is not sent
+		v.Set(reflect.ValueOf(&pinset.PathStatus{Target: "x", Size: 1, Wrong: "x"}))
+		return
 	case peer.ID:
 		v.Set(reflect.ValueOf(testPeer("x")))
 		return
@@ -83,6 +89,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	fill(t, reflect.ValueOf(&want).Elem())
 	want.CID = testCID("x")
 	want.Address = want.CID.String() + "/x"
+	want.AlsoAt = []string{want.CID.String() + "/y"}
 	want.Mode, want.Raid, want.Shard, want.Manifest = pinset.Recursive, 4<<8|2, 0, want.CID.String() // a split pin is recursive, and no shard
 	check := func(codec string, got pinset.Pin, err error, ignore ...string) {
 		t.Helper()
@@ -105,7 +112,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	want.By = nil // no request can set it
 	got = pinset.Pin{}
 	err = api.SetOptions(&got, clienttest.Options(want))
-	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Rescued", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address") // the server sets these fields
+	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Rescued", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address", "AlsoAt", "Resolution") // the server sets these fields
 
 	s := serve(t, Config{})
 	c := client.New(s.socket, "")

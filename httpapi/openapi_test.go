@@ -96,7 +96,7 @@ var parameterDocs = map[string]string{
 	"from":                "where the files come from, such as the path of their folder; a file that this peer has added before with the same name and from gets a new version. Other members see only a keyed hash",
 	"version-of":          "CID of a pin with the given name; the new pin becomes the newest version of that item, whoever has added it; needs from and name",
 	"no-version":          "boolean: make a new item even if this peer has added one with the same name and from",
-	"lookup":              "boolean: if no member has the folders on the path, do not wait for them, but pin the address for later; its CID changes when the path is found",
+	"lookup":              "boolean: if no member has the folders on the path, do not wait for them, but pin the address under a CID that stands for it",
 	"separate":            "boolean: if another item has the CID, under another name or from another member, make a further pin and leave that item as it is",
 	"node-defaults":       "boolean: take the options that the request lacks from Kubo's import settings, as `ipfs add` does; otherwise the defaults are those of ipfs-cluster",
 	"no-pin":              "boolean: do not pin, so the next garbage collection removes the data",

@@ -88,7 +88,7 @@ func (s *Server) pin(c *call) error {
 		return err
 	}
 	if goal.seen > 0 || goal.pinned != 0 {
-		if done, err = c.waitFor(c.ctx(), done, change, goal); err != nil {
+		if err := c.waitFor(c.ctx(), done, change, goal); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ type change struct {
 	adopt bool    // let the cluster take over a pin that the owner of the IPFS node has made
 
 	separate bool // leave other items with the same CID as they are
-	lookup   bool // do not wait for the folders on a path, but pin a lookup
+	lookup   bool // do not wait for the folders on a path, but pin its row
 }
 
 // resolve returns the CID that a request pins, and its address if that has a path.
@@ -239,44 +239,21 @@ func isInvalidOrigin(text string) bool {
 
 // waitFor waits until as many members as the request demands have seen the change and
 // pinned the CID. If the time limit passes before that, it returns an error, but the CID
-// stays pinned. It returns the pin, or the one that has replaced a lookup meanwhile.
-func (c *call) waitFor(ctx context.Context, p pinset.Pin, r pinset.ChangeID, w waitGoal) (pinset.Pin, error) {
+// stays pinned.
+func (c *call) waitFor(ctx context.Context, p pinset.Pin, r pinset.ChangeID, w waitGoal) error {
 	limited, cancel := context.WithTimeout(ctx, w.limit)
 	defer cancel()
 	state, err := c.waitSeen(limited, r, w.seen)
-	if err == nil && w.pinned != 0 && p.IsLookup() {
-		state = "being looked up"
-		p, err = c.waitResolved(limited, p)
-	}
 
 	id := p.CID
 	if err == nil && w.pinned != 0 {
 		state, err = c.waitPinned(limited, id, w.pinned)
 	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return p, pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
+		return pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
 			WithHint("%s", pinset.DoStatus.With(id))
 	}
-	return p, err
-}
-
-// waitResolved returns the pin that replaces a lookup.
-func (c *call) waitResolved(ctx context.Context, lookup pinset.Pin) (pinset.Pin, error) {
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
-		for p, err := range c.daemon.QueryPins(ctx, pinset.PinQuery{Address: lookup.Address}) {
-			if err != nil {
-				return lookup, err
-			}
-			if !p.IsLookup() && pinset.UserOf(p.Owner) == pinset.UserOf(lookup.Owner) {
-				return p, nil
-			}
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return lookup, ctx.Err()
-		}
-	}
+	return err
 }
 
 // waitSeen waits until the given number of members have received a change, and then
@@ -305,6 +282,10 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 		if err != nil {
 			return state, err
 		}
+		if st.Path != nil && st.Path.Wrong != "" {
+			return state, pinset.NotFound("%s", st.Reason).WithHint("to remove it: %s", pinset.DoPinRm.With(id))
+		}
+
 		want := copies
 		if want < 0 {
 			want = st.Copies + st.Short

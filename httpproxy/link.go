@@ -272,10 +272,32 @@ func (c *call) quotaLeft() (uint64, error) {
 	return c.grant.Quota - min(c.grant.Quota, own.Bytes), err
 }
 
+// quotaAfterFolders is like quotaLeft, but first pays for the folder blocks of an address, which can be "".
+// Call release once they are pinned. Until then, other requests with a path wait.
+func (c *call) quotaAfterFolders(address string) (left uint64, release func(), err error) {
+	if address == "" || c.grant.Quota == 0 {
+		left, err = c.quotaLeft()
+		return left, func() {}, err
+	}
+	folders, err := c.s.deps.FolderBytes(c.ctx, c.grant.Owner, pinset.Pin{Address: address}.At())
+	if err != nil {
+		return 0, nil, err
+	}
+
+	c.s.quotas.paths.Lock()
+	if left, err = c.quotaLeft(); err != nil || folders > left {
+		c.s.quotas.paths.Unlock()
+		return 0, nil, cmp.Or(err, c.errQuota())
+	}
+	return left - folders, c.s.quotas.paths.Unlock, nil
+}
+
 // linkQuotas checks that peers of other clusters do not exceed their quotas while they
 // add or pin data. Cluster.Owned counts this data only at the end of a request, when its
 // size is known.
 type linkQuotas struct {
+	paths sync.Mutex // see quotaAfterFolders
+
 	mu    sync.Mutex
 	runs  []*quotaRequest      // running and interrupted requests, the oldest first
 	loose map[string]looseData // by owner

@@ -1,6 +1,7 @@
 package httpproxy
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -129,7 +130,7 @@ func (l *listing) lookup(k cid.Cid) (pinType, name string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	if p := l.c.ownPin(s.Pins); p != nil && s.Stored() && (l.wants(p.Mode.String()) || p.Mode == pinset.Recursive) {
+	if p := cmp.Or(l.c.ownPin(s.Pins), l.c.ownTarget(s.Pins)); p != nil && s.Stored() && (l.wants(p.Mode.String()) || p.Mode == pinset.Recursive) {
 		if !l.wants(p.Mode.String()) {
 			return "", "", nil
 		}
@@ -150,12 +151,20 @@ func (l *listing) lookup(k cid.Cid) (pinType, name string, err error) {
 // indirectly on this peer's IPFS node. A client that is a peer of another cluster does
 // not see these blocks, because they can belong to anyone.
 func (l *listing) listAll() error {
+	targets := cid.NewSet()
 	for s, err := range l.c.s.deps.Cluster.StatusAll(l.c.ctx, false) {
 		if err != nil {
 			return err
 		}
 		if p := l.c.ownPin(s.Pins); p != nil && s.Stored() && l.wants(p.Mode.String()) && strings.Contains(p.Name, l.filter) {
-			if err := l.add(p.CID, p.Mode.String(), fullName(p)); err != nil {
+			k := p.CID
+			if s.Path != nil { // Kubo's clients know only the target of a path
+				k, _ = cid.Decode(s.Path.Target) // a stored row has one
+				if !targets.Visit(k) || l.c.isOwnPin(k) {
+					continue
+				}
+			}
+			if err := l.add(k, p.Mode.String(), fullName(p)); err != nil {
 				return err
 			}
 		}
@@ -168,7 +177,7 @@ func (l *listing) listAll() error {
 		if err != nil {
 			return err
 		}
-		if l.c.isOwnPin(k) { // the CID also has a direct or recursive pin, so it does not count as indirectly pinned
+		if targets.Has(k) || l.c.isOwnPin(k) { // the CID also has a direct or recursive pin, so it does not count as indirectly pinned
 			continue
 		}
 		if err := l.add(k, "indirect", ""); err != nil {

@@ -38,6 +38,16 @@ func (c *call) ownPin(pins []pinset.Pin) *pinset.Pin {
 	return nil
 }
 
+// ownTarget returns the pin that keeps a CID for the caller's rows, or nil.
+func (c *call) ownTarget(pins []pinset.Pin) *pinset.Pin {
+	for i := range pins {
+		if p := &pins[i]; p.Owner == pinset.OwnerOfTargets(c.grant.Owner) && strings.HasPrefix(p.Name, c.grant.NamePrefix) {
+			return p
+		}
+	}
+	return nil
+}
+
 func (c *call) pinAdd() error {
 	if err := validateName(c.options["name"]); err != nil {
 		return err
@@ -109,10 +119,11 @@ func addressOf(arg, inside string) string {
 // pin creates or changes the caller's pin of a CID. An existing pin keeps the options that the
 // client does not set, unless it has expired.
 func (c *call) pin(k cid.Cid, address string, recursive bool) error {
-	left, err := c.quotaLeft()
+	left, release, err := c.quotaAfterFolders(address)
 	if err != nil {
 		return err
 	}
+	defer release()
 
 	c.maxSize = 0 // an existing pin stays, whatever its size
 	_, _, err = c.s.deps.Cluster.ChangePin(c.ctx, k, c.grant.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
@@ -176,6 +187,10 @@ func (c *call) pinRm() error {
 
 func (c *call) unpin(r pinset.Removal, recursive bool) error {
 	p, err := c.s.deps.Cluster.PinOf(c.ctx, r.CID, r.Owner)
+	if pinset.KindOf(err) == pinset.KindNotFound {
+		r.Owner = pinset.OwnerOfTargets(r.Owner)
+		p, err = c.s.deps.Cluster.PinOf(c.ctx, r.CID, r.Owner)
+	}
 	if err == nil {
 		if p.Mode == pinset.Recursive && !recursive {
 			return errorf("%s is pinned recursively", r.CID)

@@ -98,6 +98,8 @@ type Deps struct {
 	AuthorisePeer func(context.Context, peer.ID) (httpserver.Grant, error)
 	// Quotas returns the quota of each link that has one, in bytes, by its owner. It may be nil.
 	Quotas func() map[string]uint64
+	// FolderBytes returns what the folders on a path would add to an owner's quota. It is needed with Quotas.
+	FolderBytes func(ctx context.Context, owner string, at pinset.Address) (uint64, error)
 }
 
 // Cluster contains those methods of the packages in cluster/ that the server uses.

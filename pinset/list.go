@@ -38,8 +38,9 @@ const (
 	ListedPins   PinKind = iota // the pins that users see, which are all but the derived ones
 	ExpiringPins                // pins with an expiry time, also derived ones
 	SplitPins                   // split pins and parts
-	RemnantPins                 // remnants and ways
+	RemnantPins                 // remnants
 	AddressPins                 // pins that have an Address, without derived ones
+	PathPins                    // targets and folder pins
 )
 
 // Includes reports whether a pin is of this kind.
@@ -48,9 +49,11 @@ func (k PinKind) Includes(p *Pin) bool {
 	case ExpiringPins:
 		return !p.ExpireAt.IsZero()
 	case SplitPins:
-		return p.Split || p.IsPart()
+		return p.IsSplit() || p.IsPart()
 	case RemnantPins:
-		return p.HasParent()
+		return p.IsRemnant()
+	case PathPins:
+		return p.Type().Quota() == FamilysQuota
 	case AddressPins:
 		return p.Address != "" && !p.IsDerived()
 	}
@@ -65,6 +68,7 @@ type PinQuery struct {
 	Owned   bool
 	Item    ItemID // ID of the pin's item; 0 selects every item
 	Address string // see Pin.HasAddress; "" selects every pin
+	Family  string // see FamilyOf; only with AddressPins and PathPins; "" selects every family
 	Kind    PinKind
 	Tags    []string // tags that the pin must have
 	Since   time.Time
@@ -85,6 +89,9 @@ func (q *PinQuery) Match(p *Pin) bool {
 		return false
 	}
 	if q.Address != "" && !p.HasAddress(q.Address) {
+		return false
+	}
+	if q.Family != "" && FamilyOf(p.Owner) != q.Family {
 		return false
 	}
 	if anyKind := q.Owned && q.Kind == ListedPins; !anyKind && !q.Kind.Includes(p) {

@@ -89,7 +89,7 @@ func (p Pin) PartOf() string { return p.Noted().Root }
 
 // ParentCID returns the CID of the parent of a remnant. It is undefined for pins without a parent.
 func (p Pin) ParentCID() cid.Cid {
-	if !p.HasParent() {
+	if !p.IsRemnant() {
 		return cid.Undef
 	}
 	c, err := ParseCID(p.Noted().Parent)

@@ -189,6 +189,8 @@ type Pin struct {
 	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                 // addresses of peers that have the data, as multiaddresses with /p2p/
 	Gateway     string            `cbor:"gateway,omitempty" json:"gateway,omitempty" query:"gateway"` // address of an HTTPS gateway that has the data
 	Address     string            `cbor:"addr,omitempty" json:"address,omitempty"`                    // ROOT/PATH, if the user has asked for the pin under an address with a path
+	AlsoAt      []string          `cbor:"also,omitempty" json:"also_at,omitempty"`                    // further addresses under which the user has asked for the same CID
+	Resolution  *Resolution       `cbor:"res,omitempty" json:"resolution,omitempty"`                  // only in exports: where the address leads
 	Linked      string            `cbor:"linked,omitempty" json:"linked,omitempty"`                   // for a folder block that is pinned under its raw CID, the CID by which it is linked
 	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                     // key-value pairs that the user can choose freely
 	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"`  // high, normal or bulk
@@ -216,7 +218,7 @@ func (p Pin) ForCID(to cid.Cid) Pin {
 	p.CID, p.Size, p.Salt, p.Created = to, 0, 0, time.Time{}
 	p.Parts, p.Manifest, p.PartSet = 0, "", ""
 	p.Gateway = "" // it must not learn a CID that may be private
-	p.Address = ""
+	p.Address, p.AlsoAt = "", nil
 	p.Linked = ""
 	return p.WithNotes((*Notes).keepForNextVersion).AsNewItem(0)
 }
@@ -248,9 +250,7 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	if p.Place == 0 {
 		p.Place = old.Place
 	}
-	if p.Address == "" {
-		p.Address = old.Address
-	}
+	p = p.withAddressesOf(old)
 	if p.Item == 0 && !p.IsDerived() {
 		p.Item, p.Number, p.Seen = old.Item, old.Number, old.Seen
 		if unix(p.Created) != unix(old.Created) {

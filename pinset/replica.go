@@ -32,7 +32,7 @@ type DeltaSet struct {
 // Changes lists what has changed in the replicated state since the reader received the
 // previous Changes.
 type Changes struct {
-	CIDs      []cid.Cid // CIDs whose pins or sizes may have changed, converted to CIDv1
+	CIDs      []cid.Cid // CIDs whose pins, sizes or resolutions may have changed, converted to CIDv1
 	Sized     []cid.Cid // CIDs whose size has changed, without consequences for the allocation (see LargeDAG)
 	Rescan    bool      // whether every pin must be checked, because there are too many changes to list
 	Authority bool      // whether members, roles or the policy may have changed

@@ -120,7 +120,10 @@ type Summary struct {
 type PathStatus struct {
 	Target string `json:"target,omitempty"` // CID at the end of the path
 	Size   uint64 `json:"size,omitempty"`   // of the target in bytes, 0 if not known
-	Wrong  string `json:"wrong,omitempty"`  // why the path leads nowhere, such as: the folder has no "5.png"
+	Wrong  string `json:"wrong,omitempty"`  // why the path leads nowhere, such as: "5.png" does not exist
+
+	// Pins has the status of the target and then of the folders, or only of the folder for which the path waits.
+	Pins []Summary `json:"-"`
 }
 
 // Remnant describes what the members keep of data that nobody has completely. If there are several

@@ -9,11 +9,11 @@ import (
 	"github.com/multiformats/go-multihash"
 )
 
-// Type says what a pin is. Its two halves are independent: a list can contain a lookup, and a rule
+// Type says what a pin is. Its two halves are independent: a list can contain a row, and a rule
 // can add copies to a split pin.
 //
-// No pin stores its type. Only this file knows how the type follows from the owner, the CID and the
-// metadata. Where a method such as Listed answers your question, prefer it to comparing the fields.
+// No pin stores its type. Only this file knows how the type follows from the owner and the CID.
+// Where a method such as Listed answers your question, prefer it to comparing the fields.
 type Type struct {
 	Role Role
 	Form Form
@@ -31,7 +31,8 @@ const (
 	RoleRule                // it adds copies to another pin of the same CID
 	RolePart                // it is a part or a shard of a split pin
 	RoleRemnant             // it keeps what exists of its parent's DAG
-	RoleWay                 // it keeps the blocks that lead from the root of its parent's Address to the parent
+	RoleTarget              // it keeps the data at the end of the paths of some rows
+	RoleFolder              // it keeps one block on the paths of some addresses
 	NumRoles                // the number of roles
 )
 
@@ -42,8 +43,7 @@ const (
 	FormWhole       Form = iota // each holder keeps the data of the CID
 	FormSplit                   // the data is in parts
 	FormPlaceholder             // a split pin whose data a user is still adding, so its real CID is not known
-	FormLookup                  // the path of its Address is not resolved, so its real CID is not known
-	FormAlias                   // the CID is that of a way to a file that has another pin; see Pin.AliasOf
+	FormLookup                  // it stands for its Address, and a target keeps the data
 	NumForms                    // the number of forms
 )
 
@@ -51,8 +51,9 @@ const (
 type Quota uint8
 
 const (
-	NoQuota     Quota = iota + 1
-	OwnersQuota       // that of Pin.Owner, if it has one
+	NoQuota      Quota = iota + 1
+	OwnersQuota        // that of Pin.Owner, if it has one
+	FamilysQuota       // that of the owner of its rows; see FamilyOf
 )
 
 // answer is a cell in the tables of traits. Zero means that the answer is missing.
@@ -77,7 +78,8 @@ var roleTraits = [NumRoles]struct {
 	RoleRule:    {derived: yes, fragment: no, listed: no, trash: no, exported: no, published: no, quota: NoQuota, prefix: RuleOwner},
 	RolePart:    {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: PartOwner},
 	RoleRemnant: {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: RemnantOwner},
-	RoleWay:     {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: WayOwner},
+	RoleTarget:  {derived: yes, fragment: yes, listed: no, trash: yes, exported: yes, published: yes, quota: FamilysQuota, prefix: TargetOwner},
+	RoleFolder:  {derived: yes, fragment: yes, listed: no, trash: yes, exported: yes, published: yes, quota: FamilysQuota, prefix: FolderOwner},
 }
 
 // formTraits says what each form means. If both tables have a column, both must say yes.
@@ -86,11 +88,14 @@ var formTraits = [NumForms]struct{ holders, exported, published answer }{
 	FormSplit:       {holders: no, exported: yes, published: yes},
 	FormPlaceholder: {holders: no, exported: yes, published: yes},
 	FormLookup:      {holders: no, exported: yes, published: yes},
-	FormAlias:       {holders: yes, exported: yes, published: yes},
 }
 
 // Derived reports whether a pin exists only because of another one. Users cannot make such a pin.
 func (t Type) Derived() bool { return roleTraits[t.Role].derived == yes }
+
+// KeepsDAG reports whether a pin's CID is that of data for which a user has asked. Such a pin can be
+// split, and gets remnants and the copies of rules.
+func (t Type) KeepsDAG() bool { return t.Form != FormLookup && (!t.Derived() || t.Role == RoleTarget) }
 
 // Fragment reports whether a pin keeps some blocks for another CID, whose status includes it.
 func (t Type) Fragment() bool { return roleTraits[t.Role].fragment == yes }
@@ -125,14 +130,12 @@ func (p Pin) Type() Type { return typeOf(&p) }
 func typeOf(p *Pin) Type {
 	t := Type{Role: RoleOf(p.Owner)}
 	switch {
-	case IsLookupCID(p.CID): // its field Split is meant for the file
+	case IsLookupCID(p.CID): // its field Split is meant for the target
 		t.Form = FormLookup
 	case p.Split && p.Manifest == "" && strings.HasPrefix(p.CID.KeyString(), placeholderCIDs):
 		t.Form = FormPlaceholder
 	case p.Split:
 		t.Form = FormSplit
-	case p.isMarkedAsAlias():
-		t.Form = FormAlias
 	}
 	return t
 }
@@ -150,17 +153,14 @@ func (p Pin) IsHole() bool { return p.IsPart() && p.Place == 0 }
 // MayHaveRemnant reports whether the members keep what exists of a pin's DAG if it has holes. A
 // part with a size was complete when it was cut.
 func (p Pin) MayHaveRemnant() bool {
-	return p.Mode == Recursive && (!p.IsDerived() || p.IsPart() && p.Size == 0)
+	return p.Mode == Recursive && (p.Type().KeepsDAG() || p.IsPart() && p.Size == 0)
 }
 
 // IsRemnant reports whether a pin has RoleRemnant.
 func (p Pin) IsRemnant() bool { return RoleOf(p.Owner) == RoleRemnant }
 
-// HasParent reports whether a pin is a remnant or a way.
-func (p Pin) HasParent() bool {
-	role := RoleOf(p.Owner)
-	return role == RoleRemnant || role == RoleWay
-}
+// IsSplit reports whether the data of a pin's own CID is in parts.
+func (p Pin) IsSplit() bool { return p.Split && !p.IsLookup() }
 
 // IsPlaceholder reports whether a pin has FormPlaceholder.
 func (p Pin) IsPlaceholder() bool { return typeOf(&p).Form == FormPlaceholder }
@@ -175,7 +175,8 @@ const (
 	ListOwner    = "list:"    // followed by the name of a list of addresses
 	PartOwner    = "part-"    // followed by a hash; see Pin.OwnerOfParts
 	RemnantOwner = "remnant:" // followed by a hash; see Pin.OwnerOfRemnants
-	WayOwner     = "way:"     // followed by a hash; see Pin.OwnerOfWays
+	TargetOwner  = "target:"  // followed by a hash; see OwnerOfTargets
+	FolderOwner  = "folder:"  // followed by two hashes; see OwnerOfFolders
 	ItemOwner    = "item:"    // followed by an ItemID; see IsFurtherOwner
 	StateOwner   = "state:"   // followed by the ID of the admin who publishes the state
 )
@@ -215,24 +216,19 @@ func IsListedKey(key string) bool {
 	return roleTraits[RoleOf(owner)].listed == yes
 }
 
-// The CID of a lookup looks like that of a raw block, but its hash ends with a fixed text.
-const (
-	lookupPrefix = "\x01\x55\x12\x20"
-	lookupSuffix = "pinfold-path"
-)
+// rowPrefix begins the binary CID of each row: version 1, and the codec 0x300000, which is for private use.
+const rowPrefix = "\x01\x80\x80\xc0\x01"
 
-// LookupCID returns the CID of the lookup of an address, which is given as ROOT/PATH. It is the same
+// LookupCID returns the CID of the row of an address, which is given as ROOT/PATH. It is the same
 // for all spellings of ROOT.
 func LookupCID(address string) cid.Cid {
-	sum := sha256.Sum256([]byte(Pin{Address: address}.At().V1().String()))
-	c, _ := cid.Cast([]byte(lookupPrefix + string(sum[:len(sum)-len(lookupSuffix)]) + lookupSuffix)) // the bytes are always valid
+	sum := sha256.Sum256([]byte(splitAddress(address).V1().String()))
+	c, _ := cid.Cast(slices.Concat([]byte(rowPrefix), []byte{multihash.SHA2_256, sha256.Size}, sum[:])) // the bytes are always valid
 	return c
 }
 
-// IsLookupCID reports whether a CID is a result of LookupCID, so that no data has it.
-func IsLookupCID(c cid.Cid) bool {
-	return strings.HasSuffix(c.KeyString(), lookupSuffix) && strings.HasPrefix(c.KeyString(), lookupPrefix)
-}
+// IsLookupCID reports whether a CID has the codec of rows, so that no data has it.
+func IsLookupCID(c cid.Cid) bool { return strings.HasPrefix(c.KeyString(), rowPrefix) }
 
 // placeholderText begins the data in the identity CID of a placeholder. Its length makes it end
 // at a letter of the CID's text.

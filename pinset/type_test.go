@@ -33,7 +33,6 @@ func TestTypeOfPin(t *testing.T) {
 	const address = file + "/a"
 	const usual = "listed trash exported published quota"
 	lookup, placeholder := LookupCID(address), PlaceholderCID("a")
-	alias := map[string]string{FileMetadata: file}
 
 	for name, tc := range map[string]struct {
 		pin    Pin
@@ -47,14 +46,13 @@ func TestTypeOfPin(t *testing.T) {
 		"only a placeholder's CID":  {Pin{CID: placeholder}, Type{RoleUser, FormWhole}, "holders " + usual},
 		"lookup in a list":          {Pin{Owner: "list:a", CID: lookup}, Type{RoleList, FormLookup}, usual},
 		"lookup of a file to split": {Pin{CID: lookup, Split: true}, Type{RoleUser, FormLookup}, usual},
-		"alias":                     {Pin{Address: address, Metadata: alias}, Type{RoleUser, FormAlias}, "holders " + usual},
-		"only an alias's metadata":  {Pin{Metadata: alias}, Type{RoleUser, FormWhole}, "holders " + usual},
 		"published list":            {Pin{Owner: "state:a"}, Type{RoleState, FormWhole}, "holders listed trash quota"},
 		"rule":                      {Pin{Owner: "rule:a"}, Type{RoleRule, FormWhole}, "derived holders"},
 		"rule for a split pin":      {Pin{Owner: "rule:a", Split: true}, Type{RoleRule, FormSplit}, "derived"},
 		"part":                      {Pin{Owner: "part-a"}, Type{RolePart, FormWhole}, "derived fragment holders trash"},
 		"remnant":                   {Pin{Owner: "remnant:a"}, Type{RoleRemnant, FormWhole}, "derived fragment holders trash"},
-		"way":                       {Pin{Owner: "way:a", Address: address}, Type{RoleWay, FormWhole}, "derived fragment holders trash"},
+		"target":                    {Pin{Owner: "target:a", Address: address}, Type{RoleTarget, FormWhole}, "derived fragment holders trash exported published"},
+		"folder block":              {Pin{Owner: "folder:a.b"}, Type{RoleFolder, FormWhole}, "derived fragment holders trash exported published"},
 	} {
 		var got Type
 		if n := testing.AllocsPerRun(100, func() { got = tc.pin.Type() }); n > 0 {

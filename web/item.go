@@ -26,7 +26,7 @@ type itemData struct {
 	IsHere   bool        // whether this computer has all data
 	Partial  bool        // whether the item is a folder of which the members have only a part
 	IsOwned  bool        // whether the pin belongs to a source, a list or a token, so that the page cannot change it
-	IsLookup bool        // whether the path of Address is not resolved, so that the CID stands for no data
+	DataCID  string      // for an address with a path, the target; "" until that is known
 	Address  string      // address with a path under which the item was added, or ""
 	Lists    []string    // names of the lists that have the item
 	Owners   []string    // owners of the pins, except the default owner and lists
@@ -108,7 +108,10 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
-	d.IsLookup, d.Address = it.Pin.IsLookup(), it.Pin.Address
+	d.Address, d.DataCID = it.Pin.Address, it.Pin.CID.String()
+	if it.Path != nil {
+		d.DataCID = it.Path.Target
+	}
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	if it.Split != nil { // a holder has only a share
 		d.IsHere = slices.Contains(it.Split.Whole, v.Self.ID)

@@ -103,6 +103,9 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		if it.IsNotFound() && (isInList(&it.Pin) || it.Pin.IsLookup()) {
 			r.Text = "Not found. The members keep searching."
 		}
+		if it.Path != nil && it.Path.Wrong != "" {
+			r.Text = "The address is wrong: " + it.Path.Wrong + "."
+		}
 		if !m.Retry.IsZero() {
 			r.Text += " Next try at " + m.Retry.Local().Format("15:04") + "."
 		}

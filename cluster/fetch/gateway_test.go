@@ -269,24 +269,6 @@ func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 	})
 }
 
-func TestPathIsLookedUpAtTheGateway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, g := newRig(t, 1).Peers[0], newFakeGateway()
-		p.UseTransport(g)
-		search := func() ([]byte, error) {
-			return p.SearchBlock(t.Context(), pinset.Pin{Address: g.root().String() + "/a", Gateway: gatewayURL}, g.root(), time.Minute, true)
-		}
-		if data, err := search(); !bytes.Equal(data, g.blocks[0].RawData()) {
-			t.Errorf("got %d bytes: %v", len(data), err)
-		}
-
-		g.change = func(*fakeGateway, *http.Request, []byte) (int, func(io.Writer)) { return sends([]byte("wrong")) }
-		if _, err := search(); err == nil || !strings.Contains(err.Error(), "gateway.example") {
-			t.Errorf("the error does not name the gateway that lies: %v", err)
-		}
-	})
-}
-
 func isBrief(r *http.Request) bool { return r.Header.Get("Cache-Control") == "only-if-cached" }
 
 // serve pins the root on a new member, which asks the gateway.

@@ -2,19 +2,13 @@ package fetch
 
 import (
 	"context"
-	"errors"
 	"net/url"
-	"sync"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/trustless"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// ErrNoBlock means that a search for a block has ended without a result.
-var ErrNoBlock = errors.New("nobody has sent a folder on its path")
 
 var errNoGateway = pinset.NotFound("the pin names no gateway that may be asked")
 
@@ -39,51 +33,6 @@ func (g *gateways) block(ctx context.Context, urls []*url.URL, k cid.Cid, how tr
 		}
 	}
 	return nil, err
-}
-
-// SearchBlock searches for a block on the way of a pin's Address. If no member has it, the IPFS node and
-// the pin's gateway are asked at the same time. The timeout does not apply to the gateway, which is asked
-// briefly, and then patiently if patient is true. The error wraps ErrNoBlock, and names the gateway's answer.
-func (ft *Fetcher) SearchBlock(ctx context.Context, p pinset.Pin, k cid.Cid, timeout time.Duration, patient bool) ([]byte, error) {
-	ctx, found := context.WithCancel(ctx)
-	defer found()
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	if data, err := ft.blocks.Get(limited, cid.Undef, k); err == nil {
-		return data, nil
-	}
-
-	var asking sync.WaitGroup
-	var fromGateway []byte
-	var fault error
-	asking.Go(func() {
-		fromGateway, fault = ft.GatewayBlock(ctx, p, k, false)
-		if fault != nil && patient {
-			fromGateway, fault = ft.GatewayBlock(ctx, p, k, true)
-		}
-		if fault == nil {
-			found()
-		}
-	})
-	if len(p.Origins) > 0 {
-		asking.Go(func() { _ = ft.node.Connect(limited, p.Origins...) }) // the node can also find the block elsewhere
-	}
-
-	nd, err := ft.CountingReader(limited, p.At().Root, nil).Get(limited, k)
-	if err == nil {
-		found()
-	}
-	asking.Wait()
-
-	switch {
-	case err == nil:
-		return nd.RawData(), nil
-	case fault == nil:
-		return fromGateway, nil
-	case errors.Is(fault, errNoGateway):
-		return nil, ErrNoBlock
-	}
-	return nil, errors.Join(ErrNoBlock, fault)
 }
 
 // oneBlock receives a single block from a gateway.

@@ -7,7 +7,7 @@
 //     it is new. A peer that may not write asks a writer to do so.
 //   - If a remnant has its copies and contains every block of another one, the other one goes.
 //   - If the item has its copies, or its parts have all that exists, its remnants go.
-//   - If a parent is gone, its remnants and ways go. Otherwise they get its options.
+//   - If a parent is gone, its remnants go. Otherwise they get its options.
 //
 // Remnants only grow, so no leader is needed. The copies of guests justify no removal. A remnant whose
 // pin was removed by mistake is in the trash, and the first rule pins it again.
@@ -75,12 +75,12 @@ type Keeper struct {
 	held map[cid.Cid]bool // CIDs whose status on this peer has changed
 
 	// Only the loop uses the following fields.
-	children map[cid.Cid][]child // the remnants and ways in the pinset, by the CID of their parent
+	children map[cid.Cid][]child // the remnants in the pinset, by the CID of their parent
 	parentOf map[cid.Cid]cid.Cid // for each remnant in the pinset
 	watched  map[cid.Cid]*watch  // items that have remnants, in the pinset or on this peer
 }
 
-// child names the pin of a remnant or a way.
+// child names the pin of a remnant.
 type child struct {
 	cid   cid.Cid
 	owner string
@@ -144,7 +144,7 @@ func (k *Keeper) Affected(ctx context.Context, changes pinset.Changes) (derived.
 	}, nil
 }
 
-// Reconcile implements derived.Controller. It removes the remnants and ways whose parents are gone,
+// Reconcile implements derived.Controller. It removes the remnants whose parents are gone,
 // and gives the others the options of their parents.
 func (k *Keeper) Reconcile(ctx context.Context, parent cid.Cid) (set, remove []pinset.Pin, err error) {
 	children, err := k.childrenOf(ctx, parent)
@@ -202,7 +202,7 @@ func (k *Keeper) readChanges(ctx context.Context, changes pinset.Changes) (chang
 			return nil, err
 		}
 		for _, p := range pins {
-			if p.HasParent() && k.index(p) {
+			if p.IsRemnant() && k.index(p) {
 				changed[p.ParentCID()] = true
 			}
 		}
@@ -227,7 +227,7 @@ func (k *Keeper) readChanges(ctx context.Context, changes pinset.Changes) (chang
 	return changed, nil
 }
 
-// readAll indexes all remnants and ways, and marks all parents as changed.
+// readAll indexes all remnants, and marks all parents as changed.
 func (k *Keeper) readAll(ctx context.Context, changed map[cid.Cid]bool) error {
 	items, err := k.cfg.Tracker.ItemsWithRemnants(ctx)
 	if err != nil {
@@ -252,7 +252,7 @@ func (k *Keeper) readAll(ctx context.Context, changed map[cid.Cid]bool) error {
 	return nil
 }
 
-// index notes the pin of a remnant or a way, and reports whether it is new.
+// index notes the pin of a remnant, and reports whether it is new.
 func (k *Keeper) index(p pinset.Pin) bool {
 	parent, c := p.ParentCID(), child{pinset.V1(p.CID), p.Owner}
 	if !parent.Defined() || slices.Contains(k.children[parent], c) {
@@ -277,7 +277,7 @@ func (k *Keeper) watch(item cid.Cid) *watch {
 	return w
 }
 
-// childrenOf returns the pins of an item's remnants and ways, and forgets those that are gone.
+// childrenOf returns the pins of an item's remnants, and forgets those that are gone.
 func (k *Keeper) childrenOf(ctx context.Context, item cid.Cid) (pins []pinset.Pin, err error) {
 	var left []child
 	for _, c := range k.children[item] {

@@ -18,21 +18,19 @@ func parentsAmong(pins []pinset.Pin) []pinset.Pin {
 	return slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return !p.MayHaveRemnant() })
 }
 
-// follow compares remnants and ways with the pins of their parent's CID. It returns those that need
+// follow compares remnants with the pins of their parent's CID. It returns those that need
 // other options, with these options, and those that have no parent.
 func follow(pins, children []pinset.Pin) (changed, orphans []pinset.Pin) {
 	for _, c := range children {
 		i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.IsParentOf(c) })
-		if i < 0 || c.IsRemnant() && pins[i].Mode == pinset.Direct {
+		if i < 0 || pins[i].Mode == pinset.Direct {
 			orphans = append(orphans, c)
 			continue
 		}
 
-		p, place := pins[i], c.Place
-		if c.IsRemnant() {
-			place = allocation.PlaceOf(p)
-			p.Replication, p.Include = p.PlainCopies()
-		}
+		p := pins[i]
+		place := allocation.PlaceOf(p)
+		p.Replication, p.Include = p.PlainCopies()
 		sameHolders := c.Place == place && c.Replication == p.Replication && slices.Equal(c.Tags, p.Tags) && slices.Equal(c.Include, p.Include)
 		if sameHolders && c.By.Includes(p.By) && c.Name == p.Name && c.Priority == p.Priority {
 			continue

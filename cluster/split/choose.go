@@ -176,7 +176,7 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 	if p.IsHole() {
 		s.considerHole(ctx, p.CID, size)
 	}
-	if p.Split || p.IsDerived() || p.CID.Type() == cid.Raw || p.Expired(s.members.Now()) {
+	if p.Split || !p.Type().KeepsDAG() || p.CID.Type() == cid.Raw || p.Expired(s.members.Now()) {
 		return nil
 	}
 	if size == 0 && len(reports.Declined(p.CID)) == 0 || size > 0 && !TooLarge(reports.View(), p, size) || !s.isResponsible(ctx, p) {

@@ -153,7 +153,7 @@ func (rp *Reporter) block(ctx context.Context, k cid.Cid) ([]byte, error) {
 // so if all that exists of it has its copies, and the old pins have no block that it lacks. The copies
 // of guests do not count. Where it cannot know, it returns false.
 func (rp *Reporter) Replaces(ctx context.Context, item cid.Cid, old []cid.Cid) bool {
-	s, err := rp.splitOrWhole(ctx, item)
+	s, err := rp.reportedData(ctx, item)
 	if err != nil {
 		return false
 	}

@@ -46,9 +46,6 @@ type Config struct {
 	// Repairs returns how many copies this peer has ever repaired, and the latest of them with its time. It can be nil.
 	Repairs func() (count uint64, latest cid.Cid, at time.Time)
 
-	// Recover is called when a user asks to retry a CID, or all if it is undefined. It can be nil.
-	Recover func(cid.Cid)
-
 	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
 }
@@ -64,12 +61,12 @@ type Reporter struct {
 	network   Network
 	nodes     Nodes
 	repairs   func() (uint64, cid.Cid, time.Time)
-	onRecover func(cid.Cid)
 	tasks     *wait.Tasks
 	watches   watches
 	feed      Feed
 	splitPins splitIndex
 	manifests manifests
+	blocking  blockingFolders
 	fresh     freshReports
 
 	publishing sync.Mutex // held by Publish, so that an older state never gets a higher sequence number
@@ -85,7 +82,6 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	rp := &Reporter{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
 		repairs:   cfg.Repairs,
-		onRecover: cfg.Recover,
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
@@ -114,9 +110,6 @@ func (rp *Reporter) answerRecover(ctx context.Context, _ peer.ID, r recoverArgs)
 
 // recoverHere retries a CID on this peer, or all if it is undefined.
 func (rp *Reporter) recoverHere(ctx context.Context, k cid.Cid) error {
-	if rp.onRecover != nil {
-		rp.onRecover(k)
-	}
 	if k.Defined() {
 		return rp.tracker.Recover(ctx, k)
 	}
@@ -125,6 +118,7 @@ func (rp *Reporter) recoverHere(ctx context.Context, k cid.Cid) error {
 
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
+	pinset.RecordReader
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Size returns the published size of a CID in bytes, or 0 if there is none.

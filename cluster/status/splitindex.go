@@ -33,7 +33,7 @@ type splitIndex struct {
 func (x *splitIndex) add(p pinset.Pin) {
 	k := pinset.V1(p.CID)
 	switch {
-	case p.Split:
+	case p.IsSplit():
 		x.changes++
 		x.parents[k] = append(x.parents[k], p)
 	case p.IsPart():

@@ -26,7 +26,7 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 	if err != nil {
 		return s, err
 	}
-	return rp.withAddresses(ctx, s)
+	return rp.withPaths(ctx, s, rp.reportedData)
 }
 
 // withSplit adds the copies of parts to the status of a CID. A split pin has as many copies as its worst part. Whole
@@ -35,7 +35,7 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 // no copies, whether it is split or not, and gets the field Remnant.
 func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	for _, p := range s.Pins {
-		if !p.Split {
+		if !p.IsSplit() {
 			continue
 		}
 		a, err := rp.SplitOf(ctx, p)
@@ -87,7 +87,10 @@ func isBetter(a, b *pinset.SplitStatus) bool {
 func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	own := s.Holdings
 	s, err := rp.withSplit(ctx, s)
-	if s.Split == nil {
+	if err == nil && pinset.IsLookupCID(s.CID) {
+		s, err = rp.withPaths(ctx, s, rp.reportedData)
+	}
+	if s.Split == nil && s.Path == nil {
 		return s, err
 	}
 	if s.Holdings = slices.DeleteFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer != rp.self }); len(s.Holdings) == 0 {

@@ -21,14 +21,18 @@ func (rp *Reporter) Status(ctx context.Context, k cid.Cid, local bool) (pinset.S
 	if !k.Defined() {
 		return pinset.Summary{}, pinset.Invalid("cid: missing")
 	}
+	if !local {
+		s, err := rp.askedData(ctx, k)
+		if err != nil {
+			return s, err
+		}
+		return rp.withPaths(ctx, s, rp.askedData)
+	}
+
 	a, err := rp.reports.AssignmentOf(ctx, k)
 	if err != nil {
 		return pinset.Summary{}, err
 	}
-	if !local {
-		return rp.withParts(ctx, a.Summary(k, rp.holdings(ctx, k, a, nil)))
-	}
-
 	h := rp.newHolding(a, rp.self)
 	if h.Local, err = rp.tracker.Local(ctx, k); err != nil {
 		return pinset.Summary{}, err
@@ -277,6 +281,14 @@ func (rp *Reporter) Recover(ctx context.Context, k cid.Cid) (pinset.Summary, err
 	}
 	members.AskConnected(ctx, rp.members, recoverRequest, recoverArgs{k})
 	s, err := rp.Status(ctx, k, false)
+	if err == nil && s.Path != nil {
+		for _, pin := range s.Path.Pins {
+			if pin.Short > 0 && err == nil {
+				_, err = rp.Recover(ctx, pin.CID)
+			}
+		}
+		return s, err
+	}
 	if err == nil && s.Split != nil { // one request, instead of one for each of thousands of parts
 		err = rp.RecoverAll(ctx)
 	}

@@ -64,7 +64,7 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			holdings = rp.appendHoldings(ctx, holdings[:0], k, a, lists, local)
 			markOffline(holdings, offline)
 			rp.markDisputed(k, holdings)
-			if len(group) > 0 && !slices.ContainsFunc(group, func(p pinset.Pin) bool { return !p.Type().Fragment() }) {
+			if len(group) > 0 && !slices.ContainsFunc(group, func(p pinset.Pin) bool { return p.Type().Listed() }) {
 				continue // the status of its parent includes a part or a remnant
 			}
 			if s, err := withParts(ctx, a.Summary(k, holdings)); !yield(s, err) || err != nil {

@@ -167,7 +167,7 @@ func (rp *Reporter) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summa
 			if !yield(s, err) || err != nil {
 				return
 			}
-			if s.Split != nil || slices.ContainsFunc(s.Pins, pinset.Pin.NeedsWay) { // the parts or the way change, and not the CID itself
+			if s.Split != nil || slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return p.Address != "" }) { // other pins change, and not the CID itself
 				ticker.Reset(max(splitInterval, 10*took))
 			}
 

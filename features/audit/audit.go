@@ -215,6 +215,10 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 // Receipt returns a signed document that shows to people outside the cluster which
 // members hold a CID. For a split pin, that is a report, because no member has all of it.
 func (au *Auditor) Receipt(ctx context.Context, k cid.Cid) (SignedReceipt, error) {
+	k, err := pinset.DataOf(ctx, au.state, k)
+	if err != nil {
+		return SignedReceipt{}, err
+	}
 	pins, err := au.state.PinsOf(ctx, k)
 	if err != nil {
 		return SignedReceipt{}, err

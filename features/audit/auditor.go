@@ -57,6 +57,7 @@ func New(ms *members.Members, cfg Config) *Auditor {
 
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
+	pinset.RecordReader
 	copies.State
 	// Pins yields all pins with a higher key than the given one, sorted by key.
 	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]

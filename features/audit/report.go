@@ -171,6 +171,9 @@ func (l *itemList) addPins(ctx context.Context, k cid.Cid) error {
 // pinsToReport returns the pins of a CID, or all pins that users have made, sorted by key.
 func (au *Auditor) pinsToReport(ctx context.Context, k cid.Cid) (pins []pinset.Pin, err error) {
 	if k.Defined() {
+		if k, err = pinset.DataOf(ctx, au.state, k); err != nil {
+			return nil, err
+		}
 		if pins, err = au.state.PinsOf(ctx, k); err == nil && len(pins) == 0 {
 			err = pinset.NotFound("%s is not pinned", k)
 		}
@@ -184,7 +187,11 @@ func (au *Auditor) pinsToReport(ctx context.Context, k cid.Cid) (pins []pinset.P
 		if err != nil {
 			return nil, err
 		}
-		if p.Type().Listed() {
+		data, err := pinset.DataOf(ctx, au.state, p.CID)
+		if err != nil {
+			return nil, err
+		}
+		if p.Type().KeepsDAG() || p.IsLookup() && data == p.CID { // a target stands for its rows
 			pins = append(pins, p)
 		}
 		if len(pins) > maxReportItems {

@@ -12,7 +12,7 @@ import (
 type splitLosses map[string]pinset.Pin
 
 func (a splitLosses) notePin(p pinset.Pin) {
-	if !p.Split {
+	if !p.IsSplit() {
 		return
 	}
 	owner := p.OwnerOfParts()

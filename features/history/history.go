@@ -46,6 +46,7 @@ type Config struct {
 
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
+	pinset.RecordReader
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	// Size returns the published size of a CID in bytes, or 0 if there is none.

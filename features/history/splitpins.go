@@ -141,7 +141,8 @@ func (h *History) removedSplitPins(ctx context.Context, f RemovedFilter) (found 
 		if err != nil {
 			return nil, err
 		}
-		if r.Pin.Split {
+		r.Pin = h.dataPin(ctx, r.Pin)
+		if r.Pin.IsSplit() {
 			found = append(found, r)
 		}
 	}

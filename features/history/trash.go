@@ -80,10 +80,32 @@ func (h *History) WithData(ctx context.Context, list iter.Seq2[Removed, error]) 
 }
 
 func (h *History) findAllData(ctx context.Context, batch []Removed) {
+	pins := make([]pinset.Pin, len(batch))
+	for i := range batch {
+		pins[i] = batch[i].Pin
+		batch[i].Pin = h.dataPin(ctx, pins[i])
+	}
+
 	h.findData(ctx, batch)
 	for i := range batch {
 		h.findParts(ctx, &batch[i])
+		batch[i].Pin = pins[i]
 	}
+}
+
+// dataPin returns the pin that has kept the data of a removed pin. For a row, that is its target.
+func (h *History) dataPin(ctx context.Context, p pinset.Pin) pinset.Pin {
+	k, err := pinset.DataOf(ctx, h.state, p.CID)
+	if err != nil || k == p.CID {
+		return p
+	}
+
+	p.CID, p.Owner = k, pinset.OwnerOfTargets(p.Owner)
+	if shared, err := h.state.Pin(ctx, p.CID, p.Owner); err == nil {
+		return shared
+	}
+	p, _ = p.WithLayout(ctx, h.state) // after an error, it counts as whole
+	return p
 }
 
 func (h *History) findData(ctx context.Context, batch []Removed) {
@@ -157,12 +179,26 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 			return nil, err
 		}
 		cids = append(cids, r.Pin.CID)
+
+		for _, at := range r.Pin.Addresses() {
+			found, err := pinset.ResolutionOf(ctx, h.state, at.Row())
+			if err != nil {
+				return nil, err
+			}
+			for _, k := range found.FolderCIDs() {
+				cids = append(cids, pinset.BlockCID(k))
+			}
+			if found.Target != "" {
+				cids = append(cids, found.TargetCID())
+			}
+		}
 	}
 
 	if len(cids) == 0 {
 		return nil, pinset.NotFound("this peer knows no removed pin that matches").WithHint("list them with: %s", pinset.DoTrash)
 	}
-	for part := range slices.Chunk(cids, ask.BatchStatuses) {
+	slices.SortFunc(cids, pinset.CompareCIDs)
+	for part := range slices.Chunk(slices.Compact(cids), ask.BatchStatuses) {
 		out = append(out, emptyArgs{Items: ask.Items{CIDs: part}})
 	}
 	return out, nil

@@ -67,12 +67,9 @@ func addressOf(p pinset.Pin) string {
 }
 
 // fileOf returns the CID to which the address of a pin leads, or "" if that is not known yet.
-func fileOf(p pinset.Pin) string {
-	if p.IsLookup() {
-		return ""
-	}
-	if file := p.AliasOf(); file.Defined() {
-		return file.String()
+func fileOf(p pinset.Pin, s pinset.Summary) string {
+	if s.Path != nil {
+		return s.Path.Target
 	}
 	return p.CID.String()
 }
@@ -236,7 +233,7 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 			if state == Saved && s.Short > 0 { // the survey is older than a loss, or than new options
 				state = Waiting
 			}
-			row := Row{Address: addressOf(p), CID: fileOf(p), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
+			row := Row{Address: addressOf(p), CID: fileOf(p, s), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
 			if r := s.Remnant; r != nil {
 				row.Copies, row.Bytes = r.Copies, r.Size
 				if r.Total > 0 {

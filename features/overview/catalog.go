@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -65,9 +66,10 @@ func (r *pinRow) versionKey() versionKey { return versionKey{r.hash, r.furtherOw
 // appendRow adds a row after those of the same CID. The list shows each further pin, and one row for
 // the pins of all other owners.
 func appendRow(rows []pinRow, r pinRow) []pinRow {
+	r.hidden = !r.typ.Listed()
 	for i := len(rows) - 1; i >= 0 && rows[i].cid == r.cid; i-- {
 		r.further = true
-		r.hidden = r.hidden || rows[i].furtherOwner() == r.furtherOwner() || !r.typ.Listed()
+		r.hidden = r.hidden || rows[i].furtherOwner() == r.furtherOwner()
 		if rows[i].owner == "" && rows[i].name == "" && r.typ.Role == pinset.RoleList {
 			rows[i].name = r.name
 		}
@@ -131,7 +133,11 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 			continue
 		}
 		r := sv.newRow(&p)
-		r.here = here[r.hash]
+		data, err := pinset.DataOf(ctx, sv.state, p.CID)
+		if err != nil {
+			return nil, err
+		}
+		r.here = here[hashOf(data)]
 		rows = appendRow(rows, r)
 	}
 	return rows, ctx.Err()
@@ -141,11 +147,20 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([]pinRow, error) {
 	hashes := make(map[uint64]bool, len(cids))
 	var rows []pinRow
-	for k := range cids {
+	for todo := slices.Collect(maps.Keys(cids)); len(todo) > 0; todo = todo[1:] {
+		k := todo[0]
+		if hashes[hashOf(k)] {
+			continue
+		}
 		hashes[hashOf(k)] = true
 		pins, err := sv.state.PinsOf(ctx, k)
 		if err != nil {
 			return nil, err
+		}
+		for _, p := range pins {
+			if p.Type().Role == pinset.RoleTarget { // its row shows its size
+				todo = append(todo, p.At().Row())
+			}
 		}
 		if pins = slices.DeleteFunc(slices.Clone(pins), isPart); len(pins) == 0 {
 			continue
@@ -156,7 +171,11 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 			return nil, err
 		}
 
-		l, err := sv.tracker.Local(ctx, k)
+		data, err := pinset.DataOf(ctx, sv.state, k)
+		if err != nil {
+			return nil, err
+		}
+		l, err := sv.tracker.Local(ctx, data)
 		if err != nil {
 			return nil, err
 		}
@@ -314,9 +333,22 @@ func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount,
 	for _, r := range rows {
 		if r.owner == owner && r.typ.Quota() == pinset.OwnersQuota {
 			own.Add(r.size)
+			if r.typ.Form == pinset.FormLookup { // its target counts below, and only once
+				own.Bytes -= r.size
+			}
 		}
 		if !r.further {
 			all += r.size
+		}
+	}
+
+	counted := cid.NewSet()
+	for p, err := range sv.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.PathPins, Family: pinset.FamilyOf(owner), Sized: true}) {
+		if err != nil {
+			return own, all, err
+		}
+		if counted.Visit(p.CID) {
+			own.Bytes += p.Size
 		}
 	}
 	return own, all, err

@@ -183,12 +183,16 @@ func (sv *Surveyor) circumstances(offline map[peer.ID]time.Time) circumstances {
 // item returns the state of the item as users see it. The map all contains the status
 // of the members that are fetching something, and can be nil.
 func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
-	if it.Split != nil {
-		out = it.splitItem(now, all)
-	} else {
-		out = it.wholeItem(now, all[pinset.V1(it.CID)])
+	switch {
+	case it.Path != nil:
+		out = it.rowItem(now, all)
+		out.Path = it.Path
+	case it.Split != nil:
+		out = it.withRemnants(it.splitItem(now, all), now, all)
+	default:
+		out = it.withRemnants(it.wholeItem(now, all[pinset.V1(it.CID)]), now, all)
 	}
-	out = it.withRemnants(out, now, all)
+
 	out.Pin = firstItem(it.Pins)
 	for _, p := range it.Pins {
 		if out.Pin.Name == "" && p.Type().Role == pinset.RoleList { // the item also stands for the rows of lists
@@ -196,23 +200,10 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 		}
 	}
 	out.MembersNeeded = max(0, it.Want.Min)
-	if out.Pin.IsLookup() {
-		out.State, out.Missing = lookupState(it.Pins)
-	}
 	if out.IsCoded() {
 		out.MembersNeeded = it.Split.Raid.Shards()
 	}
 	return out
-}
-
-// lookupState returns the state of an address whose path is not resolved yet. It has no holders.
-func lookupState(pins []pinset.Pin) (ItemState, []MissingCopy) {
-	for _, p := range pins {
-		if why := p.WhyNotFound(); why != "" {
-			return ItemFailed, []MissingCopy{{Cause: CauseNoProvider, Error: why}}
-		}
-	}
-	return ItemWaiting, nil
 }
 
 // firstItem returns the pin that stands for a CID if nobody asks for a certain one.
@@ -340,6 +331,9 @@ func (sv *Surveyor) withCircumstances(ctx context.Context, s pinset.Summary, off
 		it.size = max(it.size, p.Size)
 	}
 
+	if s.Path != nil {
+		return it, sv.inspectPath(ctx, it, offline)
+	}
 	if s.Split != nil {
 		it.size = cmp.Or(it.size, s.Split.Bytes)
 		return it, sv.inspectRemnants(ctx, it, offline)

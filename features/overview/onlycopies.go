@@ -12,6 +12,7 @@ import (
 // itemsOnlyOn returns the hashes of the items that would be lost without some members.
 func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID, s *survey) (map[uint64]bool, error) {
 	out, now := map[uint64]bool{}, sv.circumstances(s.basis.offline)
+	wouldGo := func(it *incomplete) bool { return isOnlyOn(it.item(now, nil), ids) }
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
@@ -24,7 +25,7 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID, s *survey) (
 		if err != nil {
 			return nil, err
 		}
-		if found != nil && isOnlyOn(found.item(now, nil), ids) {
+		if found != nil && slices.ContainsFunc(append(found.path, found), wouldGo) {
 			out[hashOf(pins[0].CID)] = true
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// areParts reports whether a CID is pinned only as a part of split pins, a remnant or a way. Such a CID is no item.
+// areParts reports whether a CID has only derived pins. Such a CID is no item.
 func areParts(pins []pinset.Pin) bool {
-	return !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return !isPart(p) })
+	return !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() })
 }
 
 func isPart(p pinset.Pin) bool {

@@ -83,12 +83,12 @@ func (st Standings) Of(k cid.Cid) Standing {
 }
 
 func (st Standings) ofUnlisted(hash uint64) Standing {
-	return Standing{State: st.survey.stateOf(hash), Refused: st.survey.others.refused[hash]}
+	return Standing{State: st.survey.stateOf(hash), Refused: st.survey.others.refused[hash], Wrong: st.survey.others.wrong[hash]}
 }
 
 func (it *incomplete) standing(state ItemState) Standing {
 	refuses := func(h pinset.Holding) bool { return h.Status == pinset.StatusRefused }
-	return Standing{State: state, Refused: state == ItemShort && slices.ContainsFunc(it.Holdings, refuses)}
+	return Standing{State: state, Refused: state == ItemShort && slices.ContainsFunc(it.Holdings, refuses), Wrong: it.Path != nil && it.Path.Wrong != ""}
 }
 
 // InLists yields the pins of all lists, in no particular order.

@@ -60,6 +60,7 @@ type incomplete struct {
 	spares        int           // number of members that make temporary copies of the item
 	absentHolders []peer.ID     // members that have the item, but have been offline for so long that their copies no longer count
 	remnants      []*incomplete // only if nobody has the item
+	path          []*incomplete // only for a row; see pinset.PathStatus.Pins
 }
 
 // basis is the state of the cluster when a survey was made.
@@ -352,7 +353,11 @@ func (sv *Surveyor) countPart(ctx context.Context, next *survey, k cid.Cid) erro
 
 func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins []pinset.Pin, last *survey) error {
 	next.newest.add(pins)
-	if w := s.copies(ctx, pins); w.exists {
+	w := s.copies(ctx, pins)
+	if len(pins) == 1 && pins[0].IsLookup() {
+		w = sv.rowCopies(ctx, s, pins[0])
+	}
+	if w.exists {
 		next.rest.add(w)
 		return nil
 	}
@@ -436,7 +441,8 @@ type scan struct {
 
 	households *householdCount
 
-	parents map[cid.Cid]bool // see hasRemnants
+	parents map[cid.Cid]bool  // see hasRemnants
+	folders map[cid.Cid]worst // see rowCopies
 
 	listsAll bool // whether survey.listed may grow beyond maxIncomplete
 }
@@ -450,7 +456,7 @@ func (sv *Surveyor) newScan(ctx context.Context) *scan {
 			except[id] = true
 		}
 	}
-	s := &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except), except: except}
+	s := &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except), except: except, folders: map[cid.Cid]worst{}}
 	s.households = newHouseholdCount(s.view)
 	s.offline, _ = sv.members.OfflineSince()
 	s.now = sv.circumstances(s.offline)
@@ -460,7 +466,7 @@ func (sv *Surveyor) newScan(ctx context.Context) *scan {
 // copies counts the copies of a CID. It returns the zero value if only the slower inspect can
 // count them.
 func (s *scan) copies(ctx context.Context, pins []pinset.Pin) worst {
-	if len(pins) != 1 || pins[0].Split || pins[0].Address != "" {
+	if len(pins) != 1 || pins[0].Split || pinset.AddressPins.Includes(&pins[0]) {
 		return worst{}
 	}
 	placed := s.view.Allocate(allocation.ItemOf(pins[0], 0))

@@ -128,6 +128,7 @@ func (sv *Surveyor) readItemStates(add metrics.Add) {
 
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
+	pinset.RecordReader
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	// Pins yields all pins with a higher key than the given one, sorted by key.

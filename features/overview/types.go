@@ -91,6 +91,8 @@ type Item struct {
 
 	Split *pinset.SplitStatus `json:"split,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
 
+	Path *pinset.PathStatus `json:"path,omitempty"` // where the path leads, if the item is an address with one
+
 	// Remnant is what the members keep if nobody has all of the item. Unless a member once had it, State,
 	// Size and Missing are then about the remnant.
 	Remnant *pinset.Remnant `json:"remnant,omitempty"`

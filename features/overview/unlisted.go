@@ -15,11 +15,12 @@ type unlisted struct {
 	states  map[uint64]ItemState // by the hash of the CID; without the items that are safe
 	sum     *tally               // counts only the items in states, but also has the missing copies of the safe ones
 	refused map[uint64]bool      // the items in states that are short, and that a member refuses
+	wrong   map[uint64]bool      // the rows in states whose path leads nowhere
 	offline int                  // number of items that only members who are offline have
 }
 
 func newUnlisted(self peer.ID) *unlisted {
-	return &unlisted{states: map[uint64]ItemState{}, refused: map[uint64]bool{}, sum: newTally(self)}
+	return &unlisted{states: map[uint64]ItemState{}, refused: map[uint64]bool{}, wrong: map[uint64]bool{}, sum: newTally(self)}
 }
 
 func (u *unlisted) add(it *incomplete, state Item) {
@@ -33,6 +34,9 @@ func (u *unlisted) add(it *incomplete, state Item) {
 	u.states[hashOf(it.CID)] = state.State
 	if it.standing(state.State).Refused {
 		u.refused[hashOf(it.CID)] = true
+	}
+	if it.standing(state.State).Wrong {
+		u.wrong[hashOf(it.CID)] = true
 	}
 	if isOnlyOffline(state) {
 		u.offline++

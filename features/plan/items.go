@@ -47,6 +47,9 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 			return nil, err
 		}
 		pins := append(item.Versions, item.Unfinished...)
+		if len(pins) == 1 && pins[0].IsLookup() { // its target counts
+			continue
+		}
 		c.Totals.Older += uint64(len(pins) - 1) // only one of them counts
 		n.addItem(pins)
 	}
@@ -62,7 +65,7 @@ func (n *counter) addDerived(p pinset.Pin) {
 		n.splitOf(p.Owner).addPart(p, n.move(allocation.ItemOf(p, 0)))
 		return
 	}
-	if p.HasParent() { // it takes space, but is no item
+	if p.IsRemnant() || p.Type().Role == pinset.RoleFolder { // it takes space, but is no item
 		n.move(allocation.ItemOf(p, 0))
 		return
 	}

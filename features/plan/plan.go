@@ -92,6 +92,10 @@ func (pl *Planner) Explain(ctx context.Context, k cid.Cid) (Explanation, error) 
 	if !k.Defined() {
 		return Explanation{}, pinset.Invalid("cid: missing")
 	}
+	k, err := pinset.DataOf(ctx, pl.state, k)
+	if err != nil {
+		return Explanation{}, err
+	}
 	pins, err := pl.state.PinsOf(ctx, k)
 	if err != nil {
 		return Explanation{}, err

@@ -27,6 +27,7 @@ func New(ms *members.Members, state State, peers Peers) *Planner {
 
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
+	pinset.RecordReader
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]

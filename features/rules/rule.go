@@ -133,7 +133,7 @@ func plan(rules map[string]Rule, it item, def pinset.Replication, ownNow, now ti
 func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinset.Pin, found bool) {
 	for _, p := range it.pins {
 		// A rule cannot add copies to shards, or to parts that are not listed yet.
-		if p.IsDerived() || p.Raid != 0 || p.Split && p.Manifest == "" || p.Type().Role == pinset.RoleState || !r.matches(p) || !r.addsCopies(p.Replication.Or(def)) {
+		if !p.Type().KeepsDAG() || p.Raid != 0 || p.Split && p.Manifest == "" || p.Type().Role == pinset.RoleState || !r.matches(p) || !r.addsCopies(p.Replication.Or(def)) {
 			continue
 		}
 		if r.Younger > 0 {

@@ -70,7 +70,7 @@ func (k *Keeper) recordNames(ctx context.Context, changes pinset.Changes) error 
 			return err
 		}
 		c := pinset.V1(p.CID)
-		if p.Name == "" || !p.Type().Listed() || names[c] != "" {
+		if p.Name == "" || !p.Type().KeepsDAG() || names[c] != "" {
 			continue
 		}
 		if len(names) == labelBatch {

@@ -68,7 +68,7 @@ func (e *Encoder) Pin(b []byte, p Pin) []byte {
 
 // Status appends the same JSON object as Marshal(NewStatus(s)).
 func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
-	if len(s.Pins) == 0 || s.Split != nil || s.Remnant != nil || e.hasRareFields(s.Pins[0]) {
+	if len(s.Pins) == 0 || s.Split != nil || s.Remnant != nil || s.Path != nil || e.hasRareFields(s.Pins[0]) {
 		text, _ := Marshal(NewStatus(s)) // cannot fail for valid pins
 		return append(b, text...)
 	}

@@ -32,7 +32,7 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 		value    []byte
 		check    func([]byte) error
 	}{
-		{reflect.TypeFor[pinset.Pin](), "name tags include by size salt rescued place item n seen origins gateway addr meta prio split raid scale parts manifest partset shard linked notes", []byte{0xa0},
+		{reflect.TypeFor[pinset.Pin](), "name tags include by size salt rescued place item n seen origins gateway addr meta prio split raid scale parts manifest partset shard linked notes also res", []byte{0xa0},
 			func(b []byte) error { _, err := pinset.Check(key, b); return err }},
 		{reflect.TypeFor[identity.Policy](), "writers min max algo fill mass public admininvite isolated", policy,
 			func(b []byte) error { _, err := identity.DecodePolicy(b); return err }},

@@ -10,7 +10,6 @@ import (
 var mayReadMetadata = []string{
 	"cli/cluster.go", // the field of the command-line library
 	"cli/up.go",      // likewise
-	"pinset/metadata.go",
 }
 
 // Every token and every link can set any metadata, so none may have a meaning for pinfold.

@@ -10,7 +10,7 @@ import (
 )
 
 // typeFiles know how a pin's owner, CID and metadata encode its type.
-var typeFiles = []string{"pinset/type.go", "pinset/metadata.go"}
+var typeFiles = []string{"pinset/type.go"}
 
 // lookalikes contains, by file, the texts that equal an owner's prefix but mean something else.
 var lookalikes = map[string]string{
@@ -29,7 +29,7 @@ func TestOnlyPinsetDecodesTypes(t *testing.T) {
 			if lit, ok := n.(*ast.BasicLit); ok && lit.Value == lookalikes[s.path] {
 				continue
 			}
-			t.Errorf("%s:%d: this inspects a pin's owner, CID or metadata; ask Pin.Type, or a method in pinset/metadata.go", s.path, s.line(n.Pos()))
+			t.Errorf("%s:%d: this inspects a pin's owner or CID; ask Pin.Type", s.path, s.line(n.Pos()))
 		}
 	}
 }
@@ -40,14 +40,10 @@ func TestDecodingOfTypesIsFound(t *testing.T) {
 		`strings.HasPrefix(o, pinset.RuleOwner)`: true,
 		`strings.Contains(p.Owner, ":")`:         true,
 		`_ = o[:5] == "rule:"`:                   true,
-		`_ = p.Metadata[pinset.FileMetadata]`:    true,
-		`_ = p.Metadata["pinfold-file"]`:         true,
-		`key := pinset.FileMetadata`:             true,
-		`strings.HasSuffix(k, "pinfold-path")`:   true,
+		`strings.HasSuffix(k, "pinfold-add")`:    true,
 		`_ = p.CID == pinset.LookupCID(a)`:       true,
 		`p.CID.Equals(pinset.PlaceholderCID(a))`: true,
 		`p.Owner = pinset.RuleOwner + id`:        false,
-		`p.Metadata[pinset.FileMetadata] = file`: false,
 		`p.CID = pinset.LookupCID(a)`:            false,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+code+"}", 0)

@@ -194,7 +194,7 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 	}
 }
 
-func TestWayGivesOnlyTheFilesThatExist(t *testing.T) {
+func TestPathGivesOnlyTheFilesThatExist(t *testing.T) {
 	dir := t.TempDir()
 	store := func(nd ipld.Node) { put(t, dir, nd.Cid(), nd.RawData()) }
 	kept, folder := merkledag.NewRawNode([]byte("kept")), ft.EmptyDirNode()
@@ -216,13 +216,8 @@ func TestWayGivesOnlyTheFilesThatExist(t *testing.T) {
 			check(t, blockdir.AppendLine(dir, blockdir.Line{CID: k, Name: "pinfold:0123456789abcdef " + name}))
 		}
 	}
-	for _, name := range []string{"kept", "lost"} {
-		address := merkledag.NewRawNode([]byte(pinset.V1(folder.Cid()).String() + "/" + name))
-		store(address)
-		wrap(name, address.Cid(), folder.Cid())
-	}
 
-	wantItem(t, scan(t, dir), kept.Cid(), "")
+	pins[pinset.BlockCID(folder.Cid())] = pinset.FolderName
 	writeList()
 	wantItem(t, scan(t, dir), kept.Cid(), "kept")
 

@@ -30,9 +30,7 @@ type block struct {
 	links  []string
 	size   uint64 // size of the DAG in bytes, as the block declares it
 	isDir  bool
-	isPart bool // also for the blocks of a remnant or a way
-
-	addressRoot string // if the content is an address with a path, the hash of its root
+	isPart bool // also for the blocks of a remnant
 }
 
 // Scan reads all blocks once, to find the roots and the parity. It passes the size of each block
@@ -68,7 +66,7 @@ func (d *Disks) scanBlock(hash multihash.Multihash, b *block, progress func(byte
 
 	c, links := blockdir.Identify(hash, data)
 	_, isPart := blockdir.WrapperLinks(data)
-	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart, addressRoot: addressRoot(data)}
+	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
 	for _, l := range links {
 		b.links, b.size = append(b.links, string(l.Cid.Hash())), b.size+l.Size
 	}
@@ -105,7 +103,18 @@ func isDir(c cid.Cid, data []byte) bool {
 // roots of all other files, which usually have no name. Call Scan first.
 func (d *Disks) Items() (items []pinset.Pin) {
 	listed, formerNames := d.listed()
-	roots := d.graph.roots()
+	onPaths := map[string]bool{}
+	listed = slices.DeleteFunc(listed, func(p pinset.Pin) bool {
+		isFolder := p.Name == pinset.FolderName && p.CID.Type() == cid.Raw
+		if isFolder {
+			hash := string(p.CID.Hash())
+			onPaths[hash] = true
+			delete(formerNames, hash)
+		}
+		return isFolder
+	})
+
+	roots := d.graph.roots(onPaths)
 	isRoot := make(map[*block]bool, len(roots))
 	for _, b := range roots {
 		isRoot[b] = true
@@ -156,11 +165,8 @@ func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 }
 
 // passName gives the name of a part or a remnant to the roots that it links to, unless they have one.
-// One of them is the root of the item. The name of a way belongs to none of its blocks.
+// One of them is the root of the item.
 func (g *graph) passName(part *block, name string, isRoot map[*block]bool, names map[string]string) {
-	if g.isWay(part) {
-		return
-	}
 	for _, l := range part.links {
 		b := g.blocks[l]
 		if b == nil || g.linked[l] && !isRoot[b] || names[l] != "" {
@@ -173,16 +179,23 @@ func (g *graph) passName(part *block, name string, isRoot map[*block]bool, names
 	}
 }
 
-// roots returns the DAGs that are in no other one, the largest first. The blocks of ways do not count.
-func (g *graph) roots() (roots []*block) {
+// roots returns the DAGs that are in no other one, the largest first. Nobody has asked for the
+// folders on paths or for their other files, so of these only what exists below them counts.
+func (g *graph) roots(onPaths map[string]bool) (roots []*block) {
 	var todo []string
-	for hash := range g.blocks {
+	inParts := map[string]bool{}
+	for hash, b := range g.blocks {
+		for _, l := range b.links {
+			if b.isPart && onPaths[l] {
+				inParts[l] = true
+			}
+		}
 		if !g.linked[hash] {
 			todo = append(todo, hash)
 		}
 	}
 
-	onlyInWays, seen := g.onlyInWays(), map[string]bool{}
+	seen := map[string]bool{}
 	for ; len(todo) > 0; todo = todo[1:] {
 		hash := todo[0]
 		b := g.blocks[hash]
@@ -190,7 +203,7 @@ func (g *graph) roots() (roots []*block) {
 			continue
 		}
 		seen[hash] = true
-		if onlyInWays[hash] && !g.isWholeFolder(hash) {
+		if onPaths[hash] && !inParts[hash] && !g.isWholeFolder(hash) {
 			todo = append(todo, b.links...)
 		} else {
 			roots = append(roots, b)
@@ -218,4 +231,17 @@ func (g *graph) reach(root string, reached map[string]bool) (hasNewFile bool) {
 		}
 	}
 	return hasNewFile
+}
+
+// isWholeFolder reports whether the disks have all blocks of a folder. It can have a pin of its own,
+// which disks without a list do not show.
+func (g *graph) isWholeFolder(root string) bool {
+	below := map[string]bool{}
+	g.reach(root, below)
+	for hash := range below {
+		if b := g.blocks[hash]; b == nil || !b.cid.Defined() {
+			return false
+		}
+	}
+	return true
 }

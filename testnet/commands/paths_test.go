@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
 	mdtest "github.com/ipfs/boxo/ipld/merkledag/test"
@@ -78,13 +77,6 @@ func TestAddressesSurviveGarbageCollection(t *testing.T) {
 	daemontest.NoError(t, half.AddNodeLink("lost", merkledag.NewRawNode([]byte("lost"))))
 	run("lacks blocks", "pin", "add", carFile(half, kept))
 
-	seventh := merkledag.NewRawNode([]byte("picture 7")).Cid().String()
-	testnettest.Poll(t, 2*time.Minute, "the lookups", func() error {
-		if _, out, _ := p.Run("pin", "ls", "--json"); !strings.Contains(out, seventh) || !strings.Contains(out, "another address of") {
-			return fmt.Errorf("the pins are %s", out)
-		}
-		return nil
-	})
 	run("pinned", "pin", "add", "--wait", "pinned", above+"7.png")
 
 	run("", "gc")
@@ -111,7 +103,7 @@ func TestAddressesSurviveGarbageCollection(t *testing.T) {
 	}
 
 	run("unpinned", "pin", "rm", merkledag.NewRawNode([]byte("picture 1")).Cid().String())
-	if _, out, _ := p.Run("pin", "ls"); strings.Contains(out, "another address") {
-		t.Errorf("an alias has outlived its file:\n%s", out)
+	if _, out, _ := p.Run("pin", "ls", "--json"); strings.Contains(out, "png") {
+		t.Errorf("an address has outlived its file:\n%s", out)
 	}
 }

@@ -96,14 +96,26 @@ func (d *Data) pinCID(ctx context.Context, a Author) error {
 	return err
 }
 
-// pinPaths pins two addresses that lead to the same folder.
+// pinPaths lets the peer resolve the paths first, as clients of Kubo and ipfs-cluster do.
 func (d *Data) pinPaths(ctx context.Context, a Author) error {
+	return d.pinAddresses(ctx, a, d.options(d.Name))
+}
+
+// pinRows leaves the paths to the members.
+func (d *Data) pinRows(ctx context.Context, a Author) error {
+	options := d.options(d.Name)
+	options.Set("lookup", "true")
+	return d.pinAddresses(ctx, a, options)
+}
+
+// pinAddresses pins two addresses that lead to the same folder.
+func (d *Data) pinAddresses(ctx context.Context, a Author, options url.Values) error {
 	first := d.Files[0]
 	first.Address = strings.Replace(first.Address, "/item/", "/same/", 1)
 	d.Files = append(d.Files, first)
 
 	for _, entry := range []string{"/item", "/same"} {
-		if _, err := a.API.PinWith(ctx, d.outer.String()+entry, d.options(d.Name)); err != nil {
+		if _, err := a.API.PinWith(ctx, d.outer.String()+entry, options); err != nil {
 			return err
 		}
 	}

@@ -221,7 +221,7 @@ func (x *crossing) remove() {
 func (x *crossing) unpin(c *computer, pins []pinset.Pin) {
 	for _, p := range pins {
 		_, err := c.api.Unpin(x.t.Context(), pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
-		if pinset.KindOf(err) != pinset.KindNotFound { // an alias goes with its file
+		if pinset.KindOf(err) != pinset.KindNotFound { // another member can have removed it
 			x.must(err)
 		}
 	}
@@ -264,12 +264,9 @@ func (x *crossing) removeAndRestore() {
 	}
 	time.Sleep(time.Minute)
 
-	// Expected to fail: a restored path gets its way again only once the restoring member has space.
-	if !x.data.Way.HasPath {
-		x.areFull = true
-		x.expectKept()
-		x.areFull = false
-	}
+	x.areFull = true
+	x.expectKept()
+	x.areFull = false
 	x.dropBallast()
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/features/lists"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
@@ -222,6 +223,14 @@ type verdict struct {
 	partial      bool // what exists has its copies
 }
 
+// dataOf returns the target of a row, or else the CID itself.
+func dataOf(k cid.Cid, path *pinset.PathStatus) cid.Cid {
+	if path != nil && path.Target != "" {
+		return cid.MustParse(path.Target)
+	}
+	return k
+}
+
 // askAbout calls judge with all that the views of a peer say about its items.
 func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, said verdict)) {
 	ctx := x.t.Context()
@@ -231,7 +240,7 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 		if r := s.Remnant; r != nil {
 			said.copiesOfRest, said.partial = r.Copies, r.Short == 0
 		}
-		judge("status", s.CID, said)
+		judge("status", dataOf(s.CID, s.Path), said)
 	}
 
 	page, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
@@ -241,7 +250,7 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 		if it.Remnant != nil {
 			said.copiesOfRest = it.Remnant.Copies
 		}
-		judge("item", it.Pin.CID, said)
+		judge("item", dataOf(it.Pin.CID, it.Path), said)
 	}
 
 	if x.data.Way.Name == "list" {

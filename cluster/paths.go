@@ -1,0 +1,142 @@
+package cluster
+
+import (
+	"context"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Paths keeps the targets and folder pins of addresses with a path; see package paths.
+type Paths interface {
+	// Written is called after this peer has written pins that have an address.
+	Written(ctx context.Context, rows []pinset.Pin) error
+	// Removing is called before this peer removes such a pin.
+	Removing(row pinset.Pin)
+}
+
+// SetPaths must be called before the first change of a pin.
+func (c *Cluster) SetPaths(p Paths) { c.paths = p }
+
+// rewritePaths tells c.paths about the pins with an address among some changes.
+func (c *Cluster) rewritePaths(ctx context.Context, written []pinset.Op) error {
+	var rows []pinset.Pin
+	for _, op := range written {
+		if p, ok := pinset.AddressPinOf(op); ok {
+			rows = append(rows, p)
+		}
+	}
+	if len(rows) == 0 || c.paths == nil {
+		return nil
+	}
+	return c.paths.Written(ctx, rows)
+}
+
+// noteRemoval is called before a pin is removed.
+func (c *Cluster) noteRemoval(p pinset.Pin) {
+	if p.Address != "" && c.paths != nil {
+		c.paths.Removing(p)
+	}
+}
+
+// pinOrTarget is like PinOf, but also finds the target of an owner's rows.
+func (c *Cluster) pinOrTarget(ctx context.Context, k cid.Cid, owner string) (pinset.Pin, error) {
+	p, err := c.PinOf(ctx, k, owner)
+	if pinset.KindOf(err) == pinset.KindNotFound {
+		if target, err := c.state.Pin(ctx, k, pinset.OwnerOfTargets(owner)); err == nil {
+			return target, nil
+		}
+	}
+	return p, err
+}
+
+// unpinRows removes the rows that lead to a target, because they would bring it back. Rows with another
+// name are other items, so it refuses these, and it refuses a folder pin.
+func (c *Cluster) unpinRows(ctx context.Context, target pinset.Pin, r pinset.Removal) (_ pinset.Pin, change pinset.ChangeID, err error) {
+	if target.Type().Role == pinset.RoleFolder {
+		return target, change, pinset.Errorf(pinset.KindConflict, "%s is %s, and goes with the last such path", target.CID, pinset.FolderName)
+	}
+
+	var rows []pinset.Pin
+	for row, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.AddressPins, Family: pinset.FamilyOf(target.Owner)}) {
+		var data cid.Cid
+		if err == nil {
+			data, err = pinset.DataOf(ctx, c.state, row.CID)
+		}
+		switch {
+		case err != nil:
+			return target, change, err
+		case !row.IsLookup() || !sameCID(data, target.CID):
+		case row.Name != target.Name:
+			return target, change, pinset.Errorf(pinset.KindConflict, "nothing was removed: several items lead to %s", target.CID).
+				WithHint("use the address of the one you mean, as in: %s", pinset.DoPinRm.With(target.Address))
+		default:
+			rows = append(rows, row)
+		}
+	}
+
+	removed, err := target, pinset.NotFound("%s is not pinned", target.CID)
+	for _, row := range rows {
+		r.CID, r.Owner = row.CID, row.Owner
+		if removed, change, err = c.Unpin(ctx, r); err != nil {
+			break
+		}
+	}
+	return removed, change, err
+}
+
+// dataPath replaces the CID of a row at the beginning of a path by its target.
+func (c *Cluster) dataPath(ctx context.Context, path string) string {
+	root := rootOf(path)
+	target, err := pinset.DataOf(ctx, c.state, root)
+	if err != nil || target == root { // the read of a row without a target fails at once
+		return path
+	}
+	return strings.Replace(path, root.String(), target.String(), 1)
+}
+
+// withResolution returns a pin as an export has it. A new cluster can then find the target of a row
+// even if its folders are lost.
+func withResolution(ctx context.Context, state State, p pinset.Pin) (pinset.Pin, error) {
+	if !p.IsLookup() {
+		return p, nil
+	}
+	r, err := pinset.ResolutionOf(ctx, state, p.CID)
+	if err != nil || !r.Exists() {
+		return p, err
+	}
+
+	resolved := p
+	resolved.Resolution = &r
+	if _, err := resolved.Encode(); err != nil { // it is too large, so the new cluster must read the folders
+		return p, nil
+	}
+	return resolved, nil
+}
+
+// importedPaths returns the records that some lines of an import contain. Their rows need them, so
+// they must be committed first.
+func (c *Cluster) importedPaths(ctx context.Context, group []pinset.ImportLine) (records []pinset.Op, err error) {
+	for _, l := range group {
+		var op pinset.Op
+		switch p := l.Pin; {
+		case p.Type().Role == pinset.RoleTarget && p.Manifest != "":
+			op, err = p.SaveLayout()
+		case p.IsLookup() && p.Resolution != nil:
+			var known pinset.Resolution
+			if known, err = pinset.ResolutionOf(ctx, c.state, p.CID); err == nil && !known.Exists() {
+				op, err = pinset.Resolutions.Set(pinset.CIDText(p.CID), *p.Resolution)
+			}
+		}
+
+		if err != nil {
+			return nil, err
+		}
+		if op.Value != nil && len(op.Value) <= pinset.MaxValue {
+			records = append(records, op)
+		}
+	}
+	return records, nil
+}

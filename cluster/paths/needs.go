@@ -1,0 +1,118 @@
+package paths
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// needs contains the targets and folder pins that some rows need.
+type needs struct {
+	pins     map[string]*pinset.Pin // by their keys
+	policy   pinset.Replication     // copies of a pin that sets none
+	isMember func(peer.ID) bool
+	isolated bool // whether pins may name no gateway
+}
+
+// add notes the pins for one address of a row, as far as it is resolved.
+func (n *needs) add(row pinset.Pin, at pinset.Address, r pinset.Resolution) {
+	shared := pinset.Pin{
+		Tags: row.Tags, By: row.By, Priority: row.Priority, Rescued: row.Rescued, Created: row.Created,
+		Origins: row.Origins, Gateway: row.Gateway,
+	}
+	if n.isolated {
+		shared.Gateway = ""
+	}
+	row.Include = slices.DeleteFunc(slices.Clone(row.Include), func(id peer.ID) bool { return !n.isMember(id) })
+
+	folder := shared
+	folder.Owner = pinset.OwnerOfFolders(row.Owner, at.Root)
+	folder.Name = pinset.FolderName
+	folder.Replication, folder.Include = row.PlainCopies()
+	for _, linked := range r.FolderCIDs() {
+		if linked == pinset.V1(at.Root) {
+			linked = at.Root // a service may know only the user's spelling
+		}
+		folder.CID, folder.Linked = pinset.BlockCID(linked), linked.String()
+		n.put(folder)
+	}
+
+	if !row.IsLookup() || r.Target == "" {
+		return
+	}
+	target := shared
+	target.CID, target.Owner = r.TargetCID(), pinset.OwnerOfTargets(row.Owner)
+	target.Name, target.Address = row.Name, row.Address
+	target.Mode = row.Mode
+	target.Replication, target.Include = row.Replication, row.Include
+	target.Split, target.Raid = row.Split, row.Raid
+	n.put(target)
+}
+
+func (n *needs) put(p pinset.Pin) {
+	key := p.Key()
+	other := n.pins[key]
+	switch {
+	case other == nil:
+		n.pins[key] = new(p)
+	case p.Created.Before(other.Created): // so a further row changes neither name nor address
+		*other = n.join(p, *other)
+	default:
+		*other = n.join(*other, p)
+	}
+}
+
+// join returns a pin that satisfies the rows of both. Where only one can have its way, a does.
+func (n *needs) join(a, b pinset.Pin) pinset.Pin {
+	a.Mode = min(a.Mode, b.Mode)
+	a.Replication = n.mostCopies(a.Replication, b.Replication)
+	a.Include = union(a.Include, b.Include, pinset.MaxInclude)
+	a.Tags = slices.DeleteFunc(slices.Clone(a.Tags), func(tag string) bool { return !slices.Contains(b.Tags, tag) })
+	a.Origins = union(a.Origins, b.Origins, pinset.MaxOrigins)
+	a.Gateway = cmp.Or(a.Gateway, b.Gateway)
+	a.Rescued = a.Rescued || b.Rescued
+	a.Split = a.Split || b.Split
+	if a.Raid != b.Raid { // copies can satisfy both
+		plainA, _ := a.PlainCopies()
+		plainB, _ := b.PlainCopies()
+		a.Replication = n.mostCopies(a.Replication, n.mostCopies(plainA, plainB))
+		a.Raid = 0
+	}
+	if b.Priority.Before(a.Priority) {
+		a.Priority = b.Priority
+	}
+	return a.AddedBy(b.By)
+}
+
+func (n *needs) mostCopies(a, b pinset.Replication) pinset.Replication {
+	if a == b {
+		return a
+	}
+	a, b = a.Or(n.policy), b.Or(n.policy)
+	if a.Max == pinset.Everywhere || b.Max == pinset.Everywhere {
+		return pinset.Replication{Min: pinset.Everywhere, Max: pinset.Everywhere}
+	}
+	return pinset.Replication{Min: max(a.Min, b.Min), Max: max(a.Max, b.Max)}
+}
+
+func union[T cmp.Ordered](a, b []T, limit int) []T {
+	if slices.Equal(a, b) {
+		return a
+	}
+	all := slices.Concat(a, b)
+	slices.Sort(all)
+	all = slices.Compact(all)
+	return all[:min(len(all), limit)]
+}
+
+// inPlaceOf returns a needed pin with all that an existing one must keep, such as its manifest.
+func inPlaceOf(needed, current pinset.Pin) pinset.Pin {
+	needed.CID, needed.Linked = current.CID, cmp.Or(current.Linked, needed.Linked)
+	needed.Created = current.Created
+	needed.Size = current.Size
+	needed.Mode = min(needed.Mode, current.Mode)
+	return needed.InPlaceOf(current)
+}
