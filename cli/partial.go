@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -24,13 +23,10 @@ func describeRemnant(r *pinset.Remnant) string {
 
 // isPartial reports whether no member has ever had all of a pin, and what exists has its copies.
 func isPartial(s pinset.Summary) bool {
-	if s.Remnant == nil || s.Remnant.Short > 0 {
+	if s.Remnant == nil || s.Remnant.Short > 0 || s.Had {
 		return false
 	}
-	if s.Split != nil {
-		return s.Split.Gaps > 0
-	}
-	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return p.Size > 0 })
+	return s.Split == nil || s.Split.Gaps > 0
 }
 
 // missingFiles lists the files that the remnant of a pin lacks.

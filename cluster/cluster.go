@@ -87,6 +87,7 @@ type State interface {
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Size returns the published size of a CID in bytes, or 0 if there is none.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	pinset.SizeKeys
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	// Commit returns once the changes are on this peer's disk. After an error, they may still

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -25,7 +26,21 @@ func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, 
 
 // ExportState is like Cluster.Export, for a peer that is not running.
 func ExportState(ctx context.Context, state State, key identity.Key, now time.Time, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return export(ctx, state, key, now, api.Filter(state.Pins(ctx, ""), isExported), writeHeader, writePin)
+	return export(ctx, state, key, now, withHad(ctx, state, api.Filter(state.Pins(ctx, ""), isExported)), writeHeader, writePin)
+}
+
+// withHad sets Pin.Had. It adds no sizes, because an import would make a guest's number a trusted one.
+func withHad(ctx context.Context, state State, pins iter.Seq2[pinset.Pin, error]) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		for p, err := range pins {
+			if err == nil {
+				p.Had, err = pinset.EverHad(ctx, state, p.CID, p)
+			}
+			if !yield(p, err) {
+				return
+			}
+		}
+	}
 }
 
 // ExportPublished is like Export, but for the published list. Its pins contain the sizes that members
@@ -171,14 +186,23 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 		records = nil
 	}
 
+	var had []cid.Cid // CIDs whose pins may not show that a member has had the data
 	_, err = c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (pinset.Op, error) {
 		op, err := c.importPin(group[i], existing, o, out)
 		if o.DryRun {
 			op = pinset.Op{}
 		}
+
+		showsIt := pins[i].IsMeasured() && !group[i].Foreign && len(existing) == 0
+		if op.Value != nil && pins[i].Had && !showsIt {
+			had = append(had, pins[i].CID)
+		}
 		return op, err
 	}, records...)
-	return err
+	if err != nil {
+		return err
+	}
+	return c.fetcher.CommitHad(ctx, had...)
 }
 
 // importPin checks one line of an import, and counts it in the statistics. It returns the

@@ -21,7 +21,7 @@ import (
 // Sizes are never removed, so the log has every size that a member has published for a DAG. The
 // latest one of each author is its claim. Of the claims with the most weight, the smallest counts.
 // A size that is too large would stop all new copies. One that is too small only makes a member
-// begin a fetch that its disk quota ends.
+// begin a fetch that its disk quota ends. The size 0 says only that a member has had the data.
 
 // weight says whose claims replace those of others.
 type weight int
@@ -112,7 +112,27 @@ func claimsOf(e *epoch.Epoch, c cid.Cid) (claims []sizeClaim, replaced bool, err
 		return nil, false, err
 	}
 	claims, err = readClaims(e.Reader(), c, state)
-	return claims, len(claims) < len(state.Live), err
+	if err != nil || len(claims) == len(state.Live) {
+		return claims, false, err
+	}
+
+	// The size 0 has never counted, so it does not matter if another one has replaced it.
+	earlier := 0
+	for _, pos := range state.Live {
+		value, err := valueIn(e.Reader(), pos, blocklog.SizeKey(c))
+		if err != nil {
+			return nil, false, err
+		}
+		if !bytes.Equal(value, blocklog.EncodeSize(0)) {
+			earlier++
+		}
+	}
+	for _, claim := range claims {
+		if claim.bytes > 0 {
+			earlier--
+		}
+	}
+	return claims, earlier > 0, nil
 }
 
 // chooseSize returns the size that counts, or 0.
@@ -160,6 +180,19 @@ func (s *State) sizeIn(e *epoch.Epoch, c cid.Cid) (uint64, error) {
 		size = max(size, p.Size)
 	}
 	return size, err
+}
+
+// HasSize implements pinset.SizeKeys. It does not matter what has become of the size's author.
+func (s *State) HasSize(ctx context.Context, c cid.Cid) (exists bool, err error) {
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	err = s.read(func(e *epoch.Epoch) error {
+		state, err := merge.ReadSize(e.DB(), pinset.V1(c))
+		exists = state.Value != nil
+		return err
+	})
+	return exists, err
 }
 
 // SizeChanges returns the latest delta with which each member has published the size of a DAG.

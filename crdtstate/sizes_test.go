@@ -39,6 +39,8 @@ func TestWhichSizeCounts(t *testing.T) {
 		{name: "the smaller one comes first", claims: []claim{{writer, 7}, {keeper, petabyte}}, want: 7},
 		{name: "the smaller one comes last", claims: []claim{{keeper, petabyte}, {writer, 7}}, want: 7},
 		{name: "not an evicted member's", claims: []claim{{writer, 7}, {keeper, 1}}, evict: true, want: 7},
+		{name: "only an evicted member's", claims: []claim{{keeper, 1}}, evict: true},
+		{name: "not 0", claims: []claim{{admin, 0}, {writer, 7}}, want: 7},
 		{name: "an admin's", claims: []claim{{admin, 9}, {writer, 7}, {keeper, petabyte}}, want: 9},
 		{name: "not the pin's", inPin: petabyte, claims: []claim{{keeper, 7}}, want: 7},
 	} {
@@ -68,6 +70,9 @@ func TestWhichSizeCounts(t *testing.T) {
 			for _, x := range s[:2] {
 				if got, err := x.Size(t.Context(), p.CID); got != tc.want || err != nil {
 					t.Errorf("size %d, %v, want %d", got, err, tc.want)
+				}
+				if had, err := x.HasSize(t.Context(), p.CID); !had || err != nil {
+					t.Errorf("the state has forgotten that there was a size: %v", err)
 				}
 				for got, err := range x.SizedPins(t.Context(), "") {
 					if got.Size != tc.want || err != nil {
@@ -102,4 +107,15 @@ func TestCompactionKeepsAllClaimedSizes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestReportsNeedNotKnowASizeThatReplacesZero(t *testing.T) {
+	c := crdtstatetest.New(t, 1)
+	s, k := c.All()[0], crdtstatetest.CID(1)
+	for _, bytes := range []uint64{0, 7, 8} {
+		c.Commit(s, crdtstate.SizeOp(k, bytes))
+		if _, matters, err := s.SizeChanges(t.Context(), k); matters != (bytes == 8) || err != nil {
+			t.Errorf("after the size %d: %t, %v", bytes, matters, err)
+		}
+	}
 }

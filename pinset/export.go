@@ -88,6 +88,10 @@ func (d *ExportDigest) Add(p Pin) error {
 		return err
 	}
 
+	if p.Had {
+		value = append(value, 1)
+	}
+
 	key := p.Key()
 	if d.h == nil {
 		d.h = sha256.New()

@@ -351,6 +351,10 @@ type CopyOptions struct {
 	OnlyNew bool   // Progress and Reserve leave out the blocks that the node already has
 	Active  func() // called from any goroutine while the copy is not stalled; may be nil
 
+	// Linked is the CID under which strangers and gateways are asked for the root block. It has the
+	// root's hash, or is undefined.
+	Linked cid.Cid
+
 	Pending *PendingUploads // see CAROptions; used only if the blocks count as an upload
 }
 

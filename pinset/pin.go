@@ -206,6 +206,8 @@ type Pin struct {
 
 	Notes *Notes `cbor:"notes,omitempty" json:"notes,omitempty"` // what pinfold has recorded for its own use; copies of a pin share it
 
+	Had bool `cbor:"-" json:"had,omitempty"` // only in an export: whether a member has ever had the data
+
 	extra cbor.Extra // fields that a newer version of pinfold has added
 }
 

@@ -174,6 +174,7 @@ type HoldingReport struct {
 	Need             uint64    // total size of the missing pins in bytes, without pins of unknown size
 	Missing          []cid.Cid // assigned pins that this peer does not hold yet
 	NotFound         []cid.Cid // missing pins for which this peer has searched in vain
+	NoNetwork        []cid.Cid // those of NotFound whose search could not reach the public IPFS network
 	RefusedItems     uint64    // number of pins that this peer refuses (StatusRefused)
 	Refused          []cid.Cid // missing pins for which this peer has no space
 	RefusedTemporary []cid.Cid // temporary copies for which this peer has no space

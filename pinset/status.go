@@ -83,6 +83,8 @@ type Local struct {
 	Error     string    `json:"error"`               // reason why the peer has failed, refuses the pin, or waits
 	Temporary bool      `json:"temporary,omitempty"` // whether the peer holds the CID only until the assigned members have their copies
 	External  bool      `json:"external,omitempty"`  // whether the owner of the IPFS node has pinned the CID, which counts as a copy
+
+	NoNetwork bool `json:"no_network,omitempty"` // whether the peer has searched in vain, but could not reach the public IPFS network
 }
 
 // Holding is the state of one CID on a member, as far as the responding peer knows.
@@ -108,7 +110,7 @@ type Summary struct {
 	Short      int          `json:"short"`                  // number of missing copies
 	Reason     string       `json:"short_reason,omitempty"` // why the assigned members cannot hold enough copies, or ""
 	Split      *SplitStatus `json:"split,omitempty"`        // copies of the parts, if a pin of the CID is split
-	Had        bool         `json:"had,omitempty"`          // only set if there is no copy: whether a member has ever had the data
+	Had        bool         `json:"had,omitempty"`          // only set if there is no copy: whether a member has ever had all the data
 	Since      time.Time    `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
 
 	Remnant *Remnant `json:"remnant,omitempty"` // what the members keep of the data, if nobody has all of it

@@ -261,6 +261,7 @@ func (*sets) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error
 func (s *sets) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
 func (s *sets) PublishSize(_ cid.Cid, bytes uint64, _ int) { s.set(func() { s.published = bytes }) }
+func (s *sets) PublishHad(context.Context, cid.Cid, int)   {}
 
 func (s *sets) Newcomers() []pinset.Newcomer {
 	s.mu.Lock()

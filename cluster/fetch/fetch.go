@@ -102,6 +102,7 @@ type State interface {
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	// Size returns the published size of a CID in bytes, or 0 if there is none.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	pinset.SizeKeys
 	// Commit returns once the changes are on this peer's disk. After an error, they may still
 	// take effect, and it is safe to commit them again.
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)

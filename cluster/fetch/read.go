@@ -88,10 +88,10 @@ func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
 	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Split }); i >= 0 {
 		return ft.stripes.splitPins != nil && ft.stripes.splitPins.LacksOnlyHoles(ctx, pins[i])
 	}
-	if err != nil || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Size > 0 }) {
+	if err != nil {
 		return false
 	}
-	if size, err := ft.state.Size(ctx, root); err != nil || size > 0 {
+	if had, err := pinset.EverHad(ctx, ft.state, root, pins...); err != nil || had {
 		return false
 	}
 

@@ -3,6 +3,7 @@ package fetch
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -35,11 +36,13 @@ type foundSize struct {
 // rank n waits n times sizeTurn, so that usually only one holder publishes the size. The wait is
 // short, because only the size shows that a member has ever had the data.
 func (ft *Fetcher) PublishSize(k cid.Cid, bytes uint64, rank int) {
+	k = pinset.V1(k)
 	s := &ft.sizes
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := foundSize{bytes, ft.members.Now().Add(time.Duration(max(rank, 0)) * sizeTurn)}
 	old, waits := s.waiting[k]
+	found.bytes = cmp.Or(bytes, old.bytes)
 	if waits && old.due.Before(found.due) {
 		found.due = old.due
 	}
@@ -48,12 +51,40 @@ func (ft *Fetcher) PublishSize(k cid.Cid, bytes uint64, rank int) {
 	}
 }
 
+// PublishHad is like PublishSize for data that this peer has not measured. It publishes the size 0,
+// unless there is another one.
+func (ft *Fetcher) PublishHad(ctx context.Context, k cid.Cid, rank int) {
+	if exists, _ := ft.state.HasSize(ctx, k); !exists { // after an error, commitSizes looks again
+		ft.PublishSize(k, 0, rank)
+	}
+}
+
+// CommitHad is like PublishHad, but returns once the sizes are on this peer's disk. The CIDs need no pins.
+func (ft *Fetcher) CommitHad(ctx context.Context, cids ...cid.Cid) error {
+	ops := map[cid.Cid]pinset.Op{}
+	for _, k := range cids {
+		exists, err := ft.state.HasSize(ctx, k)
+		if err != nil {
+			return err
+		}
+		if !exists {
+			ops[pinset.V1(k)] = ft.state.SizeOp(k, 0)
+		}
+	}
+
+	if len(ops) == 0 {
+		return nil
+	}
+	_, err := ft.state.Commit(ctx, slices.Collect(maps.Values(ops))...)
+	return err
+}
+
 // UnpublishedSize returns the size in bytes that this peer will publish for a DAG, or 0.
 func (ft *Fetcher) UnpublishedSize(k cid.Cid) uint64 {
 	s := &ft.sizes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.waiting[k].bytes
+	return s.waiting[pinset.V1(k)].bytes
 }
 
 func (s *sizes) due(now time.Time) map[cid.Cid]foundSize {
@@ -114,9 +145,17 @@ func (ft *Fetcher) commitSizes(ctx context.Context, due map[cid.Cid]foundSize) e
 			return err
 		}
 
+		had, err := pinset.EverHad(ctx, ft.state, k, pins...)
+		if err != nil {
+			return err
+		}
+		if had && f.bytes == 0 {
+			continue
+		}
+
 		needsIt := func(p pinset.Pin) bool {
 			claimed := cmp.Or(published, p.Size)
-			return f.bytes > claimed || pinset.IsFarOff(claimed, f.bytes)
+			return !had || f.bytes > claimed || pinset.IsFarOff(claimed, f.bytes)
 		}
 		if slices.ContainsFunc(pins, needsIt) {
 			ops = append(ops, ft.state.SizeOp(k, f.bytes))

@@ -165,7 +165,13 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 		}
 	}
 
-	// A size alone shows nothing, because it can come from an import.
+	if p.IsMeasured() { // the finished pin no longer shows that
+		if err := s.cfg.Fetcher.CommitHad(ctx, p.CID); err != nil {
+			return err
+		}
+	}
+
+	// That a member once had the data is not enough, because the walk would wait for lost blocks for ever.
 	status, err := s.cfg.Status.ReportedCopies(ctx, p.CID)
 	if err != nil {
 		return err

@@ -25,6 +25,7 @@ type piece struct {
 	pinset.Summary
 	pin      pinset.Pin // with its measured size
 	declared uint64     // at least 1 if nobody has measured the size
+	had      bool       // whether a member has it, or has ever had it
 }
 
 // keptParts is what exists of the parts of a split pin.
@@ -56,8 +57,15 @@ func (rp *Reporter) keptOf(ctx context.Context, parent pinset.Pin, cids []cid.Ci
 			p.declared = max(declared[k], 1)
 		}
 
+		p.had = s.Copies > 0
+		if !p.had {
+			if p.had, err = pinset.EverHad(ctx, rp.state, k, p.pin); err != nil {
+				return kept, err
+			}
+		}
+
 		kept.parts++
-		if p.pin.Size > 0 || s.Copies > 0 {
+		if p.had {
 			kept.pieces = append(kept.pieces, p)
 			continue
 		}
@@ -90,11 +98,16 @@ func (k *keptParts) addIncomplete(p piece, remnants []pinset.Summary) {
 	slices.SortFunc(remnants, func(a, b pinset.Summary) int { return cmp.Compare(a.Remnant.Size, b.Remnant.Size) })
 	for _, r := range remnants {
 		if i := slices.IndexFunc(r.Pins, p.pin.IsParentOf); i >= 0 {
-			k.pieces = append(k.pieces, piece{Summary: r, pin: r.Pins[i]})
+			k.pieces = append(k.pieces, piece{Summary: r, pin: r.Pins[i], had: true})
 			gap.Remnant = r.CID
 		}
 	}
 	k.gaps = append(k.gaps, gap)
+}
+
+// hasLostParts reports whether a finished split pin without gaps lacks parts that the members have had.
+func hasLostParts(a *pinset.SplitStatus) bool {
+	return a != nil && a.Complete && a.Gaps == 0 && a.Unreachable > 0
 }
 
 // existingParts describes the parts of a finished split pin with gaps. For others, it returns nil.

@@ -31,11 +31,19 @@ func (rp *Reporter) RemnantsOf(ctx context.Context, pins []pinset.Pin) (all []pi
 	return all, nil
 }
 
-// withRemnant adds to the status of a CID without a copy what the members keep of it.
+// withRemnant adds to the status of a CID without a copy whether the members have ever had it, and
+// what they keep of it.
 func (rp *Reporter) withRemnant(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
-	if s.Copies > 0 {
+	if s.Copies > 0 || len(s.Pins) == 0 {
 		return s, nil
 	}
+
+	had, err := pinset.EverHad(ctx, rp.state, s.CID, s.Pins...)
+	if err != nil {
+		return s, err
+	}
+	s.Had = had || hasLostParts(s.Split)
+
 	if s.Remnant = existingParts(s.Split); s.Remnant != nil && s.Remnant.Copies > 0 {
 		return s, nil
 	}

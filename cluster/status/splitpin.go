@@ -149,7 +149,7 @@ func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.Spl
 	for _, p := range kept.pieces {
 		c := copies.NewPart(view, p.pin, p.Holdings, offline)
 		if p.declared > 0 {
-			c.Pin.Size, c.NeverHad = p.declared, p.Copies == 0
+			c.Pin.Size, c.NeverHad = p.declared, !p.had
 		}
 		for _, h := range p.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {

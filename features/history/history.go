@@ -49,8 +49,7 @@ type State interface {
 	pinset.RecordReader
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
-	// Size returns the published size of a CID in bytes, or 0 if there is none.
-	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	pinset.SizeKeys
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 	// Origin returns the author of a key's value, or an error of KindNotFound.
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)

@@ -293,12 +293,11 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 }
 
 // wasNeverFound reports whether a pin is a lookup, or a hole or an address in a list that no member has ever had.
-// Members publish the size of what they have fetched, except for direct pins.
 func (h *History) wasNeverFound(ctx context.Context, p pinset.Pin) bool {
 	mayBeDead := p.Type().Role == pinset.RoleList || p.IsHole()
-	if !mayBeDead || p.Mode == pinset.Direct {
+	if !mayBeDead {
 		return p.IsLookup()
 	}
-	size, err := h.state.Size(ctx, p.CID)
-	return err == nil && max(size, p.Size) == 0
+	had, err := pinset.EverHad(ctx, h.state, p.CID, p)
+	return err == nil && !had
 }

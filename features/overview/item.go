@@ -72,8 +72,8 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 	has := func(cause Cause) bool {
 		return slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == cause })
 	}
-	// A member whose disk is away does not report what it had. But the size is known once any member has had the item.
-	neverFetched := size == 0 && has(CauseNoProvider)
+	// A member whose disk is away does not report what it had.
+	neverFetched := !s.Had && has(CauseNoProvider)
 	switch {
 	case online == 0 && len(unreachable) > 0:
 		slices.SortStableFunc(unreachable, func(a, b MissingCopy) int { return b.Since.Compare(a.Since) }) // the member that went offline last comes first, because it is the most likely to return soon
@@ -193,6 +193,7 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 		out = it.withRemnants(it.wholeItem(now, all[pinset.V1(it.CID)]), now, all)
 	}
 
+	out.Had = it.hasHadData()
 	out.Pin = firstItem(it.Pins)
 	for _, p := range it.Pins {
 		if out.Pin.Name == "" && p.Type().Role == pinset.RoleList { // the item also stands for the rows of lists
@@ -216,6 +217,9 @@ func firstItem(pins []pinset.Pin) pinset.Pin {
 
 // furtherRows returns how many rows the CID has in the list of items, besides the first.
 func (it *incomplete) furtherRows() int { return max(0, rowsOf(it.Pins, nil)-1) }
+
+// hasHadData reports whether a member has ever had the item, or what exists of it.
+func (it *incomplete) hasHadData() bool { return it.Had || it.Remnant != nil }
 
 // isShort reports whether the item has too few copies, although it was added completely. A partial
 // item has all the copies that it can have.

@@ -130,6 +130,7 @@ func TestStateOfAnItem(t *testing.T) {
 			}
 
 			tc.with.now = now
+			s.Had = s.Copies == 0
 			got := newItem(s, 100, tc.with)
 			var causes []Cause
 			for _, m := range got.Missing {
@@ -152,9 +153,10 @@ func TestBrokenMemberIsNotBlamedForADeadCID(t *testing.T) {
 		{Peer: "searching", Assigned: true, Local: pinset.Local{Status: pinset.StatusWaiting}},
 	}}
 	c := circumstances{diskAway: map[peer.ID]bool{"broken": true}}
-	for size, want := range map[uint64]Cause{0: CauseNoProvider, 100: CauseDiskAway} {
-		if got := newItem(s, size, c).Missing[0].Cause; got != want {
-			t.Errorf("size %d: %s, want %s", size, got, want)
+	for had, want := range map[bool]Cause{false: CauseNoProvider, true: CauseDiskAway} {
+		s.Had = had
+		if got := newItem(s, 100, c).Missing[0].Cause; got != want {
+			t.Errorf("had %t: %s, want %s", had, got, want)
 		}
 	}
 }

@@ -28,6 +28,7 @@ func (sv *Surveyor) inspectRemnants(ctx context.Context, it *incomplete, offline
 
 	for _, s := range all {
 		s.Remnant = nil
+		s.Had = s.Copies == 0
 		kept, err := sv.withCircumstances(ctx, s, offline)
 		if err != nil {
 			return err
@@ -45,6 +46,9 @@ func (it *incomplete) splitItem(now circumstances, all memberFetches) Item {
 
 	out := newSplitItem(it.Existing(), max(it.Remnant.Size, 1), now, all)
 	out.Copies, out.Online = 0, 0
+	if it.Had && out.State != ItemLost && len(it.Split.RefusersOfGaps()) == 0 { // the gaps are losses
+		out.State, out.Missing = ItemFailed, []MissingCopy{{Cause: CauseNoProvider}}
+	}
 	if out.State != ItemSafe {
 		return out
 	}
@@ -72,9 +76,9 @@ func (it *incomplete) withRemnants(out Item, now circumstances, all memberFetche
 		}
 	}
 
-	wasWhole := it.size > 0
+	hasOwnState := it.Had || it.Split != nil && it.size > 0
 	isRefused := out.State == ItemShort && out.Missing[0].Cause == CauseFull
-	if len(it.remnants) == 0 || wasWhole || isRefused && worst.State == ItemSafe {
+	if len(it.remnants) == 0 || hasOwnState || isRefused && worst.State == ItemSafe {
 		return out
 	}
 

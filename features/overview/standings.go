@@ -83,12 +83,20 @@ func (st Standings) Of(k cid.Cid) Standing {
 }
 
 func (st Standings) ofUnlisted(hash uint64) Standing {
-	return Standing{State: st.survey.stateOf(hash), Refused: st.survey.others.refused[hash], Wrong: st.survey.others.wrong[hash]}
+	if standing, ok := st.survey.others.standings[hash]; ok {
+		return standing
+	}
+	return Standing{State: st.survey.stateOf(hash)}
 }
 
 func (it *incomplete) standing(state ItemState) Standing {
 	refuses := func(h pinset.Holding) bool { return h.Status == pinset.StatusRefused }
-	return Standing{State: state, Refused: state == ItemShort && slices.ContainsFunc(it.Holdings, refuses), Wrong: it.Path != nil && it.Path.Wrong != ""}
+	return Standing{
+		State:   state,
+		Refused: state == ItemShort && slices.ContainsFunc(it.Holdings, refuses),
+		Wrong:   it.Path != nil && it.Path.Wrong != "",
+		Lost:    state == ItemFailed && it.hasHadData(),
+	}
 }
 
 // InLists yields the pins of all lists, in no particular order.

@@ -138,6 +138,7 @@ type State interface {
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	// Size returns the published size of a CID in bytes, or 0 if there is none.
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	pinset.SizeKeys
 	// Vector returns which changes of each member are known.
 	Vector() pinset.Vector
 	Authority() *identity.Authority // members, roles and policy

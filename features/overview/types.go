@@ -89,6 +89,8 @@ type Item struct {
 	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
 
+	Had bool `json:"had,omitempty"` // only set if there is no copy: whether a member has ever had the item, or what exists of it
+
 	Split *pinset.SplitStatus `json:"split,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
 
 	Path *pinset.PathStatus `json:"path,omitempty"` // where the path leads, if the item is an address with one
@@ -106,12 +108,7 @@ type Item struct {
 }
 
 // IsNotFound reports whether the members have searched for an item that none of them has ever had.
-// The pin of added data contains its size, and members publish the size of every DAG that they
-// have fetched, so an item that has lost its copies has a size.
-func (it *Item) IsNotFound() bool {
-	isWholeDAG := it.Pin.Mode == pinset.Recursive && it.Split == nil
-	return (isWholeDAG || it.Pin.IsLookup()) && it.State == ItemFailed && it.Size == 0
-}
+func (it *Item) IsNotFound() bool { return it.State == ItemFailed && !it.Had }
 
 // IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole
 // copies would survive the same losses.

@@ -12,15 +12,14 @@ import (
 
 // unlisted counts the items that lack a copy, but for which survey.listed has no room.
 type unlisted struct {
-	states  map[uint64]ItemState // by the hash of the CID; without the items that are safe
-	sum     *tally               // counts only the items in states, but also has the missing copies of the safe ones
-	refused map[uint64]bool      // the items in states that are short, and that a member refuses
-	wrong   map[uint64]bool      // the rows in states whose path leads nowhere
-	offline int                  // number of items that only members who are offline have
+	states    map[uint64]ItemState // by the hash of the CID; without the items that are safe
+	sum       *tally               // counts only the items in states, but also has the missing copies of the safe ones
+	standings map[uint64]Standing  // for the items in states whose Standing has more than the state
+	offline   int                  // number of items that only members who are offline have
 }
 
 func newUnlisted(self peer.ID) *unlisted {
-	return &unlisted{states: map[uint64]ItemState{}, refused: map[uint64]bool{}, wrong: map[uint64]bool{}, sum: newTally(self)}
+	return &unlisted{states: map[uint64]ItemState{}, standings: map[uint64]Standing{}, sum: newTally(self)}
 }
 
 func (u *unlisted) add(it *incomplete, state Item) {
@@ -32,11 +31,8 @@ func (u *unlisted) add(it *incomplete, state Item) {
 
 	u.sum.countRows(state, it.furtherRows())
 	u.states[hashOf(it.CID)] = state.State
-	if it.standing(state.State).Refused {
-		u.refused[hashOf(it.CID)] = true
-	}
-	if it.standing(state.State).Wrong {
-		u.wrong[hashOf(it.CID)] = true
+	if standing := it.standing(state.State); standing != (Standing{State: state.State}) {
+		u.standings[hashOf(it.CID)] = standing
 	}
 	if isOnlyOffline(state) {
 		u.offline++
@@ -65,8 +61,12 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 	}
 
 	it := &incomplete{Summary: a.Summary(p.CID, holdings), size: p.Size}
-	if it.Copies == 0 && sv.hasRemnants(ctx, s, p.CID) {
-		return nil
+	if it.Copies == 0 {
+		had, err := pinset.EverHad(ctx, sv.state, p.CID, pins...)
+		if err != nil || sv.hasRemnants(ctx, s, p.CID) {
+			return nil
+		}
+		it.Had = had
 	}
 	if it.Short > 0 && len(s.offline) > 0 {
 		it.spares = sv.spares(it.Summary, it.size, s.offline)

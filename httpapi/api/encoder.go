@@ -59,6 +59,9 @@ func (e *Encoder) Pin(b []byte, p Pin) []byte {
 	if p.Rescued {
 		b = append(b, `,"rescued":true`...)
 	}
+	if p.Had {
+		b = append(b, `,"had":true`...)
+	}
 	if p.Change != nil {
 		change, _ := json.Marshal(p.Change) // cannot fail, because it contains only strings and a number
 		b = append(append(b, `,"change":`...), change...)
@@ -94,6 +97,9 @@ func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
 	b = strconv.AppendInt(append(b, `,"short":`...), int64(s.Short), 10)
 	if s.Reason != "" {
 		b = appendText(append(b, `,"short_reason":`...), s.Reason)
+	}
+	if s.Had {
+		b = append(b, `,"had":true`...)
 	}
 	if !s.Since.IsZero() {
 		b = appendTime(append(b, `,"short_since":`...), s.Since)
@@ -132,6 +138,7 @@ func (e *Encoder) holding(b []byte, h pinset.Holding) []byte {
 func (e *Encoder) hasRareFields(p pinset.Pin) bool {
 	p.CID, p.Name, p.Replication, p.Include, p.ExpireAt, p.Created, p.Owner, p.Tags, p.Size, p.Salt = cid.Undef, "", pinset.Replication{}, nil, time.Time{}, time.Time{}, "", nil, 0, 0
 	p.Rescued = false
+	p.Had = false
 	p.By = nil // is not in the JSON
 	e.rest = p
 	return !reflect.ValueOf(&e.rest).Elem().IsZero()

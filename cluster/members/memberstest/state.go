@@ -226,6 +226,11 @@ func (s *State) Size(_ context.Context, c cid.Cid) (n uint64, err error) {
 	return n, err
 }
 
+func (s *State) HasSize(_ context.Context, c cid.Cid) (bool, error) {
+	_, err := s.get(s.SizeOp(c, 0).Key)
+	return err == nil, nil
+}
+
 func (s *State) SizeChanges(ctx context.Context, c cid.Cid) ([]pinset.ChangeID, bool, error) {
 	row, err := s.get(s.SizeOp(c, 0).Key)
 	if err != nil {

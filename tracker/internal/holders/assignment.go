@@ -31,8 +31,8 @@ type Assignment struct {
 	Named    bool // whether a pin names this peer as a holder
 }
 
-// NeverHad reports whether nothing shows that a member has ever had the data. The pin of added data
-// contains its size, and members publish the size of what they have fetched. Direct pins get no size.
+// NeverHad reports whether the size of a whole DAG is unknown, so that probably no member has ever had
+// it. That only guides the fetch. What users are told comes from pinset.EverHad.
 func (w Assignment) NeverHad() bool {
 	return w.Size == 0 && max(w.Depth, w.Handoff) == ledger.WholeDAG
 }

@@ -61,6 +61,7 @@ func (c *Cluster) Known(context.Context, cid.Cid) (bool, error) { return false, 
 func (c *Cluster) Vector() pinset.Vector                      { return nil }
 func (c *Cluster) LastDownload() string                       { return c.Download }
 func (c *Cluster) PublishSize(k cid.Cid, bytes uint64, _ int) { c.Published[k] = bytes }
+func (c *Cluster) PublishHad(context.Context, cid.Cid, int)   {}
 
 func (c *Cluster) View() *allocation.View   { return c.view }
 func (c *Cluster) Changed() <-chan struct{} { return nil }

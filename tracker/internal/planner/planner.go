@@ -225,6 +225,10 @@ func (pl *Planner) EvaluateAll(ctx context.Context, isNew bool) (*allocation.Vie
 	err := ledger.Join(ctx, pl.cfg.State.SizedPins(ctx, ""), pl.cfg.Account.All(ctx), func(k cid.Cid, pins []pinset.Pin, e ledger.Entry) (err error) {
 		pl.correctSize(k, e, pins, 0)
 		w := pl.holders.AssignmentOf(ctx, view, pins, 0)
+		if len(pins) > 0 && pins[0].Size == 0 { // this peer may have stopped before it published a size
+			pl.NoteCopy(ctx, k, e, pins, w.Rank)
+		}
+
 		it := assignedCID{k, w, pins}
 		dependsOnPins := e.Retention.IsCut() || e.Retention.IsItemPinned()
 		if e.InTrash() && !dependsOnPins && len(pins) == 0 {
@@ -292,6 +296,7 @@ func (pl *Planner) enqueue(ctx context.Context, view *allocation.View, readAt ti
 			continue
 		}
 		pl.CheckSize(ctx, it.cid, l.Entry())
+		pl.NoteCopy(ctx, it.cid, l.Entry(), it.pins, it.assigned.Rank)
 
 		e := it.assigned.Plan(time.Now(), l.Entry(), len(it.pins))
 		pl.cfg.Trash.NotePins(&e, view, it.pins)

@@ -19,6 +19,17 @@ import (
 // once, and the others only if it does not. PublishSize must not block.
 type Sizes interface {
 	PublishSize(c cid.Cid, bytes uint64, rank int)
+	// PublishHad publishes the size 0, unless there is another one.
+	PublishHad(ctx context.Context, c cid.Cid, rank int)
+}
+
+// NoteCopy lets the members know that this peer has all that the pins of a CID ask for, if it has. That
+// matters where no fetch ends with a size: for a direct pin, a pin of the node's owner, or the upload of a rescue.
+func (pl *Planner) NoteCopy(ctx context.Context, k cid.Cid, e ledger.Entry, pins []pinset.Pin, rank int) {
+	hasAll := len(pins) > 0 && e.State == pinset.StatusPinned && e.Held() >= ledger.PinnedDepth(pins)
+	if hasAll && !slices.ContainsFunc(pins, pinset.Pin.IsMeasured) {
+		pl.cfg.Sizes.PublishHad(ctx, k, rank)
+	}
 }
 
 // checkSizes reads the entries of CIDs from the ledger, and calls CheckSize for each.

@@ -1,0 +1,55 @@
+package peers_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func overviewOf(t *testing.T, p *daemontest.Peer) *overview.Overview {
+	t.Helper()
+	return new(daemontest.Must(client.Get(t.Context(), p, overview.Get)))
+}
+
+func importLines(t *testing.T, p *daemontest.Peer, lines string) {
+	t.Helper()
+	if got := daemontest.Must(p.Import(t.Context(), strings.NewReader(lines), pinset.ImportOptions{})); got.Bad > 0 {
+		t.Fatalf("import: %+v", got)
+	}
+}
+
+func TestOnlyWhatAMemberHasHadIsLost(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		var lines string
+		alive := map[cid.Cid]uint64{}
+		for i, option := range []string{`"mode":"recursive"`, `"mode":"direct"`, `"size":1024`} {
+			alive[daemontest.SimulatedCID(i)] = 1024
+			lines += fmt.Sprintf("{\"cid\":%q,%s}\n", daemontest.SimulatedCID(i), option)
+			lines += fmt.Sprintf("{\"cid\":%q,%s}\n", daemontest.SimulatedCID(10+i), option)
+		}
+
+		first := newRig(t, alive).Peers[0]
+		importLines(t, first, lines)
+		time.Sleep(2 * time.Minute)
+		if o := overviewOf(t, first); o.Lost() != 0 || o.NotFound != 3 {
+			t.Errorf("%d lost and %d not found, want 0 and 3", o.Lost(), o.NotFound)
+		}
+
+		export, _ := first.ExportState(t)
+		second := newRig(t, nil).Peers[0]
+		importLines(t, second, string(export))
+		time.Sleep(2 * time.Minute)
+		if o := overviewOf(t, second); o.Lost() != 3 || o.NotFound != 3 {
+			t.Errorf("after an export, %d lost and %d not found, want 3 of each", o.Lost(), o.NotFound)
+		}
+	})
+}
