@@ -37,6 +37,7 @@ func pinCommand() *cli.Command {
 			Flags: append(pinFlags(),
 				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not the blocks below it"},
 				fromFlag(),
+				originsFlag(),
 				&cli.BoolFlag{Name: "adopt", Usage: "let pinfold manage the pin that you made on this IPFS node"},
 				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies), pinned:N (N copies) or seen:N (N members know the pin)"},
 				optionalDurationFlag("wait-timeout", "2 minutes", "with --wait, give up after this `TIME`, as in 10m")),
@@ -80,6 +81,11 @@ func fromFlag() cli.Flag {
 	return &cli.StringFlag{Name: "from", Usage: "also fetch the data from the HTTPS gateway at this `URL`"}
 }
 
+// originsFlag sets the API's query parameter of the same name.
+func originsFlag() cli.Flag {
+	return &cli.StringFlag{Name: "origins", Usage: "also ask the IPFS nodes at these `MULTIADDRS`, separated by commas"}
+}
+
 // Each of the pinFlags sets the API's query parameter of the same name.
 func pinFlags() []cli.Flag {
 	return []cli.Flag{
@@ -113,6 +119,9 @@ func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 	q.Del("meta")
 	if c.IsSet("from") {
 		q.Set("gateway", c.String("from"))
+	}
+	if c.IsSet("origins") {
+		q.Set("origins", c.String("origins"))
 	}
 
 	for _, name := range []string{"on", "replication", "replication-min", "replication-max"} {

@@ -30,3 +30,9 @@ func (c *Cluster) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 func (c *Cluster) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return c.node.Verify(ctx)
 }
+
+// DialOrigins connects the IPFS node to the origins of a pin that does not exist yet, so that it
+// finds the folders on the pin's path.
+func (c *Cluster) DialOrigins(ctx context.Context, origins []string) {
+	c.fetcher.DialOrigins(ctx, origins[:min(len(origins), pinset.MaxOrigins)])
+}

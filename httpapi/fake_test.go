@@ -497,6 +497,8 @@ func (f *fake) BlockLinks(ctx context.Context, p string) iter.Seq2[pinset.Link, 
 	return f.List(ctx, p)
 }
 
+func (f *fake) DialOrigins(context.Context, []string) {}
+
 func (f *fake) OpenCAR(context.Context, string) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader("")), f.err
 }

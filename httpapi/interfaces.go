@@ -62,6 +62,7 @@ type Daemon interface {
 	ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error)
 	BlockLinks(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
 	OpenCAR(ctx context.Context, path string) (io.ReadCloser, error)
+	DialOrigins(ctx context.Context, origins []string)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Verify(ctx context.Context) iter.Seq2[cid.Cid, error]

@@ -131,9 +131,21 @@ func (ch change) resolve(c *call) (id cid.Cid, address string, err error) {
 	case ch.lookup && !ch.adopt && !ch.from.Defined():
 		id, err = c.daemon.ResolveKept(c.ctx(), at)
 	default:
-		id, err = c.daemon.Resolve(c.ctx(), "/ipfs/"+at.String())
+		id, err = c.resolveAtOrigins(at)
 	}
 	return id, at.String(), err
+}
+
+// resolveAtOrigins dials the origins of a request, and then resolves an address.
+func (c *call) resolveAtOrigins(at pinset.Address) (cid.Cid, error) {
+	if c.params.Has("origins") {
+		p, err := c.withOptions(pinset.Pin{}) // drops the addresses that the client may not name
+		if err != nil {
+			return cid.Undef, err
+		}
+		c.daemon.DialOrigins(c.ctx(), p.Origins)
+	}
+	return c.daemon.Resolve(c.ctx(), "/ipfs/"+at.String())
 }
 
 // target says which pin of a CID a request writes.

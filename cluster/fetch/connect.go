@@ -3,7 +3,6 @@ package fetch
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -217,24 +216,33 @@ func (ft *Fetcher) connectOrigins(ctx context.Context, k cid.Cid, tried map[stri
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
-	defer cancel()
-	g := new(errgroup.Group)
-	g.SetLimit(connectLimit)
-	earlier := maps.Clone(tried)
+	var fresh []string
 	for _, p := range pins {
 		for _, addr := range p.Origins {
-			if earlier[addr] {
-				continue
+			if !tried[addr] {
+				fresh = append(fresh, addr)
 			}
 			tried[addr] = true
-			g.Go(func() error {
-				if err := ft.node.Connect(ctx, addr); err != nil {
-					ft.log.Debug("cannot connect the IPFS node to a node that has the data", "cid", k, "addr", addr, "err", err)
-				}
-				return nil
-			})
 		}
+	}
+	ft.DialOrigins(ctx, fresh)
+}
+
+// DialOrigins connects the IPFS node to nodes that are said to have some data. It ignores failures,
+// because the node can also find the data elsewhere.
+func (ft *Fetcher) DialOrigins(ctx context.Context, addrs []string) {
+	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
+	defer cancel()
+
+	g := new(errgroup.Group)
+	g.SetLimit(connectLimit)
+	for _, addr := range addrs {
+		g.Go(func() error {
+			if err := ft.node.Connect(ctx, addr); err != nil {
+				ft.log.Debug("cannot connect the IPFS node to a node that has the data", "addr", addr, "err", err)
+			}
+			return nil
+		})
 	}
 	_ = g.Wait()
 }

@@ -137,6 +137,14 @@ type copier struct {
 	importer chan *importer // holds the running import or nil, unless a worker uses it
 }
 
+// asLinked returns the CID under which strangers and gateways are asked for a block.
+func (c *copier) asLinked(k cid.Cid) cid.Cid {
+	if k.Equals(c.root) && c.opts.Linked.Defined() {
+		return c.opts.Linked
+	}
+	return k
+}
+
 func (c *copier) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -223,6 +223,21 @@ func TestOneHolderAsksTheGateway(t *testing.T) {
 	})
 }
 
+func TestGatewayIsAskedForOneBlockUnderItsLinkedCID(t *testing.T) {
+	p, g := newRig(t, 1).Peers[0], newFakeGateway()
+	raw := cid.NewCidV1(cid.Raw, g.root().Hash()) // the gateway does not know this one
+	p.UseTransport(g)
+	p.WritePin(pinset.Pin{CID: raw, Gateway: gatewayURL})
+
+	from, _ := p.CopySources(t.Context(), raw, pinset.PinOptions{}, nil)
+	if err := p.Copy(t.Context(), raw, from, pinset.CopyOptions{Linked: g.root()}); err != nil || g.requests.Load() != 1 {
+		t.Errorf("%v after %d requests", err, g.requests.Load())
+	}
+	if _, err := p.Node.LocalBlock(t.Context(), g.blocks[1].Cid()); err == nil {
+		t.Error("the node has a block below the folder")
+	}
+}
+
 func TestGatewayStaysWithinTheQuota(t *testing.T) {
 	p, g := newRig(t, 1).Peers[0], newFakeGateway()
 	p.UseTransport(g)

@@ -110,11 +110,11 @@ func (g *gatewayCopy) askBriefly(ctx context.Context, l dagwalk.Ref) error {
 // fill asks one gateway after the other briefly, until one sends something of the subtree at k.
 func (g *gatewayCopy) fill(ctx context.Context, k cid.Cid, to *subtree) (err error) {
 	how := trustless.Brief
-	if to.below {
+	if to.below && k.Type() != cid.Raw {
 		how = trustless.BriefTree
 	}
 	for _, u := range g.urls {
-		err = g.ft.gateways.client.Fetch(ctx, u, k, how, to)
+		err = g.ft.gateways.client.Fetch(ctx, u, g.asLinked(k), how, to)
 		if err == nil || to.err != nil {
 			break
 		}
@@ -152,7 +152,7 @@ func (g *gatewayCopy) awaitHole(ctx context.Context, k cid.Cid) ([]byte, error) 
 	defer cancel()
 
 	watching.Go(func() { g.standBy(ctx, k) })
-	return g.ft.gateways.block(ctx, g.urls, k, trustless.Patient)
+	return g.ft.gateways.block(ctx, g.urls, g.asLinked(k), trustless.Patient)
 }
 
 // standBy keeps a long request for a block from holding up anything else, until ctx ends.

@@ -195,16 +195,18 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 		network = c.ft.node.Reader(request)
 	}
 
-	b, err := network.Get(request, h.CID)
+	b, err := network.Get(request, c.asLinked(h.CID))
 	if err == nil {
 		c.update(func() { c.lastBlock, c.misses = time.Now(), 0 })
 		return b.RawData(), nil
 	}
+
+	// The block takes space if it came at the last moment, or if it lacks the format that its link claims.
+	if data, err := c.ft.node.LocalBlock(ctx, h.CID); err == nil {
+		return data, nil
+	}
 	if !errors.Is(context.Cause(request), errHole) {
 		return nil, err
-	}
-	if data, err := c.ft.node.LocalBlock(ctx, h.CID); err == nil { // it came at the last moment, and takes space
-		return data, nil
 	}
 	return nil, errHole
 }

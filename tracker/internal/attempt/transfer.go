@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/wait"
@@ -47,6 +48,7 @@ type transfer struct {
 	a         *Attempt
 	opts      pinset.PinOptions
 	base      pinset.Base // the earlier version, if only the new blocks count
+	linked    cid.Cid     // see linkedCID
 	holders   func() []peer.ID
 	copied    bool // whether the node has fetched through a copy
 	restarted bool // whether the pin was begun again because of errStoredBeside
@@ -63,6 +65,7 @@ type transfer struct {
 
 func newTransfer(a *Attempt, opts pinset.PinOptions) *transfer {
 	x := &transfer{a: a, opts: opts, stored: a.entry.Partial}
+	x.linked = linkedCID(a.pinnedCID(), a.Pins, a.entry.Attempts)
 	x.holders = sync.OnceValue(func() []peer.ID { return holders.Of(a.View, a.Pins) })
 	return x
 }
@@ -150,7 +153,7 @@ func (x *transfer) copyFrom(ctx context.Context, from []peer.ID) error {
 func (x *transfer) byNode(ctx context.Context, backoff time.Duration, again bool) (from []peer.ID, err error) {
 	step, cancel := context.WithCancelCause(ctx)
 	opts := x.beginStep()
-	copies := x.a.entry.Growth > 0 || x.pastHoles
+	copies := x.a.entry.Growth > 0 || x.pastHoles || x.pinAsksUnderOtherCID()
 	watched := make(chan struct{})
 	watcher := time.AfterFunc(backoff+minWatchPause, func() {
 		defer close(watched)
@@ -306,6 +309,7 @@ func (x *transfer) noteStep(p pinset.Progress, stored uint64) {
 func (x *transfer) copy(ctx context.Context, from []peer.ID) error {
 	opts := pinset.CopyOptions{PinOptions: x.beginStep(), OnlyNew: x.a.entry.Growth > 0, Active: x.a.watchdog.noteActive}
 	opts.Base = x.base
+	opts.Linked = x.linked
 	opts.SkipGateways = x.askedGateway.Load()
 	opts.Missing = func(reason string) {
 		x.askedGateway.Store(true)
