@@ -75,6 +75,9 @@ func printAddressLists(c *cli.Context, all []lists.List) {
 	t.Flush()
 
 	for _, l := range all {
+		if l.Waits != "" {
+			fmt.Fprintf(c.App.Writer, "%s waits: %s\n", oneLine(l.Name), l.Waits)
+		}
 		if l.Replication != "" {
 			fmt.Fprintf(c.App.Writer, "copies of %s: %s\n", oneLine(l.Name), l.Replication)
 		}

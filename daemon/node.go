@@ -168,9 +168,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		},
 		Offers:    d.isOffered,
 		Announces: func(ctx context.Context, c cid.Cid) bool { return d.ready.Load() && d.pinned.IsPinned(ctx, c) },
-		Allowed: func(id peer.ID) bool { // members' IPFS nodes get blocks even if Public returns false
-			return d.ready.Load() && slices.ContainsFunc(d.state.Authority().Members(), func(m identity.Record) bool { return m.IPFSPeer == id })
-		},
+		Allowed:   d.isMembersNode, // members' IPFS nodes get blocks even if Public returns false
 		BlockLost: d.readFailed,
 		PinsLost: func() {
 			if d.ready.Load() {
@@ -193,6 +191,22 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
 	}
 	return n, nil
+}
+
+// isMembersNode reports whether an IPFS node is that of a member.
+func (d *Daemon) isMembersNode(id peer.ID) bool {
+	return d.ready.Load() && slices.ContainsFunc(d.state.Authority().Members(), func(m identity.Record) bool { return m.IPFSPeer == id })
+}
+
+// networkCheck returns tracker.Config.LacksNetwork. It is nil if the IPFS node is another cluster.
+func (d *Daemon) networkCheck() func(context.Context) bool {
+	node, ok := d.node.Node.(interface {
+		LacksNetwork(ctx context.Context, isMember func(peer.ID) bool) bool
+	})
+	if !ok || d.node.Remote {
+		return nil
+	}
+	return func(ctx context.Context) bool { return node.LacksNetwork(ctx, d.isMembersNode) }
 }
 
 // startTimeout is how long the start waits for an IPFS node that does not answer.

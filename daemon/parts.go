@@ -270,6 +270,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
 		Readable:       d.repair.Readable,
 		DiskError:      d.repair.DiskError,
+		LacksNetwork:   d.networkCheck(),
 		ResyncInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
 		UnneededParts: func(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
 			return d.status.UnneededParts(ctx)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/internal/publicaddr"
@@ -30,6 +31,21 @@ func (c *Client) Exposure(ctx context.Context) (Exposure, error) {
 	return Exposure{Public: k.isPublic() && !isCluster, SilencedBy: k.silencedBy()}, nil
 }
 
+// LacksNetwork reports whether Kubo is set to use the public IPFS network, but is connected to nobody on the
+// Internet except members. It returns false if Kubo does not tell.
+func (c *Client) LacksNetwork(ctx context.Context, isMember func(peer.ID) bool) bool {
+	var k kuboExposure
+	if err := c.call(ctx, request{command: "config/show", idle: c.cfg.IdleTimeout}, &k.config); err != nil || !k.usesPublicNetwork() {
+		return false
+	}
+
+	addrs, err := c.DialedPeers(ctx)
+	return err == nil && !slices.ContainsFunc(addrs, func(a ma.Multiaddr) bool {
+		host, id := peer.SplitAddr(a)
+		return publicaddr.Is(host) && !isMember(id)
+	})
+}
+
 // kuboExposure is what Kubo tells about who can fetch from it.
 type kuboExposure struct {
 	config struct {
@@ -44,14 +60,17 @@ type kuboExposure struct {
 	id struct{ Addresses []string }
 }
 
+func (k kuboExposure) usesPublicNetwork() bool {
+	return slices.ContainsFunc(k.config.Bootstrap, isPublicBootstrap) && k.config.Routing.Type != "none"
+}
+
 func (k kuboExposure) isPublic() bool {
-	bootstraps := slices.ContainsFunc(k.config.Bootstrap, isPublicBootstrap)
 	// Kubo does not say whether it has a swarm key, but it cannot use QUIC with one. Offline, it
 	// has no addresses.
 	listens := slices.ContainsFunc(k.id.Addresses, func(a string) bool {
 		return strings.Contains(a, "/quic-v1") && !strings.HasPrefix(a, "/ip4/127.") && !strings.HasPrefix(a, "/ip6/::1/")
 	})
-	return bootstraps && listens && k.config.Routing.Type != "none" && !isOff(k.config.Bitswap.ServerEnabled) && !isOff(k.config.Bitswap.Libp2pEnabled)
+	return k.usesPublicNetwork() && listens && !isOff(k.config.Bitswap.ServerEnabled) && !isOff(k.config.Bitswap.Libp2pEnabled)
 }
 
 // isPublicBootstrap reports whether an entry of Kubo's bootstrap list is on the Internet. Any node

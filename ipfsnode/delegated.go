@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/boxo/routing/http/contentrouter"
@@ -20,10 +21,10 @@ const delegatedTimeout = 5 * time.Second
 
 // withDelegated returns a router that asks the DHT and the delegated routers for providers
 // at the same time.
-func withDelegated(dht routing.Routing, cfg Config) routing.ContentDiscovery {
+func withDelegated(dht routing.Routing, clients []*delegatedClient) routing.ContentDiscovery {
 	routers := []*routinghelpers.ParallelRouter{{Router: dht}}
-	for _, url := range cfg.Delegated {
-		client := contentrouter.NewContentRoutingClient(delegatedClient{url: url, agent: cfg.Agent})
+	for _, c := range clients {
+		client := contentrouter.NewContentRoutingClient(c)
 		routers = append(routers, &routinghelpers.ParallelRouter{
 			Router: &routinghelpers.Compose{ContentRouting: client}, Timeout: delegatedTimeout, IgnoreError: true,
 		})
@@ -36,9 +37,25 @@ func withDelegated(dht routing.Routing, cfg Config) routing.ContentDiscovery {
 type delegatedClient struct {
 	contentrouter.Client // nil, because the node calls only FindProviders
 	url, agent           string
+
+	answered atomic.Int64 // time of the latest answer, in Unix nanoseconds
 }
 
-func (d delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.ResultIter[types.Record], error) {
+func delegatedClients(cfg Config) (clients []*delegatedClient) {
+	for _, url := range cfg.Delegated {
+		clients = append(clients, &delegatedClient{url: url, agent: cfg.Agent})
+	}
+	return clients
+}
+
+// answerLife is how long an answer shows that a router can be reached. A whole search fits into it.
+const answerLife = time.Minute
+
+func (d *delegatedClient) isReachable() bool {
+	return time.Since(time.Unix(0, d.answered.Load())) < answerLife
+}
+
+func (d *delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.ResultIter[types.Record], error) {
 	protocols := []string{"transport-bitswap", "transport-ipfs-gateway-http", "unknown"}
 	url := filters.AddFiltersToURL(d.url+"/routing/v1/providers/"+c.String(), protocols, nil)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -51,6 +68,9 @@ func (d delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.Res
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err
+	}
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusNotFound {
+		d.answered.Store(time.Now().UnixNano())
 	}
 	if resp.StatusCode != http.StatusOK {
 		resp.Body.Close()

@@ -46,7 +46,13 @@ func TestDelegatedRouterFindsProvider(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 
+	if !n.LacksNetwork(ctx, n.cfg.Allowed) || provider.LacksNetwork(ctx, n.cfg.Allowed) {
+		t.Error("at first, only the node that is set to use the public network must lack it")
+	}
 	if err := n.Pin(ctx, root, pinset.PinOptions{}); err != nil {
 		t.Error(err)
+	}
+	if n.LacksNetwork(ctx, n.cfg.Allowed) {
+		t.Error("the router's answer does not count as the public network")
 	}
 }

@@ -3,6 +3,7 @@ package ipfsnode
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ipfs/boxo/peering"
@@ -12,6 +13,7 @@ import (
 	dht "github.com/libp2p/go-libp2p-kad-dht"
 	"github.com/libp2p/go-libp2p-kad-dht/amino"
 	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/host/autorelay"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
@@ -94,13 +96,38 @@ func newConnManager(cfg Config) (*connmgr.BasicConnMgr, error) {
 	return connmgr.NewConnManager(32, 96, connmgr.WithGracePeriod(time.Minute))
 }
 
-// memberConns is a connection manager that reports all members as protected, so that
-// bitswap asks them for each block.
-type memberConns struct {
-	*connmgr.BasicConnMgr
-	isMember func(peer.ID) bool
+// LacksNetwork reports whether the node is set to use the public IPFS network, but reaches neither a
+// delegated router nor a node of the DHT, except members.
+func (n *Node) LacksNetwork(_ context.Context, isMember func(peer.ID) bool) bool {
+	s := n.swarm
+	if s.dht == nil || slices.ContainsFunc(s.routers, (*delegatedClient).isReachable) {
+		return false
+	}
+
+	return !slices.ContainsFunc(s.dht.RoutingTable().ListPeers(), func(id peer.ID) bool {
+		return s.host.Network().Connectedness(id) == network.Connected && !isMember(id)
+	})
 }
 
-func (m memberConns) IsProtected(p peer.ID, tag string) bool {
-	return tag == peering.ConnmgrTag && m.isMember(p) || m.BasicConnMgr.IsProtected(p, tag)
+// namedTag marks a node that was passed to Connect, such as the origin of a pin, while it is connected.
+const namedTag = "named"
+
+// isAlwaysAsked reports whether bitswap asks a connected node for each block. It asks other strangers
+// only if a router names them, or if they have sent blocks before.
+func (s *swarm) isAlwaysAsked(id peer.ID) bool {
+	if info := s.host.ConnManager().GetTagInfo(id); info != nil && info.Tags[namedTag] > 0 {
+		return true
+	}
+	return s.cfg.Allowed(id) || s.dht != nil && s.dht.RoutingTable().Size() == 0
+}
+
+// askedConns is a connection manager that reports some nodes as protected, so that
+// bitswap asks them for each block.
+type askedConns struct {
+	*connmgr.BasicConnMgr
+	isAsked func(peer.ID) bool
+}
+
+func (m askedConns) IsProtected(p peer.ID, tag string) bool {
+	return tag == peering.ConnmgrTag && m.isAsked(p) || m.BasicConnMgr.IsProtected(p, tag)
 }

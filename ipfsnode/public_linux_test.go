@@ -95,6 +95,13 @@ func TestPublicNetwork(t *testing.T) {
 		t.Fatalf("fetch data of a public Kubo: %v", err)
 	}
 
+	for _, areMembers := range []bool{false, true} {
+		isMember := func(peer.ID) bool { return areMembers }
+		if n.LacksNetwork(ctx, isMember) != areMembers || second.LacksNetwork(ctx, isMember) != areMembers {
+			t.Errorf("the other nodes are members: %t; only strangers must count as the public network", areMembers)
+		}
+	}
+
 	resp, err := http.Post("http://"+second.api+"/api/v0/name/publish?arg=/ipfs/"+theirs.String(), "", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -119,6 +126,27 @@ func TestPublicNetwork(t *testing.T) {
 	kubotest.Eventually(t, time.Minute, "the file is announced", func() error { return second.finds(ours, n.swarm.host.ID()) })
 	if err := second.Pin(fetch, ours, pinset.PinOptions{}); err != nil {
 		t.Errorf("a public Kubo fetches data of this node: %v", err)
+	}
+}
+
+func TestConnectedNodeIsAskedWhileTheDHTIsEmpty(t *testing.T) {
+	if !kubotest.InOwnNetwork(t) {
+		return
+	}
+	stranger := testNode(t, func(c *Config) { c.Listen = []ma.Multiaddr{ma.StringCast("/ip4/11.1.0.1/tcp/4001")} })
+	n := testNode(t, func(c *Config) {
+		c.Listen = []ma.Multiaddr{ma.StringCast("/ip4/11.3.0.1/tcp/4001")}
+		c.Allowed = func(peer.ID) bool { return false }
+		c.Nodes = publicnodes.New(peer.AddrInfo{ID: "gone", Addrs: []ma.Multiaddr{ma.StringCast("/ip4/11.2.0.1/tcp/9")}})
+		c.Records = dssync.MutexWrap(ds.NewMapDatastore())
+	})
+	connect(t, stranger, n)
+	root := add(t, stranger, file(noise(1, 1_000_000)), pinset.AddOptions{}, "theirs")
+
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := n.Pin(ctx, root, pinset.PinOptions{}); err != nil {
+		t.Error(err)
 	}
 }
 

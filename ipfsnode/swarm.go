@@ -52,6 +52,7 @@ type swarm struct {
 	dag       blockDAG
 	bandwidth *metrics.BandwidthCounter
 	dht       *dht.IpfsDHT       // nil if the node does not use the public network
+	routers   []*delegatedClient // nil if dht is nil
 	http      *httpProviders     // nil if dht is nil
 	stopDials context.CancelFunc // ends the dials of the DHT; nil if dht is nil
 	started   chan struct{}      // closed when host is set
@@ -77,7 +78,8 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 			s.stopDials()
 			return nil, errors.Join(err, s.host.Close())
 		}
-		providers = withDelegated(s.dht, cfg)
+		s.routers = delegatedClients(cfg)
+		providers = withDelegated(s.dht, s.routers)
 	}
 
 	exchange, err := s.newNetwork()
@@ -134,7 +136,7 @@ func (s *swarm) newHost() (host.Host, error) {
 		libp2p.Identity(s.key), libp2p.UserAgent(s.cfg.Agent), libp2p.ListenAddrs(s.cfg.Listen...),
 		libp2p.Transport(tcp.NewTCPTransport), libp2p.Security(noisesec.ID, noisesec.New),
 		libp2p.Transport(quic.NewTransport), libp2p.Transport(websocket.New),
-		libp2p.ConnectionManager(memberConns{conns, s.cfg.Allowed}), libp2p.ConnectionGater(gater{s.gater, s.cfg}), libp2p.BandwidthReporter(s.bandwidth),
+		libp2p.ConnectionManager(askedConns{conns, s.isAlwaysAsked}), libp2p.ConnectionGater(gater{s.gater, s.cfg}), libp2p.BandwidthReporter(s.bandwidth),
 		libp2p.DisableMetrics(),
 	}
 	if s.cfg.usesPublicNetwork() {
@@ -242,7 +244,9 @@ func (n *Node) Connect(ctx context.Context, addrs ...string) error {
 		wg.Go(func() {
 			if err := n.swarm.host.Connect(ctx, info); err != nil {
 				errs[i] = pinset.Wrap(pinset.KindUnavailable, err, "connect to %s", info.ID)
+				return
 			}
+			n.swarm.host.ConnManager().TagPeer(info.ID, namedTag, 1)
 		})
 	}
 

@@ -69,6 +69,9 @@ type Config struct {
 	AwaitsRemnant func(context.Context, cid.Cid) bool
 	// DiskError returns pinset.ErrDiskAway while the node's disk is away. It can be nil.
 	DiskError func() error
+	// LacksNetwork reports whether the node is set to use the public IPFS network, and reaches none of
+	// it. It can be nil.
+	LacksNetwork func(context.Context) bool
 
 	Fetches         int           // maximum number of concurrent downloads
 	ResyncInterval  time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later

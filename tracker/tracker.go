@@ -137,6 +137,9 @@ func (t *Tracker) Run(ctx context.Context) error {
 	g.Go(func() error { return t.watchOutages(gctx) })
 	g.Go(func() error { return t.account.RecordUploads(gctx) })
 	g.Go(func() error { return t.reclaimer.Run(gctx) })
+	if t.cfg.LacksNetwork != nil {
+		g.Go(func() error { return t.scheduler.WatchNetwork(gctx, t.cfg.LacksNetwork) })
+	}
 	err := g.Wait()
 
 	// If the flush fails, some successful fetches are not recorded. The next start then asks

@@ -15,7 +15,7 @@ func causeIcon(c overview.Cause) string {
 		return "circle-arrow-down"
 	case overview.CauseUnconfirmed, overview.CauseQueued, overview.CausePaused:
 		return "clock"
-	case overview.CauseOffline:
+	case overview.CauseOffline, overview.CauseNoNetwork:
 		return "wifi-off"
 	case overview.CauseFull, overview.CauseDiskAway:
 		return "hard-drive"
@@ -45,6 +45,8 @@ func why(m overview.MissingCopy, now time.Time) string {
 		return "has no disk space left"
 	case overview.CauseNoProvider:
 		return "finds no computer that has it"
+	case overview.CauseNoNetwork:
+		return "cannot reach the public IPFS network"
 	case overview.CauseError:
 		return "tries again after an error: " + pageWords(m.Error)
 	}

@@ -28,7 +28,7 @@ func (s Statuses) MarshalCBOR() ([]byte, error) {
 		out[i] = local{
 			CID: l.CID.Bytes(), Direct: l.Mode == pinset.Direct, Status: l.Status.String(), Since: toMillis(l.Since),
 			Blocks: l.Progress.Blocks, Bytes: l.Progress.Bytes, Rate: l.Rate, Size: l.Size, Attempts: l.Attempts, Retry: toMillis(l.Retry),
-			Error: Clean(l.Error), Temporary: l.Temporary, External: l.External,
+			Error: Clean(l.Error), Temporary: l.Temporary, External: l.External, NoNetwork: l.NoNetwork,
 		}
 	}
 	return cbor.Marshal(out)
@@ -54,6 +54,7 @@ func (s *Statuses) UnmarshalCBOR(b []byte) error {
 		out := pinset.Local{
 			CID: c, Since: fromMillis(l.Since), Progress: pinset.Progress{Blocks: l.Blocks, Bytes: l.Bytes}, Rate: l.Rate, Size: l.Size,
 			Attempts: min(max(l.Attempts, 0), math.MaxInt32), Retry: fromMillis(l.Retry), Error: Clean(l.Error), Temporary: l.Temporary, External: l.External,
+			NoNetwork: l.NoNetwork,
 		}
 		if l.Direct {
 			out.Mode = pinset.Direct
@@ -81,6 +82,7 @@ type local struct {
 	Error     string `cbor:"e,omitempty"`
 	Temporary bool   `cbor:"i,omitempty"`
 	External  bool   `cbor:"o,omitempty"`
+	NoNetwork bool   `cbor:"w,omitempty"`
 }
 
 func toMillis(t time.Time) int64 {

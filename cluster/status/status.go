@@ -163,6 +163,10 @@ func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy
 		h.Status, h.Error = pinset.StatusRefused, "this member reports having no space for the pin"
 	case !absent[id] && rp.reports.HasNotFound(k, id):
 		h.Status, h.Error = pinset.StatusWaiting, "this member has searched for the data, and has not found it"
+		h.NoNetwork = rp.reports.LackedNetwork(k, id)
+		if h.NoNetwork {
+			h.Error = "this member has searched for the data, but could not reach the public IPFS network"
+		}
 	}
 	return h
 }

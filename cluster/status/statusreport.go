@@ -120,6 +120,9 @@ func exceptionsOf(r pinset.HoldingReport) copies.Exceptions {
 			add(k, copies.RefusedTemporary)
 		}
 	}
+	for _, k := range r.NoNetwork {
+		add(k, copies.NoNetwork)
+	}
 	for _, k := range r.RefusedTemporary {
 		add(k, copies.RefusedTemporary)
 	}

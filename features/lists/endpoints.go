@@ -104,6 +104,8 @@ type List struct {
 
 	Replication string `json:"replication,omitempty"` // number of copies, as in 3, 2..3 or all; empty for that of the cluster
 	Gateway     string `json:"gateway,omitempty"`     // address of an HTTPS gateway that has the data
+
+	Waits string `json:"waits,omitempty"` // why addresses wait, if the members cannot search for them
 }
 
 // ShowQuery contains the parameters of Show.

@@ -170,6 +170,9 @@ func summarise(standings overview.Standings) []List {
 		if state == Saved {
 			l.Bytes += p.Size
 		}
+		if p.NoNetwork {
+			l.Waits = "the members cannot reach the public IPFS network; check their connection to the Internet"
+		}
 		byName[name] = l
 	}
 

@@ -196,6 +196,8 @@ func reasonFor(it Item) string {
 		return m.Name + " has no disk space left"
 	case CauseNoProvider:
 		return "no IPFS node that is online has the data"
+	case CauseNoNetwork:
+		return m.Name + " cannot reach the public IPFS network"
 	case CauseError:
 		return m.Name + " reports an error: " + m.Error
 	case CauseUnfinished:

@@ -51,6 +51,9 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 			if !isOffline {
 				m = missingCopy(h, c)
 			}
+			if m.Cause == CauseNoProvider && h.NoNetwork && wasNeverFound(s) {
+				m.Cause = CauseNoNetwork
+			}
 			it.Missing = append(it.Missing, m)
 		}
 	}
@@ -96,6 +99,9 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 	return it
 }
 
+// wasNeverFound reports whether no member has ever had anything of a CID. Only such data waits for the network.
+func wasNeverFound(s pinset.Summary) bool { return s.Copies == 0 && !s.Had && s.Remnant == nil }
+
 // copiesOnline returns how many of an item's copies are on members that are online.
 func copiesOnline(s pinset.Summary, c circumstances) int {
 	if s.Split == nil {
@@ -139,7 +145,7 @@ func missingCopy(h pinset.Holding, c circumstances) MissingCopy {
 // comesLater reports whether a member will make a missing copy without anybody's help.
 func comesLater(m MissingCopy, now time.Time) bool {
 	switch m.Cause {
-	case CauseFetching, CauseUnconfirmed, CauseQueued, CausePaused:
+	case CauseFetching, CauseUnconfirmed, CauseQueued, CausePaused, CauseNoNetwork:
 		return true
 	case CauseOffline, CauseError:
 		return now.Sub(m.Since) < gracePeriod
@@ -156,7 +162,7 @@ func waitsForDisk(missing []MissingCopy, now time.Time) bool {
 // sortMissing sorts the missing copies of an item by cause. Users see the first cause.
 func sortMissing(it *Item) {
 	order := []Cause{CauseNoProvider, CauseTooFew, CauseDiskAway, CauseFull, CauseOffline,
-		CauseError, CausePaused, CauseQueued, CauseUnconfirmed, CauseFetching}
+		CauseError, CausePaused, CauseQueued, CauseUnconfirmed, CauseNoNetwork, CauseFetching}
 	switch it.State {
 	case ItemShort, ItemFailed:
 	case ItemLost:

@@ -20,6 +20,8 @@ type Standing struct {
 	Refused bool // whether it is short, and a member refuses it
 	Wrong   bool // whether it is an address whose folder lacks the name
 	Lost    bool // whether it has failed, although a member has had it
+
+	NoNetwork bool // whether it waits, because its holders cannot reach the public IPFS network
 }
 
 // ListPin is a pin whose owner is a list.
@@ -91,11 +93,14 @@ func (st Standings) ofUnlisted(hash uint64) Standing {
 
 func (it *incomplete) standing(state ItemState) Standing {
 	refuses := func(h pinset.Holding) bool { return h.Status == pinset.StatusRefused }
+	lacksNetwork := func(h pinset.Holding) bool { return h.NoNetwork }
 	return Standing{
 		State:   state,
 		Refused: state == ItemShort && slices.ContainsFunc(it.Holdings, refuses),
 		Wrong:   it.Path != nil && it.Path.Wrong != "",
 		Lost:    state == ItemFailed && it.hasHadData(),
+
+		NoNetwork: state == ItemWaiting && wasNeverFound(it.Summary) && slices.ContainsFunc(it.Holdings, lacksNetwork),
 	}
 }
 

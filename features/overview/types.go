@@ -61,6 +61,7 @@ const (
 	CauseDiskAway    Cause = "disk_away"   // the member's IPFS node or its disk does not work
 	CauseFull        Cause = "full"        // the member has no disk space left
 	CauseNoProvider  Cause = "no_provider" // no IPFS node that is online has the data
+	CauseNoNetwork   Cause = "no_network"  // no member has ever had the data, and this one cannot reach the public IPFS network to search for it
 	CauseError       Cause = "error"       // the member's IPFS node reports an error
 	CauseTooFew      Cause = "too_few"     // the cluster has too few members for this number of copies
 	CauseUnfinished  Cause = "unfinished"  // a user is still adding the item, or a member is still splitting it

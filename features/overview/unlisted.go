@@ -54,9 +54,12 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 		if s.except[id] {
 			return nil
 		}
+
+		l := pinset.Local{CID: p.CID, Mode: a.Mode, Status: s.reports.Status(ctx, p, id)}
+		l.NoNetwork = l.Status == pinset.StatusWaiting && sv.reports.LackedNetwork(p.CID, id)
 		holdings = append(holdings, pinset.Holding{
 			Peer: id, Name: s.now.name(id), Assigned: true, Required: slices.Contains(a.Required, id),
-			Local: pinset.Local{CID: p.CID, Mode: a.Mode, Status: s.reports.Status(ctx, p, id)},
+			Local: l,
 		})
 	}
 

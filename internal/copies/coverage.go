@@ -120,6 +120,12 @@ func (c *Coverage) HasNotFound(k cid.Cid, id peer.ID) bool {
 	return s != nil && s.Except.Has(ItemHash(k.Hash()), NotFound)
 }
 
+// LackedNetwork reports whether a member says that its search for a CID could not reach the public network.
+func (c *Coverage) LackedNetwork(k cid.Cid, id peer.ID) bool {
+	s := c.Counted(id)
+	return s != nil && s.Except.Has(ItemHash(k.Hash()), NoNetwork)
+}
+
 // Lacking returns for each CID how many members report that they lack it.
 func (c *Coverage) Lacking(cids []cid.Cid) []int {
 	var sets []Exceptions

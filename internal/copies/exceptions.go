@@ -25,6 +25,7 @@ const (
 	Refused                        // the pin is missing, and the member refuses it, for example for lack of space
 	RefusedTemporary               // the member refuses to hold the pin in place of another member
 	HeldTemporary                  // the member holds the pin in place of another member
+	NoNetwork                      // in addition to NotFound: the search could not reach the public IPFS network
 
 	reasonMask = 7 // the bits of an entry that contain its reason
 )

@@ -97,6 +97,7 @@ func (a *Attempt) Run(ctx context.Context) Result {
 	}
 
 	f := failure{stop: why, neverHad: a.Assigned.NeverHad(), kept: a.Account.RemnantSize(k)}
+	f.noNetwork = a.lease.LackedNetwork()
 	if e.Growth > 0 || copied {
 		f.received = max(r.Progress.Bytes, e.UsedBytes())
 	} else {

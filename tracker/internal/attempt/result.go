@@ -79,6 +79,8 @@ type failure struct {
 	space    quota.Space // set for OverQuota
 	neverHad bool        // see Assignment.NeverHad
 	kept     uint64      // size in bytes of the DAG's remnant, or 0
+
+	noNetwork bool // see scheduler.Lease.LackedNetwork
 }
 
 // record returns the ledger entry after the attempt.
@@ -94,6 +96,10 @@ func (f failure) record(now time.Time, k cid.Cid, e ledger.Entry) ledger.Entry {
 		return e
 	}
 	e.MaxPartial = 0
+
+	if f.end == Stalled || f.end == BlockLost {
+		e.NoNetwork = f.end == Stalled && f.noNetwork
+	}
 
 	switch f.end {
 	case Interrupted, Abandoned:

@@ -58,6 +58,7 @@ type Entry struct {
 	MaxPartial   uint64        `cbor:"risk,omitempty"`  // the running fetch has received at most this number of bytes; after a crash, these bytes count as used
 	TrafficWait  bool          `cbor:"wait,omitempty"`  // the fetch is postponed until Retry because of the traffic limits
 	Attempts     uint64        `cbor:"try,omitempty"`   // number of failed attempts since the last success
+	NoNetwork    bool          `cbor:"nonet,omitempty"` // the latest search could not reach the public network
 	Retry        int64         `cbor:"next,omitempty"`
 	Error        string        `cbor:"err,omitempty"`
 	Garbage      bool          `cbor:"garb,omitempty"` // Partial is a copy that pinfold has unpinned, and that the node has not deleted yet

@@ -58,6 +58,14 @@ func (l Lane) CanWait() bool { return l != Urgent && l != NewPin && !l.IsSearch(
 // IsSearch reports whether the jobs in the lane wait for a provider.
 func (l Lane) IsSearch() bool { return l >= Unasked }
 
+// Unrationed returns the lane in which a search does not count as a repeated one.
+func (l Lane) Unrationed() Lane {
+	if l == NoProvider {
+		return Search
+	}
+	return l
+}
+
 type phase uint8
 
 const (
@@ -97,6 +105,7 @@ type Job struct {
 	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the CID
 	Changed   bool     // the CID has changed since a worker took the job
 	NotFound  bool     // a whole search for the data has failed
+	NoNetwork bool     // that search could not reach the public network
 	Unasked   bool     // the last fetch has ended before the members or a gateway have answered
 	Leads     bool     // this peer is the first holder, and has not searched for the data yet
 	Lacking   uint8    // 1 + the number of members that lacked the CID when their reports were last read, or 0

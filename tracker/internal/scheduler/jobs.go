@@ -41,8 +41,12 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 		j.Handoff = o.Assigned.Handoff > ledger.Nothing && e.Desired == ledger.Nothing && e.Handoff > ledger.Nothing && e.Held() >= e.Handoff
 		j.Handoff = j.Handoff || o.servesAsHandoff()
 	})
-	if notFound := e.State == pinset.StatusWaiting && e.Attempts > 0; notFound != j.NotFound {
+
+	notFound := e.State == pinset.StatusWaiting && e.Attempts > 0
+	noNetwork := notFound && e.NoNetwork
+	if notFound != j.NotFound || noNetwork != j.NoNetwork {
 		j.NotFound = notFound
+		j.NoNetwork = noNetwork
 		s.report.version++
 	}
 
@@ -57,6 +61,10 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	var due time.Time
 	var done bool
 	j.Lane, due, done = nextStep(o)
+	if noNetwork && !s.network.isLacking() { // the network has come back during the search, or this peer has restarted
+		j.Lane = j.Lane.Unrationed()
+		due = time.Now().Add(min(time.Until(due), Tick))
+	}
 	if j.Lane.IsSearch() && j.Unasked {
 		j.Lane = queue.Unasked
 	}

@@ -51,6 +51,7 @@ func (s *Scheduler) Report() pinset.HoldingReport {
 		return r
 	}
 
+	lacksNetwork := s.network.isLacking()
 	for j := range s.queue.All() {
 		if j.Missing() {
 			r.Need += j.Need
@@ -58,6 +59,9 @@ func (s *Scheduler) Report() pinset.HoldingReport {
 		}
 		if j.Missing() && j.NotFound {
 			r.NotFound = append(r.NotFound, j.CID)
+			if j.NoNetwork || lacksNetwork {
+				r.NoNetwork = append(r.NoNetwork, j.CID)
+			}
 		}
 		switch {
 		case j.Refused && j.Assigned:

@@ -45,6 +45,7 @@ type Scheduler struct {
 	node        *node.Node
 	account     *account.Account
 	subscribers subscribers
+	network     network
 
 	idle        chan *Lease   // passes jobs to idle workers
 	dispatchNow chan struct{} // wakes Run

@@ -124,9 +124,14 @@ func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Lo
 	}
 
 	if worker != nil {
-		return worker.describe(l, e)
+		l = worker.describe(l, e)
 	}
-	if e.State == pinset.StatusQueued && l.Error == "" {
+	l.NoNetwork = l.Status == pinset.StatusWaiting && (e.NoNetwork || s.network.isLacking())
+	if l.NoNetwork {
+		l.Error += "; the public IPFS network could not be reached"
+	}
+
+	if worker == nil && e.State == pinset.StatusQueued && l.Error == "" {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if j := s.queue.Find(k); j != nil {
