@@ -88,6 +88,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	var want pinset.Pin
 	fill(t, reflect.ValueOf(&want).Elem())
 	want.CID = testCID("x")
+	want.Had = false // only exports have it
 	want.Address = want.CID.String() + "/x"
 	want.AlsoAt = []string{want.CID.String() + "/y"}
 	want.Mode, want.Raid, want.Shard, want.Manifest = pinset.Recursive, 4<<8|2, 0, want.CID.String() // a split pin is recursive, and no shard

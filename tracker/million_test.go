@@ -181,3 +181,5 @@ func (*crowd) Known(context.Context, cid.Cid) (bool, error) { return true, nil }
 func (*crowd) LastDownload() string { return "" }
 
 func (*crowd) Lacking(cids []cid.Cid) []int { return make([]int, len(cids)) }
+
+func (*crowd) Searched(cids []cid.Cid, _ map[peer.ID]bool) []bool { return make([]bool, len(cids)) }

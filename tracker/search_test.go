@@ -24,6 +24,8 @@ func (s *sets) Lacking(cids []cid.Cid) []int {
 	return counts
 }
 
+func (s *sets) Searched(cids []cid.Cid, _ map[peer.ID]bool) []bool { return make([]bool, len(cids)) }
+
 // Every item gets a whole first search, and the report says so without any other change. After
 // that, only two searches run at a time.
 func TestRepeatedSearchesAreRationed(t *testing.T) {

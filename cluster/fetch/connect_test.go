@@ -73,7 +73,7 @@ func TestConnectHoldersUsesTheOrigins(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		r.Peers[0].ConnectHolders(ctx, memberstest.CID(1), nil)
-		if n := r.Peers[0].Node.Calls(ipfsclienttest.OpConnect); n != 4 {
+		if n := r.Peers[0].Node.Calls(ipfsclienttest.OpConnect); n != 3 { // each address once
 			t.Errorf("%d connections", n)
 		}
 	})

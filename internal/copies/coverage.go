@@ -126,15 +126,30 @@ func (c *Coverage) LackedNetwork(k cid.Cid, id peer.ID) bool {
 	return s != nil && s.Except.Has(ItemHash(k.Hash()), NoNetwork)
 }
 
-// Lacking returns for each CID how many members report that they lack it.
-func (c *Coverage) Lacking(cids []cid.Cid) []int {
-	var sets []Exceptions
+// Searched returns for each CID whether a member other than the given ones has searched everywhere in vain.
+func (c *Coverage) Searched(cids []cid.Cid, except map[peer.ID]bool) []bool {
+	sets := c.exceptions(except)
+	searched := make([]bool, len(cids))
+	for i, k := range cids {
+		hash := ItemHash(k.Hash())
+		searched[i] = slices.ContainsFunc(sets, func(x Exceptions) bool { return x.Has(hash, NotFound) && !x.Has(hash, NoNetwork) })
+	}
+	return searched
+}
+
+// exceptions returns the sets in the reports of all members but the given ones.
+func (c *Coverage) exceptions(except map[peer.ID]bool) (sets []Exceptions) {
 	for _, m := range c.state.Authority().Members() {
-		if s := c.Counted(m.Peer); s != nil {
+		if s := c.Counted(m.Peer); s != nil && !except[m.Peer] {
 			sets = append(sets, s.Except)
 		}
 	}
+	return sets
+}
 
+// Lacking returns for each CID how many members report that they lack it.
+func (c *Coverage) Lacking(cids []cid.Cid) []int {
+	sets := c.exceptions(nil)
 	counts := make([]int, len(cids))
 	for i, k := range cids {
 		hash := ItemHash(k.Hash())

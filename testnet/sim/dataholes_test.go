@@ -5,6 +5,7 @@ package sim_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,9 +16,11 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/cluster/remnants"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
@@ -191,4 +194,20 @@ func TestImportedPinIsCutFromItsOriginal(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestGapsInDataThatWasWholeAreALoss(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	withHoles(t, 3, 20*mb, func(w *world) {
+		a, h := w.computers[0], w.newHoleyItem(12, 100_000)
+		w.offer(h, h.leaves[2:])
+		line := fmt.Sprintf(`{"cid":%q,"split":true,"had":true}`, h.cid)
+		_, err := a.api.Import(w.t.Context(), strings.NewReader(line), pinset.ImportOptions{})
+		w.must(err)
+
+		w.awaitGaps(h, "0", "1")
+		if o, err := client.Get(w.t.Context(), a.api, overview.Get); err != nil || o.Lost() != 1 {
+			w.t.Errorf("the overview counts %v: %v", o.Counts, err)
+		}
+	})
 }

@@ -207,6 +207,12 @@ func (h *Holders) IsReported(ctx context.Context, k cid.Cid) (reported bool, hol
 // Lacking returns for each CID how many members report that they lack it. It reads nothing from disk.
 func (h *Holders) Lacking(cids []cid.Cid) []int { return h.cfg.Coverage.Lacking(cids) }
 
+// Searched returns for each CID whether a member that is online has searched everywhere in vain.
+func (h *Holders) Searched(cids []cid.Cid) []bool {
+	away, _, _ := h.cfg.Absence.Away()
+	return h.cfg.Coverage.Searched(cids, away)
+}
+
 // Record notes the assignment in the ledger entry of a CID with the given number of pins.
 func (w Assignment) Record(e *ledger.Entry, pinCount int) {
 	e.Desired, e.Seen = w.Depth, e.Seen || pinCount > 0

@@ -51,6 +51,8 @@ type Coverage interface {
 	Declined(c cid.Cid) []peer.ID
 	// Lacking returns for each CID how many members report that they lack it. It reads nothing from disk.
 	Lacking(cids []cid.Cid) []int
+	// Searched returns for each CID whether a member other than the given ones has searched everywhere in vain.
+	Searched(cids []cid.Cid, except map[peer.ID]bool) []bool
 	// Refuses reports whether a member certainly refuses to hold this pin.
 	Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool
 }

@@ -109,3 +109,5 @@ func (c *Cluster) CopySources(context.Context, cid.Cid, pinset.PinOptions, []pee
 func (c *Cluster) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error {
 	return errors.ErrUnsupported
 }
+
+func (c *Cluster) Searched(cids []cid.Cid, _ map[peer.ID]bool) []bool { return make([]bool, len(cids)) }

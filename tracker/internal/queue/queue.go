@@ -27,13 +27,15 @@ const (
 	Recheck                // checks of existing copies, and unpinning
 	Unasked                // fetches that have had to end before the members or a gateway have answered
 	HadCopy                // searches for data that has had a copy, which a member probably still has
-	Search                 // first searches for data that no member has ever had
+	Search                 // first searches for data that no member has ever had, if this peer is its first holder
+	Assist                 // the same for the other holders
+	Confirm                // first searches for which no report waits, usually because another holder has searched in vain
 	NoProvider             // repeated searches for data that no member has ever had
 	NumLanes
 )
 
 func (l Lane) String() string {
-	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "not asked yet", "had a copy", "search", "no provider"}[l]
+	return [...]string{"urgent", "new", "repair", "bulk", "extra copy", "recheck", "not asked yet", "had a copy", "search", "search for others", "search again", "no provider"}[l]
 }
 
 // LaneFor returns the lane for fetching a copy. Excess replicas are not required.
@@ -49,6 +51,18 @@ func LaneFor(p pinset.Priority, isNew, required bool) Lane {
 		return NewPin
 	}
 	return Repair
+}
+
+// FirstSearchLane returns the lane of a peer's first search for data that no member has ever had. The
+// search of one holder is enough to call it not found, so each holder begins with other CIDs.
+func FirstSearchLane(rank int, searchedElsewhere bool) Lane {
+	switch {
+	case searchedElsewhere, rank < 0:
+		return Confirm
+	case rank > 0:
+		return Assist
+	}
+	return Search
 }
 
 // CanWait reports whether fetches in the lane wait for the hours scheduled for large
@@ -107,7 +121,7 @@ type Job struct {
 	NotFound  bool     // a whole search for the data has failed
 	NoNetwork bool     // that search could not reach the public network
 	Unasked   bool     // the last fetch has ended before the members or a gateway have answered
-	Leads     bool     // this peer is the first holder, and has not searched for the data yet
+	Rank      int8     // this peer's position among the holders, starting at 0, or -1 if it is none
 	Lacking   uint8    // 1 + the number of members that lacked the CID when their reports were last read, or 0
 	Cached    any      // data about the CID that its next worker can use; nil for most jobs, to save memory
 
@@ -117,6 +131,12 @@ type Job struct {
 // Missing reports whether the CID is assigned to this peer, but perhaps not pinned on
 // the node.
 func (j *Job) Missing() bool { return j.Assigned && (!j.Confirmed || j.Suspect) }
+
+// AwaitsFirstSearch reports whether the job is ready, and stands in a lane of FirstSearchLane.
+func (j *Job) AwaitsFirstSearch() bool {
+	hasSearched := j.NotFound && !j.NoNetwork
+	return j.phase == ready && j.Lane >= Search && j.Lane <= Confirm && !hasSearched
+}
 
 // Failed reports whether the job is postponed because a request to the node failed.
 func (j *Job) Failed() bool {
@@ -217,10 +237,10 @@ func (q *Queue) Schedule(j *Job, now, due time.Time) {
 		return
 	}
 
-	// Each holder begins with other searches, so that soon one of them has searched for every CID.
+	// If the first holder is slow or gone, the next two take its searches from opposite ends.
 	lane := &q.ownerOf(j).lanes[j.Lane]
 	j.phase, j.place = ready, lane.PushBack(j)
-	if j.Lane == Search && j.Leads {
+	if j.Lane == Assist && j.Rank == 1 {
 		lane.MoveToFront(j.place)
 	}
 }

@@ -226,7 +226,7 @@ func TestFinishedDownloadFreesItsSlot(t *testing.T) {
 
 // Only the allowed lanes get slots.
 func TestAllowedLanes(t *testing.T) {
-	for gate, want := range map[Allowed]int{NoFetches: 1, NoBulk: 7, AllFetches: int(NumLanes)} {
+	for gate, want := range map[Allowed]int{NoFetches: 1, NoBulk: 9, AllFetches: int(NumLanes)} {
 		q := New(Limits{Downloading: 100, Searching: 100, Checking: 100})
 		for l := range NumLanes {
 			q.add("", l, 1)
@@ -264,13 +264,18 @@ func TestWaitingJobsStartWhenThereIsSpace(t *testing.T) {
 	}
 }
 
-func TestFirstHolderSearchesFirst(t *testing.T) {
-	q := New(Limits{Searching: 1})
-	q.add("", Search, 10)
-	j := q.GetOrAdd(testCID(100))
-	j.Lane, j.Leads = Search, true
-	q.Schedule(j, start, time.Time{})
-	if s := q.Start(AllFetches); s.Job != j {
-		t.Errorf("the search for %s comes first", s.Job.CID)
+func TestHoldersBeginWithDifferentSearches(t *testing.T) {
+	q := New(Limits{Searching: 4})
+	for i, rank := range []int{0, 2, 1, 0} {
+		j := q.GetOrAdd(testCID(i))
+		j.Rank = int8(rank)
+		j.Lane = FirstSearchLane(rank, i == 0)
+		q.Schedule(j, start, time.Time{})
+	}
+
+	for _, want := range []int{3, 2, 1, 0} {
+		if j := q.Start(AllFetches).Job; j.CID != testCID(want) {
+			t.Errorf("got the search with rank %d in the lane %q, want number %d", j.Rank, j.Lane, want)
+		}
 	}
 }

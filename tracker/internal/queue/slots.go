@@ -91,11 +91,16 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 }
 
 // searchOrder is like order, for searches. Data that has had a copy comes first.
-func (q *Queue) searchOrder() [2]Lane {
-	if q.started%16 == 15 {
-		return [...]Lane{Search, HadCopy}
+func (q *Queue) searchOrder() [4]Lane {
+	switch q.started % 32 {
+	case 15:
+		return [...]Lane{Search, Assist, Confirm, HadCopy}
+	case 31:
+		return [...]Lane{Assist, Search, Confirm, HadCopy}
+	case 23:
+		return [...]Lane{HadCopy, Confirm, Search, Assist}
 	}
-	return [...]Lane{HadCopy, Search}
+	return [...]Lane{HadCopy, Search, Assist, Confirm}
 }
 
 // order returns the lanes in the order of their urgency. Now and then, a less urgent one

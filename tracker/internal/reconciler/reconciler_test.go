@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/partstest"
+	"github.com/pinfold/pinfold/tracker/internal/planner"
 	"github.com/pinfold/pinfold/tracker/internal/retention"
 	"github.com/pinfold/pinfold/tracker/internal/scheduler"
 	"github.com/pinfold/pinfold/tracker/internal/trash"
@@ -42,6 +43,7 @@ func newOneCID(t *testing.T) oneCID {
 
 	rc := New(Config{
 		Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, Trash: tr,
+		Planner:     planner.New(planner.Config{Holders: p.Holders, Sizes: p.Cluster}),
 		GracePeriod: func() time.Duration { return gracePeriod }, Log: p.Log,
 	})
 	return oneCID{p, t, rc, ipfsclienttest.CID(1)}

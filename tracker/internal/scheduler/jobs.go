@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -68,7 +69,7 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	if j.Lane.IsSearch() && j.Unasked {
 		j.Lane = queue.Unasked
 	}
-	j.Leads = o.Assigned.Rank == 0 && e.Attempts == 0
+	j.Rank = int8(min(o.Assigned.Rank, math.MaxInt8))
 	switch {
 	case j.Changed:
 		j.Changed = false

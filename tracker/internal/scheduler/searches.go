@@ -36,7 +36,29 @@ func searchLane(e ledger.Entry, w holders.Assignment) queue.Lane {
 	case e.Attempts > 0:
 		return queue.NoProvider
 	}
-	return queue.Search
+	return queue.FirstSearchLane(w.Rank, false)
+}
+
+// sortFirstSearches puts the searches last that another member has made. They come forward again
+// if that member goes offline, because its word then no longer counts.
+func (s *Scheduler) sortFirstSearches() {
+	cids := s.waiting((*queue.Job).AwaitsFirstSearch)
+	if len(cids) == 0 {
+		return
+	}
+	searched := s.cfg.Holders.Searched(cids)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, k := range cids {
+		j := s.queue.Find(k)
+		if j == nil || !j.AwaitsFirstSearch() {
+			continue
+		}
+		if lane := queue.FirstSearchLane(int(j.Rank), searched[i]); lane != j.Lane {
+			s.queue.Wake(j, lane, time.Now())
+		}
+	}
 }
 
 // WakeSearches fetches those of the given CIDs now that wait for a provider.
@@ -101,10 +123,12 @@ func NewSearches(jobs *Scheduler, sources Sources) *Searches {
 	return &Searches{jobs: jobs, sources: sources, returnedNow: make(chan struct{}, 1)}
 }
 
-// WatchReports wakes the searches for CIDs of which another member reports a copy.
+// WatchReports wakes the searches for CIDs of which another member reports a copy, and lets those
+// wait that another member has made in vain.
 func (s *Searches) WatchReports(ctx context.Context) error {
 	for pause := reportPause; wait.Sleep(ctx, pause) == nil; {
 		began := time.Now()
+		s.jobs.sortFirstSearches()
 		cids := s.jobs.waiting(func(j *queue.Job) bool { return j.Lane.IsSearch() })
 		changed := s.jobs.withChangedReports(cids)
 		pause = max(reportPause, 100*time.Since(began))
