@@ -24,31 +24,62 @@ func addressListCommand() *cli.Command {
 		Action: shows(lists.All, printAddressLists),
 		Subcommands: []*cli.Command{{
 			Name: "add", Usage: "add the addresses in a file to a list", ArgsUsage: "NAME [FILE]",
-			Description: "FILE can have one address on each line, CSV, JSON, or the output of\n" +
+			Description: "FILE can be any text with addresses, such as CSV, JSON or the output of\n" +
 				"`ipfs pin ls`. - is standard input. Without FILE, only the options change.\n\n" +
 				"Example: pinfold list add art tokens.csv --replication 3",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "replication", Usage: "number of `COPIES` for the whole list, as in 3, 2..3 or all"},
 				fromFlag(),
+				&cli.StringFlag{Name: "origins", Usage: "fetch from the IPFS nodes at these `ADDRESSES`, separated by commas"},
+				fieldFlag(), nameFieldFlag(),
 			},
 			Action: withPeer(addToList),
 		}, {
 			Name: "show", Usage: "report the state of each address in a list", ArgsUsage: "NAME",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "filter", Aliases: []string{"state"}, Usage: "only addresses in this `STATE`: saved, partly, not-found, waiting, refused"},
+				&cli.StringFlag{Name: "filter", Aliases: []string{"state"}, Usage: "only addresses in this `STATE`: saved, partly, short, waiting, refused, not-found, wrong, lost"},
+				&cli.StringFlag{Name: "against", Usage: "report on each entry of this `FILE`, in its order"},
+				fieldFlag(), nameFieldFlag(),
 				&cli.BoolFlag{Name: "csv", Usage: "print CSV for a spreadsheet"},
 				&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the addresses"},
 			},
 			Action: withPeer(showAddressList),
 		}, {
-			Name: "links", Usage: "print new addresses that a list's JSON files contain", ArgsUsage: "NAME",
-			Description: "Example: pinfold list links art | pinfold list add art -",
+			Name: "links", Usage: "print new addresses that a list's saved data contains", ArgsUsage: "NAME",
+			Description: "Example: pinfold list links art --add",
+			Flags:       []cli.Flag{&cli.BoolFlag{Name: "add", Usage: "add them, and count a row as saved only with its links"}},
 			Action:      withPeer(printListLinks),
 		}, {
 			Name: "rm", Usage: "remove a list with all its pins", ArgsUsage: "NAME",
 			Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "remove it even if it has a large part of all pins"}, yesToRemovalFlag()},
 			Action: withPeer(removeAddressList),
 		}},
+	}
+}
+
+func fieldFlag() cli.Flag {
+	return &cli.StringSliceFlag{Name: "field", Usage: "take addresses only from this column or `KEY`; can be repeated"}
+}
+
+func nameFieldFlag() cli.Flag {
+	return &cli.StringFlag{Name: "name-field", Usage: "take names from this column or `KEY`"}
+}
+
+// readList yields the entries of a file, or of standard input.
+func readList(c *cli.Context, name string) iter.Seq2[lists.Record, error] {
+	choice := lists.Choice{Fields: c.StringSlice("field"), NameField: c.String("name-field")}
+	if name == "-" {
+		return lists.Read(c.App.Reader, choice)
+	}
+
+	return func(yield func(lists.Record, error) bool) {
+		file, err := os.Open(name)
+		if err != nil {
+			yield(lists.Record{}, pinset.Wrap(pinset.KindNotFound, err, "read the list"))
+			return
+		}
+		defer file.Close()
+		lists.Read(file, choice)(yield)
 	}
 }
 
@@ -84,6 +115,9 @@ func printAddressLists(c *cli.Context, all []lists.List) {
 		if l.Gateway != "" {
 			fmt.Fprintf(c.App.Writer, "gateway of %s: %s\n", oneLine(l.Name), oneLine(l.Gateway))
 		}
+		if l.Origins != "" {
+			fmt.Fprintf(c.App.Writer, "origins of %s: %s\n", oneLine(l.Name), oneLine(l.Origins))
+		}
 	}
 }
 
@@ -92,10 +126,11 @@ func addToList(c *cli.Context, running *client.Client) error {
 	if c.IsSet("from") {
 		options.Gateway = new(c.String("from"))
 	}
-
-	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
-		return client.Stream(c.Context, running, lists.Add, r)
+	if c.IsSet("origins") {
+		options.Origins = new(c.String("origins"))
 	}
+
+	send := listSender(c, running)
 	if c.NArg() == 1 {
 		if options == (lists.Options{}) {
 			return pinset.Invalid("list add: give a file, or an option to change").WithHint("pinfold list add --help")
@@ -106,48 +141,50 @@ func addToList(c *cli.Context, running *client.Client) error {
 		return printDone(c, "changed the options of the list "+list.Name)
 	}
 
-	input := c.App.Reader
-	if name := c.Args().Get(1); name != "-" {
-		file, err := os.Open(name)
-		if err != nil {
-			return pinset.Wrap(pinset.KindNotFound, err, "read the list")
-		}
-		defer file.Close()
-		input = file
-	}
-
-	total, err := lists.AddAll(list, options, lists.Read(input), send)
+	total, err := lists.AddAll(list, options, readList(c, c.Args().Get(1)), send)
 	if errors.Is(err, lists.ErrEmpty) && c.Args().Get(1) == "-" { // `list links` has found nothing new
 		err = nil
 	}
-	if err != nil && total.Added+total.Existed+total.Failed == 0 {
+	return printTally(c, total, err)
+}
+
+func listSender(c *cli.Context, running *client.Client) func(lists.AddRequest) iter.Seq2[lists.Tally, error] {
+	return func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
+		return client.Stream(c.Context, running, lists.Add, r)
+	}
+}
+
+// printTally prints the results of lists.AddAll, and returns the error of the command.
+func printTally(c *cli.Context, total lists.Tally, err error) error {
+	if err != nil && total.Added+total.Existed+len(total.LeftOut) == 0 {
 		return err
 	}
 
-	text := list.Name + ": " + total.Summary()
-	for _, p := range total.Problems {
-		text += "\n  " + oneLine(p.String())
+	text := listNamed(c).Name + ": " + total.Summary()
+	for _, line := range total.Details(lists.MaxProblems) {
+		text += "\n  " + oneLine(line)
 	}
-	if more := total.Failed - len(total.Problems); more > 0 {
-		text += fmt.Sprintf("\n  and %d more", more)
-	}
-	if err == nil && total.Failed > 0 {
-		err = fmt.Errorf("%d of the addresses could not be added", total.Failed)
-	}
-	return cmp.Or(printResult(c, total, text), err)
+	return cmp.Or(printResult(c, total, text), err, total.Err())
 }
 
 func showAddressList(c *cli.Context, running *client.Client) error {
+	if c.IsSet("against") {
+		return showAgainstFile(c, running)
+	}
+	if c.IsSet("field") || c.IsSet("name-field") {
+		return pinset.Invalid("--field and --name-field need --against")
+	}
+
 	rows := client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c), State: c.String("filter")})
 	if c.Bool("csv") {
 		return lists.WriteCSV(c.App.Writer, rows)
 	}
 	if c.Bool("json") || c.Bool("quiet") {
-		_, err := forEach(rows, func(r lists.Row) error { return printResult(c, r, r.Address) })
+		_, err := forEach(rows, func(r lists.Row) error { return printResult(c, r, lists.AsLine(r.Address)) })
 		return err
 	}
 
-	t := newTable(c, "ADDRESS", "STATE", "COPIES", "NAME")
+	t := newTable(c, "ADDRESS", "STATE", "COPIES", "NAME", "NOTE")
 	n, err := forEach(rows, func(r lists.Row) error {
 		state := r.State.Words()
 		if r.Kept != nil {
@@ -159,7 +196,7 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 			const head = 11
 			address = slices.Concat(address[:head], []rune("…"), address[len(address)-(maxCell-head-1):])
 		}
-		t.Row(string(address), state, fmt.Sprint(r.Copies), oneLine(r.Name))
+		t.Row(string(address), state, fmt.Sprint(r.Copies), oneLine(r.Name), oneLine(r.Note))
 		return nil
 	})
 	if n > 0 {
@@ -170,11 +207,64 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 	return err
 }
 
-func printListLinks(c *cli.Context, running *client.Client) error {
-	_, err := forEach(client.Stream(c.Context, running, lists.Links, listNamed(c)), func(e lists.Entry) error {
-		return printResult(c, e, e.Address)
+func showAgainstFile(c *cli.Context, running *client.Client) error {
+	rows := client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c)})
+	report, err := lists.Against(readList(c, c.String("against")), rows, lists.State(c.String("filter")))
+	if err != nil {
+		return err
+	}
+
+	if c.Bool("csv") {
+		return report.WriteCSV(c.App.Writer)
+	}
+	if c.Bool("json") || c.Bool("quiet") {
+		_, err := forEach(report.Lines(), func(l lists.Line) error {
+			if c.Bool("json") {
+				return printJSON(c, l)
+			}
+			for _, address := range l.Addresses {
+				fmt.Fprintln(c.App.Writer, lists.AsLine(address))
+			}
+			return nil
+		})
+		return err
+	}
+
+	t := newTable(c, "LINE", "NAME", "STATE", "COPIES", "NOTE")
+	defer t.Flush()
+	_, err = forEach(report.Lines(), func(l lists.Line) error {
+		t.Row(fmt.Sprint(l.Line), oneLine(cmp.Or(l.Name, strings.Join(l.Addresses, " "))), l.State.Words(), fmt.Sprint(l.Copies), oneLine(l.Note))
+		return nil
 	})
 	return err
+}
+
+func printListLinks(c *cli.Context, running *client.Client) error {
+	links := client.Stream(c.Context, running, lists.Links, lists.LinksQuery{ByName: listNamed(c), Pairs: c.Bool("add")})
+	if c.Bool("add") {
+		total, err := lists.AddAll(listNamed(c), lists.Options{}, lists.RecordsOf(links), listSender(c, running))
+		if errors.Is(err, lists.ErrEmpty) {
+			err = nil
+		}
+		return printTally(c, total, err)
+	}
+
+	var total lists.Tally
+	_, err := forEach(links, func(l lists.Link) error {
+		if l.LeftOut != nil {
+			total.LeaveOut(*l.LeftOut)
+		}
+		if l.LeftOut != nil && !c.Bool("json") {
+			return nil
+		}
+		return printResult(c, l, lists.AsLine(l.Address))
+	})
+	if !c.Bool("json") {
+		for _, line := range total.Details(lists.MaxProblems) {
+			fmt.Fprintln(c.App.ErrWriter, oneLine(line))
+		}
+	}
+	return cmp.Or(err, total.Err())
 }
 
 func removeAddressList(c *cli.Context, running *client.Client) error {

@@ -220,7 +220,13 @@ func parseCID(arg string) cid.Cid {
 // baseName returns the name under which the data of an argument is saved.
 func baseName(arg string) string {
 	if a, err := parseAddress(arg); err == nil && strings.Contains(arg, "://") {
-		return gopath.Base(a.String())
+		name := a.String()
+		if readings := a.Readings(); gopath.Ext(readings[len(readings)-1].Path) != "" { // as in 1.png#top, but not in W#5.png
+			name = readings[len(readings)-1].Path
+		} else if decoded, err := url.PathUnescape(name); err == nil {
+			name = decoded
+		}
+		return gopath.Base(name)
 	}
 	return gopath.Base(arg)
 }

@@ -79,6 +79,60 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	return p, change, nil
 }
 
+// UnpinAll removes many pins with few commits, also versions that are in conflict. Only their CIDs and
+// owners matter, and it skips those that are gone. Unless force is set, the limit on mass removal applies.
+func (c *Cluster) UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) error {
+	if err := c.members.CheckWriter(); err != nil {
+		return err
+	}
+
+	var ops []pinset.Op
+	var split []pinset.Pin
+	commit := func() error {
+		if len(ops) == 0 {
+			return nil
+		}
+		if _, err := c.state.Commit(ctx, ops...); err != nil {
+			return err
+		}
+		for _, p := range split {
+			c.splitter.Removed(ctx, p)
+		}
+		ops, split = nil, nil
+		return nil
+	}
+
+	batch := uint64(len(pins))
+	for _, key := range pins {
+		p, err := c.state.Pin(ctx, key.CID, key.Owner)
+		if pinset.KindOf(err) == pinset.KindNotFound {
+			continue
+		}
+		if err == nil && !force {
+			err = c.checkRemoval(ctx, p, batch)
+			batch = 0 // the first check is for all of them
+		}
+		if err != nil {
+			return err
+		}
+
+		more, err := removalOps(ctx, c.state, p, cid.Undef)
+		if err == nil && len(ops)+len(more) > maxOps {
+			err = commit()
+		}
+		if err != nil {
+			return err
+		}
+
+		c.noteRemoval(p)
+		ops = append(ops, more...)
+		if p.IsSplit() && c.splitter != nil {
+			split = append(split, p)
+		}
+	}
+	return commit()
+}
+
 // checkNoConflict returns an error if a pin is one side of a conflict. No other version has its
 // changes, and nobody has chosen to give them up.
 func (c *Cluster) checkNoConflict(ctx context.Context, p pinset.Pin) error {

@@ -348,7 +348,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		return err
 	}
 
-	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Survey: d.overview, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
+	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Survey: d.overview, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}

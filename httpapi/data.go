@@ -201,6 +201,20 @@ func (c *call) addCARs(ctx context.Context, dir files.Directory, opts pinset.Add
 	}
 }
 
+// existingReading returns the first reading of an address whose names exist, or else the address.
+func (c *call) existingReading(at pinset.Address) pinset.Address {
+	if !strings.ContainsAny(at.Path, "%?#") {
+		return at
+	}
+	for _, a := range at.Readings() {
+		_, err := c.daemon.Stat(c.ctx(), "/ipfs/"+a.String())
+		if pinset.KindOf(err) != pinset.KindNotFound || errors.Is(err, pinset.ErrMissing) {
+			return a
+		}
+	}
+	return at
+}
+
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.
 func (s *Server) data(c *call) error {
 	format, media := c.params.oneOf("format", "raw", "tar", "car", "list", "links", "stat"), c.params.Get("type")
@@ -220,6 +234,10 @@ func (s *Server) data(c *call) error {
 	at, err := parseAddress(c.arg)
 	if err != nil {
 		return err
+	}
+
+	if !entry.Defined() {
+		at = c.existingReading(at)
 	}
 
 	path := "/ipfs/" + at.String()

@@ -20,8 +20,8 @@ func (fakeLists) Show(context.Context, lists.ShowQuery) iter.Seq2[lists.Row, err
 	return func(yield func(lists.Row, error) bool) { yield(lists.Row{}, nil) }
 }
 
-func (fakeLists) Links(context.Context, lists.ByName) iter.Seq2[lists.Entry, error] {
-	return func(yield func(lists.Entry, error) bool) { yield(lists.Entry{}, nil) }
+func (fakeLists) Links(context.Context, lists.LinksQuery) iter.Seq2[lists.Link, error] {
+	return func(yield func(lists.Link, error) bool) { yield(lists.Link{}, nil) }
 }
 
 func (fakeLists) Remove(context.Context, lists.RemoveQuery) (lists.RemovedList, error) {

@@ -11,7 +11,7 @@ import (
 // Address names data on IPFS.
 type Address struct {
 	Root cid.Cid
-	Path string // below Root, without slashes at its ends and without percent-encoding; "" means Root itself
+	Path string // below Root, as it was given, but without slashes at its ends; "" means Root itself
 	Name string // the file name in a gateway's address, or else the end of Path; can be ""
 }
 
@@ -24,9 +24,11 @@ func (a Address) String() string {
 }
 
 // ParseAddress reads a CID, /ipfs/CID, ipfs://CID, or the address of a CID at a gateway, each with or
-// without a path. It contacts no host. Its errors have KindInvalid.
+// without a path. The path stays as it is, because only its folder can tell whether #, ? and % belong
+// to a name. But the query of an HTTP address is dropped, because it can contain a key.
+// ParseAddress contacts no host. Its errors have KindInvalid.
 func ParseAddress(text string) (Address, error) {
-	at, name := withoutHost(strings.TrimSpace(text))
+	at, name, isURL := withoutHost(strings.TrimSpace(text))
 	if strings.HasPrefix(at, "/ipns/") {
 		return Address{}, Invalid("%s is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item", text)
 	}
@@ -42,44 +44,66 @@ func ParseAddress(text string) (Address, error) {
 	a := Address{Root: root, Path: strings.Trim(below, "/"), Name: name}
 	if a.Name == "" && a.Path != "" {
 		a.Name = path.Base(a.Path)
+		if isURL {
+			a.Name = percentDecoded(a.Name)
+		}
 	}
 	return a, nil
 }
 
 // withoutHost turns a URL into a path that begins with /ipfs/ or /ipns/, and returns the file name in
 // its query. It returns other texts as they are.
-func withoutHost(text string) (at, name string) {
-	u, err := url.Parse(asURL(text))
-	if err != nil || u.Host == "" {
-		return text, ""
+func withoutHost(text string) (at, name string, isURL bool) {
+	scheme, rest, isURL := cutScheme(text)
+	if !isURL {
+		return text, "", false
 	}
 
-	name = u.Query().Get("filename")
-	label, domain, _ := strings.Cut(u.Host, ".")
+	plain, query, _ := strings.Cut(rest, "?")
+	query, _, _ = strings.Cut(query, "#")
+	values, _ := url.ParseQuery(query) // it skips the pairs that it cannot read
+	if scheme != "ipfs" {
+		rest = plain
+	}
+
+	end := strings.IndexAny(rest+"/", "/?#")
+	host, at := rest[:end], rest[end:]
+	label, domain, _ := strings.Cut(host, ".")
 	namespace, _, _ := strings.Cut(domain, ".")
 	switch {
-	case u.Scheme == "ipfs" && u.Host == "ipfs": // a common mistake in the metadata of NFTs
-		return "/ipfs" + u.Path, name
-	case u.Scheme == "ipfs" || u.Scheme == "ipns":
-		return "/" + u.Scheme + "/" + u.Host + u.Path, name
-	case strings.HasPrefix(u.Path, "/ipfs/") && !isCID(label):
-		return u.Path, name
+	case scheme == "ipfs" && host == "ipfs": // a common mistake in the metadata of NFTs
+		at = "/ipfs" + at
+	case scheme == "ipfs" || scheme == "ipns":
+		at = "/" + scheme + "/" + host + at
+	case strings.HasPrefix(at, "/ipfs/") && !isCID(label):
 	case namespace == "ipfs" || namespace == "ipns":
-		return "/" + namespace + "/" + label + u.Path, name
+		at = "/" + namespace + "/" + label + at
 	}
-	return u.Path, name
+
+	// Directly after the CID, ? and # cannot belong to a name.
+	if i := strings.IndexAny(at, "?#"); i >= 0 && strings.Count(strings.TrimPrefix(at[:i], "/ipfs"), "/") == 1 {
+		at = at[:i]
+	}
+	return at, values.Get("filename"), true
 }
 
-// asURL mends what people write in place of a URL: an address at a gateway without "https://", and a
-// percent sign that stands for itself.
-func asURL(text string) string {
-	host, rest, _ := strings.Cut(text, "/")
-	isGateway := strings.Contains(host, ".ipfs.") || strings.Contains(host, ".") && strings.HasPrefix(rest, "ipfs/")
-	if isGateway {
-		text = "https://" + text
+// cutScheme splits a URL at "://". It also accepts an address at a gateway that lacks "https://".
+func cutScheme(text string) (scheme, rest string, isURL bool) {
+	first, below, _ := strings.Cut(text, "/")
+	scheme, hasScheme := strings.CutSuffix(first, ":")
+	isRelative := first == "" && strings.Contains(below, ".") && strings.Index(below, "/ipfs/") > 0
+	if (hasScheme || isRelative) && strings.HasPrefix(below, "/") {
+		return strings.ToLower(scheme), below[1:], true
 	}
-	if _, err := url.PathUnescape(text); err != nil {
-		return strings.ReplaceAll(text, "%", "%25")
+
+	isGateway := strings.Contains(first, ".ipfs.") || strings.Contains(first, ".") && strings.HasPrefix(below, "ipfs/")
+	return "https", text, isGateway
+}
+
+// percentDecoded returns a text as it is if a percent sign stands for itself.
+func percentDecoded(text string) string {
+	if decoded, err := url.PathUnescape(text); err == nil {
+		return decoded
 	}
 	return text
 }

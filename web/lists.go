@@ -24,6 +24,8 @@ import (
 const (
 	maxListRows     = 200
 	maxListProblems = 10
+	maxListFields   = 10
+	maxListNotice   = 400     // in bytes, because a notice travels in a cookie
 	maxListField    = 4 << 20 // size of the pasted addresses, in bytes
 )
 
@@ -38,10 +40,10 @@ type listsData struct {
 
 // Ref returns the CID of a row's item.
 func (*listsData) Ref(row lists.Row) string {
-	if a, err := pinset.ParseAddress(row.Address); err == nil && row.CID == "" {
-		return pinset.LookupCID(a.String()).String()
+	if row.CID == row.Address {
+		return row.CID
 	}
-	return row.CID
+	return lists.RowCID(row.Address).String()
 }
 
 func isInList(p *pinset.Pin) bool { return p.Type().Role == pinset.RoleList }
@@ -93,7 +95,8 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 		}
 		return &notice{Text: "The members search again for everything that is missing"}, nil
 	case "options":
-		return s.setListOptions(r, list, lists.Options{Replication: cmp.Or(strings.TrimSpace(form.Get("copies")), "0"), Gateway: new(form.Get("gateway"))})
+		copies := cmp.Or(strings.TrimSpace(form.Get("copies")), "0")
+		return s.setListOptions(r, list, lists.Options{Replication: copies, Gateway: new(form.Get("gateway")), Origins: new(form.Get("origins"))})
 	case "links":
 		return s.addLinks(r, list)
 	case "remove", "force":
@@ -110,45 +113,67 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 	return s.addList(r)
 }
 
-// addList reads the form for new addresses. Its file comes last, and is never kept in memory.
-func (s *Server) addList(r *http.Request) (*notice, error) {
-	r.PostForm = url.Values{"form": {"new"}, "then": {"/web/lists"}}
+// readListForm copies the fields of a form to r.PostForm, and returns its file. That comes last,
+// and is never kept in memory.
+func readListForm(r *http.Request) (file io.Reader, err error) {
 	parts, err := r.MultipartReader()
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "read the form")
 	}
 
-	var file io.Reader = strings.NewReader("")
-	for _, name := range []string{"name", "copies", "gateway", "addresses", "file"} {
+	for range maxListFields {
 		part, err := parts.NextPart()
-		if err != nil || part.FormName() != name {
-			return nil, pinset.Invalid("the form lacks the field %s", name)
-		}
-		if name == "file" {
-			file = part
+		if err != nil {
 			break
+		}
+		if part.FormName() == "file" {
+			return part, nil
 		}
 
 		text, err := io.ReadAll(io.LimitReader(part, maxListField+1))
 		if err != nil || len(text) > maxListField {
 			return nil, pinset.Invalid("the text is too long, or has not arrived").WithHint("choose a file instead")
 		}
-		r.PostForm.Set(name, strings.TrimSpace(string(text)))
+		r.PostForm.Set(part.FormName(), strings.TrimSpace(string(text)))
+	}
+	return nil, pinset.Invalid("the form lacks the field file")
+}
+
+func choiceOf(form url.Values) lists.Choice {
+	choice := lists.Choice{NameField: form.Get("name-field")}
+	for field := range strings.SplitSeq(form.Get("fields"), ",") {
+		if field = strings.TrimSpace(field); field != "" {
+			choice.Fields = append(choice.Fields, field)
+		}
+	}
+	return choice
+}
+
+// addList processes the form for new addresses.
+func (s *Server) addList(r *http.Request) (*notice, error) {
+	r.PostForm = url.Values{"form": {"new"}, "then": {"/web/lists"}}
+	file, err := readListForm(r)
+	if err != nil {
+		return nil, err
 	}
 
-	pasted := lists.Read(strings.NewReader(r.PostForm.Get("addresses")))
+	choice := choiceOf(r.PostForm)
+	pasted := lists.Read(strings.NewReader(r.PostForm.Get("addresses")), choice)
 	both := func(yield func(lists.Record, error) bool) {
 		for rec, err := range pasted {
 			if !yield(rec, err) || err != nil {
 				return
 			}
 		}
-		lists.Read(file)(yield)
+		lists.Read(file, choice)(yield)
 	}
 
 	options := lists.Options{Replication: r.PostForm.Get("copies")}
 	if gateway := r.PostForm.Get("gateway"); gateway != "" {
 		options.Gateway = &gateway
+	}
+	if origins := r.PostForm.Get("origins"); origins != "" {
+		options.Origins = &origins
 	}
 
 	list := lists.ByName{Name: r.PostForm.Get("name")}
@@ -168,15 +193,10 @@ func (s *Server) setListOptions(r *http.Request, list lists.ByName, options list
 	return &notice{Text: "Changed the list " + list.Name}, nil
 }
 
-// addLinks adds the addresses that the JSON files of a list contain.
+// addLinks adds the addresses that the saved data of a list contains.
 func (s *Server) addLinks(r *http.Request, list lists.ByName) (*notice, error) {
-	n, err := s.addRecords(r, list, lists.Options{}, func(yield func(lists.Record, error) bool) {
-		for e, err := range client.Stream(r.Context(), s.API, lists.Links, list) {
-			if !yield(lists.Record{Entry: e}, err) {
-				return
-			}
-		}
-	})
+	links := client.Stream(r.Context(), s.API, lists.Links, lists.LinksQuery{ByName: list, Pairs: true})
+	n, err := s.addRecords(r, list, lists.Options{}, lists.RecordsOf(links))
 	if errors.Is(err, lists.ErrEmpty) {
 		return &notice{Text: "The saved files link to nothing new"}, nil
 	}
@@ -190,24 +210,29 @@ func (s *Server) addRecords(r *http.Request, list lists.ByName, options lists.Op
 	switch {
 	case err != nil && total.Added > 0:
 		return nil, fmt.Errorf("%s, and then: %w", total.Summary(), err)
+	case errors.Is(err, lists.ErrEmpty) && len(total.LeftOut) > 0:
 	case err != nil:
 		return nil, err
-	case total.Failed == 0:
-		return &notice{Text: total.Summary()}, nil
 	}
 
-	var problems []string
-	for _, p := range total.Problems[:min(len(total.Problems), maxListProblems)] {
-		problems = append(problems, p.String())
+	text := total.Summary()
+	for _, line := range total.Details(maxListProblems) {
+		text += "; " + strings.TrimSpace(line)
 	}
-	return nil, pinset.Invalid("%s: %s", total.Summary(), strings.Join(problems, "; "))
+	if total.Failed > 0 {
+		return nil, pinset.Invalid("%s", text)
+	}
+	if len(text) > maxListNotice {
+		text = strings.ToValidUTF8(text[:maxListNotice], "") + "…"
+	}
+	return &notice{Text: text}, nil
 }
 
-// listReport sends the report about a list as CSV.
+// listReport sends the report about a list as CSV. If a file is posted, the report is about its entries.
 func (s *Server) listReport(w http.ResponseWriter, r *http.Request) {
 	list := lists.ByName{Name: r.URL.Query().Get("list")}
 	var report bytes.Buffer // a report that breaks off must not look complete
-	if err := lists.WriteCSV(&report, client.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: list})); err != nil {
+	if err := writeListReport(&report, r, client.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: list})); err != nil {
 		s.fail(w, r, err)
 		return
 	}
@@ -215,4 +240,22 @@ func (s *Server) listReport(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": list.Name + ".csv"}))
 	_, _ = report.WriteTo(w)
+}
+
+func writeListReport(w io.Writer, r *http.Request, rows iter.Seq2[lists.Row, error]) error {
+	if r.Method != http.MethodPost {
+		return lists.WriteCSV(w, rows)
+	}
+
+	r.PostForm = url.Values{}
+	file, err := readListForm(r)
+	if err != nil {
+		return err
+	}
+
+	report, err := lists.Against(lists.Read(file, choiceOf(r.PostForm)), rows, "")
+	if err != nil {
+		return err
+	}
+	return report.WriteCSV(w)
 }

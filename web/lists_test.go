@@ -52,7 +52,7 @@ func TestListPage(t *testing.T) {
 		}
 	}
 	expect("/web/lists?open=art&state=not-found", "9 of 10 saved, 1 not found", `max="10" value="9"`, "Sunrise", "Show not found", "Copies: 2.")
-	expect("/web/lists/report?list=art", listedCID+",Sunrise,not-found,0,0,\n")
+	expect("/web/lists/report?list=art", listedCID+",Sunrise,not-found,0,0,,\n")
 
 	path := "/web/lists"
 	post := func(kind, body string) (status int, answer string) {
@@ -76,10 +76,16 @@ func TestListPage(t *testing.T) {
 		_ = form.WriteField(field[0], field[1])
 	}
 	_ = form.Close()
-	if _, answer := post(form.FormDataContentType(), body.String()); !strings.Contains(answer, "2 addresses added, 1 not added: line 2") {
+	if _, answer := post(form.FormDataContentType(), body.String()); !strings.Contains(answer, "2 addresses added, 1 left out; left out 1 entry without an address; line 2") {
 		t.Errorf("after adding:\n%s", answer)
 	}
 
+	path = "/web/lists/report?list=art"
+	if _, answer := post(form.FormDataContentType(), body.String()); !strings.Contains(answer, "1,,"+listedCID+",not-found,0,") {
+		t.Errorf("the report on a file:\n%s", answer)
+	}
+
+	path = "/web/lists"
 	for _, do := range []string{"links", "options", "remove"} {
 		if status, answer := post("application/x-www-form-urlencoded", "list=art&do="+do); status >= 400 {
 			t.Errorf("%s: status %d:\n%s", do, status, answer)

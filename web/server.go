@@ -118,6 +118,7 @@ func New(c Config) *Server {
 	s.page("GET /web/lists", s.listPage)
 	s.action("POST /web/lists", s.listPage, s.changeLists)
 	s.routes.HandleFunc("GET /web/lists/report", s.private(s.listReport))
+	s.routes.HandleFunc("POST /web/lists/report", s.private(s.listReport))
 	s.page("GET /web/members", s.memberPage)
 	s.action("POST /web/members/change", s.memberPage, s.changeMember)
 	s.action("POST /web/members/admin", s.memberPage, s.chooseAdmin)

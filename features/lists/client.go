@@ -2,14 +2,7 @@ package lists
 
 import (
 	"cmp"
-	"encoding/csv"
-	"fmt"
-	"io"
 	"iter"
-	"strings"
-
-	"github.com/dustin/go-humanize"
-	"github.com/dustin/go-humanize/english"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -52,20 +45,16 @@ func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send
 
 	var readErr error
 	for rec, err := range records {
-		switch {
-		case err != nil:
-			readErr = err
-		case rec.Problem != "":
-			total.fail(rec.Entry, rec.Problem)
-		default:
-			next.add(rec.Entry)
-		}
-
-		if next.bytes < batchBytes {
-			continue
-		}
-		if err := flush(); err != nil {
-			return total, err
+		readErr = err
+		total.note(rec)
+		for _, e := range rec.Entries {
+			next.add(e)
+			if next.bytes < batchBytes {
+				continue
+			}
+			if err := flush(); err != nil {
+				return total, err
+			}
 		}
 	}
 
@@ -79,52 +68,28 @@ func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send
 	return total, cmp.Or(err, readErr)
 }
 
-// ErrEmpty is the error of AddAll if there are no records.
+// ErrEmpty is the error of AddAll if the records have neither addresses nor faults.
 var ErrEmpty error = pinset.Invalid("there are no addresses to add")
 
 func (b *batch) add(e Entry) {
-	const keys = 50 // the names of the fields
+	const keys = 70 // the names of the fields
 	b.entries = append(b.entries, e)
-	b.bytes += len(e.Address) + len(e.Name) + keys
+	b.bytes += len(e.Address) + len(e.Name) + len(e.Field) + len(e.From) + keys
 }
 
-// Summary returns a text such as "2 addresses added, 1 was there already".
-func (o Tally) Summary() string {
-	text := fmt.Sprintf("%s %s added", humanize.Comma(int64(o.Added)), english.PluralWord(o.Added, "address", "addresses"))
-	if o.Existed > 0 {
-		text += fmt.Sprintf(", %s %s there already", humanize.Comma(int64(o.Existed)), english.PluralWord(o.Existed, "was", "were"))
-	}
-	if o.Failed > 0 {
-		text += fmt.Sprintf(", %s not added", humanize.Comma(int64(o.Failed)))
-	}
-	return text
-}
-
-// WriteCSV writes a report that spreadsheets and Read understand.
-func WriteCSV(w io.Writer, rows iter.Seq2[Row, error]) error {
-	out := csv.NewWriter(w)
-	_ = out.Write([]string{"address", "name", "state", "copies", "bytes", "kept"}) // this only fills a buffer
-	for r, err := range rows {
-		kept := ""
-		if r.Kept != nil {
-			kept = r.Kept.String()
-		}
-		if err == nil {
-			err = out.Write([]string{r.Address, asText(r.Name), string(r.State), fmt.Sprint(r.Copies), fmt.Sprint(r.Bytes), kept})
-		}
-		if err != nil {
-			return err
+// RecordsOf turns the response of Links into records for AddAll.
+func RecordsOf(links iter.Seq2[Link, error]) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		for l, err := range links {
+			var r Record
+			if l.LeftOut != nil {
+				r.LeftOut = []BadEntry{*l.LeftOut}
+			} else if err == nil {
+				r.Entries = []Entry{l.Entry}
+			}
+			if !yield(r, err) {
+				return
+			}
 		}
 	}
-
-	out.Flush()
-	return out.Error()
-}
-
-// asText keeps a spreadsheet from running a stranger's name as a formula.
-func asText(name string) string {
-	if strings.IndexAny(name, "=+-@\t\r") == 0 {
-		return "'" + name
-	}
-	return name
 }

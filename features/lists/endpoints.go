@@ -2,7 +2,6 @@ package lists
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"time"
 
@@ -18,8 +17,8 @@ var (
 		Doc: "Add addresses to a list. Each line of the response is about some of them. Without addresses, change the options of the whole list."}
 	Show = api.Stream[ShowQuery, Row]{Method: "GET", Path: "/lists/{name}", Scope: pinset.ScopeRead,
 		Doc: "Report the state of each address in a list."}
-	Links = api.Stream[ByName, Entry]{Method: "GET", Path: "/lists/{name}/links", Scope: pinset.ScopeRead,
-		Doc: "Find the addresses that the saved JSON files of a list contain, and that the list lacks."}
+	Links = api.Stream[LinksQuery, Link]{Method: "GET", Path: "/lists/{name}/links", Scope: pinset.ScopeRead,
+		Doc: "Find the addresses that the saved data of a list contains, and name what cannot be read."}
 	Remove = api.Endpoint[RemoveQuery, RemovedList]{Method: "DELETE", Path: "/lists/{name}", Scope: pinset.ScopeAdmin,
 		Doc: "Remove all pins of a list. They can be restored like any others."}
 )
@@ -29,8 +28,8 @@ type State string
 
 const (
 	Saved    State = "saved"     // it has its minimum of copies
-	Partly   State = "partly"    // only a part of it was found, and that part has its minimum of copies
-	NotFound State = "not-found" // no member has it, and they have searched in vain
+	Partly   State = "partly"    // only a part of it or of its links was found, and that part has its minimum of copies
+	NotFound State = "not-found" // no member has ever had it, and they have searched in vain
 	Waiting  State = "waiting"   // it lacks copies for any other reason
 	Refused  State = "refused"   // it lacks copies, because members have no space for it
 	Short    State = "short"     // it is on a disk, but has too few copies
@@ -38,8 +37,8 @@ const (
 	Wrong    State = "wrong"     // its folder lacks the name in its path
 )
 
-// States returns all states, in the order in which people see them.
-func States() []State { return []State{Saved, Partly, NotFound, Waiting, Refused} }
+// States returns all states, from the best to the worst.
+func States() []State { return []State{Saved, Partly, Short, Waiting, Refused, NotFound, Wrong, Lost} }
 
 // ByName names a list.
 type ByName struct {
@@ -57,6 +56,7 @@ type AddRequest struct {
 type Options struct {
 	Replication string  `query:"replication"` // number of copies, as in 3, 2..3 or all; 0 for that of the cluster
 	Gateway     *string `query:"gateway"`     // address of an HTTPS gateway that has the data; empty for none
+	Origins     *string `query:"origins"`     // multiaddresses of peers that have the data, separated by commas; empty for none
 }
 
 // Entry is an address that is to be added.
@@ -65,6 +65,8 @@ type Entry struct {
 	Name    string `json:"name,omitempty"`   // name of the pin
 	Direct  bool   `json:"direct,omitempty"` // keep only the root block
 	Line    int    `json:"line,omitempty"`   // number of its line in a file, for messages
+	Field   string `json:"field,omitempty"`  // column or key in which it was found
+	From    string `json:"from,omitempty"`   // address of the row whose data links to it
 }
 
 // Entries is the body of Add.
@@ -75,24 +77,49 @@ func (Entries) MaxJSONBytes() int64 { return 16 << 20 }
 
 // Tally says what has become of some entries.
 type Tally struct {
-	Added    int        `json:"added"`
-	Existed  int        `json:"existed"`            // number of entries whose data was in the list already
-	Failed   int        `json:"failed"`             // number of entries that were not added
-	Problems []BadEntry `json:"problems,omitempty"` // why they were not added; a long list is cut off
+	Added    int              `json:"added"`
+	Existed  int              `json:"existed"`            // number of entries whose data was in the list already
+	Failed   int              `json:"failed"`             // number of entries that were left out because they were not understood
+	LeftOut  map[Omission]int `json:"left_out,omitempty"` // number of entries that were left out, by reason
+	Problems []BadEntry       `json:"problems,omitempty"` // the first of these for each reason
+
+	Fields     []string `json:"fields,omitempty"`      // the first columns or keys that have given addresses
+	NameFields []string `json:"name_fields,omitempty"` // and those that have given names
 }
 
-// BadEntry says why an entry was not added.
+// Omission is a reason to leave something out.
+type Omission string
+
+const (
+	Damaged    Omission = "damaged"     // it looks like a CID, but is none
+	NoAddress  Omission = "no-address"  // it contains no address
+	Unreadable Omission = "unreadable"  // pinfold cannot read or store it
+	NoData     Omission = "no-data"     // it is a CID, but names nothing that IPFS can fetch
+	Comment    Omission = "comment"     // its line begins with #
+	Indirect   Omission = "indirect"    // another pin includes it
+	OtherField Omission = "other-field" // the user has chosen other fields
+	NotSaved   Omission = "not-saved"   // no member has it, so its links are not known
+	TooLarge   Omission = "too-large"   // the file is too large to search for links
+)
+
+// BadEntry says why something was left out.
 type BadEntry struct {
-	Line    int    `json:"line,omitempty"`
-	Address string `json:"address"`
-	Reason  string `json:"reason"` // the end of a sentence that begins with the address
+	Line    int      `json:"line,omitempty"`
+	Address string   `json:"address"`
+	Kind    Omission `json:"kind"`
+	Reason  string   `json:"reason"` // the end of a sentence that begins with the address
 }
 
-func (p BadEntry) String() string {
-	if p.Line == 0 {
-		return fmt.Sprintf("%q %s", p.Address, p.Reason)
-	}
-	return fmt.Sprintf("line %d: %q %s", p.Line, p.Address, p.Reason)
+// LinksQuery contains the parameters of Links.
+type LinksQuery struct {
+	ByName
+	Pairs bool `query:"pairs"` // each pair of row and link that is not recorded yet, instead of each new address once
+}
+
+// Link is an address in the data of a row, which Add accepts, or else something that was left out.
+type Link struct {
+	Entry
+	LeftOut *BadEntry `json:"left_out,omitempty"`
 }
 
 // List is the summary of a list.
@@ -100,10 +127,11 @@ type List struct {
 	Name   string        `json:"name"`
 	Total  int           `json:"total"`  // number of addresses
 	Counts map[State]int `json:"counts"` // number of addresses in each state
-	Bytes  uint64        `json:"bytes"`  // total size of those that are saved
+	Bytes  uint64        `json:"bytes"`  // total size of what is on the disks, also with too few copies or in part
 
 	Replication string `json:"replication,omitempty"` // number of copies, as in 3, 2..3 or all; empty for that of the cluster
 	Gateway     string `json:"gateway,omitempty"`     // address of an HTTPS gateway that has the data
+	Origins     string `json:"origins,omitempty"`     // multiaddresses of peers that have the data, separated by commas
 
 	Waits string `json:"waits,omitempty"` // why addresses wait, if the members cannot search for them
 }
@@ -111,7 +139,7 @@ type List struct {
 // ShowQuery contains the parameters of Show.
 type ShowQuery struct {
 	ByName
-	State string `query:"state"` // only addresses in this state: saved, partly, not-found, waiting or refused
+	State string `query:"state"` // only addresses in this state: saved, partly, short, waiting, refused, not-found, wrong or lost
 }
 
 // Row is one line of the report about a list.
@@ -121,7 +149,8 @@ type Row struct {
 	Name    string `json:"name"`
 	State   State  `json:"state"`
 	Copies  int    `json:"copies"`
-	Bytes   uint64 `json:"bytes"` // size, or 0 if it is not known
+	Bytes   uint64 `json:"bytes"`          // size, or 0 if it is not known
+	Note    string `json:"note,omitempty"` // why the path is wrong, or which links are not saved
 
 	// Kept is set if no member has all of the data, but some is kept. Copies and Bytes are then about that.
 	Kept *pinset.Kept `json:"kept,omitempty"`
@@ -145,7 +174,7 @@ type service interface {
 	Lists(ctx context.Context) ([]List, error)
 	Add(ctx context.Context, r AddRequest) iter.Seq2[Tally, error]
 	Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error]
-	Links(ctx context.Context, q ByName) iter.Seq2[Entry, error]
+	Links(ctx context.Context, q LinksQuery) iter.Seq2[Link, error]
 	Remove(ctx context.Context, q RemoveQuery) (RemovedList, error)
 }
 

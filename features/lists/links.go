@@ -1,14 +1,16 @@
 package lists
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -18,137 +20,256 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const maxMetadata = 1 << 20 // size of the largest file that Links reads, in bytes
+const (
+	maxMetadata = 1 << 20         // size of the largest file that Links reads, in bytes
+	readTimeout = 2 * time.Minute // for one file or folder
+	cborCodec   = 0x51
+)
 
-// Links yields the addresses that the JSON files of a list contain and the list lacks, each once.
-// It reads the files and folders that a member has, also in part. It adds nothing, because a stranger's file
-// would then decide what fills the disk.
-func (k *Keeper) Links(ctx context.Context, list ByName) iter.Seq2[Entry, error] {
-	return func(yield func(Entry, error) bool) {
-		if err := k.findLinks(ctx, list, func(e Entry) bool { return yield(e, nil) }); err != nil {
-			yield(Entry{}, err)
+// Links yields the addresses that the saved data of a list contains. It names what it cannot read, and
+// goes on. It adds nothing, because a stranger's file would then decide what fills the disk.
+func (k *Keeper) Links(ctx context.Context, q LinksQuery) iter.Seq2[Link, error] {
+	return func(yield func(Link, error) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+
+		isStopped := false
+		err := k.findLinks(ctx, q, func(l Link) {
+			if !isStopped && !yield(l, nil) {
+				isStopped = true
+				cancel()
+			}
+		})
+		if err != nil && !isStopped {
+			yield(Link{}, err)
 		}
 	}
 }
 
-func (k *Keeper) findLinks(ctx context.Context, list ByName, emit func(Entry) bool) error {
-	pins, err := k.keys(ctx, list)
+func (k *Keeper) findLinks(ctx context.Context, q LinksQuery, emit func(Link)) error {
+	pins, err := k.keys(ctx, q.ByName)
 	if err != nil {
 		return err
 	}
-	f := &linkFinder{visited: cid.NewSet(), emit: emit}
-	if f.known, err = k.addresses(ctx, list); err != nil {
+	recorded, err := k.pairs(ctx, q.ByName)
+	if err != nil {
 		return err
 	}
 
+	known := cid.NewSet()
 	for _, p := range pins {
-		err := k.searchPin(ctx, f, p.CID)
-		if f.stopped {
-			return nil
+		known.Add(pinset.V1(p.CID))
+	}
+
+	for _, p := range pins {
+		isNew := known.Visit
+		if q.Pairs {
+			isNew = func(link cid.Cid) bool {
+				_, isRecorded := recorded[pair{row: pinset.V1(p.CID), link: link}.id(q.ByName)]
+				return !isRecorded || !known.Has(link)
+			}
 		}
-		if err != nil {
-			return fmt.Errorf("read %s: %w", p.CID, err)
+		if err := k.searchRow(ctx, p, isNew, emit); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (k *Keeper) searchPin(ctx context.Context, f *linkFinder, root cid.Cid) error {
-	s, err := k.cfg.Copies(ctx, root)
-	isWhole := func(p pinset.Pin) bool { return p.Mode == pinset.Recursive }
-	isPartial := s.Copies == 0 && s.Remnant != nil
-	if err != nil || s.Copies == 0 && !isPartial || !slices.ContainsFunc(s.Pins, isWhole) {
+func (k *Keeper) searchRow(ctx context.Context, key pinset.Pin, isNew func(cid.Cid) bool, emit func(Link)) error {
+	s, err := k.cfg.Copies(ctx, key.CID)
+	p, exists := pinOf(s.Pins, key.Owner)
+	if err != nil || !exists {
 		return err
+	}
+
+	row := rowOf(p, s)
+	name := cmp.Or(row.Name, row.Address)
+	f := &linkFinder{
+		row: row.Address, isDirect: p.Mode == pinset.Direct, hasHoles: s.Copies == 0,
+		visited: cid.NewSet(), found: cid.NewSet(), isNew: isNew, emit: emit,
+	}
+	root, err := cid.Decode(row.CID)
+	if err != nil || s.Copies == 0 && s.Remnant == nil {
+		f.leaveOut(name, NotSaved, "is not saved")
+		return nil
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	f.hasHoles = isPartial
-	return f.search(ctx, k.cfg.Reader(ctx, root), root, 0, 0)
+	f.dag = k.cfg.Reader(ctx, root)
+	f.search(ctx, root, name, 0, 0)
+	return ctx.Err()
 }
 
-// linkFinder is one search for links.
+func pinOf(pins []pinset.Pin, owner string) (p pinset.Pin, exists bool) {
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Owner == owner })
+	if i < 0 {
+		return p, false
+	}
+	return pins[i], true
+}
+
+// linkFinder searches the data of one row.
 type linkFinder struct {
-	known    map[pinset.Address]bool
-	visited  *cid.Set
-	emit     func(Entry) bool
-	stopped  bool // whether emit has returned false
-	hasHoles bool // whether the members have only a part of the pin that is being read
+	row      string // its address
+	isDirect bool
+	hasHoles bool // whether the members have only a part of it
+	dag      ipld.DAGService
+
+	visited *cid.Set // blocks
+	found   *cid.Set // links, and blocks that the row keeps anyway
+	isNew   func(link cid.Cid) bool
+	emit    func(Link)
 }
 
-// unlessHole returns err, unless it is about a block that was never found. In a whole pin, a missing
-// block is an error, because the result would lack links that exist.
-func (f *linkFinder) unlessHole(err error) error {
+func (f *linkFinder) leaveOut(name string, kind Omission, reason string) {
+	f.emit(Link{LeftOut: &BadEntry{Address: name, Kind: kind, Reason: reason}})
+}
+
+// search reads a file, a folder or a block, and all that is below it.
+func (f *linkFinder) search(ctx context.Context, k cid.Cid, name string, depth int, held dagblock.Held) {
+	if ctx.Err() != nil || !f.visited.Visit(k) {
+		return
+	}
+
+	children, err := f.read(ctx, k, name)
+	held, tooMany := held.AddLinks(children)
+	if tooMany != nil || depth > maxDepth {
+		children, err = nil, dagblock.ErrTooLarge
+	}
 	if f.hasHoles && errors.Is(err, pinset.ErrMissing) {
-		return nil
+		f.leaveOut(name, NotSaved, "is not saved")
+	} else if err != nil {
+		f.leaveOut(name, Unreadable, "cannot be read: "+shorten(err.Error(), maxWord))
 	}
-	return err
+
+	for _, l := range children {
+		below := name
+		if l.Name != "" {
+			below = names{}.below(name, l.Name)
+		}
+		f.search(ctx, l.Cid, below, depth+1, held)
+	}
 }
 
-// search reads a file, or all files below a folder.
-func (f *linkFinder) search(ctx context.Context, dag ipld.DAGService, k cid.Cid, depth int, held dagblock.Held) error {
-	isUnixFS := k.Type() == cid.DagProtobuf || k.Type() == cid.Raw
-	if !isUnixFS || depth > maxDepth || !f.visited.Visit(k) {
-		return nil
-	}
-	node, err := dag.Get(ctx, k)
+// read reports the addresses in one file or block, and returns what is below it, also after an error.
+func (f *linkFinder) read(ctx context.Context, k cid.Cid, name string) (children []*ipld.Link, err error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	node, err := f.dag.Get(ctx, k)
 	if err != nil {
-		return f.unlessHole(err)
+		return nil, err
 	}
 
-	if l, err := unixfs.StatNode(node, ""); err == nil && l.Dir {
-		return f.searchFolder(ctx, dag, node, depth, held)
+	if !f.isDirect {
+		children = node.Links()
 	}
-	opened, err := unixfs.OpenNode(ctx, dag, node)
-	file, isFile := opened.(*unixfs.File)
-	if err != nil || !isFile {
-		return nil // it is for example a symbolic link
+	if k.Type() == cid.DagProtobuf && (!f.isDirect || len(node.Links()) == 0) {
+		if l, err := unixfs.StatNode(node, ""); err == nil && l.Dir {
+			return unixfs.EntriesOf(ctx, f.dag, node)
+		}
+		opened, err := unixfs.OpenNode(ctx, f.dag, node)
+		if file, isFile := opened.(*unixfs.File); err == nil && isFile {
+			return nil, f.readFile(file, name)
+		}
 	}
+
+	for _, l := range children { // dag-json spells them out
+		f.found.Add(pinset.V1(l.Cid))
+	}
+	if k.Type() == cid.DagCBOR || k.Type() == cborCodec {
+		f.report(name, hitsInCBOR(node.RawData()))
+	} else {
+		f.report(name, hitsInFile(node.RawData()))
+	}
+	return children, nil
+}
+
+func (f *linkFinder) readFile(file *unixfs.File, name string) error {
 	defer file.Close()
 	if size, _ := file.Size(); size > maxMetadata {
+		f.leaveOut(name, TooLarge, "is too large to search")
 		return nil
 	}
 
 	data, err := io.ReadAll(io.LimitReader(file, maxMetadata))
-	if err != nil {
-		return f.unlessHole(err)
+	if err == nil {
+		f.report(name, hitsInFile(data))
 	}
-	return f.searchJSON(bytes.TrimPrefix(data, []byte("\ufeff")))
+	return err
 }
 
-func (f *linkFinder) searchFolder(ctx context.Context, dag ipld.DAGService, folder ipld.Node, depth int, held dagblock.Held) error {
-	links, missing := unixfs.EntriesOf(ctx, dag, folder)
-	held, err := held.AddLinks(links)
-	if err != nil {
-		return err
-	}
-
-	for _, l := range links {
-		if err := f.search(ctx, dag, l.Cid, depth+1, held); err != nil {
-			return err
+func (f *linkFinder) report(name string, hits []hit) {
+	used := names{}
+	for _, h := range hits {
+		if h.kind == NoAddress {
+			continue
 		}
-	}
-	return f.unlessHole(missing)
-}
-
-func (f *linkFinder) searchJSON(data []byte) error {
-	if !json.Valid(data) {
-		return nil
-	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	for token, err := decoder.Token(); err == nil; token, err = decoder.Token() {
-		text, _ := token.(string)
-		a, ok := parse(text)
-		if !ok || f.known[a.V1()] {
+		if h.kind != "" {
+			f.leaveOut(cmp.Or(h.text, name), h.kind, h.reason+", in "+name)
 			continue
 		}
 
-		f.known[a.V1()] = true
-		if !f.emit(Entry{Address: addressText(a), Name: shorten(a.Name, pinset.MaxName)}) {
-			f.stopped = true
-			return errStopped
+		link := RowCID(h.text)
+		if !f.found.Visit(link) {
+			continue
+		}
+		e := Entry{Address: h.text, Name: used.below(name, cmp.Or(h.field.String(), h.address.Name, "link")), Field: h.field.String(), From: f.row}
+		if f.isNew(link) {
+			f.emit(Link{Entry: e})
 		}
 	}
-	return nil
+}
+
+// hitsInFile scans data of any kind. Unlike a list, it has no comments and no indirect pins.
+func hitsInFile(data []byte) (hits []hit) {
+	data = bytes.TrimPrefix(data, []byte("\ufeff"))
+	if !json.Valid(data) {
+		hits, _ = scan(string(data))
+		return hits
+	}
+
+	j := &jsonReader{input: &source{Reader: bufio.NewReader(bytes.NewReader(data))}}
+	for d := range j.read {
+		hits = append(hits, d.hits...)
+	}
+	return hits
+}
+
+// hitsInCBOR scans each string by itself, because the bytes between two strings can look like letters.
+// It builds no tree, and takes the last string without an address as the key.
+func hitsInCBOR(data []byte) (hits []hit) {
+	const byteString, textString = 2, 3
+	var key *field
+	for len(data) > 0 {
+		major, length := data[0]>>5, uint64(data[0]&31)
+		data = data[1:]
+		if length >= 28 { // the pieces of a value without a length follow
+			continue
+		}
+		if length >= 24 {
+			size := min(1<<(length-24), len(data))
+			length = 0
+			for _, b := range data[:size] {
+				length = length<<8 | uint64(b)
+			}
+			data = data[size:]
+		}
+		if major != byteString && major != textString {
+			continue
+		}
+
+		text := string(data[:min(length, uint64(len(data)))])
+		data = data[len(text):]
+		found, _ := scanField(text)
+		for _, h := range found {
+			h.field = key
+			hits = append(hits, h)
+		}
+		if len(found) == 0 && major == textString {
+			key = &field{name: shorten(text, maxQuoted)}
+		}
+	}
+	return hits
 }

@@ -1,11 +1,12 @@
 // Package lists keeps lists of addresses that people want to rescue. A list is all pins with the
-// owner list:NAME, so it needs no record and no loop. Its states come from the survey of package
-// overview.
+// owner list:NAME, so it needs no loop. Its states come from the survey of package overview, and from
+// records that say which rows link to which.
 //
 // Clients read files themselves, with Read and AddAll, and send the addresses in batches.
 package lists
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,6 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/features/overview"
@@ -29,8 +29,9 @@ import (
 
 // Config contains the parts of the program that a Keeper uses.
 type Config struct {
-	Pins   Pins
-	Survey Survey
+	Pins    Pins
+	Records Records
+	Survey  Survey
 	// Copies counts the copies of a CID from the status reports; see package status.
 	Copies func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 	// Reader reads a DAG from the members and the IPFS node; see package fetch.
@@ -41,7 +42,14 @@ type Config struct {
 type Pins interface {
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
-	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) error
+}
+
+// Records reads and changes the replicated state; see package crdtstate.
+type Records interface {
+	Pin(ctx context.Context, k cid.Cid, owner string) (pinset.Pin, error)
+	Records(ctx context.Context, prefix string) (map[string][]byte, error)
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 }
 
 // Survey knows the states of all pins; see package overview.
@@ -54,6 +62,7 @@ type Survey interface {
 type Keeper struct {
 	members *members.Members
 	cfg     Config
+	links   linkCache
 }
 
 // New returns a Keeper.
@@ -62,14 +71,6 @@ func New(ms *members.Members, cfg Config) *Keeper { return &Keeper{members: ms, 
 func addressOf(p pinset.Pin) string {
 	if p.Address != "" {
 		return addressText(p.At())
-	}
-	return p.CID.String()
-}
-
-// fileOf returns the CID to which the address of a pin leads, or "" if that is not known yet.
-func fileOf(p pinset.Pin, s pinset.Summary) string {
-	if s.Path != nil {
-		return s.Path.Target
 	}
 	return p.CID.String()
 }
@@ -122,6 +123,10 @@ func (k *Keeper) keys(ctx context.Context, list ByName) (pins []pinset.Pin, err 
 
 func stateOf(s overview.Standing) State {
 	switch {
+	case s.Wrong:
+		return Wrong
+	case s.Lost:
+		return Lost
 	case s.State == overview.ItemSafe:
 		return Saved
 	case s.State == overview.ItemPartial:
@@ -130,6 +135,8 @@ func stateOf(s overview.Standing) State {
 		return NotFound
 	case s.Refused:
 		return Refused
+	case s.State == overview.ItemShort && s.OnDisk:
+		return Short
 	}
 	return Waiting
 }
@@ -141,21 +148,30 @@ func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
 		return nil, err
 	}
 
-	all := summarise(standings)
+	all, err := k.summarise(ctx, standings)
+	if err != nil {
+		return nil, err
+	}
+
 	for i, l := range all {
-		p, err := k.options(ctx, ByName{Name: l.Name})
+		p, exists, err := k.options(ctx, ByName{Name: l.Name})
 		if err != nil && pinset.KindOf(err) != pinset.KindInvalid { // the API for pins can make a list with any name
 			return nil, err
 		}
+		if err == nil && !exists { // the survey is older than its removal
+			all[i].Total = 0
+		}
+
 		all[i].Gateway = p.Gateway
+		all[i].Origins = strings.Join(p.Origins, ",")
 		if !p.Replication.IsDefault() {
 			all[i].Replication = p.Replication.String()
 		}
 	}
-	return all, nil
+	return slices.DeleteFunc(all, func(l List) bool { return l.Total == 0 }), nil
 }
 
-func summarise(standings overview.Standings) []List {
+func (k *Keeper) summarise(ctx context.Context, standings overview.Standings) ([]List, error) {
 	byName := map[string]List{}
 	for p := range standings.InLists() {
 		name, _ := pinset.RoleList.NameOf(p.Owner)
@@ -167,8 +183,8 @@ func summarise(standings overview.Standings) []List {
 		state := stateOf(p.Standing)
 		l.Total++
 		l.Counts[state]++
-		if state == Saved {
-			l.Bytes += p.Size
+		if state == Saved || p.OnDisk {
+			l.Bytes += cmp.Or(p.Part, p.Size)
 		}
 		if p.NoNetwork {
 			l.Waits = "the members cannot reach the public IPFS network; check their connection to the Internet"
@@ -178,9 +194,22 @@ func summarise(standings overview.Standings) []List {
 
 	all := []List{}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		all = append(all, byName[name])
+		linked, err := k.linkedRows(ctx, standings, ByName{Name: name})
+		if err != nil {
+			return nil, err
+		}
+
+		l := byName[name]
+		for row, r := range linked {
+			if own := stateOf(standings.Of(row)); l.Counts[own] > 0 {
+				l.Counts[own]--
+				l.Counts[r.state]++
+			}
+		}
+		maps.DeleteFunc(l.Counts, func(_ State, n int) bool { return n == 0 })
+		all = append(all, l)
 	}
-	return all
+	return all, nil
 }
 
 // Words returns the state as part of a sentence.
@@ -203,7 +232,8 @@ func (l List) Progress() string {
 // Health returns one line for each list. They are no warnings, because package overview warns
 // about missing copies.
 func (k *Keeper) Health() (findings []health.Finding) {
-	for _, l := range summarise(k.cfg.Survey.Standings()) {
+	all, _ := k.summarise(context.Background(), k.cfg.Survey.Standings()) // other checks report a state that cannot be read
+	for _, l := range all {
 		findings = append(findings, health.Finding{Code: "list", Severity: health.Info, Title: fmt.Sprintf("list %s: %s", l.Name, l.Progress())})
 	}
 	return findings
@@ -216,6 +246,10 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 		if q.State != "" && !slices.Contains(States(), State(q.State)) {
 			err = pinset.Invalid("state %q: want one of %v", q.State, States())
 		}
+		var linked map[cid.Cid]linkedRow
+		if err == nil {
+			linked, err = k.linkedRows(ctx, standings, q.ByName)
+		}
 		if err != nil {
 			yield(Row{}, err)
 			return
@@ -227,7 +261,8 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 				yield(Row{}, err)
 				return
 			}
-			state := stateOf(standings.Of(p.CID))
+			links := linked[pinset.V1(p.CID)]
+			state := cmp.Or(links.state, stateOf(standings.Of(p.CID)))
 			if !isWanted(state) {
 				continue
 			}
@@ -236,13 +271,9 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 			if state == Saved && s.Short > 0 { // the survey is older than a loss, or than new options
 				state = Waiting
 			}
-			row := Row{Address: addressOf(p), CID: fileOf(p, s), Name: p.Name, State: state, Copies: s.Copies, Bytes: p.Size}
-			if r := s.Remnant; r != nil {
-				row.Copies, row.Bytes = r.Copies, r.Size
-				if r.Total > 0 {
-					row.Kept = &r.Kept
-				}
-			}
+			row := rowOf(p, s)
+			row.State = state
+			row.Note = cmp.Or(row.Note, joinNotes(links.notes))
 			if (err != nil || isWanted(state)) && !yield(row, err) {
 				return
 			}
@@ -250,8 +281,25 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 	}
 }
 
-// parallelRemovals lets the state write many removals with one sync of the disk.
-const parallelRemovals = 128
+// rowOf returns the row of a pin, without its state.
+func rowOf(p pinset.Pin, s pinset.Summary) Row {
+	row := Row{Address: addressOf(p), Name: p.Name, Copies: s.Copies, Bytes: p.Size}
+	if !p.IsLookup() {
+		row.CID = p.CID.String()
+	} else if s.Path != nil {
+		row.CID = s.Path.Target
+		row.Bytes = s.Path.Size
+		row.Note = s.Path.Wrong
+	}
+
+	if r := s.Remnant; r != nil {
+		row.Copies, row.Bytes = r.Copies, r.Size
+		if r.Total > 0 {
+			row.Kept = &r.Kept
+		}
+	}
+	return row
+}
 
 // Remove removes all pins of a list. The limit on mass removal applies.
 func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error) {
@@ -261,32 +309,12 @@ func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error)
 	}
 
 	began := slices.MinFunc([]time.Time{k.members.Now(), k.members.CorrectedNow()}, time.Time.Compare)
-	removed := RemovedList{Pins: len(pins), Owner: q.owner(), Since: began.UTC().Truncate(time.Second)}
-	unpin := func(ctx context.Context, p pinset.Pin, batch int) error {
-		_, _, err := k.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Batch: uint64(batch), Force: q.Force, AllVersions: true})
-		switch {
-		case pinset.KindOf(err) == pinset.KindNotFound:
-			return nil
-		case errors.Is(err, pinset.ErrMassRemoval):
-			return pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all pins", pinset.ErrMassRemoval, q.Name)
-		}
-		return err
+	err = k.cfg.Pins.UnpinAll(ctx, pins, q.Force)
+	if errors.Is(err, pinset.ErrMassRemoval) {
+		return RemovedList{}, pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all pins", pinset.ErrMassRemoval, q.Name)
 	}
-
-	// The first removal checks the limit for all of them.
-	if err := unpin(ctx, pins[0], len(pins)); err != nil {
-		return RemovedList{}, err
+	if err != nil {
+		return RemovedList{}, fmt.Errorf("the list was not removed, or only a part of it: %w", err)
 	}
-
-	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(parallelRemovals)
-	for _, p := range pins[1:] {
-		if running.Err() == nil {
-			g.Go(func() error { return unpin(running, p, 0) })
-		}
-	}
-	if err := errors.Join(g.Wait(), ctx.Err()); err != nil {
-		return RemovedList{}, fmt.Errorf("only a part of the list was removed: %w", err)
-	}
-	return removed, nil
+	return RemovedList{Pins: len(pins), Owner: q.owner(), Since: began.UTC().Truncate(time.Second)}, nil
 }

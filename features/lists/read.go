@@ -3,9 +3,11 @@ package lists
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
 	"io"
 	"iter"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -13,35 +15,67 @@ import (
 )
 
 const (
-	maxLine     = 64 << 10 // in bytes
-	maxRowLines = 50       // lines that a row of CSV can span
-	maxAddress  = 1024     // in bytes
-	maxQuoted   = 80       // bytes of a bad line that its problem repeats
-	maxTitle    = 40       // a longer text in the first row is more likely a damaged CID than a title
+	maxText   = 4 << 20 // bytes of a line or string that are scanned at once; metadata can contain a picture
+	maxQuoted = 80      // bytes of the input that a message repeats
 )
 
-// Record is an address in a file, or a line that should have had one.
+// Record is one entry of a file: a line, a row of CSV, or an object of JSON.
 type Record struct {
-	Entry
-	Problem string // why the line was not understood; "" if Entry has an address
+	Line      int
+	Name      string
+	NameField string // the column or key that has given Name, or ""
+	Entries   []Entry
+	LeftOut   []BadEntry
+
+	cells     []string // of a row of CSV
+	separator byte     // only set for the row of titles
 }
 
-// Read yields the records in lines of text, CSV, JSON, or the output of `ipfs pin ls`. Its memory
-// does not grow with the input. An error ends the sequence, and the records before it are valid.
-func Read(input io.Reader) iter.Seq2[Record, error] {
+// Choice says which columns or keys of a file count. The zero value takes all addresses, and guesses the names.
+type Choice struct {
+	Fields    []string
+	NameField string
+}
+
+// Read yields the entries of any text. All of it goes through the same scanner. CSV and JSON only supply
+// names and the ends of fields, so a fault in them hides no address. Its memory does not grow with
+// the input. An error ends the sequence, and the records before it are valid.
+func Read(input io.Reader, choice Choice) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		r := bufio.NewReaderSize(input, maxLine)
-		isJSON, err := sniff(r)
-		emit := func(rec Record) bool { return yield(rec, nil) }
-		switch {
-		case err != nil:
-		case isJSON:
-			err = readJSON(r, emit)
-		default:
-			err = (&textReader{input: r}).read(emit)
-		}
+		in := &source{Reader: bufio.NewReader(input)}
+		isJSON, err := sniff(in.Reader)
 		if err != nil {
 			yield(Record{}, err)
+			return
+		}
+
+		drafts := (&textReader{input: in, choice: choice}).read
+		if isJSON {
+			drafts = (&jsonReader{input: in, choice: choice}).read
+		}
+
+		unused := slices.Clone(choice.Fields)
+		isEmpty := true
+		isNamed := choice.NameField == ""
+		for d := range drafts {
+			isEmpty = false
+			isNamed = isNamed || d.name.rank == rankChosen
+			for _, h := range d.hits {
+				unused = slices.DeleteFunc(unused, h.field.isIn)
+			}
+			if !yield(d.record(choice), nil) {
+				return
+			}
+		}
+
+		switch {
+		case in.err != io.EOF:
+			yield(Record{}, in.err)
+		case isEmpty:
+		case len(unused) > 0:
+			yield(Record{}, pinset.Invalid("no address is in a field called %q", unused[0]))
+		case !isNamed:
+			yield(Record{}, pinset.Invalid("no name is in a field called %q", choice.NameField))
 		}
 	}
 }
@@ -60,8 +94,7 @@ func sniff(r *bufio.Reader) (isJSON bool, err error) {
 	}
 
 	text := bytes.TrimPrefix(start, []byte("\ufeff"))
-	first := bytes.TrimSpace(text)
-	isJSON = len(first) > 0 && (first[0] == '{' || first[0] == '[')
+	isJSON = beginsAsJSON(text)
 	_, err = r.Discard(len(start) - len(text))
 	return isJSON, err
 }
@@ -70,218 +103,233 @@ func errBinary() error {
 	return pinset.Invalid("this is not a text file in UTF-8").WithHint("if it is a spreadsheet, save it as “CSV UTF-8”")
 }
 
-// newRecord returns the record for the text of an address.
-func newRecord(line int, address, name string, direct bool) Record {
-	a, ok := parse(address)
-	if !ok {
-		return badRecord(line, address, "is not an address on IPFS")
+// beginsAsJSON tells JSON from other text that begins with a bracket, such as a link in Markdown.
+func beginsAsJSON(text []byte) bool {
+	text = bytes.TrimSpace(text)
+	inner := bytes.TrimLeft(text, "[ \t\r\n")
+	if bytes.HasPrefix(text, []byte("[")) {
+		return len(inner) == 0 || inner[0] == '{' || inner[0] == '"' || bytes.HasPrefix(text, []byte("[[")) || json.Valid(text)
 	}
-	if name = strings.TrimSpace(name); name == "" {
-		name = a.Name
-	}
-	return Record{Entry: Entry{Line: line, Address: addressText(a), Name: shorten(name, pinset.MaxName), Direct: direct}}
+	return bytes.HasPrefix(text, []byte("{"))
 }
 
-func badRecord(line int, text, problem string) Record {
-	return Record{Entry: Entry{Line: line, Address: shorten(strings.TrimSpace(text), maxQuoted)}, Problem: problem}
+// source reads text in pieces of a limited size.
+type source struct {
+	*bufio.Reader
+	breaks int   // number of line breaks that were read
+	err    error // why the input has ended
 }
 
-func parse(text string) (a pinset.Address, ok bool) {
-	if len(text) > maxAddress {
-		return a, false
+// peek returns the next byte, or 0 at the end.
+func (s *source) peek() byte {
+	if s.err != nil {
+		return 0
 	}
-	a, err := pinset.ParseAddress(text)
-	return a, err == nil && len(addressText(a)) <= maxAddress
+	next, err := s.Peek(1)
+	if err == nil && next[0] == 0 {
+		err = errBinary()
+	}
+	if err != nil {
+		s.err = err
+		return 0
+	}
+	return next[0]
 }
 
-func isAddress(text string) bool {
-	_, ok := parse(text)
-	return ok
+// take reads the next byte if it is c, and reports whether it was.
+func (s *source) take(c byte) bool {
+	if s.peek() != c {
+		return false
+	}
+	if c == '\n' {
+		s.breaks++
+	}
+	_, _ = s.Discard(1) // the byte is in the buffer
+	return true
 }
 
-// addressText returns an address as one word, which Read understands.
-func addressText(a pinset.Address) string {
-	if a.Path == "" {
-		return a.Root.String()
-	}
-	at := url.URL{Scheme: "ipfs", Host: a.Root.String(), Path: "/" + a.Path}
-	return strings.NewReplacer(",", "%2C", ";", "%3B").Replace(at.String())
+// piece is a line or a string, or a part of a long one.
+type piece struct {
+	text      string
+	line      int
+	continues bool // whether the next piece belongs to it
+	isTorn    bool // whether it ends where an address could go on
 }
 
-// shorten returns valid UTF-8 of at most limit bytes.
-func shorten(text string, limit int) string {
-	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
-}
-
-// textReader reads lines and CSV.
-type textReader struct {
-	input *bufio.Reader
-	err   error    // why the input has ended
-	ahead []string // lines that were read, but not used yet
-	line  int      // number of lines used
-
-	started   bool     // whether a row was used
-	separator byte     // of the row of titles, or 0
-	titles    []string // in lower case
-}
-
-// peek returns the i-th line that is not used yet. It cuts a long line at maxLine bytes.
-func (t *textReader) peek(i int) (line string, exists bool) {
-	for len(t.ahead) <= i && t.err == nil {
-		data, err := t.input.ReadSlice('\n')
-		text := string(data)
-		for err == bufio.ErrBufferFull {
-			_, err = t.input.ReadSlice('\n')
-		}
-
-		t.err = err
-		if strings.Contains(text, "\x00") {
-			t.err = errBinary()
-		}
-		if text != "" && (t.err == nil || t.err == io.EOF) {
-			t.ahead = append(t.ahead, text)
-		}
-	}
-
-	if i >= len(t.ahead) {
-		return "", false
-	}
-	return t.ahead[i], true
-}
-
-func (t *textReader) read(emit func(Record) bool) error {
-	for text, exists := t.peek(0); exists; text, exists = t.peek(0) {
-		rec, lines, found := t.record(text)
-		t.line += lines
-		t.ahead = slices.Delete(t.ahead, 0, lines)
-		if found && !emit(rec) {
-			return nil
-		}
-	}
-
-	if t.err == io.EOF {
-		return nil
-	}
-	return t.err
-}
-
-// record returns the record that begins with the next line, and how many lines it spans.
-func (t *textReader) record(text string) (rec Record, lines int, found bool) {
-	number := t.line + 1
-	trimmed := strings.TrimSpace(text)
-	if strings.Trim(trimmed, ",;") == "" || t.isComment(trimmed) {
-		return rec, 1, false
-	}
-	if len(text) >= maxLine {
-		return badRecord(number, text, "is too long for a line"), 1, true
-	}
-
-	isFirst := !t.started
-	t.started = true
-	for _, separator := range []byte{t.separator, '\t', ',', ';'} {
-		if row, lines := t.row(separator); slices.ContainsFunc(row, isAddress) && len(row) > 1 {
-			return t.fromRow(number, row, separator), lines, true
-		}
-	}
-	if isFirst && t.takeTitles(trimmed) {
-		return rec, 1, false
-	}
-
-	rec, found = fromWords(number, trimmed)
-	return rec, 1, found
-}
-
-// isComment reports whether a line is a comment. Below a row of titles, a name such as #12 can
-// begin a row.
-func (t *textReader) isComment(text string) bool {
-	return text[0] == '#' && (t.separator == 0 || strings.IndexByte(text, t.separator) < 0)
-}
-
-// row returns the fields of the next row of CSV, or nil if its quotes do not match.
-func (t *textReader) row(separator byte) (fields []string, lines int) {
-	var text string
-	for separator != 0 && lines < maxRowLines && len(text) < maxLine {
-		line, exists := t.peek(lines)
-		if !exists {
+// until reads up to one of some bytes, or to the end of the line. A backslash hides a quote.
+// After maxText bytes, it stops at the next byte that ends an address.
+func (s *source) until(stops string) piece {
+	p := piece{line: s.breaks + 1}
+	var text strings.Builder
+	isEscaped := false
+	for c := s.peek(); c != 0 && c != '\n'; c = s.peek() {
+		if strings.IndexByte(stops, c) >= 0 && (!isEscaped || c != '"') {
 			break
 		}
-		text += line
-		lines++
-		if fields, isOpen := splitRow(strings.TrimRight(text, "\r\n"), separator); !isOpen {
-			return fields, lines
+		if excess := text.Len() - maxText; excess > 0 {
+			p.isTorn = excess > 2*pinset.MaxAddress || excess > pinset.MaxAddress && !isAlphanumeric(c)
+			p.continues = p.isTorn || endsAddress(rune(c)) && !isEscaped
 		}
+		if p.continues {
+			break
+		}
+
+		isEscaped = c == '\\' && !isEscaped
+		text.WriteByte(c)
+		_, _ = s.Discard(1) // the byte is in the buffer
 	}
-	return nil, 0
+
+	p.text = text.String()
+	return p
 }
 
-// splitRow splits a row of CSV. isOpen is true if the text ends within quotes. Unlike
-// encoding/csv, it lets the caller go back to the next line after a stray quote.
-func splitRow(text string, separator byte) (fields []string, isOpen bool) {
-	for more := true; more; {
-		var field string
-		rest, isQuoted := strings.CutPrefix(strings.TrimLeft(text, " "), `"`)
-		if !isQuoted {
-			field, text, more = strings.Cut(text, string(separator))
-			fields = append(fields, strings.TrimSpace(field))
-			continue
-		}
-
-		end := strings.IndexByte(strings.ReplaceAll(rest, `""`, "  "), '"')
-		if end < 0 {
-			return nil, true
-		}
-		fields = append(fields, strings.ReplaceAll(rest[:end], `""`, `"`))
-		text, more = strings.CutPrefix(rest[end+1:], string(separator))
-		if !more && text != "" {
-			return nil, false
-		}
-	}
-	return fields, false
+// field is the title or number of a column, or the keys that lead to a value in JSON.
+type field struct {
+	name   string
+	parent *field
 }
 
-// takeTitles reports whether the first line has the titles of the columns, and notes them.
-func (t *textReader) takeTitles(text string) bool {
-	text = strings.ToLower(text)
-	isLong := func(title string) bool { return len(title) > maxTitle }
-	for _, separator := range []byte{'\t', ',', ';'} {
-		if titles, _ := splitRow(text, separator); len(titles) > 1 && !slices.ContainsFunc(titles, isLong) {
-			t.separator, t.titles = separator, titles
-			return true
-		}
+// isIn reports whether a field has a name such as "image" or "metadata.image", or lies below such a field.
+func (f *field) isIn(name string) bool { return f != nil && (f.is(name) || f.parent.isIn(name)) }
+
+func (f *field) is(name string) bool {
+	if f == nil || name == "" {
+		return false
 	}
-	return slices.Contains([]string{"cid", "address", "hash", "url"}, strings.Trim(text, `"`))
+	before, isBelow := strings.CutSuffix(strings.ToLower(name), "."+strings.ToLower(f.name))
+	return strings.EqualFold(f.name, name) || isBelow && f.parent.is(before)
 }
 
-// fromRow returns the record of a row that contains an address.
-func (t *textReader) fromRow(line int, row []string, separator byte) Record {
-	column := func(title string, otherwise func(string) bool) string {
-		i := slices.Index(t.titles, title)
-		if i < 0 || separator != t.separator {
-			i = slices.IndexFunc(row, otherwise)
-		}
-		if i < 0 || i >= len(row) {
-			return ""
-		}
-		return row[i]
+func (f *field) String() string {
+	if f == nil {
+		return ""
 	}
-
-	isText := func(field string) bool { return field != "" && !isAddress(field) }
-	return newRecord(line, column("cid", isAddress), column("name", isText), false)
+	return f.name
 }
 
-// fromWords returns the record of a line without columns. It leaves out indirect pins.
-func fromWords(line int, text string) (rec Record, found bool) {
-	words := strings.Fields(text)
-	unquote := func(word string) string { return strings.Trim(word, `"`) }
-	i := slices.IndexFunc(words, func(word string) bool { return isAddress(unquote(word)) })
-	if i < 0 {
-		return badRecord(line, text, "is not an address on IPFS"), true
+// peerFields contain peer IDs, the older of which look like CIDs.
+var peerFields = []string{"allocations", "user_allocations", "peer_map", "peer", "peers", "peerid", "peer_id", "ipfs_peer_id"}
+
+// hitsIn scans a piece of a file.
+func hitsIn(p piece, f *field, scanner func(string) ([]hit, string)) (hits []hit, rest string) {
+	hits, rest = scanner(p.text)
+	switch {
+	case p.isTorn:
+		hits = append(hits, leftOut(Unreadable, p.text, "is too long for one word"))
+	case len(hits) == 0 && rest != "" && rest != "null" && f.is("cid"):
+		hits = append(hits, leftOut(NoAddress, p.text, "is not an address on IPFS"))
 	}
 
-	address, mode := unquote(words[i]), ""
-	words = slices.Delete(words, i, i+1)
-	if i == 0 && len(words) > 0 && slices.Contains([]string{"recursive", "direct", "indirect"}, words[0]) {
-		mode, words = words[0], words[1:]
+	for i := range hits {
+		hits[i].line = p.line
+		hits[i].field = f
+		if slices.ContainsFunc(peerFields, f.isIn) {
+			hits[i].leaveOut(NoData, "is the ID of a peer")
+		}
 	}
-	return newRecord(line, address, strings.Join(words, " "), mode == "direct"), mode != "indirect"
+	return hits, rest
+}
+
+// label is a text that could name an entry. The first one of the highest rank does.
+type label struct {
+	text, field string
+	rank        int
+}
+
+const (
+	rankText = iota + 1
+	rankKey
+	rankTitle // from here on, the field is meant as a name
+	rankName
+	rankChosen
+)
+
+func (c Choice) label(f *field, text string) label {
+	l := label{text: shorten(strings.TrimSpace(text), pinset.MaxName), field: f.String(), rank: rankText}
+	switch {
+	case l.text == "":
+		return label{}
+	case f.is(c.NameField):
+		l.rank = rankChosen
+	case f.is("name"):
+		l.rank = rankName
+	case slices.ContainsFunc([]string{"title", "filename", "file_name", "file"}, f.is):
+		l.rank = rankTitle
+	}
+	return l
+}
+
+func (l *label) consider(other label) {
+	if other.rank > l.rank {
+		*l = other
+	}
+}
+
+// draft is an entry as a reader has found it.
+type draft struct {
+	line    int
+	hits    []hit
+	name    label
+	mode    string // as `ipfs pin ls` prints it
+	excerpt string // for the message if there are no hits
+
+	cells     []string
+	separator byte
+}
+
+func (d draft) record(choice Choice) Record {
+	r := Record{Line: d.line, Name: d.name.text, NameField: d.name.field, cells: d.cells, separator: d.separator}
+	if len(d.hits) == 0 && d.separator == 0 {
+		d.hits = []hit{leftOut(NoAddress, d.excerpt, "has no address on IPFS")}
+	}
+
+	seen := map[pinset.Address]bool{} // an entry often has a CID, and also its address at a gateway
+	for _, h := range d.hits {
+		if strings.HasPrefix(d.mode, "indirect") {
+			h.leaveOut(Indirect, "is pinned indirectly")
+		}
+		isOther := len(choice.Fields) > 0 && !slices.ContainsFunc(choice.Fields, h.field.isIn)
+		if isOther && (h.kind == "" || h.field != nil) {
+			h.leaveOut(OtherField, "is in another field")
+		}
+
+		line := cmp.Or(h.line, d.line)
+		if h.kind != "" {
+			r.LeftOut = append(r.LeftOut, BadEntry{Line: line, Address: h.text, Kind: h.kind, Reason: h.reason})
+		} else if !seen[h.address.V1()] {
+			seen[h.address.V1()] = true
+			r.Entries = append(r.Entries, Entry{Line: line, Address: h.text, Name: h.address.Name, Field: h.field.String(), Direct: d.mode == "direct"})
+		}
+	}
+
+	used := names{}
+	for i, e := range r.Entries {
+		if len(r.Entries) == 1 {
+			r.Name = cmp.Or(r.Name, shorten(e.Name, pinset.MaxName))
+			r.Entries[i].Name = r.Name
+		} else if r.Name == "" {
+			r.Entries[i].Name = shorten(cmp.Or(e.Name, e.Field), pinset.MaxName)
+		} else {
+			r.Entries[i].Name = used.below(r.Name, cmp.Or(e.Field, e.Name, fmt.Sprint(i+1)))
+		}
+	}
+	return r
+}
+
+// names counts how often each field of one entry has named an address.
+type names map[string]int
+
+// below returns NAME/FIELD, with a number if the field has several addresses.
+func (n names) below(name, field string) string {
+	field = shorten(field, pinset.MaxName/2)
+	n[field]++
+	if n[field] > 1 {
+		field += fmt.Sprint("-", n[field])
+	}
+	return shorten(name, pinset.MaxName-len(field)-1) + "/" + field
+}
+
+// shorten returns valid UTF-8 of at most limit bytes. The result does not keep text in memory.
+func shorten(text string, limit int) string {
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), limit)], ""))
 }

@@ -2,161 +2,237 @@ package lists
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
-	"io"
+	"regexp"
+	"slices"
 	"strings"
-
-	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
-	maxToken = 4 << 20 // in bytes; metadata can contain a picture as a string
-	maxDepth = 100
+	maxDepth   = 100
+	maxPending = 1000 // hits that wait for the object around them to end
+	maxJoined  = 32   // an object with more addresses is a collection, and not one entry
 )
 
-var errStopped = errors.New("the caller has stopped reading")
+// addressTitle matches the titles and keys that only say that an address follows, and so are no names.
+var addressTitle = regexp.MustCompile(`(?i)^(ipfs|(ipfs|root|content)?[_ ]?(pin_?)?(cid|hash|address|ur[il]|link|root|pin|key)(e?s)?)$`)
 
-// jsonReader finds the records in a sequence of JSON values.
+// jsonReader finds the entries in a sequence of JSON values. It accepts any text. Each string with an
+// address begins as an entry of its own. An object joins those inside it when it ends, because its name can come last.
 type jsonReader struct {
-	decoder *json.Decoder
-	limit   *io.LimitedReader // what the decoder may still read for one token
-	emit    func(Record) bool
+	input  *source
+	choice Choice
+	yield  func(draft) bool
+
+	pending []jsonDraft
+	weight  int  // number of pending drafts and their hits
+	sent    int  // number of drafts that have left pending
+	stopped bool // whether yield has returned false
+	isCut   bool // whether the input has ended inside a value
 }
 
-// fields is what the strings in one JSON object say about a record.
-type fields struct {
-	cid, address string // the field "cid", and the first other one that is an address
-	name, text   string // the field "name", and the first other one that is no address
-	mode         string
+type jsonDraft struct {
+	draft
+	isObject bool
 }
 
-func readJSON(input io.Reader, emit func(Record) bool) error {
-	j := &jsonReader{limit: &io.LimitedReader{R: input}, emit: emit}
-	j.decoder = json.NewDecoder(j.limit)
-	j.decoder.UseNumber()
-	for {
-		first, err := j.token()
-		if err == io.EOF {
-			return nil
-		}
-		if err == nil {
-			err = j.element(first, 0, false)
-		}
-
-		switch err {
-		case nil:
-			continue
-		case errStopped:
-			return nil
-		case io.EOF:
-			err = io.ErrUnexpectedEOF
-		}
-		return pinset.Invalid("cannot read the JSON after byte %d: %w", j.decoder.InputOffset(), err)
-	}
+// place says where a value is.
+type place struct {
+	field     *field
+	depth     int
+	arrays    int  // number of arrays around it
+	isElement bool // whether it is directly in an array
 }
 
-func (j *jsonReader) token() (json.Token, error) {
-	j.limit.N = maxToken
-	t, err := j.decoder.Token()
-	if err != nil && j.limit.N == 0 {
-		err = errors.New("a value is too long")
+// keyLabel returns the key of a value as its name, as in {"1.png": CID}.
+func (at place) keyLabel() label {
+	if at.field == nil || at.isElement || addressTitle.MatchString(at.field.name) {
+		return label{}
 	}
-	return t, err
+	return label{text: at.field.name, rank: rankKey}
 }
 
-// element reads a value that is no field of a record. If quiet is set, it yields nothing.
-func (j *jsonReader) element(first json.Token, depth int, quiet bool) error {
-	f, err := j.value(first, depth, quiet)
-	if err != nil || quiet {
-		return err
-	}
-	if depth <= 1 && first != json.Delim('{') { // a string in the outer array is meant as an address
-		f.cid = f.text
-	}
-	return j.yield(f)
-}
-
-func (j *jsonReader) yield(f fields) error {
-	address := cmp.Or(f.cid, f.address)
-	if address == "" || strings.HasPrefix(f.mode, "indirect") {
-		return nil
-	}
-	if !j.emit(newRecord(0, address, cmp.Or(f.name, f.text), f.mode == "direct")) {
-		return errStopped
-	}
-	return nil
-}
-
-// value reads the value that begins with a token. It yields the records inside it, and returns
-// the value's own fields.
-func (j *jsonReader) value(first json.Token, depth int, quiet bool) (f fields, err error) {
-	if text, ok := first.(string); ok {
-		f.set("", text)
-		return f, nil
-	}
-	if _, ok := first.(json.Delim); !ok {
-		return f, nil
-	}
-	if depth > maxDepth {
-		return f, errors.New("it is nested too deeply")
-	}
-
-	for {
-		next, err := j.token()
-		switch {
-		case err != nil:
-		case next == json.Delim('}') || next == json.Delim(']'):
-			return f, nil
-		case first == json.Delim('['):
-			err = j.element(next, depth+1, quiet)
-		default:
-			key, _ := next.(string)
-			err = j.field(&f, key, depth+1, quiet)
-		}
-		if err != nil {
-			return f, err
+func (j *jsonReader) read(yield func(draft) bool) {
+	j.yield = yield
+	for j.next() != 0 {
+		if !j.input.take('}') && !j.input.take(']') {
+			j.value(place{}, j.count())
+			j.flush(0)
 		}
 	}
+
+	if j.isCut {
+		j.add(draft{line: j.input.breaks + 1, hits: []hit{leftOut(Unreadable, "", "the JSON ends too early")}})
+		j.flush(0)
+	}
 }
 
-// field reads the value of one key of an object.
-func (j *jsonReader) field(f *fields, key string, depth int, quiet bool) error {
-	first, err := j.token()
-	if err != nil {
-		return err
+// next returns the first byte of the next token, or 0 at the end.
+func (j *jsonReader) next() byte {
+	for !j.stopped {
+		c := j.input.peek()
+		if strings.IndexByte(" \t\r\n,:", c) < 0 {
+			return c
+		}
+		j.input.take(c)
 	}
-	if text, ok := first.(string); ok && !isAddress(key) {
-		f.set(strings.ToLower(key), text)
-		return nil
-	}
-
-	// The rest of a pin can name peers, whose IDs look like CIDs.
-	quiet = quiet || f.cid != ""
-	inner, err := j.value(first, depth+1, quiet)
-	switch {
-	case err != nil || quiet:
-		return err
-	case strings.EqualFold(key, "cid") && inner.address != "": // {"cid": {"/": "bafy…"}}
-		f.cid = inner.address
-		return nil
-	case isAddress(key):
-		inner.cid = key
-	}
-	return j.yield(inner)
+	return 0
 }
 
-func (f *fields) set(key, text string) {
-	switch {
-	case key == "cid":
-		f.cid = text
-	case key == "type" || key == "mode":
-		f.mode = text
-	case isAddress(text):
-		f.address = cmp.Or(f.address, text)
-	case key == "name":
-		f.name = text
+// more reports whether an array or object goes on, and otherwise reads its end.
+func (j *jsonReader) more() bool {
+	if j.next() == 0 {
+		j.isCut = true
+		return false
+	}
+	return !j.input.take('}') && !j.input.take(']')
+}
+
+func (j *jsonReader) count() int { return j.sent + len(j.pending) }
+
+func (j *jsonReader) add(d draft) {
+	j.flush(maxPending)
+	j.pending = append(j.pending, jsonDraft{draft: d})
+	j.weight += 1 + len(d.hits)
+}
+
+// flush yields the oldest drafts, until the others have at most the given weight.
+func (j *jsonReader) flush(weight int) {
+	for j.weight > weight {
+		d := j.pending[0].draft
+		j.pending[0] = jsonDraft{}
+		j.pending = j.pending[1:]
+		j.sent++
+		j.weight -= 1 + len(d.hits)
+		j.stopped = j.stopped || !j.yield(d)
+	}
+}
+
+// value reads a value, and returns the name that it offers to the object around it.
+// The drafts from the number first on belong to it.
+func (j *jsonReader) value(at place, first int) label {
+	switch c := j.next(); {
+	case c == 0 || c == '}' || c == ']':
+	case c != '{' && c != '[':
+		return j.scalar(at)
+	case at.depth > maxDepth:
+		j.input.take(c)
+	case c == '{':
+		return j.object(at, first)
 	default:
-		f.text = cmp.Or(f.text, text)
+		j.input.take(c)
+		for j.more() {
+			j.value(place{field: at.field, depth: at.depth + 1, arrays: at.arrays + 1, isElement: true}, j.count())
+		}
 	}
+	return label{}
+}
+
+// scalar reads a string, a number, or text that is no JSON.
+func (j *jsonReader) scalar(at place) label {
+	isString := j.next() == '"'
+	text, hasHits := j.text(at, false)
+	if !hasHits && (at.depth == 0 || at.depth == 1 && at.arrays == 1 && isString) { // it is meant as an address
+		j.add(draft{line: j.input.breaks + 1, excerpt: text})
+	}
+
+	l := j.choice.label(at.field, text)
+	if (hasHits || !isString) && l.rank < rankName || !isString && text == "null" {
+		return label{}
+	}
+	return l
+}
+
+// text scans a key or scalar, and returns its beginning.
+func (j *jsonReader) text(at place, isKey bool) (text string, hasHits bool) {
+	stops, scanner := `"{}[],`, scan
+	if j.input.take('"') {
+		stops, scanner = `"`, scanField
+		defer j.input.take('"')
+	}
+
+	for more := true; more && !j.stopped; {
+		p := j.input.until(stops)
+		p.text = unquote(strings.TrimSpace(p.text))
+		text = cmp.Or(text, shorten(p.text, maxWord))
+		more = p.continues
+
+		hits, _ := hitsIn(p, at.field, scanner)
+		if len(hits) > 0 && (!isKey || hits[0].kind != NoAddress) {
+			hasHits = true
+			j.add(draft{line: p.line, hits: hits, name: at.keyLabel()})
+		}
+		if more {
+			j.flush(0)
+		}
+	}
+	return text, hasHits
+}
+
+func (j *jsonReader) object(at place, first int) label {
+	own := draft{line: j.input.breaks + 1}
+	isLink := false // whether it is {"/": CID}, which counts as a string
+	j.input.take('{')
+
+	for j.more() {
+		start := j.count()
+		key, isAddress := j.text(place{field: at.field, isElement: true}, true)
+		isLink = key == "/"
+		inner := place{field: at.field, depth: at.depth + 1, arrays: at.arrays, isElement: isAddress}
+		if !isAddress && !isLink {
+			inner.field = &field{name: shorten(key, maxQuoted), parent: at.field}
+		}
+
+		switch l := j.value(inner, start); {
+		case isAddress && l.text != "":
+			j.join(start, draft{line: j.input.breaks + 1, name: l})
+		case l.rank < rankChosen && (inner.field.is("type") || inner.field.is("mode")):
+			own.mode = cmp.Or(l.text, own.mode)
+		default:
+			own.name.consider(l)
+		}
+	}
+
+	offer := own.name
+	own.name.consider(at.keyLabel())
+	switch isRow := at.depth == 0 || at.isElement && at.arrays == 1; {
+	case j.count() == first && isRow:
+		own.excerpt = cmp.Or(own.name.text, "{…}")
+		j.add(own)
+	case !isLink && (at.isElement || own.name.text != "" || own.mode != ""):
+		j.join(first, own)
+	}
+
+	// Services put the name of a pin into an object of its own.
+	isMetadata := at.field.is("metadata") || at.field.is("meta")
+	isChosen := offer.rank == rankChosen && strings.Contains(j.choice.NameField, at.field.String()+".")
+	if isChosen || isMetadata && offer.rank >= rankTitle {
+		return offer
+	}
+	return label{}
+}
+
+// join makes one entry of the drafts from the number first on. Inner objects stay apart if they have
+// another name, or if the outer one has none.
+func (j *jsonReader) join(first int, own draft) {
+	if first < j.sent {
+		return
+	}
+
+	var apart []jsonDraft
+	inside := j.pending[first-j.sent:]
+	for _, d := range inside {
+		isNamed := d.name.rank >= min(own.name.rank, rankTitle) && d.name != own.name
+		hasMode := d.mode == "direct" || strings.HasPrefix(d.mode, "indirect")
+		if (d.isObject || len(d.hits) == 0) && (isNamed || hasMode || own.name.rank < rankTitle) {
+			apart = append(apart, d)
+		} else {
+			own.hits = append(own.hits, d.hits...)
+		}
+	}
+	if len(own.hits) == 0 || len(own.hits) > maxJoined {
+		return
+	}
+
+	j.weight += 1 + len(apart) - len(inside)
+	j.pending = append(j.pending[:first-j.sent], slices.Insert(apart, 0, jsonDraft{own, true})...)
 }

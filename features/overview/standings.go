@@ -22,6 +22,10 @@ type Standing struct {
 	Lost    bool // whether it has failed, although a member has had it
 
 	NoNetwork bool // whether it waits, because its holders cannot reach the public IPFS network
+
+	// If it is not safe, these say whether a member has it or a part of it, and the size of that part.
+	OnDisk bool
+	Part   uint64
 }
 
 // ListPin is a pin whose owner is a list.
@@ -94,14 +98,20 @@ func (st Standings) ofUnlisted(hash uint64) Standing {
 func (it *incomplete) standing(state ItemState) Standing {
 	refuses := func(h pinset.Holding) bool { return h.Status == pinset.StatusRefused }
 	lacksNetwork := func(h pinset.Holding) bool { return h.NoNetwork }
-	return Standing{
+	s := Standing{
 		State:   state,
 		Refused: state == ItemShort && slices.ContainsFunc(it.Holdings, refuses),
 		Wrong:   it.Path != nil && it.Path.Wrong != "",
 		Lost:    state == ItemFailed && it.hasHadData(),
+		OnDisk:  it.Copies > 0,
 
 		NoNetwork: state == ItemWaiting && wasNeverFound(it.Summary) && slices.ContainsFunc(it.Holdings, lacksNetwork),
 	}
+
+	if r := it.Remnant; r != nil && r.Copies > 0 && !s.OnDisk {
+		s.OnDisk, s.Part = true, r.Size
+	}
+	return s
 }
 
 // InLists yields the pins of all lists, in no particular order.

@@ -32,7 +32,7 @@ func add(t *testing.T, p *daemontest.Peer, replication, text string) lists.Tally
 	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
 		return client.Stream(t.Context(), p, lists.Add, r)
 	}
-	total, err := lists.AddAll(art, lists.Options{Replication: replication}, lists.Read(strings.NewReader(text)), send)
+	total, err := lists.AddAll(art, lists.Options{Replication: replication}, lists.Read(strings.NewReader(text), lists.Choice{}), send)
 	daemontest.NoError(t, err)
 	return total
 }
@@ -82,12 +82,12 @@ func TestListFromAddToRestore(t *testing.T) {
 		a, b := r.Peers[0], r.Peers[1]
 
 		total := add(t, a, "1", fmt.Sprintf("%s one\n%[1]s\noops\n%s gone\n%s\n", one, dead, huge))
-		if total.Summary() != "3 addresses added, 1 was there already, 1 not added" {
+		if total.Summary() != "3 addresses added, 1 was there already, 1 left out" {
 			t.Errorf("%+v", total)
 		}
 		r.AwaitPins(3)
 		add(t, b, "", two.String())
-		const progress = "2 of 4 saved, 1 not found, 1 refused"
+		const progress = "2 of 4 saved, 1 refused, 1 not found"
 		awaitProgress(t, a, progress)
 		if f := daemontest.Finding(t, a, "list"); f == nil || f.Title != "list art: "+progress {
 			t.Errorf("health has %+v", f)
@@ -159,24 +159,25 @@ func TestPathsAndLinks(t *testing.T) {
 		if total.Added != 203 || total.Failed != 0 || time.Since(began) > time.Second {
 			t.Fatalf("%s after %s", total.Summary(), time.Since(began))
 		}
-		awaitProgress(t, p, "1 of 203 saved, 202 not found")
+		awaitProgress(t, p, "1 of 203 saved, 201 not found, 1 wrong")
 		if total := add(t, p, "", "/ipfs/"+root+"/1.json"); total.Existed != 1 {
 			t.Errorf("again: %+v", total)
 		}
+		time.Sleep(time.Minute) // the holders confirm the row again
 
-		expectLink := func() {
+		expectLinks := func(want ...string) {
 			t.Helper()
-			links := collect(t, client.Stream(t.Context(), p, lists.Links, art))
-			if len(links) != 1 || links[0].Address != fmt.Sprintf("ipfs://%s/a%%20b.png", picture) {
-				t.Errorf("links: %+v", links)
+			if links, _ := linksOf(t, p); !slices.Equal(links, want) {
+				t.Errorf("links: %q, want %q", links, want)
 			}
 		}
-		expectLink()
+		image := fmt.Sprintf("ipfs://%s/a b.png", picture)
+		expectLinks(image)
 
 		daemontest.Must(client.Call(t.Context(), p, lists.Remove, lists.RemoveQuery{ByName: art}))
 		add(t, p, "", root+"\n"+deadCID)
 		awaitProgress(t, p, "1 of 2 saved, 1 not found")
-		expectLink()
+		expectLinks(image, otherDeadCID)
 	})
 }
 
@@ -208,7 +209,7 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 		}
 
 		addFolder(url.Values{})
-		const progress = "3 of 4 saved, 1 not found"
+		const progress = "3 of 4 saved, 1 wrong"
 		awaitProgress(t, a, progress)
 		cids := map[string]string{}
 		for _, row := range collect(t, client.Stream(t.Context(), a, lists.Show, lists.ShowQuery{ByName: art})) {
@@ -232,8 +233,8 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 		}
 		awaitProgress(t, a, progress)
 
-		// No address of a file that is gone may count as saved.
-		daemontest.Must(a.Unpin(t.Context(), pinset.Removal{CID: cid.MustParse(cids["1.png"]), Owner: removed.Owner}))
-		awaitProgress(t, a, "1 of 2 saved, 1 not found")
+		// The other address of the same file stays.
+		daemontest.Must(a.Unpin(t.Context(), pinset.Removal{CID: lists.RowCID(root + "/1.png"), Owner: removed.Owner}))
+		awaitProgress(t, a, "2 of 3 saved, 1 wrong")
 	})
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/features/lists"
-	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -38,8 +37,8 @@ func TestWhatExistsOfAFolderIsReadAtOnce(t *testing.T) {
 		time.Sleep(20 * time.Minute) // virtual time, in which the holders search in vain
 
 		began := time.Now()
-		if links := collect(t, client.Stream(t.Context(), p, lists.Links, art)); len(links) != 1 {
-			t.Errorf("links: %+v", links)
+		if links, leftOut := linksOf(t, p); len(links) != 1 || leftOut[lists.NotSaved] != 1 {
+			t.Errorf("links: %v, left out: %v", links, leftOut)
 		}
 		body := daemontest.Must(p.CAR(t.Context(), folder.Cid().String()))
 		defer body.Close()
