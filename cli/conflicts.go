@@ -20,7 +20,7 @@ import (
 // itemOfPin returns the item of a version that can be in conflict. For other pins it is zero, and
 // also if the peer fails, which the command's own request reports.
 func itemOfPin(c *cli.Context, running *client.Client, p pinset.Pin) pinset.Item {
-	if p.Item == 0 { // all later versions include the first one
+	if p.Number == 0 { // all later versions include the first one
 		return pinset.Item{}
 	}
 	versions, _ := allVersionsOf(c, running, p.CID, &p.Owner)
@@ -70,7 +70,7 @@ func warnOfReplacedConflicts(c *cli.Context, running *client.Client, item pinset
 func conflictMarks(c *cli.Context, running *client.Client) func(pinset.Pin) bool {
 	keys := map[pinset.ItemKey][]string{} // of the pins that are in conflict
 	return func(p pinset.Pin) bool {
-		if p.Item == 0 || p.IsPlaceholder() {
+		if p.Number == 0 || p.IsPlaceholder() {
 			return false
 		}
 		if _, known := keys[p.ItemKey()]; !known {
@@ -93,7 +93,7 @@ func itemsInConflict(c *cli.Context, running *client.Client) (items []pinset.Ite
 		if err != nil {
 			return nil, err
 		}
-		if p.Item != 0 {
+		if p.Number > 0 {
 			later = append(later, p)
 		}
 	}

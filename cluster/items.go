@@ -23,13 +23,17 @@ func (c *Cluster) ItemFor(ctx context.Context, p pinset.Pin) (_ pinset.Pin, isOn
 	}
 
 	items := c.itemsAmong(existing, p.Owner)
-	if p.Name == "" && len(items) > 0 {
+	if p.Name == "" && len(items) == 0 {
+		return p, true, nil
+	}
+	if p.Name == "" {
 		return items[0], len(items) == 1, nil
 	}
 
 	for _, name := range []string{p.Name, ""} {
 		for _, item := range items {
 			if item.Name == name && c.wasWrittenHere(ctx, item) {
+				item.Item = item.ID()
 				return item, true, nil
 			}
 		}
@@ -51,6 +55,9 @@ func (c *Cluster) VersionOwner(ctx context.Context, p pinset.Pin) (string, error
 }
 
 func (c *Cluster) wasWrittenHere(ctx context.Context, p pinset.Pin) bool {
+	if pinset.IsFurtherOwner(p.Owner) && p.By.Overlaps(c.members.AsAdder()) { // any member can have moved it to this owner
+		return true
+	}
 	author, _, err := c.state.Origin(ctx, p.Key())
 	return err == nil && author == c.self
 }
@@ -70,7 +77,7 @@ func (c *Cluster) itemsAmong(pins []pinset.Pin, owner string) (items []pinset.Pi
 func (c *Cluster) asNewItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err error) {
 	items := c.itemsAmong(existing, p.Owner)
 	if len(items) == 0 {
-		return p, nil
+		return withOwnID(p), nil
 	}
 	if pinset.UserOf(p.Owner) != "" {
 		return p, checkSameName(p, items[0])
@@ -80,6 +87,15 @@ func (c *Cluster) asNewItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, 
 	p.Owner = p.Item.FurtherOwner()
 	p.Place = cmp.Or(p.Place, allocation.PlaceOf(items[0]))
 	return p, nil
+}
+
+// withOwnID gives a new pin of the default owner a random ID. If another member adds the same data at
+// the same time, the state then keeps both items.
+func withOwnID(p pinset.Pin) pinset.Pin {
+	if p.Owner != "" {
+		return p
+	}
+	return p.AsNewItem(newItemID())
 }
 
 // newItemID returns an ID that no other item has.

@@ -136,7 +136,7 @@ func (c *Cluster) UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) e
 // checkNoConflict returns an error if a pin is one side of a conflict. No other version has its
 // changes, and nobody has chosen to give them up.
 func (c *Cluster) checkNoConflict(ctx context.Context, p pinset.Pin) error {
-	if p.Item == 0 { // all later versions include the first one
+	if p.Number == 0 { // all later versions include the first one
 		return nil
 	}
 	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())

@@ -172,8 +172,17 @@ func (s *State) writeGroup(group []*request, coverHeads bool) (pinset.ChangeID, 
 		return change, s.writeFailed(err)
 	}
 
+	d := s.newDraft(authority, group)
+	contested, err := d.contested()
+	if err != nil {
+		return change, s.writeFailed(err)
+	}
+	if err := s.moveDisplaced(contested); err != nil {
+		return change, err
+	}
+
 	coverHeads = coverHeads && authority.IsMember(s.self) && hasForeignHeads(e, authority)
-	for d := s.newDraft(authority, group); ; coverHeads = false {
+	for ; ; coverHeads = false {
 		delta, err := d.nextDelta()
 		if err != nil {
 			return change, s.writeFailed(err)

@@ -80,6 +80,10 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 	tips := slices.DeleteFunc(slices.Clone(at.Tips), func(p uint64) bool { return slices.Contains(m.Parents, p) })
 	out := pinset.LogEntry{Block: at.Block, Author: b.Author, Seq: b.Seq, Concurrent: len(tips) > 0, Revoked: m.Revoked}
 	out.Next = pinset.LogPosition{Epoch: at.Epoch, Block: at.Block + 1, Tips: append(tips, at.Block)}
+	if isMove, err := onlyMoves(r, b.Delta); isMove || err != nil {
+		return out, err
+	}
+
 	replaced := make(map[string]bool, len(b.Delta.Tombstones))
 	for _, t := range b.Delta.Tombstones {
 		replaced[t.Key] = true

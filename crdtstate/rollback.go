@@ -133,6 +133,7 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 	s.log.Info("changes are possible again", "seq", s.epoch.Seq(s.self))
 	wait.Signal(s.queue.wake)
 	wait.Signal(s.compactor.wake)
+	wait.Signal(s.contested.wake)
 	return nil
 }
 

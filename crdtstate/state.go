@@ -93,6 +93,7 @@ type State struct {
 	beforeCompaction atomic.Pointer[func(context.Context)] // see BeforeCompaction
 
 	compactor compactor
+	contested contestedKeys
 	seqFile   *epoch.SeqFile // nil if the store is in memory
 	rollback  rollback
 
@@ -149,6 +150,7 @@ func Open(ctx context.Context, cfg Config) (*State, error) {
 	}
 
 	s.syncer.wake = make(chan struct{}, 1)
+	s.contested.wake = make(chan struct{}, 1)
 	if err := s.load(); err != nil {
 		return nil, err
 	}
@@ -160,6 +162,7 @@ func Open(ctx context.Context, cfg Config) (*State, error) {
 	s.background.Go(func() { s.runCommits(ctx) })
 	s.background.Go(func() { s.runSyncs(ctx) })
 	s.background.Go(func() { s.runCompactor(ctx) })
+	s.background.Go(func() { s.runMoves(ctx) })
 	return s, nil
 }
 

@@ -105,6 +105,7 @@ func (s *State) publish(r epoch.Result) error {
 		s.feeds.rescan()
 	}
 
+	s.contested.note(r.Changed)
 	s.feeds.notify(e.Authors(), changed, r.Control, changesRecords(r))
 	return nil
 }
@@ -112,6 +113,7 @@ func (s *State) publish(r epoch.Result) error {
 func (s *State) publishAll() error {
 	s.unsigned = true
 	s.index.reset()
+	s.contested.rescan()
 	return s.publish(epoch.Result{})
 }
 

@@ -64,7 +64,7 @@ func (s *Server) pin(c *call) error {
 		p.CID, p.Owner, p.Place = id, to.owner, cmp.Or(p.Place, to.place)
 		p.Address = cmp.Or(address, p.Address)
 		p.Rescued = c.grant.Rescues()
-		if !exists {
+		if !exists || found {
 			p.Item = cmp.Or(p.Item, to.item)
 		}
 		if to.isAmbiguous && len(api.ChangedOptions(current, p)) > 0 {

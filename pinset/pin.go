@@ -183,7 +183,7 @@ type Pin struct {
 	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                       // number that influences which members hold the pin; set when the CID is pinned for the first time
 	Rescued     bool              `cbor:"rescued,omitempty" json:"rescued,omitempty"`                 // whether a member has pinned the CID without bringing its data, so that nobody may have an original
 	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                     // selects the holders in place of CID and salt; all versions of an item have the same one
-	Item        ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                       // ID of the item of which the pin is a version; most first versions have none
+	Item        ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                       // ID of the item of which the pin is a version; first versions from other programs have none
 	Number      uint64            `cbor:"n,omitempty" json:"number,omitempty"`                        // orders the versions of an item; higher than in the version before
 	Seen        map[string]uint64 `cbor:"seen,omitempty" json:"seen,omitempty"`                       // for the hash of each member, the highest number of its versions that this one includes
 	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                 // addresses of peers that have the data, as multiaddresses with /p2p/

@@ -53,6 +53,22 @@ func (p Pin) After(versions []Pin, by peer.ID, now time.Time) Pin {
 	return p
 }
 
+// MayFollowAnother reports whether a pin's item can have an earlier pin. Every item with several pins
+// has such a one. Two members can each make a first version of a source.
+func (p Pin) MayFollowAnother() bool {
+	isFirstAdd := p.Number == 0 && p.Owner == "" && !p.IsPlaceholder()
+	return p.Item != 0 && !isFirstAdd
+}
+
+// IsMadeBy reports whether a version is known to come from a member, and from no other. asAdder
+// is what the member puts into Pin.By.
+func (p Pin) IsMadeBy(member peer.ID, asAdder Adders) bool {
+	if len(p.Seen) == 0 {
+		return len(p.By) > 0 && asAdder.Includes(p.By)
+	}
+	return p.Seen[seenKey(member)] == p.Number
+}
+
 // seenKey returns what stands for a member in Pin.Seen.
 func seenKey(member peer.ID) string {
 	sum := sha256.Sum256([]byte(member))

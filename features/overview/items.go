@@ -254,7 +254,7 @@ func (a newItemKey) compare(b newItemKey) int {
 
 func (n *newestItems) add(pins []pinset.Pin) {
 	p := &pins[0]
-	n.versions = n.versions || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Item != 0 || pinset.IsFurtherOwner(p.Owner) })
+	n.versions = n.versions || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.MayFollowAnother() || pinset.IsFurtherOwner(p.Owner) })
 	k := newItemKey{cid: pinset.V1(p.CID)}
 	if !p.Created.IsZero() {
 		k.created = p.Created.Unix()

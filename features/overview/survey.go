@@ -318,7 +318,7 @@ func (sv *Surveyor) scanCopies(ctx context.Context) error {
 				if p.Type().Listed() {
 					next.pins++
 				}
-				if p.Item != 0 {
+				if p.MayFollowAnother() {
 					versioned[p.ItemKey()] = true
 				}
 			}

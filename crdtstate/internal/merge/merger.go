@@ -162,15 +162,16 @@ func (m *Merger) KeyState(key string) (KeyState, error) {
 
 // Change is a key that was set or removed. Old and New are nil if there is no value.
 type Change struct {
-	Key      string
-	Old, New []byte
+	Key       string
+	Old, New  []byte
+	Contested bool // whether the key has further values, which New hides
 }
 
 // Changes yields the keys that were set or removed since the last commit.
 func (m *Merger) Changes() iter.Seq[Change] {
 	return func(yield func(Change) bool) {
 		for _, c := range m.keys {
-			if c.dirty && (c.old != nil || c.Value != nil) && !yield(Change{c.key, c.old, c.Value}) {
+			if c.dirty && (c.old != nil || c.Value != nil) && !yield(Change{c.key, c.old, c.Value, len(c.Live) > 1}) {
 				return
 			}
 		}

@@ -1,0 +1,292 @@
+package crdtstate
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-ds-crdt/pb"
+
+	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
+	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/crdtstate/internal/merge"
+	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Members who are apart can add the same data as different items, which then have the same key. The
+// merge shows one value, and keeps the others. Such a displaced item moves to the key of its further
+// owner. Every write to a key makes that move first, because it removes all old values.
+
+// contestedKeys are the keys that may hide a displaced item. State.write guards them.
+type contestedKeys struct {
+	keys      map[string]bool
+	unscanned []byte // store key from which on the pins were not looked at; nil after the last one
+	wake      chan struct{}
+}
+
+// rescan has all pins looked at again.
+func (c *contestedKeys) rescan() {
+	c.keys = map[string]bool{}
+	c.unscanned, _, _ = merge.PinsAfter("") // the empty key is valid
+}
+
+// note is called after each merge. That can also have allowed this peer to write.
+func (c *contestedKeys) note(changes []merge.Change) {
+	for _, change := range changes {
+		if change.Contested && canHideItem(change.Key) {
+			c.keys[change.Key] = true
+		}
+	}
+	if c.remain() {
+		wait.Signal(c.wake)
+	}
+}
+
+func (c *contestedKeys) remain() bool { return len(c.keys) > 0 || c.unscanned != nil }
+
+// scanPage looks at the next page of pins.
+func (c *contestedKeys) scanPage(db store.DB) error {
+	if c.unscanned == nil {
+		return nil
+	}
+
+	_, end, _ := merge.PinsAfter("") // the empty key is valid
+	var next []byte
+	read := 0
+	err := db.Scan(c.unscanned, end, func(k, v []byte) error {
+		if read == pinsPerPage {
+			next = bytes.Clone(k)
+			return store.ErrStop
+		}
+		read++
+
+		state, err := merge.DecodeKeyState(v)
+		if err != nil || len(state.Live) < 2 {
+			return err
+		}
+		key, err := merge.ParseStoreKey(k)
+		if canHideItem(key) {
+			c.keys[key] = true
+		}
+		return err
+	})
+	if err == nil {
+		c.unscanned = next
+	}
+	return err
+}
+
+// canHideItem reports whether a key is that of a pin of the default owner. Other owners have only
+// one pin of a CID.
+func canHideItem(key string) bool { return strings.HasSuffix(key, "/-") && isListedPin(key) }
+
+// A peer that catches up sees keys whose items others have moved long ago, and may have removed since.
+// So it moves nothing until the log has rested for moveDelay, or maxMoveDelays times as long has passed.
+const (
+	moveDelay     = time.Second
+	maxMoveDelays = 30
+)
+
+// runMoves moves the displaced items whose keys nobody writes.
+func (s *State) runMoves(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.contested.wake:
+		}
+
+		for range maxMoveDelays {
+			before := s.Summary().Blocks
+			if wait.Sleep(ctx, moveDelay) != nil || s.Summary().Blocks == before {
+				break
+			}
+		}
+
+		for more := true; more && ctx.Err() == nil; {
+			var err error
+			if more, err = s.moveSome(); err != nil {
+				s.log.Warn("cannot separate items that have the same data; will retry after the next change", "err", err)
+			}
+		}
+	}
+}
+
+// moveSome deals with some of the contested keys, and reports whether it should be called again.
+func (s *State) moveSome() (more bool, err error) {
+	s.write.Lock()
+	defer s.write.Unlock()
+	if s.writeErr != nil || s.SigningPaused() != nil || !s.Authority().CanWrite(s.self) {
+		return false, nil
+	}
+	if err := s.contested.scanPage(s.epoch.DB()); err != nil {
+		return false, err
+	}
+
+	var keys []string
+	for key := range s.contested.keys {
+		if len(keys) == MaxOps {
+			break
+		}
+		keys = append(keys, key)
+	}
+	if err := s.moveDisplaced(keys); err != nil {
+		return false, err
+	}
+
+	for _, key := range keys {
+		delete(s.contested.keys, key)
+	}
+	return s.contested.remain(), nil
+}
+
+// moveDisplaced moves the displaced items of some keys. s.write must be held.
+func (s *State) moveDisplaced(keys []string) error {
+	values := &elementReader{r: s.epoch.Reader()}
+	var moves []*move
+	for _, key := range keys {
+		found, err := movesOf(s.epoch, values, key)
+		if err != nil {
+			return err
+		}
+		moves = append(moves, found...)
+	}
+
+	for len(moves) > 0 {
+		if err := s.checkSpace(); err != nil {
+			return err
+		}
+		var delta *pb.Delta
+		delta, moves = packMoves(moves)
+		if _, err := s.writeDelta(delta); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// move gives one displaced item its new key.
+type move struct {
+	from []*pb.Element // tombstones for all values of the item
+	to   string
+	best merge.KeyState
+}
+
+// movesOf returns the moves for the displaced items of a key.
+func movesOf(e *epoch.Epoch, values *elementReader, key string) ([]*move, error) {
+	state, err := merge.ReadKeyState(e.DB(), key)
+	if err != nil || len(state.Live) < 2 {
+		return nil, err
+	}
+	winner, err := pinset.Check(key, state.Value)
+	if err != nil {
+		return nil, err
+	}
+
+	moves := map[pinset.ItemID]*move{}
+	for _, pos := range state.Live {
+		meta, err := e.Reader().Meta(pos)
+		if err != nil {
+			return nil, err
+		}
+		if meta.Revoked { // this peer must not sign what the author was not allowed to write
+			continue
+		}
+
+		tombstone := &pb.Element{Key: key, Id: blocklog.ElementID(meta.CID)}
+		value, height, err := values.read(tombstone)
+		if err != nil {
+			return nil, err
+		}
+		p, err := pinset.Check(key, value)
+		if err != nil {
+			return nil, err
+		}
+		if p.Item == 0 || p.Item == winner.ID() {
+			continue
+		}
+
+		m := moves[p.Item]
+		if m == nil {
+			m = &move{to: furtherKey(p)}
+			moves[p.Item] = m
+		}
+		m.best.Choose(key, value, height)
+		if len(m.from) < blocklog.MaxChanges-1 {
+			m.from = append(m.from, tombstone)
+		}
+	}
+	return slices.Collect(maps.Values(moves)), nil
+}
+
+func furtherKey(p pinset.Pin) string { return pinset.Key(p.CID, p.Item.FurtherOwner()) }
+
+// packMoves returns a delta with as many whole moves as fit, and the rest.
+func packMoves(moves []*move) (_ *pb.Delta, rest []*move) {
+	d := &pb.Delta{}
+	var changes, size int
+	for i, m := range moves {
+		changes += 1 + len(m.from)
+		size += len(m.best.Value) + (1+len(m.from))*(len(m.to)+opOverhead)
+		if i > 0 && (changes > blocklog.MaxChanges || size > maxGroupBytes) {
+			return d, moves[i:]
+		}
+		d.Elements = append(d.Elements, &pb.Element{Key: m.to, Value: m.best.Value})
+		d.Tombstones = append(d.Tombstones, m.from...)
+	}
+	return d, nil
+}
+
+// contested returns the keys of the draft that may hide a displaced item.
+func (d *draft) contested() (keys []string, err error) {
+	for _, op := range d.ops {
+		if !canHideItem(op.Key) {
+			continue
+		}
+		_, live, err := d.epoch.Live(op.Key)
+		if err != nil {
+			return nil, err
+		}
+		if len(live) > 1 {
+			keys = append(keys, op.Key)
+		}
+	}
+	return keys, nil
+}
+
+// onlyMoves reports whether a delta does nothing but move items, unchanged, to their further keys.
+// For people, it then adds and removes nothing.
+func onlyMoves(r *blocklog.Reader, d *pb.Delta) (bool, error) {
+	if len(d.Elements) == 0 || len(d.Tombstones) < len(d.Elements) {
+		return false, nil
+	}
+	set := map[string][]byte{}
+	for _, el := range d.Elements {
+		set[el.Key] = el.Value
+	}
+
+	values := elementReader{r: r}
+	moved := map[string]bool{}
+	for _, t := range d.Tombstones {
+		if !canHideItem(t.Key) {
+			return false, nil
+		}
+		value, _, err := values.read(t)
+		if err != nil || value == nil {
+			return false, err
+		}
+		p, err := pinset.Check(t.Key, value)
+		if err != nil || p.Item == 0 || set[furtherKey(p)] == nil {
+			return false, err
+		}
+		if bytes.Equal(set[furtherKey(p)], value) {
+			moved[furtherKey(p)] = true
+		}
+	}
+	return len(moved) == len(d.Elements), nil
+}
