@@ -147,6 +147,11 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 			return nil
 		}
 
+		if a.Warning != "" {
+			_ = bar.Clear()
+			printProblem(c.App.ErrWriter, "warning", a.Warning)
+		}
+
 		last = a
 		delete(read, a.Name)
 		switch {

@@ -3,20 +3,20 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 
 	"github.com/ipfs/boxo/files"
-	"github.com/ipfs/go-cid"
 	car "github.com/ipld/go-car/v2"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,21 +38,42 @@ type pinRequest struct {
 	pinTarget
 	arg      string
 	imported bool // whether it is the root of a CAR file
+
+	otherBlocks int // see api.Added
 }
 
 func (b *pinBatch) pinAll() error {
 	var slow []pinRequest
+	start := func(r pinRequest) {
+		if strings.Contains(r.path, "/") || b.c.IsSet("wait") {
+			slow = append(slow, r)
+		} else {
+			b.fail(r.arg, b.pin(r))
+		}
+	}
+
+	// An argument is an address, or else the name of a pin, or else a CAR file.
+	var cars []string
 	for _, arg := range b.c.Args().Slice() {
-		requests, err := b.requestsFor(arg)
-		b.fail(arg, err)
-		for _, r := range requests {
-			hasPath := strings.Contains(r.path, "/")
-			if !hasPath && !b.c.IsSet("wait") {
-				b.fail(arg, b.pin(r))
-			} else {
-				slow = append(slow, r)
+		to, err := findPinTarget(b.c, b.running, arg)
+		if err == nil {
+			start(pinRequest{pinTarget: to, arg: arg})
+			continue
+		}
+		if info, missing := os.Stat(arg); pinset.KindOf(err) == pinset.KindNotFound && missing == nil && info.Mode().IsRegular() {
+			if err = checkCAR(arg); err == nil {
+				cars = append(cars, arg)
 			}
 		}
+		b.fail(arg, err)
+	}
+
+	if len(cars) > 0 {
+		requests, err := b.importCARs(cars)
+		for _, r := range requests {
+			start(r)
+		}
+		b.fail("import", err)
 	}
 
 	var g errgroup.Group
@@ -85,64 +106,63 @@ func (b *pinBatch) fail(arg string, err error) {
 	}
 }
 
-// requestsFor takes an argument for an address, or else for the name of a pin, or else for a CAR
-// file, which it imports.
-func (b *pinBatch) requestsFor(arg string) (requests []pinRequest, err error) {
-	to, err := findPinTarget(b.c, b.running, arg)
-	if err == nil {
-		return []pinRequest{{pinTarget: to, arg: arg}}, nil
-	}
-	if info, missing := os.Stat(arg); pinset.KindOf(err) != pinset.KindNotFound || missing != nil || !info.Mode().IsRegular() {
-		return nil, err
-	}
-
-	roots, err := b.importCAR(arg)
-	for _, root := range roots {
-		requests = append(requests, pinRequest{pinTarget{path: root.String()}, arg, true})
-	}
-	return requests, err
-}
-
-// importCAR stores the blocks of a CAR file, and returns its roots. The peer checks each block. It
-// also pins the roots, so that no garbage collection comes between.
-func (b *pinBatch) importCAR(name string) ([]cid.Cid, error) {
+// checkCAR returns an error unless a file begins like a CAR file.
+func checkCAR(name string) error {
 	f, err := openFile(name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer f.Close()
 
-	header, err := car.NewBlockReader(f)
-	if err != nil {
-		return nil, pinset.Invalid("%s is not a CAR file: %v", name, err).WithHint("to keep it as a file: pinfold add %q", name)
+	if _, err := car.NewBlockReader(f); err != nil {
+		return pinset.Invalid("%s is not a CAR file: %v", name, err).WithHint("to keep it as a file: pinfold add %q", name)
 	}
-	if len(header.Roots) == 0 {
-		return nil, pinset.Invalid("the CAR file %s names no root to pin", name)
-	}
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return nil, err
-	}
+	return nil
+}
 
+// importCARs sends CAR files to the peer, which pins what they contain. It returns a request for each
+// of these pins, also after an error.
+func (b *pinBatch) importCARs(names []string) (requests []pinRequest, err error) {
 	options, err := pinOptions(b.c, b.running)
 	if err != nil {
 		return nil, err
 	}
 	options.Set("format", "car")
 	options.Set("merge", "true")
+	options.Set("unnamed", "true")
 	options.Set("no-pin", fmt.Sprint(b.c.Bool("direct")))
 
-	upload := files.NewMapDirectory(map[string]files.Node{"": files.NewReaderFile(f)})
-	_, err = forEach(b.running.Add(b.c.Context, upload, options), func(api.Added) error { return nil })
-	if err != nil {
-		return nil, pinset.Wrap(pinset.KindOf(err), err, "import %s", name)
+	upload := folder.Lazy(len(names), func(i int) (string, files.Node, error) {
+		f, err := openFile(names[i])
+		if err != nil {
+			return "", nil, err
+		}
+		return filepath.Base(names[i]), files.NewReaderFile(f), nil
+	})
+	_, err = forEach(b.running.Add(b.c.Context, upload, options), func(a api.Added) error {
+		if a.CID != nil {
+			requests = append(requests, pinRequest{pinTarget: pinTarget{path: *a.CID}, arg: a.Name, imported: true, otherBlocks: a.OtherBlocks})
+		}
+		return nil
+	})
+
+	switch {
+	case err == nil && len(requests) == 0:
+		err = pinset.Invalid("nothing was pinned, because no CAR file names a root")
+	case err != nil && len(requests) > 0 && pinset.KindOf(err) == pinset.KindInvalid: // the command was right, so the exit code is 1
+		err = pinset.Errorf(pinset.KindInternal, "%v", err).WithHint("%s", pinset.TodoOf(err))
 	}
-	return header.Roots, nil
+	return requests, err
 }
 
 func (b *pinBatch) pin(r pinRequest) (err error) {
 	options := r.options(b.options)
 	if strings.Contains(r.path, "/") {
 		options.Set("lookup", "true")
+	}
+
+	if r.otherBlocks > 0 {
+		options.Set("name", r.arg)
 	}
 
 	var p api.Pin
@@ -162,6 +182,9 @@ func (b *pinBatch) pin(r pinRequest) (err error) {
 	defer b.mu.Unlock()
 	if r.imported && p.Size == 0 && p.Mode == pinset.Recursive { // the import measures each complete DAG
 		printProblem(b.c.App.ErrWriter, "warning", fmt.Sprintf("%s lacks blocks. The members keep those that it has, and search for the rest", oneLine(r.arg)))
+	}
+	if r.otherBlocks > 0 {
+		printProblem(b.c.App.ErrWriter, "warning", fmt.Sprintf("the item %q keeps %s that no root reaches", r.arg, count(r.otherBlocks, "block")))
 	}
 	if err := printPinned(b.c, p); err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
-	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -130,7 +128,8 @@ func (c *Cluster) Adopt(ctx context.Context, template pinset.Pin, roots ...pinse
 	if err := c.checkTemplate(template); err != nil {
 		return err
 	}
-	return c.adopt(ctx, pinset.AddOptions{RenameExisting: true}, template, roots)
+	a := adder{c: c, opts: pinset.AddOptions{RenameExisting: true}, template: template}
+	return a.adopt(ctx, roots...)
 }
 
 // Measure returns a DAG on this peer's IPFS node as a root for Adopt. If the DAG is a new version
@@ -139,68 +138,11 @@ func (c *Cluster) Measure(ctx context.Context, root cid.Cid, place pinset.Place)
 	return c.tracker.Measure(ctx, root, place)
 }
 
-// AddCAR stores the blocks of a CAR file on the IPFS node, and pins the given roots as Add does,
-// unless opts.NoPin is set. It sets the Size of each root. If a block of a root to pin is neither in
-// the file nor on the node, the error is of kind Invalid. With opts.RenameExisting, as `pin add` sets
-// it, the root is pinned instead, and its other blocks are kept as a remnant. If that leaves out blocks
-// of the file, the error is of kind Invalid, too, although the roots are pinned.
-func (c *Cluster) AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
-	uploads := new(pinset.PendingUploads)
-	err := c.addCAR(ctx, uploads, file, roots, opts, template)
-
-	var pinned uint64
-	if err == nil && !opts.NoPin {
-		for _, r := range roots {
-			pinned += r.Size
-		}
-	}
-	uploads.Done(pinned)
-	return err
-}
-
-func (c *Cluster) addCAR(ctx context.Context, uploads *pinset.PendingUploads, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error {
-	if err := c.checkTemplate(template); err != nil {
-		return err
-	}
-	imported, err := c.importCAR(ctx, uploads, file, opts.RenameExisting && !opts.NoPin)
-	if err != nil {
-		return c.addError(err)
-	}
-
-	var whole []pinset.Added
-	for i, r := range roots {
-		size, err := c.node.DAGSize(ctx, r.CID, pinset.Recursive)
-		switch {
-		case err == nil:
-			roots[i].Size, roots[i].Distinct = size.Bytes, size.Bytes
-			whole = append(whole, roots[i])
-		case !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound:
-			return err
-		case opts.NoPin:
-		case opts.RenameExisting:
-			if roots[i].Size, err = c.adoptIncomplete(ctx, uploads, opts, template, r); err != nil {
-				return c.addError(err)
-			}
-		default:
-			return pinset.Invalid("the CAR file does not contain all blocks of %s: %v", r.CID, err).
-				WithHint("to fetch the rest from the network: %s", pinset.DoPinAdd.With(r.CID))
-		}
-	}
-
-	if opts.NoPin {
-		return nil
-	}
-	if err := c.adopt(ctx, opts, template, whole); err != nil || len(whole) == len(roots) {
-		return c.addError(err)
-	}
-	return c.checkReachable(ctx, roots, imported)
-}
-
-func (c *Cluster) adopt(ctx context.Context, opts pinset.AddOptions, template pinset.Pin, roots []pinset.Added) error {
-	a := adder{c: c, opts: opts, template: template}
+// adopt pins DAGs that the IPFS node has.
+func (a *adder) adopt(ctx context.Context, roots ...pinset.Added) error {
 	defer a.settle()
 	for _, r := range roots {
-		if err := c.node.PinAdded(ctx, r.CID, c.tracker.PinName(a.newPin(r).Name), c.tracker.BaseOf(r.CID, template.Place)); err != nil {
+		if err := a.c.node.PinAdded(ctx, r.CID, a.c.tracker.PinName(a.newPin(r).Name), a.c.tracker.BaseOf(r.CID, a.template.Place)); err != nil {
 			return fmt.Errorf("adopt %s: %w", r.CID, err)
 		}
 		if err := a.protect(ctx, r); err != nil {
@@ -228,6 +170,7 @@ type adder struct {
 	template pinset.Pin
 	pinName  string // name of the new pins on the IPFS node
 	newBytes uint64 // see pinset.Uploader.Size
+	isPinAdd bool   // whether the roots are those of CAR files from `pinfold pin add`
 
 	from  string                // hash of opts.From
 	items map[string]namedItems // items of which the roots can be new versions, by name; nil without opts.From
@@ -419,6 +362,9 @@ func (a *adder) flush(ctx context.Context, yield func(pinset.Added, error) bool)
 	held := a.held
 	a.held = nil
 	for _, e := range held {
+		if a.opts.IsRoot(e) {
+			e.Warning = a.warningFor(ctx, e)
+		}
 		if !yield(e, nil) {
 			return false
 		}

@@ -1,90 +1,303 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"io"
-	"sync"
+	"fmt"
+	"iter"
+	"strings"
 
+	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
-	car "github.com/ipld/go-car/v2"
+	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/dagwalk"
+	"github.com/pinfold/pinfold/internal/carfile"
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// importCAR stores the blocks of a CAR file. If list is set, it returns their multihashes.
-func (c *Cluster) importCAR(ctx context.Context, uploads *pinset.PendingUploads, file io.Reader, list bool) (hashes map[string]bool, err error) {
-	if !list {
-		return nil, c.node.ImportCAR(ctx, file, pinset.CAROptions{Pending: uploads})
-	}
-
-	hashes = map[string]bool{}
-	r, w := io.Pipe()
-	var listing sync.WaitGroup
-	listing.Go(func() {
-		all, err := car.NewBlockReader(r, car.WithTrustedCAR(true)) // the import checks the file
-		for err == nil {
-			var b blocks.Block
-			if b, err = all.Next(); err == nil {
-				hashes[string(b.Cid().Hash())] = true
+// AddCARs stores the blocks of the CAR files in dir as one import. Unless opts.NoPin is set, it pins
+// the roots that they name as Add does, and the blocks that no root reaches as a further item. It
+// yields the roots.
+//
+// Clients of ipfs-cluster get an error of kind Invalid, and no pin, if a file is damaged or a root is
+// incomplete. With opts.RenameExisting, as `pin add` sets it, all good blocks are kept, those of an
+// incomplete root as a remnant. AddCARs then also yields the further item, and reports damage last.
+func (c *Cluster) AddCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
+	return func(yield func(pinset.Added, error) bool) {
+		im := &carImport{adder: adder{c: c, opts: opts, template: template, isPinAdd: opts.RenameExisting}, named: cid.NewSet()}
+		added, err := im.run(ctx, dir)
+		for _, a := range added {
+			if !yield(a, nil) {
+				return
 			}
 		}
-		_, _ = io.Copy(io.Discard, r) // a pipe that was closed normally returns no error
-	})
-
-	err = c.node.ImportCAR(ctx, io.TeeReader(file, w), pinset.CAROptions{Pending: uploads})
-	_ = w.Close() // Close always returns nil
-	listing.Wait()
-	return hashes, err
+		if err != nil {
+			yield(pinset.Added{}, c.addError(err))
+		}
+	}
 }
 
-// checkReachable returns an error if the node's blocks do not lead from the roots to all imported
-// ones. No pin keeps the others. It deletes those that it reaches from imported.
-func (c *Cluster) checkReachable(ctx context.Context, roots []pinset.Added, imported map[string]bool) error {
-	var mu sync.Mutex
-	visit := func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
-		links, _, err := c.node.LocalLinks(ctx, l.CID)
-		if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
-			return nil, nil
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		delete(imported, string(l.CID.Hash()))
-		return links, err
+// carImport is one call of AddCARs.
+type carImport struct {
+	adder
+	uploads   pinset.PendingUploads
+	inventory carfile.Inventory
+
+	firstFile string
+	roots     []pinset.Added
+	named     *cid.Set // the CIDs in roots
+	damage    []string // what was unreadable
+}
+
+// emptyRoot is the identity CID without data. A CAR file names it if its root is not known yet.
+var emptyRoot = cid.NewCidV1(cid.Raw, []byte{0, 0})
+
+func (im *carImport) run(ctx context.Context, dir files.Directory) (added []pinset.Added, err error) {
+	if err := im.c.checkTemplate(im.template); err != nil {
+		return nil, err
+	}
+	var pinned uint64
+	defer func() { im.uploads.Done(pinned) }()
+
+	if err := im.store(ctx, dir); err != nil {
+		return nil, err
+	}
+	whole, incomplete, err := im.measureRoots(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if im.opts.NoPin {
+		return im.roots, im.damageError()
 	}
 
-	total := len(imported)
-	for _, r := range roots {
-		seen := dagwalk.Set{}
-		if err := dagwalk.Walk(ctx, r.CID, parallelReads, seen.Visit, visit); err != nil {
-			return err
+	added, err = im.pinRoots(ctx, whole, incomplete)
+	for _, r := range added {
+		pinned += r.Size
+	}
+	if err != nil {
+		return added, err
+	}
+
+	other, err := im.adoptUnreached(ctx, &im.uploads, &im.inventory, im.firstFile)
+	if err != nil {
+		return added, err
+	}
+	pinned += other.Size
+	if other.CID.Defined() && im.isPinAdd {
+		added = append(added, other)
+	}
+	return added, im.damageError()
+}
+
+// store sends the good blocks of all files to the IPFS node, as one upload.
+func (im *carImport) store(ctx context.Context, dir files.Directory) error {
+	failed := make(chan error, 1)
+	upload := ipfsclient.EncodeCAR(emptyRoot, func(yield func(blocks.Block, error) bool) {
+		if err := im.readFiles(dir, yield); err != nil {
+			failed <- err
+			yield(nil, err)
+		}
+	})
+	defer upload.Close()
+
+	err := im.c.node.ImportCAR(ctx, upload, pinset.CAROptions{Pending: &im.uploads})
+	select {
+	case cause := <-failed: // the node knows only that its input has ended
+		return cause
+	default:
+		return err
+	}
+}
+
+func (im *carImport) readFiles(dir files.Directory, yield func(blocks.Block, error) bool) error {
+	entries := dir.Entries()
+	for entries.Next() {
+		name := entries.Name()
+		file, isFile := entries.Node().(files.File)
+		if !isFile {
+			return pinset.Invalid("read the CAR file %q: expected a file", name)
+		}
+
+		r, damage := carfile.NewReader(file)
+		if damage == nil {
+			im.noteRoots(name, r.Roots)
+			for b, err := range r.Blocks() {
+				if err != nil {
+					return pinset.Wrap(pinset.KindInvalid, err, "read the CAR file %q", name)
+				}
+				im.inventory.Add(b)
+				if !yield(b, nil) {
+					return nil
+				}
+			}
+			damage = r.Damage()
+		}
+
+		if damage != nil {
+			im.damage = append(im.damage, fmt.Sprintf("read the CAR file %q: %v", name, damage))
+			if !im.isPinAdd {
+				return pinset.Invalid("%s", im.damage[0])
+			}
 		}
 	}
-	if len(imported) == 0 {
+	return pinset.Wrap(pinset.KindInvalid, entries.Err(), "read the CAR file")
+}
+
+func (im *carImport) noteRoots(file string, roots []cid.Cid) {
+	im.firstFile = cmp.Or(im.firstFile, file)
+	for _, k := range roots {
+		if k == emptyRoot && im.isPinAdd {
+			continue
+		}
+		if im.named.Visit(k) {
+			im.roots = append(im.roots, pinset.Added{Path: cmp.Or(file, k.String()), CID: k})
+		}
+	}
+}
+
+// measureRoots sorts the roots by whether the node has all their blocks. A root that cannot be
+// decoded counts as damage, so its blocks are kept as those of no root.
+func (im *carImport) measureRoots(ctx context.Context) (whole, incomplete []pinset.Added, err error) {
+	needsWhole := !im.isPinAdd && !im.opts.NoPin
+	if needsWhole && len(im.roots) == 0 {
+		return nil, nil, pinset.Invalid("read the CAR file: it names no root to pin")
+	}
+
+	for i, r := range im.roots {
+		size, err := im.c.node.DAGSize(ctx, r.CID, pinset.Recursive)
+		isMissing := ipld.IsNotFound(err) || pinset.KindOf(err) == pinset.KindNotFound
+		switch {
+		case err == nil:
+			im.roots[i].Size, im.roots[i].Distinct = size.Bytes, size.Bytes
+			whole = append(whole, im.roots[i])
+		case isMissing && needsWhole:
+			return nil, nil, pinset.Invalid("the CAR file does not contain all blocks of %s: %v", r.CID, err).
+				WithHint("to fetch the rest from the network: %s", pinset.DoPinAdd.With(r.CID))
+		case isMissing:
+			incomplete = append(incomplete, r)
+		case im.isPinAdd && ctx.Err() == nil:
+			im.damage = append(im.damage, fmt.Sprintf("read the root %s: %v", r.CID, err))
+		default:
+			return nil, nil, err
+		}
+	}
+	return whole, incomplete, nil
+}
+
+// pinRoots pins the roots, and marks their blocks in the inventory. It returns those that it has
+// pinned, also after an error.
+func (im *carImport) pinRoots(ctx context.Context, whole, incomplete []pinset.Added) (pinned []pinset.Added, err error) {
+	if err := im.adopt(ctx, whole...); err != nil {
+		return nil, err
+	}
+	pinned = whole
+	for _, r := range whole {
+		if err := im.inventory.Reach(ctx, im.c.node, r.CID, true); err != nil {
+			return pinned, err
+		}
+	}
+
+	for _, r := range incomplete {
+		if r.Size, err = im.adoptIncomplete(ctx, &im.uploads, r); err != nil {
+			return pinned, err
+		}
+		pinned = append(pinned, r)
+		if err := im.inventory.Reach(ctx, im.c.node, r.CID, false); err != nil {
+			return pinned, err
+		}
+	}
+	return pinned, nil
+}
+
+// maxDamage is the number of damaged files and roots that an error names.
+const maxDamage = 10
+
+func (im *carImport) damageError() error {
+	if len(im.damage) == 0 {
 		return nil
 	}
-	return pinset.Invalid("the members cannot keep %d of the file's %d blocks, because the blocks that link to them are missing", len(imported), total).
-		WithHint("keep the file, and pin it again when more of the data has turned up. The members keep its other blocks, and search for the rest")
+	text := strings.Join(im.damage[:min(len(im.damage), maxDamage)], "; ")
+	if more := len(im.damage) - maxDamage; more > 0 {
+		text += fmt.Sprintf("; and %d more", more)
+	}
+	return pinset.Invalid("%s", text).WithHint("all good blocks were imported. If you find a better copy, import that too")
 }
 
-// parallelReads is the number of blocks that checkReachable reads at the same time.
-const parallelReads = 8
+// AdoptOtherBlocks pins the blocks of an import that its roots do not reach, as one item. The roots must
+// be pinned and complete. file is the name of the first CAR file. The result is the item's size, or 0.
+func (c *Cluster) AdoptOtherBlocks(ctx context.Context, template pinset.Pin, file string, inventory *carfile.Inventory, roots []cid.Cid) (bytes uint64, err error) {
+	if err := c.checkTemplate(template); err != nil {
+		return 0, err
+	}
+	for _, root := range roots {
+		if err := inventory.Reach(ctx, c.node, root, true); err != nil {
+			return 0, err
+		}
+	}
+
+	a := adder{c: c, opts: pinset.AddOptions{RenameExisting: true}, template: template}
+	uploads := new(pinset.PendingUploads)
+	other, err := a.adoptUnreached(ctx, uploads, inventory, file)
+	uploads.Done(other.Size)
+	return other.Size, err
+}
+
+// adoptUnreached pins the blocks that no root has reached, in the wrapper of a remnant. The result is
+// zero if there are none.
+func (a *adder) adoptUnreached(ctx context.Context, uploads *pinset.PendingUploads, inventory *carfile.Inventory, file string) (pinset.Added, error) {
+	cids, size := inventory.Unreached()
+	if len(cids) == 0 {
+		return pinset.Added{}, nil
+	}
+	w, err := remnant.Wrap(nil, cids)
+	if err != nil {
+		return pinset.Added{}, err
+	}
+
+	const suffix = " (other blocks)"
+	name := cmp.Or(a.template.Name, file, "CAR file")
+	name = strings.ToValidUTF8(name[:min(len(name), pinset.MaxName-len(suffix))], "") + suffix
+	size += w.Size()
+	other := pinset.Added{Path: name, CID: w.Root, Size: size, Distinct: size, OtherBlocks: len(cids)}
+
+	item := adder{c: a.c, opts: a.opts, template: a.template, isPinAdd: a.isPinAdd}
+	item.template.Name = name
+	if err = a.c.storeWrapper(ctx, uploads, w); err == nil {
+		err = item.adopt(ctx, other)
+	}
+	if err != nil {
+		return pinset.Added{}, fmt.Errorf("keep the %d blocks that no root reaches: %w", len(cids), err)
+	}
+	return other, nil
+}
+
+// storeWrapper stores a remnant's own blocks on the IPFS node. Its pin accounts for them.
+func (c *Cluster) storeWrapper(ctx context.Context, uploads *pinset.PendingUploads, w remnant.Wrapper) error {
+	file := ipfsclient.EncodeCAR(w.Root, func(yield func(blocks.Block, error) bool) {
+		for _, b := range w.Blocks {
+			if !yield(b, nil) {
+				return
+			}
+		}
+	})
+	defer file.Close()
+	return c.node.ImportCAR(ctx, file, pinset.CAROptions{NotUpload: true, Pending: uploads})
+}
 
 // adoptIncomplete pins a DAG of which this peer's IPFS node lacks blocks. The blocks that it has are
 // protected as a remnant, like any added data. The result is their size.
-func (c *Cluster) adoptIncomplete(ctx context.Context, uploads *pinset.PendingUploads, opts pinset.AddOptions, template pinset.Pin, root pinset.Added) (bytes uint64, err error) {
-	a := &adder{c: c, opts: opts, template: template}
+func (a *adder) adoptIncomplete(ctx context.Context, uploads *pinset.PendingUploads, root pinset.Added) (bytes uint64, err error) {
 	defer a.settle()
 	pins := []pinset.Pin{a.newPin(root)}
 
-	found, err := remnant.Find(ctx, c.node, root.CID)
+	found, err := remnant.Find(ctx, a.c.node, root.CID)
 	if err == nil {
 		err = a.keepRemnant(ctx, uploads, found, pins[0].Name)
-	} else if pinset.KindOf(err) == pinset.KindNotFound { // even the root is missing; see checkReachable
+	} else if pinset.KindOf(err) == pinset.KindNotFound { // even the root is missing
 		err = nil
 	}
 	if err == nil {
@@ -93,15 +306,11 @@ func (c *Cluster) adoptIncomplete(ctx context.Context, uploads *pinset.PendingUp
 	if err != nil || !found.Root.Defined() {
 		return 0, err
 	}
-	return found.Bytes, c.pinRemnant(ctx, root.CID, pins[0].Owner, found)
+	return found.Bytes, a.c.pinRemnant(ctx, root.CID, pins[0].Owner, found)
 }
 
 func (a *adder) keepRemnant(ctx context.Context, uploads *pinset.PendingUploads, found remnant.Found, name string) error {
-	var own []blocks.Block
-	for _, b := range found.Blocks {
-		own = append(own, b)
-	}
-	if err := a.c.importBlocks(ctx, uploads, own); err != nil {
+	if err := a.c.storeWrapper(ctx, uploads, found.Wrapper); err != nil {
 		return err
 	}
 	if err := a.keep(ctx, pinset.Added{CID: found.Root, Size: found.Bytes}, name); err != nil {
@@ -122,20 +331,6 @@ func (c *Cluster) pinRemnant(ctx context.Context, item cid.Cid, owner string, fo
 		_, err = c.state.Commit(ctx, pinset.Op{Key: p.Key(), Value: value})
 	}
 	return err
-}
-
-// importBlocks stores blocks on this peer's IPFS node, without a pin. There must be at least one.
-func (c *Cluster) importBlocks(ctx context.Context, uploads *pinset.PendingUploads, all []blocks.Block) error {
-	seen := cid.NewSet()
-	car := ipfsclient.EncodeCAR(all[len(all)-1].Cid(), func(yield func(blocks.Block, error) bool) {
-		for _, b := range all {
-			if seen.Visit(b.Cid()) && !yield(b, nil) {
-				return
-			}
-		}
-	})
-	defer car.Close()
-	return c.node.ImportCAR(ctx, car, pinset.CAROptions{Pending: uploads})
 }
 
 // keep pins a DAG on the IPFS node and protects it, until settle is called.

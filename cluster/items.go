@@ -134,6 +134,9 @@ func checkSameName(p, other pinset.Pin) error {
 // asItem chooses the owner of an added root. Without AddOptions.From, the client speaks the API of
 // Kubo or ipfs-cluster, and expects one pin for each CID.
 func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err error) {
+	if a.isPinAdd && a.template.Name != "" && len(a.c.itemsAmong(existing, p.Owner)) == 0 {
+		p = withOwnID(p)
+	}
 	if a.opts.From == "" {
 		return p, nil
 	}

@@ -85,6 +85,71 @@ func (c *Cluster) OnlyFiles(ctx context.Context, k cid.Cid, owner *string, unmer
 	return OnlyFiles{Paths: paths[:min(len(paths), maxOnlyFiles)], Count: len(paths), Unread: err != nil}, ctx.Err()
 }
 
+// warningFor names the files that other members have added to an item, and that its new version lacks.
+// It returns "" if there are none.
+func (a *adder) warningFor(ctx context.Context, root pinset.Added) string {
+	item, found := a.itemToContinue(a.newPin(root).Name)
+	if !found || sameCID(item.Newest().CID, root.CID) || !slices.ContainsFunc(item.Versions, a.c.isForeign) {
+		return ""
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, onlyFilesTime)
+	defer cancel()
+	paths, err := a.c.foreignPathsMissingIn(ctx, root.CID, item)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the new version of %q could not be compared with the older ones, and may lack files that other members have added", item.Name)
+	case len(paths) == 0:
+		return ""
+	}
+	files := OnlyFiles{Paths: paths[:min(len(paths), maxOnlyFiles)], Count: len(paths)}
+	return fmt.Sprintf("the new version of %q lacks files that other members have added: %s. They stay in the older versions", item.Name, files)
+}
+
+func (c *Cluster) isForeign(version pinset.Pin) bool {
+	return !version.IsMadeBy(c.self, c.members.AsAdder())
+}
+
+// foreignPathsMissingIn returns the sorted paths of the files that other members have added to an item,
+// that it still has, and that next lacks.
+func (c *Cluster) foreignPathsMissingIn(ctx context.Context, next cid.Cid, item pinset.Item) (paths []string, err error) {
+	missing := map[string]bool{}
+	for _, i := range append(slices.Clone(item.Conflicts), len(item.Versions)-1) {
+		found, err := c.pathsMissingIn(ctx, []cid.Cid{next}, item.Versions[i], false)
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range found {
+			missing[path] = true
+		}
+	}
+
+	for i, v := range slices.Backward(item.Versions) {
+		if len(missing) == 0 || !c.isForeign(v) {
+			continue
+		}
+		base := next // the oldest version has added all its files
+		for _, older := range item.Versions[:i] {
+			if v.Includes(older) {
+				base = older.CID
+			}
+		}
+
+		d, err := dagwalk.Compare(ctx, c.tree(ctx, pinset.Pin{CID: base}), c.tree(ctx, v))
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range d.Added {
+			if missing[f.Name] {
+				delete(missing, f.Name)
+				paths = append(paths, f.Name)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return paths, nil
+}
+
 // pathsMissingIn returns the sorted paths of the files that a version has, and all others lack.
 func (c *Cluster) pathsMissingIn(ctx context.Context, others []cid.Cid, p pinset.Pin, withChanged bool) (paths []string, err error) {
 	for i, other := range others {

@@ -168,6 +168,7 @@ func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pi
 			if err != nil {
 				return err
 			}
+			root.Warning = a.warningFor(ctx, root)
 			return send(root)
 		})
 	}()

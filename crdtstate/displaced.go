@@ -86,7 +86,7 @@ func (c *contestedKeys) scanPage(db store.DB) error {
 func canHideItem(key string) bool { return strings.HasSuffix(key, "/-") && isListedPin(key) }
 
 // A peer that catches up sees keys whose items others have moved long ago, and may have removed since.
-// So it moves nothing until the log has rested for moveDelay, or maxMoveDelays times as long has passed.
+// So it moves nothing until the log has not grown for moveDelay, or maxMoveDelays times as long has passed.
 const (
 	moveDelay     = time.Second
 	maxMoveDelays = 30

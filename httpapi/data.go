@@ -71,6 +71,7 @@ func (p params) addOptions() pinset.AddOptions {
 	}
 
 	o.RenameExisting = p.flag("merge")
+	o.Unnamed = p.flag("unnamed")
 	o.ReportWaits = p.flag("report-waits")
 	o.NodeDefaults = p.flag("node-defaults")
 	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = p.Get("cid-version") != "", p.Get("hash") != "", p.Get("layout") != ""
@@ -125,7 +126,7 @@ func (s *Server) add(c *call) error {
 	dir = httpserver.NewUpload(dir, &opts)
 	add := c.daemon.Add
 	if c.params.Get("format") == "car" {
-		add = c.addCARs
+		add = c.daemon.AddCARs
 	}
 
 	added := httpserver.AfterUpload(c.r, add(c.ctx(), dir, opts, template))
@@ -164,41 +165,6 @@ func (s *Server) addToFolder(c *call) error {
 		return err
 	}
 	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller().ForItem(at.Owner), at, dir))
-}
-
-// maxBlock is the maximum size of a block that IPFS nodes can exchange, in bytes.
-const maxBlock = 2 << 20
-
-// addCARs is like Daemon.Add for an upload of CAR files. It yields the roots of each file.
-func (c *call) addCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
-	return func(yield func(pinset.Added, error) bool) {
-		for f, err := range httpserver.CARs(dir) {
-			if err == nil && len(f.Roots) == 0 && !opts.NoPin {
-				err = errors.New("it names no root to pin")
-			}
-			if err != nil {
-				yield(pinset.Added{}, pinset.Wrap(pinset.KindInvalid, err, "read the CAR file"))
-				return
-			}
-
-			var roots []pinset.Added
-			for _, k := range f.Roots {
-				roots = append(roots, pinset.Added{Path: cmp.Or(f.Name, k.String()), CID: k})
-			}
-
-			f.MaxBlock = maxBlock
-			if err := c.daemon.AddCAR(ctx, f, roots, opts, template); err != nil {
-				yield(pinset.Added{}, cmp.Or(f.Err(), err))
-				return
-			}
-
-			for _, r := range roots {
-				if !yield(r, nil) {
-					return
-				}
-			}
-		}
-	}
 }
 
 // existingReading returns the first reading of an address whose names exist, or else the address.

@@ -587,9 +587,8 @@ func (f *fake) Add(_ context.Context, dir files.Directory, o pinset.AddOptions, 
 	}
 }
 
-func (f *fake) AddCAR(_ context.Context, file io.Reader, _ []pinset.Added, _ pinset.AddOptions, _ pinset.Pin) error {
-	_, err := io.Copy(io.Discard, file)
-	return err
+func (f *fake) AddCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
+	return f.Add(ctx, dir, opts, template)
 }
 
 func (f *fake) Bandwidth() map[string]pinset.Bandwidth {

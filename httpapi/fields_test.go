@@ -36,10 +36,9 @@ func fill(t *testing.T, v reflect.Value) {
 		fill(t, reflect.ValueOf(&a.Whole).Elem())
 		v.Set(reflect.ValueOf(a))
 		return
-	case *pinset.Remnant:
-		r := new(pinset.Remnant)
-		fill(t, reflect.ValueOf(r).Elem())
-		v.Set(reflect.ValueOf(r))
+	case *pinset.Remnant, *pinset.Notes:
+		v.Set(reflect.New(v.Type().Elem()))
+		fill(t, v.Elem())
 		return
 	case *pinset.Resolution:
 		v.Set(reflect.ValueOf(&pinset.Resolution{Folders: []string{"x"}, Target: "x", Reading: 1, Wrong: "x"}))
@@ -113,7 +112,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	want.By = nil // no request can set it
 	got = pinset.Pin{}
 	err = api.SetOptions(&got, clienttest.Options(want))
-	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Rescued", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address", "AlsoAt", "Resolution") // the server sets these fields
+	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Rescued", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address", "AlsoAt", "Resolution", "Linked", "Notes") // the server sets these fields
 
 	s := serve(t, Config{})
 	c := client.New(s.socket, "")

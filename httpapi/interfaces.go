@@ -49,7 +49,7 @@ type Daemon interface {
 
 	// Data. Paths have the form /ipfs/CID/name/name.
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
-	AddCAR(ctx context.Context, file io.Reader, roots []pinset.Added, opts pinset.AddOptions, template pinset.Pin) error
+	AddCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error)
 	Open(ctx context.Context, path string) (files.Node, error)
 	Preview(ctx context.Context, path string) (files.Node, error)

@@ -24,6 +24,7 @@ import (
 	"github.com/ipld/go-ipld-prime/node/basicnode"
 	mc "github.com/multiformats/go-multicodec"
 
+	"github.com/pinfold/pinfold/internal/carfile"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/kuborpc"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -266,29 +267,29 @@ func (c *call) dagImport() error {
 	if err != nil {
 		return err
 	}
+	im := &carImport{call: c, pins: pins}
 	if c.s.deps.Kubo != nil {
 		uploads := new(pinset.PendingUploads)
-		var pinned uint64
-		lines, err := c.importCARs(dir, func(file io.Reader, stats *importStats) error { return c.sendCAR(uploads, file, stats) }, true, func(root cid.Cid) {
-			size, _ := c.s.deps.Node.DAGSize(c.ctx, root, pinset.Recursive) // an incomplete DAG counts as unpinned
-			pinned += size.Bytes
-		})
-		uploads.Done(pinned)
+		lines, err := im.run(dir, func(file io.Reader) error { return im.sendToKubo(uploads, file) })
+		uploads.Done(im.pinnedBytes())
 		return c.writeAfterBody(lines, err)
 	}
 
 	var lines []byte
 	err = c.s.deps.Embedded.Import(c.ctx, func(dag ipld.DAGService) error {
-		lines, err = c.importCARs(dir, func(file io.Reader, stats *importStats) error {
+		lines, err = im.run(dir, func(file io.Reader) error {
 			return ipfsclient.DecodeCAR(file, func(b blocks.Block) error {
 				if err := checkSize(len(b.RawData())); err != nil {
 					return fmt.Errorf("import failed at block %q: %w", b.Cid(), err)
 				}
-				stats.BlockCount++
-				stats.BlockBytesCount += uint64(len(b.RawData()))
+				if pins {
+					im.inventory.Add(b)
+				}
+				im.stats.BlockCount++
+				im.stats.BlockBytesCount += uint64(len(b.RawData()))
 				return dag.Add(c.ctx, &ipldlegacy.LegacyNode{Block: b})
 			})
-		}, pins, func(cid.Cid) {})
+		})
 		return err
 	})
 	return c.writeAfterBody(lines, c.explainBigBlock(err))
@@ -319,34 +320,82 @@ func (c *call) sendCAR(uploads *pinset.PendingUploads, file io.Reader, stats *im
 	return err
 }
 
-// importCARs stores uploaded CAR files and pins their roots. It returns the lines of the
-// response. It calls pinned for each root that got its pin.
-func (c *call) importCARs(dir files.Directory, store func(io.Reader, *importStats) error, pins bool, pinned func(cid.Cid)) (lines []byte, err error) {
+// carImport is one request to dag/import.
+type carImport struct {
+	*call
+	pins      bool // whether the client wants the roots pinned
+	stats     importStats
+	inventory carfile.Inventory
+
+	pinned     []cid.Cid // the roots that got their pin
+	otherBytes uint64    // size of the item with the blocks that they do not reach
+}
+
+// run stores uploaded CAR files and pins their roots. It returns the lines of the response.
+func (im *carImport) run(dir files.Directory, store func(io.Reader) error) (lines []byte, err error) {
 	var roots []cid.Cid
-	var stats importStats
+	var name string
 	seen := cid.NewSet()
 	for f, err := range httpserver.CARs(dir) {
 		if err != nil {
 			return nil, err
 		}
+		name = cmp.Or(name, f.Name)
 		for _, k := range f.Roots {
 			if seen.Visit(k) {
 				roots = append(roots, k)
 			}
 		}
-		if err := store(f, &stats); err != nil {
+		if err := store(f); err != nil {
 			return nil, err
 		}
 	}
 
-	c.body.drainInBackground()
-	if pins {
-		lines = c.pinRoots(roots, pinned)
+	im.body.drainInBackground()
+	if im.pins {
+		lines = im.pinRoots(roots, func(k cid.Cid) { im.pinned = append(im.pinned, k) })
 	}
-	if c.flag("stats", false) {
-		lines = append(lines, encodeJSON(struct{ Stats importStats }{stats})...)
+	if im.pins && len(im.pinned) == len(roots) { // otherwise the lines tell the client that the import has failed
+		if err := im.grant.CheckName(""); err != nil {
+			return nil, err
+		}
+		im.otherBytes, err = im.s.deps.Cluster.AdoptOtherBlocks(im.ctx, pinset.Pin{Owner: im.grant.Owner}, name, &im.inventory, roots)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	if im.flag("stats", false) {
+		lines = append(lines, encodeJSON(struct{ Stats importStats }{im.stats})...)
 	}
 	return lines, nil
+}
+
+// sendToKubo passes a file on as it is, so that Kubo judges it, and lists its blocks on the way.
+func (im *carImport) sendToKubo(uploads *pinset.PendingUploads, file io.Reader) error {
+	r, w := io.Pipe()
+	listed := make(chan error, 1)
+	go func() {
+		err := ipfsclient.DecodeCAR(r, func(b blocks.Block) error {
+			im.inventory.Add(b)
+			return nil
+		})
+		_, _ = io.Copy(io.Discard, r) // a pipe that was closed normally returns no error
+		listed <- err
+	}()
+
+	err := im.sendCAR(uploads, io.TeeReader(file, w), &im.stats)
+	_ = w.Close() // Close always returns nil
+	return cmp.Or(err, <-listed)
+}
+
+func (im *carImport) pinnedBytes() uint64 {
+	total := im.otherBytes
+	for _, root := range im.pinned {
+		size, _ := im.s.deps.Node.DAGSize(im.ctx, root, pinset.Recursive) // an incomplete DAG counts as unpinned
+		total += size.Bytes
+	}
+	return total
 }
 
 // pinRoots pins the roots of uploaded CAR files. For each root, it returns a line of the

@@ -21,6 +21,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
 
+	"github.com/pinfold/pinfold/internal/carfile"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -121,6 +122,7 @@ type Cluster interface {
 	Suspect(ctx context.Context, path string)
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
+	AdoptOtherBlocks(ctx context.Context, template pinset.Pin, file string, inventory *carfile.Inventory, roots []cid.Cid) (bytes uint64, err error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	Capacity() pinset.Capacity
 	Replication() pinset.Replication

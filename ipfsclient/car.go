@@ -56,6 +56,9 @@ func (c *Client) startPending(ctx context.Context, data io.Reader, pending *pins
 		return upload
 	}
 	pending.Add(upload.Done)
+	if c.gcGate.enter(ctx, importing) == nil { // otherwise ctx has ended, and so the request fails
+		pending.Add(func(bool) { c.gcGate.leave() })
+	}
 	return pendingUpload{upload, pending}
 }
 

@@ -51,6 +51,8 @@ type Client struct {
 
 	direct directPins
 	shared *sharedNode // nil if the client pins nothing, or uses another cluster
+
+	gcGate gcGate
 }
 
 var _ Node = (*Client)(nil)

@@ -154,6 +154,11 @@ func (c *Client) collectGarbage(ctx context.Context, removed func(cid.Cid) bool)
 	}
 	defer c.gcLock.Unlock()
 
+	if err := c.gcGate.enter(ctx, collecting); err != nil {
+		return err
+	}
+	defer c.gcGate.leave()
+
 	r, err := c.do(ctx, request{command: "repo/gc", args: args("stream-errors", "true"), idle: c.cfg.SlowIdleTimeout})
 	if err != nil {
 		return err

@@ -83,13 +83,14 @@ func (n *Node) LocalBlocks(ctx context.Context) iter.Seq2[cid.Cid, error] { retu
 // Import calls the given function with a DAG service that stores new blocks. Garbage
 // collection keeps these blocks until Import returns, so that the function can pin them.
 func (n *Node) Import(_ context.Context, f func(ipld.DAGService) error) error {
-	return n.importInto(n.store.NewUpload(), f)
+	session := n.store.NewUpload()
+	defer session.End()
+	return n.importInto(session, f)
 }
 
-// importInto is like Import, but uses the given session and ends it.
+// importInto is like Import, but uses the given session.
 func (n *Node) importInto(session *store.Session, f func(ipld.DAGService) error) (err error) {
 	defer n.noteGarbage(&err)
-	defer session.End()
 	err = f(sessionDAG{n.dag, session})
 	return cmp.Or(err, n.store.Flush())
 }

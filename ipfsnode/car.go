@@ -25,7 +25,14 @@ func (n *Node) ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROpt
 	if opts.NotUpload {
 		begin = n.store.NewSession
 	}
-	return n.importInto(begin(), func(dag ipld.DAGService) error {
+	session := begin()
+	if opts.Pending == nil {
+		defer session.End()
+	} else {
+		opts.Pending.Add(func(bool) { session.End() })
+	}
+
+	return n.importInto(session, func(dag ipld.DAGService) error {
 		return ipfsclient.DecodeCAR(data, func(b blocks.Block) error {
 			return dag.Add(ctx, dagblock.Opaque{Block: b})
 		})

@@ -155,6 +155,9 @@ type Added struct {
 	Handover *Handover // set only in the progress reports of data that is split
 	Waiting  string    // for what the add waits; set only in a report of that, see AddOptions.ReportWaits
 
+	Warning     string // for a new version, which files of other members it lacks
+	OtherBlocks int    // for the item with the blocks of CAR files that no root reaches, their number
+
 	Distinct uint64 // size of the DAG in bytes, with repeated blocks counted once; 0 if not known
 
 	// Mode and modification time of the root, even if Path is a file below the root.

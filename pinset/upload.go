@@ -19,7 +19,7 @@ type ImportedDAG struct {
 // upload that the caller will pin.
 type CAROptions struct {
 	NotUpload bool            // the caller accounts for the data itself
-	Pending   *PendingUploads // if set, the upload ends only with Pending.Done
+	Pending   *PendingUploads // if set, the upload ends only with Pending.Done, and pinfold collects none of its blocks before
 }
 
 // PendingUploads are uploads, one after the other, whose data may get no pin. They end together when
@@ -41,6 +41,7 @@ func (p *PendingUploads) Done(pinned uint64) {
 	for _, end := range p.ends {
 		end(pinned > 0 && p.read.Load() <= pinned+pinned/8+1024) // a CAR file also has a header, and the CID of each block
 	}
+	p.ends = nil
 }
 
 // Uploader describes the caller of an upload to the code that makes room for it.

@@ -640,7 +640,11 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 
 	it := a.add(name, uint64(bytes), time.Now())
 	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
-	_, _ = io.WriteString(w, "[]")
+	added := api.Added{Name: name}
+	if r.URL.Query().Has("version-of") {
+		added.Warning = `the new version lacks "bob.jpg"`
+	}
+	_ = json.NewEncoder(w).Encode([]api.Added{added})
 }
 
 // move moves an item between the items and the removed items, and returns its pin.

@@ -36,6 +36,7 @@ func TestUploadAsksAboutAName(t *testing.T) {
 	b.sees("There is already an item with this name")
 	b.accessible()
 	b.press("Add as new version")
+	b.sees(`Added, but the new version lacks "bob.jpg".`)
 	b.sees("bilal-nas is fetching it")
 }
 

@@ -5,27 +5,19 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"sync/atomic"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	car "github.com/ipld/go-car/v2"
-
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // CAR is an uploaded CAR file. Read returns the whole file, including its header.
 type CAR struct {
 	Name  string
 	Roots []cid.Cid
-	// MaxBlock is a size in bytes. If it is set, Read fails at a block that is larger, or does
-	// not match its CID.
-	MaxBlock int
 
 	file   io.Reader
-	blocks *car.BlockReader
-	parsed bytes.Buffer // what blocks has taken from file, and Read has not returned yet
-	failed atomic.Pointer[error]
+	parsed bytes.Buffer // what was taken from file for the header, and Read has not returned yet
 }
 
 // CARs yields the files of an upload as CAR files. Read each file before the next one.
@@ -50,10 +42,11 @@ func openCAR(name string, node files.Node) (_ *CAR, err error) {
 		return nil, errors.New("expected a file")
 	}
 	f := &CAR{Name: name, file: file}
-	if f.blocks, err = car.NewBlockReader(io.TeeReader(file, limitedBuffer{&f.parsed})); err != nil {
+	header, err := car.NewBlockReader(io.TeeReader(file, limitedBuffer{&f.parsed}))
+	if err != nil {
 		return nil, err
 	}
-	f.Roots = f.blocks.Roots
+	f.Roots = header.Roots
 	return f, nil
 }
 
@@ -70,40 +63,9 @@ func (b limitedBuffer) Write(p []byte) (int, error) {
 	return b.to.Write(p)
 }
 
-// Err returns the error of kind Invalid with which Read has refused a block, or nil. It may
-// be called while another goroutine reads.
-func (f *CAR) Err() error {
-	if err := f.failed.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
-
 func (f *CAR) Read(p []byte) (int, error) {
-	if err := f.Err(); err != nil {
-		return 0, err
-	}
 	if f.parsed.Len() > 0 {
 		return f.parsed.Read(p)
 	}
-	if f.MaxBlock == 0 {
-		return f.file.Read(p)
-	}
-
-	switch b, err := f.blocks.Next(); {
-	case err == io.EOF:
-		return 0, err
-	case err != nil:
-		f.failed.Store(new(f.unreadable(err)))
-	case len(b.RawData()) > f.MaxBlock:
-		f.failed.Store(new(error(pinset.Invalid("block %s is larger than %s, so other members could not fetch it", b.Cid(), pinset.FormatSize(uint64(f.MaxBlock))))))
-	}
-	return f.Read(p)
-}
-
-func (f *CAR) unreadable(err error) error {
-	if f.Name == "" {
-		return pinset.Wrap(pinset.KindInvalid, err, "read the CAR file")
-	}
-	return pinset.Wrap(pinset.KindInvalid, err, "read the CAR file %q", f.Name)
+	return f.file.Read(p)
 }

@@ -291,3 +291,32 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 		body.Close()
 	})
 }
+
+func TestNewVersionNamesTheFilesOfOthersThatItLacks(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		alice, bob := r.Peers[0], r.Join(nil)
+		addVersion := func(p *daemontest.Peer, of string, names ...string) api.Added {
+			time.Sleep(time.Minute) // virtual time, in which the members hear of each other's changes
+			entries := map[string]files.Node{}
+			for _, name := range names {
+				entries[name] = files.NewBytesFile([]byte(name))
+			}
+			upload := files.NewMapDirectory(map[string]files.Node{"shared": files.NewMapDirectory(entries)})
+			all := collect(t, p.Add(t.Context(), upload, url.Values{"name": {"shared"}, "from": {"home"}, "version-of": {of}}))
+			return all[len(all)-1]
+		}
+
+		first := addVersion(alice, "", "kept", "hers")
+		if got := addVersion(bob, *first.CID, "kept", "hers", "his").Warning; got != "" {
+			t.Errorf("a version with all files: %s", got)
+		}
+		if got := addVersion(alice, "", "kept").Warning; !strings.Contains(got, `have added: "his". `) {
+			t.Errorf("the warning is %q, want only Bob's file", got)
+		}
+		if got := addVersion(alice, "", "kept", "new").Warning; got != "" {
+			t.Errorf("the version after that: %s", got)
+		}
+	})
+}

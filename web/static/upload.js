@@ -120,10 +120,13 @@ function showWaits(upload, request) {
 function finish(upload) {
 	current = undefined
 	const dismiss = upload.row.querySelector('.cancel')
-	if (upload.into) show(upload, addedToFolder(JSON.parse(upload.request.responseText), upload))
+	const made = JSON.parse(upload.request.responseText)
+	const warning = upload.choice === 'version' && made.find((added) => added.warning)?.warning
+	if (upload.into) show(upload, addedToFolder(made, upload))
+	else if (warning) show(upload, `Added, but ${warning}. ${upload.note}`.trim())
 	else show(upload, 'Added, but not all of it. ' + upload.note)
 	dismiss.textContent = 'Dismiss'
-	if (!upload.note && !upload.into) dismiss.onclick()
+	if (!upload.note && !upload.into && !warning) dismiss.onclick()
 	uploadNext()
 	refresh() // the list of added items now contains it
 }

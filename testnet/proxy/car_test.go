@@ -1,0 +1,34 @@
+package proxy_test
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
+
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+func TestImportKeepsBlocksThatNoRootReaches(t *testing.T) {
+	t.Parallel()
+	root, other := merkledag.NewRawNode([]byte("root")), merkledag.NewRawNode([]byte("other"))
+	data, _ := io.ReadAll(ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) {
+		_ = yield(root, nil) && yield(other, nil)
+	}))
+
+	check := func(t *testing.T, p *peer) {
+		r := ask(t, p.api, request{path: "dag/import", files: []file{{"art.car", string(data), false}}})
+		if strings.Count(r.body, `"PinErrorMsg":""`) != 1 {
+			t.Errorf("the answer is not about the one root: %s", r.body)
+		}
+		ask(t, p.api, request{path: "repo/gc"})
+		if r := ask(t, p.api, request{path: "block/get?offline=true&timeout=10s&arg=" + other.Cid().String()}); r.body != "other" {
+			t.Errorf("after a garbage collection: %s", r.body)
+		}
+	}
+	t.Run("embedded", func(t *testing.T) { check(t, startPeer(t, nil)) })
+	t.Run("Kubo", func(t *testing.T) { check(t, startPeer(t, kubotest.Start(t))) })
+}
