@@ -104,3 +104,21 @@ func (s *Splitter) publishSize(ctx context.Context, p pinset.Pin) error {
 	}
 	return err
 }
+
+// onlyPartsShowHad reports whether members have had each part of a pin, but its own CID has no published size.
+func (s *Splitter) onlyPartsShowHad(ctx context.Context, p pinset.Pin) bool {
+	if exists, err := s.cfg.State.HasSize(ctx, p.CID); exists || err != nil {
+		return false
+	}
+
+	found, err := s.partPins(ctx, p)
+	return err == nil && len(found) >= int(p.Parts) && !slices.ContainsFunc(found, func(part pinset.Pin) bool {
+		had, _ := pinset.EverHad(ctx, s.cfg.State, part.CID, part) // after an error, the next round looks again
+		return !had
+	})
+}
+
+// publishHad records that members have had all of a pin. An export, which has no parts, then says so.
+func (s *Splitter) publishHad(ctx context.Context, p pinset.Pin) error {
+	return s.cfg.Fetcher.CommitHad(ctx, p.CID)
+}

@@ -98,6 +98,8 @@ func (s *Splitter) workFor(ctx context.Context, p pinset.Pin) (func(context.Cont
 		return s.cutHoles, nil
 	case s.lacksSizeOfHoles(ctx, p):
 		return s.publishSize, nil
+	case s.onlyPartsShowHad(ctx, p):
+		return s.publishHad, nil
 	}
 
 	s.noteResult(p, nil)
@@ -166,7 +168,7 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 	}
 
 	if p.IsMeasured() { // the finished pin no longer shows that
-		if err := s.cfg.Fetcher.CommitHad(ctx, p.CID); err != nil {
+		if err := s.publishHad(ctx, p); err != nil {
 			return err
 		}
 	}

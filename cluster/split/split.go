@@ -41,6 +41,7 @@ type State interface {
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	pinset.SizeKeys
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 }

@@ -170,8 +170,10 @@ func (rp *Reporter) blockingFolder(ctx context.Context, owner string) (worst pin
 		if err != nil {
 			return worst, err
 		}
-		if s.Copies == 0 && !s.Had {
+		// A folder that a member has had usually only waits for a report. If it is gone, the row's file is not found.
+		if s.Copies == 0 && (!s.Had || slices.ContainsFunc(s.Holdings, isStuck)) {
 			worst = s
+			worst.Had = false
 		}
 		if slices.ContainsFunc(worst.Holdings, isStuck) {
 			break

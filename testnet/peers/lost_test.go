@@ -53,3 +53,13 @@ func TestOnlyWhatAMemberHasHadIsLost(t *testing.T) {
 		}
 	})
 }
+
+func TestNewPathBelowALostFolderIsNotFound(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		p := newRig(t, nil).Peers[0]
+		importLines(t, p, fmt.Sprintf(`{"cid":%q,"had":true}`, pinset.BlockCID(cid.MustParse(deadCID))))
+		add(t, p, "", deadCID+"/1.png")
+		awaitProgress(t, p, "0 of 1 saved, 1 not found")
+	})
+}

@@ -52,13 +52,13 @@ func TestOnlyRowsThatNobodyHadWaitForTheNetwork(t *testing.T) {
 			}
 		}
 
-		add(t, p, "1", fmt.Sprintf("%s\n%s\n", alive, dead))
+		add(t, p, "1", fmt.Sprintf("%s\n%s\n%s/1.png\n", alive, dead, deadCID))
 		importLines(t, p, fmt.Sprintf(`{"cid":%q,"had":true}`, lost))
-		expect(10*time.Minute, 2, 0)
+		expect(10*time.Minute, 3, 0)
 
 		node.online.Store(true)
-		expect(20*time.Second, 1, 0) // the search in the network has not ended yet
-		expect(time.Minute, 0, 1)
+		expect(20*time.Second, 2, 0) // the search in the network has not ended yet
+		expect(time.Minute, 0, 2)
 	})
 }
 

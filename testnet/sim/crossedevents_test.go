@@ -79,6 +79,7 @@ type crossing struct {
 
 	wanted []blocks.Block // the blocks that must have their copies
 	lacks  bool           // some blocks of the data are not among them
+	isLost bool           // the members once had those blocks
 }
 
 const (

@@ -250,6 +250,9 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 		if it.Remnant != nil {
 			said.copiesOfRest = it.Remnant.Copies
 		}
+		if x.isLost { // what exists must have its copies all the same
+			said.partial = it.State == overview.ItemFailed && it.Had && it.Remnant != nil && it.Remnant.Short == 0
+		}
 		judge("item", dataOf(it.Pin.CID, it.Path), said)
 	}
 

@@ -173,6 +173,7 @@ func TestImportedPinIsCutFromItsOriginal(t *testing.T) {
 				defer x.end()
 				x.handIn()
 				x.expectKept()
+				time.Sleep(time.Minute) // for the sizes to be published
 				export := x.export()
 				for _, c := range x.living {
 					c.shutDown()
@@ -180,6 +181,7 @@ func TestImportedPinIsCutFromItsOriginal(t *testing.T) {
 
 				isDead := func(b blocks.Block) bool { return slices.Equal(b.RawData(), x.data.Files[0].Content) }
 				x.wanted, x.lacks = slices.DeleteFunc(slices.Clone(x.wanted), isDead), true
+				x.isLost = true
 				x.offer(x.wanted)
 				x.lent = 4 * mb
 				x.found()
