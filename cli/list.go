@@ -30,7 +30,7 @@ func addressListCommand() *cli.Command {
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "replication", Usage: "number of `COPIES` for the whole list, as in 3, 2..3 or all"},
 				fromFlag(),
-				&cli.StringFlag{Name: "origins", Usage: "fetch from the IPFS nodes at these `ADDRESSES`, separated by commas"},
+				originsFlag(),
 				fieldFlag(), nameFieldFlag(),
 			},
 			Action: withPeer(addToList),
