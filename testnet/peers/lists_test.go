@@ -132,6 +132,27 @@ func TestListFromAddToRestore(t *testing.T) {
 	})
 }
 
+func TestRemovalOfALongOldListNeedsForce(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		p := daemontest.New(t, 1, nil).Peers[0]
+		const rows = 501 // more than one commit takes
+		old := make([]pinset.Pin, rows)
+		for i := range old {
+			old[i] = pinset.Pin{CID: daemontest.SimulatedCID(i), Owner: pinset.ListOwner + art.Name, Created: time.Now().Add(-48 * time.Hour)}
+		}
+		daemontest.NoError(t, p.Daemon.Cluster().ChangePins(t.Context(), old, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return old[i], true }))
+
+		if _, err := client.Call(t.Context(), p, lists.Remove, lists.RemoveQuery{ByName: art}); pinset.KindOf(err) != pinset.KindRefused {
+			t.Errorf("without force: %v", err)
+		}
+		removed := daemontest.Must(client.Call(t.Context(), p, lists.Remove, lists.RemoveQuery{ByName: art, Force: true}))
+		if left := daemontest.Must(client.Get(t.Context(), p, lists.All)); removed.Pins != rows || len(left) > 0 {
+			t.Errorf("removed %d pins, and left %+v", removed.Pins, left)
+		}
+	})
+}
+
 func TestPathsAndLinks(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {

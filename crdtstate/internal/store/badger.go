@@ -170,10 +170,22 @@ func (b *badgerDB) Scan(from, to []byte, f func(key, value []byte) error) error 
 		opt := badger.DefaultIteratorOptions
 		opt.PrefetchValues = false
 		opt.Prefix = commonPrefix(from, to) // lets badger skip tables that cannot contain any of the keys
+
+		// If badger hid the deleted keys, it would read on past the end of the range until it finds a live one.
+		// After a mass removal, each short scan would then visit thousands of keys.
+		opt.AllVersions = true
 		it := tx.NewIterator(opt)
 		defer it.Close()
+
+		var last []byte
 		for it.Seek(from); it.Valid() && (to == nil || bytes.Compare(it.Item().Key(), to) < 0); it.Next() {
 			item := it.Item()
+			isOlder := bytes.Equal(item.Key(), last) // the newest version of a key comes first
+			last = item.KeyCopy(last)
+			if isOlder || item.IsDeletedOrExpired() {
+				continue
+			}
+
 			if err := item.Value(func(value []byte) error { return f(item.Key(), value) }); err != nil {
 				return err
 			}
