@@ -52,8 +52,8 @@ func (c *Cluster) pinOrTarget(ctx context.Context, k cid.Cid, owner string) (pin
 	return p, err
 }
 
-// unpinRows removes the rows that lead to a target, because they would bring it back. Rows with another
-// name are other items, so it refuses these, and it refuses a folder pin.
+// unpinRows removes the rows that lead to a target, because they would bring it back. Outside lists, rows
+// with another name are other items, so it refuses these. It also refuses a folder pin.
 func (c *Cluster) unpinRows(ctx context.Context, target pinset.Pin, r pinset.Removal) (_ pinset.Pin, change pinset.ChangeID, err error) {
 	if target.Type().Role == pinset.RoleFolder {
 		return target, change, pinset.Errorf(pinset.KindConflict, "%s is %s, and goes with the last such path", target.CID, pinset.FolderName)
@@ -69,7 +69,7 @@ func (c *Cluster) unpinRows(ctx context.Context, target pinset.Pin, r pinset.Rem
 		case err != nil:
 			return target, change, err
 		case !row.IsLookup() || !sameCID(data, target.CID):
-		case row.Name != target.Name:
+		case row.Name != target.Name && row.Type().Role != pinset.RoleList:
 			return target, change, pinset.Errorf(pinset.KindConflict, "nothing was removed: several items lead to %s", target.CID).
 				WithHint("use the address of the one you mean, as in: %s", pinset.DoPinRm.With(target.Address))
 		default:
