@@ -9,17 +9,17 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/save"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // listTree is ls with -r or --sha256. It goes on after data that is missing, and fails at the end.
-func listTree(c *cli.Context, running *client.Client, from string) error {
-	l := save.Lister{Source: running, Recursive: c.Bool("recursive"), Sums: c.Bool("sha256"), List: running.ListEntry}
+func listTree(c *cli.Context, source *listfolder.Reader, from string) error {
+	l := save.Lister{Source: source, Recursive: c.Bool("recursive"), Sums: c.Bool("sha256"), List: source.ListEntry}
 	if !l.Sums { // ListEntry would also read the small files
-		l.List = func(ctx context.Context, path, _ string) iter.Seq2[api.Link, error] { return running.List(ctx, path) }
+		l.List = func(ctx context.Context, path, _ string) iter.Seq2[api.Link, error] { return source.List(ctx, path) }
 	}
 
 	failed := 0

@@ -136,7 +136,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 // lackOfCopies describes the pins that are not safe, or returns "". A peer has no finding about
 // them while the copies may still come by themselves.
 func lackOfCopies(o overview.Overview) string {
-	unsafe := o.Items - o.Counts[overview.ItemSafe]
+	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.Counts[overview.ItemIncomplete]
 	switch {
 	case o.State == overview.SafetySafe || o.Items == 0:
 		return ""
@@ -204,6 +204,8 @@ func (k checkup) verdict(more string) string {
 		return fmt.Sprintf("The members have not found %s, and keep searching. No other pin lacks copies.", count(o.NotFound, "pin"))
 	case slices.ContainsFunc(k.findings, isWorthMention):
 		return "Nothing is wrong, but see the note above.\nTo see more: " + more
+	case o.Counts[overview.ItemIncomplete] > 0:
+		return fmt.Sprintf("Nothing is wrong. The members keep searching for the rest of %s.", count(o.Counts[overview.ItemIncomplete], "list"))
 	}
 	return "Everything is all right."
 }

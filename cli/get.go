@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/save"
 	"github.com/pinfold/pinfold/pinset"
@@ -28,6 +29,7 @@ func getCommand() *cli.Command {
 			"Files with other content stay and are listed, unless you give --force.\n\n" +
 			"What is neither a file nor a directory is saved as a CAR file. A CAR file that\n" +
 			"lacks blocks is kept under a name with \"incomplete\" in it.\n\n" +
+			"A list becomes a directory with what the members have of it, and report.csv.\n\n" +
 			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
 			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
 			"With --bag, get writes a BagIt bag (RFC 8493) into a new directory. It becomes a\n" +
@@ -66,7 +68,7 @@ func get(c *cli.Context) error {
 	if !c.Bool("all") {
 		return download(c, func(running *client.Client, path string) error {
 			result, err := saveOrBag(c, running, path, to, func(to string, o save.Options) (save.Result, error) {
-				return save.One(c.Context, running, path, to, o)
+				return save.One(c.Context, sourceToSave(c, running), path, to, o)
 			})
 			return printSaved(c, from, cmp.Or(result.Path, to), result, err)
 		})
@@ -83,9 +85,15 @@ func get(c *cli.Context) error {
 
 	pins := pinsToSave(c, running)
 	result, err := saveOrBag(c, running, "", to, func(to string, o save.Options) (save.Result, error) {
-		return save.All(c.Context, running, pins, to, o)
+		return save.All(c.Context, sourceToSave(c, running), pins, to, o)
 	})
 	return printSaved(c, "", to, result, err)
+}
+
+func sourceToSave(c *cli.Context, running *client.Client) save.Source {
+	source := listfolder.NewReader(running)
+	source.AsCARs = c.Bool("car")
+	return source
 }
 
 // pinsToSave yields the pins for `get --all`, sorted by key. Besides older versions, it leaves out
@@ -194,10 +202,17 @@ func printSaved(c *cli.Context, from, to string, r save.Result, err error) error
 func incomplete(c *cli.Context, to string, problems []save.Problem) error {
 	differs := slices.ContainsFunc(problems, func(p save.Problem) bool { return errors.Is(p.Err, save.ErrDiffers) })
 	lacksData := slices.ContainsFunc(problems, save.Problem.IsLost)
+	lacksItems := slices.ContainsFunc(problems, func(p save.Problem) bool {
+		_, isInList := listfolder.ListOf(p.From)
+		return p.IsLost() && !isInList
+	})
+
 	kind, hint := pinset.KindConflict, "see the reasons above. Save these files on another disk, or remove the cause and run the command again"
 	switch {
 	case lacksData && c.IsSet("disk"):
 		kind, hint = pinset.KindNotFound, "add the disks of other members, each with --disk. Then run the command again, which continues where it stopped"
+	case lacksData && !lacksItems:
+		kind, hint = pinset.KindInternal, listfolder.ReportName+" has the state of each address. If you run the same command later, it adds what the members have found"
 	case lacksData:
 		kind, hint = pinset.KindNotFound, "to see whether the data was never found or its members are offline: pinfold status CID. If you run the same command later, it continues where it stopped"
 	case differs:

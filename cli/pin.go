@@ -228,7 +228,8 @@ func baseName(arg string) string {
 		}
 		return gopath.Base(name)
 	}
-	return gopath.Base(arg)
+	name, _ := pinset.RoleList.NameOf(arg)
+	return gopath.Base(name)
 }
 
 // findPath replaces the name of a pin at the beginning of a path by its CID.

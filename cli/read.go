@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -19,7 +21,7 @@ func catCommand() *cli.Command {
 		Flags:       []cli.Flag{versionFlag()},
 		Action: func(c *cli.Context) error {
 			return download(c, func(running *client.Client, path string) error {
-				body, _, err := running.Read(c.Context, path)
+				body, err := listfolder.NewReader(running).ReadFrom(c.Context, path, 0)
 				if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
 					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: pinfold ls %s", path)
 				}
@@ -47,24 +49,30 @@ func lsCommand() *cli.Command {
 		},
 		Action: func(c *cli.Context) error {
 			return download(c, func(running *client.Client, path string) error {
+				source := listfolder.NewReader(running)
 				if c.Bool("recursive") || c.Bool("sha256") {
-					err := listTree(c, running, path)
+					err := listTree(c, source, path)
 					if client.IsOtherData(err) && !c.Bool("sha256") {
-						return listLinks(c, running, path)
+						return listLinks(c, source, path)
 					}
 					return err
 				}
-				entries, err := forEach(running.List(c.Context, path), func(link api.Link) error { return printLink(c, link) })
+				entries, err := forEach(source.List(c.Context, path), func(link api.Link) error { return printLink(c, link) })
 				if err != nil || entries > 0 {
 					return err
 				}
-				if _, err := running.Stat(c.Context, path); client.IsOtherData(err) {
-					return listLinks(c, running, path)
+				top, err := source.Stat(c.Context, path)
+				if client.IsOtherData(err) {
+					return listLinks(c, source, path)
 				}
 				if c.Bool("json") {
 					return nil
 				}
-				return listFile(c, running, path)
+				if err != nil || top.Dir {
+					return err
+				}
+				_, err = fmt.Fprintf(c.App.Writer, "%9s  %s\n", pinset.FormatSize(top.Size), oneLine(c.Args().First()))
+				return err
 			})
 		},
 	}
@@ -72,6 +80,7 @@ func lsCommand() *cli.Command {
 
 func printLink(c *cli.Context, link api.Link) error {
 	if c.Bool("json") {
+		link.Content = nil
 		return printJSON(c, link)
 	}
 	name, id, size := oneLine(link.Name), "", pinset.FormatSize(link.Size)
@@ -82,7 +91,7 @@ func printLink(c *cli.Context, link api.Link) error {
 		size = "missing"
 	}
 	if c.Bool("wide") {
-		id = link.CID + "  "
+		id = cmp.Or(link.CID, "-") + "  "
 	}
 
 	_, err := fmt.Fprintf(c.App.Writer, "%s%9s  %s\n", id, size, name)
@@ -90,8 +99,8 @@ func printLink(c *cli.Context, link api.Link) error {
 }
 
 // listLinks is ls for a block that is neither a file nor a directory.
-func listLinks(c *cli.Context, running *client.Client, path string) error {
-	links, err := forEach(running.BlockLinks(c.Context, path), func(link api.Link) error {
+func listLinks(c *cli.Context, source *listfolder.Reader, path string) error {
+	links, err := forEach(source.BlockLinks(c.Context, path), func(link api.Link) error {
 		if c.Bool("json") {
 			return printJSON(c, link)
 		}
@@ -104,25 +113,15 @@ func listLinks(c *cli.Context, running *client.Client, path string) error {
 	return err
 }
 
-func listFile(c *cli.Context, running *client.Client, path string) error {
-	body, size, err := running.Read(c.Context, path)
-	if err != nil {
-		if pinset.KindOf(err) == pinset.KindInvalid {
-			return nil
-		}
-		return err
-	}
-	defer body.Close()
-	_, err = fmt.Fprintf(c.App.Writer, "%9s  %s\n", pinset.FormatSize(uint64(max(size, 0))), oneLine(c.Args().First()))
-	return err
-}
-
 func download(c *cli.Context, action func(running *client.Client, path string) error) error {
 	running, err := connect(c)
 	if err != nil {
 		return err
 	}
-	path, err := findPath(c, running, c.Args().First())
+	path, err := findInList(c, running, c.Args().First())
+	if err == nil && path == "" {
+		path, err = findPath(c, running, c.Args().First())
+	}
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
@@ -28,7 +27,7 @@ func statusCommand() *cli.Command {
 		Description: "Without a CID, lists the pins that have too few copies or none online, and the\n" +
 			"problems of all clusters of this computer. The last line says whether you need\n" +
 			"to do something.\n" +
-			"With a CID or a name, shows the copies of that pin.\n" +
+			"With a CID or a name, shows the copies of that pin, or the state of that list.\n" +
 			"For a pin that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
 		Subcommands: []*cli.Command{explainCommand()},
 		Flags: []cli.Flag{
@@ -51,13 +50,8 @@ func statusCommand() *cli.Command {
 				return statusAll(c, running)
 			}
 
-			cids, err := findCIDs(c, running)
-			if err != nil {
-				return err
-			}
-
-			for _, id := range cids {
-				if err := statusOf(c, running, id); err != nil {
+			for _, arg := range c.Args().Slice() {
+				if err := statusOf(c, running, arg); err != nil {
 					return err
 				}
 			}
@@ -66,7 +60,20 @@ func statusCommand() *cli.Command {
 	}
 }
 
-func statusOf(c *cli.Context, running *client.Client, id cid.Cid) error {
+func statusOf(c *cli.Context, running *client.Client, arg string) error {
+	list, err := findInList(c, running, arg)
+	if err != nil {
+		return err
+	}
+	if list != "" {
+		return statusOfList(c, running, list)
+	}
+
+	id, versions, err := findPinned(c, running, arg)
+	if err != nil {
+		return err
+	}
+	warnOfConflicts(c, running, itemOf(versions))
 	if c.Bool("files") {
 		return statusFiles(c, running, id)
 	}
@@ -100,8 +107,15 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
 	}
 
+	groupsRows := !c.Bool("json") && !c.Bool("local") && !c.IsSet("filter")
+	hasLists := false
 	said := nodeErrors{}
 	pins, err := forEach(list, func(sum pinset.Summary) error {
+		hasLists = hasLists || slices.ContainsFunc(sum.Pins, func(p pinset.Pin) bool { return p.Type().Role == pinset.RoleList })
+		if groupsRows && overview.AreRows(sum.Pins) {
+			return nil
+		}
+
 		if sum.IsPlaceholder() {
 			unfinished++
 		} else if isPartial(sum) {
@@ -129,6 +143,9 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		}
 		return printSummary(c, sum)
 	})
+	if err == nil && hasLists && groupsRows {
+		err = printListItems(c, running)
+	}
 	if err != nil || c.Bool("json") {
 		return err
 	}
@@ -149,7 +166,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	// ever had. Show the number that the findings show.
 	isComplete := deficit || !c.IsSet("filter")
 	isLong := short > shortListed && result.overview.Short > shortListed
-	if isComplete && (isLong || result.overview.NotFound > 0) {
+	if isComplete && (isLong || hasLists || result.overview.NotFound > 0) {
 		short = result.overview.Short
 		pins = max(pins, short)
 	}
@@ -166,7 +183,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 			total = ""
 		}
 		fmt.Fprintf(out, "pins with too few copies: %d%s\n", short, total)
-		if short > shortListed && !everything {
+		if isLong && !everything {
 			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: %s\n", shortListed, inCluster(c.App, "pinfold status --all"))
 		}
 	case c.IsSet("filter") && !deficit, !mayHaveEnough: // the other pins were not looked at, or the verdict tells more
@@ -182,6 +199,9 @@ func statusAll(c *cli.Context, running *client.Client) error {
 
 // findsEnoughCopies reports whether the overview knows of no finished pin with too few copies.
 func findsEnoughCopies(o overview.Overview) bool {
+	if o.Counts[overview.ItemIncomplete] > 0 {
+		return false
+	}
 	return o.State == overview.SafetySafe || o.State == overview.SafetyBusy && o.Short+o.NotFound == 0
 }
 
@@ -319,7 +339,7 @@ func printAgreement(out io.Writer, a pinset.Agreement, items int, names func(pee
 	if uint64(items) == a.Count {
 		line = count(items, "item")
 	} else if items > 0 {
-		line = fmt.Sprintf("%s (%s)", count(items, "item"), line) // each version is a pin
+		line = fmt.Sprintf("%s (%s)", count(items, "item"), line) // each version and each row of a list is a pin
 	}
 
 	switch {

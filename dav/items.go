@@ -53,6 +53,7 @@ type version struct {
 	mode    pinset.Mode
 	size    uint64
 	created int64 // in Unix seconds
+	isRow   bool  // see locate
 }
 
 // id is the same for all versions of an item, and on all members.
@@ -125,7 +126,8 @@ func readItems(ctx context.Context, state State) ([]*item, error) {
 
 		it := &item{key: found.Key, name: cmp.Or(found.Name, found.Newest().CID.String())}
 		for _, p := range found.Versions {
-			it.versions = append(it.versions, version{cid: pinset.V1(p.CID), mode: p.Mode, size: p.Size, created: max(0, p.Created.Unix())})
+			isRow := p.IsLookup() || p.Type().Role == pinset.RoleList
+			it.versions = append(it.versions, version{cid: pinset.V1(p.CID), mode: p.Mode, size: p.Size, created: max(0, p.Created.Unix()), isRow: isRow})
 		}
 		items = append(items, it)
 	}
@@ -215,6 +217,10 @@ func versionEntries(name string, versions []version) []entry {
 }
 
 func (v version) entry(name string) entry {
+	if v.isRow {
+		return entry{name: name, cid: v.cid, created: v.created, row: new(v)}
+	}
+
 	e := newEntry(name, v.cid, v.size)
 	e.root, e.created = v.cid, v.created
 	if v.mode == pinset.Direct && v.cid.Type() != cid.Raw { // the rest of a file or folder is not kept

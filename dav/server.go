@@ -43,9 +43,10 @@ type State interface {
 // Config contains the parts of the program that a Server uses.
 type Config struct {
 	State     State
-	Store     ds.Datastore                                            // remembers which items have a tag in their name
-	Reader    func(ctx context.Context, root cid.Cid) ipld.DAGService // reads from the members; see fetch.Fetcher.Reader
-	NoteRead  func(path string)                                       // is told the IPFS path of each file that is read
+	Store     ds.Datastore                                                 // remembers which items have a tag in their name
+	Reader    func(ctx context.Context, root cid.Cid) ipld.DAGService      // reads from the members; see fetch.Fetcher.Reader
+	Copies    func(ctx context.Context, k cid.Cid) (pinset.Summary, error) // counts the copies from the status reports; see package status
+	NoteRead  func(path string)                                            // is told the IPFS path of each file that is read
 	Authorise httpserver.Authorise
 	Log       *slog.Logger
 }
@@ -60,7 +61,7 @@ type Server struct {
 
 // New returns a Server.
 func New(cfg Config) *Server {
-	return &Server{cfg: cfg, items: &catalog{state: cfg.State, store: cfg.Store, log: cfg.Log}, tree: newTree(cfg.Reader), locks: webdav.NewMemLS()}
+	return &Server{cfg: cfg, items: &catalog{state: cfg.State, store: cfg.Store, log: cfg.Log}, tree: newTree(cfg), locks: webdav.NewMemLS()}
 }
 
 // Serve answers a request for Path or a path below it, and returns the HTTP status.

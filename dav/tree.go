@@ -1,6 +1,7 @@
 package dav
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,7 @@ type entry struct {
 	root    cid.Cid   // of the version that contains it
 	created int64     // when that version was made, in Unix seconds
 	made    *folder   // the entries of a folder that is in no item, and has no CID
+	row     *version  // set until locate has found the data
 }
 
 // newEntry returns what a link or a pin says about its target. A size of 0 can mean any size.
@@ -77,6 +79,7 @@ type description struct {
 // CIDs. It is safe for concurrent use.
 type tree struct {
 	reader    func(context.Context, cid.Cid) ipld.DAGService
+	copies    func(context.Context, cid.Cid) (pinset.Summary, error)
 	described *lru.Cache[cid.Cid, description]
 
 	mu      sync.Mutex
@@ -84,8 +87,8 @@ type tree struct {
 	entries int // number of entries in folders
 }
 
-func newTree(reader func(context.Context, cid.Cid) ipld.DAGService) *tree {
-	t := &tree{reader: reader}
+func newTree(cfg Config) *tree {
+	t := &tree{reader: cfg.Reader, copies: cfg.Copies}
 	t.described, _ = lru.New[cid.Cid, description](keptBlocks) // both fail only for a size below 1
 	t.folders, _ = simplelru.NewLRU(keptFolders, func(_ cid.Cid, f *folder) { t.entries -= len(f.entries) })
 	return t
@@ -113,6 +116,9 @@ func (t *tree) find(ctx context.Context, e entry, path string) (entry, error) {
 		}
 
 		e = child.within(e)
+		if found, err := t.locate(ctx, &e); found == neverFound {
+			return e, cmp.Or[error](err, errNotFound)
+		}
 		if err := t.describe(ctx, &e); err != nil {
 			return e, err
 		}
@@ -138,14 +144,26 @@ func (t *tree) list(ctx context.Context, parent entry) ([]entry, error) {
 		return nil, f.missing
 	}
 
-	entries := make([]entry, len(f.entries))
+	entries := make([]entry, 0, len(f.entries))
+	var unread []int
+	for _, e := range f.entries {
+		e = e.within(parent)
+		found, err := t.locate(ctx, &e)
+		if err != nil {
+			return nil, err
+		}
+		if found == present && e.kind == kindUnknown {
+			unread = append(unread, len(entries))
+		}
+		if found != neverFound {
+			entries = append(entries, e)
+		}
+	}
+
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(parallelList)
-	for i, e := range f.entries {
-		entries[i] = e.within(parent)
-		if e.kind == kindUnknown {
-			reads.Go(func() error { return t.describeListed(ctx, &entries[i]) })
-		}
+	for _, i := range unread {
+		reads.Go(func() error { return t.describeListed(ctx, &entries[i]) })
 	}
 
 	if err := reads.Wait(); err != nil {

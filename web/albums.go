@@ -57,6 +57,9 @@ func (s *Server) albumChoices(w http.ResponseWriter, r *http.Request) {
 }
 
 func mayBeAlbum(it *overview.Item) bool {
+	if it.List != nil {
+		return false
+	}
 	if it.Older || it.Pin.IsPlaceholder() || cluster.CheckChangeable(it.Pin, "") != nil {
 		return false
 	}

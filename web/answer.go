@@ -108,7 +108,7 @@ func allRemoved(last *history.Removed) answer {
 
 func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	a := answer{State: o.State}
-	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.NotFound - o.Partial()
+	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.NotFound - o.Partial() - o.Counts[overview.ItemIncomplete]
 	switch {
 	case o.Reading:
 		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "clock", "Reading the archive", "Reading"
@@ -128,7 +128,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
 	case o.State == overview.SafetyBusy:
 		a.Icon, a.Title = "circle-arrow-down", items(unsafe, "is", "are")+" being copied"
-		if safe := o.Counts[overview.ItemSafe]; safe > 0 && o.NotFound+o.Partial() == 0 {
+		if safe := o.Counts[overview.ItemSafe]; safe > 0 && safe+unsafe == o.Items {
 			a.Text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
 		}
 		if o.Left > 0 {
@@ -148,6 +148,8 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Actions = []action{{"Show " + these(o.NotFound), "/web/items?state=failed"}}
 	case o.Fewest == 1:
 		return oneCopy(o.Items)
+	case o.Counts[overview.ItemIncomplete] > 0:
+		a = allFoundIsSafe(o)
 	default:
 		a.Icon, a.Title, a.Short, a.Text = "circle-check", allSafe(o.Items), "All safe", howSafe(o.Items, o)
 	}

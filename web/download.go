@@ -15,7 +15,9 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/zipfile"
@@ -86,7 +88,7 @@ func (s *Server) endDownload(name string, err error) {
 }
 
 func (s *Server) writeZIP(ctx context.Context, out io.Writer, paths []string) error {
-	z := zipfile.NewWriter(ctx, out, s.API)
+	z := zipfile.NewWriter(ctx, out, listfolder.NewReader(s.API))
 	for _, at := range paths {
 		item, err := s.openDownload(ctx, at)
 		name := z.FreeName(item.name)
@@ -140,6 +142,12 @@ const partialTimeout = 5 * time.Second
 // openDownload describes the file or folder at an IPFS path. The result has a name even after
 // an error.
 func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, error) {
+	if list, ok := listfolder.ListOf(at); ok {
+		all, err := s.listNamed(ctx, list)
+		folder := zipfile.Item{Link: api.Link{Dir: true}, At: listfolder.Path(list), Partial: all.Saved() < all.Total}
+		return downloadItem{Item: folder, name: cmp.Or(zipfile.FileName(list.Name), "_")}, err
+	}
+
 	name := path.Base(at)
 	d := downloadItem{name: cmp.Or(zipfile.FileName(name), "_"), Item: zipfile.Item{At: at}}
 	root, _, isWithin := strings.Cut(at, "/")

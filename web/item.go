@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -51,6 +52,10 @@ type copiesChoice struct {
 }
 
 func (s *Server) item(r *http.Request, v *view) (string, error) {
+	if list, ok := listfolder.ListOf(r.PathValue("cid")); ok {
+		return s.listItem(r, v, list)
+	}
+
 	it, err := s.shownItem(r)
 	if err != nil {
 		return "", err

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/fileview"
@@ -63,7 +64,7 @@ type removedRow struct {
 
 // The filters "here" and "removed" are no states of items, and exist only on this page.
 var filters = []filter{{Text: "All"}, {Text: "Safe", URL: "safe"}, {Text: "Short of copies", URL: "short"}, {Text: "Fetching", URL: "fetching"},
-	{Text: "Waiting", URL: "waiting"}, {Text: "Partial", URL: "partial"}, {Text: "No copy online", URL: "lost,failed"}, {Text: "On this computer", URL: "here"}, {Text: "Removed", URL: "removed"}}
+	{Text: "Waiting", URL: "waiting"}, {Text: "Partial", URL: "partial,incomplete"}, {Text: "No copy online", URL: "lost,failed"}, {Text: "On this computer", URL: "here"}, {Text: "Removed", URL: "removed"}}
 
 func (s *Server) items(r *http.Request, v *view) (string, error) {
 	v.Title = "Items"
@@ -109,8 +110,8 @@ func (d *itemsData) addRows(page *overview.ItemPage, cutoff time.Time, v *view) 
 		row := newItemRow(&it, v.Members, v.Now)
 		row.Selected = slices.Contains(v.Form["cid"], row.Ref)
 		d.Rows = append(d.Rows, row)
-		if cutoff.IsZero() && !it.Pin.Created.Before(shown) { // the item seems to come from the future, because the clock of another member is ahead
-			shown = it.Pin.Created.Add(time.Second)
+		if cutoff.IsZero() && !it.Added().Before(shown) { // the item seems to come from the future, because the clock of another member is ahead
+			shown = it.Added().Add(time.Second)
 		}
 	}
 
@@ -192,7 +193,7 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 		if f.URL == "removed" && n == 0 { // the page reads the removed items only if it needs them
 			f.Count = ""
 		}
-		if isRare := f.URL == "waiting" || f.URL == "partial"; !isRare || n > 0 || f.Current {
+		if isRare := f.URL == "waiting" || f.URL == "partial,incomplete"; !isRare || n > 0 || f.Current {
 			f.URL = d.link("state", f.URL)
 			d.Filters = append(d.Filters, f)
 		}
@@ -269,7 +270,11 @@ func (d *itemsData) addPages(offset, total int) {
 }
 
 func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
-	row := itemRow{CID: it.Pin.CID.String(), Ref: refOf(&it.Pin), Name: nameOf(&it.Pin), Added: when(it.Pin.Created, now), Icon: itemIcon(it.Pin.Name, it.Size),
+	if it.List != nil {
+		return newListRow(it, when(it.Added(), now))
+	}
+
+	row := itemRow{CID: it.Pin.CID.String(), Ref: refOf(&it.Pin), Name: nameOf(&it.Pin), Added: when(it.Added(), now), Icon: itemIcon(it.Pin.Name, it.Size),
 		Copies: newCopiesBar(it), Reason: whyUnsafe(it, members, now)}
 	if it.Size > 0 {
 		row.Size = size(it.Size)
@@ -307,7 +312,6 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	var removed []string
 	var all []pinset.Pin
 	isWhole := map[pinset.ItemKey]bool{}
 	for _, p := range pins {
@@ -322,6 +326,15 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		isWhole[p.ItemKey()] = isWhole[p.ItemKey()] || len(versions) > 1
 	}
 
+	names, removed, err := s.removeLists(r)
+	if err != nil {
+		return nil, err
+	}
+	if len(names)+len(all) == 0 {
+		return nil, pinset.NotFound("these items were removed already")
+	}
+
+	hasLists := len(names) > 0
 	for i, p := range all {
 		removal := pinset.Removal{CID: p.CID, Owner: p.Owner, AllVersions: isWhole[p.ItemKey()]}
 		if i == 0 {
@@ -335,11 +348,14 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	}
 
 	pins = slices.CompactFunc(pins, func(a, b pinset.Pin) bool { return refOf(&a) == refOf(&b) }) // an item can be in several lists
-	text := "Removed " + plural(len(pins), "item")
-	if len(pins) == 1 {
-		text = "Removed " + nameOf(&pins[0])
+	for _, p := range pins {
+		names = append(names, nameOf(&p))
 	}
-	if slices.ContainsFunc(all, func(p pinset.Pin) bool { return p.IsNewRescue(time.Now()) }) {
+	text := "Removed " + plural(len(names), "item")
+	if len(names) == 1 {
+		text = "Removed " + names[0]
+	}
+	if hasLists || slices.ContainsFunc(all, func(p pinset.Pin) bool { return p.IsNewRescue(time.Now()) }) {
 		text += ". " + pinset.UndoNote
 	}
 	return &notice{Text: text, Undo: "/web/items/restore", With: map[string]string{"form": "restore", "cid": strings.Join(removed, " ")}}, nil
@@ -349,6 +365,9 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 // their rows in lists. If another owner has pinned one of these items, too, it returns an error and no pins.
 func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 	for _, text := range r.PostForm["cid"] {
+		if _, isList := listfolder.ListOf(text); isList {
+			continue
+		}
 		ref, err := parseRef(text)
 		if err != nil {
 			return nil, err
@@ -371,17 +390,19 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 			}
 		}
 	}
-
-	if len(out) == 0 {
-		return nil, pinset.NotFound("these items were removed already")
-	}
 	return out, nil
 }
 
 func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 	var q history.Query
+	var queries []history.Query
 	selected := strings.Fields(strings.Join(r.PostForm["cid"], " "))
 	for _, text := range selected {
+		if list, ok := removedList(text); ok {
+			queries = append(queries, list)
+			continue
+		}
+
 		id, escaped, _ := strings.Cut(text, "~")
 		k, err := cid.Decode(id)
 		owner, ownerErr := url.QueryUnescape(escaped)
@@ -390,7 +411,19 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 		}
 		q.Keys = append(q.Keys, pinset.Key(k, owner))
 	}
-	return s.restore(r, q)
+	if len(q.Keys) > 0 || len(queries) == 0 {
+		queries = append(queries, q)
+	}
+
+	var texts []string
+	for _, q := range queries {
+		n, err := s.restore(r, q)
+		if err != nil {
+			return nil, err
+		}
+		texts = append(texts, n.Text)
+	}
+	return &notice{Text: strings.Join(texts, ". ")}, nil
 }
 
 func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/lists"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -47,16 +46,6 @@ func (*listsData) Ref(row lists.Row) string {
 }
 
 func isInList(p *pinset.Pin) bool { return p.Type().Role == pinset.RoleList }
-
-// linkToLists adds a link to an answer about items that were not found, if there are lists.
-func (s *Server) linkToLists(r *http.Request, v *view) {
-	if v.Overview.State != overview.SafetyNotFound {
-		return
-	}
-	if all, err := client.Get(r.Context(), s.API, lists.All); err == nil && len(all) > 0 {
-		v.Answer.Actions = append(v.Answer.Actions, action{"Show lists", "/web/lists"})
-	}
-}
 
 func (s *Server) listPage(r *http.Request, v *view) (_ string, err error) {
 	query := r.URL.Query()

@@ -53,8 +53,6 @@ type fetch struct {
 }
 
 func (s *Server) overview(r *http.Request, v *view) (string, error) {
-	s.linkToLists(r, v)
-
 	v.Title = "Overview"
 	o := &v.Overview
 	d := overviewData{Fetches: fetches(o.Fetching), Reasons: reasons(o, v.Now)}
@@ -112,6 +110,12 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 	}
 	for _, b := range o.Obstacles {
 		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: "/web/items?state=short"}
+		if b.Rows == b.Items {
+			r.Title = addresses(b.Rows, "waits", "wait")
+		} else if b.Rows > 0 {
+			r.Title = plural(b.Items-b.Rows, "item") + " and " + addresses(b.Rows, "wait", "wait")
+		}
+
 		switch b.Cause {
 		case overview.CauseTooFew:
 			r.Title += " for a new member"

@@ -56,6 +56,8 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 		d.Name, d.Path = it.Pin.Name, path.Join(root, file)
 		if file != "" {
 			d.Name = path.Base(file)
+		} else if isInList(&it.Pin) {
+			d.Name = s.fileNameOfRow(ctx, &it.Pin, l)
 		}
 		d.Away = s.addContent(ctx, d) != nil
 	}

@@ -56,7 +56,7 @@ groups:
         expr: >-
           increase(pinfold_fetches_total{result="failed"}[1h]) > 10
           unless on (instance) increase(pinfold_fetches_total{result="pinned"}[1h]) > 0
-          unless on (instance) pinfold_cluster_items{state=~"failed|not_found"} > 0
+          unless on (instance) pinfold_cluster_items{state=~"failed|not_found|incomplete"} > 0
         for: 1h
         labels: {severity: warning}
         annotations:

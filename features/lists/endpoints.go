@@ -152,6 +152,9 @@ type Row struct {
 	Bytes   uint64 `json:"bytes"`          // size, or 0 if it is not known
 	Note    string `json:"note,omitempty"` // why the path is wrong, or which links are not saved
 
+	Direct   bool `json:"direct,omitempty"`   // whether only the root block is kept
+	Readable bool `json:"readable,omitempty"` // whether the members can send the data now, or a part of it
+
 	// Kept is set if no member has all of the data, but some is kept. Copies and Bytes are then about that.
 	Kept *pinset.Kept `json:"kept,omitempty"`
 }

@@ -273,6 +273,8 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 			}
 			row := rowOf(p, s)
 			row.State = state
+			row.Direct = p.Mode == pinset.Direct
+			row.Readable = k.isReadable(s)
 			row.Note = cmp.Or(row.Note, joinNotes(links.notes))
 			if (err != nil || isWanted(state)) && !yield(row, err) {
 				return

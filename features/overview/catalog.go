@@ -69,7 +69,10 @@ func appendRow(rows []pinRow, r pinRow) []pinRow {
 	r.hidden = !r.typ.Listed()
 	for i := len(rows) - 1; i >= 0 && rows[i].cid == r.cid; i-- {
 		r.further = true
-		r.hidden = r.hidden || rows[i].furtherOwner() == r.furtherOwner()
+		if rows[i].typ.Role == pinset.RoleList && r.typ.Role != pinset.RoleList && r.typ.Listed() { // a list must not hide an item
+			rows[i].hidden = true
+		}
+		r.hidden = r.hidden || !rows[i].hidden && rows[i].furtherOwner() == r.furtherOwner()
 		if rows[i].owner == "" && rows[i].name == "" && r.typ.Role == pinset.RoleList {
 			rows[i].name = r.name
 		}
@@ -216,7 +219,10 @@ func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 		return nil
 	}
 	counts := func(r *pinRow) bool {
-		return (!q.Owned || r.owner == q.Owner) && r.typ.Listed()
+		if q.Owned {
+			return r.owner == q.Owner && r.typ.Listed()
+		}
+		return r.typ.Listed() && r.typ.Role != pinset.RoleList
 	}
 	var pins []pinset.Pin
 	for i := range rows {

@@ -18,7 +18,7 @@ var (
 	Follow = api.Stream[Query, Overview]{Method: "GET", Path: "/overview", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Tell whether all items (pinned CIDs) have their copies, and what is missing if they do not."}
 	ListItems = api.Endpoint[ItemQuery, ItemPage]{Method: "GET", Path: "/items", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Return one page of the list of items (pinned CIDs)."}
+		Doc: "Return one page of the list of items. A list of addresses is one item. Its rows appear only in a search, and in a query about a member."}
 	GetItem = api.Endpoint[OneItem, Item]{Method: "GET", Path: "/items/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the state of an item."}
 	ListDeficit = api.Stream[api.None, api.Status]{Method: "GET", Path: "/deficit", Scope: pinset.ScopeRead, ForOwners: true,

@@ -215,7 +215,10 @@ func (it *incomplete) item(now circumstances, all memberFetches) (out Item) {
 
 // firstItem returns the pin that stands for a CID if nobody asks for a certain one.
 func firstItem(pins []pinset.Pin) pinset.Pin {
-	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() && !pinset.IsFurtherOwner(p.Owner) }); i >= 0 {
+	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() && !pinset.IsFurtherOwner(p.Owner) && !isRow(p) }); i >= 0 {
+		return pins[i]
+	}
+	if i := slices.IndexFunc(pins, isRow); i >= 0 {
 		return pins[i]
 	}
 	return pins[max(0, slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() }))]
@@ -230,7 +233,8 @@ func (it *incomplete) hasHadData() bool { return it.Had || it.Remnant != nil }
 // isShort reports whether the item has too few copies, although it was added completely. A partial
 // item has all the copies that it can have.
 func (it *incomplete) isShort() bool {
-	return it.Short > 0 && !it.IsPlaceholder() && it.state != ItemPartial
+	lacksData := it.state == ItemPartial || it.isSought
+	return it.Short > 0 && !it.IsPlaceholder() && !lacksData
 }
 
 func (it *incomplete) wholeItem(now circumstances, fetches map[peer.ID]pinset.Local) Item {

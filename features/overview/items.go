@@ -41,6 +41,11 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 	}
 
 	for _, key := range keys {
+		if key.list != nil {
+			page.Items = append(page.Items, *key.list)
+			continue
+		}
+
 		k := key.cid
 		it, ok := listed[k]
 		if !ok {
@@ -77,6 +82,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 type itemKey struct {
 	cid     cid.Cid
 	further string // owner of the pin if it is a further one, otherwise ""
+	list    *Item  // set in place of the others for a list of addresses
 }
 
 // listedItems returns the state of the items in s.listed. maxAge is the maximum age of
@@ -133,14 +139,16 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 	end := q.Offset + max(q.Limit, 1)
 	page.Counts, page.versions = map[ItemState]int{}, countVersions(rows, &q)
 	hasCID := cidPrefix(q.Search)
-	for i := range rows {
-		r := &rows[i]
+	lists := s.lists(listed)
+	for r := range lists.group(rows, &q) {
 		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
 			continue
 		}
 
 		state, isListed := states[r.hash]
-		if !isListed {
+		if r.isList() {
+			state = lists[r.owner].State
+		} else if !isListed {
 			state = s.stateOf(r.hash)
 		}
 
@@ -175,11 +183,16 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 	slices.SortFunc(found, compare)
 	found = found[min(q.Offset, len(found)):min(q.Offset+max(q.Limit, 0), len(found))]
 	for _, r := range found {
+		if r.isList() {
+			keys = append(keys, itemKey{list: lists[r.owner]})
+			continue
+		}
+
 		k, err := cid.Cast([]byte(r.cid))
 		if err != nil {
 			return page, nil, err
 		}
-		keys = append(keys, itemKey{k, r.furtherOwner()})
+		keys = append(keys, itemKey{cid: k, further: r.furtherOwner()})
 	}
 	return page, keys, nil
 }
@@ -238,7 +251,7 @@ type newestItems struct {
 	items []newItemKey // the latest first
 	last  newItemKey   // items that are older than this one may be missing; undefined if the list is complete
 
-	versions bool // whether some items may be older versions of others, or have the same CID
+	versions bool // whether some items may be older versions of others, have the same CID, or be rows of lists
 }
 
 type newItemKey struct {
@@ -254,7 +267,7 @@ func (a newItemKey) compare(b newItemKey) int {
 
 func (n *newestItems) add(pins []pinset.Pin) {
 	p := &pins[0]
-	n.versions = n.versions || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.MayFollowAnother() || pinset.IsFurtherOwner(p.Owner) })
+	n.versions = n.versions || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.MayFollowAnother() || pinset.IsFurtherOwner(p.Owner) || isRow(p) })
 	k := newItemKey{cid: pinset.V1(p.CID)}
 	if !p.Created.IsZero() {
 		k.created = p.Created.Unix()

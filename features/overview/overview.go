@@ -58,6 +58,11 @@ func (sv *Surveyor) itemsHere() int {
 func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
 	t := s.others.sum.clone()
 	for k, it := range listed {
+		if AreRows(s.listed[k].Pins) {
+			t.addUncounted(s.listed[k], it)
+			continue
+		}
+
 		t.add(it)
 		if it.State != ItemSafe {
 			t.countRows(it, s.listed[k].furtherRows())
@@ -69,6 +74,10 @@ func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
 	if rest := s.items - t.Items; rest > 0 {
 		t.worst.add(s.rest)
 		t.count(ItemSafe, rest)
+	}
+	for _, list := range s.lists(listed) {
+		t.worst.add(s.rest)
+		t.count(list.State, 1)
 	}
 	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 { // these pins are newer than the survey
 		t.count(ItemWaiting, added)
@@ -206,8 +215,12 @@ func (t *tally) countRows(it Item, n int) {
 }
 
 func (t *tally) add(it Item) {
-	t.worst.add(worstOf(&it))
 	t.countRows(it, 1)
+	t.addFetches(it)
+	t.addCopies(it)
+}
+
+func (t *tally) addFetches(it Item) {
 	isFetching := false
 	for _, m := range it.Missing {
 		switch m.Cause {
@@ -221,6 +234,10 @@ func (t *tally) add(it Item) {
 	if isFetching && it.Missing[0].Cause != CauseUnfinished {
 		t.Fetching = append(t.Fetching, it)
 	}
+}
+
+func (t *tally) addCopies(it Item) {
+	t.worst.add(worstOf(&it))
 	if it.State != ItemSafe && it.State != ItemPartial {
 		t.addObstacles(it)
 	}
@@ -261,6 +278,9 @@ func (t *tally) addObstacles(it Item) {
 
 		o.Items++
 		o.Bytes += it.Size
+		if isRow(it.Pin) {
+			o.Rows++
+		}
 	}
 }
 

@@ -113,7 +113,7 @@ func checkPartial(s *survey) []health.Finding {
 	}
 	n := s.others.sum.Counts[ItemPartial]
 	for _, it := range s.listed {
-		if it.state == ItemPartial {
+		if it.state == ItemPartial && !it.isSought {
 			n++
 		}
 	}

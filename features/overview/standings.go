@@ -134,12 +134,7 @@ func (st Standings) InLists() iter.Seq[ListPin] {
 			return ListPin{Standing: standing, Owner: e.owner.Value(), Size: e.size}
 		}
 
-		for _, e := range s.inLists {
-			if !s.updated[e.hash] && !yield(pinOf(e)) {
-				return
-			}
-		}
-		for _, e := range s.inListsSince {
+		for e := range s.listEntries {
 			if !yield(pinOf(e)) {
 				return
 			}

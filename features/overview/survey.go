@@ -26,7 +26,7 @@ type survey struct {
 	basis    basis
 	at       time.Time // when the last scan began
 	pins     uint64    // number of pins that the survey has counted, without derived ones
-	items    int       // number of rows in the list of items; between two scans, each new pin counts as an item
+	items    int       // number of rows in the list of items, without lists; between two scans, each new pin counts as an item
 	bytes    uint64    // total size of the items at the last scan, without those of unknown size
 	short    int       // number of CIDs with fewer copies than their minimum
 	notFound int       // number of these that no member has ever had
@@ -56,6 +56,7 @@ type incomplete struct {
 	size          uint64
 	state         ItemState     // at the time of the survey
 	isNotFound    bool          // see Item.IsNotFound; at the time of the survey
+	isSought      bool          // see isSoughtRow; at the time of the survey
 	isOlder       bool          // whether the CID is safe, and only an older version; it then counts as no item
 	spares        int           // number of members that make temporary copies of the item
 	absentHolders []peer.ID     // members that have the item, but have been offline for so long that their copies no longer count
@@ -254,7 +255,6 @@ func (sv *Surveyor) latestSurvey(ctx context.Context) (*survey, error) {
 func (sv *Surveyor) withItems(ctx context.Context, last *survey, cids map[cid.Cid]uint64) (*survey, error) {
 	next, s := *last, sv.newScan(ctx)
 	next.basis, next.pins = sv.basis(), sv.state.Summary().Count
-	next.items += int(next.pins) - int(last.pins)
 	next.listed, next.newest.items = maps.Clone(last.listed), slices.Clone(last.newest.items)
 	next.updated = map[uint64]bool{}
 	maps.Copy(next.updated, last.updated)
@@ -275,6 +275,7 @@ func (sv *Surveyor) withItems(ctx context.Context, last *survey, cids map[cid.Ci
 			}
 		}
 	}
+	next.items += next.pinsOutsideLists() - last.pinsOutsideLists()
 	return &next, nil
 }
 
@@ -383,6 +384,7 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 	state := it.item(s.now, nil)
 	s.households.add(pins, &state)
 	it.state = state.State
+	it.isSought = it.isSoughtRow(state)
 	it.isNotFound = state.IsNotFound()
 	switch {
 	case state.State == ItemSafe && len(state.Missing) == 0:
@@ -396,6 +398,7 @@ func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins 
 }
 
 func (s *survey) addUnlisted(it *incomplete, state Item) {
+	it.isSought = it.isSoughtRow(state)
 	s.others.add(it, state)
 	if it.isShort() {
 		s.short++

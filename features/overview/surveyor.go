@@ -84,7 +84,7 @@ func (sv *Surveyor) Run(ctx context.Context) error {
 // Metrics returns the metrics about the collection.
 func (sv *Surveyor) Metrics() []metrics.Metric {
 	return []metrics.Metric{
-		{Name: "cluster_items", Help: "Items in the cluster, by state. An older version counts only while it lacks copies. Items that are short, failed or lost need attention now. Those that are fetching or waiting also have too few copies, and need attention if that lasts for an hour. " +
+		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. Items that are short, failed or lost need attention now. Those that are fetching or waiting also have too few copies, and need attention if that lasts for an hour. " +
 			"Items are unknown, and not safe, while this peer hears no other member or has not counted them yet.", Labels: []string{"state"},
 			Read: sv.readItemStates},
 		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It is 0 while nothing has changed since they were made.",

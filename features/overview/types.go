@@ -20,7 +20,7 @@ const (
 	SafetyShort    Safety = "short"     // copies are missing, and a person must do something about it
 	SafetyBusy     Safety = "busy"      // copies are missing, and the members are making them
 	SafetyNotFound Safety = "not_found" // some items were never found, or only in part, and all others have their copies
-	SafetySafe     Safety = "safe"      // every item has all its copies
+	SafetySafe     Safety = "safe"      // every item has all its copies, but lists may be incomplete
 )
 
 // ItemState is the state of a pinned CID.
@@ -34,6 +34,8 @@ const (
 	ItemShort    ItemState = "short"    // copies are missing, and a person must do something about it
 	ItemFailed   ItemState = "failed"   // no IPFS node that is online has the data
 	ItemLost     ItemState = "lost"     // only members that are offline, or whose disk is away, have the data
+
+	ItemIncomplete ItemState = "incomplete" // only for a list: some rows have not been found, or only in part, and all others have their copies
 )
 
 // ParseItemState returns the state with the given name.
@@ -46,7 +48,7 @@ func ParseItemState(name string) (ItemState, error) {
 
 // ItemStates returns all values of ItemState, the best first.
 func ItemStates() []ItemState {
-	return []ItemState{ItemSafe, ItemPartial, ItemFetching, ItemWaiting, ItemShort, ItemFailed, ItemLost}
+	return []ItemState{ItemSafe, ItemIncomplete, ItemPartial, ItemFetching, ItemWaiting, ItemShort, ItemFailed, ItemLost}
 }
 
 // Cause is the reason why a copy is missing.
@@ -79,9 +81,9 @@ type MissingCopy struct {
 	Left     time.Duration   `json:"left,omitempty"` // estimated time until the copy is complete in nanoseconds, 0 if not known
 }
 
-// Item is a pinned CID with its state in the cluster.
+// Item is a pinned CID or a list of addresses, with its state in the cluster.
 type Item struct {
-	Pin     pinset.Pin    `json:"pin"` // if several owners have pinned the CID, the pin of the first owner in alphabetical order
+	Pin     pinset.Pin    `json:"pin,omitzero"` // missing for a list; if several owners have pinned the CID, the pin of the first owner in alphabetical order
 	State   ItemState     `json:"state"`
 	Size    uint64        `json:"size"` // size in bytes, 0 if not known
 	Copies  int           `json:"copies"`
@@ -91,6 +93,8 @@ type Item struct {
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
 
 	Had bool `json:"had,omitempty"` // only set if there is no copy: whether a member has ever had the item, or what exists of it
+
+	List *ListItem `json:"list,omitempty"` // set if the item is a list of addresses; it then has no pin, no holders and no copies of its own
 
 	Split *pinset.SplitStatus `json:"split,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
 
@@ -120,7 +124,8 @@ func (it *Item) IsCoded() bool { return it.Split != nil && it.Split.Raid != 0 }
 type Obstacle struct {
 	MissingCopy
 	Items int    `json:"items"`
-	Bytes uint64 `json:"bytes"` // total size of the counted items, without those of unknown size
+	Rows  int    `json:"rows,omitempty"` // how many of these are rows of lists, which count one by one here
+	Bytes uint64 `json:"bytes"`          // total size of the counted items, without those of unknown size
 }
 
 // Overview answers whether all items are safe, and what is missing if they are not.
@@ -155,7 +160,7 @@ type Overview struct {
 // ItemQuery selects and sorts items.
 type ItemQuery struct {
 	Search string      `query:"search"`                                  // words that the name contains, regardless of upper and lower case; or a CID, or at least its first eight characters
-	States []ItemState `query:"state"`                                   // only items in one of these states, separated by commas: safe, partial, fetching, waiting, short, failed, lost
+	States []ItemState `query:"state"`                                   // only items in one of these states, separated by commas: safe, incomplete, partial, fetching, waiting, short, failed, lost
 	Here   bool        `query:"here"`                                    // only items that this computer has
 	Peer   peer.ID     `query:"peer"`                                    // peer ID of a member; only items with a missing copy that this member should have
 	Holder peer.ID     `query:"holder"`                                  // peer ID of a member; only items that this member has

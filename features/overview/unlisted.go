@@ -13,23 +13,26 @@ import (
 // unlisted counts the items that lack a copy, but for which survey.listed has no room.
 type unlisted struct {
 	states    map[uint64]ItemState // by the hash of the CID; without the items that are safe
+	asRows    map[uint64]ItemState // like states, but with the state that a row gives to its lists
 	sum       *tally               // counts only the items in states, but also has the missing copies of the safe ones
 	standings map[uint64]Standing  // for the items in states whose Standing has more than the state
 	offline   int                  // number of items that only members who are offline have
 }
 
 func newUnlisted(self peer.ID) *unlisted {
-	return &unlisted{states: map[uint64]ItemState{}, standings: map[uint64]Standing{}, sum: newTally(self)}
+	return &unlisted{states: map[uint64]ItemState{}, standings: map[uint64]Standing{}, asRows: map[uint64]ItemState{}, sum: newTally(self)}
 }
 
 func (u *unlisted) add(it *incomplete, state Item) {
-	u.sum.add(state)
+	u.sum.addUncounted(it, state)
 	if state.State == ItemSafe {
-		u.sum.count(ItemSafe, -1)
 		return
 	}
 
-	u.sum.countRows(state, it.furtherRows())
+	u.sum.countRows(state, rowsOf(it.Pins, nil))
+	if slices.ContainsFunc(it.Pins, isRow) {
+		u.asRows[hashOf(it.CID)] = it.asRow(state)
+	}
 	u.states[hashOf(it.CID)] = state.State
 	if standing := it.standing(state.State); standing != (Standing{State: state.State}) {
 		u.standings[hashOf(it.CID)] = standing

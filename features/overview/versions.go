@@ -16,12 +16,12 @@ import (
 // and the items that have conflicts.
 
 // rowsOf returns the number of rows that the pins of one CID have in the list of items: one for each
-// further pin, and one for those of all other owners. Older versions have none.
+// further pin, and one for those of all other owners. Older versions and the pins of lists have none.
 func rowsOf(pins []pinset.Pin, newest pinset.Newest) int {
 	further, others := 0, 0
 	for _, p := range pins {
 		switch {
-		case !p.Type().Listed() || newest.Replaces(p):
+		case !p.Type().Listed() || isRow(p) || newest.Replaces(p):
 		case pinset.IsFurtherOwner(p.Owner):
 			further++
 		default:

@@ -53,6 +53,11 @@ type Link struct {
 	ModTime time.Time `json:"mtime,omitzero"`     // time of the last change, if it was stored
 	Missing bool      `json:"missing,omitempty"`  // whether no member has sent the entry's block, so that its type and size are not known
 	Content []byte    `json:"content,omitzero"`   // all bytes of a small file in base64, only in a list with the parameter entry
+
+	// A client sets these for the entries of a folder that it makes of a list of addresses.
+	Reason   string `json:"-"` // why the entry is missing
+	AsCAR    bool   `json:"-"` // whether it is a CAR file whatever its codec; the name then ends in .car
+	IsReport bool   `json:"-"` // whether its content changes from one download to the next
 }
 
 // HasOtherCodec reports whether the CID shows that an entry is neither a file nor a directory.

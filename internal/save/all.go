@@ -24,12 +24,13 @@ func All(ctx context.Context, source Source, pins iter.Seq2[pinset.Pin, error], 
 	}
 	defer dir.Close()
 
-	entries, err := nameItems(dir, pins)
+	entries, err := nameItems(dir, source, pins)
 	if err != nil {
 		return Result{}, err
 	}
 
 	s := newSaver(ctx, source, o)
+	s.ownsTarget = true
 	inParallel(entries, func(e *entry) {
 		var err error
 		e.Link, e.isCAR, err = statOrCAR(s.ctx, source, e.from, o)
@@ -72,7 +73,7 @@ func newestFirst(pins iter.Seq2[pinset.Pin, error]) (all []pinset.Pin, err error
 
 // nameItems chooses a name in a directory for each pinned CID, and records the names there. A
 // CID keeps its name from earlier runs. If a name is taken, the CID is added to it.
-func nameItems(dir *targetDir, pins iter.Seq2[pinset.Pin, error]) (entries []entry, err error) {
+func nameItems(dir *targetDir, source Source, pins iter.Seq2[pinset.Pin, error]) (entries []entry, err error) {
 	names := map[string]string{} // maps each CID to its name
 	if earlier, err := dir.ReadFile(RecordName); !errors.Is(err, fs.ErrNotExist) {
 		if err = cmp.Or(err, json.Unmarshal(earlier, &names)); err != nil || names == nil {
@@ -93,6 +94,12 @@ func nameItems(dir *targetDir, pins iter.Seq2[pinset.Pin, error]) (entries []ent
 
 	for _, p := range all {
 		from := p.CID.String()
+		if groups, ok := source.(groupingSource); ok {
+			if folder, name, isInside := groups.FolderOf(p); isInside {
+				from, p.Name = folder, name
+			}
+		}
+
 		id := from
 		if pinset.IsFurtherOwner(p.Owner) { // another item has the same CID
 			id += " " + p.Owner
@@ -125,7 +132,7 @@ func itemName(name, id string, attempt int) string {
 	if attempt == 0 {
 		return name
 	}
-	extension, tag := path.Ext(name), id[max(len(id)-8, 0):]
+	extension, tag := path.Ext(name), portable(id[max(len(id)-8, 0):])
 	if attempt > 1 {
 		tag += fmt.Sprint(" ", attempt)
 	}

@@ -158,7 +158,7 @@ func (b *bag) ownTags() (tags map[string][]byte, err error) {
 
 func (b *bag) info(payload manifests) []byte {
 	text := fmt.Appendf(nil, "Bag-Software-Agent: pinfold\nBagging-Date: %s\nPayload-Oxum: %d.%d\n", time.Now().Format(time.DateOnly), payload.bytes, payload.files)
-	if b.from != "" {
+	if _, err := pinset.ParseAddress(b.from); err == nil { // a list has no address
 		text = fmt.Appendf(text, "External-Identifier: /ipfs/%s\n", bagEscapes.Replace(strings.ToValidUTF8(b.from, "_")))
 	}
 	return text

@@ -18,7 +18,7 @@ type carSource interface {
 // statOrCAR describes the data at a path, or reports that it is to be saved as a CAR file.
 func statOrCAR(ctx context.Context, source Source, path string, o Options) (l api.Link, isCAR bool, err error) {
 	_, hasCARs := source.(carSource)
-	if hasCARs && o.AsCAR {
+	if hasCARs && o.AsCAR && !isGroup(source, path) {
 		return api.Link{}, true, nil
 	}
 
@@ -28,6 +28,9 @@ func statOrCAR(ctx context.Context, source Source, path string, o Options) (l ap
 	}
 	return l, false, err
 }
+
+// needsCAR reports whether an entry of a directory is saved as a CAR file.
+func needsCAR(l api.Link) bool { return l.AsCAR || l.HasOtherCodec() && l.Reason == "" }
 
 func carName(name string) string { return strings.TrimSuffix(name, ".car") + ".car" }
 

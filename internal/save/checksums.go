@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // Listed is an entry somewhere below a directory.
@@ -97,7 +96,7 @@ func (l *Lister) newEntry(dir Listed, link api.Link) Listed {
 	case !isFileName(name):
 		e.Err = errors.New("this is not a valid file name")
 	case link.Missing:
-		e.Err = pinset.NotFound("no member that is online has block %s", link.CID)
+		e.Err = errMissing(link)
 	case l.lacksSum(e) && (entry{Link: link}).hasContent():
 		sum := sha256.Sum256(link.Content)
 		e.SHA256 = hex.EncodeToString(sum[:])
@@ -108,7 +107,7 @@ func (l *Lister) newEntry(dir Listed, link api.Link) Listed {
 }
 
 func (l *Lister) lacksSum(e Listed) bool {
-	isFile := !e.Dir && len(e.Target) == 0
+	isFile := !e.Dir && len(e.Target) == 0 && !e.AsCAR
 	return l.Sums && isFile && e.SHA256 == "" && e.Err == nil
 }
 

@@ -106,7 +106,7 @@ func (s *saver) copyContent(to io.Writer, e entry, offset int64) (int64, error) 
 // writeFile saves a file in place of old, or as a new file if old is nil. It returns its name.
 func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error) {
 	if old != nil {
-		if err := s.checkReplace(old); err != nil {
+		if err := s.checkReplace(e, old); err != nil {
 			return "", err
 		}
 	}

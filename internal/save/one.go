@@ -16,7 +16,7 @@ const RecordName = ".pinfold-get"
 
 // One saves the file or directory at an IPFS path. An error means that it had to stop.
 func One(ctx context.Context, source Source, from, to string, o Options) (Result, error) {
-	if o.AsCAR {
+	if o.AsCAR && !isGroup(source, from) {
 		o.Name = carName(o.Name)
 		if !o.IsNamed {
 			to = carName(to)
@@ -91,6 +91,8 @@ func (s *saver) saveTop(e entry, record string) error {
 	if len(dir.before) > 0 && !dir.before[record] {
 		return s.saveEntries(e, dir)
 	}
+
+	s.ownsTarget = true
 	if err := dir.WriteFile(record, []byte(e.from+"\n"), 0o644); err != nil {
 		return err
 	}

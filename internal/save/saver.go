@@ -34,6 +34,18 @@ type Source interface {
 	ReadEntry(ctx context.Context, path, id string, offset int64) (io.ReadCloser, error)
 }
 
+// groupingSource is a Source that shows some pins together, in a directory that has no CID.
+type groupingSource interface {
+	FolderOf(p pinset.Pin) (path, name string, ok bool)
+	IsFolder(path string) bool
+}
+
+// isGroup reports whether a path is such a directory.
+func isGroup(source Source, path string) bool {
+	groups, ok := source.(groupingSource)
+	return ok && groups.IsFolder(path)
+}
+
 // Bar shows progress in bytes. Its methods are called from several goroutines.
 type Bar interface {
 	Add64(bytes int64) error
@@ -68,6 +80,7 @@ type Problem struct {
 	Path   string `json:"path"`
 	Reason string `json:"reason"`
 	Err    error  `json:"-"`
+	From   string `json:"-"` // path in the source
 }
 
 // IsLost reports whether the reason is that the source lacks data.
@@ -107,6 +120,8 @@ type saver struct {
 	slots    chan struct{} // limits the number of files that are read at the same time
 	dirSlots chan struct{} // limits the number of goroutines for directories
 	bar      Bar
+
+	ownsTarget bool // whether the directory is that of this download, so that an old report in it may be replaced
 
 	mu sync.Mutex
 	Result
@@ -166,7 +181,12 @@ func (s *saver) fail(e entry, err error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.Problems = append(s.Problems, Problem{e.path(), reason, err})
+	s.Problems = append(s.Problems, Problem{e.path(), reason, err, e.from})
+}
+
+// errMissing returns the error for an entry that is marked as missing.
+func errMissing(l api.Link) error {
+	return pinset.NotFound("%s", cmp.Or(l.Reason, "no member that is online has block "+l.CID))
 }
 
 // isLost reports whether an error says that the source lacks data.
@@ -199,7 +219,7 @@ func (s *saver) save(e entry) {
 	switch {
 	case s.ctx.Err() != nil:
 	case e.Missing:
-		err = pinset.NotFound("no member that is online has block %s", e.CID)
+		err = errMissing(e.Link)
 	case e.Dir:
 		err = s.saveDir(&e)
 	case len(e.Target) > 0 && s.bag != nil:
@@ -275,7 +295,7 @@ func (s *saver) saveLink(e *entry) error {
 }
 
 func (s *saver) replaceByLink(e entry, name string, old fs.FileInfo) error {
-	if err := s.checkReplace(old); err != nil {
+	if err := s.checkReplace(e, old); err != nil {
 		return err
 	}
 	_ = e.dir.Remove(e.partName()) // an interrupted run can have left it
@@ -292,10 +312,11 @@ var (
 )
 
 // checkReplace returns an error unless an existing entry may be replaced by a file or link.
-func (s *saver) checkReplace(old fs.FileInfo) error {
+func (s *saver) checkReplace(e entry, old fs.FileInfo) error {
 	switch {
 	case old.Mode().Type()&^fs.ModeSymlink != 0:
 		return errOtherKind
+	case e.IsReport && s.ownsTarget:
 	case !s.Overwrite:
 		return ErrDiffers
 	}
@@ -350,7 +371,7 @@ func (s *saver) entriesOf(e entry) iter.Seq2[entry, error] {
 		for l, err := range s.source.ListEntry(s.ctx, e.from, e.CID) {
 			name := exactName(l)
 			child := entry{Link: l, from: e.from + "/" + name, name: name}
-			if _, ok := s.source.(carSource); ok && l.HasOtherCodec() && isFileName(name) {
+			if _, ok := s.source.(carSource); ok && needsCAR(l) && isFileName(name) {
 				child = entry{from: child.from, name: carName(name), isCAR: true}
 			}
 			if !yield(child, err) {

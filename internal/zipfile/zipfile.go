@@ -127,14 +127,14 @@ func (z *Writer) addEntries(name string, folder Item) error {
 	used := map[string]bool{}
 	for _, l := range entries {
 		own := cmp.Or(string(l.RawName), l.Name)
-		d := Item{Link: l, At: folder.At + "/" + own, Partial: folder.Partial}
+		d := Item{Link: l, At: folder.At + "/" + own, Partial: folder.Partial, IsCAR: l.AsCAR}
 		isOdd := own == "" || own == "." || own == ".." || strings.Contains(own, "/") // no path leads to such an entry
 		if isOdd || z.ByCID {
 			d.At = l.CID
 		}
 
 		want := own
-		if _, ok := z.source.(CARSource); ok && l.HasOtherCodec() {
+		if _, ok := z.source.(CARSource); ok && l.HasOtherCodec() && !l.AsCAR {
 			d.IsCAR = true
 			want += ".car"
 		}
@@ -161,6 +161,9 @@ func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 	} else if d.Partial || len(z.missing) > 0 {
 		err = Copy(z.ctx, io.Discard, z.source, d)
 	}
+	if pinset.KindOf(err) == pinset.KindNotFound && d.AsCAR {
+		return z.addIncompleteCAR(header, d)
+	}
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		z.missing = append(z.missing, header.Name)
 		return nil
@@ -177,6 +180,21 @@ func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 	}
 
 	_, err = w.Write(content)
+	return err
+}
+
+// addIncompleteCAR adds the blocks that exist. They get a folder with the name of the whole file,
+// because any other name may be taken.
+func (z *Writer) addIncompleteCAR(header *zip.FileHeader, d Item) error {
+	z.missing = append(z.missing, header.Name)
+	header.Name += "/incomplete.car"
+	w, err := z.archive.CreateHeader(header)
+	if err == nil {
+		err = Copy(z.ctx, w, z.source, d)
+	}
+	if pinset.KindOf(err) == pinset.KindNotFound {
+		return nil
+	}
 	return err
 }
 

@@ -47,7 +47,7 @@ func TestOnlyRowsThatNobodyHadWaitForTheNetwork(t *testing.T) {
 			if l.Counts[lists.Waiting] != waiting || l.Counts[lists.NotFound] != notFound || (l.Waits != "") != (waiting > 0) {
 				t.Errorf("got %+v, want %d waiting and %d not found", l, waiting, notFound)
 			}
-			if o := overviewOf(t, p); o.Lost() != 1 || o.NotFound != notFound {
+			if o := overviewOf(t, p); o.Lost() != 1 || o.NotFound != 0 { // rows that are not found are no items
 				t.Errorf("the overview has %d lost and %d not found", o.Lost(), o.NotFound)
 			}
 		}

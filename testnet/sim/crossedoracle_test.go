@@ -245,6 +245,11 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 
 	page, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
 	x.must(err)
+	if slices.ContainsFunc(page.Items, func(it overview.Item) bool { return it.List != nil }) { // only a search shows rows
+		rows, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Search: x.data.Root.String(), Limit: 1000})
+		x.must(err)
+		page.Items = append(page.Items, rows.Items...)
+	}
 	for _, it := range page.Items {
 		said := verdict{state: string(it.State), copies: it.Copies, safe: it.State == overview.ItemSafe, partial: it.State == overview.ItemPartial}
 		if it.Remnant != nil {
