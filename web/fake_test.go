@@ -30,9 +30,11 @@ import (
 	"github.com/pinfold/pinfold/features/events"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/lists"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/features/rules"
+	"github.com/pinfold/pinfold/features/unlisted"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -64,6 +66,7 @@ type archive struct {
 	overview  overview.Overview
 	items     []overview.Item
 	removed   []overview.Item
+	rows      []lists.Row          // further rows of the list "art"
 	versions  []cluster.Version    // versions of every item
 	onlyFiles cluster.OnlyFiles    // of every version
 	deleted   cluster.DeletedFiles // of every item
@@ -94,6 +97,10 @@ type archive struct {
 	disconnect func()        // closes the connections of all browsers
 	requests   []string      // method and URL of each request that changed something
 	changed    chan struct{} // closed and replaced after each change
+
+	traffic     []string // unless nil: method, URL and body of all requests, also those for the page
+	refusedOnce string   // method and path of a request that fails the next time
+	unanswered  string   // method and path of a request that gets no answer
 }
 
 const (
@@ -295,8 +302,46 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 	return page
 }
 
+// note adds a request to a.traffic.
+func (a *archive) note(r *http.Request) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.traffic != nil {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		a.traffic = append(a.traffic, fmt.Sprintf("%s %s %s", r.Method, r.URL, body))
+	}
+}
+
+// obstruct handles the requests a.refusedOnce and a.unanswered, and reports whether r was one.
+func (a *archive) obstruct(w http.ResponseWriter, r *http.Request) bool {
+	request := r.Method + " " + r.URL.Path
+	if request == a.unanswered {
+		select {
+		case <-r.Context().Done():
+		case <-time.After(time.Minute): // the test has failed
+		}
+		return true
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if request != a.refusedOnce {
+		return false
+	}
+	a.refusedOnce = ""
+	problem := api.NewProblem(pinset.Errorf(pinset.KindRefused, "this is too much"), 0)
+	w.WriteHeader(problem.Status)
+	_ = json.NewEncoder(w).Encode(problem)
+	return true
+}
+
 // ServeHTTP answers the requests of the web page to the REST API.
 func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	a.note(r)
+	if a.obstruct(w, r) {
+		return
+	}
 	if r.URL.Path == "/overview" && r.URL.Query().Has("follow") {
 		a.follow(w, r)
 		return
@@ -310,6 +355,11 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer a.mu.Unlock()
 	if r.Method != http.MethodGet {
 		a.requests = append(a.requests, r.Method+" "+r.URL.String())
+	}
+	if r.Method+" "+r.URL.Path == "GET /lists/art" {
+		for _, row := range a.rows {
+			_ = json.NewEncoder(w).Encode(row)
+		}
 	}
 	if a.answerFolder(w, r) || answerLists(w, r) {
 		return
@@ -350,7 +400,13 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			lines = append(lines, history.Removed{Pin: it.Pin, By: a.members[0].ID, At: time.Now(), RestorableUntil: time.Now().Add(30 * 24 * time.Hour),
 				Holders: []peer.ID{a.members[0].ID}, DataUntil: time.Now().Add(7 * 24 * time.Hour)})
 		}
+	case "POST /unlisted/pin", "POST /unlisted/delete":
+		lines = append(lines, unlisted.Result{Items: 1})
 	case "GET /removed/mass":
+		if len(a.removed) == 0 {
+			lines = append(lines, []history.MassRemoval{{Since: time.Now(), OldReplication: "3"}})
+			break
+		}
 		lines = append(lines, []history.MassRemoval{{By: a.members[1].ID, Name: "attic", Since: time.Now(), Pins: len(a.removed), Of: uint64(len(a.items) + len(a.removed))}})
 	case "POST /trash/accept":
 		a.findings = nil
@@ -403,7 +459,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, a.plan(r))
 	case "GET /tree":
 		lines = append(lines, append([]pinset.TreeCluster{{Name: a.name, Members: len(a.members), Online: len(a.members) - len(a.offline)}}, a.linked...))
-	case "GET /policy":
+	case "GET /policy", "POST /policy":
 		lines = append(lines, a.policy)
 	case "GET /sources":
 		lines = append(lines, a.sources)
@@ -509,6 +565,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		if id, found := strings.CutPrefix(path, "DELETE /pins/"); found {
 			lines = append(lines, a.move(id, &a.items, &a.removed))
+		}
+		if strings.HasPrefix(path, "DELETE /shares/") || strings.HasPrefix(path, "POST /clusters/") {
+			lines = append(lines, struct{}{})
 		}
 		if id, found := strings.CutPrefix(path, "DELETE /tokens/"); found {
 			a.tokens = slices.DeleteFunc(a.tokens, func(t api.MadeToken) bool { return t.ID == id })
@@ -767,7 +826,9 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		if a.stopped.Load() {
 			panic(http.ErrAbortHandler) // closes the connection without an answer
 		}
-		both.ServeHTTP(w, page.StripPrefix(r))
+		r = page.StripPrefix(r)
+		a.note(r)
+		both.ServeHTTP(w, r)
 	}))
 
 	a.server = page

@@ -132,7 +132,10 @@ document.addEventListener('submit', async (event) => {
 	if (event.defaultPrevented || method === 'dialog' || form.hasAttribute('data-plain') || event.submitter?.hasAttribute('data-plain')) return
 	event.preventDefault()
 	const data = await fieldsOf(form, event.submitter)
-	if (form.method === 'get') return load(form.action.split('?')[0] + '?' + data)
+	if (form.method === 'get') {
+		delete form.dataset.dirty
+		return load(form.action.split('?')[0] + '?' + data)
+	}
 	const button = event.submitter
 	button?.setAttribute('aria-busy', 'true')
 	const response = await load(form.action, { method: 'POST', body: data })
@@ -152,8 +155,8 @@ document.addEventListener('input', (event) => {
 		form.querySelectorAll('.lend input').forEach((input) => { if (input !== event.target) input.value = event.target.value })
 		form.querySelector('.lent').setAttribute('width', 100 * Math.min(1, event.target.value / form.querySelector('[type=range]').max))
 	}
-	if (form.method === 'post') form.dataset.dirty = true
 	if (form.hasAttribute('data-live')) load(form.action.split('?')[0] + '?' + new URLSearchParams(new FormData(form)), { replaceURL: true })
+	else form.dataset.dirty = true
 })
 
 // <button data-open="ID"> opens the dialog with that ID. <a data-inline> changes the page

@@ -178,14 +178,18 @@ function size(bytes) {
 	return Number((bytes / 1000 ** unit).toPrecision(3)) + '\u00a0' + ['B', 'kB', 'MB', 'GB', 'TB'][unit]
 }
 
+// A file in a form stays there until the form is sent. Only the other fields start uploads.
+const isFileOfForm = (element) => element.type === 'file' && element.form !== null
+
 document.addEventListener('change', (event) => {
 	if (event.target.matches('#choose-files, #choose-folder')) addEntries(chosenEntries(event.target.files))
-	if (event.target.type === 'file') event.target.value = ''
+	if (event.target.type === 'file' && !isFileOfForm(event.target)) event.target.value = '' // so that the same file can be chosen again
 })
 
-const hasFiles = (event) => event.dataTransfer.types.includes('Files')
+// hasFiles reports whether the user drags files that are to be uploaded.
+const hasFiles = (event) => event.dataTransfer.types.includes('Files') && !isFileOfForm(event.target)
 addEventListener('dragover', (event) => {
-	if (!hasFiles(event)) return
+	if (!hasFiles(event)) return document.documentElement.classList.remove('dropping')
 	event.preventDefault()
 	if (document.getElementById('add')) document.documentElement.classList.add('dropping') // only writers have the button Add
 	else event.dataTransfer.dropEffect = 'none'
