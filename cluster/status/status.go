@@ -111,7 +111,7 @@ const failedChallenge = "this member could not send a part of the data when this
 
 // markDisputed stops counting the copies of members that have failed a challenge.
 func (rp *Reporter) markDisputed(k cid.Cid, holdings []pinset.Holding) {
-	hash := copies.ItemHash(k.Hash())
+	hash := copies.ItemHash(k)
 	for i := range holdings {
 		if h := &holdings[i]; h.Status == pinset.StatusPinned && rp.reports.Disputed(h.Peer, hash) {
 			h.Status, h.Error = pinset.StatusPinError, failedChallenge
@@ -195,11 +195,11 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 		h.Error = "this member has never reported what they hold"
 	case s.DiskAway:
 		h.Error = cannotServe
-	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID.Hash())):
+	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID)):
 		h.Error = failedChallenge
 	case !s.Except.IsKnown():
 		h.Error = "this member lacks many pins, and the list of them has not arrived yet"
-	case s.Except.Lacks(copies.ItemHash(h.CID.Hash())):
+	case s.Except.Lacks(copies.ItemHash(h.CID)):
 		h.Error = "this member has not fetched the data yet"
 	default:
 		h.Error = "the pin or the list of members has changed, and this member has not reported since then"
@@ -263,7 +263,7 @@ func (rp *Reporter) reportedCopies(ctx context.Context, k cid.Cid) (pinset.Summa
 		}
 	}
 
-	for _, id := range rp.reports.TemporaryHolders(copies.ItemHash(k.Hash())) {
+	for _, id := range rp.reports.TemporaryHolders(copies.ItemHash(k)) {
 		s := rp.reports.Latest(id)
 		outdated := s == nil || slices.ContainsFunc(a.Pins, func(p pinset.Pin) bool { return !rp.reports.Knows(ctx, s, p.Key()) })
 		if !outdated && !a.Includes(id) && !away[id] {

@@ -494,7 +494,7 @@ func TestReportsNameEveryPinWithItsReason(t *testing.T) {
 		RefusedTemporary: with(copies.RefusedTemporary), Temporary: with(copies.HeldTemporary),
 	}, nil)
 	for i, k := range all {
-		if why := copies.Reason(i / each); !s.Except.Has(copies.ItemHash(k.Hash()), why) {
+		if why := copies.Reason(i / each); !s.Except.Has(copies.ItemHash(k), why) {
 			t.Fatalf("pin %d is not named with the reason %d", i, why)
 		}
 	}

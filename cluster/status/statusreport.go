@@ -108,7 +108,7 @@ func exceptionsOf(r pinset.HoldingReport) copies.Exceptions {
 	}
 
 	entries := make([]uint64, 0, len(r.Missing))
-	add := func(k cid.Cid, why copies.Reason) { entries = append(entries, why.Entry(copies.ItemHash(k.Hash()))) }
+	add := func(k cid.Cid, why copies.Reason) { entries = append(entries, why.Entry(copies.ItemHash(k))) }
 	for _, k := range r.Missing {
 		add(k, cmp.Or(reasons[k], copies.Waiting))
 		delete(reasons, k)

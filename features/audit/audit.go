@@ -69,7 +69,7 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 				continue
 			}
 
-			v := JudgePin(statusReports[id], copies.ItemHash(p.CID.Hash()), knows)
+			v := JudgePin(statusReports[id], copies.ItemHash(p.CID), knows)
 			Count(&out.Members[row], v, it.Size, out.From)
 			if v.Standing == Held && id != au.self {
 				sample.add(reportedPin{row: row, member: id, pin: p})
@@ -204,7 +204,7 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	t.Met = t.Error == ""
 	switch {
 	case t.Met:
-	case au.reports.Covered(ctx, p.pin, p.member) || au.reports.Disputed(p.member, copies.ItemHash(p.pin.CID.Hash())):
+	case au.reports.Covered(ctx, p.pin, p.member) || au.reports.Disputed(p.member, copies.ItemHash(p.pin.CID)):
 		au.openDispute(dispute{p.member, p.pin.CID, last})
 	default:
 		t.Inconclusive, t.Error = true, "since the request, this member has reported that it does not hold the pin"

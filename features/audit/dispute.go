@@ -31,7 +31,7 @@ func (au *Auditor) openDispute(d dispute) {
 	if _, ok := au.disputes[d]; !ok {
 		au.disputes[d] = disputeTimes{since: time.Now()}
 	}
-	au.reports.SetDisputed(d.member, copies.ItemHash(d.root.Hash()), true)
+	au.reports.SetDisputed(d.member, copies.ItemHash(d.root), true)
 }
 
 // retestAlways asks for the blocks of all disputes, less often as they get older, until ctx ends.
@@ -76,7 +76,7 @@ func (au *Auditor) closeDispute(d dispute) {
 			return
 		}
 	}
-	au.reports.SetDisputed(d.member, copies.ItemHash(d.root.Hash()), false)
+	au.reports.SetDisputed(d.member, copies.ItemHash(d.root), false)
 	if last, ok := au.failures.Load(d.member); ok && last.(failure).CID == d.root.String() {
 		au.failures.Delete(d.member)
 	}

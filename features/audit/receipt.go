@@ -268,7 +268,7 @@ func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.St
 	if !s.Except.IsKnown() {
 		return "the list of missing pins that the status report names is not there"
 	}
-	if s.Except.Lacks(copies.ItemHash(r.CID.Hash())) {
+	if s.Except.Lacks(copies.ItemHash(r.CID)) {
 		return "the status report lists the CID as missing"
 	}
 

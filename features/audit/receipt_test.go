@@ -248,7 +248,7 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 				for i := range 4 {
 					if r.IDs.ID(i) == holder {
 						x.Holders[0].Latest = word(i, func(s *copies.StatusReport) {
-							s.Except = copies.NewExceptions(copies.Waiting.Entry(copies.ItemHash(memberstest.CID(1).Hash())))
+							s.Except = copies.NewExceptions(copies.Waiting.Entry(copies.ItemHash(memberstest.CID(1))))
 						})
 					}
 				}

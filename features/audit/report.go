@@ -327,7 +327,7 @@ func (au *Auditor) addOwnKnowledge(ctx context.Context, a *answer, entries []ent
 	latest := au.reports.Counted(a.Member)
 	useLatest := a.Inventories == nil && latest != nil
 	for i, e := range entries {
-		if au.reports.Disputed(a.Member, copies.ItemHash(e.CID.Hash())) {
+		if au.reports.Disputed(a.Member, copies.ItemHash(e.CID)) {
 			failed = append(failed, uint32(i))
 		}
 		if !useLatest {

@@ -101,7 +101,7 @@ func TestReportCountsNoUncertainCopy(t *testing.T) {
 	for name, change := range map[string]func(r *clustertest.Rig){
 		"no answer":        func(r *clustertest.Rig) { r.Split(2) },
 		"only the root":    func(r *clustertest.Rig) { hold(r.Peers[2], repair.Condition{Mode: pinset.Direct}, k) },
-		"failed challenge": func(r *clustertest.Rig) { r.Peers[0].SetDisputed(r.IDs.ID(2), copies.ItemHash(k.Hash()), true) },
+		"failed challenge": func(r *clustertest.Rig) { r.Peers[0].SetDisputed(r.IDs.ID(2), copies.ItemHash(k), true) },
 		"another day": func(r *clustertest.Rig) {
 			r.Peers[2].Clock = func() time.Time { return time.Now().Add(-48 * time.Hour) }
 		},

@@ -182,7 +182,7 @@ func BenchmarkHalfMissing(b *testing.B) {
 	for i := 0; i < *manyPins; i += 2 {
 		p := pinset.Pin{CID: memberstest.CID(i)}
 		for _, id := range c.View().Allocate(allocation.ItemOf(p, 0)).Holders {
-			entries[id] = append(entries[id], copies.NotFound.Entry(copies.ItemHash(p.CID.Hash())))
+			entries[id] = append(entries[id], copies.NotFound.Entry(copies.ItemHash(p.CID)))
 		}
 	}
 

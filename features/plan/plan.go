@@ -138,7 +138,7 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 		it.Size = 0 // members that are too small for the whole can hold parts
 	}
 
-	members, hash := view.Explain(it), copies.ItemHash(p.CID.Hash())
+	members, hash := view.Explain(it), copies.ItemHash(p.CID)
 	refusing, temporary := pl.reports.Refusing(hash), pl.reports.TemporaryHolders(hash)
 	for _, m := range members {
 		r, _ := a.Member(m.Peer)

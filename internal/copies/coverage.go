@@ -78,7 +78,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 	out := make(map[peer.ID]bool, len(ids))
 	now, knowsPolicy := c.View(), c.knowledgeOfPolicy(ctx)
 	for _, p := range a.Pins {
-		it, hash := allocation.ItemOf(p, a.Size), ItemHash(p.CID.Hash())
+		it, hash := allocation.ItemOf(p, a.Size), ItemHash(p.CID)
 		knows, err := c.KnowledgeOf(ctx, p)
 		for _, id := range ids {
 			if !now.Holds(id, it) {
@@ -99,7 +99,7 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 // CoveredEarlier reports whether a member held a pin when it signed its latest status
 // report. If in doubt, it returns true, to avoid unnecessary temporary copies.
 func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	s, hash := c.Counted(by), ItemHash(p.CID.Hash())
+	s, hash := c.Counted(by), ItemHash(p.CID)
 	if s == nil || s.Except.Lacks(hash) || c.store.Disputed(by, hash) || !c.Knows(ctx, s, p.Key()) {
 		return false
 	}
@@ -111,19 +111,19 @@ func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID)
 // Refuses reports whether a member certainly refuses to hold a pin.
 func (c *Coverage) Refuses(ctx context.Context, p pinset.Pin, by peer.ID) bool {
 	s := c.Counted(by)
-	return s != nil && s.Except.Refuses(ItemHash(p.CID.Hash())) && !c.Covered(ctx, p, by)
+	return s != nil && s.Except.Refuses(ItemHash(p.CID)) && !c.Covered(ctx, p, by)
 }
 
 // HasNotFound reports whether a member has searched for the data of a CID in vain.
 func (c *Coverage) HasNotFound(k cid.Cid, id peer.ID) bool {
 	s := c.Counted(id)
-	return s != nil && s.Except.Has(ItemHash(k.Hash()), NotFound)
+	return s != nil && s.Except.Has(ItemHash(k), NotFound)
 }
 
 // LackedNetwork reports whether a member says that its search for a CID could not reach the public network.
 func (c *Coverage) LackedNetwork(k cid.Cid, id peer.ID) bool {
 	s := c.Counted(id)
-	return s != nil && s.Except.Has(ItemHash(k.Hash()), NoNetwork)
+	return s != nil && s.Except.Has(ItemHash(k), NoNetwork)
 }
 
 // Searched returns for each CID whether a member other than the given ones has searched everywhere in vain.
@@ -131,7 +131,7 @@ func (c *Coverage) Searched(cids []cid.Cid, except map[peer.ID]bool) []bool {
 	sets := c.exceptions(except)
 	searched := make([]bool, len(cids))
 	for i, k := range cids {
-		hash := ItemHash(k.Hash())
+		hash := ItemHash(k)
 		searched[i] = slices.ContainsFunc(sets, func(x Exceptions) bool { return x.Has(hash, NotFound) && !x.Has(hash, NoNetwork) })
 	}
 	return searched
@@ -152,7 +152,7 @@ func (c *Coverage) Lacking(cids []cid.Cid) []int {
 	sets := c.exceptions(nil)
 	counts := make([]int, len(cids))
 	for i, k := range cids {
-		hash := ItemHash(k.Hash())
+		hash := ItemHash(k)
 		for _, set := range sets {
 			if set.Lacks(hash) {
 				counts[i]++
@@ -163,7 +163,7 @@ func (c *Coverage) Lacking(cids []cid.Cid) []int {
 }
 
 // Declined returns the members that refuse a permanent or temporary copy of a CID.
-func (c *Coverage) Declined(k cid.Cid) []peer.ID { return c.store.Refusing(ItemHash(k.Hash())) }
+func (c *Coverage) Declined(k cid.Cid) []peer.ID { return c.store.Refusing(ItemHash(k)) }
 
 // Knows reports whether the author of a status report knew the latest change of a key.
 func (c *Coverage) Knows(ctx context.Context, s *StatusReport, key string) bool {
@@ -236,7 +236,7 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 	if p.Size >= pinset.LargeDAG {
 		return false // the size influences which members hold a large pin, but the author of a report may not have known it
 	}
-	hash := ItemHash(p.CID.Hash())
+	hash := ItemHash(p.CID)
 	unchanged := s.c.state.Summary().Digest == s.digest // otherwise the pin can be newer than the snapshot
 	var knows func(*StatusReport) bool
 	for _, id := range holders {
@@ -265,7 +265,7 @@ func (s *Snapshot) Status(ctx context.Context, p *pinset.Pin, holder peer.ID) (s
 	if s.AllHold(ctx, p, []peer.ID{holder}) {
 		return pinset.StatusPinned
 	}
-	if r := s.counted[holder]; r != nil && r.Except.Has(ItemHash(p.CID.Hash()), NotFound) {
+	if r := s.counted[holder]; r != nil && r.Except.Has(ItemHash(p.CID), NotFound) {
 		return pinset.StatusWaiting
 	}
 	return status
@@ -297,5 +297,5 @@ func (c *Coverage) AssignmentOf(ctx context.Context, k cid.Cid) (a Assignment, e
 
 // Temporary returns the members that report a temporary copy of a CID.
 func (c *Coverage) Temporary(k cid.Cid) []peer.ID {
-	return c.store.TemporaryHolders(ItemHash(k.Hash()))
+	return c.store.TemporaryHolders(ItemHash(k))
 }

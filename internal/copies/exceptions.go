@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/multiformats/go-multihash"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // ItemHash returns the short hash of a CID in Exceptions. Different CIDs can share a hash.
-func ItemHash(h multihash.Multihash) uint64 {
-	sum := sha256.Sum256(append([]byte("pinfold/exception/1"), h...))
+// The codec counts, because a member can have the raw block of a folder and lack the folder's DAG.
+func ItemHash(k cid.Cid) uint64 {
+	sum := sha256.Sum256(append([]byte("pinfold/exception/1"), pinset.V1(k).KeyString()...))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
