@@ -6,14 +6,12 @@ import (
 	"iter"
 	"maps"
 	"math/rand/v2"
-	"path"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
-	"github.com/multiformats/go-multihash"
 	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
@@ -416,11 +414,10 @@ func (n *Node) forgetRemoved(ctx context.Context) {
 			return
 		}
 		delete(gone, keyOf(pin.CID))
+		delete(gone, blockKeyOf(pin.CID))
 	}
 
 	for key := range gone { // the node does not list the pins that it knows to be incomplete, but it reports those itself
-		if h, err := multihash.FromB58String(path.Base(key)); err == nil {
-			_ = n.unmark(ctx, cid.NewCidV1(cid.Raw, h)) // after an error, the next round tries again
-		}
+		_ = n.deleteMark(ctx, key) // after an error, the next round tries again
 	}
 }

@@ -146,7 +146,11 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 
 // keyOf returns the same key for all CIDs under which the node can pin an item: both versions,
 // and a CID that only contains a link to the item.
-func keyOf(c cid.Cid) string { return storePrefix + "/" + itemOf(c).Hash().B58String() }
+func keyOf(c cid.Cid) string { return storePrefix + "/" + pinset.V1(itemOf(c)).String() }
+
+// blockKeyOf returns the key for a copy of only the root block, which the node can pin under its raw
+// CID. Damage to such a copy is damage to every DAG with that root, but not the other way round.
+func blockKeyOf(c cid.Cid) string { return keyOf(pinset.BlockCID(itemOf(c))) }
 
 // itemOf returns the item to which a CID only links, or else the CID itself.
 func itemOf(c cid.Cid) cid.Cid {
@@ -170,7 +174,7 @@ func inlineData(c cid.Cid) ([]byte, bool) {
 func (n *Node) isDamaged(c cid.Cid) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.damaged) > 0 && !n.damaged[keyOf(c)].IsZero()
+	return len(n.damaged) > 0 && (!n.damaged[keyOf(c)].IsZero() || !n.damaged[blockKeyOf(c)].IsZero())
 }
 
 func (n *Node) hasDamage() bool {
@@ -182,6 +186,10 @@ func (n *Node) hasDamage() bool {
 // mark records that a copy is damaged, and tells the tracker.
 func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
 	key := keyOf(root)
+	if l, _ := n.held(ctx, root); l.Mode == pinset.Direct {
+		key = blockKeyOf(root)
+	}
+
 	n.mu.Lock()
 	isNew := n.damaged[key].IsZero()
 	if isNew {
@@ -206,12 +214,16 @@ func (n *Node) unmark(ctx context.Context, c cid.Cid) error {
 	if !n.isDamaged(c) {
 		return nil
 	}
-	if err := n.cfg.Store.Delete(ctx, ds.RawKey(keyOf(c))); err != nil {
+	return errors.Join(n.deleteMark(ctx, keyOf(c)), n.deleteMark(ctx, blockKeyOf(c)))
+}
+
+func (n *Node) deleteMark(ctx context.Context, key string) error {
+	if err := n.cfg.Store.Delete(ctx, ds.RawKey(key)); err != nil {
 		return fmt.Errorf("update the list of damaged copies: %w", err)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.damaged, keyOf(c))
+	delete(n.damaged, key)
 	return nil
 }
 

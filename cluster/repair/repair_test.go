@@ -112,6 +112,24 @@ func TestDamageOutlastsARestart(t *testing.T) {
 	r.wantDamaged("after the repair and a restart", r.open(), false)
 }
 
+func TestIntactRootBlockSaysNothingAboutItsDAG(t *testing.T) {
+	r := newRig(t)
+	block := pinset.BlockCID(r.root)
+	r.more = []cid.Cid{block}
+	r.fake.Lose(r.leaf)
+	n := r.open()
+	for range n.Verify(t.Context()) {
+	}
+	if !n.LastRead(t.Context(), r.root).IsZero() {
+		t.Error("the DAG counts as read")
+	}
+
+	if err := n.Pin(t.Context(), block, pinset.PinOptions{Name: "ours"}); err != nil {
+		t.Fatal(err)
+	}
+	r.wantDamaged("after a pin of the root block", n, true)
+}
+
 func TestBackgroundCheckFindsLostBlocks(t *testing.T) {
 	tiertest.Second(t, "a long virtual time passes")
 	for _, atStart := range []bool{true, false} {
