@@ -106,6 +106,7 @@ func (a *Attempt) Run(ctx context.Context) Result {
 	_, f.size = a.budget.sizes()
 	if r.End == OverQuota {
 		f.space = a.budget.spaceAtRefusal(r.Entry, f.size)
+		f.denied = a.budget.deniedBytes()
 	}
 	r.Entry = f.record(time.Now(), k, r.Entry)
 

@@ -44,6 +44,7 @@ type budget struct {
 	mu       sync.Mutex // also orders the writes to the ledger
 	allowed  uint64     // number of bytes that the fetch may store; only used with perBlock
 	declared uint64     // size of the DAG in bytes according to its root block, 0 if unknown
+	denied   uint64     // number of bytes for which allowBlock has last found no space
 }
 
 func newBudget(a *account.Account, l *scheduler.Lease, r Request, w *watchdog) *budget {
@@ -120,6 +121,7 @@ func (b *budget) allowBlock(ctx context.Context, size uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.account.Extend(&b.lease.Space, size) {
+		b.denied = size
 		return false
 	}
 
@@ -181,6 +183,12 @@ func (b *budget) noteStored(ctx context.Context, bytes uint64) {
 	if bytes > b.lease.Entry().MaxPartial {
 		_ = b.record(ctx, bytes+reportLag/8) // the account has recorded the error
 	}
+}
+
+func (b *budget) deniedBytes() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.denied
 }
 
 func (b *budget) sizes() (allowed, declared uint64) {

@@ -77,6 +77,7 @@ type failure struct {
 	received uint64      // number of bytes that it has left on the node
 	size     uint64      // size of the DAG in bytes, as found during the fetch, 0 if unknown
 	space    quota.Space // set for OverQuota
+	denied   uint64      // for OverQuota, the number of bytes that the node has asked for in vain
 	neverHad bool        // see Assignment.NeverHad
 	kept     uint64      // size in bytes of the DAG's remnant, or 0
 
@@ -110,6 +111,9 @@ func (f failure) record(now time.Time, k cid.Cid, e ledger.Entry) ledger.Entry {
 		return scheduler.Refuse(now, k, e, scheduler.Reason(f.err))
 	case OverQuota, DiskLow:
 		e.Expected = max(e.Expected, f.received, f.size)
+		if e.Need() == 0 { // trash gives way only to a known need; a measured size replaces this one
+			e.NoteClaim(f.denied)
+		}
 		if f.end == OverQuota {
 			tooLarge(&e, f.space)
 		}

@@ -71,3 +71,16 @@ func TestReceivedBytesAfterFailedFetch(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedFirstBlockNeedsItsRoom(t *testing.T) {
+	f := failure{stop: errOverQuota, denied: pinset.MaxBlock}
+	e := f.record(time.Now(), ipfsclienttest.CID(1), ledger.Entry{})
+	if e.Need() != pinset.MaxBlock {
+		t.Errorf("it needs %d bytes", e.Need())
+	}
+
+	e.NoteClaim(50)
+	if e.Need() != 50 {
+		t.Errorf("with a measured size, it needs %d bytes", e.Need())
+	}
+}
