@@ -194,7 +194,8 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 		}
 
 		showsIt := pins[i].IsMeasured() && !group[i].Foreign && len(existing) == 0
-		if op.Value != nil && pins[i].Had && !showsIt {
+		returns := pins[i].IsDerived() && !o.DryRun // its rows make it again, but without its size
+		if pins[i].Had && (returns || op.Value != nil && !showsIt) {
 			had = append(had, pins[i].CID)
 		}
 		return op, err

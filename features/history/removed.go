@@ -294,10 +294,11 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 
 // wasNeverFound reports whether a pin is a lookup, or a hole or an address in a list that no member has ever had.
 func (h *History) wasNeverFound(ctx context.Context, p pinset.Pin) bool {
-	mayBeDead := p.Type().Role == pinset.RoleList || p.IsHole()
+	mayBeDead := p.Type().Role == pinset.RoleList || p.IsHole() || p.IsLookup()
 	if !mayBeDead {
-		return p.IsLookup()
+		return false
 	}
+	p = h.dataPin(ctx, p)
 	had, err := pinset.EverHad(ctx, h.state, p.CID, p)
 	return err == nil && !had
 }

@@ -2,10 +2,12 @@ package peers_test
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/daemon/daemontest"
@@ -61,5 +63,22 @@ func TestNewPathBelowALostFolderIsNotFound(t *testing.T) {
 		importLines(t, p, fmt.Sprintf(`{"cid":%q,"had":true}`, pinset.BlockCID(cid.MustParse(deadCID))))
 		add(t, p, "", deadCID+"/1.png")
 		awaitProgress(t, p, "0 of 1 saved, 1 not found")
+	})
+}
+
+func TestPathStaysLostAfterAnExport(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		first := newRig(t, nil).Peers[0]
+		folder := files.NewMapDirectory(map[string]files.Node{"1.png": files.NewBytesFile([]byte("picture"))})
+		added := collect(t, first.Add(t.Context(), folder, url.Values{"wrap-with-directory": {"true"}}))
+		add(t, first, "", *added[len(added)-1].CID+"/1.png")
+		awaitProgress(t, first, "1 of 1 saved")
+		time.Sleep(2 * time.Minute)
+
+		export, _ := first.ExportState(t)
+		second := newRig(t, nil).Peers[0]
+		importLines(t, second, string(export))
+		awaitProgress(t, second, "0 of 1 saved, 1 lost")
 	})
 }
