@@ -150,7 +150,7 @@ type Row struct {
 	State   State  `json:"state"`
 	Copies  int    `json:"copies"`
 	Bytes   uint64 `json:"bytes"`          // size, or 0 if it is not known
-	Note    string `json:"note,omitempty"` // why the path is wrong, or which links are not saved
+	Note    string `json:"note,omitempty"` // why the path is wrong or the fetch fails, or which links are not saved
 
 	Direct   bool `json:"direct,omitempty"`   // whether only the root block is kept
 	Readable bool `json:"readable,omitempty"` // whether the members can send the data now, or a part of it

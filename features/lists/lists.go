@@ -14,6 +14,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
@@ -54,6 +55,7 @@ type Records interface {
 
 // Survey knows the states of all pins; see package overview.
 type Survey interface {
+	FetchErrors(ctx context.Context) map[cid.Cid]string
 	Standings() overview.Standings
 	LatestStandings(ctx context.Context) (overview.Standings, error)
 }
@@ -255,6 +257,7 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 			return
 		}
 
+		fetchErrors := sync.OnceValue(func() map[cid.Cid]string { return k.cfg.Survey.FetchErrors(ctx) })
 		isWanted := func(s State) bool { return q.State == "" || s == State(q.State) }
 		for p, err := range k.pins(ctx, q.ByName, pinset.ByName) {
 			if err != nil {
@@ -276,6 +279,9 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 			row.Direct = p.Mode == pinset.Direct
 			row.Readable = k.isReadable(s)
 			row.Note = cmp.Or(row.Note, joinNotes(links.notes))
+			if data, err := cid.Decode(row.CID); err == nil && state == Waiting {
+				row.Note = cmp.Or(row.Note, fetchErrors()[pinset.V1(data)])
+			}
 			if (err != nil || isWanted(state)) && !yield(row, err) {
 				return
 			}

@@ -366,6 +366,20 @@ func (sv *Surveyor) currentFetches(ctx context.Context, maxAge time.Duration) me
 	return f.latest
 }
 
+// FetchErrors returns why members fail to fetch some CIDs, which are in version 1. Status reports do
+// not say that, so it asks the members.
+func (sv *Surveyor) FetchErrors(ctx context.Context) map[cid.Cid]string {
+	all := map[cid.Cid]string{}
+	for k, fetches := range sv.currentFetches(ctx, fetchesAge) {
+		for _, l := range fetches {
+			if l.Status == pinset.StatusPinError {
+				all[k] = max(all[k], l.Error)
+			}
+		}
+	}
+	return all
+}
+
 // fetchesRequest returns the member's status of the CIDs that it is fetching now or will fetch
 // next, at most ask.BatchStatuses.
 const fetchesRequest ask.Kind[ask.None, ask.Statuses] = "fetches"
