@@ -189,7 +189,7 @@ func (k checkup) verdict(more string) string {
 		return "This peer hears no other member, so it cannot tell whether your pins are safe.\n" + whatToDo
 	case o.State == overview.SafetyLost:
 		lost := o.Lost()
-		return fmt.Sprintf("Something is wrong: there is no copy online of %s.\n%s", count(lost, "pin"), whatToDo)
+		return fmt.Sprintf("Something is wrong: there is no copy online of %s.\n%s", count(lost, "item"), whatToDo)
 	case o.State == overview.SafetyShort, slices.ContainsFunc(k.findings, isProblem):
 		return "Something needs your attention.\n" + whatToDo
 	case o.State == overview.SafetyUnknown:

@@ -70,7 +70,7 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 		{"copying", with(overview.SafetyBusy), health.Info, "still making copies", ""},
 		{"a holder is offline", waitsForCarol, health.Info, "wait for carol, which is offline.\nTo see since when: pinfold peers", ""},
 		{"too few copies", with(overview.SafetyShort), health.Info, "needs your attention", ""},
-		{"no copy online", with(overview.SafetyLost), health.Warning, "no copy online of 2 pins", ""},
+		{"no copy online", with(overview.SafetyLost), health.Warning, "no copy online of 2 items", ""},
 		{"alone", with(overview.SafetyUnknown), health.Warning, "cannot tell whether your pins are safe", ""},
 		{"starting", overview.Overview{State: overview.SafetyUnknown, Reading: true, Items: 3}, health.Info, "not known yet", "has just started"},
 		{"one copy", overview.Overview{State: overview.SafetySafe, Items: 3, Fewest: 1}, health.Info, "one broken disk", "one broken disk"},

@@ -184,7 +184,7 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	t := newTable(c, "ADDRESS", "STATE", "COPIES", "NAME", "NOTE")
+	t := newTable(c, "ADDRESS", "STATE", "COPIES", "NAME (NOTE)") // one column, because the table would leave out the names to fit
 	n, err := forEach(rows, func(r lists.Row) error {
 		state := r.State.Words()
 		if r.Kept != nil {
@@ -196,7 +196,12 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 			const head = 11
 			address = slices.Concat(address[:head], []rune("…"), address[len(address)-(maxCell-head-1):])
 		}
-		t.Row(string(address), state, fmt.Sprint(r.Copies), oneLine(r.Name), oneLine(r.Note))
+
+		name := r.Name
+		if r.Note != "" {
+			name = strings.TrimSpace(name + " (" + r.Note + ")")
+		}
+		t.Row(string(address), state, fmt.Sprint(r.Copies), oneLine(name))
 		return nil
 	})
 	if n > 0 {

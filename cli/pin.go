@@ -7,6 +7,7 @@ import (
 	"net/url"
 	gopath "path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -274,10 +276,34 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 
 		at := strings.LastIndexByte(name, '/')
 		if at < 0 {
-			return "", nil, pinset.NotFound("%q is neither a CID nor the name of a pin", arg).WithHint("list your pins with: pinfold pin ls")
+			return "", nil, unknownName(c, running, arg)
 		}
 		name, below = name[:at], path[at:]
 	}
+}
+
+// unknownName returns the error for an argument that names no pin. It can still name a list, or an
+// entry of a list that had several addresses.
+func unknownName(c *cli.Context, running *client.Client, arg string) error {
+	if path, _ := findInList(c, running, arg); path != "" { // an error only costs the better message
+		list, _ := listfolder.ListOf(path)
+		return pinset.NotFound("%q is a list, and this command needs the name or the address of one row", list.Name).
+			WithHint("`pinfold list show %s` shows the rows, and `pinfold list rm %[1]s` removes them all", list.Name)
+	}
+
+	var longer []string
+	for p, err := range running.QueryPins(c.Context, url.Values{"name": {arg + "/*"}, "limit": {"5"}}, nil) {
+		if err == nil && strings.HasPrefix(p.Name, arg+"/") {
+			longer = append(longer, strconv.Quote(p.Name))
+		}
+	}
+	slices.Sort(longer)
+
+	hint := "list your pins with: pinfold pin ls"
+	if len(longer) > 0 {
+		hint = "give a whole name, such as " + strings.Join(slices.Compact(longer), " or ")
+	}
+	return pinset.NotFound("%q is neither a CID nor the name of a pin", arg).WithHint("%s", hint)
 }
 
 // findName returns the versions of the item with the given name, the oldest first. It prefers the

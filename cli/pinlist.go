@@ -235,6 +235,15 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 			continue
 		}
 
+		keys, err := removedAt(c, running, arg)
+		if err != nil {
+			return q, err
+		}
+		if len(keys) > 0 {
+			q.Keys = append(q.Keys, keys...)
+			continue
+		}
+
 		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
 			removed := client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg})
 			if c.Command.Name == "restore" && !c.IsSet("since") && !c.IsSet("by") {
@@ -247,7 +256,7 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 			}
 		})
 		if pinset.KindOf(err) == pinset.KindNotFound {
-			err = pinset.NotFound("no removed pin has the name %q", arg).WithHint("list removed pins with: pinfold pin ls --removed")
+			err = unknownRemovedName(c, running, arg)
 		}
 		if err != nil {
 			return q, err
@@ -272,6 +281,34 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		q.Since, err = api.ParsePast(text, time.Now())
 	}
 	return q, pinset.Wrap(pinset.KindInvalid, err, "--since")
+}
+
+// unknownRemovedName is like unknownName for removed pins.
+func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
+	hint := "list removed pins with: pinfold pin ls --removed"
+	owner := pinset.ListOwner + strings.TrimPrefix(name, pinset.ListOwner)
+	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
+		if err == nil {
+			hint = fmt.Sprintf("it is a list. To bring back all its removed rows: pinfold pin restore --all --owner %q", owner)
+			break
+		}
+	}
+	return pinset.NotFound("no removed pin has the name %q", name).WithHint("%s", hint)
+}
+
+// removedAt is like pinsAt, but returns the keys of removed pins.
+func removedAt(c *cli.Context, running *client.Client, arg string) (keys []string, err error) {
+	at, err := parseAddress(arg)
+	if err != nil {
+		return nil, nil
+	}
+	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, history.Query{}), func(r history.Removed) error {
+		if r.Pin.HasAddress(at.String()) {
+			keys = append(keys, r.Pin.Key())
+		}
+		return nil
+	})
+	return keys, err
 }
 
 // removedLast leaves out the versions that somebody had removed before the rest of their item, and

@@ -125,7 +125,29 @@ func download(c *cli.Context, action func(running *client.Client, path string) e
 	if err != nil {
 		return err
 	}
-	return withVersionsHint(action(running, path), c.Args().First(), path)
+
+	err = action(running, path)
+	if pinset.KindOf(err) == pinset.KindNotFound {
+		err = cmp.Or(checkResolved(c, running, path), err)
+	}
+	return withVersionsHint(err, c.Args().First(), path)
+}
+
+// checkResolved returns an error if a path begins with the CID of a row that leads to no data.
+func checkResolved(c *cli.Context, running *client.Client, path string) error {
+	at, err := parseAddress(path)
+	if err != nil || !pinset.IsLookupCID(at.Root) {
+		return nil
+	}
+
+	s, err := running.Status(c.Context, at.Root, false)
+	switch {
+	case err != nil || s.Path == nil || s.Path.Target != "":
+		return nil
+	case s.Path.Wrong != "":
+		return pinset.NotFound("the address of %q is wrong: %s", c.Args().First(), s.Path.Wrong).WithHint("remove it, and add the correct address")
+	}
+	return pinset.NotFound("the members have not found this address yet").WithHint("pinfold status %s", at.Root)
 }
 
 // withVersionsHint replaces the error about a path that an item does not have. asked is what the

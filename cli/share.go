@@ -58,6 +58,14 @@ func addShare(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
+	pins, err := pinsAt(c, running, c.Args().First())
+	if err != nil {
+		return err
+	}
+	if len(pins) > 0 { // the root of a pinned address usually has no pin
+		path = pins[0].CID.String()
+	}
+
 	made, err := client.Call(c.Context, running, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: gateway.ShareRequest{Path: path, ExpireIn: uint32(d / time.Second)}})
 	if err != nil {
 		return err

@@ -408,7 +408,12 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	if !local && hasNoCopyOnline(s) {
 		line += ", none online"
 	}
-	fmt.Fprintf(out, "%s\n  %s\n", line, s.CID)
+
+	address := s.CID.String()
+	if len(s.Pins) > 0 && s.Pins[0].IsLookup() { // the CID of a row means nothing to other programs
+		address = "ipfs://" + oneLine(s.Pins[0].Address)
+	}
+	fmt.Fprintf(out, "%s\n  %s\n", line, address)
 	if s.Remnant != nil && !local {
 		fmt.Fprintf(out, "  %s are kept; to see what is missing, add --files\n", pinset.FormatSize(s.Remnant.Size))
 	}
