@@ -429,7 +429,7 @@ func printPinned(c *cli.Context, p api.Pin) error {
 	}
 
 	what := p.Pin.CID.String()
-	if p.IsLookup() {
+	if p.IsRow() {
 		what = oneLine(p.Address)
 		if state == "accepted" && p.Changed == nil {
 			note += "the members look for the folders on its path\n"

@@ -136,7 +136,7 @@ func download(c *cli.Context, action func(running *client.Client, path string) e
 // checkResolved returns an error if a path begins with the CID of a row that leads to no data.
 func checkResolved(c *cli.Context, running *client.Client, path string) error {
 	at, err := parseAddress(path)
-	if err != nil || !pinset.IsLookupCID(at.Root) {
+	if err != nil || !pinset.IsRowCID(at.Root) {
 		return nil
 	}
 

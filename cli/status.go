@@ -410,7 +410,7 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	}
 
 	address := s.CID.String()
-	if len(s.Pins) > 0 && s.Pins[0].IsLookup() { // the CID of a row means nothing to other programs
+	if len(s.Pins) > 0 && s.Pins[0].IsRow() { // the CID of a row means nothing to other programs
 		address = "ipfs://" + oneLine(s.Pins[0].Address)
 	}
 	fmt.Fprintf(out, "%s\n  %s\n", line, address)

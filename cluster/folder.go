@@ -70,7 +70,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
 	case pinset.UserOf(p.Owner) != pinset.UserOf(owner):
 		return refuse(pinset.Advise("change it there, or download it and add it as a new item"), "this folder belongs to another program or cluster")
-	case p.IsLookup():
+	case p.IsRow():
 		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this item stands for an address, which always leads to the same files")
 	case p.Split:
 		return refuse(pinset.Advise("change the folder on your disk, and add it again"), "this folder is kept in parts, so its files cannot be changed one by one")

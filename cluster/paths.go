@@ -68,7 +68,7 @@ func (c *Cluster) unpinRows(ctx context.Context, target pinset.Pin, r pinset.Rem
 		switch {
 		case err != nil:
 			return target, change, err
-		case !row.IsLookup() || !sameCID(data, target.CID):
+		case !row.IsRow() || !sameCID(data, target.CID):
 		case row.Name != target.Name && row.Type().Role != pinset.RoleList:
 			return target, change, pinset.Errorf(pinset.KindConflict, "nothing was removed: several items lead to %s", target.CID).
 				WithHint("use the address of the one you mean, as in: %s", pinset.DoPinRm.With(target.Address))
@@ -100,7 +100,7 @@ func (c *Cluster) dataPath(ctx context.Context, path string) string {
 // withResolution returns a pin as an export has it. A new cluster can then find the target of a row
 // even if its folders are lost.
 func withResolution(ctx context.Context, state State, p pinset.Pin) (pinset.Pin, error) {
-	if !p.IsLookup() {
+	if !p.IsRow() {
 		return p, nil
 	}
 	r, err := pinset.ResolutionOf(ctx, state, p.CID)
@@ -124,7 +124,7 @@ func (c *Cluster) importedPaths(ctx context.Context, group []pinset.ImportLine) 
 		switch p := l.Pin; {
 		case p.Type().Role == pinset.RoleTarget && p.Manifest != "":
 			op, err = p.SaveLayout()
-		case p.IsLookup() && p.Resolution != nil:
+		case p.IsRow() && p.Resolution != nil:
 			var known pinset.Resolution
 			if known, err = pinset.ResolutionOf(ctx, c.state, p.CID); err == nil && !known.Exists() {
 				op, err = pinset.Resolutions.Set(pinset.CIDText(p.CID), *p.Resolution)

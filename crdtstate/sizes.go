@@ -220,7 +220,7 @@ func (s *State) addSizes(e *epoch.Epoch, pins []pinset.Pin) error {
 		return nil
 	}
 	for i := range pins {
-		if pinset.IsLookupCID(pins[i].CID) {
+		if pinset.IsRowCID(pins[i].CID) {
 			var err error
 			if pins[i].Size, err = s.sizeIn(e, pins[i].CID); err != nil {
 				return err

@@ -126,7 +126,7 @@ func readItems(ctx context.Context, state State) ([]*item, error) {
 
 		it := &item{key: found.Key, name: cmp.Or(found.Name, found.Newest().CID.String())}
 		for _, p := range found.Versions {
-			isRow := p.IsLookup() || p.Type().Role == pinset.RoleList
+			isRow := p.IsRow() || p.Type().Role == pinset.RoleList
 			it.versions = append(it.versions, version{cid: pinset.V1(p.CID), mode: p.Mode, size: p.Size, created: max(0, p.Created.Unix()), isRow: isRow})
 		}
 		items = append(items, it)

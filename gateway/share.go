@@ -125,7 +125,7 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 	if err != nil {
 		return cid.Undef, record{}, err
 	}
-	if pinset.IsLookupCID(root) {
+	if pinset.IsRowCID(root) {
 		return cid.Undef, record{}, pinset.NotFound("the members have not found this address yet").WithHint("%s", pinset.DoStatus.With(root))
 	}
 

@@ -78,7 +78,7 @@ func (p Pin) HasAddress(address string) bool {
 
 // validateAddress returns an error unless each address has the form ROOT/PATH, and a row has the CID of its address.
 func (p Pin) validateAddress() error {
-	if p.IsLookup() && (p.Address == "" || p.CID != p.At().Row() || len(p.AlsoAt) > 0) {
+	if p.IsRow() && (p.Address == "" || p.CID != p.At().Row() || len(p.AlsoAt) > 0) {
 		return Invalid("cid %s: it stands for an address with a path, and names no data", p.CID).WithHint("use the address itself")
 	}
 	if p.Address == "" && len(p.AlsoAt) == 0 {
@@ -157,7 +157,7 @@ func BlockCID(linked cid.Cid) cid.Cid { return cid.NewCidV1(cid.Raw, linked.Hash
 
 // NamesData reports whether a path may lead to a CID, or through it.
 func NamesData(k cid.Cid) bool {
-	isInternal := IsLookupCID(k) || strings.HasPrefix(k.KeyString(), placeholderCIDs)
+	isInternal := IsRowCID(k) || strings.HasPrefix(k.KeyString(), placeholderCIDs)
 	return k.Defined() && !isInternal && k.Type() != cid.Libp2pKey && k.ByteLen() <= maxCID
 }
 
@@ -223,18 +223,18 @@ func RowOfResolution(key string) cid.Cid {
 		return cid.Undef
 	}
 	_, id, _ := ParseRecordKey(key) // the state has only valid keys
-	if k, err := ParseCID(id); err == nil && IsLookupCID(k) {
+	if k, err := ParseCID(id); err == nil && IsRowCID(k) {
 		return k
 	}
 	return cid.Undef
 }
 
 // Row returns the CID of the address's row.
-func (a Address) Row() cid.Cid { return LookupCID(a.String()) }
+func (a Address) Row() cid.Cid { return RowCID(a.String()) }
 
 // DataOf returns the target if k is the CID of a row that has one, and otherwise k.
 func DataOf(ctx context.Context, state RecordReader, k cid.Cid) (cid.Cid, error) {
-	if !IsLookupCID(k) {
+	if !IsRowCID(k) {
 		return k, nil
 	}
 	r, err := ResolutionOf(ctx, state, k)

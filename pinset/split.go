@@ -62,7 +62,7 @@ func (p Pin) Title() string {
 	if p.IsPlaceholder() {
 		return strings.TrimSpace(p.Name + UnfinishedSuffix)
 	}
-	if p.Name == "" && p.IsLookup() {
+	if p.Name == "" && p.IsRow() {
 		return p.Address
 	}
 	return p.Name

@@ -43,7 +43,7 @@ const (
 	FormWhole       Form = iota // each holder keeps the data of the CID
 	FormSplit                   // the data is in parts
 	FormPlaceholder             // a split pin whose data a user is still adding, so its real CID is not known
-	FormLookup                  // it stands for its Address, and a target keeps the data
+	FormRow                     // it stands for its Address, and a target keeps the data
 	NumForms                    // the number of forms
 )
 
@@ -87,7 +87,7 @@ var formTraits = [NumForms]struct{ holders, exported, published answer }{
 	FormWhole:       {holders: yes, exported: yes, published: yes},
 	FormSplit:       {holders: no, exported: yes, published: yes},
 	FormPlaceholder: {holders: no, exported: yes, published: yes},
-	FormLookup:      {holders: no, exported: yes, published: yes},
+	FormRow:         {holders: no, exported: yes, published: yes},
 }
 
 // Derived reports whether a pin exists only because of another one. Users cannot make such a pin.
@@ -95,7 +95,7 @@ func (t Type) Derived() bool { return roleTraits[t.Role].derived == yes }
 
 // KeepsDAG reports whether a pin's CID is that of data for which a user has asked. Such a pin can be
 // split, and gets remnants and the copies of rules.
-func (t Type) KeepsDAG() bool { return t.Form != FormLookup && (!t.Derived() || t.Role == RoleTarget) }
+func (t Type) KeepsDAG() bool { return t.Form != FormRow && (!t.Derived() || t.Role == RoleTarget) }
 
 // Fragment reports whether a pin keeps some blocks for another CID, whose status includes it.
 func (t Type) Fragment() bool { return roleTraits[t.Role].fragment == yes }
@@ -130,8 +130,8 @@ func (p Pin) Type() Type { return typeOf(&p) }
 func typeOf(p *Pin) Type {
 	t := Type{Role: RoleOf(p.Owner)}
 	switch {
-	case IsLookupCID(p.CID): // its field Split is meant for the target
-		t.Form = FormLookup
+	case IsRowCID(p.CID): // its field Split is meant for the target
+		t.Form = FormRow
 	case p.Split && p.Manifest == "" && strings.HasPrefix(p.CID.KeyString(), placeholderCIDs):
 		t.Form = FormPlaceholder
 	case p.Split:
@@ -160,13 +160,13 @@ func (p Pin) MayHaveRemnant() bool {
 func (p Pin) IsRemnant() bool { return RoleOf(p.Owner) == RoleRemnant }
 
 // IsSplit reports whether the data of a pin's own CID is in parts.
-func (p Pin) IsSplit() bool { return p.Split && !p.IsLookup() }
+func (p Pin) IsSplit() bool { return p.Split && !p.IsRow() }
 
 // IsPlaceholder reports whether a pin has FormPlaceholder.
 func (p Pin) IsPlaceholder() bool { return typeOf(&p).Form == FormPlaceholder }
 
-// IsLookup reports whether a pin has FormLookup.
-func (p Pin) IsLookup() bool { return IsLookupCID(p.CID) }
+// IsRow reports whether a pin has FormRow.
+func (p Pin) IsRow() bool { return IsRowCID(p.CID) }
 
 // The owners of pins that pinfold makes itself begin with these texts.
 const (
@@ -219,16 +219,16 @@ func IsListedKey(key string) bool {
 // rowPrefix begins the binary CID of each row: version 1, and the codec 0x300000, which is for private use.
 const rowPrefix = "\x01\x80\x80\xc0\x01"
 
-// LookupCID returns the CID of the row of an address, which is given as ROOT/PATH. It is the same
+// RowCID returns the CID of the row of an address, which is given as ROOT/PATH. It is the same
 // for all spellings of ROOT.
-func LookupCID(address string) cid.Cid {
+func RowCID(address string) cid.Cid {
 	sum := sha256.Sum256([]byte(splitAddress(address).V1().String()))
 	c, _ := cid.Cast(slices.Concat([]byte(rowPrefix), []byte{multihash.SHA2_256, sha256.Size}, sum[:])) // the bytes are always valid
 	return c
 }
 
-// IsLookupCID reports whether a CID has the codec of rows, so that no data has it.
-func IsLookupCID(c cid.Cid) bool { return strings.HasPrefix(c.KeyString(), rowPrefix) }
+// IsRowCID reports whether a CID has the codec of rows, so that no data has it.
+func IsRowCID(c cid.Cid) bool { return strings.HasPrefix(c.KeyString(), rowPrefix) }
 
 // placeholderText begins the data in the identity CID of a placeholder. Its length makes it end
 // at a letter of the CID's text.

@@ -32,27 +32,27 @@ func TestTypeOfPin(t *testing.T) {
 	const file = "bafkqaaa"
 	const address = file + "/a"
 	const usual = "listed trash exported published quota"
-	lookup, placeholder := LookupCID(address), PlaceholderCID("a")
+	row, placeholder := RowCID(address), PlaceholderCID("a")
 
 	for name, tc := range map[string]struct {
 		pin    Pin
 		want   Type
 		traits string
 	}{
-		"default owner":             {Pin{CID: cid.MustParse(file)}, Type{RoleUser, FormWhole}, "holders " + usual},
-		"token":                     {Pin{Owner: "partner"}, Type{RoleUser, FormWhole}, "holders " + usual},
-		"split second item":         {Pin{Owner: "item:1", Split: true}, Type{RoleItem, FormSplit}, usual},
-		"placeholder of a source":   {Pin{Owner: "follow:a", CID: placeholder, Split: true}, Type{RoleSource, FormPlaceholder}, usual},
-		"only a placeholder's CID":  {Pin{CID: placeholder}, Type{RoleUser, FormWhole}, "holders " + usual},
-		"lookup in a list":          {Pin{Owner: "list:a", CID: lookup}, Type{RoleList, FormLookup}, usual},
-		"lookup of a file to split": {Pin{CID: lookup, Split: true}, Type{RoleUser, FormLookup}, usual},
-		"published list":            {Pin{Owner: "state:a"}, Type{RoleState, FormWhole}, "holders listed trash quota"},
-		"rule":                      {Pin{Owner: "rule:a"}, Type{RoleRule, FormWhole}, "derived holders"},
-		"rule for a split pin":      {Pin{Owner: "rule:a", Split: true}, Type{RoleRule, FormSplit}, "derived"},
-		"part":                      {Pin{Owner: "part-a"}, Type{RolePart, FormWhole}, "derived fragment holders trash"},
-		"remnant":                   {Pin{Owner: "remnant:a"}, Type{RoleRemnant, FormWhole}, "derived fragment holders trash"},
-		"target":                    {Pin{Owner: "target:a", Address: address}, Type{RoleTarget, FormWhole}, "derived fragment holders trash exported published"},
-		"folder block":              {Pin{Owner: "folder:a.b"}, Type{RoleFolder, FormWhole}, "derived fragment holders trash exported published"},
+		"default owner":            {Pin{CID: cid.MustParse(file)}, Type{RoleUser, FormWhole}, "holders " + usual},
+		"token":                    {Pin{Owner: "partner"}, Type{RoleUser, FormWhole}, "holders " + usual},
+		"split second item":        {Pin{Owner: "item:1", Split: true}, Type{RoleItem, FormSplit}, usual},
+		"placeholder of a source":  {Pin{Owner: "follow:a", CID: placeholder, Split: true}, Type{RoleSource, FormPlaceholder}, usual},
+		"only a placeholder's CID": {Pin{CID: placeholder}, Type{RoleUser, FormWhole}, "holders " + usual},
+		"row in a list":            {Pin{Owner: "list:a", CID: row}, Type{RoleList, FormRow}, usual},
+		"row of a file to split":   {Pin{CID: row, Split: true}, Type{RoleUser, FormRow}, usual},
+		"published list":           {Pin{Owner: "state:a"}, Type{RoleState, FormWhole}, "holders listed trash quota"},
+		"rule":                     {Pin{Owner: "rule:a"}, Type{RoleRule, FormWhole}, "derived holders"},
+		"rule for a split pin":     {Pin{Owner: "rule:a", Split: true}, Type{RoleRule, FormSplit}, "derived"},
+		"part":                     {Pin{Owner: "part-a"}, Type{RolePart, FormWhole}, "derived fragment holders trash"},
+		"remnant":                  {Pin{Owner: "remnant:a"}, Type{RoleRemnant, FormWhole}, "derived fragment holders trash"},
+		"target":                   {Pin{Owner: "target:a", Address: address}, Type{RoleTarget, FormWhole}, "derived fragment holders trash exported published"},
+		"folder block":             {Pin{Owner: "folder:a.b"}, Type{RoleFolder, FormWhole}, "derived fragment holders trash exported published"},
 	} {
 		var got Type
 		if n := testing.AllocsPerRun(100, func() { got = tc.pin.Type() }); n > 0 {

@@ -102,7 +102,7 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		}
 	case overview.ItemFailed:
 		r.Icon, r.Class, r.Text = "circle-x", "lost", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
-		if it.IsNotFound() && (isInList(&it.Pin) || it.Pin.IsLookup()) {
+		if it.IsNotFound() && (isInList(&it.Pin) || it.Pin.IsRow()) {
 			r.Text = "Not found. The members keep searching."
 		}
 		if it.Path != nil && it.Path.Wrong != "" {

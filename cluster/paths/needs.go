@@ -40,7 +40,7 @@ func (n *needs) add(row pinset.Pin, at pinset.Address, r pinset.Resolution) {
 		n.put(folder)
 	}
 
-	if !row.IsLookup() || r.Target == "" {
+	if !row.IsRow() || r.Target == "" {
 		return
 	}
 	target := shared

@@ -308,7 +308,7 @@ func (k *Keeper) Written(ctx context.Context, rows []pinset.Pin) error {
 
 	// A client that has pinned a target has just read its folders, and garbage collection could take them.
 	read := readNothing
-	if len(rows) == 1 && !rows[0].IsLookup() {
+	if len(rows) == 1 && !rows[0].IsRow() {
 		read = k.readAny
 	}
 	pl := k.newPlan(resolverOf(read), nil)

@@ -32,7 +32,7 @@ func (rp *Reporter) withPaths(ctx context.Context, s pinset.Summary, count count
 			return s, err
 		}
 		folders, err := rp.foldersOf(ctx, p.Owner, at, r, count)
-		if err == nil && p.IsLookup() {
+		if err == nil && p.IsRow() {
 			s, err = rp.asRow(ctx, s, r, folders, count)
 		}
 		if err != nil {

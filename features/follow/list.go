@@ -209,7 +209,7 @@ func (s source) readList(ctx context.Context, root cid.Cid) (*archive, error) {
 		listed.Normalise()
 		switch p := listed.Pin; {
 		case err != nil, p.Validate() != nil, p.CID.Type() == cid.Libp2pKey, p.Expired(s.members.Now()): // the last line is no pin, either
-		case p.IsLookup(): // the list also has its target and its folders
+		case p.IsRow(): // the list also has its target and its folders
 		case !p.Split:
 			a.add(item{cid: p.CID, name: p.Name, mode: p.Mode, size: p.Size})
 		case p.Manifest != "":

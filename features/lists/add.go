@@ -140,7 +140,7 @@ func (e Entry) pin(model pinset.Pin) (p pinset.Pin, h hit) {
 	}
 	if h.address.Path != "" {
 		p.Address = h.address.String()
-		p.CID = pinset.LookupCID(p.Address)
+		p.CID = pinset.RowCID(p.Address)
 	}
 
 	value, err := p.Encode()

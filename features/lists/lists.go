@@ -292,7 +292,7 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 // rowOf returns the row of a pin, without its state.
 func rowOf(p pinset.Pin, s pinset.Summary) Row {
 	row := Row{Address: addressOf(p), Name: p.Name, Copies: s.Copies, Bytes: p.Size}
-	if !p.IsLookup() {
+	if !p.IsRow() {
 		row.CID = p.CID.String()
 	} else if s.Path != nil {
 		row.CID = s.Path.Target

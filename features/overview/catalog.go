@@ -339,7 +339,7 @@ func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount,
 	for _, r := range rows {
 		if r.owner == owner && r.typ.Quota() == pinset.OwnersQuota {
 			own.Add(r.size)
-			if r.typ.Form == pinset.FormLookup { // its target counts below, and only once
+			if r.typ.Form == pinset.FormRow { // its target counts below, and only once
 				own.Bytes -= r.size
 			}
 		}

@@ -215,7 +215,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]boo
 		if areParts(pins) {
 			continue
 		}
-		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split || p.IsLookup() }) {
+		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split || p.IsRow() }) {
 			found, err := sv.inspect(ctx, pins[0].CID, scan.offline)
 			if err != nil {
 				return nil, err

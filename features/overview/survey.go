@@ -355,7 +355,7 @@ func (sv *Surveyor) countPart(ctx context.Context, next *survey, k cid.Cid) erro
 func (sv *Surveyor) surveyItem(ctx context.Context, next *survey, s *scan, pins []pinset.Pin, last *survey) error {
 	next.newest.add(pins)
 	w := s.copies(ctx, pins)
-	if len(pins) == 1 && pins[0].IsLookup() {
+	if len(pins) == 1 && pins[0].IsRow() {
 		w = sv.rowCopies(ctx, s, pins[0])
 	}
 	if w.exists {

@@ -47,7 +47,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 			return nil, err
 		}
 		pins := append(item.Versions, item.Unfinished...)
-		if len(pins) == 1 && pins[0].IsLookup() { // its target counts
+		if len(pins) == 1 && pins[0].IsRow() { // its target counts
 			continue
 		}
 		c.Totals.Older += uint64(len(pins) - 1) // only one of them counts

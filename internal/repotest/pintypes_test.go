@@ -41,10 +41,10 @@ func TestDecodingOfTypesIsFound(t *testing.T) {
 		`strings.Contains(p.Owner, ":")`:         true,
 		`_ = o[:5] == "rule:"`:                   true,
 		`strings.HasSuffix(k, "pinfold-add")`:    true,
-		`_ = p.CID == pinset.LookupCID(a)`:       true,
+		`_ = p.CID == pinset.RowCID(a)`:          true,
 		`p.CID.Equals(pinset.PlaceholderCID(a))`: true,
 		`p.Owner = pinset.RuleOwner + id`:        false,
-		`p.CID = pinset.LookupCID(a)`:            false,
+		`p.CID = pinset.RowCID(a)`:               false,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+code+"}", 0)
 		if err != nil {
@@ -81,7 +81,7 @@ func readTypeMarks(t *testing.T) typeMarks {
 }
 
 // readsIn returns the places that use a mark for anything but making a pin, take an owner apart, or
-// compare a CID with that of a lookup or a placeholder.
+// compare a CID with that of a row or a placeholder.
 func (marks typeMarks) readsIn(file *ast.File) (found []ast.Node) {
 	inPinset := file.Name.Name == "pinset"
 	writes := map[ast.Node]bool{}
@@ -151,7 +151,7 @@ func inspectsOwnerOrCID(call *ast.CallExpr) bool {
 
 func isForgedCID(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
-	return ok && slices.Contains([]string{"LookupCID", "PlaceholderCID"}, lastName(call.Fun))
+	return ok && slices.Contains([]string{"RowCID", "PlaceholderCID"}, lastName(call.Fun))
 }
 
 // lastName returns "b" for the expressions b and a.b, and "" for others.
