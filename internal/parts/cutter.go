@@ -98,8 +98,11 @@ func (c *Cutter) add(e Entry, isInner bool) error {
 
 	c.seen[e.CID] = true
 	c.bytes += e.Size
-	if isInner {
+	e.isOpaque = !isInner && e.CID.Type() != cid.DagProtobuf
+	if !e.isUnread() { // a declared size can lie, so only the block itself shows that nothing is below it
 		e.CID = Raw(e.CID)
+	}
+	if isInner {
 		return c.extend(&c.index, e)
 	}
 	return c.extend(&c.data, e)
@@ -135,7 +138,7 @@ func (c *Cutter) cut(r *run) error {
 	}
 
 	p.Index = r == &c.index
-	p.Unread = c.search != nil && slices.ContainsFunc(entries, func(e Entry) bool { return e.Data == nil && e.Load == nil })
+	p.Unread = c.search != nil && slices.ContainsFunc(entries, Entry.isUnread)
 	return c.pass([]Part{p})
 }
 

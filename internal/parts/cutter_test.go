@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -127,4 +128,66 @@ func BenchmarkNewVersion(b *testing.B) {
 	b.ReportMetric(fetchedPercent(b, 0, pinset.Layout{}), "%-plain")
 	b.ReportMetric(fetchedPercent(b, 0, pinset.Layout{DirectoryLinks: 10}), "%-sharded")
 	b.ReportMetric(fetchedPercent(b, pinset.UsualRaid, pinset.Layout{}), "%-coded")
+}
+
+func TestOnlyBlocksThatWereReadGetRawCIDs(t *testing.T) {
+	for _, raid := range []pinset.Raid{0, 2<<8 | 1} {
+		leaf, liar, root := merkledag.NodeWithData([]byte("leaf")), new(merkledag.ProtoNode), new(merkledag.ProtoNode)
+		_ = liar.AddNodeLink("", leaf)
+		_ = root.AddRawLink("a", &ipld.Link{Cid: leaf.Cid()})
+		_ = root.AddRawLink("b", &ipld.Link{Cid: liar.Cid(), Size: uint64(len(liar.RawData()))})
+
+		linked := map[cid.Cid]bool{}
+		c := NewCutter(pinset.Pin{Scale: 1, Raid: raid}, func(unit []Part) error {
+			for _, p := range unit {
+				for _, e := range p.Entries {
+					linked[e.CID] = true
+				}
+			}
+			return nil
+		})
+		check(t, c.Walk(t.Context(), readerOf(blocksOf(leaf, liar, root)), root.Cid()))
+		_, err := c.Finish()
+		check(t, err)
+
+		if !linked[Raw(leaf.Cid())] || linked[liar.Cid()] != (raid == 0) {
+			t.Errorf("with the code %s, the parts link to %v", raid, linked)
+		}
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func blocksOf(nodes ...ipld.Node) map[string][]byte {
+	blocks := map[string][]byte{}
+	for _, nd := range nodes {
+		blocks[string(nd.Cid().Hash())] = nd.RawData()
+	}
+	return blocks
+}
+
+func TestNewPartChangesOnePageOfTheManifest(t *testing.T) {
+	listed := make([]Listing, 5000)
+	for i := range listed {
+		listed[i] = Listing{CID: rawEntry(fmt.Append(nil, i)).CID, Size: 1, Place: 1}
+	}
+	before, err := newManifest(listed[1:])
+	check(t, err)
+	after, err := newManifest(listed)
+	check(t, err)
+
+	isSame := func(a, b Entry) bool { return a.CID == b.CID }
+	if len(after.Entries) < 10 || !slices.EqualFunc(before.Entries[1:], after.Entries[1:], isSame) {
+		t.Errorf("more than the first of %d pages has changed", len(after.Entries))
+	}
+
+	// Readers refuse a manifest whose pages end elsewhere.
+	if got := after.CID.String(); got != "bafybeigz2xv66b5nnvzqw4kstxici4n56vemqb6jujz6zuagyk4dcgmjd4" {
+		t.Errorf("the manifest is %s", got)
+	}
 }

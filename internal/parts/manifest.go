@@ -2,7 +2,6 @@ package parts
 
 import (
 	"context"
-	"slices"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -17,12 +16,12 @@ import (
 
 const (
 	manifestLabel = " manifest"
-	pageListings  = 4096 // number of parts in one block of the manifest
+	pageListings  = 4096 // maximum number of parts in one block of the manifest
 )
 
 func newManifest(listed []Listing) (Part, error) {
 	var pages []Entry
-	for page := range slices.Chunk(listed, pageListings) {
+	for _, page := range paginate(listed) {
 		data, err := cbor.Marshal(page)
 		if err != nil {
 			return Part{}, err
@@ -32,6 +31,19 @@ func newManifest(listed []Listing) (Part, error) {
 	p, err := newPart(pages, manifestLabel)
 	p.Index = true
 	return p, err
+}
+
+// paginate ends a page after one part in 256, chosen by its hash. So a new part changes only its own page.
+func paginate(listed []Listing) (pages [][]Listing) {
+	start := 0
+	for i, l := range listed {
+		isBoundary := hashOf(l.CID, 0)>>56 == 0
+		if isBoundary || i+1-start == pageListings || i+1 == len(listed) {
+			pages = append(pages, listed[start:i+1])
+			start = i + 1
+		}
+	}
+	return pages
 }
 
 // IsManifest reports whether a block is that of a manifest.

@@ -2,7 +2,8 @@
 // docs/protocol.md describes the blocks.
 //
 // A data part links to blocks without links, and to small subtrees. An index part links to all
-// other blocks, under the raw CID of the same hash, so that a pin does not follow their links.
+// other blocks. Only a subtree keeps its CID. A single block gets the raw CID of its hash, so that
+// no walk opens it to look for links.
 // Where a part ends depends only on the blocks near that place, so two versions of a DAG share
 // most parts. The package knows nothing about files or directories.
 //
@@ -38,7 +39,12 @@ type Entry struct {
 
 	// Load reads the block. It is nil if Data is set, and for a subtree.
 	Load func() ([]byte, error)
+
+	isOpaque bool // see Listing.Opaque
 }
+
+// isUnread reports whether the entry is a subtree, of which the Cutter knows only the link.
+func (e Entry) isUnread() bool { return e.Data == nil && e.Load == nil }
 
 // parallelLoads is the number of blocks that Loaded reads at the same time.
 const parallelLoads = 8
@@ -54,7 +60,7 @@ func Loaded(entries []Entry) ([]Entry, error) {
 		}
 		g.Go(func() error {
 			data, err := e.Load()
-			entries[i] = Entry{CID: e.CID, Size: e.Size, Data: data}
+			entries[i].Data, entries[i].Load = data, nil
 			return err
 		})
 	}
@@ -72,6 +78,10 @@ type Listing struct {
 	// Unread is true if nobody is known to have all blocks of the part. Size is then only what its
 	// links declare. A hole is such a part with the CID of a link, and without size and place.
 	Unread bool `cbor:"u,omitempty"`
+
+	// Opaque is true if an entry of a data part has another codec than dag-pb in the DAG. The same bytes
+	// could have links as dag-pb. In other data parts, each raw link is known to be a dag-pb leaf.
+	Opaque bool `cbor:"o,omitempty"`
 }
 
 // IsHole reports whether the Cutter could not read the block with the listed CID.
@@ -94,6 +104,7 @@ func newPart(entries []Entry, label string) (Part, error) {
 			err = nd.AddRawLink("", &ipld.Link{Cid: e.CID, Size: e.Size})
 		}
 		p.Size += e.Size
+		p.Opaque = p.Opaque || e.isOpaque
 		// A changed part keeps most of its blocks, and so probably this place and its holders.
 		p.Place = min(p.Place, pinset.Place(max(1, hashOf(e.CID, 0))))
 	}
@@ -124,7 +135,7 @@ func LinksOf(block []byte) (links []*ipld.Link, isPart bool) {
 	return nd.Links(), true
 }
 
-// Raw returns the CID under which an index part links to a block.
+// Raw returns the CID under which a part links to a single block.
 func Raw(k cid.Cid) cid.Cid { return cid.NewCidV1(cid.Raw, k.Hash()) }
 
 func isInline(k cid.Cid) bool { return k.Prefix().MhType == multihash.IDENTITY }
@@ -153,7 +164,7 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 	return p
 }
 
-// ListingOf is the inverse of Listing.Pin, except that it lacks a size that was only declared.
+// ListingOf is the inverse of Listing.Pin, except that it lacks Opaque, and a size that was only declared.
 func ListingOf(part pinset.Pin) Listing {
 	return Listing{CID: part.CID, Size: part.Size, Place: part.Place, Index: part.IsIndex(), Shard: part.Shard, Unread: part.Size == 0}
 }

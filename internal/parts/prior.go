@@ -82,7 +82,7 @@ func (c *Cutter) listAgain(stripe []Listing, outline []Part) error {
 
 var leafSeed = maphash.MakeSeed()
 
-func leafHash(k cid.Cid, size uint64) uint64 { return maphash.String(leafSeed, k.KeyString()) + size }
+func leafHash(k cid.Cid, size uint64) uint64 { return maphash.String(leafSeed, pinset.V1(k).KeyString()) + size }
 
 // readLeaves finds out which blocks the data shards contain. It skips shards that it cannot read.
 func (p *Prior) readLeaves(ctx context.Context) {
@@ -95,6 +95,9 @@ func (p *Prior) readLeaves(ctx context.Context) {
 			links, _ := LinksOf(block)
 			for _, leaf := range links {
 				p.leaves = append(p.leaves, leafHash(leaf.Cid, leaf.Size))
+				if !l.Opaque {
+					p.leaves = append(p.leaves, leafHash(cid.NewCidV1(cid.DagProtobuf, leaf.Cid.Hash()), leaf.Size))
+				}
 			}
 		}
 	}
