@@ -49,7 +49,7 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 
 	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
 	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the rendezvous key.", name)
-	return done.print(c, text+closedInvites(before, after, name)+endedShares(c, running, shares)+stillLetIn(c, running, after, id, name))
+	return done.print(c, text+closedInvites(before, after, name)+sharesAfterEviction(c, running, shares, name)+stillLetIn(c, running, after, id, name))
 }
 
 // closedInvites returns a line about the invites that an eviction has closed, or "".

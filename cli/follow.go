@@ -41,7 +41,8 @@ func followCommand() *cli.Command {
 				periodFlag("monthly", "months", "12"), periodFlag("yearly", "years", "unlimited"),
 				&cli.StringFlag{Name: "keep-within", Usage: "keep all versions within this `TIME` before the newest, as in 1y6m (months) or 2d12h", DefaultText: "none"},
 				optionalDurationFlag("hold", "7 days", "keep older versions and removed pins for this `TIME`, as in 30d"),
-				optionalDurationFlag("every", "names 10 minutes, folders 1 hour, MFS 1 minute", "look at the source after this `TIME`, as in 30m or 1d"),
+				&cli.StringFlag{Name: "every", Usage: "look at the source after this `TIME`, as in 30m or 1d; never leaves it to follow sync",
+					DefaultText: "names 10 minutes, folders 1 hour, MFS 1 minute"},
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
 				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
 				force,
@@ -140,6 +141,12 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
+	if s.OnRequest && !r.Once {
+		has += "\nit looks again only when you run: " + inCluster(c.App, fmt.Sprintf("pinfold follow sync %q", s.Name))
+	}
+	if s.ReadsAll != "" {
+		has += "\n" + wrap(s.ReadsAll, 2)
+	}
 	if s.IsFirst && s.Kind == follow.KindFolder {
 		has += "\nit does not keep hard links, extended attributes or owners"
 	}
@@ -175,15 +182,41 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	if n := c.Int("keep-last"); c.IsSet("keep-last") && (n < 1 || n > math.MaxInt32) {
 		return r, pinset.Invalid("--keep-last %d: want at least 1", n)
 	}
-	for _, name := range []string{"hold", "every"} {
-		if d := c.Duration(name); c.IsSet(name) && (d < time.Second || d/time.Second > math.MaxUint32) {
-			return r, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, pinset.FormatDuration(d))
-		}
+	if r.Hold, err = optionSeconds(c, "hold", c.Duration("hold")); err != nil {
+		return r, err
+	}
+	if r.Every, err = everySeconds(c); err != nil {
+		return r, err
 	}
 
-	r.Keep, r.Hold, r.Every = uint32(c.Int("keep-last")), uint32(c.Duration("hold")/time.Second), uint32(c.Duration("every")/time.Second)
+	r.Keep = uint32(c.Int("keep-last"))
 	r.Schedule, err = schedule(c)
 	return r, err
+}
+
+// optionSeconds checks the time d that an option has, and returns it in seconds.
+func optionSeconds(c *cli.Context, name string, d time.Duration) (uint32, error) {
+	if c.IsSet(name) && (d < time.Second || d/time.Second >= math.MaxUint32) {
+		return 0, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, pinset.FormatDuration(d))
+	}
+	return uint32(d / time.Second), nil
+}
+
+// everySeconds returns the option --every as the API wants it.
+func everySeconds(c *cli.Context) (uint32, error) {
+	text := c.String("every")
+	switch {
+	case !c.IsSet("every"):
+		return 0, nil
+	case text == "never":
+		return follow.Never, nil
+	}
+
+	d, err := pinset.ParseDuration(text)
+	if err != nil {
+		return 0, pinset.Invalid("--every %q: want a time such as 15m, 12h or 7d, or never", text)
+	}
+	return optionSeconds(c, "every", d)
 }
 
 func periodFlag(name, periods, byDefault string) cli.Flag {
@@ -293,6 +326,12 @@ func sourceNotes(s follow.Source) (notes []string) {
 	}
 	if s.Advice != "" {
 		notes = append(notes, "what to do: "+s.Advice)
+	}
+	if s.OnRequest {
+		notes = append(notes, s.Name+": it is looked at only on request")
+	}
+	if s.ReadsAll != "" {
+		notes = append(notes, s.Name+": "+s.ReadsAll)
 	}
 
 	for _, o := range s.Omitted {

@@ -26,6 +26,8 @@ func shareCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
 			versionFlag(),
+			&cli.BoolFlag{Name: "latest", Usage: "always show the newest version"},
+			&cli.StringFlag{Name: "reuse", Usage: "with --latest, let a `LINK` that has ended work again"},
 		},
 		Action: withPeer(addShare),
 		Subcommands: []*cli.Command{{
@@ -53,10 +55,15 @@ func addShare(c *cli.Context, running *client.Client) error {
 		return pinset.Invalid("--expire-in %q: want a time such as 12h or 30d, or 0 for never", c.String("expire-in"))
 	}
 
-	path, err := findPath(c, running, c.Args().First())
+	if c.Bool("latest") && c.IsSet("version") {
+		return pinset.Invalid("give either --latest or --version")
+	}
+
+	path, versions, err := findVersions(c, running, c.Args().First())
 	if err != nil {
 		return err
 	}
+	warnOfConflicts(c, running, itemOf(versions))
 
 	pins, err := pinsAt(c, running, c.Args().First())
 	if err != nil {
@@ -66,7 +73,12 @@ func addShare(c *cli.Context, running *client.Client) error {
 		path = pins[0].CID.String()
 	}
 
-	made, err := client.Call(c.Context, running, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: gateway.ShareRequest{Path: path, ExpireIn: uint32(d / time.Second)}})
+	q := gateway.ShareRequest{Path: path, ExpireIn: uint32(d / time.Second), Latest: c.Bool("latest"), Reuse: c.String("reuse")}
+	if q.Latest && len(versions) > 0 {
+		q.Owner = &versions[len(versions)-1].Owner
+	}
+
+	made, err := client.Call(c.Context, running, gateway.AddShare, api.BodyOf(q))
 	if err != nil {
 		return err
 	}
@@ -76,8 +88,8 @@ func addShare(c *cli.Context, running *client.Client) error {
 
 	own := made.Shares[0]
 	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), shareEnd(own))
-	if own.Older {
-		fmt.Fprintln(c.App.Writer, olderShare)
+	if note := whatItShows(own); note != "" {
+		fmt.Fprintln(c.App.Writer, note)
 	}
 	for _, s := range made.Shares[1:] {
 		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
@@ -94,9 +106,20 @@ func shareEnd(s gateway.Share) string {
 	return s.Expires.Local().Format("2006-01-02 15:04")
 }
 
-const brokenShare = "does not work any more, because no version has exactly this content"
-
-const olderShare = "shows an older version; for later changes, share the newest one"
+// whatItShows says what a link shows, or returns "" if that is what was shared and is still the newest.
+func whatItShows(s gateway.Share) string {
+	switch {
+	case s.Unpinned && s.Latest:
+		return "does not work any more, because the item was removed"
+	case s.Unpinned:
+		return "does not work any more, because no version has exactly this content"
+	case s.Latest:
+		return "always shows the newest version"
+	case s.Older:
+		return "shows an older version; for later changes, share the newest one"
+	}
+	return ""
+}
 
 const publicShares = "the cluster is public, so everybody who knows a CID can read it without a share link, and after one has ended"
 
@@ -130,12 +153,12 @@ func printShares(c *cli.Context, list gateway.Shares) {
 
 	for _, s := range list.Shares { // no table, because that would shorten the links
 		if s.Unpinned {
-			fmt.Fprintf(c.App.Writer, "%s (made by %s)\n  %s\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), cmp.Or(s.URL, s.Path), brokenShare)
+			fmt.Fprintf(c.App.Writer, "%s (made by %s)\n  %s\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), cmp.Or(s.URL, s.Path), whatItShows(s))
 			continue
 		}
 		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), shareEnd(s), cmp.Or(s.URL, s.Path))
-		if s.Older {
-			fmt.Fprintln(c.App.Writer, " ", olderShare)
+		if note := whatItShows(s); note != "" {
+			fmt.Fprintln(c.App.Writer, " ", note)
 		}
 	}
 
@@ -184,9 +207,14 @@ func removeShare(c *cli.Context, running *client.Client) error {
 	return printDone(c, text)
 }
 
-// endedShares returns a line about the links that an eviction has ended, or "".
-func endedShares(c *cli.Context, running *client.Client, before gateway.Shares) string {
+// sharesAfterEviction returns lines about the links that an eviction has ended, and about those
+// through which the evicted member can read future versions.
+func sharesAfterEviction(c *cli.Context, running *client.Client, before gateway.Shares, member string) (text string) {
 	after, err := client.Get(c.Context, running, gateway.ListShares)
+	if err != nil {
+		after = before
+	}
+
 	ended := map[cid.Cid]bool{}
 	for _, s := range before.Shares {
 		ended[s.CID] = true
@@ -194,8 +222,13 @@ func endedShares(c *cli.Context, running *client.Client, before gateway.Shares) 
 	for _, s := range after.Shares {
 		delete(ended, s.CID)
 	}
-	if err != nil || len(ended) == 0 {
-		return ""
+	if len(ended) > 0 {
+		text = "\nEnded " + count(len(ended), "share link") + "."
 	}
-	return "\nEnded " + count(len(ended), "share link") + "."
+
+	for _, name := range after.NamesOfLatest() {
+		text += fmt.Sprintf("\n%s can still read new versions of %q through its share link.\n  To end it: %s",
+			member, name, inCluster(c.App, fmt.Sprintf("pinfold share rm %q", name)))
+	}
+	return text
 }

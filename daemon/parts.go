@@ -335,6 +335,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	d.sources, err = follow.New(ms, follow.Config{
 		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
+		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
 	})
 	if err == nil {
 		err = d.startVolunteering(ctx)

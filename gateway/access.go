@@ -124,8 +124,10 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		return refuse(http.StatusMethodNotAllowed, "This gateway is read-only.")
 	case strings.HasPrefix(r.URL.Path, "/ipns/"):
 		return g.routeName(v, r)
+	case strings.HasPrefix(r.URL.Path, latestPrefix):
+		return g.routeLatest(v, r)
 	case !strings.HasPrefix(r.URL.Path, "/ipfs/"):
-		return refuse(http.StatusNotFound, "This is a pinfold gateway. Its links begin with /ipfs/.")
+		return refuse(http.StatusNotFound, "This is a pinfold gateway. Its links begin with /ipfs/ or /latest/.")
 	}
 
 	p, err := parsePath(r.URL.Path) // removes "..", as boxo does
@@ -154,8 +156,7 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		g.cfg.Log.Debug("the gateway cannot check a share link", "err", err)
 		return refuse(http.StatusGatewayTimeout, errUnavailable.Error())
 	case err != nil:
-		g.cfg.Log.Debug("the gateway cannot read the list of pins", "err", err)
-		return refuse(http.StatusServiceUnavailable, "The gateway cannot read its list of files.")
+		return g.refuseUnread(err)
 	case v.access == refused && r.Header.Get("Cache-Control") == "only-if-cached":
 		return refuse(http.StatusPreconditionFailed, notServed)
 	case v.access == refused:
@@ -169,6 +170,12 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		g.cfg.NoteRead(p.String())
 	}
 	return g.routeAlbum(v, r, p)
+}
+
+// refuseUnread returns the handler for an error of the state.
+func (g *Gateway) refuseUnread(err error) http.Handler {
+	g.cfg.Log.Debug("the gateway cannot read the list of pins", "err", err)
+	return refuse(http.StatusServiceUnavailable, "The gateway cannot read its list of files.")
 }
 
 // refusalPage lacks the styles of an album, because refusals have a small upload limit.

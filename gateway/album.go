@@ -51,6 +51,12 @@ type album struct {
 	share madeShare
 	title string   // name of the share; "" if it has none
 	below []string // the path inside the share
+
+	resolved []string // the same path, after symbolic links were followed
+}
+
+func (g *Gateway) newAlbum(v *visit, share madeShare, below []string) *album {
+	return &album{albums: g.albums, v: v, share: share, title: titleOf(share.Name), below: below, resolved: below}
 }
 
 // routeAlbum returns the handler for a request that may read p. That is boxo's, unless p begins
@@ -60,9 +66,13 @@ func (g *Gateway) routeAlbum(v *visit, r *http.Request, p path.ImmutablePath) ht
 	if !found || v.root != p.RootCid() || v.onlyRoot {
 		return g.handler
 	}
+	return g.newAlbum(v, share, p.Segments()[2:]).route(r)
+}
 
-	a := &album{albums: g.albums, v: v, share: share, title: titleOf(share.Name), below: p.Segments()[2:]}
-	v.Header().Add("Vary", "Accept")
+// route returns the handler for a request. It leaves to boxo what is no part of the album.
+func (a *album) route(r *http.Request) http.Handler {
+	g := a.v.g
+	a.v.Header().Add("Vary", "Accept")
 	serve := a.handlerFor(r)
 	if serve == nil {
 		return g.handler
@@ -83,7 +93,7 @@ func (g *Gateway) routeAlbum(v *visit, r *http.Request, p path.ImmutablePath) ht
 
 // workingShare returns a share that makes the link to a CID work now.
 func (g *Gateway) workingShare(ctx context.Context, c cid.Cid) (_ madeShare, found bool) {
-	shares, err := g.sharesOf(ctx, c)
+	shares, err := g.sharesOf(ctx, c, false)
 	if err != nil || g.isolated() {
 		return madeShare{}, false
 	}
@@ -140,7 +150,7 @@ func isMedia(name string) bool {
 func (a *album) root() string { return a.v.root.String() }
 
 // path returns the path of the request, in the form CID/name/name.
-func (a *album) path() string { return gopath.Join(a.root(), gopath.Join(a.below...)) }
+func (a *album) path() string { return gopath.Join(a.root(), gopath.Join(a.resolved...)) }
 
 // name returns the name of the file or folder at the path of the request.
 func (a *album) name() string {

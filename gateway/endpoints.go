@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -29,6 +30,10 @@ var (
 type ShareRequest struct {
 	Path     string `json:"path"`                        // CID of a pin, or CID/PATH
 	ExpireIn uint32 `json:"expire_in_seconds,omitempty"` // time after which the link ends; 0 means never
+
+	Latest bool    `json:"latest,omitempty"` // lead to the same path in the newest version of the pin's item
+	Owner  *string `json:"owner,omitempty"`  // owner of that pin; needed with latest if several items have the CID
+	Reuse  string  `json:"reuse,omitempty"`  // with latest, a link to the same item and path that has ended, and is to work again
 }
 
 // Shares contains share links, and says who can open them.
@@ -37,9 +42,19 @@ type Shares struct {
 	Reach  Reach   `json:"reach"`
 }
 
+// NamesOfLatest returns the names of the links that also show future versions, each name once.
+func (list Shares) NamesOfLatest() (names []string) {
+	for _, s := range list.Shares {
+		if s.Latest && !slices.Contains(names, s.Name) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // Share is a file or folder that everybody with the link may read.
 type Share struct {
-	CID      cid.Cid   `json:"cid"`                // the shared file or folder
+	CID      cid.Cid   `json:"cid"`                // the shared file or folder; with latest, the key of the link
 	Root     cid.Cid   `json:"root"`               // the pin that contains it
 	Name     string    `json:"name"`               // name of the pin, followed by the path below it
 	Path     string    `json:"path"`               // the link without a host; it works on the gateway of each member
@@ -47,6 +62,7 @@ type Share struct {
 	Expires  time.Time `json:"expires,omitzero"`   // absent if the link does not end
 	Unpinned bool      `json:"unpinned,omitempty"` // whether the link does not work, because no version of its item contains the data any more
 	Older    bool      `json:"older,omitempty"`    // whether the newest version of its item has other data at that path, or none
+	Latest   bool      `json:"latest,omitempty"`   // whether the link always leads to the newest version
 
 	Maker     peer.ID `json:"maker,omitempty"` // the member who has made the link
 	MakerName string  `json:"maker_name"`

@@ -31,10 +31,11 @@ func prefixOf(c cid.Cid) string {
 	return key[:len(key)-1] // the last letter of base32 also depends on the next byte
 }
 
-// sharesOf returns the shares of a CID that have not ended.
-func (g *Gateway) sharesOf(ctx context.Context, c cid.Cid) ([]madeShare, error) {
+// sharesOf returns the shares of a CID that have not ended. With latest, c is the key of a link to
+// the newest version.
+func (g *Gateway) sharesOf(ctx context.Context, c cid.Cid, latest bool) ([]madeShare, error) {
 	found, err := g.readShares(ctx, prefixOf(c))
-	return slices.DeleteFunc(found, func(s madeShare) bool { return s.cid != pinset.V1(c) }), err
+	return slices.DeleteFunc(found, func(s madeShare) bool { return s.cid != pinset.V1(c) || s.Latest != latest }), err
 }
 
 // readShares returns the shares whose keys have a prefix, sorted by ID. It leaves out those that have
@@ -53,6 +54,9 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 		text, _, _ := strings.Cut(id, "/")
 		c, err := cid.Decode(text)
 		if err != nil || text != recordID(c) || r.expired(g.cfg.Members.Now()) {
+			continue
+		}
+		if r.Latest && !r.hasKey(c) {
 			continue
 		}
 

@@ -34,6 +34,8 @@ type record struct {
 	// These fields find the shared data in other versions, after Root was removed.
 	Items []sharedItem `cbor:"items,omitempty"` // the items of which Root is a version
 	Path  string       `cbor:"path,omitempty"`  // path of the data below Root
+
+	Latest bool `cbor:"latest,omitempty"` // whether the link leads to Path in the newest version of the only item; see latest.go
 }
 
 func (r record) expired(now time.Time) bool { return r.Expire != 0 && now.Unix() >= r.Expire }
@@ -58,7 +60,7 @@ func (g *Gateway) pinOf(ctx context.Context, c cid.Cid) (best pinset.Pin, found 
 // isShared reports whether the link to a CID works now. The error is errUnsure if that
 // depends on a version that cannot be read.
 func (g *Gateway) isShared(ctx context.Context, c cid.Cid) (bool, error) {
-	shares, err := g.sharesOf(ctx, c)
+	shares, err := g.sharesOf(ctx, c, false)
 	if err != nil || g.isolated() {
 		return false, err
 	}
@@ -85,8 +87,14 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 	if err := g.cfg.Members.CheckWriter(); err != nil {
 		return Shares{}, err
 	}
+	if q.Reuse != "" && !q.Latest {
+		return Shares{}, pinset.Invalid("only a share link to the newest version can get an earlier address")
+	}
 
-	target, r, err := g.describe(ctx, q.Path)
+	target, r, err := g.describe(ctx, q)
+	if err == nil && q.Latest {
+		target, r, err = g.asLatest(ctx, r, q)
+	}
 	if err != nil {
 		return Shares{}, err
 	}
@@ -104,7 +112,7 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 
 	g.awaitRouter(ctx)
 	own := madeShare{r, g.ownID(target), pinset.V1(target), g.cfg.Members.ID()}
-	others, err := g.sharesOf(ctx, target)
+	others, err := g.sharesOf(ctx, target, q.Latest)
 	if err != nil {
 		return Shares{}, err
 	}
@@ -114,10 +122,10 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 }
 
 // describe returns the CID at a path below a pin, and its record without an expiry time.
-func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, error) {
-	p, err := parsePath("/ipfs/" + strings.TrimPrefix(text, "/ipfs/"))
+func (g *Gateway) describe(ctx context.Context, q ShareRequest) (cid.Cid, record, error) {
+	p, err := parseSharedPath(q.Path)
 	if err != nil {
-		return cid.Undef, record{}, pinset.Invalid("path %q: want CID or CID/PATH", text)
+		return cid.Undef, record{}, err
 	}
 
 	below := p.Segments()[2:]
@@ -160,11 +168,24 @@ func (g *Gateway) describe(ctx context.Context, text string) (cid.Cid, record, e
 		return b.RawData(), nil
 	}), "/ipfs/"+root.String()+"/"+r.Path)
 
+	if q.Latest && link.Target != "" {
+		return cid.Undef, record{}, pinset.Invalid("%s is a symbolic link", r.Name).WithHint("share a folder that contains both the link and its target")
+	}
+
 	r.Dir = link.Dir
 	if len(below) == 0 {
 		return root, r, nil // a whole pin can be shared before its data has arrived
 	}
 	return link.CID, r, err
+}
+
+// parseSharedPath parses ShareRequest.Path.
+func parseSharedPath(text string) (path.ImmutablePath, error) {
+	p, err := parsePath("/ipfs/" + strings.TrimPrefix(text, "/ipfs/"))
+	if err != nil {
+		return p, pinset.Invalid("path %q: want CID or CID/PATH", text)
+	}
+	return p, nil
 }
 
 func parsePath(text string) (path.ImmutablePath, error) {
@@ -194,7 +215,7 @@ func (g *Gateway) commit(ctx context.Context, ops ...pinset.Op) error {
 	return err
 }
 
-// RemoveShare ends the link to a CID, whoever has made it. The error is KindNotFound if the CID is not shared.
+// RemoveShare ends the link with a CID or key, whoever has made it. The error is KindNotFound if the CID is not shared.
 func (g *Gateway) RemoveShare(ctx context.Context, c cid.Cid) error {
 	if err := g.cfg.Members.CheckWriter(); err != nil {
 		return err
@@ -220,10 +241,15 @@ func (g *Gateway) ListShares(ctx context.Context) (Shares, error) {
 }
 
 func (r record) share(c cid.Cid, gatewayURL string, kept bool) Share {
-	s := Share{CID: c, Name: r.Name, Path: "/ipfs/" + c.String() + "/", Unpinned: !kept}
+	address := "/ipfs/" + c.String()
+	if r.Latest {
+		address = latestPrefix + c.String()
+	}
+
+	s := Share{CID: c, Name: r.Name, Path: address + "/", Latest: r.Latest, Unpinned: !kept}
 	s.Root, _ = cid.Decode(r.Root) // a share with an invalid root is not kept
 	if !r.Dir {
-		s.Path = "/ipfs/" + c.String() + "?" + url.Values{"filename": {gopath.Base(r.Name)}}.Encode()
+		s.Path = address + "?" + url.Values{"filename": {gopath.Base(r.Name)}}.Encode()
 	}
 	if gatewayURL != "" {
 		s.URL = gatewayURL + s.Path

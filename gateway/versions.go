@@ -66,6 +66,10 @@ func (g *Gateway) versionsOf(ctx context.Context, items []sharedItem) ([]pinset.
 // keptIn returns the CID of a pin that contains the data of a share, or cid.Undef. It searches for
 // at most the given time, and then returns errUnsure. The next call continues that search.
 func (g *Gateway) keptIn(ctx context.Context, s madeShare, timeout time.Duration) (cid.Cid, error) {
+	if s.Latest {
+		return g.newestOf(ctx, s)
+	}
+
 	root, err := cid.Decode(s.Root)
 	if err != nil {
 		return cid.Undef, nil // any writer can store any record
@@ -92,6 +96,10 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, timeout time.Duration
 // showsOlder reports whether the newest version of a shared item has other data at the shared path,
 // or none. It reports false if it cannot find that out in the given time.
 func (g *Gateway) showsOlder(ctx context.Context, s madeShare, timeout time.Duration) bool {
+	if s.Latest {
+		return false
+	}
+
 	versions, err := g.versionsOf(ctx, s.Items)
 	if err != nil || len(versions) == 0 {
 		return false

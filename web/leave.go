@@ -73,5 +73,5 @@ func (s *Server) evictFormer(r *http.Request) (*notice, error) {
 		return nil, pinset.Errorf(pinset.KindConflict, "this is no longer a former member").WithHint("look at the list of members")
 	}
 	_, err = s.changeRights(r, members.Change{Action: members.Evict, Member: id})
-	return &notice{Text: list.Former[i].Name + " can no longer return"}, err
+	return &notice{Text: list.Former[i].Name + " can no longer return" + s.stillReadable(r)}, err
 }

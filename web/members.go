@@ -329,7 +329,7 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		_, err := s.changeRights(r, members.Change{Action: members.Evict, Member: id})
-		return &notice{Text: name + " is no longer a member"}, err
+		return &notice{Text: name + " is no longer a member" + s.stillReadable(r)}, err
 	},
 }
 

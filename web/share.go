@@ -63,12 +63,15 @@ func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, ver
 		if !isVersion[share.Root] && !isVersion[share.CID] && !hasLostVersion {
 			continue
 		}
-		if share.CID == open.cid && !share.Unpinned {
+		followsOpen := share.Latest && share.Root == pinset.V1(item.CID) && share.Name == path.Join(item.Name, open.Path)
+		if (share.CID == open.cid || followsOpen) && !share.Unpinned {
 			open.Link = share.URL
 		}
 
 		row := shareRow{share, "No end"}
-		if share.Unpinned {
+		if share.Unpinned && share.Latest {
+			row.Ends = "Does not work any more, because its item was removed."
+		} else if share.Unpinned {
 			row.Ends = "Does not work any more, because no version has exactly this content. Share it again to get a new share link."
 		} else if !share.Expires.IsZero() {
 			row.Ends = "Until " + share.Expires.In(now.Location()).Format("2 Jan 2006 15:04")
@@ -102,6 +105,30 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 
 	open, typed := cleanPath(r.URL.Query().Get("file")), cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
 	q := gateway.ShareRequest{Path: path.Join(ref.CID.String(), open, typed), ExpireIn: uint32(days) * 24 * 60 * 60}
+	if r.PostForm.Get("shows") == "latest" {
+		it, err := s.shownItem(r)
+		if err != nil {
+			return nil, err
+		}
+		q.Latest = true
+		q.Owner = &it.Pin.Owner
+	}
+
 	_, err = client.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
 	return &notice{Text: "Made the share link"}, err
+}
+
+// stillReadable continues the notice of an eviction. It names the links through which that member
+// can read future versions, or returns "".
+func (s *Server) stillReadable(r *http.Request) string {
+	list, _ := client.Get(r.Context(), s.API, gateway.ListShares) // the member is evicted even if this fails
+	names := list.NamesOfLatest()
+	if len(names) == 0 {
+		return ""
+	}
+
+	for i, name := range names {
+		names[i] = isolate(name)
+	}
+	return ". They can still read new versions of " + strings.Join(names, ", ") + ", until you end those share links"
 }

@@ -46,7 +46,8 @@ func tree(t *testing.T, dag ipld.DAGService, file string, depth int) cid.Cid {
 func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source, *clustertest.Peer) {
 	p := clustertest.New(t, 1).Peers[0]
 	f := memberstest.Value(New(p.Members, Config{
-		Dir: t.TempDir(), State: p.State, Pins: p.Cluster,
+		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
+		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster,
 		Reader: func(context.Context, cid.Cid) ipld.DAGService { return dag },
 		Status: func(_ context.Context, k cid.Cid, _ bool) (s pinset.Summary, _ error) {
 			if has(k) {

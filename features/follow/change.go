@@ -119,6 +119,10 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	def, exists := defs[s.name]
 	other := s.source(s.name, def)
 	switch isSame := def.Peer == s.def.Peer && other.at.Path == s.at.Path; {
+	case other.isOthers() && def.Source != s.def.Source: // stopping it would not free the name
+		return taken.WithHint("choose another name with --name")
+	case other.isOthers() && other.abandoned() == "":
+		return taken.WithHint("choose another name with --name\n%s", other.takeOverAdvice())
 	case exists && (def.Source != s.def.Source || !isSame && other.abandoned() == ""):
 		return taken.WithHint("choose another name with --name, or first run: %s", pinset.DoFollowRm.With(strconv.Quote(s.name)))
 	case !exists && len(defs) >= maxSources:
@@ -172,7 +176,7 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 		return Source{}, pinset.Errorf(pinset.KindConflict, "source %q is inactive: %s", s.name, why).WithHint("%s", s.reviveAdvice())
 	case def.kind() != KindName && !s.isWatchedHere():
 		return Source{}, pinset.Errorf(pinset.KindConflict, "only %s can look at source %q", f.members.NameOf(def.Peer), s.name).
-			WithHint("run this command on that computer")
+			WithHint("run this command on that computer\n%s", s.takeOverAdvice())
 	}
 
 	if err := f.members.CheckWriter(); err != nil {

@@ -5,10 +5,12 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"math"
 	"net/url"
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -29,12 +31,15 @@ type Definition struct {
 	Peer    peer.ID           `cbor:"peer,omitempty"`    // the only member that watches the source; empty for a name
 	Keep    uint32            `cbor:"keep,omitempty"`    // number of newest versions that do not expire
 	Hold    uint32            `cbor:"hold,omitempty"`    // seconds for which a pin stays after the source no longer needs it
-	Every   uint32            `cbor:"every,omitempty"`   // seconds between two passes
+	Every   uint32            `cbor:"every,omitempty"`   // seconds between two passes, or Never
 	Options map[string]string `cbor:"options,omitempty"` // options of new pins, as query parameters of the API
 
 	Schedule  Schedule `cbor:"schedule,omitempty"` // further versions that do not expire
 	StoppedBy peer.ID  `cbor:"stopped,omitempty"`  // the admin who has stopped another member's source
 }
+
+// Never is the time between the passes of a source that is read only when somebody asks for it.
+const Never uint32 = math.MaxUint32
 
 // The kinds of sources.
 const (
@@ -74,6 +79,21 @@ func (d Definition) hold() time.Duration {
 
 func (d Definition) every() time.Duration {
 	return cmp.Or(time.Duration(d.Every)*time.Second, intervals[d.kind()], time.Hour)
+}
+
+// timeOptions is like keepOptions, for --hold and --every.
+func (d Definition) timeOptions() (text string) {
+	asArgument := func(d time.Duration) string { return strconv.Quote(pinset.FormatDuration(d)) }
+	if d.Hold > 0 {
+		text = " --hold " + asArgument(d.hold())
+	}
+	switch d.Every {
+	case 0:
+		return text
+	case Never:
+		return text + " --every never"
+	}
+	return text + " --every " + asArgument(d.every())
 }
 
 // options returns a pin without a CID that has the options of the definition.

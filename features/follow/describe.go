@@ -65,6 +65,8 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	}
 
 	d.Omitted = s.omitted()
+	d.OnRequest = s.def.Every == Never
+	d.ReadsAll = s.observed().readsAll
 	if d.Kind == KindList {
 		s.describeList(&d, pins)
 	}
@@ -108,6 +110,8 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateCopying, "the published list has not been read yet", nil
 	case !s.def.hasVersions():
 		return StateFollowed, "", nil
+	case len(pins) == 0 && s.def.Every == Never:
+		return StateCopying, "it has no version yet, and is looked at only on request", nil
 	case len(pins) == 0:
 		return StateCopying, "it has no version yet", nil
 	case s.isOthers() && s.members.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:
@@ -137,12 +141,30 @@ func (s source) reviveAdvice() pinset.Todo {
 	if s.def.kind() == KindName {
 		return pinset.Advise("%s", remove)
 	}
-	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
-	advice := pinset.Advise("run %q on the computer that has the source", pinset.DoFollowAdd.With(what, "--name", fmt.Sprintf("%q%s", s.name, s.def.keepOptions())))
+	advice := pinset.Advise("run %q on the computer that has the source", s.addAgain())
 	if s.def.kind() == KindNode {
 		advice = pinset.Advise("%s (for another Kubo than the peer's own, write node:ADDRESS)", advice)
 	}
 	return pinset.Advise("%s, or remove it: %s", advice, remove)
+}
+
+// addAgain returns the command that goes on with the source under its name.
+func (s source) addAgain() pinset.Action {
+	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
+	return pinset.DoFollowAdd.With(what, "--name", strconv.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions())
+}
+
+// takeOverAdvice says how this member, with its role, can go on with the source of another one.
+func (s source) takeOverAdvice() pinset.Todo {
+	stop := pinset.DoFollowRm.With(strconv.Quote(s.name))
+	first := pinset.Advise("first stop it: %s", stop)
+	if s.members.CheckWriter() != nil {
+		first = pinset.Advise("ask an admin to make you a writer, and to run: %s", stop.Elsewhere())
+	} else if s.checkMayStop() != nil {
+		first = pinset.Advise("ask an admin to run: %s", stop.Elsewhere())
+	}
+	return pinset.Advise("To take the source over from %s, %s\nIts versions stay. Then add it here, with all options that it had: %s",
+		s.members.NameOf(s.def.Peer), first, s.addAgain())
 }
 
 // problems returns what is wrong with a source, the most urgent problem first.

@@ -30,7 +30,7 @@ type SourceRequest struct {
 	Name    string            `json:"name,omitempty"`          // name of the source and of its versions
 	Keep    uint32            `json:"keep,omitempty"`          // number of newest versions that do not expire
 	Hold    uint32            `json:"hold_seconds,omitempty"`  // how long a pin stays after the source no longer needs it
-	Every   uint32            `json:"every_seconds,omitempty"` // time between two passes
+	Every   uint32            `json:"every_seconds,omitempty"` // time between two passes; 4294967295 means that only requests start one
 	Options map[string]string `json:"options,omitempty"`       // options of new pins, named like the query parameters of POST /pins
 	Auth    string            `json:"auth,omitempty"`          // secret for the API of a node
 	Once    bool              `json:"once,omitempty"`          // make one pass, and do not store the source
@@ -73,6 +73,9 @@ type Source struct {
 	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late
 
 	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it
+
+	OnRequest bool   `json:"on_request,omitempty"` // whether only requests start a pass
+	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
 
 	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
 

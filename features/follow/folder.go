@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
@@ -69,10 +70,13 @@ type folderPass struct {
 	last     index
 	stale    staleFiles
 	base     cid.Cid // the version from which unreadable entries keep their content; can be undefined
+
+	hasSpared atomic.Bool // whether the index has saved reading a file
 }
 
 // readFolder makes sure that the present content of a folder is a version.
 func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content, error) {
+	s.observe(s.watcher, func(o *observation) { o.readsAll = "" })
 	p, err := s.scanFolder(ctx, versions)
 	if err != nil {
 		return content{}, err
@@ -135,7 +139,9 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	if files, _ := p.tree.Count(); files == 0 {
 		return nil, p.emptyError()
 	}
-	p.last, p.base = p.loadIndex(ctx), p.newest().CID
+
+	p.loadIndex(ctx)
+	p.base = p.newest().CID
 	if len(versions) == 0 {
 		var added pinset.Pin
 		_, added, err = s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
@@ -173,11 +179,12 @@ func (p *folderPass) storeWithRetries(ctx context.Context) (index, error) {
 		next, err := p.store(ctx)
 		switch {
 		case err == nil:
+			p.checkIndexHasHelped()
 			next.Listing, next.Unreadable = p.tree.Listing(), p.tree.Unreadable()
 			return next, nil
 		case p.tree.Retry(), p.stale.count() > stale:
-		case pinset.KindOf(err) == pinset.KindNotFound && p.last.Root.Defined(): // the IPFS node has lost blocks of the last version
-			p.last = index{}
+		case pinset.KindOf(err) == pinset.KindNotFound && p.last.Root.Defined():
+			p.distrustIndex("the IPFS node has lost blocks of the last version")
 		default:
 			return index{}, err
 		}
@@ -190,6 +197,8 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 	if err != nil {
 		return index{}, err
 	}
+
+	p.checkIndexHelps(template.Split)
 	if template.Split {
 		return p.storeSplit(ctx, template)
 	}
@@ -306,6 +315,7 @@ func (p *folderPass) replayer(ctx context.Context, next *indexer) func(string, f
 		}
 
 		next.add(at, known)
+		p.hasSpared.Store(true)
 		return unixfs.Replayed(unixfs.Recording{
 			Root: known.CID, Size: known.DAGSize, Inner: known.Inner,
 			Open:   func() (unixfs.DiskFile, error) { return p.tree.OpenFile(ctx, at) },
@@ -385,6 +395,7 @@ func (p *folderPass) linker(ctx context.Context, next *indexer) func(string, fol
 		}
 
 		next.add(at, known)
+		p.hasSpared.Store(true)
 		return node
 	}
 }

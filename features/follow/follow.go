@@ -57,6 +57,8 @@ type Config struct {
 	Room func(isVersion bool) uint64
 	// Reader reads a DAG from the members; see package fetch.
 	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
+	// EndStaleLinks ends the share links that an earlier item with the same key has left; see package gateway.
+	EndStaleLinks func(ctx context.Context, key pinset.ItemKey) error
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
@@ -138,7 +140,8 @@ type observation struct {
 	savedAs cid.Cid     // the newest version after that pass
 	old     oldVersions // zero unless space is short
 
-	omitted []folder.Omission // by the last good pass of a folder
+	omitted  []folder.Omission // by the last good pass of a folder
+	readsAll string            // see Source.ReadsAll
 }
 
 func (f *Follower) watcherOf(name string) *watcher {

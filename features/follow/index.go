@@ -83,23 +83,22 @@ func (p *folderPass) format() string {
 	return string(text)
 }
 
-// loadIndex returns the index of the last import. It is empty if the options have changed, or if
-// the IPFS node no longer has that version.
-func (p *folderPass) loadIndex(ctx context.Context) (last index) {
+// loadIndex sets p.last to the index of the last import, if the pass can rely on it.
+func (p *folderPass) loadIndex(ctx context.Context) {
 	raw, err := os.ReadFile(p.local.indexPath(p.name))
-	if err != nil || gob.NewDecoder(bytes.NewReader(raw)).Decode(&last) != nil {
-		return index{}
+	switch {
+	case p.reread:
+	case err != nil || gob.NewDecoder(bytes.NewReader(raw)).Decode(&p.last) != nil:
+		p.distrustIndex("this computer has no record of an earlier look")
+	case p.last.Folder != p.at.Path:
+		p.distrustIndex("the folder has another path")
+	case p.last.Format != p.format():
+		p.distrustIndex("options that decide the CIDs have changed")
+	case !p.last.Split:
+		if pin, err := p.cfg.Node.PinOf(ctx, p.last.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
+			p.distrustIndex("the IPFS node does not have the last version")
+		}
 	}
-	if p.reread || last.Folder != p.at.Path || last.Format != p.format() {
-		return index{}
-	}
-	if last.Split {
-		return last
-	}
-	if pin, err := p.cfg.Node.PinOf(ctx, last.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
-		return index{}
-	}
-	return last
 }
 
 func (s source) saveIndex(next index) {
@@ -185,7 +184,12 @@ func (x index) dueFiles(now time.Time, every time.Duration) map[string]bool {
 // It stores nothing, and reports whether it has changed the index.
 func (p *folderPass) rereadSome(ctx context.Context) (bool, error) {
 	now := p.members.Now()
-	due := p.last.dueFiles(now, p.def.every())
+	every := p.def.every()
+	if p.def.Every == Never {
+		every = now.Sub(p.lastSaved(ctx, p.newest()))
+	}
+
+	due := p.last.dueFiles(now, every)
 	importer, err := unixfs.NewImporter(p.opts, func(pinset.Added) error { return nil })
 	if err != nil {
 		return false, err

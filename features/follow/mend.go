@@ -36,6 +36,7 @@ func (p *folderPass) planMending(ctx context.Context) bool {
 	p.last.Listing = nil
 	if !p.last.Split { // a handover finds out by itself which parts are missing
 		p.last.Files = nil
+		p.noteReadingAll("the members have lost data of the newest version")
 	}
 	return true
 }

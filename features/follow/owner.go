@@ -107,7 +107,8 @@ func (s source) checkMayStop() error {
 	if !s.isOthers() || s.members.Authority().Role(s.members.ID()) == identity.RoleAdmin {
 		return nil
 	}
-	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(s.def.Peer))
+	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(s.def.Peer)).
+		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(strconv.Quote(s.name)).Elsewhere())
 }
 
 // stop ends a source. That of another member keeps its record, so that its owner learns of it.

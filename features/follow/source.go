@@ -95,21 +95,32 @@ func (s source) step(ctx context.Context) time.Duration {
 
 	ctx, end := s.beginWork(ctx)
 	defer end()
-	if now := s.members.Now(); !now.Before(s.next) || s.def.kind() == KindNode && s.nodeHasChanged(ctx) {
+	if s.isPassDue(ctx) {
 		_ = s.pass(ctx, false) // health shows the error
-	} else if !s.settleAt.IsZero() && !now.Before(s.settleAt) {
+	} else if !s.settleAt.IsZero() && !s.members.Now().Before(s.settleAt) {
 		s.noteResult(ctx, s.settle(ctx))
 	}
 
 	now := s.members.Now()
 	delay := s.next.Sub(now)
+	if s.def.Every == Never {
+		_, _ = s.pins(ctx) // health must know of held pins before the first pass
+		delay = surveyInterval
+	} else if s.def.kind() == KindNode {
+		delay = min(delay, nodePoll)
+	}
 	if !s.settleAt.IsZero() {
 		delay = min(delay, s.settleAt.Sub(now))
 	}
-	if s.def.kind() == KindNode {
-		delay = min(delay, nodePoll)
-	}
 	return min(delay, surveyInterval) // timers stand still while the computer sleeps
+}
+
+// isPassDue reports whether this peer should look at the source without being asked.
+func (s source) isPassDue(ctx context.Context) bool {
+	if s.def.Every == Never { // not even after a start or a failure, because the source may be half written
+		return false
+	}
+	return !s.members.Now().Before(s.next) || s.def.kind() == KindNode && s.nodeHasChanged(ctx)
 }
 
 // pass reads the source, and brings its pins up to date. With force, it accepts what the source

@@ -79,6 +79,11 @@ func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pins
 		p.Item = versions[len(versions)-1].ID()
 	}
 
+	// Every version begins here, so none can appear behind a link to an earlier item with this name.
+	if err := s.cfg.EndStaleLinks(ctx, p.ItemKey()); err != nil {
+		return p, err
+	}
+
 	// All writers watch a name, and see the same changes. It has no Peer, so it never conflicts.
 	item, err := pinset.FindItem(ctx, s.cfg.State, p.ItemKey())
 	return p.After(s.versionsToReplace(item, versions), s.def.Peer, s.members.Now()), err

@@ -90,12 +90,40 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		_, out, _ := alice.Run("share", "ls")
 		return strings.Contains(out, "made by carol")
 	})
-	alice.Expect(testnettest.Command{Args: "peers evict carol --force", Text: []string{"Ended 1 share link"}})
+	alice.Expect(
+		testnettest.Command{Args: "share holiday --latest"},
+		testnettest.Command{Args: "peers evict carol --force", Text: []string{"Ended 1 share link", `carol can still read new versions of "holiday"`}},
+		testnettest.Command{Args: "share rm holiday"},
+	)
 	until("carol's link has ended", answers("example.org", folder+"/diary.txt", 404, "ask them for a new one"))
 
 	alice.Expect(
 		testnettest.Command{Args: "share holiday/diary.txt"},
 		testnettest.Command{Args: "pin rm holiday"},
 		testnettest.Command{Args: "share ls", Text: []string{"holiday/diary.txt (made by alice)", "does not work any more"}},
+	)
+}
+
+func TestLatestLinkDoesNotOpenALaterFolderWithTheSameName(t *testing.T) {
+	t.Parallel()
+	alice := testnettest.StartPeerWith(t, map[string]string{"gateway.listen": "127.0.0.1:0"})
+	follow := func(text string) testnettest.Command {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "a.txt"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return testnettest.Command{Args: "follow add --name Photos --every never " + dir, Text: []string{"only when you run"}}
+	}
+
+	alice.Expect(
+		follow("first"),
+		testnettest.Command{Args: "share Photos --latest", Text: []string{"/latest/"}},
+		testnettest.Command{Args: "follow rm Photos"},
+		follow("the same item goes on"),
+		testnettest.Command{Args: "share ls", Text: []string{"always shows the newest version"}},
+		testnettest.Command{Args: "follow rm Photos --unpin --force"},
+		testnettest.Command{Args: "share ls", Text: []string{"the item was removed"}},
+		follow("private"),
+		testnettest.Command{Args: "share ls", Text: []string{"nothing is shared"}},
 	)
 }
