@@ -1,6 +1,7 @@
 package pinset
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"slices"
@@ -41,6 +42,7 @@ const (
 	RemnantPins                 // remnants
 	AddressPins                 // pins that have an Address, without derived ones
 	PathPins                    // targets and folder pins
+	RulePins                    // the pins of all rules
 )
 
 // Includes reports whether a pin is of this kind.
@@ -52,12 +54,22 @@ func (k PinKind) Includes(p *Pin) bool {
 		return p.IsSplit() || p.IsPart()
 	case RemnantPins:
 		return p.IsRemnant()
+	case RulePins:
+		return RoleOf(p.Owner) == RoleRule
 	case PathPins:
 		return p.Type().Quota() == FamilysQuota
 	case AddressPins:
 		return p.Address != "" && !p.IsDerived()
 	}
 	return p.Type().Listed()
+}
+
+// HasAny reports whether the pinset has a pin of a kind. It reads no other pins. After an error, it returns true.
+func HasAny(ctx context.Context, state PinFinder, kind PinKind) bool {
+	for range state.QueryPins(ctx, PinQuery{Kind: kind}) {
+		return true
+	}
+	return false
 }
 
 // PinQuery selects and sorts pins. The zero PinQuery selects all pins, sorted by CID.

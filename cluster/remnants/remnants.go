@@ -196,10 +196,13 @@ func (k *Keeper) readChanges(ctx context.Context, changes pinset.Changes) (chang
 		return changed, k.readAll(ctx, changed)
 	}
 
+	hasRemnants := pinset.HasAny(ctx, k.cfg.State, pinset.RemnantPins)
 	for _, c := range changes.CIDs {
-		pins, err := k.cfg.State.PinsOf(ctx, c)
-		if err != nil {
-			return nil, err
+		var pins []pinset.Pin
+		if hasRemnants {
+			if pins, err = k.cfg.State.PinsOf(ctx, c); err != nil {
+				return nil, err
+			}
 		}
 		for _, p := range pins {
 			if p.IsRemnant() && k.index(p) {

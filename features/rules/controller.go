@@ -62,6 +62,10 @@ func (rs *Rules) withRules(ctx context.Context, parents derived.Parents) derived
 			return
 		}
 
+		if len(rules) == 0 && !pinset.HasAny(ctx, rs.cfg.State, pinset.RulePins) {
+			return
+		}
+
 		def, now := rs.members.Reports().View().Replication(), rs.members.CorrectedNow()
 		rs.plan = func(pins []pinset.Pin) (set, remove []pinset.Pin) {
 			it := item{pins, rs.members.IsMember, rs.demand.count(pins[0].CID, now)}
