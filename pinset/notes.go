@@ -17,7 +17,7 @@ type Notes struct {
 	// Parts and remnants.
 
 	Index  bool   `cbor:"index,omitempty" json:"index,omitempty"`   // whether a part contains folders or the list of the parts
-	Root   string `cbor:"root,omitempty" json:"root,omitempty"`     // CID of the data, for a manifest and for the parts of data that no member has had completely
+	Root   string `cbor:"root,omitempty" json:"root,omitempty"`     // CID of the data, for a manifest and for the parts of a pin that was split by its CID
 	Parent string `cbor:"parent,omitempty" json:"parent,omitempty"` // CID of a remnant's parent
 	Kept   Kept   `cbor:"kept,omitzero" json:"kept,omitzero"`       // how much of its parent a remnant has
 

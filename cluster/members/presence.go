@@ -193,9 +193,12 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		if unable[id] && now.Sub(m.unable) > p.outage-p.outage/10 { // the member has waited before it reported that
 			away[id] = true
 		}
-		if now.Sub(m.lastSeen) > p.outage && now.Sub(p.awake) > p.outage {
+
+		// After a sleep or a start, this peer must first have had the chance to hear the member.
+		hasListened := now.Sub(p.awake) > p.outage || m.offline >= p.outage/10 && a.Online >= 2
+		if now.Sub(m.lastSeen) > p.outage && hasListened {
 			away[id] = true
-			if absentAfter > 0 && m.offline >= absentAfter {
+			if absentAfter > 0 && m.offline >= absentAfter && now.Sub(p.awake) > p.outage {
 				absent[id] = true
 			}
 		}

@@ -206,8 +206,8 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	return nil
 }
 
-// writeNew writes the pins of those parts that no other version has. Parts can be the only copy of
-// rescued data even if this cut never ends, so they then say what they belong to.
+// writeNew writes the pins of those parts that no other version has. They say what they belong to, if
+// that is known: they can be the only copy even if this cut never ends, and they share the space of a whole copy.
 func (h *handover) writeNew(ctx context.Context, parent pinset.Pin, listed []parts.Listing) error {
 	var pins []pinset.Pin
 	for _, l := range listed {
@@ -215,7 +215,7 @@ func (h *handover) writeNew(ctx context.Context, parent pinset.Pin, listed []par
 			continue
 		}
 		p := l.Pin(parent)
-		if h.cutter.IsRescue() && !l.Index {
+		if !parent.IsPlaceholder() && !l.Index {
 			p.Notes = &pinset.Notes{Root: pinset.CIDText(parent.CID)}
 		}
 		pins = append(pins, p)
@@ -345,6 +345,7 @@ func hasArrived(s pinset.Summary) bool {
 // instead of waiting for holders who are offline.
 func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arrived bool, err error) {
 	fullSince := time.Now()
+	refusals := 0
 	var fetched uint64 // the most bytes of the part that a holder has had
 	for s, err := range h.cfg.Status.Watch(ctx, k) {
 		switch {
@@ -367,6 +368,14 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			return false, nil
 		}
 
+		if err := h.askForStandIns(ctx, s, awaited); err != nil {
+			return false, err
+		}
+
+		// After each refusal, the next member needs its own time.
+		if n := len(h.members.Reports().Declined(k)); n > refusals {
+			refusals, fullSince = n, time.Now()
+		}
 		isFetching := func(m pinset.Holding) bool { return m.Status == pinset.StatusPinning }
 		isWilling := func(m pinset.Holding) bool { return m.Status != pinset.StatusRefused }
 		if slices.ContainsFunc(s.Holdings, isFetching) || slices.ContainsFunc(awaited, isWilling) {
@@ -388,6 +397,20 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 		})
 	}
 	return false, context.Cause(ctx)
+}
+
+// askForStandIns writes the pin of a part again if it waits for an offline holder that has once reported
+// it. Such a report no longer counts, as after a change of the policy, but nobody would stand in for that
+// holder until it is absent. For a pin that it has never seen, somebody does.
+func (h *handover) askForStandIns(ctx context.Context, s pinset.Summary, awaited []pinset.Holding) error {
+	var pins []pinset.Pin
+	for _, p := range s.Pins {
+		blocks := func(m pinset.Holding) bool { return m.Offline && h.members.Reports().CoveredEarlier(ctx, p, m.Peer) }
+		if p.IsPart() && slices.ContainsFunc(awaited, blocks) {
+			pins = append(pins, p)
+		}
+	}
+	return h.cfg.Pins.ChangePins(ctx, pins, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) { return p, exists })
 }
 
 func (h *handover) update(change func(*pinset.Handover)) {

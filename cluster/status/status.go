@@ -51,7 +51,8 @@ func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment
 	connected := rp.members.Connected()
 	ids := slices.Clone(a.Holders)
 	for _, id := range rp.members.IDs() {
-		if !slices.Contains(ids, id) && (id == rp.self || connected[id] && len(connected) <= askAllLimit) {
+		mayHaveIt := len(connected) <= askAllLimit || slices.Contains(rp.reports.Temporary(k), id)
+		if !slices.Contains(ids, id) && (id == rp.self || connected[id] && mayHaveIt) {
 			ids = append(ids, id)
 		}
 	}

@@ -136,6 +136,3 @@ func (c *Cutter) addHole(k cid.Cid) error {
 	c.Keep([]Listing{hole})
 	return c.emit([]Part{{Listing: hole}})
 }
-
-// IsRescue reports whether Rescue was called.
-func (c *Cutter) IsRescue() bool { return c.search != nil }

@@ -227,27 +227,41 @@ func sum(a, b pinset.Kept) pinset.Kept {
 // Shared returns the size of the blocks that two complete DAGs on a node have in common. Unlike
 // dagwalk.Added, it does not need them to have a similar shape.
 func Shared(ctx context.Context, node Node, a, b cid.Cid) (bytes uint64, err error) {
+	first, err := BlocksOf(ctx, node, a)
+	if err != nil {
+		return 0, err
+	}
+	return first.SizeIn(ctx, node, b)
+}
+
+// Blocks is the set of a DAG's blocks.
+type Blocks struct{ raw dagwalk.Set }
+
+// BlocksOf lists the blocks of a complete DAG on a node.
+func BlocksOf(ctx context.Context, node Node, root cid.Cid) (Blocks, error) {
+	all := Blocks{dagwalk.Set{}}
+	return all, eachBlock(ctx, node, root, func(raw cid.Cid, _ uint64) { all.raw.Visit(raw) })
+}
+
+// SizeIn returns the size of those blocks that are also in another complete DAG.
+func (b Blocks) SizeIn(ctx context.Context, node Node, root cid.Cid) (bytes uint64, err error) {
+	counted := dagwalk.Set{}
+	err = eachBlock(ctx, node, root, func(raw cid.Cid, size uint64) {
+		if b.raw.Has(raw) && counted.Visit(raw) {
+			bytes += size
+		}
+	})
+	return bytes, err
+}
+
+// eachBlock passes the blocks of a DAG to note, one at a time.
+func eachBlock(ctx context.Context, node Node, root cid.Cid, note func(raw cid.Cid, size uint64)) error {
 	var mu sync.Mutex
-	inFirst, counted := dagwalk.Set{}, dagwalk.Set{} // as raw CIDs
-	note := func(k cid.Cid, _ uint64) { inFirst.Visit(parts.Raw(k)) }
-	visit := func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
+	return walk(ctx, root, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
 		links, size, err := node.LocalLinks(ctx, l.CID)
 		mu.Lock()
 		defer mu.Unlock()
-		note(l.CID, size)
+		note(parts.Raw(l.CID), size)
 		return links, err
-	}
-	if err := walk(ctx, a, visit); err != nil {
-		return 0, err
-	}
-
-	note = func(k cid.Cid, size uint64) {
-		if raw := parts.Raw(k); inFirst.Has(raw) && counted.Visit(raw) {
-			bytes += size
-		}
-	}
-	if err := walk(ctx, b, visit); err != nil {
-		return 0, err
-	}
-	return bytes, nil
+	})
 }

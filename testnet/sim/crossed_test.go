@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"path"
 	"slices"
 	"sync"
 	"testing"
@@ -56,25 +55,6 @@ var firstTierCells = []string{
 	"followed-coded-complete,evicted",
 }
 
-// expectedToFail has patterns for the names of cells that fail in some runs, each with the reason.
-var expectedToFail = map[string]string{
-	"CAR-split-*,full":          countedTwice,
-	"list-split-complete,full":  countedTwice,
-	"token-split-complete,full": countedTwice,
-}
-
-const countedTwice = "a member counts the blocks of a whole copy again for its parts, and so refuses some. No data is lost"
-
-// whyItFails returns the reason in expectedToFail, or "".
-func (c cell) whyItFails() string {
-	for pattern, reason := range expectedToFail {
-		if matches, _ := path.Match(pattern, c.String()); matches {
-			return reason
-		}
-	}
-	return ""
-}
-
 // pairs returns each pair of a cell's values.
 func (c cell) pairs() (all []string) {
 	values := append(c.kind.Values(), c.events[0].name)
@@ -102,7 +82,7 @@ func pairwise(chosen []cell) []cell {
 	}
 
 	// Without the shuffle, the first form would win nearly all ties.
-	all := slices.DeleteFunc(cells(), func(c cell) bool { return c.whyItFails() != "" })
+	all := cells()
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	for {
 		best := slices.MaxFunc(all, func(a, b cell) int { return gain(a) - gain(b) })
@@ -123,7 +103,7 @@ func searched(seed uint64) cell {
 
 	r := rand.New(rand.NewPCG(seed, 0))
 	c := pick(r, all)
-	for len(c.events) < 4 && c.whyItFails() == "" {
+	for len(c.events) < 4 {
 		e := &events[r.IntN(len(events))]
 		if e.when == settled && e.suits(c.kind) && !slices.Contains(c.events, e) {
 			c.events = append(c.events, e)
@@ -156,10 +136,6 @@ func TestEveryKindSurvivesEveryEvent(t *testing.T) {
 	for _, c := range chosen {
 		t.Run(c.String(), func(t *testing.T) {
 			t.Parallel()
-			if reason := c.whyItFails(); reason != "" {
-				types.add(nil)
-				t.Skip("expected to fail: " + reason)
-			}
 			synctest.Test(t, func(t *testing.T) { types.add(c.run(t)) })
 		})
 	}

@@ -50,6 +50,7 @@ type Account struct {
 
 	cfg       Config
 	node      *node.Node
+	originals originals
 	additions additions
 	counted   chan struct{} // closed once the disk usage of all ledger entries is known
 	uploading atomic.Uint64 // number of bytes that the running uploads have read so far

@@ -319,13 +319,18 @@ func (g *inspection) sizeOf(ctx context.Context, c cid.Cid) (pinset.Added, error
 func (g *inspection) findBase(ctx context.Context) {
 	e := &g.entry
 	g.baseSize = 0
+	original, originalSize := g.rc.account.OriginalOf(g.pins)
 	switch {
 	case e.Actual == ledger.WholeDAG || g.cid.Type() == cid.Raw:
+	case g.node.depth == ledger.WholeDAG && g.isOurs(g.node) && originalSize > 0:
+		g.rc.account.NoteOverlap(&g.lease.Space, g.rc.account.MeasurePart(ctx, g.cid, e, original, originalSize))
+		return
 	case g.node.depth == ledger.WholeDAG && g.isOurs(g.node):
 		g.rc.account.NoteOverlap(&g.lease.Space, g.rc.account.MeasureOverlap(ctx, g.cid, e, e.Size))
 		return
 	case max(g.assigned.Depth, g.assigned.Handoff) == ledger.WholeDAG && e.Actual == ledger.Nothing && g.incomplete.depth == ledger.Nothing:
 		_, g.baseSize = g.rc.account.RemnantFor(g.cid, e.Family(g.cid))
+		g.baseSize = cmp.Or(originalSize, g.baseSize)
 		if g.baseSize == 0 {
 			_, g.baseSize = g.rc.account.FindBase(g.cid, pinset.Place(e.PlacementKey))
 		}

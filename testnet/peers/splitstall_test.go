@@ -1,0 +1,43 @@
+package peers_test
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+
+	"github.com/pinfold/pinfold/daemon/daemontest"
+)
+
+// After a change of the policy, the last report of a dead member no longer counts. But it has kept
+// others from standing in, so the next version waited for that member for days.
+func TestNewVersionDoesNotWaitForADeadHolder(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
+		for range 3 {
+			r.Join(map[string]string{"give": "5MB"})
+		}
+		addFiles := func(count int) {
+			folder := map[string]files.Node{}
+			for i := range count {
+				folder[fmt.Sprint(i)] = files.NewBytesFile(daemontest.Noise(byte(i), 50_000))
+			}
+
+			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
+			defer cancel()
+			options := url.Values{"name": {"mirror"}, "from": {"here"}, "split": {"true"}, "replication-min": {"2"}, "replication-max": {"2"}}
+			collect(t, r.Peers[0].Add(ctx, files.NewMapDirectory(map[string]files.Node{"mirror": files.NewMapDirectory(folder)}), options))
+		}
+
+		addFiles(20)
+		time.Sleep(time.Minute)
+		r.End(r.Peers[2])
+		r.Peers = r.Peers[:2]
+		r.SetPolicy("replication", "2..4")
+		addFiles(21)
+	})
+}
