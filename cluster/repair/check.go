@@ -24,8 +24,9 @@ import (
 
 const (
 	maxSuspects  = 1024             // maximum number of copies that wait for a check
-	firstCheck   = 10 * time.Second // time from the start until a sample of each copy is read
-	startSample  = 1 << 20          // size of that sample in bytes
+	firstCheck   = 10 * time.Second // time from the start until samples are read
+	startCopies  = 64               // number of copies that get such a sample
+	startSample  = 1 << 20          // size of each sample in bytes
 	sampleBlocks = 64               // number of blocks after which a sample is large enough
 	maxDue       = 4096             // maximum number of copies that one round of the background check reads
 )
@@ -255,7 +256,7 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 }
 
 // Run checks copies until ctx ends: the suspects and those that members ask for at once, a sample
-// of each copy after the start, and all blocks about once a month. It also watches the disk.
+// of some copies after the start, and all blocks about once a month. It also watches the disk.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.tasks.Stop()
 	if !n.cfg.Remote {
@@ -286,7 +287,7 @@ func (n *Node) checkSlowly(ctx context.Context) {
 	if wait.Sleep(ctx, firstCheck) != nil {
 		return
 	}
-	n.visitCopies(ctx, func(l pinset.Local) { _ = n.sample(ctx, l.CID, l.Mode, startSample) })
+	n.sampleSome(ctx)
 
 	weekly := rate.Sometimes{Interval: 7 * 24 * time.Hour}
 	_ = wait.Loop{Delay: time.Hour, Wake: n.checkNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
@@ -305,10 +306,33 @@ func (n *Node) checkSlowly(ctx context.Context) {
 	})
 }
 
+// sampleSome reads samples of random copies. A loss in one of them has all copies checked.
+func (n *Node) sampleSome(ctx context.Context) {
+	var chosen []pinset.Local
+	count := 0
+	n.visitCopies(ctx, func(l pinset.Local, _ pinset.Place) {
+		count++
+		if len(chosen) < startCopies {
+			chosen = append(chosen, l)
+		} else if i := rand.IntN(count); i < startCopies {
+			chosen[i] = l
+		}
+	})
+
+	began := time.Now()
+	for _, l := range chosen {
+		if _, held := n.held(ctx, l.CID); held {
+			_ = n.sample(ctx, l.CID, l.Mode, startSample)
+		}
+	}
+	_ = wait.Sleep(ctx, pauseFactor*time.Since(began))
+}
+
 // dueCopy is a copy that the background check should read.
 type dueCopy struct {
 	pinset.Local
-	read time.Time
+	place pinset.Place
+	read  time.Time
 }
 
 // readOldest reads the copies that are due, beginning with the one that was read longest ago. It
@@ -319,9 +343,9 @@ func (n *Node) readOldest(ctx context.Context) (more bool) {
 		slices.SortStableFunc(due, func(a, b dueCopy) int { return a.read.Compare(b.read) })
 		due = due[:min(len(due), maxDue)]
 	}
-	n.visitCopies(ctx, func(l pinset.Local) {
+	n.visitCopies(ctx, func(l pinset.Local, place pinset.Place) {
 		if r := n.lastReading(ctx, l.CID, l.Mode); n.isDue(r) {
-			due = append(due, dueCopy{l, r.At})
+			due = append(due, dueCopy{l, place, r.At})
 		}
 		if len(due) == 2*maxDue {
 			keepOldest()
@@ -334,7 +358,7 @@ func (n *Node) readOldest(ctx context.Context) (more bool) {
 		if ctx.Err() != nil || !n.isDue(n.lastReading(ctx, c.CID, c.Mode)) {
 			continue
 		}
-		_, err := slow.check(ctx, c.CID)
+		err := slow.checkVersion(ctx, c.CID, c.place)
 		progress = progress || err == nil
 		_ = slow.pause(ctx) // fails if ctx ends
 	}
@@ -373,14 +397,14 @@ func (n *Node) readOtherBlocks(ctx context.Context) error {
 }
 
 // visitCopies calls visit for each copy that counts, and pauses in between.
-func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local)) {
+func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local, pinset.Place)) {
 	for after, more := "", true; more && ctx.Err() == nil; {
-		var page []cid.Cid
+		var page []pinset.Pin
 		page, after, more = n.nextPins(ctx, after)
 		began := time.Now()
-		for _, root := range page {
-			if l, held := n.held(ctx, root); held {
-				visit(l)
+		for _, p := range page {
+			if l, held := n.held(ctx, p.CID); held {
+				visit(l, p.Place)
 			}
 		}
 		_ = wait.Sleep(ctx, pauseFactor*time.Since(began))
@@ -388,12 +412,12 @@ func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local)) {
 }
 
 // nextPins returns some pins after a key, so that the pinset is not held open during checks.
-func (n *Node) nextPins(ctx context.Context, after string) (page []cid.Cid, last string, more bool) {
+func (n *Node) nextPins(ctx context.Context, after string) (page []pinset.Pin, last string, more bool) {
 	for p, err := range n.cfg.Pins(ctx, after) {
 		if err != nil {
 			break
 		}
-		if page = append(page, p.CID); len(page) == 256 {
+		if page = append(page, p); len(page) == 256 {
 			return page, p.Key(), true
 		}
 	}

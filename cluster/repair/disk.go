@@ -46,8 +46,8 @@ func (n *Node) sampleNext(ctx context.Context, after string) string {
 	defer cancel()
 	page, last, _ := n.nextPins(ctx, after)
 	rand.Shuffle(len(page), func(i, j int) { page[i], page[j] = page[j], page[i] })
-	for _, root := range page {
-		if l, held := n.held(ctx, root); held {
+	for _, pin := range page {
+		if l, held := n.held(ctx, pin.CID); held {
 			_ = n.sample(ctx, l.CID, l.Mode, 0) // after a loss, it has all copies checked
 			break
 		}

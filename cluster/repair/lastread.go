@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"math/rand/v2"
 	"time"
@@ -36,6 +37,9 @@ type reading struct {
 	Epoch      uint64      `json:",omitzero"`      // the value of Node.epoch at that time, or 0 for a pass
 	Generation uint64      `json:"Doubt,omitzero"` // the value of Node.generation
 
+	// Root is for the note of a place. It is the copy that was read.
+	Root cid.Cid `json:",omitzero"`
+
 	// Passed is for the blocks outside the copies. It is how many of them a check has read that has not finished yet.
 	Passed int `json:",omitzero"`
 }
@@ -54,6 +58,11 @@ func readKey(root cid.Cid) ds.Key {
 // noteKey is the key of a reading of a DAG inside a copy. It has the codec, because a walk does
 // not follow the links of a block that is linked as raw.
 func noteKey(k cid.Cid) ds.Key { return ds.RawKey(notePrefix + "/" + pinset.V1(k).String()) }
+
+// placeKey is the key of the latest reading of a copy with the given place.
+func placeKey(p pinset.Place) ds.Key {
+	return ds.RawKey(fmt.Sprintf("%s/place/%x", notePrefix, uint64(p)))
+}
 
 // forgetOldNotes deletes the notes that no pass would use. After an error, some stay for another week.
 func (n *Node) forgetOldNotes(ctx context.Context) {

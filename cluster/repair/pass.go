@@ -62,6 +62,40 @@ var (
 
 // check is like Node.check.
 func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err error) {
+	return p.checkBeside(ctx, root, baseCopy{})
+}
+
+// baseCopy is an intact copy whose root links to many of the same blocks as that of another. The chunks
+// of a part have no notes of their own.
+type baseCopy struct {
+	reading
+	links dagwalk.Set
+}
+
+// checkVersion checks what a copy adds to its base, which is the copy of the same place that was
+// checked last. The blocks that they share keep the date of the base.
+func (p *pass) checkVersion(ctx context.Context, root cid.Cid, place pinset.Place) error {
+	base := baseCopy{reading: p.n.getReading(ctx, placeKey(place)), links: dagwalk.Set{}}
+	if base.Root.Defined() && base.isWithin(noteTime) {
+		links, _ := p.links(ctx, base.Root) // if the base is gone, the whole copy is read
+		for _, l := range links {
+			base.links.Visit(l.CID)
+		}
+	}
+
+	if lost, err := p.checkBeside(ctx, root, base); err != nil || len(lost) > 0 {
+		return err
+	}
+
+	note := p.n.getReading(ctx, noteKey(root))
+	if place == 0 || note.At.IsZero() {
+		return nil
+	}
+	note.Root = root
+	return p.n.putReading(ctx, placeKey(place), note)
+}
+
+func (p *pass) checkBeside(ctx context.Context, root cid.Cid, base baseCopy) (lost []cid.Cid, err error) {
 	l, held := p.n.held(ctx, root)
 	if !held && !p.n.isDamaged(root) {
 		return nil, p.n.DiskError()
@@ -73,7 +107,7 @@ func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	ctx, end := p.n.beginReading(ctx)
 	defer end()
 
-	w := &copyWalk{pass: p, root: root, generation: p.n.generation.Load(), damaged: cid.NewSet(), tell: held && p.readAt != nil}
+	w := &copyWalk{pass: p, root: root, base: base, generation: p.n.generation.Load(), damaged: cid.NewSet(), tell: held && p.readAt != nil}
 	found, err := w.all(ctx, []pinset.Link{{CID: root}}, 0, 0)
 	switch {
 	case errors.Is(err, errTooDeep), errors.Is(err, dagblock.ErrTooLarge):
@@ -129,6 +163,7 @@ func (v *verdict) add(other verdict) {
 type copyWalk struct {
 	*pass
 	root       cid.Cid
+	base       baseCopy
 	generation uint64   // the value of Node.generation at its beginning
 	tell       bool     // whether the other copies must be searched for the lost blocks
 	damaged    *cid.Set // the lost blocks, and the blocks above them
@@ -255,7 +290,10 @@ func (w *copyWalk) recall(ctx context.Context, k cid.Cid) (found verdict, ok boo
 	if w.intact != nil {
 		return w.now(), w.intact.Has(k)
 	}
-	r := w.n.getReading(ctx, noteKey(k))
+	r := w.base.reading
+	if !w.base.links.Has(k) || r.Generation != w.generation {
+		r = w.n.getReading(ctx, noteKey(k))
+	}
 	return verdict{oldest: r.At}, r.Generation == w.generation && r.isWithin(noteTime)
 }
 

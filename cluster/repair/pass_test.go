@@ -215,3 +215,41 @@ func TestMonthlyCheckReadsTheBlocksOutsideTheCopies(t *testing.T) {
 		r.wantReads("after a month", r.runFor(day), filesPerVersion)
 	})
 }
+
+// addChunks adds a copy whose root links to one chunk for each letter, as a part does. Their reads are counted.
+func (r *versionsRig) addChunks(letters string) {
+	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte(letters))})
+	for e, err := range r.fake.Add(r.t.Context(), dir, pinset.AddOptions{Chunker: "size-1"}, "ours") {
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.more = append(r.more, e.CID)
+		links, _, _ := r.fake.LocalLinks(r.t.Context(), e.CID)
+		for _, l := range links {
+			r.node.reads[l.CID] = 0
+		}
+	}
+}
+
+func TestMonthlyCheckReadsWhatAPartAddsToItsBase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newVersionsRig(t, 0)
+		r.addChunks("abcdefgh")
+		r.wantReads("at first", r.runFor(day), 8)
+		time.Sleep(15 * day)
+		r.addChunks("abcdefgX")
+		r.wantReads("after a change", r.runFor(day), 1)
+		r.more = r.more[1:]
+		time.Sleep(13 * day)
+		r.wantReads("a month after the base was read", r.runFor(day), 8)
+	})
+}
+
+func TestStartSamples64Copies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newVersionsRig(t, 1)
+		copies := slices.Collect(maps.Keys(r.node.reads))
+		r.root, r.more = copies[0], copies[1:]
+		r.wantReads("after the start", r.runFor(30*time.Minute), 64)
+	})
+}

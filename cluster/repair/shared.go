@@ -8,6 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // A block that one copy has lost is also lost for the versions and pins that share it. Usually
@@ -60,11 +61,11 @@ func (n *Node) takeStillLost(ctx context.Context) map[string]bool {
 func (n *Node) search(ctx context.Context, bad map[string]bool) {
 	p := n.searchPass(bad)
 	for after, more := "", true; more && ctx.Err() == nil; {
-		var page []cid.Cid
+		var page []pinset.Pin
 		page, after, more = n.nextPins(ctx, after)
-		for _, root := range page {
-			if _, held := n.held(ctx, root); held {
-				_, _ = p.check(ctx, root)
+		for _, pin := range page {
+			if _, held := n.held(ctx, pin.CID); held {
+				_, _ = p.check(ctx, pin.CID)
 			}
 		}
 	}
