@@ -37,6 +37,8 @@ type announcer struct {
 	records ds.Batching
 	newPins chan pinRecord
 	missed  atomic.Bool // whether newPins was full, so that some new pins were not announced
+
+	opened dagwalk.Set // the inner blocks that were announced since the last round began; a new version skips them
 }
 
 func newAnnouncer(n *Node) *announcer {
@@ -99,7 +101,7 @@ func (a *announcer) announce(ctx context.Context) (err error) {
 	}
 	for next := time.Now(); a.node.cfg.Public(); {
 		if a.missed.Swap(false) || time.Now().After(next) {
-			if err := errors.Join(a.announcePins(ctx, p, a.offeredPins(ctx)), a.removeUnpinned(ctx, keys)); err != nil {
+			if err := a.announceAll(ctx, p, keys); err != nil {
 				return err
 			}
 			next = time.Now().Add(amino.DefaultReprovideInterval)
@@ -111,7 +113,7 @@ func (a *announcer) announce(ctx context.Context) (err error) {
 				for more := yield(r, nil); more && len(a.newPins) > 0; {
 					more = yield(<-a.newPins, nil)
 				}
-			})
+			}, func(cid.Cid) bool { return true })
 			if err != nil {
 				return err
 			}
@@ -138,25 +140,28 @@ func (a *announcer) offeredPins(ctx context.Context) iter.Seq2[pinRecord, error]
 	}
 }
 
-func (a *announcer) announcePins(ctx context.Context, p *provider.SweepingProvider, pins iter.Seq2[pinRecord, error]) error {
+// announcePins announces the entities of some pins, and passes each to emit, until that returns false.
+func (a *announcer) announcePins(ctx context.Context, p *provider.SweepingProvider, pins iter.Seq2[pinRecord, error], emit func(cid.Cid) bool) error {
 	var batch []multihash.Multihash
 	err := a.entities(ctx, pins, func(c cid.Cid) bool {
 		if batch = append(batch, c.Hash()); len(batch) == announceBatch {
 			_ = p.StartProviding(false, batch...) // fails only after p was closed
 			batch = nil
 		}
-		return true
+		return emit(c)
 	})
 	_ = p.StartProviding(false, batch...)
 	return err
 }
 
-func (a *announcer) removeUnpinned(ctx context.Context, keys *keystore.ResettableKeystore) error {
+// announceAll announces the pins, and stops renewing all other announcements.
+func (a *announcer) announceAll(ctx context.Context, p *provider.SweepingProvider, keys *keystore.ResettableKeystore) error {
+	a.opened = dagwalk.Set{}
 	ctx, cancel := context.WithCancel(ctx)
 	pinned, listed := make(chan cid.Cid), make(chan error, 1)
 	go func() {
 		defer close(pinned)
-		listed <- a.entities(ctx, a.offeredPins(ctx), func(c cid.Cid) bool {
+		listed <- a.announcePins(ctx, p, a.offeredPins(ctx), func(c cid.Cid) bool {
 			select {
 			case pinned <- c:
 				return true
@@ -188,10 +193,14 @@ func (a *announcer) entities(ctx context.Context, pins iter.Seq2[pinRecord, erro
 		}
 
 		err = dagwalk.InOrder(ctx, visited.Visit, r.cid, func(c cid.Cid) (links []pinset.Link, err error) {
-			if c.Type() != cid.Raw && r.mode != pinset.Direct { // a direct pin covers only its root
+			if a.opened.Has(c) {
+				return nil, nil
+			}
+			if r.mode != pinset.Direct && !a.node.store.IsLeaf(c) { // a direct pin covers only its root
 				if links, err = a.entitiesIn(ctx, c); err != nil {
 					return nil, nil // the other entities can still be announced
 				}
+				a.opened.Visit(c)
 			}
 			if c.Prefix().MhType != multihash.IDENTITY && !emit(c) {
 				return nil, errStopped
@@ -211,6 +220,8 @@ func (a *announcer) entitiesIn(ctx context.Context, c cid.Cid) ([]pinset.Link, e
 	if err != nil {
 		return nil, err
 	}
+
+	a.node.store.NoteLeaf(b)
 
 	var entry pinset.Link
 	if nd, err := dagblock.Decode(c, b.RawData()); err == nil && unixfs.Describe(&entry, nd) && !entry.Dir {

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,12 +35,32 @@ func TestAnnouncesFilesButNotTheirBlocks(t *testing.T) {
 	trash := add(t, n, file(noise(3, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
 	n.cfg.Announces = func(_ context.Context, c cid.Cid) bool { return c != trash }
 	var got []string
-	a := &announcer{node: n}
+	a := &announcer{node: n, opened: dagwalk.Set{}}
 	err := a.entities(t.Context(), a.offeredPins(t.Context()), func(c cid.Cid) bool {
 		got = append(got, c.String())
 		return true
 	})
 	if diff := cmp.Diff(want, got, cmpopts.SortSlices(func(a, b string) bool { return a < b })); diff != "" || err != nil {
 		t.Error(diff, err)
+	}
+}
+
+// Damage that goes unnoticed shows that a block was not read.
+func TestAnnouncingOpensNoLeafAndNothingTwice(t *testing.T) {
+	n := testNode(t)
+	small := add(t, n, file(noise(1, 1000)), pinset.AddOptions{}, "small")
+	large := add(t, n, file(noise(2, 600_000)), pinset.AddOptions{}, "large")
+
+	a := &announcer{node: n, opened: dagwalk.Set{}}
+	announced := cid.NewSet()
+	for _, damaged := range []cid.Cid{small, large} {
+		damageFile(t, n, damaged)
+		check(t, a.entities(t.Context(), a.offeredPins(t.Context()), func(c cid.Cid) bool {
+			announced.Add(c)
+			return true
+		}))
+	}
+	if announced.Len() != 2 || len(n.Health()) > 0 {
+		t.Errorf("announced %v; findings: %v", announced.Keys(), n.Health())
 	}
 }

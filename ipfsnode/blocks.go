@@ -55,6 +55,9 @@ func (n *Node) LocalLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64
 	return links, size, err
 }
 
+// IsLeaf reports whether a block is known to have no links. It does not read the block.
+func (n *Node) IsLeaf(c cid.Cid) bool { return n.store.IsLeaf(c) }
+
 // localLinks returns the links in a block, and the size of the block in bytes. If the
 // block is not on disk, it returns ipld.ErrNotFound.
 func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64, error) {

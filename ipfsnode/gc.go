@@ -22,12 +22,17 @@ import (
 // unlisted data and those of running calls of Add and Pin. If it cannot read a pinned block that can have
 // links, it deletes nothing. If such a block is lost, see gaps.go. GC does not look at known leaves.
 func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
+	return n.collect(ctx, n.neededBlocks)
+}
+
+// collect deletes the blocks that are not in the set that needed returns.
+func (n *Node) collect(ctx context.Context, needed func(context.Context) (*store.BlockSet, error)) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
 		if err := n.prepareDeletion(ctx); err != nil {
 			yield(cid.Undef, err)
 			return
 		}
-		n.store.Collect(ctx, n.neededBlocks)(yield)
+		n.store.Collect(ctx, needed)(yield)
 	}
 }
 
@@ -168,15 +173,6 @@ type autoGC struct {
 	garbage, used uint64     // values of Node.garbage and store.Taken after the last garbage collection
 }
 
-func (n *Node) nearlyFull() bool {
-	used, limit := n.store.Taken(), n.cfg.StorageMax()
-	if free, err := n.store.Free(); err == nil {
-		available := used + free - min(free, n.cfg.KeepFree)
-		limit = min(limit, available)
-	}
-	return used > 0 && (used >= limit-limit/10 || n.store.Inodes().Lack(1))
-}
-
 // noteGarbage records that a failed operation has left unused blocks.
 func (n *Node) noteGarbage(err *error) {
 	if *err != nil {
@@ -221,7 +217,12 @@ func (n *Node) makeSpaceForBlock(ctx context.Context, isUpload bool) {
 
 // isFull reports whether a large block would exceed StorageMax, or leave less than KeepFree, or too few inodes.
 func (n *Node) isFull() bool {
-	if n.store.Taken()+pinset.MaxSentBlock > n.cfg.StorageMax() || n.store.Inodes().Lack(1) {
+	return n.store.Taken()+pinset.MaxSentBlock > n.cfg.StorageMax() || n.isDiskFull()
+}
+
+// isDiskFull is like isFull, but ignores StorageMax.
+func (n *Node) isDiskFull() bool {
+	if n.store.Inodes().Lack(1) {
 		return true
 	}
 	free, err := n.store.Free()

@@ -263,24 +263,6 @@ func TestGarbageOfAFailedWriteIsCollected(t *testing.T) {
 	}
 }
 
-func TestAutoGCRunsNearTheLimit(t *testing.T) {
-	n := testNode(t, func(c *Config) { c.StorageMax = func() uint64 { return 10 << 20 } })
-	add(t, n, file(noise(24, 5<<20)), pinset.AddOptions{CIDVersion: 1}, "old")
-	if n.nearlyFull() {
-		t.Error("half full")
-	}
-
-	add(t, n, file(noise(25, 4<<20+300<<10)), pinset.AddOptions{CIDVersion: 1}, "")
-	if !n.nearlyFull() {
-		t.Error("not nearly full")
-	}
-
-	n.makeSpace(t.Context())
-	if got := used(t, n); got > 6<<20 || n.nearlyFull() {
-		t.Errorf("%d bytes in use after the collection", got)
-	}
-}
-
 // Followed folders, edits and the proxy import their blocks without Add.
 func TestEveryUploadAsksForRoom(t *testing.T) {
 	block := merkledag.NewRawNode(noise(1, 200_000))

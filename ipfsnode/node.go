@@ -41,6 +41,8 @@ type Config struct {
 	Listen     []ma.Multiaddr                      // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
 	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take; called before each new block is stored
 	MakeRoom   func(context.Context)               // called when data from a user has reached StorageMax or KeepFree; it can unpin data, which is then collected; may be nil
+	LacksRoom  func() bool                         // reports whether the caller holds data back for lack of space; may be nil
+	BeforeGC   func(context.Context) error         // pins what must outlast a garbage collection that can wait; may be nil
 	KeepFree   uint64                              // disk space in bytes that must stay free for other programs
 	SendRate   uint64                              // limit for sending blocks, in bytes per second; 0 means no limit
 	FetchRate  uint64                              // limit for fetching blocks, in bytes per second; 0 means no limit
@@ -218,7 +220,7 @@ func (n *Node) Close() error {
 }
 
 // Run does the node's background work until ctx ends: it checks the pins, and collects
-// garbage when the disk is nearly full. It continues if the disk is full or read-only.
+// garbage. It continues if the disk is full or read-only.
 func (n *Node) Run(ctx context.Context) error {
 	if err := n.store.Recover(ctx); err != nil && ctx.Err() == nil && !store.IsDiskError(err) {
 		return err
@@ -233,6 +235,7 @@ func (n *Node) Run(ctx context.Context) error {
 			n.cfg.Log.Warn("cannot look for data that no pin lists, will retry before the next garbage collection", "err", err)
 		}
 	})
+	wg.Go(func() { n.collectAlways(ctx) })
 	if n.announcer != nil {
 		wg.Go(func() { n.announcer.run(ctx) })
 	}
@@ -245,9 +248,6 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 
 		n.swarm.dropFormerMembers()
-		if n.nearlyFull() {
-			n.makeSpace(ctx)
-		}
 		if err := n.renewList(); err != nil {
 			n.cfg.Log.Debug("cannot write the list of pins next to the blocks, will retry", "err", err)
 		}

@@ -31,7 +31,7 @@ var (
 	unlistedBucket = []byte("found")  // roots of unlisted data, in the same form as pins
 	labelsBucket   = []byte("labels") // see Label; the keys are CIDs
 	gapsBucket     = []byte("gaps")   // the gaps that the unlisted data had after the last search; the keys are CIDs
-	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey and staleKey
+	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, staleKey and unpinnedKey
 )
 
 func openPins(dir string) (*pins, error) {
@@ -178,7 +178,7 @@ func (p *pins) remove(c cid.Cid, mode pinset.Mode) error {
 		if err := checkMode(tx, c, mode); err != nil {
 			return err
 		}
-		return errors.Join(tx.Bucket(pinsBucket).Delete(c.Bytes()), tx.Bucket(labelsBucket).Delete(c.Bytes()))
+		return errors.Join(noteUnpin(tx), tx.Bucket(pinsBucket).Delete(c.Bytes()), tx.Bucket(labelsBucket).Delete(c.Bytes()))
 	})
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"os"
+	"time"
 
 	"github.com/ipfs/boxo/datastore/dshelp"
 	"github.com/ipfs/go-cid"
@@ -67,6 +69,24 @@ func (s *Store) Unneeded(ctx context.Context, mark func(context.Context) (*Block
 		}
 	}
 	return blocks, nil
+}
+
+// AddYoung adds the blocks to a set that were stored within the given time of now, also for a second
+// time. It reports whether the set lacked any.
+func (s *Store) AddYoung(ctx context.Context, set *BlockSet, now time.Time, age time.Duration) (added bool, err error) {
+	for c, err := range s.All(ctx) {
+		if err != nil {
+			return false, err
+		}
+		if set.Has(c.Hash()) {
+			continue
+		}
+		if info, err := os.Stat(s.pathOf(c.Hash())); err != nil || now.Sub(info.ModTime()).Abs() < age {
+			set.Add(c)
+			added = true
+		}
+	}
+	return added, nil
 }
 
 // HasBlocks reports whether the store may contain blocks.

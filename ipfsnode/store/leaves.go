@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"math/bits"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 
@@ -60,8 +59,7 @@ func (s *Store) StatLeaf(c cid.Cid) (size int, ok bool) {
 	if !s.usage.isExact() { // a power cut can have damaged the block
 		return 0, false
 	}
-	key := keyOf(c.Hash())
-	info, err := os.Stat(filepath.Join(s.cfg.Dir, shardOf(key), key.BaseNamespace()+".data"))
+	info, err := os.Stat(s.pathOf(c.Hash()))
 	return size, err == nil && info.Size() == int64(size)
 }
 

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/ipfs/boxo/blockstore"
 	"github.com/ipfs/boxo/datastore/dshelp"
@@ -272,6 +273,9 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 	if exists && s.isUnreadable(hash) {
 		return true, s.replace(ctx, hash, data)
 	}
+	if exists {
+		_ = os.Chtimes(s.pathOf(hash), time.Time{}, time.Now()) // for AddYoung; a block without a pin has no guarantee
+	}
 	if err != nil || exists {
 		return false, err
 	}
@@ -288,6 +292,12 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 	s.measureShard(shardOf(key))
 	s.written.Add(1)
 	return true, nil
+}
+
+// pathOf returns the file of a block.
+func (s *Store) pathOf(hash multihash.Multihash) string {
+	key := keyOf(hash)
+	return filepath.Join(s.cfg.Dir, shardOf(key), key.BaseNamespace()+".data")
 }
 
 func (s *Store) lockBlock(hash multihash.Multihash) (unlock func()) {

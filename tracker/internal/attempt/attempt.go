@@ -218,7 +218,7 @@ func (a *Attempt) pinnedCID() cid.Cid { return a.entry.PinnedCID(a.lease.CID()) 
 // giveBack turns the blocks of a DAG that has filled the quota, against what it has declared, into
 // garbage. The DAG is fetched again only if there is more space than now.
 func (a *Attempt) giveBack(e *ledger.Entry, s quota.Space) {
-	e.Garbage = a.Node.KeepsUnpinned() // other nodes collect by themselves when they are nearly full
+	e.Garbage = a.Node.KeepsUnpinned() // other nodes collect by themselves when they lack room
 	e.Expected = max(e.Expected, s.Lent-min(s.Lent, s.Used)+1)
 }
 
