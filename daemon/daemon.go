@@ -136,7 +136,7 @@ type Daemon struct {
 	stewards       *identity.Stewards
 	timed          *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
 	record         *members.Record
-	store          ds.Datastore // stores status reports, offline times, events and the history
+	store          ds.Batching // stores status reports, offline times, events and the history
 	network        *gossip.Network
 	members        *members.Members
 	fetcher        *fetch.Fetcher

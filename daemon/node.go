@@ -106,6 +106,14 @@ func (n *ipfsNode) Keep() (keep func(cid.Cid), end func()) {
 	return func(cid.Cid) {}, func() {}
 }
 
+// IsLeaf reports whether a block is known to have no links. Only the embedded node knows more than the CID says.
+func (n *ipfsNode) IsLeaf(c cid.Cid) bool {
+	if e, ok := n.Node.(*ipfsnode.Node); ok {
+		return e.IsLeaf(c)
+	}
+	return c.Type() == cid.Raw
+}
+
 func (n *ipfsNode) Health() []health.Finding {
 	if e, ok := n.Node.(*ipfsnode.Node); ok {
 		return e.Health()
@@ -162,6 +170,13 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 			if d.ready.Load() {
 				d.tracker.MakeMoreRoom(ctx)
 			}
+		},
+		LacksRoom: func() bool { return d.ready.Load() && d.tracker.LacksRoom() },
+		BeforeGC: func(ctx context.Context) error {
+			if !d.ready.Load() {
+				return errors.New("the peer has not started yet")
+			}
+			return d.tracker.KeepFetched(ctx)
 		},
 		Public: func() bool {
 			return d.ready.Load() && cfg.IPFS.Public && d.state.Authority().Policy().Public

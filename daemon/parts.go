@@ -136,7 +136,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		},
 	})
 
-	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Log: d.log})
+	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Store: d.store, Public: d.servesStrangers, Log: d.log})
 	if err := d.openRepair(ctx); err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "network", run: d.network.Run, health: d.network.Health},
 		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health},
 		{name: "IPFS node", run: d.node.run, health: d.node.Health},
-		{name: "blocks for strangers", run: d.pinned.Run, health: d.checkAnnouncements},
+		{name: "blocks for strangers", run: func(ctx context.Context) error { return d.pinned.Run(ctx, d.tracker) }, health: d.checkAnnouncements},
 		{name: "settings", health: d.settings.Health},
 		{name: "key", health: d.checkSteward},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
@@ -263,6 +263,7 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
 		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
 		ConfirmSplit:   func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmSplit(ctx, p) },
+		CopyChanged:    d.pinned.CopyChanged,
 		Restored:       d.repair.CheckSoon,
 		Suspect:        d.repair.CheckSoon,
 		Keep:           d.keep(),

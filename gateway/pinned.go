@@ -1,8 +1,8 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
-	"hash/maphash"
 	"iter"
 	"log/slog"
 	"maps"
@@ -10,7 +10,10 @@ import (
 	"sync"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -18,9 +21,9 @@ import (
 )
 
 const (
-	indexTimeout     = time.Second // how long after the start of an update requests still wait for it
-	indexPauseFactor = 10          // after an update, the index pauses this many times as long as the update took
-	indexReads       = 4           // number of blocks that an update reads at the same time
+	indexTimeout   = time.Second // how long after the start of an update requests still wait for it
+	indexRetry     = time.Minute // time until a failed update is repeated
+	publicInterval = time.Minute // time between two checks whether this peer serves strangers, unless one asks
 )
 
 // PinnedConfig contains the parts of the program that PinnedBlocks uses.
@@ -29,54 +32,93 @@ type PinnedConfig struct {
 		PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	}
 	Node interface {
-		Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error]
 		LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
+		// IsLeaf reports whether a block is known to have no links, without reading it.
+		IsLeaf(c cid.Cid) bool
 	}
-	Log *slog.Logger
+	Store  ds.Batching
+	Public func(context.Context) bool // reports whether this peer serves strangers
+	Log    *slog.Logger
+}
+
+// Copies tells which DAGs this peer keeps for the cluster; see tracker.Tracker.
+type Copies interface {
+	WholeCopies(ctx context.Context) iter.Seq2[cid.Cid, error]
+	HasCopy(ctx context.Context, c cid.Cid) (exists, whole bool, err error)
 }
 
 // PinnedBlocks tells which blocks on this peer's IPFS node belong to a pin of the cluster. Strangers
-// get no others, because the node also has the trash and garbage. It is safe for concurrent use.
+// get no others, because the node also has the trash, garbage and its owner's files. It is safe for
+// concurrent use.
 //
-// It remembers one pin for each block, and looks that pin up for each request. So a removal takes
-// effect at once. The index is empty until the first request, and only requests cause updates.
+// It adds each copy to an index on disk once the copy is complete. A request finds the copies with
+// its block there, and looks their pins up. So a removal takes effect at once. The index is
+// updated only while this peer serves strangers.
 type PinnedBlocks struct {
-	cfg  PinnedConfig
-	seed maphash.Seed
-	wake chan struct{}
-
-	indexed map[cid.Cid]bool // pins whose blocks are in roots; only Run uses it
+	cfg   PinnedConfig
+	index linkIndex
+	wake  chan struct{}
 
 	mu      sync.Mutex
-	roots   map[uint64]*cid.Cid // maps the hash of a block to a pin that contains it
-	stale   bool                // whether a pin in roots is gone; another pin may contain its blocks
-	updated chan struct{}       // closed when requests should stop waiting for the next update
+	changed map[cid.Cid]bool // copies that wait for the next update; nil if that must look at all
+	began   time.Time        // start of the running update, or zero
+	updated chan struct{}    // closed and replaced after each update
 }
 
-// NewPinnedBlocks returns an empty index. The caller must call Run.
+// NewPinnedBlocks opens the index. The caller must call Run.
 func NewPinnedBlocks(cfg PinnedConfig) *PinnedBlocks {
-	return &PinnedBlocks{
-		cfg: cfg, seed: maphash.MakeSeed(), wake: make(chan struct{}, 1),
-		indexed: map[cid.Cid]bool{}, roots: map[uint64]*cid.Cid{}, updated: make(chan struct{}),
+	x := &PinnedBlocks{cfg: cfg, wake: make(chan struct{}, 1), updated: make(chan struct{})}
+	recent, _ := lru.New[blockID, cid.Cid](recentParents) // fails only if the size is not positive
+	x.index = linkIndex{store: cfg.Store, read: x.children, recent: recent}
+	return x
+}
+
+// CopyChanged tells that the result of Copies.HasCopy has changed. It does not block.
+func (x *PinnedBlocks) CopyChanged(root cid.Cid) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.changed != nil {
+		x.changed[root] = true
+		wait.Signal(x.wake)
 	}
 }
 
-// Has reports whether a block belongs to a pin of the cluster. If it does not know, it returns
-// false. Call it only for blocks that the node has, because other blocks cause needless updates.
+// Has reports whether a block belongs to a pin of the cluster. If it does not know, it returns false.
 func (x *PinnedBlocks) Has(ctx context.Context, k cid.Cid) bool {
-	if x.isKnown(ctx, k) || x.IsPinned(ctx, k) {
-		return true
+	isPinned := func(root cid.Cid) bool { return x.isRecursive(ctx, root) }
+	for timeout := time.After(indexTimeout); ; {
+		updated := x.nextUpdate() // first, because an update can end during the search
+		if x.index.contains(ctx, k, isPinned) || x.IsPinned(ctx, k) {
+			return true
+		}
+		if updated == nil {
+			return false
+		}
+
+		select {
+		case <-updated:
+		case <-timeout:
+			return x.index.contains(ctx, k, isPinned)
+		case <-ctx.Done():
+			return false
+		}
 	}
+}
+
+// nextUpdate returns a channel that is closed after an update, or nil if none is worth waiting for.
+func (x *PinnedBlocks) nextUpdate() <-chan struct{} {
 	x.mu.Lock()
-	updated := x.updated
-	x.mu.Unlock()
-	wait.Signal(x.wake)
-	select {
-	case <-updated:
-	case <-ctx.Done():
-	case <-time.After(indexTimeout): // Run may have ended
+	defer x.mu.Unlock()
+	switch running := !x.began.IsZero(); {
+	case running && time.Since(x.began) > indexTimeout:
+		return nil
+	case running, len(x.changed) > 0:
+		return x.updated
+	case x.changed == nil: // the cluster has just become public
+		wait.Signal(x.wake)
+		return x.updated
 	}
-	return x.isKnown(ctx, k)
+	return nil
 }
 
 // IsPinned reports whether the cluster has a pin of exactly this CID.
@@ -97,132 +139,110 @@ func (x *PinnedBlocks) pinsOf(ctx context.Context, c cid.Cid) []pinset.Pin {
 	return slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return p.Expired(time.Now()) })
 }
 
-// hash ignores the codec, because the index of a split pin links to all blocks as raw ones.
-func (x *PinnedBlocks) hash(k cid.Cid) uint64 { return maphash.Bytes(x.seed, k.Hash()) }
-
-func (x *PinnedBlocks) isKnown(ctx context.Context, k cid.Cid) bool {
-	x.mu.Lock()
-	root := x.roots[x.hash(k)]
-	x.mu.Unlock()
-	if root == nil {
-		return false
-	}
-	if x.isRecursive(ctx, *root) {
-		return true
-	}
-
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.stale = true
-	return false
-}
-
-// Run updates the index when a request needs it, until ctx ends.
-func (x *PinnedBlocks) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-x.wake:
-		case <-ctx.Done():
-			return nil
+// Run keeps the index in step with the copies until ctx ends.
+func (x *PinnedBlocks) Run(ctx context.Context, copies Copies) error {
+	warn := rate.Sometimes{Interval: time.Hour}
+	var retry time.Time // when to look at all copies again; zero unless an update has failed
+	_ = wait.Loop{Wake: x.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		if !x.cfg.Public(ctx) {
+			x.mu.Lock()
+			defer x.mu.Unlock()
+			x.changed = nil
+			return publicInterval, nil
 		}
 
-		start := time.Now()
-		updated := x.updated // only Run changes it
-		release := sync.OnceFunc(func() { close(updated) })
-		slow := time.AfterFunc(indexTimeout, release)
-		if err := x.update(ctx); err != nil && ctx.Err() == nil {
-			x.cfg.Log.Debug("cannot list the pins of the IPFS node, so strangers may not get new files", "err", err)
+		changed := x.beginUpdate()
+		defer x.endUpdate()
+		if !retry.IsZero() && time.Now().After(retry) {
+			changed = nil
+			retry = time.Time{}
 		}
 
-		slow.Stop()
-		release()
-		x.pause(ctx, indexPauseFactor*time.Since(start))
-	}
-}
-
-// pause waits between two updates. Only near its end do requests wait for the next update.
-func (x *PinnedBlocks) pause(ctx context.Context, d time.Duration) {
-	end := min(d, indexTimeout/2)
-	_ = wait.Sleep(ctx, d-end) // fails if ctx ends
-	x.mu.Lock()
-	x.updated = make(chan struct{})
-	x.mu.Unlock()
-	_ = wait.Sleep(ctx, end)
-}
-
-// update adds the pins that are new on the node. After a removal, it reads all pins again.
-func (x *PinnedBlocks) update(ctx context.Context) error {
-	x.mu.Lock()
-	stale := x.stale
-	x.stale = false
-	x.mu.Unlock()
-	if stale {
-		x.forgetRemoved(ctx)
-	}
-
-	var fresh []cid.Cid
-	for pin, err := range x.cfg.Node.Pins(ctx) {
-		if err != nil {
-			return err
+		began := time.Now()
+		if err := x.update(ctx, copies, changed); err != nil && ctx.Err() == nil && retry.IsZero() {
+			warn.Do(func() {
+				x.cfg.Log.Warn("cannot list the blocks of a copy, so strangers may not get them; will retry", "err", err)
+			})
+			retry = time.Now().Add(max(indexRetry, 10*time.Since(began)))
 		}
-		if pin.Mode == pinset.Recursive && !x.indexed[pin.CID] && x.isRecursive(ctx, pin.CID) {
-			fresh = append(fresh, pin.CID)
-		}
-	}
-
-	walked := map[cid.Cid]bool{} // versions share most of their blocks
-	for _, root := range fresh {
-		if err := x.add(ctx, root, walked); err != nil {
-			x.cfg.Log.Debug("cannot read a pin, so strangers get only a part of it", "cid", root, "err", err)
-			clear(walked)
-			continue
-		}
-		x.indexed[root] = true
-	}
+		return publicInterval, nil
+	})
 	return nil
 }
 
-// forgetRemoved drops the blocks of removed pins, and has all other pins read again.
-func (x *PinnedBlocks) forgetRemoved(ctx context.Context) {
-	maps.DeleteFunc(x.indexed, func(root cid.Cid, _ bool) bool { return !x.isRecursive(ctx, root) })
+func (x *PinnedBlocks) beginUpdate() (changed map[cid.Cid]bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	maps.DeleteFunc(x.roots, func(_ uint64, root *cid.Cid) bool { return !x.indexed[*root] })
-	clear(x.indexed)
+	changed = x.changed
+	x.changed = map[cid.Cid]bool{}
+	x.began = time.Now()
+	return changed
 }
 
-// add makes root the pin of its blocks, except below those in walked. It does not read the
-// leaves of files.
-func (x *PinnedBlocks) add(ctx context.Context, root cid.Cid, walked map[cid.Cid]bool) error {
-	note := func(k cid.Cid) {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.roots[x.hash(k)] = &root
+func (x *PinnedBlocks) endUpdate() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	close(x.updated)
+	x.updated = make(chan struct{})
+	x.began = time.Time{}
+}
+
+// update looks at the changed copies, or at all if changed is nil. It goes on after an error. It adds
+// before it removes, so that it need not read again what a new version shares with an old one.
+func (x *PinnedBlocks) update(ctx context.Context, copies Copies, changed map[cid.Cid]bool) (failed error) {
+	added, removed := copies.WholeCopies(ctx), x.index.roots(ctx, "")
+	if changed != nil {
+		added = func(yield func(cid.Cid, error) bool) {
+			maps.Keys(changed)(func(root cid.Cid) bool { return yield(root, nil) })
+		}
+		removed = added
 	}
 
-	isNew := func(k cid.Cid) bool {
-		if walked[k] {
-			return false
+	for root, err := range added {
+		whole := false
+		if err == nil {
+			_, whole, err = copies.HasCopy(ctx, root)
 		}
-		note(k)
-		if k.Type() == cid.Raw {
-			return false
+		if err == nil && whole {
+			err = x.index.add(ctx, root)
 		}
-		walked[k] = true
-		return true
+		failed = cmp.Or(failed, err)
 	}
 
-	return dagwalk.Walk(ctx, root, indexReads, isNew, func(ctx context.Context, l pinset.Link) ([]pinset.Link, error) {
-		data, err := x.cfg.Node.LocalBlock(ctx, l.CID)
-		if err != nil {
-			return nil, err
+	for root, err := range removed {
+		exists := false // a damaged copy exists, and keeps its entries
+		if err == nil {
+			exists, _, err = copies.HasCopy(ctx, root)
 		}
-		links, err := dagwalk.Links(l.CID, data)
-		leaves := map[cid.Cid]bool{}
-		for _, leaf := range dagwalk.Leaves(l.CID, data) {
-			leaves[leaf] = true
-			note(leaf)
+		if err == nil && !exists {
+			err = x.index.remove(ctx, root)
 		}
-		return slices.DeleteFunc(links, func(l pinset.Link) bool { return leaves[l.CID] }), err
-	})
+		failed = cmp.Or(failed, err)
+	}
+	return failed
+}
+
+// children implements linkIndex.read.
+func (x *PinnedBlocks) children(ctx context.Context, k cid.Cid) (inner, leaves []dagwalk.Ref, err error) {
+	if x.cfg.Node.IsLeaf(k) {
+		return nil, nil, nil
+	}
+	data, err := x.cfg.Node.LocalBlock(ctx, k)
+	if err != nil {
+		return nil, nil, err
+	}
+	links, _ := dagwalk.Links(k, data) // another attempt would not know the format either
+
+	chunks := dagwalk.Set{}
+	for _, chunk := range dagwalk.Leaves(k, data) {
+		chunks.Visit(chunk)
+	}
+	for _, l := range dagwalk.NewLinks(dagwalk.Refs(links), dagwalk.Set{}.Visit) {
+		if chunks.Has(l.CID) || x.cfg.Node.IsLeaf(l.CID) {
+			leaves = append(leaves, l)
+		} else {
+			inner = append(inner, l)
+		}
+	}
+	return inner, leaves, nil
 }

@@ -47,6 +47,8 @@ type Config struct {
 	// Restored is called when a copy comes back from the trash, where nothing has checked its
 	// blocks. It must not block, and can be nil.
 	Restored func(cid.Cid)
+	// CopyChanged is called when the result of Tracker.HasCopy may have changed. It must not block, and can be nil.
+	CopyChanged func(cid.Cid)
 
 	// Suspect has a copy checked soon, because it may have lost blocks. It must not block, and may be nil.
 	Suspect func(cid.Cid)

@@ -65,7 +65,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	}
 
 	t.account, err = account.Open(ctx, account.Config{
-		Ledger: led, Store: deps.Ledger, Node: t.node, MayCollect: cfg.CollectGarbage != nil,
+		Ledger: led, Store: deps.Ledger, Node: t.node, MayCollect: cfg.CollectGarbage != nil, CopyChanged: cfg.CopyChanged,
 		Lent: cfg.Lent, Reserve: cfg.Reserve, TrafficLimits: cfg.TrafficLimits, Restored: cfg.Restored, Suspect: cfg.Suspect, Log: cfg.Log,
 	})
 	if err != nil {

@@ -28,6 +28,7 @@ type Config struct {
 	TrafficLimits func() quota.TrafficLimits
 	MayCollect    bool // the node's owner lets pinfold collect garbage
 	Restored      func(cid.Cid)
+	CopyChanged   func(cid.Cid)
 	Suspect       func(cid.Cid)
 	Log           *slog.Logger
 }
@@ -146,6 +147,10 @@ func (a *Account) Write(ctx context.Context, d Durability, changes ...ledger.Cha
 		isRestored := c.Old.InTrash() && !c.New.InTrash() && c.New.State == pinset.StatusPinned
 		if isRestored && a.cfg.Restored != nil {
 			a.cfg.Restored(c.CID)
+		}
+		hasChanged := c.Old.Held() != c.New.Held() || c.Old.Exists() != c.New.Exists()
+		if hasChanged && a.cfg.CopyChanged != nil {
+			a.cfg.CopyChanged(c.CID)
 		}
 	}
 
