@@ -286,7 +286,8 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 // unknownRemovedName is like unknownName for removed pins.
 func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
 	hint := "list removed pins with: pinfold pin ls --removed"
-	owner := pinset.ListOwner + strings.TrimPrefix(name, pinset.ListOwner)
+	list, _ := pinset.RoleList.NameOf(name)
+	owner := pinset.ListOwner + list
 	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
 		if err == nil {
 			hint = fmt.Sprintf("it is a list. To bring back all its removed rows: pinfold pin restore --all --owner %q", owner)
