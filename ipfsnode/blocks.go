@@ -62,7 +62,7 @@ func (n *Node) IsLeaf(c cid.Cid) bool { return n.store.IsLeaf(c) }
 // block is not on disk, it returns ipld.ErrNotFound.
 func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64, error) {
 	if c.Type() == cid.Raw {
-		size, err := n.store.GetSize(ctx, c)
+		size, err := n.store.RawSize(ctx, c)
 		return nil, uint64(max(size, 0)), err
 	}
 	if size, ok := n.store.StatLeaf(c); ok {

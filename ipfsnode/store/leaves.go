@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
@@ -63,12 +64,39 @@ func (s *Store) StatLeaf(c cid.Cid) (size int, ok bool) {
 	return size, err == nil && info.Size() == int64(size)
 }
 
-// NoteLeaf remembers a block if it is a dag-pb leaf. Its data must match its hash.
+// RawSize is like GetSize, but checks the block if its file may be cut short. Parts link to dag-pb
+// leaves under raw CIDs, so no walk would open them.
+func (s *Store) RawSize(ctx context.Context, c cid.Cid) (int, error) {
+	size, err := s.GetSize(ctx, c)
+	if err != nil {
+		return size, err
+	}
+
+	intact, known := s.leaves.size(c.Hash())
+	if known && size != intact || s.awaitsRecovery(c.Hash()) {
+		_, err = s.Get(ctx, c)
+	}
+	return size, err
+}
+
+// awaitsRecovery reports whether a power cut can have damaged a block, and Recover has not ended.
+func (s *Store) awaitsRecovery(h multihash.Multihash) bool {
+	if s.usage.isExact() {
+		return false
+	}
+	info, err := os.Stat(s.pathOf(h))
+
+	s.usage.mu.Lock()
+	defer s.usage.mu.Unlock()
+	return err != nil || info.ModTime().After(s.usage.saved.Synced.Add(-syncMargin))
+}
+
+// NoteLeaf remembers a block if it is a dag-pb leaf, under whichever CID. Its data must match its hash.
 func (s *Store) NoteLeaf(b blocks.Block) {
 	if _, inline := inlineData(b.Cid()); inline {
 		return
 	}
-	if b.Cid().Type() == cid.DagProtobuf && hasOnlyData(b.RawData()) {
+	if hasOnlyData(b.RawData()) {
 		s.leaves.add(b.Cid().Hash(), len(b.RawData()))
 	}
 }

@@ -3,12 +3,14 @@ package store
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 
+	"github.com/ipfs/boxo/ipld/merkledag"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -312,5 +314,30 @@ func TestCrashTakesNoSpace(t *testing.T) {
 	b.put(t, b.NewSession(), block(3, 300))
 	if err := b.NewSession().Put(t.Context(), block(4, 300)); pinset.KindOf(err) != pinset.KindRefused {
 		t.Errorf("a block beyond the limit: %v", err)
+	}
+}
+
+func TestTruncatedLeafDoesNotCountUnderARawCID(t *testing.T) {
+	for _, powerCut := range []bool{false, true} {
+		dir := t.TempDir()
+		b := openStore(t, dir)
+		leaf := merkledag.NewRawNode(merkledag.NodeWithData(make([]byte, 800)).RawData())
+		b.put(t, b.NewSession(), leaf)
+
+		key := keyOf(leaf.Cid().Hash())
+		err := os.Truncate(filepath.Join(b.cfg.Dir, shardOf(key), key.BaseNamespace()+".data"), 100)
+		if powerCut {
+			b.crash(t)
+			err = errors.Join(err, os.Remove(b.leaves.path))
+			b = openStore(t, dir)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if size, err := b.RawSize(t.Context(), leaf.Cid()); err == nil {
+			t.Errorf("power cut %t: the block counts with %d bytes", powerCut, size)
+		}
+		b.close(t)
 	}
 }
