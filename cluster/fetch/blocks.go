@@ -154,6 +154,11 @@ func (b *Blocks) Get(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	return b.remote(ctx, root, k)
 }
 
+// Local is like Get, but asks no member.
+func (b *Blocks) Local(ctx context.Context, k cid.Cid) ([]byte, error) {
+	return b.stored(ctx, cid.Undef, k)
+}
+
 // stored returns a block from this peer's IPFS node. If that fails, a copy of root is suspect.
 // It is the only source of the blocks that this peer sends to members.
 func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {

@@ -5,6 +5,7 @@
 //
 //   - handover.go: the parts go through a spool (spool.go) to their holders. A pin gets its
 //     manifest only when all that this peer has read have arrived.
+//   - predecessor.go: the version in whose parts the blocks stay.
 //   - holes.go: data that no member has had completely, and holes that turn up.
 //   - add.go: data that a user adds goes that way as it is read.
 //   - coverage.go: which files are in the parts that lack copies.

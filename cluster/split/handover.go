@@ -96,6 +96,10 @@ func (h *handover) findVersions(ctx context.Context) error {
 		return err
 	}
 
+	if last, found := predecessorOf(h.parent, all); found {
+		h.inherit(ctx, last)
+	}
+
 	h.shared = map[cid.Cid]bool{}
 	owner := h.parent.OwnerOfParts()
 	versions := slices.DeleteFunc(all, func(p pinset.Pin) bool { return p.Manifest == "" || p.OwnerOfParts() != owner })
@@ -177,7 +181,7 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	}
 	var indexed []parts.Listing
 	if unit[0].Index {
-		indexed, h.unread = h.unread, nil
+		indexed = h.takeIndexed(unit[0])
 	}
 
 	listed := make([]parts.Listing, len(unit))
@@ -198,12 +202,35 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 		return err
 	}
 
+	base := unit[0].Base
 	g.Go(func() error {
 		defer remove()
+		defer h.watchBase(ctx, listed[0].CID, base)()
 		h.remindHolders(ctx, listed)
 		return h.await(ctx, listed, parent.Raid)
 	})
 	return nil
+}
+
+// takeIndexed removes the parts whose own blocks are in an index part from h.unread, and returns them.
+// The manifest takes all that are left.
+func (h *handover) takeIndexed(index parts.Part) (indexed []parts.Listing) {
+	isLast := parts.IsManifest(index.Block)
+	has := cid.NewSet()
+	for _, e := range index.Entries {
+		has.Add(e.CID)
+	}
+
+	var rest []parts.Listing
+	for _, l := range h.unread {
+		if isLast || has.Has(parts.Raw(l.CID)) {
+			indexed = append(indexed, l)
+		} else {
+			rest = append(rest, l)
+		}
+	}
+	h.unread = rest
+	return indexed
 }
 
 // writeNew writes the pins of those parts that no other version has. They say what they belong to, if

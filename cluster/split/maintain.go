@@ -45,6 +45,7 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 	}
 
 	s.forgetOthers(parents)
+	s.partBlocks.keepOnly(parents)
 	for _, p := range parents {
 		if p.IsPlaceholder() || p.Expired(s.members.Now()) {
 			continue

@@ -79,8 +79,9 @@ type Splitter struct {
 	spool   *Spool
 	wake    chan struct{} // makes maintain run
 
-	handovers stall.Watch
-	turnedUp  sync.Map // maps the CIDv1 of each hole that is large enough to be cut to its size in bytes
+	handovers  stall.Watch
+	partBlocks partBlocks
+	turnedUp   sync.Map // maps the CIDv1 of each hole that is large enough to be cut to its size in bytes
 
 	writing slowLock // held while the parts of a finished pin are written or removed
 

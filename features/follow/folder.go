@@ -299,8 +299,8 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	return next.index, nil
 }
 
-// replayer returns a function for folder.Import.Known. The parts of the last version stay only if
-// all blocks come in the same order, so a link to an unchanged file is not enough.
+// replayer returns a function for folder.Import.Known. A block of the last version stays in its part
+// only if it comes again, so a link to an unchanged file is not enough.
 func (p *folderPass) replayer(ctx context.Context, next *indexer) func(string, folder.Stamp) files.Node {
 	last := p.last
 	return func(at string, stamp folder.Stamp) files.Node {

@@ -40,13 +40,14 @@ func ScaleFor(lent uint64, raid pinset.Raid) uint8 {
 	return scale
 }
 
-// Cutter receives the blocks of a DAG, children first, and cuts them into parts. It keeps at
-// most one data part and one index part in memory. It is not safe for concurrent use.
+// Cutter receives the blocks of a DAG, children first, and cuts them into parts. It keeps
+// the data of only a few parts in memory. It is not safe for concurrent use.
 type Cutter struct {
 	shift uint8
 	raid  pinset.Raid
 	emit  func([]Part) error
 	prior *Prior // can be nil
+	old   heritage
 
 	seen        map[cid.Cid]bool
 	data, index run
@@ -61,12 +62,23 @@ type Cutter struct {
 type run struct {
 	entries []Entry
 	weight  uint64
+	isIndex bool
+}
+
+// take returns the run, and begins the next one.
+func (r *run) take() run {
+	taken := *r
+	*r = run{isIndex: r.isIndex}
+	return taken
 }
 
 // NewCutter returns a Cutter for a split pin, whose Scale must be set. It calls emit with each
 // part, or with all shards of a stripe. An error of emit ends the cutting.
 func NewCutter(parent pinset.Pin, emit func([]Part) error) *Cutter {
-	return &Cutter{shift: max(parent.Scale, 1) - 1, raid: parent.Raid, emit: emit, seen: map[cid.Cid]bool{}, emitted: map[cid.Cid]bool{}}
+	return &Cutter{
+		shift: max(parent.Scale, 1) - 1, raid: parent.Raid, emit: emit,
+		index: run{isIndex: true}, seen: map[cid.Cid]bool{}, emitted: map[cid.Cid]bool{},
+	}
 }
 
 // Bytes returns the size of the DAG so far, with repeated blocks counted once.
@@ -99,47 +111,66 @@ func (c *Cutter) add(e Entry, isInner bool) error {
 	c.seen[e.CID] = true
 	c.bytes += e.Size
 	e.isOpaque = !isInner && e.CID.Type() != cid.DagProtobuf
-	if !e.isUnread() { // a declared size can lie, so only the block itself shows that nothing is below it
-		e.CID = Raw(e.CID)
-	}
 	if isInner {
 		return c.extend(&c.index, e)
 	}
 	return c.extend(&c.data, e)
 }
 
+// extend adds an entry to its old part, or else to a run.
 func (c *Cutter) extend(r *run, e Entry) error {
-	weight, least := max(e.Size, uint64(minWeight)>>c.shift), uint64(minPart>>c.shift)
-	r.entries, r.weight = append(r.entries, e), r.weight+weight
-	if r == &c.data && len(r.entries) < c.raid.Data() {
+	if stays, err := c.stay(e, r.isIndex); stays || err != nil {
+		return err
+	}
+	if !e.isUnread() { // a declared size can lie, so only the block itself shows that nothing is below it
+		e.CID = Raw(e.CID)
+	}
+
+	weight := c.weightOf(e.Size)
+	r.entries = append(r.entries, e)
+	r.weight += weight
+	if !r.isIndex && len(r.entries) < c.raid.Data() {
 		return nil // a stripe with empty shards would waste space
 	}
-	if r.weight >= maxPart>>c.shift || r.weight >= least && hashOf(e.CID, 1)%least < weight {
-		return c.cut(r)
-	}
-	return nil
-}
 
-// cut ends a part. The blocks of data parts also go into the index, so that anybody can find out
-// what a lost part contained.
-func (c *Cutter) cut(r *run) error {
-	entries := r.entries
-	*r = (run{})
-	if len(entries) == 0 {
+	least := uint64(minPart >> c.shift)
+	isBoundary := r.weight >= least && hashOf(e.CID, 1)%least < weight
+	if !isBoundary && r.weight < maxPart>>c.shift {
 		return nil
 	}
 
-	p, err := newPart(entries, "")
+	full := r.take()
+	if c.old.postpone(full) {
+		return nil
+	}
+	return c.cut(full)
+}
+
+func (c *Cutter) weightOf(size uint64) uint64 { return max(size, uint64(minWeight)>>c.shift) }
+
+// cut makes a new part of a run. The blocks of data parts also go into the index, so that anybody can
+// find out what a lost part contained.
+func (c *Cutter) cut(r run) error {
+	if len(r.entries) == 0 {
+		return nil
+	}
+
+	p, err := newPart(r.entries, "")
 	if err != nil {
 		return err
 	}
-	if r == &c.data && c.raid != 0 {
+	if !r.isIndex && c.raid != 0 {
 		return c.cutStripe(p)
 	}
 
-	p.Index = r == &c.index
-	p.Unread = c.search != nil && slices.ContainsFunc(entries, Entry.isUnread)
+	p.Index = r.isIndex
+	p.Unread = c.mayHaveGaps(r.entries)
 	return c.pass([]Part{p})
+}
+
+// mayHaveGaps reports whether there can be blocks at or below some entries that nobody has.
+func (c *Cutter) mayHaveGaps(entries []Entry) bool {
+	return c.search != nil && slices.ContainsFunc(entries, Entry.isUnread)
 }
 
 // pass emits a part or the shards of a stripe, unless that was done before.
@@ -167,19 +198,29 @@ func (c *Cutter) list(l Listing, block Entry) error {
 	return c.extend(&c.index, block)
 }
 
-// flush ends the current parts.
+// flush makes new parts of all runs.
 func (c *Cutter) flush() error {
-	if err := c.cut(&c.data); err != nil {
-		return err
+	for _, current := range []*run{&c.data, &c.index} {
+		for _, r := range c.old.takeRuns(current) {
+			if err := c.cut(r); err != nil {
+				return err
+			}
+		}
 	}
-	return c.cut(&c.index)
+	return nil
 }
 
 // Finish cuts the last parts, and the manifest. It returns all parts, the manifest last.
 func (c *Cutter) Finish() ([]Listing, error) {
-	if err := c.flush(); err != nil {
+	if err := c.settle(&c.data); err != nil {
 		return nil, err
 	}
+	if err := c.settle(&c.index); err != nil {
+		return nil, err
+	}
+
+	// In the old order, the pages without a changed part stay.
+	slices.SortStableFunc(c.listed, func(a, b Listing) int { return c.old.rank[a.CID] - c.old.rank[b.CID] })
 	manifest, err := newManifest(c.listed)
 	if err == nil {
 		err = c.emit([]Part{manifest})
@@ -256,5 +297,9 @@ func (c *Cutter) read(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Li
 }
 
 func (c *Cutter) isEntry(l *ipld.Link) bool {
-	return c.raid == 0 && !isInline(l.Cid) && l.Size > 0 && l.Size <= max(uint64(maxSubtree)>>c.shift, smallestSubtree)
+	if c.raid != 0 || isInline(l.Cid) {
+		return false
+	}
+	isSmall := l.Size > 0 && l.Size <= max(uint64(maxSubtree)>>c.shift, smallestSubtree)
+	return isSmall && !c.old.hasOpened(l)
 }

@@ -54,7 +54,7 @@ func (c *Cutter) Keep(listed []Listing) {
 }
 
 // Rescue is like Walk for DAGs that can have holes. Both getters must return KindNotFound for a
-// block that does not come. A block that brief does not find is postponed until all else is emitted.
+// block that does not come. A block that brief does not find is postponed until all new parts are emitted.
 // If patient does not find it either, it is listed and emitted as a hole. The roots must exist.
 //
 // The error is KindRefused if there are more than MaxHoles.
@@ -77,6 +77,9 @@ func (c *Cutter) Rescue(ctx context.Context, brief, patient ipld.NodeGetter, roo
 		if err := c.walk(ctx, patient, nd, 0, 0); err != nil {
 			return err
 		}
+	}
+	if len(c.search.next) == 0 {
+		return nil
 	}
 	if err := c.flush(); err != nil {
 		return err

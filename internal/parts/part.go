@@ -4,8 +4,8 @@
 // A data part links to blocks without links, and to small subtrees. An index part links to all
 // other blocks. Only a subtree keeps its CID. A single block gets the raw CID of its hash, so that
 // no walk opens it to look for links.
-// Where a part ends depends only on the blocks near that place, so two versions of a DAG share
-// most parts. The package knows nothing about files or directories.
+// Where a new part ends depends only on the blocks near that place. In later versions, a block stays
+// in its part (inherit.go). The package knows nothing about files or directories.
 //
 // A manifest covers the whole DAG: each block is in a part, or at or below a listed hole.
 package parts
@@ -43,7 +43,7 @@ type Entry struct {
 	isOpaque bool // see Listing.Opaque
 }
 
-// isUnread reports whether the entry is a subtree, of which the Cutter knows only the link.
+// isUnread reports whether the entry is only a link, as for a subtree.
 func (e Entry) isUnread() bool { return e.Data == nil && e.Load == nil }
 
 // parallelLoads is the number of blocks that Loaded reads at the same time.
@@ -92,21 +92,20 @@ type Part struct {
 	Listing
 	Block   []byte // the part's own block
 	Entries []Entry
+	Base    cid.Cid // if defined, the entries that stay from this old part come without their data
 }
 
 // newPart returns the part that links to the entries. label follows the marker in its block.
 func newPart(entries []Entry, label string) (Part, error) {
 	nd := merkledag.NodeWithData([]byte(marker + label))
 	err := nd.SetCidBuilder(merkledag.V1CidPrefix())
-	p := Part{Entries: entries, Listing: Listing{Place: math.MaxUint64}}
+	p := Part{Entries: entries, Listing: Listing{Place: placeOf(entries)}}
 	for _, e := range entries {
 		if err == nil {
 			err = nd.AddRawLink("", &ipld.Link{Cid: e.CID, Size: e.Size})
 		}
 		p.Size += e.Size
 		p.Opaque = p.Opaque || e.isOpaque
-		// A changed part keeps most of its blocks, and so probably this place and its holders.
-		p.Place = min(p.Place, pinset.Place(max(1, hashOf(e.CID, 0))))
 	}
 
 	if err == nil {
@@ -114,6 +113,15 @@ func newPart(entries []Entry, label string) (Part, error) {
 	}
 	p.CID, p.Size = nd.Cid(), p.Size+uint64(len(p.Block))
 	return p, err
+}
+
+// placeOf returns the place of a new part. A part with mostly the same blocks probably gets the same.
+func placeOf(entries []Entry) pinset.Place {
+	place := pinset.Place(math.MaxUint64)
+	for _, e := range entries {
+		place = min(place, pinset.Place(max(1, hashOf(e.CID, 0))))
+	}
+	return place
 }
 
 func rawEntry(data []byte) Entry {

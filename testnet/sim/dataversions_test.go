@@ -3,8 +3,10 @@
 package sim_test
 
 import (
+	"context"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -190,5 +192,90 @@ func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
 				t.Errorf("%s is complete: %t", r.Pin.CID, isComplete)
 			}
 		}
+	})
+}
+
+// scattered returns a version of a split pin in which every fourth file differs.
+func (w *world) scattered(f *file, offset int) *file {
+	contents := slices.Clone(f.splitPin.contents)
+	for i := offset; i < len(contents); i += 4 {
+		contents[i] = append([]byte{byte(len(w.added))}, contents[i]...)
+	}
+	next := w.newFolder(contents...)
+	next.name = f.name
+	return next
+}
+
+// holdersOf returns who has each block of a split pin.
+func (w *world) holdersOf(f *file) map[string]string {
+	holders := map[string]string{}
+	for _, c := range w.computers {
+		held := c.held()
+		for hash := range f.blocks {
+			if slices.ContainsFunc(held, func(part *file) bool { return part.blocks[hash] > 0 }) {
+				holders[hash] += c.String()
+			}
+		}
+	}
+	return holders
+}
+
+func TestBlocksStayWhenTwoMembersCutAtOnce(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts")
+	withVersion(t, split, func(w *world, first *file, a, b *computer) {
+		time.Sleep(time.Minute)
+		before := w.holdersOf(first)
+		added, pinned, source := w.scattered(first, 0), w.scattered(first, 1), w.ipfs.Node()
+		pinned.putOn(w, source)
+
+		a.addWith(added, func() {
+			w.must(b.pin(pinned, "pin-update="+first.cid.String()))
+			w.expectSafe(pinned)
+		})
+		source.Stop()
+		w.expectSafe(added)
+		if !maps.Equal(w.holdersOf(first), before) {
+			t.Error("old blocks have got further holders")
+		}
+
+		w.must(a.remove(first))
+		time.Sleep(11 * time.Minute)
+		w.expectSafe(added)
+		w.expectSafe(pinned)
+	})
+}
+
+// addWith adds a version, and calls meanwhile when most of its files have been read.
+func (c *computer) addWith(f *file, meanwhile func()) {
+	c.w.must(c.addUntil(c.w.t.Context(), c.api, f, split+asVersion, meanwhile))
+}
+
+// The first add relies on holders who then vanish, so it must end. The second one brings their blocks.
+func TestVersionIsAddedWhileTheLastIsLost(t *testing.T) {
+	tiertest.Second(t, "several peers split data into parts")
+	withVersion(t, split, func(w *world, first *file, a, _ *computer) {
+		next := w.scattered(first, 0)
+		loseAll := func() {
+			time.Sleep(10 * time.Second)
+			for _, c := range w.computers[1:] {
+				c.shutDown()
+			}
+			w.divide(a)
+		}
+
+		var failed error
+		ctx, cancel := context.WithTimeout(w.t.Context(), 9*time.Minute)
+		defer cancel()
+		for _, err := range a.api.Add(ctx, next.folder(loseAll), options("cid-version=1&"+split+asVersion)) {
+			failed = err
+		}
+		if failed == nil || !strings.Contains(failed.Error(), "last version") {
+			w.t.Fatalf("the add has ended with %v", failed)
+		}
+
+		w.divide(a, w.computers[1])
+		w.computers[1].start()
+		time.Sleep(15 * time.Minute)
+		w.must(a.addFolder(next, split+asVersion))
 	})
 }
