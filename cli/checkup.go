@@ -90,15 +90,13 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 	case o.Reading:
 		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
 			Title: "the peer has just started, and has not counted the copies yet", Todo: pinset.Todo{Advice: "try again in half a minute"}})
+	case o.Counting:
+		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
+			Title: "the peer is counting the copies; these figures are from " + pinset.FormatRoughly(o.Age) + " ago", Todo: pinset.Todo{Advice: "try again in half a minute"}})
 	case o.State == overview.SafetySafe && o.Items > 0 && o.Fewest == 1:
 		result.findings = append(result.findings, health.Finding{Code: codeOneCopy, Severity: health.Info,
 			Title: "some pins are set to one copy, so one broken disk destroys them",
 			Todo:  pinset.Todo{Advice: "to keep more copies: pinfold pin add --replication 2 CID"}})
-	}
-
-	if age := result.overview.Age; age > 0 {
-		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
-			Title: "the copies were last counted " + pinset.FormatRoughly(age) + " ago"})
 	}
 	return result, nil
 }
@@ -184,14 +182,17 @@ func (k checkup) print(out io.Writer, more string) {
 
 func (k checkup) verdict(more string) string {
 	o, whatToDo := k.overview, "To see what to do: "+more
+	isCounted := !o.Reading && !o.Counting
 	switch {
-	case o.State == overview.SafetyUnknown && !o.Reading && o.Items > 0:
+	case o.State == overview.SafetyUnknown && isCounted && o.Items > 0:
 		return "This peer hears no other member, so it cannot tell whether your pins are safe.\n" + whatToDo
 	case o.State == overview.SafetyLost:
 		lost := o.Lost()
 		return fmt.Sprintf("Something is wrong: there is no copy online of %s.\n%s", count(lost, "item"), whatToDo)
 	case o.State == overview.SafetyShort, slices.ContainsFunc(k.findings, isProblem):
 		return "Something needs your attention.\n" + whatToDo
+	case o.Counting:
+		return "The peer is still counting the copies. Try again in half a minute."
 	case o.State == overview.SafetyUnknown:
 		return "It is not known yet whether your pins are safe.\nTo see why: " + more
 	case o.State == overview.SafetyBusy && awaited(o) != "":

@@ -72,6 +72,7 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 		{"too few copies", with(overview.SafetyShort), health.Info, "needs your attention", ""},
 		{"no copy online", with(overview.SafetyLost), health.Warning, "no copy online of 2 items", ""},
 		{"alone", with(overview.SafetyUnknown), health.Warning, "cannot tell whether your pins are safe", ""},
+		{"counting", overview.Overview{State: overview.SafetyUnknown, Counting: true, Items: 3}, health.Info, "still counting", "is counting the copies"},
 		{"starting", overview.Overview{State: overview.SafetyUnknown, Reading: true, Items: 3}, health.Info, "not known yet", "has just started"},
 		{"one copy", overview.Overview{State: overview.SafetySafe, Items: 3, Fewest: 1}, health.Info, "one broken disk", "one broken disk"},
 	} {

@@ -254,7 +254,7 @@ func countItems(c *cli.Context, running *client.Client) int {
 		return 0
 	}
 	o, err := client.Get(c.Context, running, overview.Get)
-	if err != nil || o.Reading {
+	if err != nil || o.Reading || o.Counting {
 		return 0
 	}
 	return o.Items

@@ -14,7 +14,7 @@
 //   - status/statusreport.go: each member publishes signed reports of the pins that it holds.
 //   - status/status.go: Status asks the connected members for their copies of a CID, and reads the
 //     reports of the others.
-//   - features/overview/survey.go: the survey finds the pins with missing copies.
+//   - features/overview/counter.go: the catalog finds the pins with missing copies.
 //
 // The package guarantees:
 //

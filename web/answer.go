@@ -50,8 +50,8 @@ func (s *Server) answer(r *http.Request, o *overview.Overview, now time.Time, di
 	}
 
 	a := answerTo(o, now, diskIsFull)
-	if o.Age > 0 {
-		a.Text = strings.TrimSpace(a.Text + " The copies were last counted " + pinset.FormatRoughly(o.Age) + " ago.")
+	if o.Counting && o.Age > 0 {
+		a.Text = strings.TrimSpace(a.Text + " Still counting: these figures are from " + pinset.FormatRoughly(o.Age) + " ago.")
 	}
 	return a, nil
 }
@@ -113,6 +113,9 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	case o.Reading:
 		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "clock", "Reading the archive", "Reading"
 		a.Text = "This takes a few seconds after a start."
+	case o.State == overview.SafetyUnknown && o.Counting:
+		a.Icon, a.Title, a.Short = "clock", "Counting the copies", "Counting"
+		a.Text = "This page updates itself."
 	case o.State == overview.SafetyUnknown:
 		a.Icon, a.Title, a.Short = "wifi-off", "No other member answers", "No member answers"
 		a.Text = fmt.Sprintf("Either they are offline, or this computer is. At %s, %s. This page updates itself when one answers.", o.At.Local().Format("15:04"), lastKnown(o))
@@ -128,7 +131,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
 	case o.State == overview.SafetyBusy:
 		a.Icon, a.Title = "circle-arrow-down", items(unsafe, "is", "are")+" being copied"
-		if safe := o.Counts[overview.ItemSafe]; safe > 0 && safe+unsafe == o.Items {
+		if safe := o.Counts[overview.ItemSafe]; safe > 0 && safe+unsafe == o.Items && !o.Counting {
 			a.Text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
 		}
 		if o.Left > 0 {

@@ -22,7 +22,8 @@ func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 		"Nothing is lost. The least safe item survives the loss of 1 more member.":    {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
 		"One broken disk destroys it.":                                                {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
 		"does not work. They have to start the node, or connect or replace the disk.": {State: short, Fewest: 1, FewestOnline: 1, Obstacles: noDisk},
-		"does not work.": {State: overview.SafetyLost, Obstacles: noDisk},
+		"does not work.":                                {State: overview.SafetyLost, Obstacles: noDisk},
+		"This page updates itself.":                     {State: overview.SafetyUnknown, Counting: true},
 		"Either they are offline, or this computer is.": {State: overview.SafetyUnknown},
 		"Some data has no confirmed copy at all.":       {State: short},
 	} {

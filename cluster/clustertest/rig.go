@@ -5,6 +5,7 @@ package clustertest
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -56,10 +57,10 @@ type Peer struct {
 	*link.Linker
 
 	Tracker  *Tracker
-	Feed     *memberstest.Feed // feed of the Surveyor
-	Findings []health.Finding  // problems of other parts, which Health includes
+	Findings []health.Finding // problems of other parts, which Health includes
 
-	rig *Rig
+	rig       *Rig
+	manifests sync.Map // their blocks by CID; see NewVersion
 }
 
 func New(t testing.TB, n int) *Rig { return NewWith(t, n, identity.DefaultPolicy(), nil) }
@@ -80,17 +81,17 @@ func (r *Rig) Open(i int, store ds.Datastore) *Peer { return r.complete(r.Rig.Op
 // complete adds the other parts to a member.
 func (r *Rig) complete(member *memberstest.Peer) *Peer {
 	p := &Peer{
-		Peer: member, Feed: r.Shared.Subscribe(), rig: r,
+		Peer: member, rig: r,
 		Tracker: &Tracker{Items: map[string]pinset.Local{}, order: &r.Shared.Order},
 	}
-	p.build(r.IDs.Keys[p.Index], p.State, p.Net, p.Feed, r.Shared.Subscribe())
+	p.build(r.IDs.Keys[p.Index], p.State, p.Net, func() anyFeed { return r.Shared.Subscribe() })
 
 	r.Peers[p.Index] = p
 	return p
 }
 
 // OnState returns a peer with a real replicated state, which is that of the founder. All other
-// members seem to be connected, and cannot be asked. The fields State, Net and Feed are nil.
+// members seem to be connected, and cannot be asked. The fields State and Net are nil.
 func OnState(ids *crdtstatetest.Cluster, state *crdtstate.State) *Peer {
 	p := &Peer{
 		Peer:    &memberstest.Peer{Node: new(ipfsclienttest.World).Node(), Store: dssync.MutexWrap(ds.NewMapDatastore()), Clock: time.Now},
@@ -102,7 +103,7 @@ func OnState(ids *crdtstatetest.Cluster, state *crdtstate.State) *Peer {
 	}
 
 	p.Build(ids.Keys[0], ids.RendezvousKey, sizedState{state}, net)
-	p.build(ids.Keys[0], sizedState{state}, net, state.Subscribe(), state.Subscribe())
+	p.build(ids.Keys[0], sizedState{state}, net, func() anyFeed { return state.Subscribe() })
 	return p
 }
 
@@ -144,6 +145,11 @@ type anyState interface {
 	audit.State
 }
 
+type anyFeed interface {
+	members.Feed
+	status.Feed
+}
+
 type anyNetwork interface {
 	members.Network
 	fetch.Network
@@ -153,21 +159,21 @@ type anyNetwork interface {
 }
 
 // build creates the parts that stand on the members, in the same way as package daemon.
-func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, surveyFeed, historyFeed members.Feed) {
+func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe func() anyFeed) {
 	p.Tracker.node = p.Node
 	ctx := context.Background()
 	p.Fetcher = fetch.New(p.Members, fetch.Config{State: state, Node: p.Node, Network: net})
-	p.Reporter = status.New(p.Members, status.Config{State: state, Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.Fetcher.Blocks().Get})
+	p.Reporter = status.New(p.Members, status.Config{State: state, Feed: subscribe(), Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.block})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Exchange: func() *pinset.Exchange { return nil },
 	})
-	p.Surveyor = overview.New(p.Members, overview.Config{State: state, Feed: surveyFeed, Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher})
+	p.Surveyor = overview.New(p.Members, overview.Config{State: state, Feed: subscribe(), Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher})
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
 		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
-	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: historyFeed, Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
+	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
 	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks(), SplitPins: p.Reporter, OwnNode: p.Fetcher.OwnNode, Condition: p.Tracker.Condition})
 	p.Planner = plan.New(p.Members, state, p.Cluster)
 	p.Linker = link.New(p.Members, link.Config{

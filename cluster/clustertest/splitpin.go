@@ -1,6 +1,8 @@
 package clustertest
 
 import (
+	"context"
+
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
@@ -27,4 +29,32 @@ func (r *Rig) PinSplit(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
 
 	memberstest.Value(r.Shared.Write(r.IDs.ID(0), ops...))
 	return parent, cids
+}
+
+// NewVersion returns a finished split pin with the given parts, and the pin of its manifest. Only
+// this peer can read the manifest.
+func (p *Peer) NewVersion(parent pinset.Pin, listed []parts.Listing) (version, manifest pinset.Pin) {
+	cutter := parts.NewCutter(parent, func(unit []parts.Part) error {
+		for _, part := range unit {
+			p.manifests.Store(part.CID, part.Block)
+			for _, e := range part.Entries {
+				p.manifests.Store(e.CID, e.Data)
+			}
+		}
+		return nil
+	})
+	cutter.Keep(listed)
+	all := memberstest.Value(cutter.Finish())
+	last := all[len(all)-1]
+
+	parent.Split = true
+	parent.Parts, parent.Manifest = uint32(len(all)), last.CID.String()
+	return parent, last.Pin(parent)
+}
+
+func (p *Peer) block(ctx context.Context, root, k cid.Cid) ([]byte, error) {
+	if data, ok := p.manifests.Load(k); ok {
+		return data.([]byte), nil
+	}
+	return p.Fetcher.Blocks().Get(ctx, root, k)
 }

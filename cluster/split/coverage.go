@@ -22,6 +22,9 @@ import (
 
 func (s *Splitter) splitOf(ctx context.Context, k cid.Cid) (*pinset.SplitStatus, error) {
 	sum, err := s.cfg.Status.ReportedCopies(ctx, k)
+	if err == nil {
+		err = s.cfg.Status.AddEachPart(ctx, sum)
+	}
 	switch {
 	case err != nil:
 		return nil, err

@@ -103,14 +103,12 @@ func (h *handover) findVersions(ctx context.Context) error {
 	h.shared = map[cid.Cid]bool{}
 	owner := h.parent.OwnerOfParts()
 	versions := slices.DeleteFunc(all, func(p pinset.Pin) bool { return p.Manifest == "" || p.OwnerOfParts() != owner })
-	for _, p := range versions {
-		cids, err := h.cfg.Status.PartsOf(ctx, p)
-		if err != nil {
-			return err
-		}
-		for _, k := range cids {
-			h.shared[k] = true
-		}
+	cids, err := h.cfg.Status.PartsOfAll(ctx, versions)
+	if err != nil {
+		return err
+	}
+	for _, k := range cids {
+		h.shared[k] = true
 	}
 
 	if h.parent.Raid != 0 && len(versions) > 0 {

@@ -63,6 +63,8 @@ type Status interface {
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	Recover(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
+	PartsOfAll(ctx context.Context, versions []pinset.Pin) ([]cid.Cid, error)
+	AddEachPart(ctx context.Context, s pinset.Summary) error
 	HasAllParts(ctx context.Context, parent pinset.Pin) (bool, error)
 	SplitPins(ctx context.Context) ([]pinset.Pin, error)
 	UnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error)

@@ -35,8 +35,9 @@ type keptParts struct {
 	gaps   []pinset.PartGap
 }
 
-func (rp *Reporter) keptOf(ctx context.Context, parent pinset.Pin, cids []cid.Cid) (kept keptParts, err error) {
-	owner, declared := parent.OwnerOfParts(), rp.manifests.unreadOf(ctx, parent)
+// keptOf looks up some parts. declared is the result of manifests.unreadOf.
+func (rp *Reporter) keptOf(ctx context.Context, parent pinset.Pin, cids []cid.Cid, declared map[cid.Cid]uint64) (kept keptParts, err error) {
+	owner := parent.OwnerOfParts()
 	for _, k := range cids {
 		s, err := rp.reportedCopies(ctx, k)
 		if err != nil {

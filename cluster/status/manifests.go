@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unique"
 
@@ -25,6 +26,8 @@ type partList []unique.Handle[cid.Cid]
 // manifests remembers which parts belong to the split pins that share an owner of parts.
 type manifests struct {
 	block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
+
+	late atomic.Uint64 // see Reporter.LateManifests
 
 	mu    sync.Mutex
 	known map[string]manifest // by pinset.Pin.Manifest
@@ -67,10 +70,25 @@ func (m *manifests) get(ctx context.Context, parent pinset.Pin) partList {
 	defer m.mu.Unlock()
 
 	if m.known[parent.Manifest].listed == nil {
+		if _, hasFailed := m.known[parent.Manifest]; hasFailed && known.listed != nil {
+			m.late.Add(1)
+		}
 		m.known[parent.Manifest] = known
 	}
 	return m.known[parent.Manifest].listed
 }
+
+// getAll returns the results of get by pinset.Pin.Manifest.
+func (m *manifests) getAll(ctx context.Context, parents []pinset.Pin) map[string]partList {
+	all := map[string]partList{}
+	for _, p := range parents {
+		all[p.Manifest] = m.get(ctx, p)
+	}
+	return all
+}
+
+// LateManifests returns how many manifests were read after a failed attempt. Each can change the copies of a split pin.
+func (rp *Reporter) LateManifests() uint64 { return rp.manifests.late.Load() }
 
 // unreadOf returns the field unread of a pin's manifest, or nil if get finds none. The caller must
 // not change it.

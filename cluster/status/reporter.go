@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/catalog"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
@@ -41,7 +42,7 @@ type Config struct {
 	Tracker Tracker
 	Network Network
 	Nodes   Nodes
-	Feed    Feed // if it is nil, each question about a split pin reads all split pins and parts
+	Feed    Feed
 
 	// Repairs returns how many copies this peer has ever repaired, and the latest of them with its time. It can be nil.
 	Repairs func() (count uint64, latest cid.Cid, at time.Time)
@@ -64,7 +65,8 @@ type Reporter struct {
 	tasks     *wait.Tasks
 	watches   watches
 	feed      Feed
-	splitPins splitIndex
+	sets      partSets
+	counts    partCounts
 	manifests manifests
 	blocking  blockingFolders
 	fresh     freshReports
@@ -85,6 +87,8 @@ func New(ms *members.Members, cfg Config) *Reporter {
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
+
+	rp.counts.watcher = catalog.NewWatcher(ms, cfg.State.Vector, rp.NodeOf)
 
 	cfg.Tracker.Subscribe(rp.statusChanged)
 	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
@@ -119,6 +123,7 @@ func (rp *Reporter) recoverHere(ctx context.Context, k cid.Cid) error {
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
 	pinset.RecordReader
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	// Size returns the published size of a CID in bytes, or 0 if there is none.

@@ -34,17 +34,9 @@ func (rp *Reporter) withParts(ctx context.Context, s pinset.Summary) (pinset.Sum
 // gets a Holding for its share, which is pinned once the member has the whole share. A pin with gaps has
 // no copies, whether it is split or not, and gets the field Remnant.
 func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
-	for _, p := range s.Pins {
-		if !p.IsSplit() {
-			continue
-		}
-		a, err := rp.SplitOf(ctx, p)
-		if err != nil {
-			return s, err
-		}
-		if s.Split == nil || isBetter(a, s.Split) {
-			s.Split = a
-		}
+	var err error
+	if s.Split, err = rp.bestSplit(ctx, s.Pins, false); err != nil {
+		return s, err
 	}
 
 	if s.Split == nil {
@@ -125,25 +117,8 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.H
 	return h
 }
 
-// SplitOf counts the copies of a split pin's parts, according to the latest status reports.
-func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.SplitStatus, error) {
-	cids, exact, err := rp.partsOf(ctx, parent)
-	if err != nil {
-		return nil, err
-	}
-	kept, err := rp.keptOf(ctx, parent, cids)
-	if err != nil {
-		return nil, err
-	}
-
-	// Parts of other versions must not make it seem complete.
-	hasAll := isComplete(parent, cids, exact) && parent.Parts > 0 && kept.parts >= int(parent.Parts)
-	parent.Parts = 0
-	if hasAll {
-		parent.Parts = uint32(len(kept.pieces))
-	}
-
-	offline, isolated := rp.members.OfflineSince()
+// countKept counts the copies of some parts, as if the split pin had no others.
+func (rp *Reporter) countKept(parent pinset.Pin, kept keptParts, offline map[peer.ID]time.Time) *pinset.SplitStatus {
 	view, shares := rp.reports.View(), map[peer.ID]pinset.SplitShare{}
 	var all []copies.Part
 	for _, p := range kept.pieces {
@@ -153,8 +128,7 @@ func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.Spl
 		}
 		for _, h := range p.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {
-				_, isOffline := offline[h.Peer]
-				share := addToShare(shares[h.Peer], h, c.Pin.Size, isOffline || isolated && h.Peer != rp.self)
+				share := addToShare(shares[h.Peer], h, c.Pin.Size)
 				share.Awaited = share.Awaited || slices.Contains(c.Awaited, h.Peer) && slices.Contains(p.Allocation, h.Peer)
 				shares[h.Peer] = share
 			}
@@ -162,6 +136,7 @@ func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.Spl
 		all = append(all, c)
 	}
 
+	parent.Parts = uint32(len(all))
 	a := copies.CountSplit(parent, all)
 	a.Parts = kept.parts
 	a.Gaps, a.Lacking = len(kept.gaps), kept.gaps
@@ -172,17 +147,12 @@ func (rp *Reporter) SplitOf(ctx context.Context, parent pinset.Pin) (*pinset.Spl
 		shares[id] = m
 	}
 
-	a.Members = slices.SortedFunc(maps.Values(shares), func(a, b pinset.SplitShare) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Peer, b.Peer))
-	})
-	for i := range a.Members {
-		a.Members[i].DiskAway = rp.members.DiskAway(a.Members[i].Peer)
-	}
-	return a, nil
+	a.Members = slices.Collect(maps.Values(shares))
+	return a
 }
 
-func addToShare(m pinset.SplitShare, h pinset.Holding, bytes uint64, offline bool) pinset.SplitShare {
-	m.Peer, m.Name, m.Offline = h.Peer, h.Name, offline
+func addToShare(m pinset.SplitShare, h pinset.Holding, bytes uint64) pinset.SplitShare {
+	m.Peer = h.Peer
 	switch h.Status {
 	case pinset.StatusPinned:
 		m.Held += bytes
@@ -210,7 +180,8 @@ func (rp *Reporter) ConfirmSplit(ctx context.Context, parent pinset.Pin) bool {
 	if a, err := rp.SplitOf(ctx, parent); err != nil || a.Short > 0 || a.Gaps > 0 {
 		return false
 	}
-	cids, exact, err := rp.partsOf(ctx, parent)
+	exact := parent.PartSet == "" || rp.manifests.get(ctx, parent) != nil
+	cids, err := rp.PartsOf(ctx, parent)
 	confirmed := err == nil && exact && len(cids) >= int(parent.Parts)
 	for group := range slices.Chunk(cids, ask.BatchStatuses) {
 		kept := rp.askKept(ctx, group)

@@ -151,6 +151,9 @@ func (rp *Reporter) newHolding(a copies.Assignment, id peer.ID) pinset.Holding {
 	return h
 }
 
+// NodeOf returns the IPFS node on which a member's copies count, or "" if it is not known.
+func (rp *Reporter) NodeOf(id peer.ID) peer.ID { return rp.newHolding(copies.Assignment{}, id).IPFS }
+
 // reported returns the status of a CID at a member, according to status reports. hasCopy
 // is the result of CoversAll.
 func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy bool) pinset.Holding {
@@ -163,11 +166,8 @@ func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy
 	case slices.Contains(rp.reports.Declined(k), id):
 		h.Status, h.Error = pinset.StatusRefused, "this member reports having no space for the pin"
 	case !absent[id] && rp.reports.HasNotFound(k, id):
-		h.Status, h.Error = pinset.StatusWaiting, "this member has searched for the data, and has not found it"
 		h.NoNetwork = rp.reports.LackedNetwork(k, id)
-		if h.NoNetwork {
-			h.Error = "this member has searched for the data, but could not reach the public IPFS network"
-		}
+		h.Status, h.Error = pinset.StatusWaiting, copies.WhyNotFound(h.NoNetwork)
 	}
 	return h
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"iter"
-	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/catalog"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,15 +21,20 @@ const (
 
 var FewPins = &fewPins
 
-// SlowDown makes each later scan take some time for each pin.
-func (sv *Surveyor) SlowDown(each time.Duration) { sv.state = slowState{sv.state, each} }
+// SlowDown makes each later scan of the catalog take some time for each pin.
+func (sv *Surveyor) SlowDown(each time.Duration) {
+	slow := &slowState{State: sv.state}
+	sv.counter.catalog = catalog.New[entry](slow, sv.counter.watcher)
+	_ = sv.ScanCopies(context.Background())
+	slow.each = each
+}
 
 type slowState struct {
 	State
 	each time.Duration
 }
 
-func (s slowState) SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error] {
+func (s *slowState) SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		for p, err := range s.State.SizedPins(ctx, after) {
 			if !yield(p, cmp.Or(err, wait.Sleep(ctx, s.each))) {
@@ -39,48 +44,38 @@ func (s slowState) SizedPins(ctx context.Context, after string) iter.Seq2[pinset
 	}
 }
 
-type Survey = survey
+type Snapshot = snapshot
 
-func (s *Survey) Short() int  { return s.short }
-func (s *Survey) Listed() int { return len(s.listed) }
+func (s *Snapshot) Short() int                { return s.short }
+func (s *Snapshot) Counts() map[ItemState]int { return s.sum.Counts }
 
 // Newest returns the newest items with the times of their creation.
-func (s *Survey) Newest() (cids []cid.Cid, created []int64) {
+func (s *Snapshot) Newest() (cids []cid.Cid, created []int64) {
 	for _, k := range s.newest.items {
 		cids, created = append(cids, k.cid), append(created, k.created)
 	}
 	return cids, created
 }
 
-func (sv *Surveyor) StoredSurvey() *atomic.Pointer[Survey]             { return &sv.survey }
-func (sv *Surveyor) ScanCopies(ctx context.Context) error              { return sv.scanCopies(ctx) }
-func (sv *Surveyor) UpdateSurvey(ctx context.Context) (bool, error)    { return sv.updateSurvey(ctx) }
-func (sv *Surveyor) LatestSurvey(ctx context.Context) (*Survey, error) { return sv.latestSurvey(ctx) }
-func (sv *Surveyor) DropCatalog()                                      { sv.catalog.drop() }
-func (sv *Surveyor) Rescan()                                           { sv.changed.add(pinset.Changes{Rescan: true}) }
+func (sv *Surveyor) Stored() *Snapshot                            { return sv.snapshot.Load() }
+func (sv *Surveyor) Await(ctx context.Context) (*Snapshot, error) { return sv.await(ctx) }
+func (sv *Surveyor) DropIndex()                                   { sv.index.drop() }
+func (sv *Surveyor) Rescan()                                      { sv.changed.add(pinset.Changes{Rescan: true}) }
 
-func (sv *Surveyor) Pause(ctx context.Context, took time.Duration) error { return sv.pause(ctx, took) }
-
-func (sv *Surveyor) Tally(ctx context.Context, s *Survey) Overview {
-	return sv.tally(s, sv.listedItems(ctx, s, time.Hour)).Overview
+// ScanCopies counts all pins again.
+func (sv *Surveyor) ScanCopies(ctx context.Context) error {
+	sv.Rescan()
+	_, err := sv.await(ctx)
+	return err
 }
 
-// TallyOfReports is like Tally, but does not ask the members what they are fetching.
-func (sv *Surveyor) TallyOfReports(s *Survey) Overview {
-	listed, now := map[cid.Cid]Item{}, sv.circumstances(s.basis.offline)
-	for k, it := range s.listed {
-		listed[k] = it.item(now, nil)
-	}
-	return sv.tally(s, listed).Overview
-}
-
-func (sv *Surveyor) FirstPage(q ItemQuery, s *Survey) (ItemPage, []cid.Cid, bool) {
-	page, keys, ok := sv.firstPage(q, s, nil)
+func (sv *Surveyor) FirstPage(q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, bool) {
+	page, keys, ok := sv.firstPage(q, s)
 	return page, cidsOf(keys), ok
 }
 
-func (sv *Surveyor) FindItems(ctx context.Context, q ItemQuery, s *Survey) (ItemPage, []cid.Cid, error) {
-	page, keys, err := sv.findItems(ctx, q, s, nil)
+func (sv *Surveyor) FindItems(ctx context.Context, q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, error) {
+	page, keys, err := sv.findItems(ctx, q, s)
 	return page, cidsOf(keys), err
 }
 
@@ -89,11 +84,4 @@ func cidsOf(keys []itemKey) (cids []cid.Cid) {
 		cids = append(cids, k.cid)
 	}
 	return cids
-}
-
-// ReadFeed passes all new changes of the pinset to the survey and the catalog.
-func (sv *Surveyor) ReadFeed() {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel() // do not wait for changes
-	_ = sv.followState(ctx)
 }

@@ -11,27 +11,29 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Health reports items with too few copies or with conflicts, according to the last survey. It does not wait.
-func (sv *Surveyor) Health() []health.Finding { return sv.check(sv.survey.Load(), false) }
+// Health reports items with too few copies or with conflicts, according to the last snapshot. It does not wait.
+func (sv *Surveyor) Health() []health.Finding { return sv.check(sv.snapshot.Load(), false) }
 
-// LatestHealth is like Health, but first updates the survey. It is for people who ask, so it has
+// LatestHealth is like Health, but first updates the snapshot. It is for people who ask, so it has
 // a warning whenever the overview is SafetyShort or SafetyLost. Health leaves out what is no news.
 func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
-	s := sv.survey.Load()
-	if s != nil { // do not wait for the first survey, which runs in the background
-		if latest, err := sv.latestSurvey(ctx); err == nil {
+	s := sv.snapshot.Load()
+	if s != nil { // do not wait for the first snapshot, which runs in the background
+		limited, cancel := context.WithTimeout(ctx, maxWait)
+		defer cancel()
+		if latest, err := sv.await(limited); err == nil {
 			s = latest
 		}
 	}
 	return sv.check(s, true)
 }
 
-func (sv *Surveyor) check(s *survey, asked bool) []health.Finding {
+func (sv *Surveyor) check(s *snapshot, asked bool) []health.Finding {
 	return slices.Concat(sv.checkCopies(s, asked), checkNotFound(s), checkPartial(s), sv.checkOnline(s), sv.checkUnfinished(s), checkConflicts(s), checkHouseholds(s))
 }
 
 // checkNotFound counts the items that no member has ever had. Nothing was lost, so this is no warning.
-func checkNotFound(s *survey) []health.Finding {
+func checkNotFound(s *snapshot) []health.Finding {
 	if s == nil || s.notFound == 0 {
 		return nil
 	}
@@ -49,22 +51,12 @@ func checkNotFound(s *survey) []health.Finding {
 
 // checkOnline reports items that only members who are offline have. It goes on when their copies
 // stop counting, because the problem would otherwise be announced as solved.
-func (sv *Surveyor) checkOnline(s *survey) []health.Finding {
-	if s == nil || len(s.basis.offline) == 0 || sv.members.IsEvicted() {
-		return nil
-	}
-	now, lost := sv.circumstances(s.basis.offline), s.others.offline
-	for _, it := range s.listed {
-		if isOnlyOffline(it.item(now, nil)) {
-			lost++
-		}
-	}
-
-	if lost == 0 {
+func (sv *Surveyor) checkOnline(s *snapshot) []health.Finding {
+	if s == nil || s.onlyOffline == 0 || sv.members.IsEvicted() {
 		return nil
 	}
 	title := "1 pin has no copy online"
-	if lost > 1 {
+	if lost := s.onlyOffline; lost > 1 {
 		title = fmt.Sprintf("%d pins have no copy online", lost)
 	}
 
@@ -80,31 +72,27 @@ func isOnlyOffline(it Item) bool {
 }
 
 // checkUnfinished reports the add that has not grown for the longest time.
-func (sv *Surveyor) checkUnfinished(s *survey) []health.Finding {
+func (sv *Surveyor) checkUnfinished(s *snapshot) []health.Finding {
 	if s == nil {
 		return nil
 	}
-	var oldest *incomplete
-	for _, it := range s.listed {
-		if it.IsPlaceholder() && (oldest == nil || it.Since.Before(oldest.Since)) {
-			oldest = it
-		}
-	}
-
-	if oldest == nil || sv.members.Now().Sub(oldest.Since) < longShort {
+	oldest := s.longestUnfinished
+	if oldest.entry == nil || sv.members.Now().Sub(oldest.details.since) < longShort {
 		return nil
 	}
+
+	it := oldest.item(oldest.cid)
 	return []health.Finding{{
-		Code: "unfinished-add", Severity: health.Warning, Since: oldest.Since,
-		Title: fmt.Sprintf("adding %q has stopped after %s", cmp.Or(oldest.Pins[0].Name, oldest.CID.String()), pinset.FormatSize(oldest.size)),
-		Todo:  pinset.Advise("to continue, add it again on the same member. To give up: %s", pinset.DoPinRm.With(oldest.CID)),
+		Code: "unfinished-add", Severity: health.Warning, Since: oldest.details.since,
+		Title: fmt.Sprintf("adding %q has stopped after %s", cmp.Or(it.Pin.Name, oldest.cid.String()), pinset.FormatSize(it.Size)),
+		Todo:  pinset.Advise("to continue, add it again on the same member. To give up: %s", pinset.DoPinRm.With(oldest.cid)),
 	}}
 }
 
 // longShort is how long an item may have too few copies before this is a warning.
 const longShort = time.Hour
 
-func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
+func (sv *Surveyor) checkCopies(d *snapshot, asked bool) []health.Finding {
 	if d == nil || d.short == d.notFound || !sv.members.IsMember(sv.self) || sv.members.IsEvicted() {
 		return nil
 	}
@@ -120,36 +108,26 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 		})
 	}
 
-	var oldest *incomplete
-	for _, it := range d.listed {
-		if it.isShort() && !it.isNotFound && (oldest == nil || it.Since.Before(oldest.Since)) {
-			oldest = it
-		}
-	}
-
-	if oldest == nil { // other items fill the list
-		oldest = &incomplete{Summary: pinset.Summary{Since: d.at.Add(-time.Minute)}}
-	}
-	age := sv.members.Now().Sub(oldest.Since)
+	age := sv.members.Now().Sub(d.longestShort.details.since)
 	isNew := age < 30*time.Second // a new pin has too few copies until the members have fetched it
 	if isNew && !asked {
 		return nil
 	}
 
-	items, severity := sv.listedItems(sv.tasks.Context(), d, time.Minute), health.Info
-	all := sv.tally(d, items)
-	if all.Counts[ItemShort]+all.Lost() > 0 || age >= longShort {
+	d = sv.withFetches(sv.tasks.Context(), d, time.Minute)
+	oldest, severity := d.longestShort, health.Info
+	if oldest.entry == nil { // the copies have just arrived
+		return nil
+	}
+	if d.sum.Counts[ItemShort]+d.sum.Lost() > 0 || age >= longShort {
 		severity = health.Warning
 	}
 
 	if isNew && severity == health.Info {
 		return nil
 	}
-	var it Item
-	if oldest.CID.Defined() {
-		it = items[pinset.V1(oldest.CID)]
-	}
 
+	it := oldest.item(oldest.cid)
 	title, reason := "1 pin has too few copies", reasonFor(it)
 	if it.Split != nil {
 		reason = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), reason)
@@ -162,7 +140,7 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 	}
 
 	return []health.Finding{{
-		Code: "copies-missing", Severity: severity, Since: oldest.Since,
+		Code: "copies-missing", Severity: severity, Since: oldest.details.since,
 		Title:  title,
 		Detail: reason,
 		Todo:   pinset.Advise("to see which and why: %s", pinset.DoStatusFilterShort),
@@ -170,8 +148,8 @@ func (sv *Surveyor) checkCopies(d *survey, asked bool) []health.Finding {
 }
 
 // checkWithoutCopy reports the pins that the only member does not have, and cannot get.
-func (sv *Surveyor) checkWithoutCopy(d *survey) []health.Finding {
-	lost := sv.tally(d, sv.listedItems(sv.tasks.Context(), d, time.Minute)).Lost()
+func (sv *Surveyor) checkWithoutCopy(d *snapshot) []health.Finding {
+	lost := sv.withFetches(sv.tasks.Context(), d, time.Minute).sum.Lost()
 	if lost == 0 {
 		return nil
 	}

@@ -62,7 +62,7 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning})
 		}
 
-		time.Sleep(10 * time.Second) // until the survey contains the pin
+		time.Sleep(10 * time.Second) // until the snapshot contains the pin
 		for _, p := range r.Peers {
 			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusWaiting})
 		}

@@ -16,36 +16,64 @@ import (
 // their copies, so they are safe all the same.
 const CodeOneHousehold = "one-household"
 
-// householdCount counts these items during a scan.
-type householdCount struct {
-	view      *allocation.View
-	items     map[pinset.ItemKey]bool
-	obstacles map[string]int // for each reason why a copy elsewhere is missing, how often it is
+// householdRisk describes a CID whose copies are all in one household.
+type householdRisk struct {
+	items     []pinset.ItemKey
+	obstacles []string // reasons why a copy elsewhere is missing
 }
 
-func newHouseholdCount(view *allocation.View) *householdCount {
-	return &householdCount{view: view, items: map[pinset.ItemKey]bool{}, obstacles: map[string]int{}}
-}
-
-func (c *householdCount) add(pins []pinset.Pin, it *Item) {
-	atRisk := c.view.HasSharedHousehold() && copies.InOneHousehold(c.view, it.Holders)
+// riskOf returns nil if a CID survives the loss of any household.
+func riskOf(view *allocation.View, pins []pinset.Pin, it *Item) *householdRisk {
+	atRisk := view.HasSharedHousehold() && copies.InOneHousehold(view, it.Holders)
 	if it.Split != nil {
 		atRisk = it.Split.OneHousehold
 	}
 	if !atRisk {
-		return
+		return nil
 	}
 
+	r := &householdRisk{}
 	for _, p := range pins {
 		if p.Type().Listed() {
-			c.items[p.ItemKey()] = true
+			r.items = append(r.items, p.ItemKey())
 		}
 	}
 	for _, m := range it.Missing {
-		isElsewhere := it.Split != nil || !c.view.SameHousehold(m.Peer, it.Holders[0])
+		isElsewhere := it.Split != nil || !view.SameHousehold(m.Peer, it.Holders[0])
 		if m.Peer != "" && isElsewhere {
-			c.obstacles[fmt.Sprintf("%q %s", m.Name, cmp.Or(offSiteObstacles[m.Cause], "has no copy yet"))]++
+			r.obstacles = append(r.obstacles, fmt.Sprintf("%q %s", m.Name, cmp.Or(offSiteObstacles[m.Cause], "has no copy yet")))
 		}
+	}
+	return r
+}
+
+// details returns the details of a CID that has all its copies. r can be nil.
+func (r *householdRisk) details() *details {
+	if r == nil {
+		return nil
+	}
+	return &details{risk: r}
+}
+
+// householdCount adds up the risks.
+type householdCount struct {
+	items     map[pinset.ItemKey]bool
+	obstacles map[string]int
+}
+
+func newHouseholdCount() *householdCount {
+	return &householdCount{items: map[pinset.ItemKey]bool{}, obstacles: map[string]int{}}
+}
+
+func (c *householdCount) add(r *householdRisk) {
+	if r == nil {
+		return
+	}
+	for _, key := range r.items {
+		c.items[key] = true
+	}
+	for _, reason := range r.obstacles {
+		c.obstacles[reason]++
 	}
 }
 
@@ -71,7 +99,7 @@ func (c *householdCount) findings() []health.Finding {
 	}}
 }
 
-func checkHouseholds(s *survey) []health.Finding {
+func checkHouseholds(s *snapshot) []health.Finding {
 	if s == nil {
 		return nil
 	}

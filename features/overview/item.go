@@ -224,9 +224,6 @@ func firstItem(pins []pinset.Pin) pinset.Pin {
 	return pins[max(0, slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() }))]
 }
 
-// furtherRows returns how many rows the CID has in the list of items, besides the first.
-func (it *incomplete) furtherRows() int { return max(0, rowsOf(it.Pins, nil)-1) }
-
 // hasHadData reports whether a member has ever had the item, or what exists of it.
 func (it *incomplete) hasHadData() bool { return it.Had || it.Remnant != nil }
 

@@ -3,12 +3,12 @@ package overview
 import (
 	"cmp"
 	"context"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+	"weak"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -23,40 +23,47 @@ import (
 
 // Items returns one page of the list of items, and counts the items that match the query.
 func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
-	s, err := sv.latestSurvey(ctx)
+	s, isCounting, err := sv.latest(ctx, fetchesAge)
 	if err != nil {
 		return ItemPage{}, err
 	}
 
-	listed := sv.listedItems(ctx, s, fetchesAge)
-	page, keys, ok := sv.firstPage(q, s, listed)
-	if ok { // people often search after they have seen the first page, so prepare the catalog
+	page, keys, ok := sv.firstPage(q, s)
+	if ok { // people often search after they have seen the first page, so prepare the index
 		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
-			sv.catalog.mu.Lock()
-			defer sv.catalog.mu.Unlock()
+			sv.index.mu.Lock()
+			defer sv.index.mu.Unlock()
 			_, _ = sv.pinRows(ctx) // after an error, the search tries again
 		})
-	} else if page, keys, err = sv.findItems(ctx, q, s, listed); err != nil {
+	} else if page, keys, err = sv.findItems(ctx, q, s); err != nil {
 		return page, err
 	}
 
+	offline, _ := sv.members.OfflineSince()
+	now, fetches := sv.circumstances(offline), sv.fetches.known()
+	now.busy = fetches.busy()
+	page.Counting = isCounting
 	for _, key := range keys {
 		if key.list != nil {
+			if isCounting && key.list.State == ItemSafe {
+				key.list.State = ItemWaiting
+			}
 			page.Items = append(page.Items, *key.list)
 			continue
 		}
 
 		k := key.cid
-		it, ok := listed[k]
-		if !ok {
-			found, err := sv.inspect(ctx, k, s.basis.offline)
-			if err != nil {
-				return page, err
-			}
-			if found == nil {
-				continue // the pin was removed in the meantime
-			}
-			it = found.item(sv.circumstances(s.basis.offline), nil)
+		found, err := sv.inspect(ctx, k, offline)
+		if err != nil {
+			return page, err
+		}
+		if found == nil {
+			continue // the pin was removed in the meantime
+		}
+
+		it := found.item(now, nil)
+		if it.State != ItemSafe || len(it.Missing) > 0 {
+			it = found.item(now, fetches)
 		}
 		if owner := cmp.Or(key.further, q.Owner); (q.Owned || key.further != "") && it.Pin.Owner != owner {
 			if it.Pin, err = sv.state.Pin(ctx, k, owner); err != nil {
@@ -85,48 +92,20 @@ type itemKey struct {
 	list    *Item  // set in place of the others for a list of addresses
 }
 
-// listedItems returns the state of the items in s.listed. maxAge is the maximum age of
-// the members' answers.
-func (sv *Surveyor) listedItems(ctx context.Context, s *survey, maxAge time.Duration) map[cid.Cid]Item {
-	out := make(map[cid.Cid]Item, len(s.listed))
-	if len(s.listed) == 0 {
-		return out
-	}
-	fetches, now := sv.currentFetches(ctx, maxAge), sv.circumstances(s.basis.offline)
-	now.busy = fetches.busy()
-	for k, it := range s.listed {
-		out[k] = it.item(now, fetches)
-	}
-	return out
-}
-
 // findItems returns the items on one page, and counts all items that match the query.
-func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, keys []itemKey, err error) {
-	states, waitsForPeer := map[uint64]ItemState{}, map[uint64]bool{}
-	for k, it := range listed {
-		hash := hashOf(k)
-		states[hash] = it.State
-		waitsForPeer[hash] = it.State != ItemSafe && slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Peer == q.Peer })
-	}
-
+func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (page ItemPage, keys []itemKey, err error) {
 	var held map[uint64]bool
 	if q.Only && q.Holder != "" {
-		held, err = sv.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...), s)
+		held, err = sv.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...))
 	} else {
-		held, err = sv.itemsHeldBy(ctx, q.Holder)
+		held, err = sv.itemsHeldBy(ctx, q.Holder, s)
 	}
 	if err != nil {
 		return page, nil, err
 	}
 
-	for k, it := range listed {
-		if !q.Only && slices.Contains(it.Holders, q.Holder) {
-			held[hashOf(k)] = true
-		}
-	}
-
-	sv.catalog.mu.Lock()
-	defer sv.catalog.mu.Unlock()
+	sv.index.mu.Lock()
+	defer sv.index.mu.Unlock()
 	rows, err := sv.pinRows(ctx)
 	if err != nil {
 		return page, nil, err
@@ -139,17 +118,22 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 	end := q.Offset + max(q.Limit, 1)
 	page.Counts, page.versions = map[ItemState]int{}, countVersions(rows, &q)
 	hasCID := cidPrefix(q.Search)
-	lists := s.lists(listed)
+	lists := s.lists.clone()
 	for r := range lists.group(rows, &q) {
-		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Peer != "" && !waitsForPeer[r.hash] || q.Holder != "" && !held[r.hash] || !matches(r) {
+		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Holder != "" && !held[r.hash] || !matches(r) {
 			continue
 		}
 
-		state, isListed := states[r.hash]
+		e := s.rows.Find(r.key, r.cid)
+		if q.Peer != "" && !e.waitsFor(q.Peer) {
+			continue
+		}
+
+		state := ItemWaiting // if the pin is newer than the snapshot
 		if r.isList() {
 			state = lists[r.owner].State
-		} else if !isListed {
-			state = s.stateOf(r.hash)
+		} else if e != nil && e.pins > 0 {
+			state = e.state
 		}
 
 		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
@@ -197,17 +181,24 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *survey, liste
 	return page, keys, nil
 }
 
-// itemsHeldBy returns hashes of the items that a member holds, except temporary copies.
-func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]bool, error) {
-	out, s := map[uint64]bool{}, sv.survey.Load()
+// itemsHeldBy returns hashes of the items that a member holds. A temporary copy counts while a holder lacks the item.
+func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (map[uint64]bool, error) {
+	out := map[uint64]bool{}
 	if id == "" {
 		return out, nil
 	}
-	if last := sv.held.Load(); last != nil && last.peer == id && last.survey == s {
-		return maps.Clone(last.hashes), nil
+	if last := sv.held.Load(); last != nil && last.peer == id && last.snapshot.Value() == s {
+		return last.hashes, nil
 	}
 
-	scan := sv.newScan(ctx)
+	for k, e := range s.rows.All {
+		if e.lacksCopy && slices.Contains(e.details.holders, id) {
+			out[hashOf(k)] = true
+		}
+	}
+
+	offline, _ := sv.members.OfflineSince()
+	scan := sv.newScan(ctx, offline)
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
@@ -235,15 +226,15 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID) (map[uint64]boo
 		}
 	}
 
-	sv.held.Store(&heldItems{id, s, maps.Clone(out)})
+	sv.held.Store(&heldItems{id, weak.Make(s), out})
 	return out, nil
 }
 
 // heldItems caches the last result of itemsHeldBy for the next page of the same list.
 type heldItems struct {
-	peer   peer.ID
-	survey *survey
-	hashes map[uint64]bool
+	peer     peer.ID
+	snapshot weak.Pointer[snapshot]
+	hashes   map[uint64]bool
 }
 
 // newestItems contains the newest items, for the first page of a list.
@@ -262,16 +253,15 @@ type newItemKey struct {
 const maxNewest = 100
 
 func (a newItemKey) compare(b newItemKey) int {
-	return cmp.Or(cmp.Compare(b.created, a.created), strings.Compare(a.cid.KeyString(), b.cid.KeyString()))
+	if a.created != b.created {
+		return cmp.Compare(b.created, a.created)
+	}
+	return strings.Compare(a.cid.KeyString(), b.cid.KeyString())
 }
 
-func (n *newestItems) add(pins []pinset.Pin) {
-	p := &pins[0]
-	n.versions = n.versions || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.MayFollowAnother() || pinset.IsFurtherOwner(p.Owner) || isRow(p) })
-	k := newItemKey{cid: pinset.V1(p.CID)}
-	if !p.Created.IsZero() {
-		k.created = p.Created.Unix()
-	}
+func (n *newestItems) add(c cid.Cid, e *entry) {
+	n.versions = n.versions || !e.isPlain
+	k := newItemKey{e.created, c}
 	if n.last.cid.Defined() && k.compare(n.last) > 0 {
 		return
 	}
@@ -283,19 +273,15 @@ func (n *newestItems) add(pins []pinset.Pin) {
 	}
 }
 
-func (n *newestItems) remove(k cid.Cid) {
-	n.items = slices.DeleteFunc(n.items, func(i newItemKey) bool { return i.cid.Equals(k) })
-}
-
-// firstPage returns the newest items without reading the catalog. It returns false if the
-// caller must use the catalog.
-func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (page ItemPage, keys []itemKey, ok bool) {
+// firstPage returns the newest items without reading the index. It returns false if the
+// caller must use the index.
+func (sv *Surveyor) firstPage(q ItemQuery, s *snapshot) (page ItemPage, keys []itemKey, ok bool) {
 	isPlain := reflect.DeepEqual(q, ItemQuery{Order: q.Order, Limit: q.Limit}) && (q.Order == "" || q.Order == ItemsNewest)
 	if !isPlain || int(s.pins) < fewPins || s.newest.versions {
 		return page, nil, false
 	}
 
-	t := sv.tally(s, listed)
+	t := sv.tally(s)
 	n := min(q.Limit, t.Items)
 	if n > len(s.newest.items) {
 		return page, nil, false
@@ -304,7 +290,7 @@ func (sv *Surveyor) firstPage(q ItemQuery, s *survey, listed map[cid.Cid]Item) (
 	for _, k := range s.newest.items[:n] {
 		keys = append(keys, itemKey{cid: k.cid})
 	}
-	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere()}, keys, true
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere(s)}, keys, true
 }
 
 const (
@@ -361,6 +347,11 @@ func (sv *Surveyor) currentFetches(ctx context.Context, maxAge time.Duration) me
 	case <-ctx.Done():
 	}
 
+	return f.known()
+}
+
+// known returns the last answers of the members.
+func (f *fetches) known() memberFetches {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.latest

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -29,16 +31,21 @@ var (
 // manyMembers is the number of members in these benchmarks.
 const manyMembers = 100
 
-// fillItems adds the members and the pins to a state.
-func fillItems(b *testing.B, ids *crdtstatetest.Cluster, state *crdtstate.State) {
-	b.Helper()
+// enterAll adds the members to the state of the first one.
+func enterAll(ids *crdtstatetest.Cluster, state *crdtstate.State) {
 	ids.Enter(state, 0)
-	for i := 1; i < manyMembers; i++ {
+	for i := 1; i < len(ids.Keys); i++ {
 		s := ids.Open(i)
 		ids.Pull(s, state)
 		ids.Enter(s, i)
 		ids.Pull(state, s)
 	}
+}
+
+// fillItems adds the members and the pins to a state.
+func fillItems(b *testing.B, ids *crdtstatetest.Cluster, state *crdtstate.State) {
+	b.Helper()
+	enterAll(ids, state)
 
 	began := time.Now()
 	var ops []pinset.Op
@@ -104,13 +111,15 @@ func BenchmarkManyItems(b *testing.B) {
 		return page
 	}
 
-	b.Run("survey", func(b *testing.B) {
+	b.Run("count", func(b *testing.B) {
+		before := liveBytes()
 		for b.Loop() {
 			if err := c.ScanCopies(b.Context()); err != nil {
 				b.Fatal(err)
 			}
 		}
-		if s := c.StoredSurvey().Load(); s.Short()+s.Listed() > 0 {
+		b.ReportMetric((liveBytes()-before)/float64(*manyPins), "B/pin")
+		if s := c.Stored(); s.Short() > 0 {
 			b.Errorf("%d items are short of copies", s.Short())
 		}
 	})
@@ -118,7 +127,7 @@ func BenchmarkManyItems(b *testing.B) {
 	b.Run("first-page", func(b *testing.B) {
 		for b.Loop() {
 			b.StopTimer()
-			c.DropCatalog() // after the last page has made it in the background
+			c.DropIndex() // after the last page has made it in the background
 			b.StartTimer()
 			if page := items(b, overview.ItemQuery{}); page.All != *manyPins || page.Counts[overview.ItemSafe] != *manyPins {
 				b.Fatalf("%+v", page)
@@ -129,7 +138,7 @@ func BenchmarkManyItems(b *testing.B) {
 	b.Run("first-search", func(b *testing.B) {
 		for b.Loop() {
 			b.StopTimer()
-			c.DropCatalog()
+			c.DropIndex()
 			items(b, overview.ItemQuery{})
 			time.Sleep(3 * time.Second) // the user reads the first page and types a word
 			b.StartTimer()
@@ -153,8 +162,8 @@ func BenchmarkManyItems(b *testing.B) {
 	}
 
 	b.Run("overview", func(b *testing.B) {
-		for range 2 { // first make a survey and read the history of removed pins
-			if _, err := c.LatestSurvey(b.Context()); err != nil {
+		for range 2 { // first make a snapshot and read the history of removed pins
+			if _, err := c.Await(b.Context()); err != nil {
 				b.Fatal(err)
 			}
 			_, _ = c.Overview(b.Context())
@@ -166,16 +175,16 @@ func BenchmarkManyItems(b *testing.B) {
 		}
 	})
 
-	b.Run("survey-without-changes", func(b *testing.B) {
+	b.Run("snapshot-without-changes", func(b *testing.B) {
 		for b.Loop() {
-			if scanned, err := c.UpdateSurvey(b.Context()); err != nil || scanned {
-				b.Fatal(scanned, err)
+			if _, err := c.Await(b.Context()); err != nil {
+				b.Fatal(err)
 			}
 		}
 	})
 }
 
-// BenchmarkHalfMissing measures a survey of a large collection, of which nobody can find every second item.
+// BenchmarkHalfMissing measures a snapshot of a large collection, of which nobody can find every second item.
 func BenchmarkHalfMissing(b *testing.B) {
 	c, ids := manyItems(b)
 	entries := map[peer.ID][]uint64{}
@@ -205,10 +214,91 @@ func BenchmarkHalfMissing(b *testing.B) {
 	}
 	b.ReportMetric((liveBytes()-before)/1e6, "MB-kept")
 
-	o := c.TallyOfReports(c.StoredSurvey().Load())
-	if o.Counts[overview.ItemSafe] != *manyPins/2 || o.Counts[overview.ItemFailed] != *manyPins/2 {
-		b.Errorf("the counts are %v", o.Counts)
+	counts := c.Stored().Counts()
+	if counts[overview.ItemSafe] != *manyPins/2 || counts[overview.ItemFailed] != *manyPins/2 {
+		b.Errorf("the counts are %v", counts)
 	}
+}
+
+// BenchmarkManyVersions measures a mirror on 20 members. Each version replaces 240 of its 7,000 parts.
+func BenchmarkManyVersions(b *testing.B) {
+	const members, versions, changes = 20, 170, 240
+	ids := crdtstatetest.New(b, members)
+	cfg := ids.Config(0)
+	cfg.Store, cfg.Dir = "pebble", b.TempDir()
+	state := ids.OpenWith(cfg)
+	enterAll(ids, state)
+	c := clustertest.OnState(ids, state)
+
+	listed := make([]parts.Listing, 7000)
+	number, written := 0, 0
+	addVersion := func(changed int) {
+		number++
+		parent := pinset.Pin{CID: memberstest.CID(number), Name: "mirror", PartSet: "mirror", Item: 1, Number: uint64(number)}
+		var ops []pinset.Op
+		for range changed {
+			written++
+			i := written * 31 % len(listed)
+			listed[i] = parts.Listing{CID: memberstest.CID(1e6 + written), Size: 60e6, Place: pinset.Place(i + 1)}
+			ops = append(ops, memberstest.PinOpOf(listed[i].Pin(parent)))
+		}
+		parent, manifest := c.NewVersion(parent, listed)
+		for batch := range slices.Chunk(append(ops, memberstest.PinOpOf(manifest), memberstest.PinOpOf(parent)), 500) {
+			ids.Commit(state, batch...)
+		}
+	}
+	reportAll := func() {
+		for i := range members {
+			report(b, c, ids, i, copies.StatusReport{Seq: uint64(number), At: time.Now(), View: c.View().Digest(), Vector: state.Vector()})
+		}
+	}
+	count := func(b *testing.B, short int) {
+		if s := memberstest.Value(c.Await(b.Context())); s.Short() != short {
+			b.Fatalf("%d versions are short, want %d", s.Short(), short)
+		}
+	}
+
+	addVersion(len(listed))
+	for number < versions {
+		addVersion(changes)
+	}
+	reportAll()
+
+	before, began := liveBytes(), time.Now()
+	count(b, 0)
+	first, kept := time.Since(began), liveBytes()-before
+
+	b.Run("change", func(b *testing.B) {
+		for b.Loop() {
+			b.StopTimer()
+			addVersion(changes)
+			b.StartTimer()
+			count(b, 1)
+			reportAll()
+			count(b, 0)
+		}
+		b.ReportMetric(first.Seconds(), "s/start")
+		b.ReportMetric(kept/float64(written), "B/part")
+	})
+	b.Run("overview", func(b *testing.B) {
+		for b.Loop() {
+			if o := memberstest.Value(c.Overview(b.Context())); o.State != overview.SafetySafe || o.Items != 1 {
+				b.Fatalf("%+v", o)
+			}
+		}
+	})
+	b.Run("status", func(b *testing.B) {
+		for b.Loop() {
+			for _, err := range c.StatusAll(b.Context(), true) {
+				memberstest.Must(b, 0, err)
+			}
+		}
+	})
+	b.Run("unneeded-parts", func(b *testing.B) {
+		for b.Loop() {
+			memberstest.Value(c.UnneededParts(b.Context()))
+		}
+	})
 }
 
 func liveBytes() float64 {

@@ -91,7 +91,7 @@ func TestOverviewShowsProgressOfOthers(t *testing.T) {
 	}
 }
 
-// A new item counts as waiting at once, although the last survey does not contain it. A
+// A new item counts as waiting at once, although the last snapshot does not contain it. A
 // removed item vanishes at once.
 func TestNewItemIsNotSafe(t *testing.T) {
 	r := clustertest.New(t, 3)
@@ -104,7 +104,6 @@ func TestNewItemIsNotSafe(t *testing.T) {
 	memberstest.Must(t, 0, c.ScanCopies(t.Context()))
 	check := func(when string, want overview.Safety, counts map[overview.ItemState]int) {
 		t.Helper()
-		c.ReadFeed()
 		o := memberstest.Value(c.Overview(t.Context()))
 		page := memberstest.Value(c.Items(t.Context(), overview.ItemQuery{}))
 		if o.State != want || !cmp.Equal(o.Counts, counts) || !cmp.Equal(page.Counts, counts) {

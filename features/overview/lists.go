@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -59,55 +57,25 @@ func (it *incomplete) isSoughtRow(own Item) bool {
 	return AreRows(it.Pins) && it.asRow(own) == ItemIncomplete
 }
 
-// addUncounted is like add, but counts no item.
-func (t *tally) addUncounted(it *incomplete, own Item) {
-	t.addFetches(own)
-	if !it.isSoughtRow(own) {
-		t.addCopies(own)
-	}
-}
-
-// listEntries yields the rows of all lists.
-func (s *survey) listEntries(yield func(listEntry) bool) {
-	for _, e := range s.inLists {
-		if !s.updated[e.hash] && !yield(e) {
-			return
-		}
-	}
-	slices.Values(s.inListsSince)(yield)
-}
-
-// pinsOutsideLists returns how many of the counted pins are no rows.
-func (s *survey) pinsOutsideLists() int {
-	n := int(s.pins)
-	for range s.listEntries {
-		n--
-	}
-	return n
-}
-
 // listItems maps the owner of each list to its item.
 type listItems map[string]*Item
 
-// lists sums up the rows of each list. listed contains the states of the CIDs in s.listed.
-func (s *survey) lists(listed map[cid.Cid]Item) listItems {
-	states := map[uint64]ItemState{}
-	for k, own := range listed {
-		states[hashOf(k)] = s.listed[k].asRow(own)
+func (all listItems) clone() listItems {
+	out := listItems{}
+	for owner, it := range all {
+		out[owner] = new(*it)
+		out[owner].List = new(*it.List)
 	}
+	return out
+}
 
-	all := listItems{}
-	for e := range s.listEntries {
-		state, lacksCopies := states[e.hash]
-		if !lacksCopies {
-			state, lacksCopies = s.others.asRows[e.hash]
+// addRows adds a CID to the lists that have pinned it.
+func (all listItems) addRows(e *entry) {
+	for owner := range e.allOwners {
+		if pinset.RoleOf(owner) == pinset.RoleList {
+			all.add(owner, e.asRow, e.size)
 		}
-		if !lacksCopies {
-			state = ItemSafe
-		}
-		all.add(e.owner.Value(), state, e.size)
 	}
-	return all
 }
 
 func (all listItems) add(owner string, row ItemState, size uint64) {
@@ -133,17 +101,17 @@ func (all listItems) add(owner string, row ItemState, size uint64) {
 	}
 }
 
-// isList reports whether a row of the catalog stands for a whole list.
+// isList reports whether a row of the index stands for a whole list.
 func (r *pinRow) isList() bool { return r.cid == "" }
 
-// group yields the catalog with one row in place of all pins of a list, and completes the items
-// with what only the catalog knows. A search also gets the pins. A query about a member or an owner gets only these.
-func (all listItems) group(catalog []pinRow, q *ItemQuery) iter.Seq[*pinRow] {
+// group yields the index with one row in place of all pins of a list, and completes the items
+// with what only the index knows. A search also gets the pins. A query about a member or an owner gets only these.
+func (all listItems) group(index []pinRow, q *ItemQuery) iter.Seq[*pinRow] {
 	onlyPins := q.Owned || q.Peer != "" || q.Holder != ""
 	return func(yield func(*pinRow) bool) {
 		lists, pins := map[string]*pinRow{}, map[string]int{}
-		for i := range catalog {
-			r := &catalog[i]
+		for i := range index {
+			r := &index[i]
 			isGrouped := r.typ.Role == pinset.RoleList && !onlyPins
 			if (!isGrouped || q.Search != "") && !yield(r) {
 				return
@@ -163,7 +131,7 @@ func (all listItems) group(catalog []pinRow, q *ItemQuery) iter.Seq[*pinRow] {
 		}
 
 		for owner, l := range lists {
-			for all[owner] == nil || all[owner].List.Total < pins[owner] { // these pins are newer than the survey
+			for all[owner] == nil || all[owner].List.Total < pins[owner] { // these pins are newer than the snapshot
 				all.add(owner, ItemIncomplete, 0)
 			}
 

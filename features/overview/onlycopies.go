@@ -10,8 +10,9 @@ import (
 )
 
 // itemsOnlyOn returns the hashes of the items that would be lost without some members.
-func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID, s *survey) (map[uint64]bool, error) {
-	out, now := map[uint64]bool{}, sv.circumstances(s.basis.offline)
+func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
+	offline, _ := sv.members.OfflineSince()
+	out, now := map[uint64]bool{}, sv.circumstances(offline)
 	wouldGo := func(it *incomplete) bool { return isOnlyOn(it.item(now, nil), ids) }
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
@@ -21,7 +22,10 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID, s *survey) (
 			continue
 		}
 
-		found, err := sv.inspect(ctx, pins[0].CID, s.basis.offline)
+		found, err := sv.inspect(ctx, pins[0].CID, offline)
+		if err == nil && found != nil && len(ids) > 1 {
+			err = sv.status.AddEachPart(ctx, found.Summary)
+		}
 		if err != nil {
 			return nil, err
 		}

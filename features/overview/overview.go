@@ -5,9 +5,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -20,66 +20,35 @@ var fewPins = 20_000
 
 // Overview returns whether all items have their copies, according to the latest reports.
 func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
-	joining := !sv.members.IsMember(sv.self) && !sv.members.IsEvicted()
-	if pins := sv.state.Summary().Count; joining || sv.survey.Load() == nil && int(pins) > fewPins {
+	if joining := !sv.members.IsMember(sv.self) && !sv.members.IsEvicted(); joining {
 		t := newTally(sv.self)
-		t.Reading, t.Items = true, int(pins)
+		t.Reading, t.Items = true, int(sv.state.Summary().Count)
 		return sv.finishOverview(t), nil
 	}
 
-	s, err := sv.latestSurvey(ctx)
+	s, isCounting, err := sv.latest(ctx, fetchesAge)
 	if err != nil {
 		return Overview{}, err
 	}
 
-	t := sv.tally(s, sv.listedItems(ctx, s, fetchesAge))
-	t.Here = sv.itemsHere()
+	t := sv.tally(s)
+	t.Here = sv.itemsHere(s)
 	t.Short = s.short - s.notFound
-	t.Age = sv.notableAge(s)
+	t.Counting = isCounting
 	return sv.finishOverview(t), nil
 }
 
-// notableAge returns the age of a survey if people should be told, and otherwise 0.
-func (sv *Surveyor) notableAge(s *survey) time.Duration {
-	if age := sv.age(s); age > time.Minute {
-		return age
+func (sv *Surveyor) itemsHere(s *snapshot) int {
+	if r := sv.reports.Latest(sv.self); r != nil {
+		return max(0, int(r.Items)-s.derivedHere)
 	}
 	return 0
 }
 
-func (sv *Surveyor) itemsHere() int {
-	if r, s := sv.reports.Latest(sv.self), sv.survey.Load(); r != nil && s != nil {
-		return max(0, int(r.Items)-s.partsHere)
-	}
-	return 0
-}
-
-// tally counts the items in each state. listed contains the states of the items in s.listed.
-func (sv *Surveyor) tally(s *survey, listed map[cid.Cid]Item) *tally {
-	t := s.others.sum.clone()
-	for k, it := range listed {
-		if AreRows(s.listed[k].Pins) {
-			t.addUncounted(s.listed[k], it)
-			continue
-		}
-
-		t.add(it)
-		if it.State != ItemSafe {
-			t.countRows(it, s.listed[k].furtherRows())
-		} else if s.listed[k].isOlder {
-			t.count(ItemSafe, -1)
-		}
-	}
-
-	if rest := s.items - t.Items; rest > 0 {
-		t.worst.add(s.rest)
-		t.count(ItemSafe, rest)
-	}
-	for _, list := range s.lists(listed) {
-		t.worst.add(s.rest)
-		t.count(list.State, 1)
-	}
-	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 { // these pins are newer than the survey
+// tally returns the sums of a snapshot. Pins that are newer count as waiting.
+func (sv *Surveyor) tally(s *snapshot) *tally {
+	t := s.sum.clone()
+	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 {
 		t.count(ItemWaiting, added)
 	}
 	return t
@@ -94,15 +63,14 @@ type Collection struct {
 	NotFound int // see Overview.NotFound
 }
 
-// Collection returns the result of the last survey. It returns false if the copies have not
-// been counted yet.
+// Collection counts the items. While that takes too long, it returns the last figures, if any, and false.
 func (sv *Surveyor) Collection() (Collection, bool) {
-	s := sv.survey.Load()
-	if s == nil {
+	s, isCounting, err := sv.latest(sv.tasks.Context(), time.Minute)
+	if err != nil || sv.snapshot.Load() == nil {
 		return Collection{}, false
 	}
-	t := sv.tally(s, sv.listedItems(sv.tasks.Context(), s, time.Minute))
-	return Collection{t.Items, t.Counts, s.bytes, t.NotFound}, true
+	t := sv.tally(s)
+	return Collection{t.Items, t.Counts, s.bytes, t.NotFound}, !isCounting
 }
 
 // Totals sums up Collection for other features.
@@ -114,7 +82,7 @@ func (sv *Surveyor) Totals() (pinset.Totals, bool) {
 
 // ShortItems returns the number of items that have too few copies, without those that no member has ever had.
 func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
-	s, err := sv.latestSurvey(ctx)
+	s, err := sv.await(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -124,29 +92,36 @@ func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
 // OverviewOf is like Overview, but only looks at the pins of one owner.
 func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, error) {
 	t := newTally(sv.self)
-	s, err := sv.latestSurvey(ctx)
+	s, isCounting, err := sv.latest(ctx, fetchesAge)
 	if err != nil {
 		return t.Overview, err
 	}
 
-	for _, it := range sv.listedItems(ctx, s, fetchesAge) {
-		i := slices.IndexFunc(s.listed[pinset.V1(it.Pin.CID)].Pins, func(p pinset.Pin) bool { return p.Owner == owner })
-		if i >= 0 {
-			it.Pin = s.listed[pinset.V1(it.Pin.CID)].Pins[i]
-			t.add(it)
+	for k, e := range s.rows.All {
+		if !e.lacksCopy || !strings.Contains(ownerEnd+e.owners, ownerEnd+owner+ownerEnd) {
+			continue
+		}
+		it := e.item(k)
+		it.Pin = pinset.Pin{CID: k, Owner: owner}
+		t.add(it)
+	}
+	for i := range t.Fetching {
+		it := &t.Fetching[i]
+		if p, err := sv.state.Pin(ctx, it.Pin.CID, owner); err == nil { // it may have just been removed
+			it.Pin = p
 		}
 	}
 
-	page, err := sv.Items(ctx, ItemQuery{Owner: owner, Owned: true})
+	page, _, err := sv.findItems(ctx, ItemQuery{Owner: owner, Owned: true}, s)
 	if err != nil {
 		return t.Overview, err
 	}
-	if page.All > t.Items { // also count the items that have all their copies, which the survey does not list
+	if page.All > t.Items { // also count the items that have all their copies
 		t.worst.add(s.rest)
 	}
 
 	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
-	t.Age = sv.notableAge(s)
+	t.Counting = isCounting
 	return sv.finishOverview(t), nil
 }
 
@@ -158,6 +133,10 @@ func (sv *Surveyor) finishOverview(t *tally) Overview {
 	}
 	if !isolated && sv.members.IsAlone() && !sv.members.IsEvicted() { // the peer has just started, and may still find the others
 		t.Reading = true
+	}
+	if t.Counting {
+		t.Age = sv.age()
+		t.Reading = t.Reading || sv.snapshot.Load() == nil
 	}
 	t.finish(sv.isCutOff())
 	return t.Overview
@@ -328,6 +307,8 @@ func (t *tally) finish(isolated bool) {
 		t.State = SafetyShort
 	case t.Counts[ItemFetching]+t.Counts[ItemWaiting] > 0:
 		t.State = SafetyBusy
+	case t.Counting:
+		t.State = SafetyUnknown
 	case t.NotFound+t.Partial() > 0:
 		t.State = SafetyNotFound
 	default:

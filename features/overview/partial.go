@@ -107,22 +107,12 @@ func (sv *Surveyor) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool {
 }
 
 // checkPartial counts the partial items. What exists of them has its copies, so this is no warning.
-func checkPartial(s *survey) []health.Finding {
-	if s == nil {
-		return nil
-	}
-	n := s.others.sum.Counts[ItemPartial]
-	for _, it := range s.listed {
-		if it.state == ItemPartial && !it.isSought {
-			n++
-		}
-	}
-
-	if n == 0 {
+func checkPartial(s *snapshot) []health.Finding {
+	if s == nil || s.partial == 0 {
 		return nil
 	}
 	title := "1 pin was found only in part"
-	if n > 1 {
+	if n := s.partial; n > 1 {
 		title = fmt.Sprintf("%d pins were found only in part", n)
 	}
 	return []health.Finding{{

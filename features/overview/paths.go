@@ -66,7 +66,8 @@ func (sv *Surveyor) rowCopies(ctx context.Context, s *scan, row pinset.Pin) (all
 		if err != nil || len(pins) != 1 || pins[0].Replication != row.Replication || row.Size >= pinset.LargeDAG {
 			return worst{}
 		}
-		return s.copies(ctx, pins)
+		w, _ := s.copies(ctx, pins)
+		return w
 	}
 
 	all = count(r.TargetCID())

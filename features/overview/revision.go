@@ -19,8 +19,9 @@ func (sv *Surveyor) Revision(ctx context.Context) string {
 	if sv.observe != nil {
 		h.WriteString(sv.observe(ctx))
 	}
+	sv.readFeed()
 	_, absent, _ := sv.members.Away()
-	fmt.Fprintln(&h, sv.state.Vector(), sv.reports.Seqs(), absent, sv.catalog.changed.batches(), sv.scans.Load())
+	fmt.Fprintln(&h, sv.state.Vector(), sv.reports.Seqs(), absent, sv.index.changed.batches(), sv.snapshots.Load())
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 

@@ -4,15 +4,14 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"unique"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Standings tells the state of any CID according to one survey. The zero value knows no pins.
-type Standings struct{ survey *survey }
+// Standings tells the state of any CID according to one snapshot. The zero value knows no pins.
+type Standings struct{ snapshot *snapshot }
 
 // Standing is the state of a CID.
 type Standing struct {
@@ -35,64 +34,24 @@ type ListPin struct {
 	Size  uint64
 }
 
-// listEntry is what a survey keeps of a ListPin.
-type listEntry struct {
-	hash, size uint64
-	owner      unique.Handle[string]
-}
+// Standings returns the result of the last snapshot. It does not wait.
+func (sv *Surveyor) Standings() Standings { return Standings{sv.snapshot.Load()} }
 
-// appendListEntries appends those of the pins of one CID that belong to lists.
-func appendListEntries(entries []listEntry, pins []pinset.Pin, size uint64) []listEntry {
-	for _, p := range pins {
-		if p.Type().Role == pinset.RoleList {
-			entries = append(entries, listEntry{hashOf(p.CID), size, unique.Make(p.Owner)})
-		}
-	}
-	return entries
-}
-
-// updateListEntries notes the present pins of a CID in a copy of a survey.
-func (sv *Surveyor) updateListEntries(ctx context.Context, next *survey, k cid.Cid, pins []pinset.Pin) (err error) {
-	entries := appendListEntries(nil, pins, 0)
-	for i := range entries {
-		if entries[i].size, err = sv.state.Size(ctx, k); err != nil {
-			return err
-		}
-	}
-	next.inListsSince = append(next.inListsSince, entries...)
-	return nil
-}
-
-// Standings returns the result of the last survey. It does not wait.
-func (sv *Surveyor) Standings() Standings { return Standings{sv.survey.Load()} }
-
-// LatestStandings is like Standings, but first updates the survey. It waits until all pins are
+// LatestStandings is like Standings, but first updates the snapshot. It waits until all pins are
 // counted, because a list would otherwise be missing, or look saved without its new addresses.
 func (sv *Surveyor) LatestStandings(ctx context.Context) (Standings, error) {
-	s, err := sv.latestSurvey(ctx)
-	if err == nil && sv.state.Summary().Count > s.pins {
-		_, err = sv.updateSurvey(ctx)
-		s = sv.survey.Load()
-	}
+	s, err := sv.await(ctx)
 	return Standings{s}, err
 }
 
 // Of returns the state of a pinned CID.
 func (st Standings) Of(k cid.Cid) Standing {
-	if st.survey == nil {
-		return Standing{State: ItemWaiting}
+	if st.snapshot != nil {
+		if e := st.snapshot.rows.Get(k); e != nil && e.pins > 0 {
+			return e.standing
+		}
 	}
-	if it := st.survey.listed[pinset.V1(k)]; it != nil {
-		return it.standing(it.state)
-	}
-	return st.ofUnlisted(hashOf(k))
-}
-
-func (st Standings) ofUnlisted(hash uint64) Standing {
-	if standing, ok := st.survey.others.standings[hash]; ok {
-		return standing
-	}
-	return Standing{State: st.survey.stateOf(hash)}
+	return Standing{State: ItemWaiting}
 }
 
 func (it *incomplete) standing(state ItemState) Standing {
@@ -117,26 +76,15 @@ func (it *incomplete) standing(state ItemState) Standing {
 // InLists yields the pins of all lists, in no particular order.
 func (st Standings) InLists() iter.Seq[ListPin] {
 	return func(yield func(ListPin) bool) {
-		s := st.survey
-		if s == nil || len(s.inLists)+len(s.inListsSince) == 0 {
+		s := st.snapshot
+		if s == nil || len(s.lists) == 0 {
 			return
 		}
-		listed := make(map[uint64]Standing, len(s.listed))
-		for k, it := range s.listed {
-			listed[hashOf(k)] = it.standing(it.state)
-		}
-
-		pinOf := func(e listEntry) ListPin {
-			standing, isListed := listed[e.hash]
-			if !isListed {
-				standing = st.ofUnlisted(e.hash)
-			}
-			return ListPin{Standing: standing, Owner: e.owner.Value(), Size: e.size}
-		}
-
-		for e := range s.listEntries {
-			if !yield(pinOf(e)) {
-				return
+		for _, e := range s.rows.All {
+			for owner := range e.allOwners {
+				if pinset.RoleOf(owner) == pinset.RoleList && !yield(ListPin{Standing: e.standing, Owner: owner, Size: e.size}) {
+					return
+				}
 			}
 		}
 	}

@@ -1,21 +1,24 @@
-// Package overview tells whether the collection is safe. Its survey counts the copies of all
-// pins from the latest status reports, and its catalog lets people search and sort the items.
+// Package overview tells whether the collection is safe. It keeps the state of each
+// pin in a catalog (see package catalog), of which requests read snapshots. Its index
+// lets people search and sort the items.
 //
 // An item counts as safe only if enough members have reported that they hold it.
 package overview
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/catalog"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -50,68 +53,54 @@ type Surveyor struct {
 	observe func(context.Context) string
 	tasks   *wait.Tasks
 
-	changed    changedItems              // changes that the survey does not contain yet
-	survey     atomic.Pointer[survey]    // nil until the first scan of the pinset
-	confirmed  atomic.Pointer[time.Time] // when the survey was last found to be current
-	isSlow     atomic.Bool               // whether the latest scan has taken longer than quickScan
-	scans      atomic.Uint64             // number of finished scans
-	surveyUsed chan struct{}             // tells watchCopies that somebody looks at the survey
-	fetches    fetches
-	catalog    catalog
-	held       atomic.Pointer[heldItems]
+	reading   sync.Mutex   // held by readFeed
+	changed   changedItems // changes that the catalog does not contain yet
+	rounds    rounds
+	counter   counter
+	snapshot  atomic.Pointer[snapshot]  // nil until the first count
+	confirmed atomic.Pointer[time.Time] // when the snapshot was last found to be current
+	snapshots atomic.Uint64             // number of snapshots so far
+	fetches   fetches
+	index     index
+	held      atomic.Pointer[heldItems]
 }
 
 // New returns a Surveyor. Call Run to keep its results up to date.
 func New(ms *members.Members, cfg Config) *Surveyor {
 	sv := &Surveyor{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
-		observe: cfg.Observe, tasks: wait.NewTasks(), surveyUsed: make(chan struct{}, 1),
+		observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
-	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.catalog.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
+	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
+	sv.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher)}
+
+	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.index.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
 	ask.Handle(ms.Mux(), fetchesRequest, sv.answerFetches)
 	return sv
-}
-
-// Run follows the pinset and the status reports until ctx ends or the feed fails.
-func (sv *Surveyor) Run(ctx context.Context) error {
-	defer sv.tasks.Stop()
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return sv.followState(ctx) })
-	g.Go(func() error { return sv.watchCopies(ctx) })
-	return g.Wait()
 }
 
 // Metrics returns the metrics about the collection.
 func (sv *Surveyor) Metrics() []metrics.Metric {
 	return []metrics.Metric{
 		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. Items that are short, failed or lost need attention now. Those that are fetching or waiting also have too few copies, and need attention if that lasts for an hour. " +
-			"Items are unknown, and not safe, while this peer hears no other member or has not counted them yet.", Labels: []string{"state"},
+			"Items are unknown, and not safe, while this peer hears no other member or is counting them.", Labels: []string{"state"},
 			Read: sv.readItemStates},
-		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It is 0 while nothing has changed since they were made.",
-			Read: sv.readAge},
+		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It grows beyond two seconds only while this peer is counting.",
+			Read: func(add metrics.Add) { add(uint64(sv.age().Seconds())) }},
 		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
 			Read: func(add metrics.Add) {
-				all, _ := sv.Collection()
-				add(all.Bytes)
+				add(cmp.Or(sv.snapshot.Load(), &snapshot{}).bytes)
 			}},
 	}
-}
-
-func (sv *Surveyor) readAge(add metrics.Add) {
-	var age time.Duration
-	if s := sv.survey.Load(); s != nil {
-		age = sv.age(s)
-	}
-	add(uint64(age.Seconds()))
 }
 
 func (sv *Surveyor) readItemStates(add metrics.Add) {
 	all, counted := sv.Collection()
 	unknown := 0
 	switch {
-	case !counted:
+	case all.Counts == nil:
 		unknown = int(sv.state.Summary().Count)
-	case sv.isCutOff():
+	case !counted || sv.isCutOff():
 		unknown = all.Counts[ItemSafe]
 		all.Counts[ItemSafe] = 0
 	}
@@ -145,9 +134,9 @@ type State interface {
 	Summary() pinset.StateSummary
 }
 
-// Feed reports changes of the replicated state. If Next fails, Run stops.
+// Feed reports changes of the replicated state.
 type Feed interface {
-	Next(ctx context.Context) (pinset.Changes, error)
+	Pending() pinset.Changes
 }
 
 // Tracker pins content on this peer's IPFS node.
@@ -165,9 +154,12 @@ type Tracker interface {
 type Status interface {
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
+	AddEachPart(ctx context.Context, s pinset.Summary) error
 	RemnantsOf(ctx context.Context, pins []pinset.Pin) ([]pinset.Summary, error)
 	ExplainCopies(s *pinset.Summary, offline []peer.ID)
 	FetchReports(ctx context.Context)
+	NodeOf(id peer.ID) peer.ID
+	LateManifests() uint64
 }
 
 // Sizes knows the sizes that this peer has measured; see package fetch.

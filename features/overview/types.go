@@ -15,7 +15,7 @@ import (
 type Safety string
 
 const (
-	SafetyUnknown  Safety = "unknown"   // not known, because this computer is offline or the peer is still reading its state
+	SafetyUnknown  Safety = "unknown"   // not known, because this computer is offline or the peer is still reading its state or counting
 	SafetyLost     Safety = "lost"      // at least one item has no copy online
 	SafetyShort    Safety = "short"     // copies are missing, and a person must do something about it
 	SafetyBusy     Safety = "busy"      // copies are missing, and the members are making them
@@ -151,8 +151,10 @@ type Overview struct {
 
 	NotFound int `json:"not_found,omitempty"` // number of the failed items that no member has ever had; they are no alarm
 
-	Short int           `json:"short,omitempty"` // number of CIDs with fewer copies than their minimum
-	Age   time.Duration `json:"age,omitempty"`   // age of the counts in nanoseconds, if it is more than a minute
+	Short int `json:"short,omitempty"` // number of CIDs with fewer copies than their minimum
+
+	Counting bool          `json:"counting,omitempty"` // whether the latest changes are still being counted; the figures are then older, and the state is never safe
+	Age      time.Duration `json:"age,omitempty"`      // only while counting: age of the figures in nanoseconds
 
 	Revision string `json:"revision,omitempty"` // only with follow: a text that changes whenever pins, copies, members or problems change
 }
@@ -207,6 +209,8 @@ type ItemPage struct {
 	Here   int               `json:"here"`   // number of items that this computer has
 	All    int               `json:"all"`    // number of items in all states, even if the query selects only some
 	Newer  int               `json:"newer"`  // number of items that were added after ItemQuery.Before
+
+	Counting bool `json:"counting,omitempty"` // whether the latest changes are still being counted, so that the numbers are older
 
 	versions map[versionKey]int // result of countVersions
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ipfs/go-cid"
@@ -12,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The survey counts the copies of each CID, but people count items. This file finds the difference,
+// The catalog counts the copies of each CID, but people count items. This file finds the difference,
 // and the items that have conflicts.
 
 // rowsOf returns the number of rows that the pins of one CID have in the list of items: one for each
@@ -31,61 +32,104 @@ func rowsOf(pins []pinset.Pin, newest pinset.Newest) int {
 	return further + others
 }
 
-// surveyVersions takes the older versions of the given items out of s.items and s.bytes, and notes
-// their conflicts. A CID that lacks copies still counts as an item, as in the list of items.
-func (sv *Surveyor) surveyVersions(ctx context.Context, s *survey, keys map[pinset.ItemKey]bool) error {
-	newest := pinset.Newest{}
-	older := map[cid.Cid]bool{}
-	for key := range keys {
-		item, err := pinset.FindItem(ctx, sv.state, key)
-		if err != nil {
-			return err
-		}
-		if len(item.Versions) < 2 {
+// versions knows the items that have several versions. It reads an item again when one of its pins changes.
+type versions struct {
+	cids       map[pinset.ItemKey][]cid.Cid // the versions of each item with a pin that may follow another
+	keys       map[cid.Cid][]pinset.ItemKey // the reverse
+	newest     pinset.Newest
+	older      map[cid.Cid]int // for each older version, the rows that its CID still has in the list of items
+	inConflict map[pinset.ItemKey]pinset.Item
+	changed    map[pinset.ItemKey]bool
+}
+
+func newVersions() *versions {
+	return &versions{
+		cids: map[pinset.ItemKey][]cid.Cid{}, keys: map[cid.Cid][]pinset.ItemKey{}, newest: pinset.Newest{},
+		older: map[cid.Cid]int{}, inConflict: map[pinset.ItemKey]pinset.Item{}, changed: map[pinset.ItemKey]bool{},
+	}
+}
+
+// note remembers the items of some new or changed pins for the next update.
+func (v *versions) note(pins []pinset.Pin) {
+	for _, p := range pins {
+		if !p.Type().Listed() {
 			continue
 		}
-
-		newest[key] = item.Newest()
-		for _, p := range item.Versions[:len(item.Versions)-1] {
-			older[pinset.V1(p.CID)] = true
+		if p.MayFollowAnother() || len(v.cids) > 0 && v.cids[p.ItemKey()] != nil {
+			v.changed[p.ItemKey()] = true
 		}
-		if len(item.Conflicts) > 0 {
-			s.conflicts = append(s.conflicts, item)
+	}
+}
+
+// update reads the noted items, and those that had one of the changed CIDs.
+func (v *versions) update(ctx context.Context, state State, changed []cid.Cid) error {
+	for _, k := range changed {
+		for _, key := range v.keys[k] {
+			v.changed[key] = true
 		}
 	}
 
-	slices.SortFunc(s.conflicts, func(a, b pinset.Item) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Key.ID, b.Key.ID))
-	})
-
-	for k := range older {
-		pins, err := sv.state.PinsOf(ctx, k)
+	for key := range v.changed {
+		item, err := pinset.FindItem(ctx, state, key)
 		if err != nil {
 			return err
 		}
 
-		rows := rowsOf(pins, newest)
-		if rows == 0 && len(pins) > 0 {
-			size, err := sv.state.Size(ctx, k)
+		before := v.cids[key]
+		v.remove(key)
+		v.add(item)
+		cids := slices.Concat(before, v.cids[key])
+		slices.SortFunc(cids, pinset.CompareCIDs)
+		for _, k := range slices.Compact(cids) {
+			pins, err := state.PinsOf(ctx, k)
 			if err != nil {
 				return err
 			}
-			s.bytes -= min(s.bytes, cmp.Or(size, pins[0].Size))
+			delete(v.older, k)
+			if slices.ContainsFunc(pins, v.newest.Replaces) {
+				v.older[k] = rowsOf(pins, v.newest)
+			}
 		}
-
-		if it := s.listed[k]; it != nil && it.state != ItemSafe || s.others.states[hashOf(k)] != "" {
-			continue
-		}
-		s.items -= rowsOf(pins, nil) - rows
-		if rows == 0 && s.listed[k] != nil {
-			s.listed[k].isOlder = true
-		}
+		delete(v.changed, key)
 	}
 	return nil
 }
 
+func (v *versions) remove(key pinset.ItemKey) {
+	for _, k := range v.cids[key] {
+		v.keys[k] = slices.DeleteFunc(v.keys[k], func(other pinset.ItemKey) bool { return other == key })
+		if len(v.keys[k]) == 0 {
+			delete(v.keys, k)
+		}
+	}
+	delete(v.cids, key)
+	delete(v.newest, key)
+	delete(v.inConflict, key)
+}
+
+func (v *versions) add(item pinset.Item) {
+	for _, p := range item.Versions {
+		k := pinset.V1(p.CID)
+		v.cids[item.Key] = append(v.cids[item.Key], k)
+		v.keys[k] = append(v.keys[k], item.Key)
+	}
+	if len(item.Versions) > 1 {
+		v.newest[item.Key] = item.Newest()
+	}
+	if len(item.Conflicts) > 0 {
+		v.inConflict[item.Key] = item
+	}
+}
+
+// conflicts returns the items with conflicts, sorted by name.
+func (v *versions) conflicts() []pinset.Item {
+	return slices.SortedFunc(maps.Values(v.inConflict), func(a, b pinset.Item) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Key.ID, b.Key.ID))
+	})
+}
+
 // checkConflicts reports the items whose newest version lacks the changes of another one.
-func checkConflicts(s *survey) []health.Finding {
+func checkConflicts(s *snapshot) []health.Finding {
 	if s == nil || len(s.conflicts) == 0 {
 		return nil
 	}

@@ -126,6 +126,14 @@ func (c *Coverage) LackedNetwork(k cid.Cid, id peer.ID) bool {
 	return s != nil && s.Except.Has(ItemHash(k), NoNetwork)
 }
 
+// WhyNotFound explains the status of a member that has searched in vain.
+func WhyNotFound(lackedNetwork bool) string {
+	if lackedNetwork {
+		return "this member has searched for the data, but could not reach the public IPFS network"
+	}
+	return "this member has searched for the data, and has not found it"
+}
+
 // Searched returns for each CID whether a member other than the given ones has searched everywhere in vain.
 func (c *Coverage) Searched(cids []cid.Cid, except map[peer.ID]bool) []bool {
 	sets := c.exceptions(except)
@@ -201,6 +209,11 @@ type Snapshot struct {
 	counted map[peer.ID]*StatusReport
 	members map[peer.ID]reporter // those whose reports can show a copy
 	digest  [32]byte             // of the state for which reporter.knowsAll is valid
+
+	// The last result of KnowledgeOf, because callers ask about one pin several times.
+	lastCID   cid.Cid
+	lastOwner string
+	knows     func(*StatusReport) bool
 }
 
 type reporter struct {
@@ -211,7 +224,7 @@ type reporter struct {
 
 // Snapshot returns a snapshot of all status reports, except those of the given members.
 func (c *Coverage) Snapshot(ctx context.Context, except map[peer.ID]bool) *Snapshot {
-	out := &Snapshot{c, c.View(), map[peer.ID]*StatusReport{}, map[peer.ID]reporter{}, c.state.Summary().Digest}
+	out := &Snapshot{c: c, view: c.View(), counted: map[peer.ID]*StatusReport{}, members: map[peer.ID]reporter{}, digest: c.state.Summary().Digest}
 	vector, knowsPolicy := c.state.Vector(), c.knowledgeOfPolicy(ctx)
 	for _, m := range c.state.Authority().Members() {
 		s := c.Counted(m.Peer)
@@ -238,7 +251,6 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 	}
 	hash := ItemHash(p.CID)
 	unchanged := s.c.state.Summary().Digest == s.digest // otherwise the pin can be newer than the snapshot
-	var knows func(*StatusReport) bool
 	for _, id := range holders {
 		r, ok := s.members[id]
 		if !ok || r.Except.Lacks(hash) || s.c.store.Disputed(id, hash) || r.view != s.view && !r.view.Holds(id, allocation.ItemOf(*p, 0)) {
@@ -247,13 +259,15 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 		if r.knowsAll && unchanged {
 			continue
 		}
-		if knows == nil {
-			var err error
-			if knows, err = s.c.KnowledgeOf(ctx, *p); err != nil {
+		if s.lastCID != p.CID || s.lastOwner != p.Owner {
+			knows, err := s.c.KnowledgeOf(ctx, *p)
+			if err != nil {
 				return false
 			}
+			s.lastCID, s.lastOwner = p.CID, p.Owner
+			s.knows = knows
 		}
-		if !knows(r.StatusReport) {
+		if !s.knows(r.StatusReport) {
 			return false
 		}
 	}

@@ -1,11 +1,15 @@
 package copies
 
-import "github.com/libp2p/go-libp2p/core/peer"
+import (
+	"maps"
 
-// heldBy identifies a member's copy of an item.
-type heldBy struct {
-	member peer.ID
-	item   uint64 // see ItemHash
+	"github.com/libp2p/go-libp2p/core/peer"
+)
+
+// HeldBy identifies a member's copy of an item.
+type HeldBy struct {
+	Member peer.ID
+	Item   uint64 // see ItemHash
 }
 
 // SetDisputed records whether a member has failed this peer's challenge for an item. While a
@@ -13,9 +17,10 @@ type heldBy struct {
 func (s *Store) SetDisputed(id peer.ID, hash uint64, disputed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disputed[heldBy{id, hash}] = true
+	s.version.Add(1)
+	s.disputed[HeldBy{id, hash}] = true
 	if !disputed {
-		delete(s.disputed, heldBy{id, hash})
+		delete(s.disputed, HeldBy{id, hash})
 	}
 }
 
@@ -24,5 +29,12 @@ func (s *Store) SetDisputed(id peer.ID, hash uint64, disputed bool) {
 func (s *Store) Disputed(id peer.ID, hash uint64) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.disputed[heldBy{id, hash}]
+	return s.disputed[HeldBy{id, hash}]
+}
+
+// Disputes returns all disputed copies.
+func (s *Store) Disputes() map[HeldBy]bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return maps.Clone(s.disputed)
 }

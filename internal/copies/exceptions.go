@@ -123,6 +123,14 @@ func (x Exceptions) Rebuild(base Exceptions, encoded []byte) (Exceptions, error)
 	return rebuilt, nil
 }
 
+// Difference returns the known entries that are in exactly one of two sets.
+func (x Exceptions) Difference(y Exceptions) []uint64 {
+	if x.Equal(y) {
+		return nil
+	}
+	return difference(x.entries, y.entries)
+}
+
 // difference returns the entries that are in exactly one of two sorted lists. The difference of
 // one list and the result is the other list.
 func difference(a, b []uint64) []uint64 {

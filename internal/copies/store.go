@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
@@ -28,6 +29,8 @@ type Store struct {
 
 	incomplete chan struct{} // signals that a report has arrived whose exceptions are not known
 
+	version atomic.Uint64 // see Version
+
 	signing sync.Mutex // held while this peer signs and stores a status report
 
 	mu             sync.RWMutex
@@ -38,7 +41,7 @@ type Store struct {
 	refusalVersion uint64                 // increases each time that a member starts or stops refusing a pin
 	lost           Signed                 // this peer's newest status report, if it came back from another member because this store had lost it
 	replaced       map[peer.ID]replacedReport
-	disputed       map[heldBy]bool
+	disputed       map[HeldBy]bool
 }
 
 // replacedReport is a report that counts while a newer one names unknown changes or exceptions.
@@ -74,7 +77,7 @@ func OpenStore(ctx context.Context, data ds.Datastore, k identity.Key, c identit
 	s := &Store{
 		key: k, cluster: c, data: data, isMember: isMember, countPins: countPins, incomplete: make(chan struct{}, 1),
 		latest: map[peer.ID]Signed{}, replaced: map[peer.ID]replacedReport{}, logs: map[peer.ID]exceptionLog{},
-		refusing: map[peer.ID]Exceptions{}, temporary: map[peer.ID]Exceptions{}, disputed: map[heldBy]bool{},
+		refusing: map[peer.ID]Exceptions{}, temporary: map[peer.ID]Exceptions{}, disputed: map[HeldBy]bool{},
 	}
 
 	var err error
@@ -107,6 +110,7 @@ func (s *Store) setLatest(x Signed) {
 		x.StatusReport = withExceptions(x.StatusReport, known)
 	}
 
+	s.version.Add(1)
 	s.latest[x.Author] = x
 	if !x.Except.IsKnown() {
 		wait.Signal(s.incomplete)
@@ -176,6 +180,7 @@ func (s *Store) counted(id peer.ID, isAhead func(*StatusReport) bool) *StatusRep
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.latest[id].StatusReport == latest {
+		s.version.Add(1)
 		delete(s.replaced, id)
 	}
 	return latest
@@ -324,3 +329,16 @@ func (s *Store) RefusalVersion() uint64 {
 	defer s.mu.RUnlock()
 	return s.refusalVersion
 }
+
+// RefusedAndTemporary returns the pins for which Refusing and TemporaryHolders name a member.
+func (s *Store) RefusedAndTemporary(id peer.ID) (refused, temporary Exceptions) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if x, ok := s.temporary[id]; ok && s.setCounts(id) {
+		temporary = x
+	}
+	return s.refusing[id], temporary
+}
+
+// Version returns a number that changes when a report arrives or begins to count, and with each dispute.
+func (s *Store) Version() uint64 { return s.version.Load() }

@@ -71,6 +71,12 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 			ch.CIDs = append(ch.CIDs, k)
 			l.owners = withOwners(l.owners, path.Base(op.Key))
 		}
+		if row := pinset.RowOfResolution(op.Key); row.Defined() {
+			ch.CIDs = append(ch.CIDs, row)
+		}
+		if text, isSize := strings.CutPrefix(op.Key, "/s/"); isSize {
+			ch.Sized = append(ch.Sized, cid.MustParse(text))
+		}
 		if op.Value == nil {
 			delete(l.Rows, op.Key)
 		} else {
@@ -306,6 +312,7 @@ func (l *SharedState) Subscribe() *Feed {
 func (f *Feed) put(c pinset.Changes) {
 	f.Mu.Lock()
 	f.wait.CIDs = append(f.wait.CIDs, c.CIDs...)
+	f.wait.Sized = append(f.wait.Sized, c.Sized...)
 	f.wait.Authority = f.wait.Authority || c.Authority
 	f.some = true
 	f.Mu.Unlock()
@@ -313,6 +320,15 @@ func (f *Feed) put(c pinset.Changes) {
 	case f.wake <- struct{}{}:
 	default:
 	}
+}
+
+// Pending is like Next, but never waits.
+func (f *Feed) Pending() pinset.Changes {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	c := f.wait
+	f.wait, f.some = pinset.Changes{}, false
+	return c
 }
 
 func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {

@@ -37,7 +37,6 @@ func TestItemsEqualAllPins(t *testing.T) {
 		}
 
 		r.Peers[rnd.Intn(3)].Says(memberstest.CID(rnd.Intn(60)))
-		c.ReadFeed()
 		if step%5 > 0 {
 			continue
 		}
@@ -99,8 +98,8 @@ func TestItemsEqualAllPins(t *testing.T) {
 	}
 }
 
-// The first page is the same whether the catalog is ready or not.
-func TestFirstPageWithoutCatalog(t *testing.T) {
+// The first page is the same whether the index is ready or not.
+func TestFirstPageWithoutIndex(t *testing.T) {
 	defer func(old int) { *overview.FewPins = old }(*overview.FewPins)
 	*overview.FewPins = 0
 	r := clustertest.New(t, 3)
@@ -111,13 +110,12 @@ func TestFirstPageWithoutCatalog(t *testing.T) {
 
 	memberstest.Must(t, 0, c.ScanCopies(t.Context()))
 	for i := range 20 { // some of the newest items are removed, and old ones change
-		newest, _ := c.StoredSurvey().Load().Newest()
+		newest, _ := c.Stored().Newest()
 		_, _, _ = c.Unpin(t.Context(), pinset.Removal{CID: newest[i], Force: true})
 		c.MustPin(pinset.Pin{CID: memberstest.CID(i), Name: "changed"})
 	}
 
-	c.ReadFeed()
-	s, q := memberstest.Value(c.LatestSurvey(t.Context())), overview.ItemQuery{Limit: overview.MaxNewest / 2}
+	s, q := memberstest.Value(c.Await(t.Context())), overview.ItemQuery{Limit: overview.MaxNewest / 2}
 	got, gotCIDs, ok := c.FirstPage(q, s)
 	want, wantCIDs, err := c.FindItems(t.Context(), q, s)
 	if !ok || err != nil || got.Total != want.Total || len(gotCIDs) != q.Limit || !slices.EqualFunc(gotCIDs, wantCIDs, cid.Cid.Equals) {

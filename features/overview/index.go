@@ -16,22 +16,24 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/pinfold/pinfold/cluster/catalog"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// catalog keeps the most important fields of all pins in memory, to search them and to
+// index keeps the most important fields of all pins in memory, to search them and to
 // add up their sizes. A million pins need about 180 MB.
-type catalog struct {
+type index struct {
 	changed changedItems // changed pins whose rows are out of date
 
 	mu   sync.Mutex  // guards the fields below
 	rows []pinRow    // one for each pin, unsorted
-	idle *time.Timer // calls drop after catalogIdle; nil if there are no rows
+	idle *time.Timer // calls drop after indexIdle; nil if there are no rows
 }
 
 type pinRow struct {
 	cid     string // binary CID, converted to CIDv1
 	hash    uint64 // hash of the CID (see hashOf)
+	key     catalog.Key
 	name    string // name of the pin, converted by fold
 	owner   string
 	size    uint64
@@ -39,7 +41,7 @@ type pinRow struct {
 	item    pinset.ItemID // 0 if the pin is no version
 	number  uint64        // see pinset.Pin.Number
 	typ     pinset.Type
-	hasItem bool // whether the pin stores its ID; an item with several versions has such a pin
+	follows bool // see pinset.Pin.MayFollowAnother; an item with several versions has such a pin
 	here    bool // whether this peer has the data
 	further bool // whether an earlier row contains another owner's pin of the same CID
 	hidden  bool // whether the list leaves the row out, because an earlier one stands for it
@@ -80,18 +82,19 @@ func appendRow(rows []pinRow, r pinRow) []pinRow {
 	return append(rows, r)
 }
 
-// catalogIdle is the time without a query after which the catalog is dropped.
-const catalogIdle = 10 * time.Minute
+// indexIdle is the time without a query after which the index is dropped.
+const indexIdle = 10 * time.Minute
 
-// pinRows brings the catalog up to date, and returns its rows. The caller must hold
-// sv.catalog.mu until it no longer needs the rows.
+// pinRows brings the index up to date, and returns its rows. The caller must hold
+// sv.index.mu until it no longer needs the rows.
 func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
-	t := &sv.catalog
+	t := &sv.index
 	if t.idle == nil {
-		t.idle = time.AfterFunc(catalogIdle, t.drop)
+		t.idle = time.AfterFunc(indexIdle, t.drop)
 	}
 
-	t.idle.Reset(catalogIdle)
+	t.idle.Reset(indexIdle)
+	sv.readFeed()
 	changed, all, count := t.changed.list()
 	switch {
 	case t.rows == nil || all:
@@ -110,7 +113,7 @@ func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
 	return rows, nil
 }
 
-func (t *catalog) drop() {
+func (t *index) drop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rows, t.idle = nil, nil
@@ -146,7 +149,7 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 	return rows, ctx.Err()
 }
 
-// replaceRows returns all rows of the catalog, with new rows for the given CIDs.
+// replaceRows returns all rows of the index, with new rows for the given CIDs.
 func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([]pinRow, error) {
 	hashes := make(map[uint64]bool, len(cids))
 	var rows []pinRow
@@ -190,16 +193,16 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 			rows = appendRow(rows, r)
 		}
 	}
-	return append(slices.DeleteFunc(sv.catalog.rows, func(r pinRow) bool { return hashes[r.hash] }), rows...), nil
+	return append(slices.DeleteFunc(sv.index.rows, func(r pinRow) bool { return hashes[r.hash] }), rows...), nil
 }
 
 func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
-	r := pinRow{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
+	r := pinRow{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
 	if !p.Created.IsZero() {
 		r.created = p.Created.Unix()
 	}
 	if p.Type().Listed() && !p.IsPlaceholder() {
-		r.item, r.number, r.hasItem = p.ID(), p.Number, p.Item != 0
+		r.item, r.number, r.follows = p.ID(), p.Number, p.MayFollowAnother()
 	}
 	return r
 }
@@ -210,7 +213,7 @@ func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
 func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 	ids := map[pinset.ItemID]bool{}
 	for i := range rows {
-		if rows[i].hasItem {
+		if rows[i].follows {
 			ids[rows[i].item] = true
 		}
 	}
@@ -333,8 +336,8 @@ func cidPrefix(text string) func(cid string) bool {
 
 // Owned returns the number and size of the pins that use an owner's quota, and the size of all pins.
 func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error) {
-	sv.catalog.mu.Lock()
-	defer sv.catalog.mu.Unlock()
+	sv.index.mu.Lock()
+	defer sv.index.mu.Unlock()
 	rows, err := sv.pinRows(ctx)
 	for _, r := range rows {
 		if r.owner == owner && r.typ.Quota() == pinset.OwnersQuota {

@@ -1,0 +1,112 @@
+package overview
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Figures is what the catalog must have in common with a full count.
+type Figures struct {
+	CIDs                      map[string]string
+	Counts                    map[ItemState]int
+	Obstacles                 map[string]int
+	Short, NotFound           int
+	Bytes, Missing, NeedSpace uint64
+}
+
+func (f *Figures) addSums(t *tally) {
+	f.Counts, f.NotFound = t.Counts, t.NotFound
+	f.Missing, f.NeedSpace = t.Missing, t.NeedSpace
+	f.Obstacles = map[string]int{}
+	for _, o := range t.Obstacles {
+		f.Obstacles[fmt.Sprint(o.Cause, " ", o.Name)] = o.Items
+	}
+}
+
+func (f *Figures) addLacking(k cid.Cid, it Item, s Standing) {
+	f.CIDs[pinset.V1(k).String()] = fmt.Sprint(s, it.Copies, it.Online, it.Want, it.Size, it.Holders, it.Missing)
+}
+
+// CatalogCount returns the figures of the latest snapshot.
+func (sv *Surveyor) CatalogCount(ctx context.Context) (Figures, error) {
+	s, err := sv.await(ctx)
+	if err != nil {
+		return Figures{}, err
+	}
+
+	f := Figures{CIDs: map[string]string{}, Short: s.short, Bytes: s.bytes}
+	for k, e := range s.rows.All {
+		if e.lacksCopy {
+			f.addLacking(k, e.item(k), e.standing)
+		}
+	}
+	f.addSums(s.sum)
+	return f, nil
+}
+
+// FullCount inspects each pin, without the catalog and without shortcuts.
+func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
+	f := Figures{CIDs: map[string]string{}}
+	newest := pinset.Newest{}
+	for item, err := range pinset.Items(sv.state.QueryPins(ctx, pinset.PinQuery{})) {
+		if err != nil {
+			return f, err
+		}
+		newest[item.Key] = item.Newest()
+	}
+
+	t, lists := newTally(sv.self), listItems{}
+	offline, _ := sv.members.OfflineSince()
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err != nil {
+			return f, err
+		}
+		if areParts(pins) {
+			continue
+		}
+		it, err := sv.inspect(ctx, pins[0].CID, offline)
+		if err != nil {
+			return f, err
+		}
+
+		own := it.item(sv.circumstances(offline), nil)
+		it.state = own.State
+		it.isSought = it.isSoughtRow(own)
+		if own.State != ItemSafe || len(own.Missing) > 0 {
+			f.addLacking(it.CID, own, it.standing(own.State))
+		}
+		if it.isShort() {
+			f.Short++
+		}
+		if rowsOf(pins, newest) > 0 || !slices.ContainsFunc(pins, newest.Replaces) {
+			f.Bytes += pins[0].Size
+		}
+
+		t.addFetches(own)
+		if !it.isSought {
+			t.addCopies(own)
+		}
+		if own.State == ItemSafe {
+			t.count(ItemSafe, rowsOf(pins, newest))
+		} else {
+			t.countRows(own, rowsOf(pins, nil))
+		}
+		for _, p := range pins {
+			if isRow(p) {
+				lists.add(p.Owner, it.asRow(own), p.Size)
+			}
+		}
+	}
+
+	for _, list := range lists {
+		t.count(list.State, 1)
+	}
+	f.addSums(t)
+	return f, nil
+}
