@@ -3,12 +3,13 @@ package status
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/copies"
+	"github.com/pinfold/pinfold/cluster/catalog"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -132,12 +133,12 @@ func lowerTo(s, folder pinset.Summary) pinset.Summary {
 	return s
 }
 
-// blockingFolders remembers the results of blockingFolder until the pins or the reports change.
+// blockingFolders remembers the results of blockingFolder until the pins, the members or the reports change.
 // Thousands of rows can wait below one root, which can have hundreds of folder pins.
 type blockingFolders struct {
 	mu      sync.Mutex
-	digest  [32]byte
-	reports []*copies.StatusReport
+	watcher *catalog.Watcher
+	vector  pinset.Vector
 	byOwner map[string]pinset.Summary
 }
 
@@ -147,12 +148,9 @@ func (rp *Reporter) blockingFolder(ctx context.Context, owner string) (worst pin
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	var reports []*copies.StatusReport
-	for _, id := range rp.members.IDs() {
-		reports = append(reports, rp.reports.Counted(id))
-	}
-	if digest := rp.state.Summary().Digest; b.byOwner == nil || digest != b.digest || !slices.Equal(reports, b.reports) {
-		b.digest, b.reports = digest, reports
+	events := b.watcher.Take(ctx)
+	if vector := rp.state.Vector(); !events.IsEmpty() || !maps.Equal(vector, b.vector) {
+		b.vector = vector
 		b.byOwner = map[string]pinset.Summary{}
 	}
 	if s, known := b.byOwner[owner]; known {
@@ -179,7 +177,9 @@ func (rp *Reporter) blockingFolder(ctx context.Context, owner string) (worst pin
 			break
 		}
 	}
-	b.byOwner[owner] = worst
+	if ctx.Err() == nil { // a lookup that was cancelled finds no copies
+		b.byOwner[owner] = worst
+	}
 	return worst, nil
 }
 

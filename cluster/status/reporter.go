@@ -88,6 +88,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
 
+	rp.blocking.watcher = catalog.NewWatcher(ms, cfg.State.Vector, rp.NodeOf)
 	rp.counts.watcher = catalog.NewWatcher(ms, cfg.State.Vector, rp.NodeOf)
 
 	cfg.Tracker.Subscribe(rp.statusChanged)

@@ -21,7 +21,7 @@ import (
 )
 
 // index keeps the most important fields of all pins in memory, to search them and to
-// add up their sizes. A million pins need about 180 MB.
+// add up their sizes. A million pins need about 190 MB.
 type index struct {
 	changed changedItems // changed pins whose rows are out of date
 
