@@ -74,11 +74,11 @@ func TestOneChangeReadsLittle(t *testing.T) {
 }
 
 // fillFolder writes files with old dates, 100 in each directory, and returns their size.
-func fillFolder(t *testing.T, folder string, count, size int) int {
+func fillFolder(t testing.TB, folder string, count, size int) int {
 	old, data := time.Now().Add(-time.Hour), make([]byte, size)
 	for i := range count {
 		_, _ = rand.Read(data) // never fails
-		name := filepath.Join(folder, strconv.Itoa(i/10_000), strconv.Itoa(i/100%100), strconv.Itoa(i))
+		name := filepath.Join(folder, numberedPath(i))
 		err := os.MkdirAll(filepath.Dir(name), 0o700)
 		if err == nil {
 			err = os.WriteFile(name, data, 0o600)
@@ -92,6 +92,9 @@ func fillFolder(t *testing.T, folder string, count, size int) int {
 	}
 	return count * size
 }
+
+// numberedPath returns the path of a file of fillFolder.
+func numberedPath(i int) string { return fmt.Sprintf("%d/%d/%d", i/10_000, i/100%100, i) }
 
 func changeFolder(t *testing.T, folder string) {
 	name := filepath.Join(folder, "photos", "0", "0", "0")

@@ -136,6 +136,9 @@ func (p *Peer) await(ctx context.Context, ready func(context.Context) error) err
 	return fmt.Errorf("%w: %s", err, strings.Join(lines[max(0, len(lines)-4):], " | "))
 }
 
+// PID returns the ID of the pinfold process that Start has started last.
+func (p *Peer) PID() int { return p.pinfold.cmd.Process.Pid }
+
 // Kill kills the pinfold process without a clean shutdown.
 func (p *Peer) Kill() error { return p.pinfold.kill() }
 

@@ -59,7 +59,7 @@ func buildAndRun(m *testing.M) (code int) {
 }
 
 // Start starts a network. Its directory has a short path, because unix sockets need one.
-func Start(t *testing.T, opts testnet.Options) *testnet.Network {
+func Start(t testing.TB, opts testnet.Options) *testnet.Network {
 	t.Helper()
 
 	dir, err := os.MkdirTemp("", "pft")
