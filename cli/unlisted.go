@@ -157,6 +157,8 @@ func deleteQuestion(items []unlisted.Item) string {
 	amount := size(total)
 	if slices.ContainsFunc(items, func(it unlisted.Item) bool { return it.Size == 0 }) { // the size of incomplete data is not known
 		amount = "at least " + pinset.FormatSize(total)
+	} else if len(items) > 1 { // they can share blocks
+		amount = "up to " + amount
 	}
 	return fmt.Sprintf("This may be the last copy. To delete %s (%s) for good, type yes", count(len(items), "item"), amount)
 }

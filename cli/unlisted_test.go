@@ -29,7 +29,7 @@ func TestUnlistedItemsCanBeToldApart(t *testing.T) {
 		t.Errorf("an ambiguous name deletes %v", chosen)
 	}
 	chosen, err := unlisted.Selection{Items: []string{"QmB", "Films"}}.ToDelete(items)
-	if question := deleteQuestion(chosen); err != nil || !strings.Contains(question, "2 items (5 kB)") {
+	if question := deleteQuestion(chosen); err != nil || !strings.Contains(question, "2 items (up to 5 kB)") {
 		t.Errorf("%s, %v", question, err)
 	}
 }

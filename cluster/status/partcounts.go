@@ -118,6 +118,9 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 				rows = append(rows, own.rows[n])
 			}
 		}
+		if parent.IsPlaceholder() && parent.PartSet != "" && !withEach {
+			rows = addedBy(parent, rows)
+		}
 	})
 	if err != nil {
 		return nil, err

@@ -51,6 +51,7 @@ type partRow struct {
 	root    string // see pinset.Notes.Root
 	place   pinset.Place
 	isShard bool
+	created int64 // in Unix seconds
 
 	count *unitCount // of the unit that begins with this part, or nil; guarded by partCounts.mu
 }
@@ -134,7 +135,7 @@ func (x *partSets) add(p pinset.Pin) {
 		for len(own.rows) <= n {
 			own.rows = append(own.rows, nil)
 		}
-		own.rows[n] = &partRow{cid: k, root: p.PartOf(), place: p.Place, isShard: p.Shard > 0}
+		own.rows[n] = &partRow{cid: k, root: p.PartOf(), place: p.Place, isShard: p.Shard > 0, created: p.Created.Unix()}
 		own.pinned.add(n)
 		s.changed.add(n)
 		x.owners[k] = append(x.owners[k], p.Owner)
@@ -259,6 +260,19 @@ func (rp *Reporter) PartsOfAll(ctx context.Context, versions []pinset.Pin) (cids
 		}
 	})
 	return cids, err
+}
+
+// addedBy returns the rows that an unfinished add has written, without those of other versions. If
+// several attempts have changed a part, it returns one row for it, because they share most blocks.
+func addedBy(placeholder pinset.Pin, rows []*partRow) (own []*partRow) {
+	seen := map[pinset.Place]bool{}
+	for _, r := range slices.Backward(rows) {
+		if r.created == placeholder.Created.Unix() && (r.isShard || !seen[r.place]) {
+			seen[r.place] = true
+			own = append(own, r)
+		}
+	}
+	return own
 }
 
 func cidsOf(rows []*partRow) (cids []cid.Cid) {

@@ -88,6 +88,9 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 			f.Bytes += pins[0].Size
 		}
 
+		if items := pinset.GroupItems(pins); len(items) == 1 && len(items[0].Versions) == 1 {
+			t.sizes.items[pinset.V1(it.CID)] = items[0].Key
+		}
 		t.addFetches(own)
 		if !it.isSought {
 			t.addCopies(own)

@@ -97,6 +97,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 		return t.Overview, err
 	}
 
+	t.sizes.items = s.sum.sizes.items
 	for k, e := range s.rows.All {
 		if !e.lacksCopy || !strings.Contains(ownerEnd+e.owners, ownerEnd+owner+ownerEnd) {
 			continue
@@ -161,10 +162,11 @@ type tally struct {
 	Overview
 	self  peer.ID
 	worst worst
+	sizes sharedSizes // clones share it, so they may only count items
 }
 
 func newTally(self peer.ID) *tally {
-	return &tally{self: self, Overview: Overview{Counts: map[ItemState]int{}, Obstacles: []Obstacle{}, Fetching: []Item{}}}
+	return &tally{self: self, sizes: newSharedSizes(), Overview: Overview{Counts: map[ItemState]int{}, Obstacles: []Obstacle{}, Fetching: []Item{}}}
 }
 
 func (t *tally) clone() *tally {
@@ -204,7 +206,7 @@ func (t *tally) addFetches(it Item) {
 	for _, m := range it.Missing {
 		switch m.Cause {
 		case CauseFetching, CauseUnconfirmed, CauseQueued:
-			t.Missing += it.toFetch(m)
+			t.Missing += t.sizes.growth(sumKey{field: "Missing", member: m.Peer}, it.Pin.CID, it.toFetch(m))
 			isFetching = isFetching || m.Cause == CauseFetching
 			t.Left = max(t.Left, m.Left)
 		}
@@ -224,7 +226,7 @@ func (t *tally) addCopies(it Item) {
 
 func (t *tally) addObstacles(it Item) {
 	if it.State == ItemShort && it.Missing[0].Cause != CauseTooFew && it.Missing[0].Cause != CauseDiskAway {
-		t.NeedSpace += it.lacking()
+		t.NeedSpace += t.sizes.growth(sumKey{field: "NeedSpace"}, it.Pin.CID, it.lacking())
 		t.addNeeds(it)
 	}
 
@@ -256,7 +258,7 @@ func (t *tally) addObstacles(it Item) {
 		}
 
 		o.Items++
-		o.Bytes += it.Size
+		o.Bytes += t.sizes.growth(sumKey{field: "Obstacles", cause: m.Cause, member: m.Peer}, it.Pin.CID, it.Size)
 		if isRow(it.Pin) {
 			o.Rows++
 		}
@@ -283,7 +285,7 @@ func (t *tally) addNeeds(it Item) {
 			t.NeedAt = append(t.NeedAt, SpaceNeed{Peer: m.Peer, Self: m.Peer == t.self})
 		}
 		t.NeedAt[i].Name = cmp.Or(t.NeedAt[i].Name, m.Name)
-		t.NeedAt[i].Bytes += cmp.Or(it.Share(m.Peer).Refused, it.Size)
+		t.NeedAt[i].Bytes += t.sizes.growth(sumKey{field: "NeedAt", member: m.Peer}, it.Pin.CID, cmp.Or(it.Share(m.Peer).Refused, it.Size))
 	}
 }
 

@@ -77,6 +77,9 @@ func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions) *snap
 			safe += e.items
 		}
 		if e.lacksCopy {
+			if keys := v.keys[k]; len(keys) == 1 && e.pins == 1 {
+				s.sum.sizes.items[k] = keys[0]
+			}
 			s.addLacking(k, e)
 		} else {
 			s.rest.add(e.worst)

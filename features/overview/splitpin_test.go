@@ -249,3 +249,42 @@ func TestMemberThatStopsSoonAfterTheStartDoesNotCountAsOnline(t *testing.T) {
 		}
 	})
 }
+
+func TestUnfinishedAddCountsNoPartsOfOtherVersions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		defer r.Run(t, 0)()
+		p := pinset.Pin{CID: pinset.PlaceholderCID("earlier"), Name: "films", PartSet: "0123456789abcdef", Created: time.Now().UTC().Truncate(time.Second)}
+		r.PinSplit(p, 40)
+
+		p.CID = pinset.PlaceholderCID("films")
+		p.Created = p.Created.Add(time.Hour)
+		r.PinSplit(p, 2)
+		if it := memberstest.Value(r.Peers[0].Item(t.Context(), p.CID)); it.Size != 2000 {
+			t.Errorf("the add has %d bytes, want the 2000 of its own parts", it.Size)
+		}
+	})
+}
+
+func TestVersionsThatLackCopiesCountOnceInSizes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		defer r.Run(t, 0)()
+		var versions []pinset.Pin
+		var cids []cid.Cid
+		for i := range 5 {
+			p := pinset.Pin{CID: memberstest.CID(i), Size: 1000, Replication: pinset.Replication{Min: 3, Max: 3}}.After(versions, "", time.Now())
+			memberstest.Value(r.Shared.Write(r.IDs.ID(0), memberstest.PinOpOf(p)))
+			versions = append(versions, p)
+			cids = append(cids, p.CID)
+		}
+
+		r.Peers[0].Says()
+		r.Peers[1].Says()
+		r.Peers[2].Says(cids...)
+		time.Sleep(time.Minute)
+		if o := memberstest.Value(r.Peers[0].Overview(t.Context())); o.Missing != 1000 {
+			t.Errorf("%d bytes are missing, want 1000: %+v", o.Missing, o)
+		}
+	})
+}
