@@ -79,7 +79,7 @@ var formUses = map[string]formUse{
 	"version-merge":   {Given: withConflict, Page: "/web/items/ITEM", Sends: "POST /versions/OLD/merge"},
 	"version-remove":  {Page: "/web/items/ITEM", Sends: "DELETE /pins/ITEM"},
 	"share-end":       {After: "share", Sends: "DELETE /shares/"},
-	"share":           {Page: "/web/items/OLD", Fill: fields{"path": "2019", "shows": "latest"}, Sends: "POST /shares.*2019.*latest"},
+	"share":           {Page: "/web/items/OLD", Fill: fields{"path": "2019", "shows": "Always"}, Sends: "POST /shares.*2019.*latest"},
 	"item-change":     {Page: "/web/items/ITEM", Fill: fields{"name": "Fair"}, Sends: "POST /pins/ITEM.*name=Fair"},
 	"item-remove":     {Page: "/web/items/ITEM", Sends: "DELETE /pins/ITEM"},
 	"folder-new":      {Page: "/web/items/ITEM", Fill: fields{"name": "Boats"}, Sends: "POST /folders/ITEM.*Boats"},
