@@ -143,7 +143,10 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 	// Parts of other versions must not make it seem complete.
 	exact := listed != nil || parent.PartSet == ""
 	hasAll := isComplete(parent, pinned, exact) && parent.Parts > 0 && a.Parts >= int(parent.Parts)
-	a.Complete = a.Complete && hasAll
+
+	// Versions often have the same number of parts. That can tell what is wrong, but only the manifest makes one safe.
+	seemsSafe := a.Short == 0 && a.Unreachable == 0
+	a.Complete = a.Complete && hasAll && (exact || !seemsSafe)
 	if !a.Complete {
 		a.Copies, a.Online = 0, 0
 		a.Short = max(a.Short, 1)
