@@ -5,10 +5,12 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"maps"
 	"math"
 	"net/url"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -94,6 +96,39 @@ func (d Definition) timeOptions() (text string) {
 		return text + " --every never"
 	}
 	return text + " --every " + asArgument(d.every())
+}
+
+// pinOptions is like keepOptions, for the options of new pins.
+func (d Definition) pinOptions() (text string) {
+	if _, err := d.options(); err != nil {
+		return ""
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(d.Options)) {
+		value := d.Options[name]
+		switch key, isMeta := strings.CutPrefix(name, "meta-"); {
+		case isMeta:
+			text += " --meta " + shellWord(key+"="+value)
+		case name == "origins": // only the API has this option
+		case name == "user-allocations":
+			text += " --on " + shellWord(value)
+		case name == "split" && value == "true":
+			text += " --split"
+		default:
+			text += " --" + name + "=" + shellWord(value)
+		}
+	}
+	return text
+}
+
+var plainWord = regexp.MustCompile(`^[\w+,.:=/-]+$`)
+
+// shellWord quotes a text from another member, so that a POSIX shell runs no part of it.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // options returns a pin without a CID that has the options of the definition.

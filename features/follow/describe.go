@@ -145,13 +145,16 @@ func (s source) reviveAdvice() pinset.Todo {
 	if s.def.kind() == KindNode {
 		advice = pinset.Advise("%s (for another Kubo than the peer's own, write node:ADDRESS)", advice)
 	}
+	if s.checkMayStop() != nil {
+		return advice
+	}
 	return pinset.Advise("%s, or remove it: %s", advice, remove)
 }
 
 // addAgain returns the command that goes on with the source under its name.
 func (s source) addAgain() pinset.Action {
 	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
-	return pinset.DoFollowAdd.With(what, "--name", strconv.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions())
+	return pinset.DoFollowAdd.With(what, "--name", strconv.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions())
 }
 
 // takeOverAdvice says how this member, with its role, can go on with the source of another one.
@@ -163,7 +166,7 @@ func (s source) takeOverAdvice() pinset.Todo {
 	} else if s.checkMayStop() != nil {
 		first = pinset.Advise("ask an admin to run: %s", stop.Elsewhere())
 	}
-	return pinset.Advise("To take the source over from %s, %s\nIts versions stay. Then add it here, with all options that it had: %s",
+	return pinset.Advise("To take the source over from %s, %s\nIts versions stay. Then add it here, and repeat options such as --ignore or --chunker if it had any: %s",
 		s.members.NameOf(s.def.Peer), first, s.addAgain())
 }
 

@@ -120,8 +120,9 @@ func TestVersionWaitsForTheMirror(t *testing.T) {
 }
 
 func TestAdviceForAnInactiveSourceNamesTheSource(t *testing.T) {
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
 	for kind, want := range map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"} {
-		got := source{name: "old", def: Definition{Source: kind}}.reviveAdvice().Advice
+		got := m.source("old", Definition{Source: kind}).reviveAdvice().Advice
 		if !strings.Contains(got, "`pinfold follow add "+want+` --name "old"`) {
 			t.Errorf("%s: %s", kind, got)
 		}

@@ -102,7 +102,7 @@ func TestWrongClockCostsNoOtherVersionItsPeriod(t *testing.T) {
 
 func TestAdviceRepeatsTheSchedule(t *testing.T) {
 	s := source{name: "Photos", def: Definition{Source: KindFolder, Keep: 5, Schedule: Schedule{Daily: 30, Yearly: Unlimited, Within: 36 * 3600}}}
-	if got := s.reviveAdvice().Advice; !strings.Contains(got, `"Photos" --keep-last 5 --keep-daily 30 --keep-yearly unlimited --keep-within 1d12h`) {
+	if got := s.addAgain().String(); !strings.Contains(got, `"Photos" --keep-last 5 --keep-daily 30 --keep-yearly unlimited --keep-within 1d12h`) {
 		t.Error(got)
 	}
 }

@@ -85,10 +85,11 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 			why = "a source of another member has taken its name"
 		}
 
-		s := source{name: name, def: at.definition(f.members.ID())}
+		s := source{Follower: f, name: name, def: at.definition(f.members.ID())}
 		advice := s.reviveAdvice()
 		if exists {
-			advice = pinset.Advise("add it again under another name: %s. Then forget this one: %s", pinset.DoFollowAdd, pinset.DoFollowRm.With(strconv.Quote(name)))
+			advice = pinset.Advise("forget it on this computer: %s\nUnless that member has taken it over from you, add it again under another name: %s",
+				pinset.DoFollowRm.With(strconv.Quote(name)), pinset.DoFollowAdd.With("SOURCE", "--name", "NAME"))
 		}
 
 		out = append(out, health.Finding{Code: codePrefix + string(StateStopped), Severity: health.Warning,

@@ -49,8 +49,22 @@ func TestAdviceToTakeOverFitsTheRole(t *testing.T) {
 	}
 
 	memberstest.Must(t, 0, admin.RemoveSource(admin.ctx, RemoveQuery{Name: "mirror"}))
+	_, err := writer.SyncSource(writer.ctx, SyncQuery{Name: "mirror"})
+	if got := pinset.TodoOf(err).Advice; !strings.Contains(got, "follow add") || strings.Contains(got, "follow rm") {
+		t.Errorf("a writer who cannot remove the stopped source gets %q", got)
+	}
 	if s, err := writer.AddSource(writer.ctx, request); err != nil || !strings.Contains(s.ReadsAll, "no record of an earlier look") {
 		t.Errorf("after the advice: %+v, %v", s, err)
+	}
+}
+
+func TestAdviceToAddAgainKeepsTheOptionsOfPins(t *testing.T) {
+	options := map[string]string{"split": "true", "replication": "5", "meta-by": "Ann's $(job)"}
+	s := source{name: "mirror", def: Definition{Source: KindFolder, Options: options}}
+
+	want := `pinfold follow add FOLDER --name "mirror" --meta 'by=Ann'\''s $(job)' --replication=5 --split`
+	if got := s.addAgain().String(); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
