@@ -144,6 +144,10 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	if err == nil && v.access == refused && (v.local || g.public()) {
 		err = g.authoriseAddress(v, p)
 	}
+	if err == nil && v.access == refused && !v.local && g.isPublicLeaf(v.ctx, p.RootCid()) {
+		v.root = p.RootCid()
+		v.access, v.onlyRoot = forEveryone, true
+	}
 	if err == nil && v.access == refused && (v.local || g.public()) {
 		if root, ok := g.pinAround(v.ctx, p.RootCid()); ok {
 			v.root = root

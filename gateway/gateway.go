@@ -53,6 +53,9 @@ type Config struct {
 	Newest   func(ctx context.Context, name string) (cid.Cid, error) // returns the newest version of a followed /ipns/NAME, or cid.Undef
 	LocalIP  func() string                                           // returns this computer's address in its network
 
+	IsLeaf   func(cid.Cid) bool                  // reports whether a block is known to have no links, without reading it
+	IsPublic func(context.Context, cid.Cid) bool // reports whether this peer keeps a block that strangers may get; see PinnedBlocks
+
 	InContainer bool // whether LocalIP cannot tell that address, because this peer runs in a container
 }
 

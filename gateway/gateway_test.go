@@ -51,6 +51,8 @@ func newSite(t *testing.T, change ...func(*Config)) *site {
 	s.holiday = s.folder(map[string]cid.Cid{"beach.txt": s.beach, "diary.txt": s.diary})
 	s.pins[s.holiday] = pinset.Pin{CID: s.holiday, Name: "holiday", Mode: pinset.Recursive}
 	cfg := Config{Listen: "127.0.0.1:0", Public: true, State: s, Members: s, Blocks: s, Log: slog.New(slog.DiscardHandler),
+		IsLeaf:   func(c cid.Cid) bool { return c.Type() == cid.Raw },
+		IsPublic: func(context.Context, cid.Cid) bool { return false },
 		NoteRead: func(path string) { s.reads = append(s.reads, path) },
 		Newest: func(_ context.Context, name string) (cid.Cid, error) {
 			return map[string]cid.Cid{"/ipns/example.org": s.holiday}[name], nil

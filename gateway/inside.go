@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dagblock"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,6 +25,12 @@ type inside struct {
 	mu       sync.Mutex // is held during a search, so that other requests wait for its result
 	roots    map[cid.Cid]cid.Cid
 	searched time.Time
+}
+
+// isPublicLeaf reports whether strangers may get a leaf without a search. The allow list ignores codecs,
+// so it says nothing about what is below a block.
+func (g *Gateway) isPublicLeaf(ctx context.Context, c cid.Cid) bool {
+	return g.public() && g.cfg.IsLeaf(c) && g.cfg.IsPublic(ctx, c)
 }
 
 // pinAround returns the CID of a recursive pin that contained c at the last search. It searches
@@ -47,14 +54,16 @@ func (g *Gateway) pinAround(ctx context.Context, c cid.Cid) (root cid.Cid, found
 }
 
 // search maps the CIDs inside the recursive pins to the CID of their pin. It goes breadth first,
-// so that a search that ends at a limit has found files and folders rather than their chunks.
+// so that a search that ends at a limit has found files and folders rather than their chunks. It opens
+// no block that is known to be a leaf.
 func (g *Gateway) search(ctx context.Context) map[cid.Cid]cid.Cid {
 	roots := map[cid.Cid]cid.Cid{}
 	var queue []cid.Cid
+	chunks := dagwalk.Set{}
 	note := func(c, root cid.Cid) {
 		if _, known := roots[pinset.V1(c)]; !known && len(roots) < maxKnownLinks {
 			roots[pinset.V1(c)] = root
-			if c.Type() != cid.Raw {
+			if !chunks.Has(c) && !g.cfg.IsLeaf(c) {
 				queue = append(queue, c)
 			}
 		}
@@ -75,6 +84,11 @@ func (g *Gateway) search(ctx context.Context) map[cid.Cid]cid.Cid {
 			continue // the other pins can still be served
 		}
 		read += len(b.RawData())
+
+		chunks = dagwalk.Set{}
+		for _, chunk := range dagwalk.Leaves(b.Cid(), b.RawData()) {
+			chunks.Visit(chunk)
+		}
 		links, _ := dagblock.Links(b.Cid(), b.RawData()) // a block in an unknown format has no links to follow
 		for _, l := range links {
 			note(l.CID, roots[pinset.V1(b.Cid())])

@@ -54,7 +54,7 @@ type visit struct {
 
 	root      cid.Cid // the pin or share that allows the request
 	access    access
-	onlyRoot  bool // whether root has only a direct pin
+	onlyRoot  bool // whether no other block than root may be read, as for a direct pin
 	byAddress bool // whether the path begins with root's address or with the key of a link, so that it opens no CID on its way
 
 	isWebsite bool // whether it asks for a file of a website at the website's own host name
