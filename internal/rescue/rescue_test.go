@@ -227,3 +227,18 @@ func TestPathGivesOnlyTheFilesThatExist(t *testing.T) {
 		t.Errorf("with a remnant of the folder: items %v", items)
 	}
 }
+
+func TestParityGivesTheFilesOfALostFolder(t *testing.T) {
+	disks, _, shards := codedDisks(t)
+	leaf := shards[1][0].CID
+	for _, e := range shards[0] {
+		if _, isPart := parts.LinksOf(e.Data); !isPart {
+			check(t, errors.Join(os.RemoveAll(blockFile(disks[1], e.CID)), os.RemoveAll(blockFile(disks[2], e.CID))))
+		}
+	}
+
+	items := scan(t, disks[1:]...).Items()
+	if !slices.ContainsFunc(items, func(p pinset.Pin) bool { return parts.Raw(p.CID) == leaf }) {
+		t.Errorf("the %d items lack a block of the missing disk", len(items))
+	}
+}

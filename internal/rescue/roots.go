@@ -50,20 +50,39 @@ func (d *Disks) Scan(ctx context.Context, progress func(bytes int)) error {
 			}
 			b := new(block)
 			d.graph.blocks[string(hash)] = b
-			reads.Go(func() error { d.scanBlock(hash, b, progress); return nil })
+			reads.Go(func() error {
+				if data, found := d.stored(hash); found {
+					d.scanBlock(hash, data, b, progress)
+				}
+				return nil
+			})
 		}
 	}
 
 	_ = reads.Wait()
+	d.scanLostRoots(ctx, progress)
 	return ctx.Err()
 }
 
-func (d *Disks) scanBlock(hash multihash.Multihash, b *block, progress func(bytes int)) {
-	data, found := d.stored(hash)
-	if !found {
-		return
-	}
+// scanLostRoots computes the missing blocks to which only a shard links, such as the small files of a
+// lost folder. No walk would ask for them.
+func (d *Disks) scanLostRoots(ctx context.Context, progress func(bytes int)) {
+	for key := range d.stripes.inShard {
+		b := d.graph.blocks[key]
+		isIntact := b != nil && b.cid.Defined()
+		if isIntact || d.graph.linked[key] || ctx.Err() != nil {
+			continue
+		}
 
+		hash := multihash.Multihash(key)
+		if data, found := d.rebuilt(hash); found {
+			d.graph.blocks[key] = new(block)
+			d.scanBlock(hash, data, d.graph.blocks[key], progress)
+		}
+	}
+}
+
+func (d *Disks) scanBlock(hash multihash.Multihash, data []byte, b *block, progress func(bytes int)) {
 	c, links := blockdir.Identify(hash, data)
 	_, isPart := blockdir.WrapperLinks(data)
 	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
