@@ -262,13 +262,17 @@ func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
 	opts.Base = n.intactBase(c, opts.Base)
 	if !n.isDamaged(c) {
-		err := n.Node.Pin(ctx, c, opts)
-		if err == nil {
-			n.offerProbe(c)
-			n.noteWhole(ctx, c)
+		if err := n.Node.Pin(ctx, c, opts); err != nil {
+			return err
 		}
-		return err
+		n.offerProbe(c)
+		n.markIfTruncated(ctx, c, opts.Mode)
+		if !n.isDamaged(c) {
+			n.noteWhole(ctx, c)
+			return nil
+		}
 	}
+
 	if err := n.checkDisk(ctx); err != nil { // Kubo would take all blocks for damaged, and delete them if it can
 		return err
 	}
