@@ -142,7 +142,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
 	if s.OnRequest && !r.Once {
-		has += "\nit looks again only when you run: " + inCluster(c.App, fmt.Sprintf("pinfold follow sync %q", s.Name))
+		has += "\nit looks again only when you run: " + inCluster(c.App, fmt.Sprintf("pinfold follow sync %s", pinset.Quote(s.Name)))
 	}
 	if s.ReadsAll != "" {
 		has += "\n" + wrap(s.ReadsAll, 2)

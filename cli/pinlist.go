@@ -290,7 +290,7 @@ func unknownRemovedName(c *cli.Context, running *client.Client, name string) err
 	owner := pinset.ListOwner + list
 	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
 		if err == nil {
-			hint = fmt.Sprintf("it is a list. To bring back all its removed rows: pinfold pin restore --all --owner %q", owner)
+			hint = fmt.Sprintf("it is a list. To bring back all its removed rows: pinfold pin restore --all --owner %s", pinset.Quote(owner))
 			break
 		}
 	}

@@ -158,5 +158,5 @@ func withVersionsHint(err error, asked, path string) error {
 	if !isAbsent || strings.Contains(asked, root) {
 		return err
 	}
-	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: pinfold pin versions %q", asked)
+	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: pinfold pin versions %s", pinset.Quote(asked))
 }

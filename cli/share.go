@@ -228,7 +228,7 @@ func sharesAfterEviction(c *cli.Context, running *client.Client, before gateway.
 
 	for _, name := range after.NamesOfLatest() {
 		text += fmt.Sprintf("\n%s can still read new versions of %q through its share link.\n  To end it: %s",
-			member, name, inCluster(c.App, fmt.Sprintf("pinfold share rm %q", name)))
+			member, name, inCluster(c.App, fmt.Sprintf("pinfold share rm %s", pinset.Quote(name))))
 	}
 	return text
 }

@@ -2,6 +2,7 @@ package pinset
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -118,4 +119,15 @@ func (t Todo) Split() []string {
 		rest = strings.TrimPrefix(after, "`")
 	}
 	return append(texts, rest)
+}
+
+// Quote returns a text as one argument of a command that people paste into a shell. Other members
+// choose the names, and a shell runs some of what stands between double quotes.
+func Quote(text string) string {
+	quoted := strconv.Quote(text)
+	if !strings.ContainsAny(text, "$`!") {
+		return quoted
+	}
+	printable := strings.NewReplacer(`\\`, `\`, `\"`, `"`, `'`, `'\''`).Replace(quoted[1 : len(quoted)-1])
+	return "'" + printable + "'"
 }

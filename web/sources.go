@@ -65,7 +65,7 @@ func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
 		}
 		if savesIt && isWatched(source) {
 			return pinset.Errorf(pinset.KindRefused, "%s would come back, because the archive follows its source", nameOf(&p)).
-				WithHint("%s, and then remove it", pinset.DoFollowRm.With(strconv.Quote(source.Name)))
+				WithHint("%s, and then remove it", pinset.DoFollowRm.With(pinset.Quote(source.Name)))
 		}
 	}
 	return err

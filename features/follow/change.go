@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strconv"
 
 	"golang.org/x/sync/errgroup"
 
@@ -124,7 +123,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	case other.isOthers() && other.abandoned() == "":
 		return taken.WithHint("choose another name with --name\n%s", other.takeOverAdvice())
 	case exists && (def.Source != s.def.Source || !isSame && other.abandoned() == ""):
-		return taken.WithHint("choose another name with --name, or first run: %s", pinset.DoFollowRm.With(strconv.Quote(s.name)))
+		return taken.WithHint("choose another name with --name, or first run: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)))
 	case !exists && len(defs) >= maxSources:
 		return pinset.Errorf(pinset.KindRefused, "a cluster can follow at most %d sources", maxSources)
 	}
@@ -133,7 +132,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	// versions, and versions are not the pins of a node.
 	pins, err := s.pins(ctx)
 	if len(pins) > 0 && (pins[0].Place == 0) == s.def.hasVersions() {
-		return taken.WithHint("choose another name with --name, or remove its pins: %s", pinset.DoFollowRmUnpin.With(strconv.Quote(s.name)))
+		return taken.WithHint("choose another name with --name, or remove its pins: %s", pinset.DoFollowRmUnpin.With(pinset.Quote(s.name)))
 	}
 	return err
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -137,7 +136,7 @@ type problem struct {
 }
 
 func (s source) reviveAdvice() pinset.Todo {
-	remove := pinset.DoFollowRm.With(strconv.Quote(s.name))
+	remove := pinset.DoFollowRm.With(pinset.Quote(s.name))
 	if s.def.kind() == KindName {
 		return pinset.Advise("%s", remove)
 	}
@@ -154,12 +153,12 @@ func (s source) reviveAdvice() pinset.Todo {
 // addAgain returns the command that goes on with the source under its name.
 func (s source) addAgain() pinset.Action {
 	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
-	return pinset.DoFollowAdd.With(what, "--name", strconv.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions())
+	return pinset.DoFollowAdd.With(what, "--name", pinset.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions())
 }
 
 // takeOverAdvice says how this member, with its role, can go on with the source of another one.
 func (s source) takeOverAdvice() pinset.Todo {
-	stop := pinset.DoFollowRm.With(strconv.Quote(s.name))
+	stop := pinset.DoFollowRm.With(pinset.Quote(s.name))
 	first := pinset.Advise("first stop it: %s", stop)
 	if s.members.CheckWriter() != nil {
 		first = pinset.Advise("ask an admin to make you a writer, and to run: %s", stop.Elsewhere())
@@ -181,7 +180,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		out = append(out, problem{f, state})
 	}
 
-	quoted := strconv.Quote(s.name)
+	quoted := pinset.Quote(s.name)
 	seen := s.observed()
 	why := s.abandoned()
 	if s.def.StoppedBy != "" && s.isOthers() {
@@ -213,7 +212,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 // describeLoss says what a source has lost, and what to do. held contains the pins that were held
 // at the last count. The texts are empty if somebody has dealt with all of them since then.
 func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string, advice pinset.Todo) {
-	sync := pinset.DoFollowSyncForce.With(strconv.Quote(s.name))
+	sync := pinset.DoFollowSyncForce.With(pinset.Quote(s.name))
 	sync.Remote = s.isOthers()
 	accept := pinset.Advise("run on %s: %s", s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), sync)
 	for _, k := range held {
@@ -236,8 +235,8 @@ func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string
 // is held as such, it describes the held version p, and does not advise restoring it.
 func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pinset.Todo) {
 	const minute = "2 Jan 15:04"
-	advice = pinset.Advise("to list the removed files: %s", pinset.DoPinDeleted.With(strconv.Quote(p.Name)))
-	listAll := pinset.DoPinVersions.With(strconv.Quote(p.Name))
+	advice = pinset.Advise("to list the removed files: %s", pinset.DoPinDeleted.With(pinset.Quote(p.Name)))
+	listAll := pinset.DoPinVersions.With(pinset.Quote(p.Name))
 	good := slices.IndexFunc(versions, isLastGood)
 	if good < 0 {
 		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Noted().Held, p.Created.Local().Format(minute))

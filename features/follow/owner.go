@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -89,7 +88,7 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 		advice := s.reviveAdvice()
 		if exists {
 			advice = pinset.Advise("forget it on this computer: %s\nUnless that member has taken it over from you, add it again under another name: %s",
-				pinset.DoFollowRm.With(strconv.Quote(name)), pinset.DoFollowAdd.With("SOURCE", "--name", "NAME"))
+				pinset.DoFollowRm.With(pinset.Quote(name)), pinset.DoFollowAdd.With("SOURCE", "--name", "NAME"))
 		}
 
 		out = append(out, health.Finding{Code: codePrefix + string(StateStopped), Severity: health.Warning,
@@ -109,7 +108,7 @@ func (s source) checkMayStop() error {
 		return nil
 	}
 	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(s.def.Peer)).
-		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(strconv.Quote(s.name)).Elsewhere())
+		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)).Elsewhere())
 }
 
 // stop ends a source. That of another member keeps its record, so that its owner learns of it.

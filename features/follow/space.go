@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -90,6 +89,6 @@ func (old oldVersions) finding(name string) health.Finding {
 		Detail: fmt.Sprintf("it has %s, from %s to %s. pinfold removes none of them to make room",
 			counted(old.count, "old version"), old.first.Local().Format(day), old.last.Local().Format(day)),
 		Todo: pinset.Advise("lend more: %s\nOr list the versions: %s\nTo remove the oldest: %s\nAn admin then frees the space: %s",
-			pinset.DoConfigSetGive.With("SIZE"), pinset.DoPinVersions.With(strconv.Quote(name)), pinset.DoPinRm.With(strconv.Quote(name), "--version", "1"), pinset.DoTrashEmpty),
+			pinset.DoConfigSetGive.With("SIZE"), pinset.DoPinVersions.With(pinset.Quote(name)), pinset.DoPinRm.With(pinset.Quote(name), "--version", "1"), pinset.DoTrashEmpty),
 	}
 }

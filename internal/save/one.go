@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strconv"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -26,7 +25,7 @@ func One(ctx context.Context, source Source, from, to string, o Options) (Result
 	record := RecordName + "-" + pathTag(from) // the data itself cannot contain this name
 	if exists(to) && !o.IntoExisting && !exists(filepath.Join(to, record)) {
 		return Result{}, pinset.Errorf(pinset.KindConflict, "%s already exists", to).
-			WithHint("choose another name with -o NAME, or add what it lacks: %s", pinset.DoGet.With(strconv.Quote(cmp.Or(o.Asked, from)), "-o", strconv.Quote(to)))
+			WithHint("choose another name with -o NAME, or add what it lacks: %s", pinset.DoGet.With(pinset.Quote(cmp.Or(o.Asked, from)), "-o", pinset.Quote(to)))
 	}
 
 	top, isCAR, err := statOrCAR(ctx, source, from, o)
