@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -36,7 +37,7 @@ func fill(t *testing.T, v reflect.Value) {
 		fill(t, reflect.ValueOf(&a.Whole).Elem())
 		v.Set(reflect.ValueOf(a))
 		return
-	case *pinset.Remnant, *pinset.Notes:
+	case *pinset.Remnant, *pinset.Notes, *overview.ListItem:
 		v.Set(reflect.New(v.Type().Elem()))
 		fill(t, v.Elem())
 		return

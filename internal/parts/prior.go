@@ -82,7 +82,9 @@ func (c *Cutter) listAgain(stripe []Listing, outline []Part) error {
 
 var leafSeed = maphash.MakeSeed()
 
-func leafHash(k cid.Cid, size uint64) uint64 { return maphash.String(leafSeed, pinset.V1(k).KeyString()) + size }
+func leafHash(k cid.Cid, size uint64) uint64 {
+	return maphash.String(leafSeed, pinset.V1(k).KeyString()) + size
+}
 
 // readLeaves finds out which blocks the data shards contain. It skips shards that it cannot read.
 func (p *Prior) readLeaves(ctx context.Context) {
