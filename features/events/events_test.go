@@ -79,8 +79,8 @@ func TestEventsOfCluster(t *testing.T) {
 			t.Errorf("the last warning is %q", got)
 		}
 
-		stop()
 		samples := memberstest.Value(asker.Samples(t.Context()))
+		stop()
 		var safe, lost []int // in each hour, and now
 		for _, s := range samples {
 			safe, lost = append(safe, s.Safe), append(lost, s.Lost)
