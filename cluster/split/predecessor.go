@@ -58,14 +58,16 @@ func (h *handover) inherit(ctx context.Context, last pinset.Pin) {
 	read := func(l parts.Listing) ([]byte, bool) {
 		defer stall.Progress(ctx)
 		inReach := h.isInReach(ctx, l.CID)
+		if known, ok := earlier.Load(l.CID); ok {
+			fetched.Store(l.CID, known)
+			return known.([]byte), inReach
+		}
 		block, err := blocks.Local(ctx, l.CID)
 		if err == nil {
 			return block, inReach
 		}
 
-		if known, ok := earlier.Load(l.CID); ok {
-			block = known.([]byte)
-		} else if block, err = blocks.Get(ctx, cid.Undef, l.CID); err != nil {
+		if block, err = blocks.Get(ctx, cid.Undef, l.CID); err != nil {
 			return nil, false
 		}
 		fetched.Store(l.CID, block)
