@@ -124,7 +124,7 @@ func newArchive(tb testing.TB, parts, blocks int) *archive {
 	fillFolder(tb, a.folder, 1, 100)
 	a.run(a.importer, "follow", "add", a.folder, "--name", "archive", "--split", "--every", "never",
 		"--keep-last", "100000", "--chunker", "size-"+strconv.Itoa(blockSize))
-	a.run(a.member, "config", "set", "give", "20GB")
+	a.run(a.member, "config", "set", "give", strconv.Itoa(1100+parts+blocks/100)+"MB")
 
 	// Without a request, the member would notice only within a minute that it has to list its blocks for strangers.
 	a.look()
