@@ -39,6 +39,18 @@ type Notes struct {
 	Items    uint64 `cbor:"items,omitempty" json:"items,omitempty"`       // number of items in the list
 	Digest   string `cbor:"digest,omitempty" json:"digest,omitempty"`     // hash of everything in a published version but its time
 	Manifest string `cbor:"manifest,omitempty" json:"manifest,omitempty"` // for a part that a volunteer keeps, the manifest that lists it
+
+	Volunteers VolunteerSums `cbor:"volunteers,omitzero" json:"volunteers,omitzero"` // what volunteers had reported when the version was published
+}
+
+// VolunteerSums adds up what the volunteers of an archive say that they have. Anybody can lie
+// about that, so the numbers are only shown, and decide nothing.
+type VolunteerSums struct {
+	Count       uint64 `cbor:"count,omitempty" json:"count"`                       // number of volunteers
+	Bytes       uint64 `cbor:"bytes,omitempty" json:"bytes"`                       // size of the archive
+	Once        uint64 `cbor:"once,omitempty" json:"once"`                         // bytes with at least one reported copy
+	Twice       uint64 `cbor:"twice,omitempty" json:"twice"`                       // bytes with at least two
+	Unreachable bool   `cbor:"unreachable,omitempty" json:"unreachable,omitempty"` // whether the publisher has no address at which volunteers can check in
 }
 
 // Equal reports whether two pins have the same notes.
