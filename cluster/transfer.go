@@ -49,6 +49,11 @@ func (c *Cluster) ExportPublished(ctx context.Context, writeHeader func(e pinset
 	return export(ctx, c.state, c.cfg.Key, c.members.Now(), api.Filter(c.state.SizedPins(ctx, ""), isPublished), writeHeader, writePin)
 }
 
+// MeasuredSize returns the size of a DAG that a member has published, or 0.
+func (c *Cluster) MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error) {
+	return c.state.Size(ctx, k)
+}
+
 // exportedRecords contains the prefixes of the records that an export carries.
 var exportedRecords = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/"}
 
@@ -127,7 +132,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			continue
 		}
 
-		if l.Err != nil || !pinset.PathPins.Includes(&l.Pin) {
+		if l.Err != nil || !l.Pin.IsDerived() || !isPublished(&l.Pin) {
 			out.Lines++
 			l.Err = cmp.Or(l.Err, checkNotDerived(l.Pin.Owner))
 		}

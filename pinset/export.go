@@ -18,7 +18,7 @@ type Export struct {
 	Name    string    `json:"name"`        // name of the cluster
 	By      peer.ID   `json:"exported_by"` // peer that signs the export
 	At      time.Time `json:"exported_at"` // time of the export, in whole seconds and UTC
-	// Records contains the definitions of sources and rules, by their keys; see RecordKind.
+	// Records contains sources, rules and the links between rows, by their keys; see RecordKind.
 	Records map[string][]byte `json:"records,omitempty"`
 	Pins    uint64            `json:"-"`
 	Digest  [32]byte          `json:"-"` // digest of the exported pins, computed by ExportDigest
@@ -177,6 +177,6 @@ type ImportLine struct {
 	Err  error
 	// Foreign reports whether the pin comes from ipfs-cluster. Such a pin has no Salt yet.
 	Foreign bool
-	// Records is set only for the first line of an export, which has no pin; see Export.Records.
+	// Records is set only for the lines of an export that come before its pins; see Export.Records.
 	Records map[string][]byte
 }

@@ -77,7 +77,7 @@ var roleTraits = [NumRoles]struct {
 	RoleState:   {derived: no, fragment: no, listed: yes, trash: yes, exported: no, published: no, quota: OwnersQuota, prefix: StateOwner},
 	RoleRule:    {derived: yes, fragment: no, listed: no, trash: no, exported: no, published: no, quota: NoQuota, prefix: RuleOwner},
 	RolePart:    {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: PartOwner},
-	RoleRemnant: {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: no, quota: NoQuota, prefix: RemnantOwner},
+	RoleRemnant: {derived: yes, fragment: yes, listed: no, trash: yes, exported: no, published: yes, quota: NoQuota, prefix: RemnantOwner},
 	RoleTarget:  {derived: yes, fragment: yes, listed: no, trash: yes, exported: yes, published: yes, quota: FamilysQuota, prefix: TargetOwner},
 	RoleFolder:  {derived: yes, fragment: yes, listed: no, trash: yes, exported: yes, published: yes, quota: FamilysQuota, prefix: FolderOwner},
 }

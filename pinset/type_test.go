@@ -50,7 +50,7 @@ func TestTypeOfPin(t *testing.T) {
 		"rule":                     {Pin{Owner: "rule:a"}, Type{RoleRule, FormWhole}, "derived holders"},
 		"rule for a split pin":     {Pin{Owner: "rule:a", Split: true}, Type{RoleRule, FormSplit}, "derived"},
 		"part":                     {Pin{Owner: "part-a"}, Type{RolePart, FormWhole}, "derived fragment holders trash"},
-		"remnant":                  {Pin{Owner: "remnant:a"}, Type{RoleRemnant, FormWhole}, "derived fragment holders trash"},
+		"remnant":                  {Pin{Owner: "remnant:a"}, Type{RoleRemnant, FormWhole}, "derived fragment holders trash published"},
 		"target":                   {Pin{Owner: "target:a", Address: address}, Type{RoleTarget, FormWhole}, "derived fragment holders trash exported published"},
 		"folder block":             {Pin{Owner: "folder:a.b"}, Type{RoleFolder, FormWhole}, "derived fragment holders trash exported published"},
 	} {

@@ -48,6 +48,7 @@ type Config struct {
 type Cluster interface {
 	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
 	ExportPublished(ctx context.Context, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
+	MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error)
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 }
@@ -64,6 +65,7 @@ type Node interface {
 type Publisher struct {
 	cfg     Config
 	members *members.Members
+	reader  *exportdag.Reader
 	writing sync.Mutex // held while a version is made or removed
 
 	mu          sync.Mutex
@@ -73,7 +75,7 @@ type Publisher struct {
 
 // New returns a Publisher. Call Run to keep the names alive.
 func New(ms *members.Members, cfg Config) *Publisher {
-	return &Publisher{cfg: cfg, members: ms, unannounced: map[peer.ID]error{}}
+	return &Publisher{cfg: cfg, members: ms, reader: exportdag.NewReader(cfg.Reader), unannounced: map[peer.ID]error{}}
 }
 
 const (

@@ -54,17 +54,14 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 		last = own[len(own)-1]
 	}
 
-	about, err := pb.About(ctx)
+	end, contents, err := pb.measure(ctx)
 	if err != nil {
 		return last, err
 	}
 
-	end, _, err := pb.cfg.Cluster.ExportPublished(ctx, func(pinset.Export, []byte) error { return nil }, func(pinset.Pin) error { return nil })
-	if err != nil {
-		return last, err
-	}
-
-	digest := sha256.Sum256(fmt.Appendf(nil, "%x %v %s %s", end.Digest, end.Records, about.Members, about.Allocations))
+	authority := pb.members.Authority()
+	about := exportdag.About{Steward: authority.Steward(), Admins: authority.Admins(), Units: contents.Units}
+	digest := sha256.Sum256(fmt.Appendf(nil, "%x %v %v", end.Digest, end.Records, about))
 	next := pinset.Pin{
 		Owner: pinset.StateOwner + self.String(), Name: pinName, Replication: pinset.Replication{Min: 1, Max: allMembers},
 		Notes: &pinset.Notes{Digest: hex.EncodeToString(digest[:]), Items: end.Pins},
@@ -76,6 +73,21 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 		return last, err
 	}
 	return next, pb.retire(ctx, all[self][:max(0, len(all[self])+1-keep)])
+}
+
+// measure returns the last line and the contents that a new version would have.
+func (pb *Publisher) measure(ctx context.Context) (pinset.Export, exportdag.Contents, error) {
+	var lines []exportdag.Line
+	end, _, err := pb.cfg.Cluster.ExportPublished(ctx, func(pinset.Export, []byte) error { return nil }, func(p pinset.Pin) error {
+		lines = append(lines, exportdag.LineOf(p))
+		return nil
+	})
+	if err != nil {
+		return end, exportdag.Contents{}, err
+	}
+
+	contents, err := pb.reader.Measure(ctx, lines, func(k cid.Cid) (uint64, error) { return pb.cfg.Cluster.MeasuredSize(ctx, k) })
+	return end, contents, err
 }
 
 // addVersion stores and pins the present state. last is the previous version, or zero.
@@ -161,7 +173,7 @@ func (pb *Publisher) retire(ctx context.Context, versions []pinset.Pin) error {
 	})
 }
 
-// About returns the members, and the inputs of the allocation.
+// About returns the members, and the inputs of the allocation, for a private export.
 func (pb *Publisher) About(context.Context) (about exportdag.About, err error) {
 	type entry struct {
 		Key   string `json:"key"`

@@ -19,6 +19,7 @@ import (
 	"github.com/ipld/go-ipld-prime"
 	"github.com/ipld/go-ipld-prime/codec/dagcbor"
 	"github.com/ipld/go-ipld-prime/codec/dagjson"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/dagblock"
@@ -31,24 +32,40 @@ const MaxPins = 5_000_000
 // A chunk must be small enough for bitswap.
 const maxChunk = 256 << 10
 
-// Format describes the CIDs of all blocks.
+// Format describes the CIDs of the blocks. Only the page and the pages of units are raw.
 var Format = cid.Prefix{Version: 1, Codec: cid.DagCBOR, MhType: multihash.SHA2_256, MhLength: 32}
 
-// About contains what the DAG says about the cluster besides its pins.
+// About contains what the DAG says about the cluster besides its pins. Only a private export has
+// Members and Allocations, and only a published list has the other fields.
 type About struct {
 	Members     json.RawMessage `json:"members"`     // the founding record, and the signed records of members, roles and policy
 	Allocations json.RawMessage `json:"allocations"` // what anybody needs besides the members to compute the holders of each pin
+
+	Steward peer.ID   `json:"-"`
+	Admins  []peer.ID `json:"-"`
+	Contact []string  `json:"-"` // multiaddresses of the publisher's cluster host
+	Units   []Unit    `json:"-"`
+	Page    []byte    `json:"-"` // HTML
 }
 
 // Root is the root block.
 type Root struct {
-	Version     int             `json:"pinfold_export"`
-	Head        json.RawMessage `json:"head"` // first line of the export
-	End         json.RawMessage `json:"end"`  // last line of the export
-	Parent      string          `json:"parent"`
-	Pinset      cid.Cid         `json:"pinset"` // list of links to the chunks
-	Members     cid.Cid         `json:"members"`
-	Allocations json.RawMessage `json:"allocations"`
+	Version int             `json:"pinfold_export"`
+	Head    json.RawMessage `json:"head"` // first line of the export
+	End     json.RawMessage `json:"end"`  // last line of the export
+	Parent  string          `json:"parent"`
+	Pinset  cid.Cid         `json:"pinset"` // list of links to the chunks
+
+	// Only in a private export.
+	Members     cid.Cid         `json:"members,omitzero"`
+	Allocations json.RawMessage `json:"allocations,omitempty"`
+
+	// Only in a published list; see About.
+	Steward peer.ID   `json:"steward,omitempty"`
+	Admins  []peer.ID `json:"admins,omitempty"`
+	Contact []string  `json:"contact,omitempty"`
+	Units   cid.Cid   `json:"units,omitzero"` // list of links to the pages of the table
+	Page    cid.Cid   `json:"page,omitzero"`
 }
 
 // Write converts the JSON lines of an export to blocks, and passes them to put, the root last.
@@ -56,7 +73,7 @@ type Root struct {
 // near that place, so two similar exports share most blocks.
 func Write(lines iter.Seq2[[]byte, error], about About, parent string, put func(blocks.Block) error) (cid.Cid, error) {
 	w := writer{put: put, chunks: []cid.Cid{}}
-	root := Root{Version: 1, Parent: parent, Allocations: about.Allocations}
+	root := Root{Version: 1, Parent: parent, Allocations: about.Allocations, Steward: about.Steward, Admins: about.Admins, Contact: about.Contact}
 	for line, err := range lines {
 		var pin struct{ CID, Owner string }
 		if err != nil {
@@ -84,7 +101,16 @@ func Write(lines iter.Seq2[[]byte, error], about About, parent string, put func(
 		return cid.Undef, pinset.Errorf(pinset.KindUnavailable, "the export is incomplete, because the peer did not send all of it")
 	}
 	w.endChunk()
-	root.Pinset, root.Members = w.storeValue(w.chunks), w.store(about.Members, false)
+	root.Pinset = w.storeValue(w.chunks)
+
+	if about.Members != nil {
+		root.Members = w.store(about.Members, false)
+	} else {
+		root.Units = w.storeUnits(about.Units)
+	}
+	if about.Page != nil {
+		root.Page = w.storeBlock(cid.Raw, about.Page)
+	}
 	return w.storeValue(root), w.err
 }
 
@@ -134,12 +160,20 @@ func (w *writer) store(text []byte, links bool) (k cid.Cid) {
 	if err == nil {
 		data, err = ipld.Encode(n, dagcbor.Encode)
 	}
-	if err == nil {
-		k, err = Format.Sum(data)
-	}
 	if err != nil {
 		w.err = fmt.Errorf("encode export: %w", err)
 		return k
+	}
+	return w.storeBlock(cid.DagCBOR, data)
+}
+
+func (w *writer) storeBlock(codec uint64, data []byte) cid.Cid {
+	format := Format
+	format.Codec = codec
+	k, err := format.Sum(data)
+	w.err = cmp.Or(w.err, err)
+	if w.err != nil {
+		return cid.Undef
 	}
 
 	b, _ := blocks.NewBlockWithCid(data, k) // cannot fail, because the CID comes from the data
@@ -155,6 +189,10 @@ func (get Getter) value(k cid.Cid, v any) error {
 	if err != nil {
 		return err
 	}
+	return decode(k, data, v)
+}
+
+func decode(k cid.Cid, data []byte, v any) error {
 	release, err := dagblock.Reserve(context.Background(), cid.NewCidV1(cid.DagCBOR, k.Hash()), data)
 	if err != nil {
 		return pinset.Wrap(pinset.KindInvalid, err, "%s is not a part of an export", k)

@@ -54,7 +54,24 @@ func IsManifest(block []byte) bool {
 
 // ReadManifest returns all parts of a split pin, the manifest last. The error is KindInvalid if
 // the pin has no manifest, or if the manifest does not fit it.
-func ReadManifest(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin) (listed []Listing, err error) {
+func ReadManifest(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin) ([]Listing, error) {
+	return ReadManifestWith(ctx, dag, parent, func(k cid.Cid) ([]Listing, error) { return ReadPage(ctx, dag, k) })
+}
+
+// ReadPage returns the parts in one block of a manifest.
+func ReadPage(ctx context.Context, dag ipld.NodeGetter, k cid.Cid) (page []Listing, err error) {
+	block, err := dag.Get(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	if cbor.Unmarshal(block.RawData(), &page) != nil {
+		return nil, pinset.Invalid("the list of parts in %s is not valid", k)
+	}
+	return page, nil
+}
+
+// ReadManifestWith is like ReadManifest, for a caller that remembers the results of ReadPage.
+func ReadManifestWith(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin, readPage func(cid.Cid) ([]Listing, error)) (listed []Listing, err error) {
 	invalid := pinset.Invalid("the list of the parts of %s is not valid", parent.CID)
 	root, err := cid.Decode(parent.Manifest)
 	if err != nil {
@@ -67,12 +84,11 @@ func ReadManifest(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pin) (
 	}
 
 	for _, l := range nd.Links() {
-		block, err := dag.Get(ctx, l.Cid)
+		page, err := readPage(l.Cid)
 		if err != nil {
 			return nil, err
 		}
-		var page []Listing
-		if cbor.Unmarshal(block.RawData(), &page) != nil || len(listed)+len(page) >= int(parent.Parts) {
+		if len(listed)+len(page) >= int(parent.Parts) {
 			return nil, invalid
 		}
 		listed = append(listed, page...)

@@ -1,0 +1,253 @@
+package exportdag
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/parts"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Contents is the data that a published list stands for.
+type Contents struct {
+	Units   []Unit    // sorted by place
+	Entries [][]Entry // for each unit; a unit has none if its manifest is unread
+
+	// Unread contains the split pins whose manifest this peer or the publisher could not read. Some of
+	// their parts can be missing in Entries, although the archive still wants them.
+	Unread []Entry
+}
+
+// Entry is a DAG that members keep: a whole pin, a remnant, a target, a folder block or a part.
+// A CID has one entry for each item that needs it.
+type Entry struct {
+	CID      cid.Cid
+	Mode     pinset.Mode
+	Size     uint64    // 0 if members may not have all of it; a remnant then has what exists
+	ExpireAt time.Time // zero means never
+
+	Item       pinset.ItemID // the same for all versions, parts and remnants of an item
+	Name       string        // name of the item
+	Collection string        // the item's list or source, such as "list:art"; "" for other items
+
+	Manifest   string // for a part, one of the manifests that list it
+	IsIndex    bool   // whether other parts cannot be read without this one; true for a manifest
+	IsManifest bool
+
+	shard        uint8
+	isFolder     bool
+	isUnmeasured bool    // whether it is a part whose manifest does not know its size
+	parent       cid.Cid // only for a remnant
+}
+
+// Line is what Contents needs of a pin in the list.
+type Line struct {
+	entry Entry
+	owner string
+	place pinset.Place
+	form  pinset.Form
+	raid  pinset.Raid
+	parts uint32
+}
+
+// LineOf returns the Line of a valid pin.
+func LineOf(p pinset.Pin) Line {
+	t := p.Type()
+	e := Entry{
+		CID: p.CID, Mode: p.Mode, Size: min(p.Size, maxUnitSize), ExpireAt: p.ExpireAt, Item: p.ID(), Name: p.Name,
+		Manifest: p.Manifest, isFolder: t.Role == pinset.RoleFolder, parent: p.ParentCID(),
+	}
+	if t.Role == pinset.RoleList || t.Role == pinset.RoleSource {
+		e.Collection = p.Owner
+	}
+	return Line{entry: e, owner: p.Owner, place: allocation.PlaceOf(p), form: t.Form, raid: p.Raid, parts: p.Parts}
+}
+
+func (l Line) hasManifest() bool { return l.form == pinset.FormSplit && l.entry.Manifest != "" }
+
+// grouping sorts the entries of a list by their places.
+type grouping struct {
+	byPlace map[pinset.Place][]Entry
+	index   map[entryKey]int // positions in the values of byPlace
+	split   []Entry          // the split pins that have a manifest
+	unread  map[string]bool  // by manifest
+}
+
+type entryKey struct {
+	place pinset.Place
+	cid   cid.Cid
+	item  pinset.ItemID
+}
+
+// group returns the entries of some lines. manifests has the pages of those that could be read.
+func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
+	g := &grouping{byPlace: map[pinset.Place][]Entry{}, index: map[entryKey]int{}, unread: map[string]bool{}}
+	collections := map[string]string{} // by family
+	for _, l := range lines {
+		if l.entry.Collection != "" {
+			collections[pinset.FamilyOf(l.owner)] = l.entry.Collection
+		}
+	}
+
+	for _, l := range lines {
+		if pinset.IsDerivedOwner(l.owner) {
+			l.entry.Collection = collections[pinset.FamilyOf(l.owner)]
+		}
+		switch {
+		case l.form == pinset.FormWhole:
+			g.add(l.place, l.entry)
+		case l.hasManifest():
+			g.addParts(l, manifests[l.entry.Manifest])
+		case l.form == pinset.FormSplit: // its holders keep it whole until it is cut
+			g.add(l.place, l.entry)
+		}
+		if len(g.index) > MaxPins {
+			return nil, errTooLong()
+		}
+	}
+
+	for _, entries := range g.byPlace {
+		nameRemnants(entries)
+	}
+	return g, nil
+}
+
+func errTooLong() error {
+	return pinset.Invalid("the published list has more than %d pins and parts", MaxPins)
+}
+
+// add adds an entry. Of the versions that share a part, the one that stays longest counts.
+func (g *grouping) add(place pinset.Place, e Entry) {
+	key := entryKey{place, e.CID, e.Item}
+	i, exists := g.index[key]
+	if !exists {
+		g.index[key] = len(g.byPlace[place])
+		g.byPlace[place] = append(g.byPlace[place], e)
+		return
+	}
+
+	old := &g.byPlace[place][i]
+	if !old.ExpireAt.IsZero() && (e.ExpireAt.IsZero() || e.ExpireAt.After(old.ExpireAt)) {
+		*old = e
+	}
+}
+
+// addParts leaves out parity shards, because members can compute them again.
+func (g *grouping) addParts(parent Line, m manifest) {
+	g.split = append(g.split, parent.entry)
+	g.unread[parent.entry.Manifest] = m.pages == nil
+	for i, page := range m.pages {
+		for _, l := range page {
+			if int(l.Shard) > parent.raid.Data() || !pinset.NamesData(l.CID) {
+				continue
+			}
+
+			e := parent.entry
+			e.CID = l.CID
+			e.Size = min(l.Size, maxUnitSize)
+			e.IsIndex = l.Index
+			e.IsManifest = i == len(m.pages)-1
+			e.shard = l.Shard
+			if l.Unread {
+				e.Size = 0
+				e.isUnmeasured = true
+			}
+			g.add(placeOf(l), e)
+		}
+	}
+}
+
+// placeOf returns the place of a part. That of a hole follows from its CID.
+func placeOf(l parts.Listing) pinset.Place {
+	return allocation.PlaceOf(pinset.Pin{CID: l.CID, Place: l.Place})
+}
+
+// remnantsOf returns the positions of the remnants in a unit, by the CIDs of their parents.
+func remnantsOf(entries []Entry) map[cid.Cid][]int {
+	remnants := map[cid.Cid][]int{}
+	for i, e := range entries {
+		if e.parent.Defined() {
+			remnants[e.parent] = append(remnants[e.parent], i)
+		}
+	}
+	return remnants
+}
+
+// nameRemnants gives the remnants in a unit the item of their parent.
+func nameRemnants(entries []Entry) {
+	remnants := remnantsOf(entries)
+	for _, parent := range entries {
+		k := pinset.V1(parent.CID)
+		for _, i := range remnants[k] {
+			entries[i].Item = parent.Item
+			entries[i].Collection = parent.Collection
+		}
+		delete(remnants, k)
+	}
+}
+
+// table returns the units of all entries. measured returns the size that members know of a DAG, or 0.
+func (g *grouping) table(measured func(cid.Cid) (uint64, error)) (units []Unit, err error) {
+	for _, place := range slices.Sorted(maps.Keys(g.byPlace)) {
+		// Versions share most of their blocks. Shards and folder blocks share none.
+		var largest [pinset.MaxShards + 1]uint64
+		u := Unit{Place: place}
+		for _, e := range g.byPlace[place] {
+			if e.isUnmeasured {
+				if e.Size, err = measured(e.CID); err != nil {
+					return nil, err
+				}
+			}
+			if e.isFolder {
+				u.Size += e.Size
+			} else {
+				largest[e.shard] = max(largest[e.shard], e.Size)
+			}
+		}
+
+		for _, size := range largest {
+			u.Size += size
+		}
+		units = append(units, u)
+	}
+	return units, nil
+}
+
+// contents arranges the entries by a table. It uses up the grouping.
+func (g *grouping) contents(units []Unit) Contents {
+	c := Contents{Units: units, Entries: make([][]Entry, len(units))}
+	for i, u := range units {
+		c.Entries[i] = g.byPlace[u.Place]
+		sizeParts(c.Entries[i], u)
+		delete(g.byPlace, u.Place)
+	}
+
+	// The publisher could not read the manifests of the parts that are left.
+	for _, entries := range g.byPlace {
+		for _, e := range entries {
+			g.unread[e.Manifest] = true
+		}
+	}
+	c.Unread = slices.DeleteFunc(g.split, func(e Entry) bool { return !g.unread[e.Manifest] })
+	return c
+}
+
+// sizeParts gives a size to the parts that members have fetched after the cut, such as filled holes.
+func sizeParts(entries []Entry, u Unit) {
+	var shards uint8
+	for _, e := range entries {
+		shards = max(shards, e.shard)
+	}
+
+	remnants := remnantsOf(entries)
+	for i, e := range entries {
+		if e.isUnmeasured && remnants[pinset.V1(e.CID)] == nil {
+			entries[i].Size = u.Size / uint64(cmp.Or(shards, 1))
+		}
+	}
+}
