@@ -22,6 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
 var albumPictures = flag.String("pictures", "", "write screenshots of an album into this `directory`")
@@ -78,7 +79,7 @@ func (b albumTab) press(text string) {
 	if _, err := b.text(fmt.Sprintf(find, text)); err != nil {
 		b.t.Fatalf("press %q: %v", text, err)
 	}
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 }
 
 // check reports what axe-core finds serious or critical, and a page that is wider than the window.
@@ -141,7 +142,7 @@ func TestAlbumInChromium(t *testing.T) {
 
 		b.press("a.jpg")
 		b.await("a.jpg", showsPicture)
-		b.do(chromedp.KeyEvent(kb.ArrowRight))
+		b.do(keytest.Type(kb.ArrowRight))
 		b.await(odd, showsPicture)
 		b.check("album-viewer-" + name)
 		b.press("Next file")
@@ -154,7 +155,7 @@ func TestAlbumInChromium(t *testing.T) {
 
 		b.press("Next file")
 		b.await("e.jpg", "document.body.innerText.includes('could not show')")
-		b.do(chromedp.KeyEvent(kb.Escape))
+		b.do(keytest.Type(kb.Escape))
 		b.await("Summer", "document.activeElement.title === 'e.jpg'")
 
 		b.press("Day #2")

@@ -27,6 +27,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
 // pictures is a directory for screenshots. To update those in the documentation:
@@ -263,14 +264,14 @@ func (b *tab) press(text string) {
 	wanted, _ := json.Marshal(strings.Join(strings.Fields(text), " "))
 	b.focus(fmt.Sprintf(`[...document.querySelectorAll('a, button, summary, input')].findLast(e => e.checkVisibility() && !e.disabled &&
 		(e.innerText.trim() || e.getAttribute('aria-label'))?.replace(/\s+/g, ' ') === %s)`, wanted))
-	b.do(chromedp.KeyEvent(eval[string](b, `document.activeElement.type === 'checkbox' ? ' ' : '\r'`)))
+	b.do(keytest.Type(eval[string](b, `document.activeElement.type === 'checkbox' ? ' ' : '\r'`)))
 }
 
 // unfold opens the group with the given ID.
 func (b *tab) unfold(id string) {
 	b.t.Helper()
 	b.focus(fmt.Sprintf("document.querySelector('#%s > summary')", id))
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.await(fmt.Sprintf("document.getElementById(%q).open", id))
 }
 
@@ -288,7 +289,7 @@ func (b *tab) enter(selector, text string) {
 func (b *tab) choose(selector, option string) {
 	b.t.Helper()
 	b.focus(fmt.Sprintf("document.querySelector(%q)", selector))
-	b.do(chromedp.KeyEvent(option))
+	b.do(keytest.Type(option))
 }
 
 // focus moves the focus to an element with the tab key. To save time, it begins next to the
@@ -315,9 +316,9 @@ func (b *tab) focus(element string) {
 func (b *tab) tabTo(text, key string) {
 	b.t.Helper()
 	for range 100 {
-		b.do(chromedp.KeyEvent("\t"))
+		b.do(keytest.Type("\t"))
 		if eval[string](b, "document.activeElement.getAttribute('aria-label') ?? document.activeElement.innerText.trim()") == text {
-			b.do(chromedp.KeyEvent(key))
+			b.do(keytest.Type(key))
 			return
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -58,7 +58,7 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	}
 
 	b.enter("input[name=give]", "4000")
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.sees("The disk has room for 1.43 TB at most.")
 	b.expectError("422")
 	if typed := eval[string](b, "document.querySelector('input[name=give]').value"); typed != "4000" {
@@ -82,7 +82,7 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	b.press("Switch access on")
 	b.sees("scan the code")
 	b.picture("this-computer-open-phone")
-	b.do(chromedp.KeyEvent(kb.Escape))
+	b.do(keytest.Type(kb.Escape))
 	b.await("location.search === '' && !document.querySelector('dialog[open]')")
 	b.unfold("everyday")
 	b.press("Switch access off")
@@ -93,7 +93,7 @@ func TestChangeOtherSettingsOfComputer(t *testing.T) {
 	a := harbourStreet()
 	b := open(t, a, "/web/computer", phone)
 	b.focus("document.querySelector('[type=range]')")
-	b.do(chromedp.KeyEvent(kb.End + kb.Enter)) // lends as much as possible
+	b.do(keytest.Type(kb.End + kb.Enter)) // lends as much as possible
 	b.await("document.querySelector('input[name=give]').value === '1430'")
 	b.sees("Saved")
 	b.unfold("network")

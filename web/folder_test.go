@@ -14,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -41,10 +42,10 @@ func TestFolderWithPictures(t *testing.T) {
 	a, root := withAlbum(9)
 	b := open(t, a, "/web/items/"+root, desktop)
 	b.focus(`document.querySelector('.files a')`)
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.sees("July")
 	b.focus(`document.querySelector('.files a[href$=July]')`)
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.sees("1 to 15 of 15")
 	b.await("[...document.querySelectorAll('.tiles img')].every(i => i.naturalWidth > 0)")
 	if icons := eval[string](b, `Promise.all([...document.querySelectorAll('.tiles img')].map(async i =>
@@ -63,9 +64,9 @@ func TestFolderWithPictures(t *testing.T) {
 	b.press("IMG_0002.jpg")
 	b.shows("IMG_0002.jpg")
 	b.views("viewer")
-	b.do(chromedp.KeyEvent(kb.ArrowRight))
+	b.do(keytest.Type(kb.ArrowRight))
 	b.shows("IMG_0003.jpg")
-	b.do(chromedp.KeyEvent(kb.ArrowLeft))
+	b.do(keytest.Type(kb.ArrowLeft))
 	b.shows("IMG_0002.jpg")
 	b.swipe(100, 900) // far enough for the browser to go back
 	b.shows("IMG_0001.jpg")
@@ -73,14 +74,14 @@ func TestFolderWithPictures(t *testing.T) {
 	b.shows("IMG_0002.jpg")
 	b.press("Next file")
 	b.shows("IMG_0003.jpg")
-	b.do(chromedp.KeyEvent(kb.Escape))
+	b.do(keytest.Type(kb.Escape))
 	b.await("!document.getElementById('viewer') && document.activeElement.title === 'IMG_0003.jpg'")
 
 	b.press("huge.jpg")
 	b.sees("This picture is too large for a preview")
 	b.await("!document.querySelector('.stage img')")
 	b.picture("viewer-huge")
-	b.do(chromedp.KeyEvent(kb.Escape))
+	b.do(keytest.Type(kb.Escape))
 	b.await("!document.getElementById('viewer')")
 
 	b.press("Street festival 2026, all cameras")
@@ -101,7 +102,7 @@ func TestViewerGoesOnToTheNextPage(t *testing.T) {
 	b := open(t, a, "/web/items/"+root+"?file=2019/July/IMG_0059.jpg", desktop)
 	b.shows("IMG_0059.jpg")
 	b.sees("1 to 60 of 76")
-	b.do(chromedp.KeyEvent(kb.ArrowRight))
+	b.do(keytest.Type(kb.ArrowRight))
 	b.shows("IMG_0060.jpg")
 	b.press("Close")
 	b.await("!document.getElementById('viewer')")
@@ -124,7 +125,7 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	b.press("IMG_0001.jpg")
 	b.shows("IMG_0001.jpg")
 	b.focus(`document.querySelector('[aria-label="Remove this file"]')`)
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.sees("Removed IMG_0001.jpg")
 	b.sees("1 to 9 of 9")
 	b.accessible()

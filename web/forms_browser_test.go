@@ -22,6 +22,7 @@ import (
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
 func TestSubmitEveryForm(t *testing.T) {
@@ -100,7 +101,7 @@ func submitForm(t *testing.T, name string) (b formTab) {
 		button += " ?? " + field
 	}
 	b.await("(wanted = " + button + ")?.focus(), document.activeElement === wanted")
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.await(fmt.Sprintf("sessionStorage.submitted === %q", name))
 
 	b.expectResult(form, use)
@@ -127,14 +128,14 @@ func (b formTab) fill(field, value string) {
 		b.do(chromedp.SetUploadFiles(selector, []string{b.fileWith(value)}))
 	case "checkbox":
 		b.focus(field)
-		b.do(chromedp.KeyEvent(" "))
+		b.do(keytest.Type(" "))
 	case "select-one":
 		b.focus(field)
-		b.do(chromedp.KeyEvent(value))
+		b.do(keytest.Type(value))
 	default:
 		b.focus(field)
 		eval[bool](b.tab, "wanted.select(), true")
-		b.do(chromedp.KeyEvent(value))
+		b.do(keytest.Type(value))
 	}
 }
 

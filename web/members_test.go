@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -68,7 +69,7 @@ func TestChangeMembers(t *testing.T) {
 	}
 
 	ask("attic", "Change role", "What may attic do?")
-	b.do(chromedp.KeyEvent(kb.ArrowDown)) // from Writer to Storage only
+	b.do(keytest.Type(kb.ArrowDown)) // from Writer to Storage only
 	b.press("Change role")
 	b.sees("Changed the role of attic")
 	b.sees("attic Kiel Online 1.3 of 1.5 TB 6 Storage only")

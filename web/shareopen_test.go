@@ -5,10 +5,10 @@ package web_test
 import (
 	"testing"
 
-	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
 func TestShareButtonSharesTheOpenFolder(t *testing.T) {
@@ -28,12 +28,12 @@ func TestViewerSharesOnePhoto(t *testing.T) {
 	b.shows("IMG_0001.jpg")
 	b.press("Share this file")
 	b.choose("#share select", "Never") // the form has changed, and must still follow the viewer
-	b.do(chromedp.KeyEvent(kb.Escape))
+	b.do(keytest.Type(kb.Escape))
 	b.press("Next file")
 	b.shows("IMG_0002.jpg")
 	b.press("Share this file")
 	b.sees("Share IMG_0002.jpg")
-	b.do(chromedp.KeyEvent(kb.ArrowLeft))
+	b.do(keytest.Type(kb.ArrowLeft))
 	b.picture("share-photo")
 	b.press("Make link")
 	b.await("document.querySelector('#viewer:modal .open-link') && !document.querySelector('#share:modal')")

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -31,7 +32,7 @@ func (a *archive) expectCreated(t *testing.T, want api.NewCluster) {
 func (b *tab) pick(name string, down int) {
 	b.t.Helper()
 	b.focus("document.querySelector('[name=" + name + "]:checked')")
-	b.do(chromedp.KeyEvent(strings.Repeat(kb.ArrowDown, down)))
+	b.do(keytest.Type(strings.Repeat(kb.ArrowDown, down)))
 }
 
 func TestFirstStartRestoresASavedKey(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,7 +46,7 @@ func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.sees("Removed one version")
 }
 
@@ -56,11 +56,11 @@ func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
 	a.onlyFiles = cluster.OnlyFiles{Paths: []string{"dog.jpg"}, Count: 1}
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.sees("dog.jpg")
 	b.expectError("422")
 	b.focus(`document.querySelector('[aria-label="Remove anyway: version 2"]')`)
-	b.do(chromedp.KeyEvent(kb.Enter))
+	b.do(keytest.Type(kb.Enter))
 	b.sees("Removed one version")
 }
 
