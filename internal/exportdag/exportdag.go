@@ -209,16 +209,23 @@ func decode(k cid.Cid, data []byte, v any) error {
 	return pinset.Wrap(pinset.KindInvalid, err, "%s is not a part of an export", k)
 }
 
-// Index returns the root block of an export and the CIDs of its chunks. The error is KindInvalid
-// if the DAG is no export.
-func Index(get Getter, k cid.Cid) (root Root, chunks []cid.Cid, err error) {
+// ReadRoot returns the root block of an export. The error is KindInvalid if the DAG is no export.
+func ReadRoot(get Getter, k cid.Cid) (root Root, err error) {
 	if k.Type() == cid.DagCBOR {
 		if err := get.value(k, &root); err != nil {
-			return root, nil, err
+			return root, err
 		}
 	}
 	if root.Version != 1 || !root.Pinset.Defined() {
-		return root, nil, pinset.Invalid("%s is not an export that this pinfold can read", k)
+		return root, pinset.Invalid("%s is not an export that this pinfold can read", k)
+	}
+	return root, nil
+}
+
+// Index is like ReadRoot, but also returns the CIDs of the chunks.
+func Index(get Getter, k cid.Cid) (root Root, chunks []cid.Cid, err error) {
+	if root, err = ReadRoot(get, k); err != nil {
+		return root, nil, err
 	}
 	err = get.value(root.Pinset, &chunks)
 	return root, chunks, err
