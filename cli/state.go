@@ -230,7 +230,10 @@ func statePublish(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	text := fmt.Sprintf("published %s as\n  %s\nwhich now points to\n  %s", count(p.Pins, "pin"), p.Name, p.CID)
+	text := fmt.Sprintf("published %s as\n  %s\nThis version is\n  %s", count(p.Pins, "pin"), p.Share, p.CID)
+	if p.Warning != "" {
+		text += "\n" + wrap("Warning: "+p.Warning, 0)
+	}
 	if p.Error != "" {
 		text += "\n" + wrap("The name does not work yet, and pinfold tries again: "+p.Error, 0)
 	}

@@ -332,7 +332,7 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	})
 	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Pins: d.cluster})
 	d.cluster.OnRead(copyRules.NoteRead)
-	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
+	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Feed: d.state.SubscribeRecords(), Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
 	d.sources, err = follow.New(ms, follow.Config{
 		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,

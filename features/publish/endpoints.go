@@ -38,6 +38,9 @@ type Published struct {
 	Pins  uint64    `json:"pins"`
 	At    time.Time `json:"at"`
 	Error string    `json:"error,omitempty"` // why this peer could not announce the name last time, or ""
+
+	Share   string `json:"share"`             // the name to give to volunteers: the steward's if the steward publishes, and otherwise Name
+	Warning string `json:"warning,omitempty"` // why Share is not the steward's name, or ""
 }
 
 // service contains the methods of Publisher that the endpoints use.

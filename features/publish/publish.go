@@ -1,9 +1,10 @@
 // Package publish keeps the list of pins under an IPNS name, so that any IPFS node can read it,
 // and a group that has lost all its state can import it again.
 //
-// The name is the peer ID of the admin who publishes. There is no shared key, because an evicted
-// member would keep it. Each version is an ordinary pin on all members, and carries its IPNS
-// record, so every member can keep the name alive.
+// Each admin publishes under its peer ID. There is no shared key, because an evicted member would
+// keep it. Readers get the steward's name, and package listname leads them on if the steward stops.
+// Each version is an ordinary pin on all members, and carries its IPNS record, so every member can
+// keep the names alive.
 package publish
 
 import (
@@ -23,12 +24,14 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/listname"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -38,15 +41,17 @@ import (
 type Config struct {
 	Key     identity.Key
 	Store   ds.Datastore // remembers whether this peer publishes; a writer must not be able to switch that on
+	Feed    members.Feed // tells when the admins change
 	Cluster Cluster
 	Node    Node
 	Names   ipfsclient.Namer
+	Contact func() []string                                         // the addresses at which volunteers check in; it can be nil
 	Reader  func(ctx context.Context, root cid.Cid) ipld.DAGService // see fetch.Fetcher.Reader
 }
 
 // Cluster contains methods of package cluster.
 type Cluster interface {
-	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	ExportPublished(ctx context.Context, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
 	MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error)
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
@@ -80,20 +85,57 @@ func New(ms *members.Members, cfg Config) *Publisher {
 
 const (
 	firstRound  = time.Minute     // time from the start until the first round, in which the node finds the DHT
-	retryRound  = 5 * time.Minute // time between two rounds after an error
+	retryRound  = 5 * time.Minute // time between two rounds after an error, and between two looks at the addresses
 	nameTimeout = 2 * time.Minute // timeout for announcing or resolving a name
 )
 
 func activeKey() ds.Key { return ds.NewKey("/publish/active") }
 
-// Run publishes changes and announces the names once an hour, until ctx ends.
+// Run publishes changes and announces the names once an hour, until ctx ends. New admins and
+// addresses do not wait for that.
 func (pb *Publisher) Run(ctx context.Context) error {
-	return wait.Loop{Delay: firstRound}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+
+	wake := make(chan struct{}, 1)
+	tasks.Go(func() { pb.watchAdmins(ctx, wake) })
+	tasks.Go(func() { pb.watchContact(ctx, wake) })
+
+	return wait.Loop{Delay: firstRound, Wake: wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if err := errors.Join(pb.publishIfActive(ctx), pb.announceAll(ctx)); err != nil {
 			return retryRound, err
 		}
 		return time.Hour, nil
 	})
+}
+
+func (pb *Publisher) watchAdmins(ctx context.Context, wake chan struct{}) {
+	for before := pb.members.Authority(); ; {
+		if _, err := pb.cfg.Feed.Next(ctx); err != nil {
+			return
+		}
+
+		now := pb.members.Authority()
+		if now.Steward() != before.Steward() || !slices.Equal(now.Admins(), before.Admins()) {
+			wait.Signal(wake)
+		}
+		before = now
+	}
+}
+
+func (pb *Publisher) watchContact(ctx context.Context, wake chan struct{}) {
+	var before []string
+	for pb.cfg.Contact != nil && wait.Sleep(ctx, retryRound) == nil {
+		if active, _ := pb.cfg.Store.Has(ctx, activeKey()); !active { // the next round reports an error
+			continue
+		}
+
+		now := pb.cfg.Contact()
+		if !slices.Equal(now, before) {
+			wait.Signal(wake)
+		}
+		before = now
+	}
 }
 
 func (pb *Publisher) publishIfActive(ctx context.Context) error {
@@ -127,7 +169,9 @@ func (pb *Publisher) StartPublishing(ctx context.Context) (Published, error) {
 	}
 	pb.setFailed(nil)
 	_ = pb.announce(ctx, pb.members.ID(), p) // describe reports the error, and Run tries again
-	return pb.describe(pb.members.ID(), p), nil
+
+	publishers, err := pb.publishers(ctx)
+	return pb.describe(pb.members.ID(), p, publishers), err
 }
 
 // StopPublishing lets this peer's versions expire, so that the members stop announcing its name.
@@ -149,24 +193,35 @@ func (pb *Publisher) StopPublishing(ctx context.Context) error {
 	return pb.retire(ctx, all[pb.members.ID()])
 }
 
-// versions returns the versions of each admin that are not about to expire, the newest last.
+// versions returns the versions of each present or former admin that are not about to expire, the newest last.
 func (pb *Publisher) versions(ctx context.Context) (map[peer.ID][]pinset.Pin, error) {
 	all := map[peer.ID][]pinset.Pin{}
-	for p, err := range pb.cfg.Cluster.Pins(ctx) {
+	for _, id := range pb.members.Authority().EverMembers() {
+		list, err := pb.pinsOf(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		if text, ok := pinset.RoleState.NameOf(p.Owner); ok && p.ExpireAt.IsZero() {
-			if id, err := peer.Decode(text); err == nil && isSignedBy(id, p) {
-				all[id] = append(all[id], p)
-			}
+
+		list = slices.DeleteFunc(list, func(p pinset.Pin) bool { return !isSignedBy(id, p) })
+		slices.SortFunc(list, pinset.CompareVersions)
+		if len(list) > 0 {
+			all[id] = list
 		}
 	}
-
-	for _, list := range all {
-		slices.SortFunc(list, pinset.CompareVersions)
-	}
 	return all, nil
+}
+
+// pinsOf returns the pins that claim to be versions of an admin, and are not about to expire.
+func (pb *Publisher) pinsOf(ctx context.Context, admin peer.ID) (out []pinset.Pin, err error) {
+	for p, err := range pb.cfg.Cluster.QueryPins(ctx, pinset.PinQuery{Owner: pinset.StateOwner + admin.String(), Owned: true}) {
+		if err != nil {
+			return nil, err
+		}
+		if p.ExpireAt.IsZero() {
+			out = append(out, p)
+		}
+	}
+	return out, nil
 }
 
 // isSignedBy reports whether an admin has signed the CID and the sequence number of a version, even
@@ -189,10 +244,15 @@ func (pb *Publisher) announceAll(ctx context.Context) error {
 		return nil
 	}
 	all, err := pb.versions(ctx)
-	for id, list := range all {
-		err = errors.Join(err, pb.announce(ctx, id, list[len(list)-1]))
+	if err != nil {
+		return err
 	}
-	return err
+
+	var g errgroup.Group
+	for id, list := range all {
+		g.Go(func() error { return pb.announce(ctx, id, list[len(list)-1]) })
+	}
+	return g.Wait()
 }
 
 // announce puts the IPNS record of a version into the DHT.
@@ -216,16 +276,23 @@ func recordOf(admin peer.ID, version pinset.Pin) (ipfsclient.NameRecord, error) 
 // ListPublished returns the newest version of each admin.
 func (pb *Publisher) ListPublished(ctx context.Context) ([]Published, error) {
 	all, err := pb.versions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	publishers, err := pb.publishers(ctx)
 	out := []Published{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		out = append(out, pb.describe(id, all[id][len(all[id])-1]))
+		out = append(out, pb.describe(id, all[id][len(all[id])-1], publishers))
 	}
 	return out, err
 }
 
-func (pb *Publisher) describe(admin peer.ID, version pinset.Pin) Published {
-	out := Published{Name: ipns.NameFromPeer(admin).AsPath().String(), By: pb.members.NameOf(admin), CID: version.CID.String(), At: version.Created}
+func (pb *Publisher) describe(admin peer.ID, version pinset.Pin, publishers []peer.ID) Published {
+	out := Published{Name: listname.Of(admin), By: pb.members.NameOf(admin), CID: version.CID.String(), At: version.Created}
 	out.Pins = version.Noted().Items
+	out.Share, out.Warning = pb.nameToShare(admin, publishers)
+
 	pb.mu.Lock()
 	defer pb.mu.Unlock()
 	if err := pb.unannounced[admin]; err != nil {
@@ -244,23 +311,23 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 		return api.Failed[json.RawMessage](pinset.Isolated("look up a name"))
 	}
 
-	limited, cancel := context.WithTimeout(ctx, nameTimeout)
-	defer cancel()
-	to, err := ipfsclient.ResolveName(limited, pb.cfg.Names, path)
+	resolver := listname.Resolver{Names: pb.cfg.Names, Now: pb.members.Now, Get: func(ctx context.Context, root cid.Cid) ([]byte, error) {
+		return pb.getter(ctx, root)(root)
+	}}
+	found, err := resolver.Resolve(ctx, listname.Saved{Address: path})
 	if pinset.KindOf(err) == pinset.KindNotFound {
-		err = pinset.NotFound("%w", err).WithHint("a name ends two days after the last member has stopped. Use the CID of the \"%s\" in %q", pinName, pinset.DoOtherProgram.With("ipfs pin ls --names"))
+		err = pinset.NotFound("%w", err).WithHint("a name ends two days after the last member and volunteer have stopped. Use the CID of the \"%s\" in %q", pinName, pinset.DoOtherProgram.With("ipfs pin ls --names"))
 	}
 	if err != nil {
 		return api.Failed[json.RawMessage](err)
 	}
+	return exportdag.Read(pb.getter(ctx, found.Root), found.Root)
+}
 
-	root, err := cid.Decode(strings.TrimPrefix(to.Path, "/ipfs/"))
-	if err != nil {
-		return api.Failed[json.RawMessage](pinset.Invalid("%s is not a published list", path))
-	}
-
+// getter fetches the blocks of a list.
+func (pb *Publisher) getter(ctx context.Context, root cid.Cid) exportdag.Getter {
 	dag := pb.cfg.Reader(ctx, root)
-	return exportdag.Read(func(k cid.Cid) ([]byte, error) {
+	return func(k cid.Cid) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, nameTimeout)
 		defer cancel()
 		nd, err := dag.Get(ctx, k)
@@ -268,11 +335,16 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 			return nil, pinset.Wrap(pinset.KindOf(err), err, "fetch the published list")
 		}
 		return nd.RawData(), nil
-	}, root)
+	}
 }
 
-// Health reports that this peer cannot publish, or cannot announce its own name.
+// Health returns the problems of the published list.
 func (pb *Publisher) Health() []health.Finding {
+	return append(pb.checkOwnList(), pb.checkPublishers()...)
+}
+
+// checkOwnList reports that this peer cannot publish, or cannot announce its own name.
+func (pb *Publisher) checkOwnList() []health.Finding {
 	pb.mu.Lock()
 	defer pb.mu.Unlock()
 	err := pb.failed

@@ -24,12 +24,13 @@ import (
 
 const (
 	pinName    = "published state"
-	keep       = 10                   // number of versions that stay
-	recordLife = 365 * 24 * time.Hour // validity of an IPNS record; a new version is made when half of it is over
-	allMembers = 1000                 // number of copies; with pinset.Everywhere, each offline member would make the pin unsafe
+	keep       = 10                         // number of versions that stay
+	recordLife = 100 * 365 * 24 * time.Hour // validity of an IPNS record, which must outlive its publisher
+	renewAfter = 23 * time.Hour             // age at which a version is replaced without a change, to show that its publisher is alive
+	allMembers = 1000                       // number of copies; with pinset.Everywhere, each offline member would make the pin unsafe
 )
 
-// publish makes a new version, unless nothing has changed. It returns the newest version.
+// publish makes a new version, unless today's is still true. It returns the newest version.
 // pb.writing must be held.
 func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 	self := pb.members.ID()
@@ -66,7 +67,7 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 		Owner: pinset.StateOwner + self.String(), Name: pinName, Replication: pinset.Replication{Min: 1, Max: allMembers},
 		Notes: &pinset.Notes{Digest: hex.EncodeToString(digest[:]), Items: end.Pins},
 	}
-	if record, err := recordOf(self, last); err == nil && last.Noted().Digest == next.Noted().Digest && record.Ends.Sub(pb.members.Now()) > recordLife/2 {
+	if last.Noted().Digest == next.Noted().Digest && pb.members.Now().Sub(last.Created).Abs() < renewAfter {
 		return last, nil
 	}
 	if next, err = pb.addVersion(ctx, next, last, about); err != nil {
