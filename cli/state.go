@@ -37,7 +37,7 @@ func stateCommand() *cli.Command {
 			Action: stateExport,
 		}, {
 			Name: "publish", Usage: "keep the list of pins under an IPNS name (admins only)",
-			Description: "Anybody can then read all CIDs and pin names, and the members' names and sizes.\n" +
+			Description: shownToStrangers() + "\n" +
 				"This peer publishes again each hour if something has changed. The cluster must\n" +
 				"be public: pinfold policy set public=true",
 			Flags: []cli.Flag{
@@ -214,6 +214,11 @@ func fetchPublished(c *cli.Context, path, file string) (*os.File, error) {
 	return f, nil
 }
 
+// shownToStrangers returns lines that say what a published list contains.
+func shownToStrangers() string {
+	return "Everybody can then fetch the files, and read:\n- " + strings.Join(publish.Shown(), "\n- ") + "\n"
+}
+
 func statePublish(c *cli.Context, running *client.Client) error {
 	if c.Bool("stop") {
 		if _, err := client.Get(c.Context, running, publish.Stop); err != nil {
@@ -221,7 +226,7 @@ func statePublish(c *cli.Context, running *client.Client) error {
 		}
 		return printDone(c, "stopped publishing; those who have read the list can keep it")
 	}
-	if ask := asker(c); ask != nil && !c.Bool("yes") && !ask("Show all CIDs, pin names and members' names to everybody?") {
+	if ask := asker(c); ask != nil && !c.Bool("yes") && !ask(shownToStrangers()+"Publish that?") {
 		return nil
 	}
 

@@ -26,15 +26,24 @@ func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, 
 
 // ExportState is like Cluster.Export, for a peer that is not running.
 func ExportState(ctx context.Context, state State, key identity.Key, now time.Time, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return export(ctx, state, key, now, withHad(ctx, state, api.Filter(state.Pins(ctx, ""), isExported)), writeHeader, writePin)
+	records, err := exportedRecords(ctx, state)
+	if err != nil {
+		return e, nil, err
+	}
+	pins := asExported(ctx, state, api.Filter(state.Pins(ctx, ""), isExported))
+	return export(state, key, now, records, pins, writeHeader, writePin)
 }
 
-// withHad sets Pin.Had. It adds no sizes, because an import would make a guest's number a trusted one.
-func withHad(ctx context.Context, state State, pins iter.Seq2[pinset.Pin, error]) iter.Seq2[pinset.Pin, error] {
+// asExported sets Pin.Had and Pin.Resolution. It adds no sizes, because an import would make a guest's
+// number a trusted one.
+func asExported(ctx context.Context, state State, pins iter.Seq2[pinset.Pin, error]) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		for p, err := range pins {
 			if err == nil {
 				p.Had, err = pinset.EverHad(ctx, state, p.CID, p)
+			}
+			if err == nil {
+				p, err = withResolution(ctx, state, p)
 			}
 			if !yield(p, err) {
 				return
@@ -43,10 +52,31 @@ func withHad(ctx context.Context, state State, pins iter.Seq2[pinset.Pin, error]
 	}
 }
 
+// PublicView returns what strangers may see of an export.
+type PublicView interface {
+	Pin(pinset.Pin) pinset.Pin
+	Records(ctx context.Context, all map[string][]byte) (map[string][]byte, error)
+}
+
 // ExportPublished is like Export, but for the published list. Its pins contain the sizes that members
 // have measured.
-func (c *Cluster) ExportPublished(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return export(ctx, c.state, c.cfg.Key, c.members.Now(), api.Filter(c.state.SizedPins(ctx, ""), isPublished), writeHeader, writePin)
+func (c *Cluster) ExportPublished(ctx context.Context, public PublicView, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+	records, err := exportedRecords(ctx, c.state)
+	if err == nil {
+		records, err = public.Records(ctx, records)
+	}
+	if err != nil {
+		return e, nil, err
+	}
+
+	pins := func(yield func(pinset.Pin, error) bool) {
+		for p, err := range asExported(ctx, c.state, api.Filter(c.state.SizedPins(ctx, ""), isPublished)) {
+			if !yield(public.Pin(p), err) {
+				return
+			}
+		}
+	}
+	return export(c.state, c.cfg.Key, c.members.Now(), records, pins, writeHeader, writePin)
 }
 
 // MeasuredSize returns the size of a DAG that a member has published, or 0.
@@ -54,16 +84,19 @@ func (c *Cluster) MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error) {
 	return c.state.Size(ctx, k)
 }
 
-// exportedRecords contains the prefixes of the records that an export carries.
-var exportedRecords = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/"}
+// rowLinks is the prefix of the records that say which rows of a list belong together.
+const rowLinks = pinset.RecordPrefix + "rowlink/"
+
+// exportedPrefixes contains the prefixes of the records that an export carries.
+var exportedPrefixes = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/", rowLinks}
 
 func isExported(p *pinset.Pin) bool { return p.Type().Exported() }
 
 func isPublished(p *pinset.Pin) bool { return p.Type().Published() }
 
-func definitions(ctx context.Context, state State) (map[string][]byte, error) {
+func exportedRecords(ctx context.Context, state State) (map[string][]byte, error) {
 	all := map[string][]byte{}
-	for _, prefix := range exportedRecords {
+	for _, prefix := range exportedPrefixes {
 		entries, err := state.Records(ctx, prefix)
 		if err != nil {
 			return nil, err
@@ -73,11 +106,9 @@ func definitions(ctx context.Context, state State) (map[string][]byte, error) {
 	return all, nil
 }
 
-func export(ctx context.Context, state State, key identity.Key, now time.Time, pins iter.Seq2[pinset.Pin, error], writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
+func export(state State, key identity.Key, now time.Time, records map[string][]byte, pins iter.Seq2[pinset.Pin, error], writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
 	e = pinset.Export{Cluster: string(state.Authority().Founding().ID()), Name: state.Authority().Founding().Name(), By: key.ID(), At: now.UTC().Truncate(time.Second)}
-	if e.Records, err = definitions(ctx, state); err != nil {
-		return e, nil, err
-	}
+	e.Records = records
 	if signature, err = key.Private().Sign(e.Head()); err == nil {
 		err = writeHeader(e, signature)
 	}
@@ -87,9 +118,6 @@ func export(ctx context.Context, state State, key identity.Key, now time.Time, p
 
 	var digest pinset.ExportDigest
 	for p, err := range pins {
-		if err == nil {
-			p, err = withResolution(ctx, state, p)
-		}
 		if err == nil {
 			err = digest.Add(p)
 		}
@@ -132,7 +160,8 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			continue
 		}
 
-		if l.Err != nil || !l.Pin.IsDerived() || !isPublished(&l.Pin) {
+		isMadeAgain := l.Pin.IsDerived() && isPublished(&l.Pin) // such a line is neither counted nor wrong
+		if l.Err != nil || !isMadeAgain {
 			out.Lines++
 			l.Err = cmp.Or(l.Err, checkNotDerived(l.Pin.Owner))
 		}
@@ -161,21 +190,38 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	return out, err
 }
 
-// importRecords adds the definitions of sources and rules.
+// importRecords adds sources, rules and the links between rows.
 func importRecords(ctx context.Context, state State, records map[string][]byte, o pinset.ImportOptions, out *pinset.Import) error {
-	existing, err := definitions(ctx, state)
+	existing, err := exportedRecords(ctx, state)
+	if err != nil {
+		return err
+	}
+
+	var ops []pinset.Op
 	for key, value := range records {
-		isDefinition := slices.ContainsFunc(exportedRecords, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-		if old := existing[key]; err != nil || !isDefinition || len(value) == 0 || old != nil && (!o.Replace || bytes.Equal(old, value)) {
+		isKnownKind := slices.ContainsFunc(exportedPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+		oldStays := existing[key] != nil && (!o.Replace || bytes.Equal(existing[key], value))
+		if !isKnownKind || len(value) == 0 || oldStays {
 			continue
 		}
-		out.Records++
+		if !strings.HasPrefix(key, rowLinks) {
+			out.Records++
+		}
 		if !o.DryRun {
-			_, err = state.Commit(ctx, pinset.Op{Key: key, Value: value})
+			ops = append(ops, pinset.Op{Key: key, Value: value})
 		}
 	}
-	return err
+
+	for group := range slices.Chunk(ops, recordsPerCommit) {
+		if _, err := state.Commit(ctx, group...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
+
+// recordsPerCommit is low enough for records of the largest size.
+const recordsPerCommit = 32
 
 // importGroup imports several pins at once. No pin may occur twice.
 func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o pinset.ImportOptions, out *pinset.Import) error {
@@ -199,7 +245,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 		}
 
 		showsIt := pins[i].IsMeasured() && !group[i].Foreign && len(existing) == 0
-		returns := pins[i].IsDerived() && !o.DryRun // its rows make it again, but without its size
+		returns := pinset.PathPins.Includes(&pins[i]) && !o.DryRun // its rows make it again, but without its size
 		if pins[i].Had && (returns || op.Value != nil && !showsIt) {
 			had = append(had, pins[i].CID)
 		}
@@ -214,7 +260,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
 func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
-	if l.Pin.IsDerived() { // its rows make it again
+	if l.Pin.IsDerived() { // its rows or its parent make it again
 		return op, nil
 	}
 	if l.Pin.Expired(c.members.Now()) {

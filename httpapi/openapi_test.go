@@ -56,7 +56,7 @@ var endpointDocs = map[string]endpointDoc{
 	"POST /pins/recover":          {"Retry all failed pins at once, and list the CIDs that are not settled yet.", linesOf[api.Status]{}, nil},
 	"GET /allocations":            {"List the pins.", linesOf[api.Pin]{}, nil},
 	"GET /allocations/{cid}":      {"Return one owner's pin of a CID, and the members that are assigned to it.", api.Pin{}, nil},
-	"GET /state/export":           {"Export all pins. The first line is an ExportHead, the last one an ExportEnd, and every other line a Pin.", linesOf[api.Pin]{}, nil},
+	"GET /state/export":           {"Export all pins. The first line is an ExportHead, the last one an ExportEnd, and every other line a Pin or ExportRecords.", linesOf[api.Pin]{}, nil},
 	"POST /state/import":          {"Import an export of pinfold or ipfs-cluster. Importing it twice changes nothing.", pinset.Import{}, ndjson{}},
 	"POST /add":                   {"Add files and pin them. The response begins while the request is still being sent.", linesOf[api.Added]{}, multipartBody{}},
 	"POST /folders/{cid}":         {"Add files to a folder. This makes a new version from the newest one of the item. A file whose name is taken gets another name.", api.NewVersion{}, multipartBody{}},
@@ -227,7 +227,7 @@ func TestOpenAPI(t *testing.T) {
 		paths[path][strings.ToLower(r.Method)] = g.operation(r)
 	}
 
-	for _, v := range []any{api.Problem{}, api.ExportHead{}, api.ExportEnd{}} {
+	for _, v := range []any{api.Problem{}, api.ExportHead{}, api.ExportRecords{}, api.ExportEnd{}} {
 		g.schema(reflect.TypeOf(v))
 	}
 	document := object{

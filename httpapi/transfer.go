@@ -18,7 +18,7 @@ func (s *Server) export(c *call) error {
 		return st.Append(func(b []byte) []byte { return append(appendJSON(b, v), '\n') })
 	}
 	end, signature, err := c.daemon.Export(c.ctx(), func(e pinset.Export, signature []byte) error {
-		return write(api.ExportHead{Version: api.ExportVersion, Export: e, Signature: signature})
+		return api.WriteHead(e, signature, write)
 	}, func(p pinset.Pin) error {
 		return st.Append(func(b []byte) []byte { return append(encoder.Pin(b, api.Pin{Pin: p}), '\n') })
 	})
@@ -56,7 +56,8 @@ type importReader struct {
 	line        uint64
 	fromPinfold bool // whether the first line shows that pinfold has written the export
 	ended       bool
-	export      pinset.Export
+	export      api.ExportHead // its RecordLines counts those that are still to come
+	recordBytes int
 	digest      pinset.ExportDigest
 	broken      bool // whether an invalid line was skipped, so that the digest of the pins cannot match
 	signed      bool
@@ -97,25 +98,33 @@ func (r *importReader) read(text []byte) (l pinset.ImportLine, hasResult bool) {
 	if r.ended {
 		return r.invalidLine(text, errors.New("there is more text after the last line of the export")), true
 	}
-	var err error
 	switch {
 	case r.line == 1 && isEdge(text, `"pinfold_export":`):
-		if err = r.head(text); err == nil && len(r.export.Records) > 0 {
-			return pinset.ImportLine{Records: r.export.Records}, true
-		}
+		return r.afterHead(text, r.head(text))
+	case r.export.RecordLines > 0 && isEdge(text, `"pinfold_export_records":`):
+		return r.afterHead(text, r.records(text))
 	case r.fromPinfold && isEdge(text, `"pinfold_export_pins":`):
-		err = r.end(text)
-	default:
-		return r.pin(text), true
+		if err := r.end(text); err != nil {
+			return r.invalidLine(text, err), true
+		}
+		return l, false
 	}
+	return r.pin(text), true
+}
 
+// afterHead returns the result of a line that comes before the pins. After the last one, it checks the signature.
+func (r *importReader) afterHead(text []byte, err error) (_ pinset.ImportLine, hasResult bool) {
+	isComplete := r.export.RecordLines == 0
+	if err == nil && isComplete {
+		err = r.export.Verify(r.export.Head(), r.export.Signature)
+	}
 	if err != nil {
 		return r.invalidLine(text, err), true
 	}
-	return l, false
+	return pinset.ImportLine{Records: r.export.Records}, isComplete && len(r.export.Records) > 0
 }
 
-// isEdge reports whether a line is the first or the last line of an export.
+// isEdge reports whether a line of an export has the given field, and is no pin.
 func isEdge(line []byte, field string) bool {
 	return bytes.Contains(line, []byte(field)) && !bytes.Contains(line, []byte(`"cid":`))
 }
@@ -141,8 +150,24 @@ func (r *importReader) head(text []byte) error {
 	if o.Version != api.ExportVersion {
 		return pinset.Invalid("export of version %d: this pinfold reads version %d", o.Version, api.ExportVersion).WithHint("update pinfold")
 	}
-	r.fromPinfold, r.export = true, o.Export
-	return r.export.Verify(r.export.Head(), o.Signature)
+	r.fromPinfold, r.export = true, o
+	return nil
+}
+
+// maxRecords limits all lines of records together, in bytes. They stay in memory.
+const maxRecords = 256 << 20
+
+func (r *importReader) records(text []byte) error {
+	r.export.RecordLines--
+	r.recordBytes += len(text)
+	if r.recordBytes > maxRecords {
+		return pinset.Invalid("the records of the export have more than %s", pinset.FormatSize(maxRecords))
+	}
+
+	line := api.ExportRecords{Records: r.export.Records} // Unmarshal adds to the map
+	err := json.Unmarshal(text, &line)
+	r.export.Records = line.Records
+	return pinset.Wrap(pinset.KindInvalid, err, "read the records of the export")
 }
 
 func (r *importReader) end(text []byte) error {
@@ -154,8 +179,11 @@ func (r *importReader) end(text []byte) error {
 	if r.broken {
 		return nil // the caller already has the error
 	}
+	if r.export.RecordLines != 0 {
+		return pinset.Invalid("the export was changed after it was signed: lines of records are missing")
+	}
 
-	want := r.export
+	want := r.export.Export
 	want.Pins = *o.Pins
 	digest, err := hex.DecodeString(o.Digest)
 	if err != nil || len(digest) != len(want.Digest) {

@@ -1,16 +1,23 @@
 package httpapi
 
 import (
+	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -137,5 +144,47 @@ func TestImportReportsInvalidLines(t *testing.T) {
 	}
 	if _, err := client.New(s.tcp, "pinner").Import(t.Context(), strings.NewReader(""), pinset.ImportOptions{}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("with the scope pin: %v", err)
+	}
+}
+
+func TestManyRecordsSurviveExportAsLinesAndAsBlocks(t *testing.T) {
+	key := identitytest.Key(t, 1)
+	e := pinset.Export{By: key.ID(), At: time.Unix(1e9, 0).UTC(), Records: map[string][]byte{}}
+	for i := range 1200 { // more than one line or block can have
+		e.Records[fmt.Sprint("/r/rowlink/", i)] = make([]byte, 1000)
+	}
+	lines := api.ExportLines(func(head func(pinset.Export, []byte) error, _ func(pinset.Pin) error) (pinset.Export, []byte, error) {
+		e.Pins, e.Digest = new(pinset.ExportDigest).Sum()
+		first, firstErr := key.Private().Sign(e.Head())
+		last, lastErr := key.Private().Sign(e.End())
+		return e, last, errors.Join(firstErr, lastErr, head(e, first))
+	})
+
+	stored := map[cid.Cid][]byte{}
+	root, err := exportdag.Write(lines, exportdag.About{}, "", func(b blocks.Block) error {
+		stored[b.Cid()] = b.RawData()
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var read []string
+	for line, err := range exportdag.Read(func(k cid.Cid) ([]byte, error) { return stored[k], nil }, root) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		read = append(read, string(line))
+	}
+
+	for want, lines := range map[int][]string{len(e.Records): read, 0: slices.Concat(read[:2], read[3:])} {
+		r := &importReader{in: bufio.NewScanner(strings.NewReader(strings.Join(lines, "\n")))}
+		r.in.Buffer(nil, maxLine)
+		got := 0
+		for l := range r.lines() {
+			got += len(l.Records)
+		}
+		if got != want || r.signed != (want > 0) {
+			t.Errorf("%d of %d lines: %d records, want %d; signed: %t", len(lines), len(read), got, want, r.signed)
+		}
 	}
 }

@@ -16,6 +16,9 @@ type rulesData struct {
 	Published []publish.Published
 }
 
+// Shown names all that a published list contains.
+func (rulesData) Shown() []string { return publish.Shown() }
+
 // Effect says to how much data a rule applies.
 func (rulesData) Effect(r rules.Listed) string {
 	return plural(int(r.Pins), "item") + " with " + size(r.Bytes)

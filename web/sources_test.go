@@ -78,6 +78,7 @@ func TestRules(t *testing.T) {
 		t.Errorf("the button that removes the new rule says %q", got)
 	}
 
+	b.sees("public IP addresses")
 	b.press("Publish to everybody")
 	b.sees("study-pc publishes it as")
 	b.views("rules")

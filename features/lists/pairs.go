@@ -14,19 +14,20 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// pairRecords say that the data of one row contains the address of another. That stays true, so they are
+// PairRecords say that the data of one row contains the address of another. That stays true, so they are
 // never removed. A record counts only while the list has both rows, and so returns when they are restored.
-const pairRecords pinset.RecordKind[pairRecord] = "rowlink"
+const PairRecords pinset.RecordKind[PairRecord] = "rowlink"
 
 const pairsPerCommit = 500
 
-type pairRecord struct {
+// PairRecord contains the binary CIDs of two rows, and the field of the first that names the second.
+type PairRecord struct {
 	Row   []byte `cbor:"row"`
 	Link  []byte `cbor:"link"`
 	Field string `cbor:"field,omitempty"`
 }
 
-// pair is a decoded pairRecord. Its CIDs are results of RowCID.
+// pair is a decoded PairRecord. Its CIDs are results of RowCID.
 type pair struct {
 	row, link cid.Cid
 	field     string
@@ -43,7 +44,7 @@ func (k *Keeper) storePairs(ctx context.Context, list ByName, pairs []pair) erro
 	var ops []pinset.Op
 	seen := map[string]bool{}
 	for _, p := range pairs {
-		op, err := pairRecords.Set(p.id(list), pairRecord{Row: p.row.Bytes(), Link: p.link.Bytes(), Field: p.field})
+		op, err := PairRecords.Set(p.id(list), PairRecord{Row: p.row.Bytes(), Link: p.link.Bytes(), Field: p.field})
 		if err != nil {
 			return err
 		}
@@ -63,9 +64,9 @@ func (k *Keeper) storePairs(ctx context.Context, list ByName, pairs []pair) erro
 
 // pairs returns the recorded pairs of a list by their IDs, also those whose rows are gone.
 func (k *Keeper) pairs(ctx context.Context, list ByName) (map[string]pair, error) {
-	entries, err := k.cfg.Records.Records(ctx, pairRecords.Key(digest(list.Name)))
+	entries, err := k.cfg.Records.Records(ctx, PairRecords.Key(digest(list.Name)))
 	pairs := map[string]pair{}
-	for id, r := range pairRecords.Decode(entries) {
+	for id, r := range PairRecords.Decode(entries) {
 		row, rowErr := cid.Cast(r.Row)
 		link, linkErr := cid.Cast(r.Link)
 		if rowErr == nil && linkErr == nil {

@@ -22,7 +22,7 @@ var (
 	Read = api.Stream[Source, json.RawMessage]{Method: "GET", Path: "/state/fetch", Scope: pinset.ScopeAdmin,
 		Doc: "Fetch a published list, and return the lines of its export."}
 	GetAbout = api.Endpoint[api.None, exportdag.About]{Method: "GET", Path: "/state/about", Scope: pinset.ScopeRead,
-		Doc: "Return the members and the inputs of the allocation, as a published list contains them."}
+		Doc: "Return the members and the inputs of the allocation, as an export to a CAR file contains them."}
 )
 
 // Source is the parameter of Read.

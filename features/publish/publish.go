@@ -26,6 +26,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
@@ -52,7 +53,8 @@ type Config struct {
 // Cluster contains methods of package cluster.
 type Cluster interface {
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
-	ExportPublished(ctx context.Context, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
+	ExportPublished(ctx context.Context, public cluster.PublicView, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
+	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
 	MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error)
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error

@@ -16,8 +16,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// records contains the rules in the replicated state, by their names.
-const records pinset.RecordKind[Rule] = "rule"
+// Records contains the rules in the replicated state, by their names.
+const Records pinset.RecordKind[Rule] = "rule"
 
 // Rule gives more copies to the pins that meet all of its conditions. A zero field sets no
 // condition.

@@ -70,11 +70,11 @@ func (rs *Rules) Run(ctx context.Context) error { return rs.loop.Run(ctx) }
 
 // read returns the valid rules by their names.
 func (rs *Rules) read(ctx context.Context) (map[string]Rule, error) {
-	entries, err := rs.cfg.State.Records(ctx, records.Prefix())
+	entries, err := rs.cfg.State.Records(ctx, Records.Prefix())
 	if err != nil {
 		return nil, err
 	}
-	rules := records.Decode(entries)
+	rules := Records.Decode(entries)
 	maps.DeleteFunc(rules, func(id string, r Rule) bool { return r.validate(id) != nil })
 	rs.active.Store(len(rules) > 0)
 	rs.onDemand.Store(slices.ContainsFunc(slices.Collect(maps.Values(rules)), func(r Rule) bool { return r.Reads > 0 }))
@@ -93,7 +93,7 @@ func (rs *Rules) SetRule(ctx context.Context, id string, r Rule) (Listed, error)
 	if err := r.validate(id); err != nil {
 		return Listed{}, err
 	}
-	op, err := records.Set(id, r)
+	op, err := Records.Set(id, r)
 	if err == nil {
 		err = rs.change(ctx, op)
 	}
@@ -111,14 +111,14 @@ func (rs *Rules) SetRule(ctx context.Context, id string, r Rule) (Listed, error)
 // RemoveRule removes a rule and its pins. The extra copies go after the grace time. The error
 // is KindNotFound if there is no such rule.
 func (rs *Rules) RemoveRule(ctx context.Context, id string) error {
-	entries, err := rs.cfg.State.Records(ctx, records.Prefix())
+	entries, err := rs.cfg.State.Records(ctx, Records.Prefix())
 	if err != nil {
 		return err
 	}
-	if entries[records.Key(id)] == nil {
+	if entries[Records.Key(id)] == nil {
 		return pinset.NotFound("there is no rule %q", id).WithHint("%s", pinset.DoRuleLs)
 	}
-	return rs.change(ctx, records.Remove(id))
+	return rs.change(ctx, Records.Remove(id))
 }
 
 func (rs *Rules) change(ctx context.Context, op pinset.Op) error {

@@ -50,13 +50,20 @@ func (p *Pin) UnmarshalJSON(text []byte) error {
 }
 
 // An export consists of JSON lines. The first line is an ExportHead, the last line is an
-// ExportEnd, and the lines between them are the pins, sorted by key.
+// ExportEnd, and the lines between them are the pins, sorted by key. If there are many records,
+// lines of ExportRecords come before the pins.
 
 // ExportHead is the first line of an export.
 type ExportHead struct {
 	Version int `json:"pinfold_export"` // version of the export format, always ExportVersion
 	pinset.Export
-	Signature []byte `json:"signature"`
+	RecordLines int    `json:"record_lines,omitempty"` // number of following lines with the records, if these are too many for this line
+	Signature   []byte `json:"signature"`
+}
+
+// ExportRecords is a line with some of the records of an export.
+type ExportRecords struct {
+	Records map[string][]byte `json:"pinfold_export_records"`
 }
 
 // ExportVersion is the version of the export format.

@@ -54,7 +54,8 @@ type Root struct {
 	Head    json.RawMessage `json:"head"` // first line of the export
 	End     json.RawMessage `json:"end"`  // last line of the export
 	Parent  string          `json:"parent"`
-	Pinset  cid.Cid         `json:"pinset"` // list of links to the chunks
+	Pinset  cid.Cid         `json:"pinset"`            // list of links to the chunks
+	Records []cid.Cid       `json:"records,omitempty"` // the lines of records
 
 	// Only in a private export.
 	Members     cid.Cid         `json:"members,omitzero"`
@@ -75,7 +76,10 @@ func Write(lines iter.Seq2[[]byte, error], about About, parent string, put func(
 	w := writer{put: put, chunks: []cid.Cid{}}
 	root := Root{Version: 1, Parent: parent, Allocations: about.Allocations, Steward: about.Steward, Admins: about.Admins, Contact: about.Contact}
 	for line, err := range lines {
-		var pin struct{ CID, Owner string }
+		var pin struct {
+			CID, Owner string
+			Records    json.RawMessage `json:"pinfold_export_records"`
+		}
 		if err != nil {
 			return cid.Undef, err
 		}
@@ -86,6 +90,8 @@ func Write(lines iter.Seq2[[]byte, error], about About, parent string, put func(
 		switch {
 		case root.Head == nil:
 			root.Head = bytes.Clone(line)
+		case pin.Records != nil:
+			root.Records = append(root.Records, w.store(line, false))
 		case pin.CID == "":
 			root.End = bytes.Clone(line)
 		default:
@@ -237,6 +243,14 @@ func Read(get Getter, k cid.Cid) iter.Seq2[json.RawMessage, error] {
 		root, chunks, err := Index(get, k)
 		if !yield(root.Head, err) || err != nil {
 			return
+		}
+
+		for _, c := range root.Records {
+			var line json.RawMessage
+			err := get.value(c, &line)
+			if !yield(line, err) || err != nil {
+				return
+			}
 		}
 
 		for _, c := range chunks {

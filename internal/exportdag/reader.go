@@ -3,6 +3,7 @@ package exportdag
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -91,14 +92,14 @@ func (r *Reader) Read(ctx context.Context, root cid.Cid) (*List, error) {
 
 	var lines []Line
 	decoded := map[cid.Cid]chunk{}
-	for _, k := range chunks {
+	for i, k := range slices.Concat(chunks, index.Records) {
 		if _, isRepeated := decoded[k]; isRepeated {
 			continue
 		}
 		c, isKnown := r.chunks[k]
 		if isKnown {
 			list.Size += c.size
-		} else if c, err = readChunk(get, k); err != nil {
+		} else if c, err = readChunk(get, k, i < len(chunks)); err != nil {
 			return nil, err
 		}
 
@@ -131,17 +132,18 @@ func (r *Reader) Measure(ctx context.Context, lines []Line, measured func(cid.Ci
 	return g.contents(units), err
 }
 
-func readChunk(get Getter, k cid.Cid) (chunk, error) {
+// readChunk decodes a block with pins. Of other blocks, it returns only the size.
+func readChunk(get Getter, k cid.Cid, hasPins bool) (chunk, error) {
 	data, err := get(k)
-	if err != nil {
-		return chunk{}, err
+	c := chunk{size: uint64(len(data))}
+	if err != nil || !hasPins {
+		return c, err
 	}
 	var texts []json.RawMessage
 	if err := decode(k, data, &texts); err != nil {
 		return chunk{}, err
 	}
 
-	c := chunk{size: uint64(len(data))}
 	for _, text := range texts {
 		var p pinset.Pin
 		err := json.Unmarshal(text, &p) // ignores unknown fields, because the archive may have a newer version of pinfold

@@ -27,7 +27,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
-// event is something that happens to data. No event destroys more than the copies can bear.
+// event is something that happens to data. No event destroys more than the copies, or a volunteer, can make up for.
 type event struct {
 	name   string
 	when   moment
@@ -57,6 +57,8 @@ var events = []event{
 	{name: "compaction", when: settled, happen: (*crossing).compact},
 	{name: "weeks", when: settled, happen: (*crossing).passWeeks},
 	{name: "export", when: settled, happen: (*crossing).moveToNewCluster},
+	{name: "volunteer-refills", when: settled, happen: (*crossing).refillFromVolunteer},
+	{name: "volunteer-rebuilds", when: settled, happen: (*crossing).rebuildFromVolunteer},
 	{name: "source-goes", when: arriving, happen: (*crossing).loseSourceEarly, needs: func(k kindtest.Kind) bool { return k.Way.Fetched }},
 	{name: "turns-up", when: settled, happen: (*crossing).fillHoles, needs: func(k kindtest.Kind) bool { return k.Holes }},
 }
@@ -458,6 +460,9 @@ func (x *crossing) importPins(export *bytes.Buffer) {
 	result, err := x.steward().api.Import(x.t.Context(), export, pinset.ImportOptions{})
 	x.must(err)
 	x.note("the import says %+v", result)
+	if result.Bad > 0 || !result.Signed {
+		x.t.Errorf("import: %+v", result)
+	}
 }
 
 // loseSourceEarly ends the source while the members still search, and collects garbage at once.

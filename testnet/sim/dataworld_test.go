@@ -43,6 +43,7 @@ type world struct {
 	ipfs    *ipfsclienttest.World
 	began   time.Time
 	hosts   int
+	names   sync.Map // IPNS records, by their names
 
 	settings map[string]string // of members that join, besides the usual ones
 
@@ -187,8 +188,8 @@ func (w *world) joinWith(inviter *computer, o members.InviteOptions, lent uint64
 	return w.joinBy(inviter.invite(o), inviter.apart, lent)
 }
 
-// joinBy adds a member with an invite. Without one, it founds the cluster.
-func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
+// prepare returns a computer that has settings, but no cluster yet.
+func (w *world) prepare(lent uint64) *computer {
 	w.t.Helper()
 	m := &member{
 		name: string(rune('A' + len(w.members))), lent: lent,
@@ -207,18 +208,25 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 	cfg, err := dir.LoadConfig(settings)
 	w.must(err)
 	w.must(dir.SaveConfig(cfg))
+	w.members = append(w.members, m)
+	return c
+}
+
+// joinBy adds a member with an invite. Without one, it founds the cluster.
+func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
+	w.t.Helper()
+	c := w.prepare(lent)
 	if apart {
 		w.divide(slices.DeleteFunc(slices.Clone(w.computers), func(o *computer) bool { return o != c && !o.apart })...)
 	}
 	if invite != "" {
-		_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite)
+		_, err := daemon.Join(w.t.Context(), c.options(newPipeListener()), invite)
 		w.must(err)
 	}
 
-	w.members = append(w.members, m)
 	c.start()
 	time.Sleep(time.Second)
-	w.note("%s lends %d", m.name, lent)
+	w.note("%s lends %d", c.name, lent)
 	return c
 }
 

@@ -1,0 +1,108 @@
+package sim_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ipfs/boxo/ipns"
+
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/features/publish"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func (n watchedNode) NameRecord(_ context.Context, name ipns.Name) ([]byte, error) {
+	if record, ok := n.c.w.names.Load(name); ok {
+		return record.([]byte), nil
+	}
+	return nil, pinset.NotFound("no record")
+}
+
+func (n watchedNode) PutNameRecord(_ context.Context, name ipns.Name, record []byte) error {
+	n.c.w.names.Store(name, record)
+	return nil
+}
+
+// findVolunteer publishes the list, and waits until a stranger with enough space keeps all data.
+func (x *crossing) findVolunteer() (volunteer *computer, name string) {
+	x.setPolicy("public", "true")
+	time.Sleep(time.Minute) // until the steward knows all sizes, which the next hour's list would have
+	published, err := client.Get(x.t.Context(), x.steward().api, publish.Start)
+	x.must(err)
+
+	volunteer = x.prepare(64 * mb)
+	o := volunteer.options(newPipeListener())
+	o.Volunteer = published.Name
+	_, err = daemon.Init(x.t.Context(), o, "volunteer")
+	x.must(err)
+	volunteer.start()
+
+	x.await(settleTime, func() string {
+		if n := countFunc(x.wanted, readDisk(volunteer).has); n < len(x.wanted) {
+			return fmt.Sprintf("volunteer: it keeps %d of %d blocks", n, len(x.wanted))
+		}
+		return ""
+	})
+	time.Sleep(time.Minute) // for the list and the manifests
+	x.collect(volunteer.node)
+	x.expectNoMembersAt(volunteer)
+	return volunteer, published.Name
+}
+
+// expectNoMembersAt checks that a stranger has got no signed records, and no ID but the steward's.
+func (x *crossing) expectNoMembersAt(stranger *computer) {
+	private := []string{"evidence", "policy"}
+	for _, c := range x.living[1:] {
+		private = append(private, string(c.id), c.id.String())
+	}
+	for _, data := range readDisk(stranger).blocks {
+		for _, text := range private {
+			if bytes.Contains(data, []byte(text)) {
+				x.t.Errorf("volunteer: it can read %q in %.300q", text, data)
+			}
+		}
+	}
+}
+
+// refillFromVolunteer empties the nodes of all members at once.
+func (x *crossing) refillFromVolunteer() {
+	volunteer, _ := x.findVolunteer()
+	for _, c := range x.living {
+		c.shutDown()
+	}
+	for _, c := range x.living {
+		c.node.Start()
+		for _, k := range readDisk(c).pins {
+			c.node.Forget(k)
+		}
+		x.collect(c.node)
+	}
+	for _, c := range x.living {
+		c.start()
+	}
+
+	x.expectKept()
+	volunteer.shutDown()
+}
+
+// rebuildFromVolunteer ends all members. A new cluster then imports the published name.
+func (x *crossing) rebuildFromVolunteer() {
+	volunteer, name := x.findVolunteer()
+	for _, c := range x.living {
+		c.shutDown()
+	}
+
+	x.found()
+	list := new(bytes.Buffer)
+	for line, err := range client.Stream(x.t.Context(), x.steward().api, publish.Read, publish.Source{Path: name}) {
+		x.must(err)
+		fmt.Fprintf(list, "%s\n", line)
+	}
+	x.importPins(list)
+
+	x.expectKept()
+	volunteer.shutDown()
+}
