@@ -83,7 +83,7 @@ func publicPair(r lists.PairRecord) lists.PairRecord {
 
 // publicView implements cluster.PublicView.
 type publicView struct {
-	pins func(context.Context) iter.Seq2[pinset.Pin, error]
+	pins func(context.Context, pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 }
 
 func (publicView) Pin(p pinset.Pin) pinset.Pin { return publicPin(p) }
@@ -108,7 +108,7 @@ func (v publicView) dropRemovedRows(ctx context.Context, pairs map[string]lists.
 		return nil
 	}
 	listed := map[cid.Cid]bool{}
-	for p, err := range v.pins(ctx) {
+	for p, err := range v.pins(ctx, pinset.PinQuery{}) {
 		if err != nil {
 			return err
 		}

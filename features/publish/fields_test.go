@@ -107,7 +107,7 @@ func TestOnlyPublicRecordsArePublished(t *testing.T) {
 	add(all)(follow.Records.Set("a", follow.Definition{Options: map[string]string{"raid": "2+1", "origins": "x", "user-allocations": "x"}}))
 	add(want)(follow.Records.Set("a", follow.Definition{Options: map[string]string{"raid": "2+1"}}))
 
-	view := publicView{func(context.Context) iter.Seq2[pinset.Pin, error] {
+	view := publicView{func(context.Context, pinset.PinQuery) iter.Seq2[pinset.Pin, error] {
 		return func(yield func(pinset.Pin, error) bool) {
 			if yield(pinset.Pin{CID: row, Owner: "list:art"}, nil) {
 				yield(pinset.Pin{CID: link, Owner: "list:art"}, nil)

@@ -54,7 +54,6 @@ type Config struct {
 type Cluster interface {
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	ExportPublished(ctx context.Context, public cluster.PublicView, head func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error)
-	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
 	MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error)
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error

@@ -79,7 +79,7 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 // measure returns the last line and the contents that a new version would have.
 func (pb *Publisher) measure(ctx context.Context) (pinset.Export, exportdag.Contents, error) {
 	var lines []exportdag.Line
-	end, _, err := pb.cfg.Cluster.ExportPublished(ctx, publicView{pb.cfg.Cluster.Pins}, func(pinset.Export, []byte) error { return nil }, func(p pinset.Pin) error {
+	end, _, err := pb.cfg.Cluster.ExportPublished(ctx, publicView{pb.cfg.Cluster.QueryPins}, func(pinset.Export, []byte) error { return nil }, func(p pinset.Pin) error {
 		lines = append(lines, exportdag.LineOf(p))
 		return nil
 	})
@@ -162,7 +162,7 @@ var errStopped = errors.New("the reader has stopped")
 // lines yields the JSON lines of an export.
 func (pb *Publisher) lines(ctx context.Context) iter.Seq2[[]byte, error] {
 	return api.ExportLines(func(writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (pinset.Export, []byte, error) {
-		return pb.cfg.Cluster.ExportPublished(ctx, publicView{pb.cfg.Cluster.Pins}, writeHeader, writePin)
+		return pb.cfg.Cluster.ExportPublished(ctx, publicView{pb.cfg.Cluster.QueryPins}, writeHeader, writePin)
 	})
 }
 
