@@ -94,6 +94,7 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 		}
 	}
 
+	cut := map[pinset.Place][]Entry{} // split pins keep their earlier remnants for a while
 	for _, l := range lines {
 		if pinset.IsDerivedOwner(l.owner) {
 			l.entry.Collection = collections[pinset.FamilyOf(l.owner)]
@@ -103,6 +104,7 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 			g.add(l.place, l.entry)
 		case l.hasManifest():
 			g.addParts(l, manifests[l.entry.Manifest])
+			cut[l.place] = append(cut[l.place], l.entry)
 		case l.form == pinset.FormSplit: // its holders keep it whole until it is cut
 			g.add(l.place, l.entry)
 		}
@@ -111,8 +113,8 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 		}
 	}
 
-	for _, entries := range g.byPlace {
-		nameRemnants(entries)
+	for place, entries := range g.byPlace {
+		nameRemnants(entries, slices.Concat(entries, cut[place]))
 	}
 	return g, nil
 }
@@ -179,9 +181,9 @@ func remnantsOf(entries []Entry) map[cid.Cid][]int {
 }
 
 // nameRemnants gives the remnants in a unit the item of their parent.
-func nameRemnants(entries []Entry) {
+func nameRemnants(entries, parents []Entry) {
 	remnants := remnantsOf(entries)
-	for _, parent := range entries {
+	for _, parent := range parents {
 		k := pinset.V1(parent.CID)
 		for _, i := range remnants[k] {
 			entries[i].Item = parent.Item

@@ -116,7 +116,8 @@ func TestUnitsOfEachKind(t *testing.T) {
 		pinset.Pin{CID: pinset.RowCID("bafkqaaa/a"), Address: "bafkqaaa/a", Owner: "list:art"},
 		holey,
 		holey.Remnant(named("remnant"), 20, 2, pinset.Kept{}),
-		a.split(pinset.Pin{CID: named("coded"), Item: 3, Raid: 2<<8 | 1},
+		pinset.Pin{CID: named("coded")}.Remnant(named("before the cut"), 40, 4, pinset.Kept{}),
+		a.split(pinset.Pin{CID: named("coded"), Item: 3, Place: 4, Raid: 2<<8 | 1},
 			parts.Listing{CID: named(1), Place: 3, Shard: 1, Size: 30},
 			parts.Listing{CID: named(2), Place: 3, Shard: 2, Size: 31},
 			parts.Listing{CID: named(3), Place: 3, Shard: 3, Size: 32},
@@ -137,6 +138,7 @@ func TestUnitsOfEachKind(t *testing.T) {
 		1: "12, 12 of item 1, 10 of item 1",
 		2: "20, 0 of item 2 list:art, 20 of item 2 list:art",
 		3: "61, 30 of item 3, 31 of item 3",
+		4: "40, 40 of item 3",
 
 		allocation.PlaceOf(pinset.Pin{CID: hole}): "70, 70 of item 3",
 	}
