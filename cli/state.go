@@ -236,6 +236,7 @@ func statePublish(c *cli.Context, running *client.Client) error {
 	}
 
 	text := fmt.Sprintf("published %s as\n  %s\nThis version is\n  %s", count(p.Pins, "pin"), p.Share, p.CID)
+	text += describePublicPage(p)
 	if p.Warning != "" {
 		text += "\n" + wrap("Warning: "+p.Warning, 0)
 	}

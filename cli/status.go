@@ -81,7 +81,11 @@ func statusOf(c *cli.Context, running *client.Client, arg string) error {
 	if err != nil {
 		return err
 	}
-	return printSummary(c, sum)
+	if err := printSummary(c, sum); err != nil {
+		return err
+	}
+	printReportedCopies(c, running, sum)
+	return nil
 }
 
 // shortListed is the number of pins that `pinfold status` lists without --all.
@@ -236,6 +240,7 @@ func printOverview(c *cli.Context, running *client.Client) error {
 		}
 		printAgreement(out, agreement, countItems(c, running), namesOf(c, running), time.Now())
 		printClaimInTheWay(c, running, agreement)
+		printVolunteerSums(c, running)
 	}
 	if self.State == "draining" {
 		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading

@@ -31,6 +31,7 @@ import (
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi"
@@ -148,18 +149,19 @@ type Daemon struct {
 	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
 	paths    *paths.Keeper
 
-	status   *status.Reporter
-	remnants *remnants.Keeper
-	cluster  *cluster.Cluster
-	splitter *split.Splitter
-	folders  *cluster.Folders
-	overview *overview.Surveyor
-	history  *history.History
-	links    *link.Linker
-	sources  *follow.Follower
-	gateway  *gateway.Gateway
-	disk     *diskWatch
-	parts    []part
+	status    *status.Reporter
+	remnants  *remnants.Keeper
+	cluster   *cluster.Cluster
+	splitter  *split.Splitter
+	folders   *cluster.Folders
+	overview  *overview.Surveyor
+	history   *history.History
+	links     *link.Linker
+	sources   *follow.Follower
+	publisher *publish.Publisher
+	gateway   *gateway.Gateway
+	disk      *diskWatch
+	parts     []part
 
 	metrics *metrics.Metrics
 	tokens  *identity.TokenStore

@@ -114,8 +114,12 @@ func (o *liveSettings) setShareListen(addr string) error {
 	return nil
 }
 
-// newestVersion returns the newest version of a followed IPNS name, or cid.Undef.
+// newestVersion returns the newest version of a followed IPNS name or of the published list, or cid.Undef.
 func (d *Daemon) newestVersion(ctx context.Context, name string) (cid.Cid, error) {
+	if list, err := d.publisher.Newest(ctx, name); err != nil || list.Defined() {
+		return list, err
+	}
+
 	sources, err := d.sources.Sources(ctx)
 	for _, s := range sources {
 		if s.Kind == follow.KindName && s.Source == name && len(s.Versions) > 0 {

@@ -36,6 +36,7 @@ import (
 	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/features/rules"
 	"github.com/pinfold/pinfold/features/takeover"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -332,7 +333,11 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 	})
 	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Pins: d.cluster})
 	d.cluster.OnRead(copyRules.NoteRead)
-	publisher := publish.New(ms, publish.Config{Key: d.key, Store: d.store, Feed: d.state.SubscribeRecords(), Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader})
+	registry := volunteer.NewRegistry(volunteer.RegistryConfig{Cluster: d.founding.ID(), Store: d.store, Host: d.network, PinsOf: d.timed.PinsOf, Log: d.log})
+	d.publisher = publish.New(ms, publish.Config{
+		Key: d.key, Store: d.store, Feed: d.state.SubscribeRecords(), Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader,
+		Contact: d.network.Contact, Volunteers: registry,
+	})
 	d.sources, err = follow.New(ms, follow.Config{
 		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
@@ -366,7 +371,8 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "lists", routes: lists.Routes(addresses), health: addresses.Health},
-		{name: "publish", run: publisher.Run, routes: publish.Routes(publisher), health: publisher.Health},
+		{name: "publish", run: d.publisher.Run, routes: publish.Routes(d.publisher), health: d.publisher.Health},
+		{name: "check-ins", run: registry.Run, routes: volunteer.RegistryRoutes(registry.Copies)},
 		clusterNode,
 		d.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},

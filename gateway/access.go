@@ -282,7 +282,7 @@ func (g *Gateway) authoriseAddress(v *visit, p path.ImmutablePath) error {
 	return err
 }
 
-// routeName leads from a followed IPNS name to its newest version. It never resolves a name.
+// routeName leads from a followed or published IPNS name to its newest version. It never resolves a name.
 // A share is not enough, because the redirect would tell its CID to all who know the name.
 func (g *Gateway) routeName(v *visit, r *http.Request) http.Handler {
 	name, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/ipns/"), "/")

@@ -327,14 +327,17 @@ func (n *Network) connected() []peer.ID {
 }
 
 // relays returns at most num relays: connected members and the relays in the
-// configuration. If there are none, it returns public IPFS nodes.
+// configuration. If there are none, it returns public IPFS nodes. A peer that expects strangers
+// leaves out the members, because they refuse strangers; reserveAtMembers still uses them.
 func (n *Network) relays(ctx context.Context, num int) []peer.AddrInfo {
 	if !n.hasHost.Load() {
 		return nil // libp2p calls this function for the first time before New has stored the host
 	}
 	var out []peer.AddrInfo
 	for _, c := range n.relayingMembers() {
-		out = append(out, peer.AddrInfo{ID: c.RemotePeer(), Addrs: n.addrsOf(c.RemotePeer())})
+		if n.visited.Load() == 0 || n.public == nil {
+			out = append(out, peer.AddrInfo{ID: c.RemotePeer(), Addrs: n.addrsOf(c.RemotePeer())})
+		}
 	}
 
 	for _, p := range n.cfg.Relays {

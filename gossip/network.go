@@ -50,6 +50,8 @@ type Network struct {
 	exchanges, transfers queue
 	failedTransfers      atomic.Int64 // number of transfers that have failed since the last successful one
 
+	visited atomic.Int32 // number of protocols that strangers can use; see ServeVisits
+
 	nextStewardDial time.Time // when an evicted peer dials the steward again; only maintain uses it
 
 	askedAddresses  atomic.Bool // true if a member has sent the addresses of all members
@@ -131,7 +133,11 @@ func (n *Network) InviteAddrs(ctx context.Context) []ma.Multiaddr {
 			return h.Reachability() == network.ReachabilityPublic || slices.ContainsFunc(n.Addrs(), isRelayed)
 		})
 	}
+	return n.possibleAddrs()
+}
 
+// possibleAddrs returns Addrs, and the public addresses of this computer that nobody has tested.
+func (n *Network) possibleAddrs() []ma.Multiaddr {
 	addrs := n.Addrs()
 	own, err := n.host.Network().InterfaceListenAddresses()
 	if err != nil {

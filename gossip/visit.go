@@ -27,7 +27,7 @@ const maxContact = 16
 // Contact returns the sorted addresses at which strangers can visit this peer. It leaves out
 // members that relay, because they refuse strangers.
 func (n *Network) Contact() (contact []string) {
-	for _, a := range n.Addrs() {
+	for _, a := range n.possibleAddrs() {
 		throughMember := isRelayed(a) && n.gater.Status(relayOf(a)) == memberPeer
 		if publicaddr.Is(a) && !throughMember {
 			contact = append(contact, a.String())
@@ -41,7 +41,7 @@ func (n *Network) Contact() (contact []string) {
 
 // CanBeVisited reports whether this peer has an address for strangers, and seems to be online.
 func (n *Network) CanBeVisited() bool {
-	return len(n.Contact()) > 0 && (n.public == nil || n.hasInternet())
+	return len(n.Contact()) > 0 && n.hasInternet()
 }
 
 // ServeVisits lets anybody send requests of a protocol, until stop is called. The handler must
@@ -70,7 +70,12 @@ func (n *Network) ServeVisits(proto protocol.ID, handle func(ctx context.Context
 			n.log.Debug("cannot answer a stranger", "protocol", proto, "peer", s.Conn().RemotePeer(), "err", err)
 		}
 	})
-	return func() { n.host.RemoveStreamHandler(proto) }
+
+	n.visited.Add(1)
+	return func() {
+		n.visited.Add(-1)
+		n.host.RemoveStreamHandler(proto)
+	}
 }
 
 // Visit sends a request to a peer of another cluster, and returns the answer. It dials only the

@@ -39,6 +39,7 @@ import (
 	"github.com/pinfold/pinfold/features/rules"
 	"github.com/pinfold/pinfold/features/takeover"
 	"github.com/pinfold/pinfold/features/unlisted"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
@@ -811,6 +812,9 @@ func (f *fake) routes() []api.Route {
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeSplitPins{}),
 		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}), remnants.Routes(fakeRemnants{}),
 		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
+		volunteer.RegistryRoutes(func(context.Context, cid.Cid) ([]volunteer.ReportedCopy, error) {
+			return []volunteer.ReportedCopy{}, f.err
+		}),
 		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
 }
 

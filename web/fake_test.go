@@ -35,6 +35,7 @@ import (
 	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/features/rules"
 	"github.com/pinfold/pinfold/features/unlisted"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -78,6 +79,7 @@ type archive struct {
 	shares    []gateway.Share
 	reachable bool // whether the share port is open
 	published []publish.Published
+	reported  []volunteer.ReportedCopy
 	members   []pinset.Peer
 	offline   []peer.ID
 	findings  []health.Finding
@@ -537,6 +539,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			lines = append(lines, a.deleted)
 		} else if strings.HasPrefix(path, "GET /versions/") {
 			lines = append(lines, append([]cluster.Version{}, a.versions...))
+		} else if strings.HasPrefix(path, "GET /allocations/") && strings.HasSuffix(path, "/volunteers") {
+			lines = append(lines, a.reported)
 		} else if strings.HasPrefix(path, "GET /split-pins/") {
 			lines = append(lines, split.FileAtRisk{Path: "1998/summer.mkv", Copies: 1, Reachable: true}, split.FileAtRisk{Path: "2003/lake.mkv", Copies: 1})
 		} else if name, found := strings.CutPrefix(path, "GET /items/"); found {

@@ -38,6 +38,7 @@ type itemData struct {
 	File     *preview
 
 	Coverage *coverage // nil unless the item is kept in parts
+	Reported reportedCopies
 
 	Versions   []versionRow // the newest first; empty if there is only one
 	IsOlder    bool         // whether the page is about an older version
@@ -117,6 +118,10 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	if it.Path != nil {
 		d.DataCID = it.Path.Target
 	}
+	if d.Reported, err = s.reportedCopiesOf(r.Context(), d.DataCID); err != nil {
+		return "", err
+	}
+
 	d.IsHere = slices.Contains(it.Holders, v.Self.ID)
 	if it.Split != nil { // a holder has only a share
 		d.IsHere = slices.Contains(it.Split.Whole, v.Self.ID)

@@ -42,6 +42,7 @@ type overviewData struct {
 	MoreMembers bool
 	Offline     string // what happens if members stay offline, or "" if there is nothing to say
 	Room        string // disk space that is left for new items
+	Volunteers  string // what they report, or ""
 }
 
 // reason says why copies of some items are missing.
@@ -83,6 +84,9 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	d.Unlisted = v.unlistedData()
 	d.addProblems(v.Findings)
 	if d.Plots, err = s.plots(r, v.Now); err != nil {
+		return "", err
+	}
+	if d.Volunteers, err = s.volunteerSums(r.Context()); err != nil {
 		return "", err
 	}
 

@@ -41,6 +41,9 @@ type Published struct {
 
 	Share   string `json:"share"`             // the name to give to volunteers: the steward's if the steward publishes, and otherwise Name
 	Warning string `json:"warning,omitempty"` // why Share is not the steward's name, or ""
+
+	Stale      bool                 `json:"stale,omitempty"` // whether the list is older than three days, or its publisher is no longer an admin
+	Volunteers pinset.VolunteerSums `json:"volunteers"`      // what they had told this admin; nobody has verified it
 }
 
 // service contains the methods of Publisher that the endpoints use.

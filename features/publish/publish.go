@@ -46,8 +46,10 @@ type Config struct {
 	Cluster Cluster
 	Node    Node
 	Names   ipfsclient.Namer
-	Contact func() []string                                         // the addresses at which volunteers check in; it can be nil
+	Contact func() []string                                         // the addresses at which volunteers check in
 	Reader  func(ctx context.Context, root cid.Cid) ipld.DAGService // see fetch.Fetcher.Reader
+
+	Volunteers Volunteers
 }
 
 // Cluster contains methods of package cluster.
@@ -117,7 +119,8 @@ func (pb *Publisher) watchAdmins(ctx context.Context, wake chan struct{}) {
 		}
 
 		now := pb.members.Authority()
-		if now.Steward() != before.Steward() || !slices.Equal(now.Admins(), before.Admins()) {
+		isClosed := before.Policy().Public && !now.Policy().Public
+		if isClosed || now.Steward() != before.Steward() || !slices.Equal(now.Admins(), before.Admins()) {
 			wait.Signal(wake)
 		}
 		before = now
@@ -126,7 +129,7 @@ func (pb *Publisher) watchAdmins(ctx context.Context, wake chan struct{}) {
 
 func (pb *Publisher) watchContact(ctx context.Context, wake chan struct{}) {
 	var before []string
-	for pb.cfg.Contact != nil && wait.Sleep(ctx, retryRound) == nil {
+	for wait.Sleep(ctx, retryRound) == nil {
 		if active, _ := pb.cfg.Store.Has(ctx, activeKey()); !active { // the next round reports an error
 			continue
 		}
@@ -144,7 +147,7 @@ func (pb *Publisher) publishIfActive(ctx context.Context) error {
 	defer pb.writing.Unlock()
 	active, err := pb.cfg.Store.Has(ctx, activeKey())
 	if active {
-		_, err = pb.publish(ctx)
+		_, err = pb.publish(ctx, false)
 	}
 	pb.setFailed(err)
 	return err
@@ -161,7 +164,7 @@ func (pb *Publisher) setFailed(err error) {
 func (pb *Publisher) StartPublishing(ctx context.Context) (Published, error) {
 	pb.writing.Lock()
 	defer pb.writing.Unlock()
-	p, err := pb.publish(ctx)
+	p, err := pb.publish(ctx, true)
 	if err == nil {
 		err = errors.Join(pb.cfg.Store.Put(ctx, activeKey(), []byte{1}), pb.cfg.Store.Sync(ctx, activeKey()))
 	}
@@ -179,7 +182,7 @@ func (pb *Publisher) StartPublishing(ctx context.Context) (Published, error) {
 func (pb *Publisher) StopPublishing(ctx context.Context) error {
 	pb.writing.Lock()
 	defer pb.writing.Unlock()
-	if err := errors.Join(pb.cfg.Store.Delete(ctx, activeKey()), pb.cfg.Store.Sync(ctx, activeKey())); err != nil {
+	if err := errors.Join(pb.cfg.Store.Delete(ctx, activeKey()), pb.cfg.Volunteers.Stop(ctx), pb.cfg.Store.Sync(ctx, activeKey())); err != nil {
 		return err
 	}
 
@@ -292,6 +295,8 @@ func (pb *Publisher) ListPublished(ctx context.Context) ([]Published, error) {
 func (pb *Publisher) describe(admin peer.ID, version pinset.Pin, publishers []peer.ID) Published {
 	out := Published{Name: listname.Of(admin), By: pb.members.NameOf(admin), CID: version.CID.String(), At: version.Created}
 	out.Pins = version.Noted().Items
+	out.Volunteers = version.Noted().Volunteers
+	out.Stale = !slices.Contains(publishers, admin)
 	out.Share, out.Warning = pb.nameToShare(admin, publishers)
 
 	pb.mu.Lock()

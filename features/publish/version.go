@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -31,18 +32,12 @@ const (
 )
 
 // publish makes a new version, unless today's is still true. It returns the newest version.
+// New reports of volunteers alone make a version only if a person has asked for one.
 // pb.writing must be held.
-func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
+func (pb *Publisher) publish(ctx context.Context, asked bool) (pinset.Pin, error) {
 	self := pb.members.ID()
-	if err := pb.members.CheckAdmin(self); err != nil {
-		return pinset.Pin{}, err
-	}
-	if pb.members.Authority().Policy().Isolated {
-		return pinset.Pin{}, pinset.Isolated("publish its list of pins")
-	}
-	if !pb.members.Authority().Policy().Public {
-		return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of pins").
-			WithHint("open the cluster with %q, or save the list in a file: %s", pinset.DoPolicySet.With("public=true"), pinset.DoStateExport.With("FILE"))
+	if err := pb.mayPublish(); err != nil {
+		return pinset.Pin{}, cmp.Or(pb.cfg.Volunteers.Stop(ctx), err)
 	}
 
 	all, err := pb.versions(ctx)
@@ -60,20 +55,45 @@ func (pb *Publisher) publish(ctx context.Context) (pinset.Pin, error) {
 		return last, err
 	}
 
+	sums, page, err := pb.summarise(ctx, contents)
+	if err != nil {
+		return last, err
+	}
+
 	authority := pb.members.Authority()
-	about := exportdag.About{Steward: authority.Steward(), Admins: authority.Admins(), Units: contents.Units}
+	about := exportdag.About{Steward: authority.Steward(), Admins: authority.Admins(), Contact: pb.cfg.Contact(), Units: contents.Units}
 	digest := sha256.Sum256(fmt.Appendf(nil, "%x %v %v", end.Digest, end.Records, about))
 	next := pinset.Pin{
 		Owner: pinset.StateOwner + self.String(), Name: pinName, Replication: pinset.Replication{Min: 1, Max: allMembers},
-		Notes: &pinset.Notes{Digest: hex.EncodeToString(digest[:]), Items: end.Pins},
+		Notes: &pinset.Notes{Digest: hex.EncodeToString(digest[:]), Items: end.Pins, Volunteers: sums},
 	}
-	if last.Noted().Digest == next.Noted().Digest && pb.members.Now().Sub(last.Created).Abs() < renewAfter {
-		return last, nil
+	hasChanged := last.Noted().Digest != next.Noted().Digest || asked && last.Noted().Volunteers != sums
+	if !hasChanged && pb.members.Now().Sub(last.Created).Abs() < renewAfter {
+		return last, pb.cfg.Volunteers.Serve(ctx, last.CID, contents)
 	}
+
+	about.Page = page
 	if next, err = pb.addVersion(ctx, next, last, about); err != nil {
 		return last, err
 	}
+	if err := pb.cfg.Volunteers.Serve(ctx, next.CID, contents); err != nil {
+		return next, err
+	}
 	return next, pb.retire(ctx, all[self][:max(0, len(all[self])+1-keep)])
+}
+
+func (pb *Publisher) mayPublish() error {
+	if err := pb.members.CheckAdmin(pb.members.ID()); err != nil {
+		return err
+	}
+	if pb.members.Authority().Policy().Isolated {
+		return pinset.Isolated("publish its list of pins")
+	}
+	if !pb.members.Authority().Policy().Public {
+		return pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of pins").
+			WithHint("open the cluster with %q, or save the list in a file: %s", pinset.DoPolicySet.With("public=true"), pinset.DoStateExport.With("FILE"))
+	}
+	return nil
 }
 
 // measure returns the last line and the contents that a new version would have.

@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/features/publish"
+	volunteering "github.com/pinfold/pinfold/features/volunteer"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// printVolunteerSums prints what the archive's volunteers report, if it has any.
+func printVolunteerSums(c *cli.Context, running *client.Client) {
+	lists, _ := client.Get(c.Context, running, publish.List) // fails if the user's token is limited to its own pins
+	if p := publish.Reported(lists); p != nil {
+		fmt.Fprintln(c.App.Writer, wrap(volunteering.DescribeSums(p.Volunteers), 2))
+	}
+}
+
+// printReportedCopies lists the volunteers of an item, if they check in at this peer.
+func printReportedCopies(c *cli.Context, running *client.Client, s pinset.Summary) {
+	data := s.CID
+	if s.Path != nil {
+		data, _ = cid.Decode(s.Path.Target) // undefined until the path is resolved
+	}
+	if c.Bool("json") || !data.Defined() {
+		return
+	}
+
+	copies, _ := client.Call(c.Context, running, volunteering.ListCopies, api.ByCID{CID: data}) // fails as in printVolunteerSums
+	if len(copies) == 0 {
+		return
+	}
+
+	out := c.App.Writer
+	fmt.Fprintf(out, "  reported by %s, and not counted as copies:\n", count(len(copies), "volunteer"))
+	listed := copies
+	if !c.Bool("all") {
+		listed = copies[:min(len(copies), shortListed)]
+	}
+
+	t := tableTo(out)
+	for _, v := range listed {
+		t.Row("    "+oneLine(v.Name()), v.Amount(), "checked in "+clock(v.At, time.Now()))
+	}
+	t.Flush()
+	if more := len(copies) - len(listed); more > 0 {
+		fmt.Fprintf(out, "    and %d more; to list them, add --all\n", more)
+	}
+}
+
+// describePublicPage returns the lines of `state publish` about volunteers.
+func describePublicPage(p publish.Published) string {
+	text := "\nThe page that asks for volunteers is\n  " + p.Share + "/page"
+	if p.Volunteers.Count > 0 {
+		text += "\n" + wrap(volunteering.DescribeSums(p.Volunteers), 0)
+	}
+	if p.Volunteers.Unreachable {
+		text += "\n" + wrap("This peer has no public address yet, so volunteers cannot check in, and choose at random. If that lasts, open its port in your router.", 0)
+	}
+	return text
+}
