@@ -93,6 +93,7 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 	case o.Counting:
 		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
 			Title: "the peer is counting the copies; these figures are from " + pinset.FormatRoughly(o.Age) + " ago", Todo: pinset.Todo{Advice: "try again in half a minute"}})
+	case o.Volunteer: // the archive has the other copies
 	case o.State == overview.SafetySafe && o.Items > 0 && o.Fewest == 1:
 		result.findings = append(result.findings, health.Finding{Code: codeOneCopy, Severity: health.Info,
 			Title: "some pins are set to one copy, so one broken disk destroys them",

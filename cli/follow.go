@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -134,9 +135,6 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	has := count(s.Pins, "pin")
 	if len(s.Versions) > 0 {
 		has = "now " + s.Versions[0].CID.String()
-	}
-	if s.Share != nil {
-		has = shareText(*s.Share)
 	}
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
@@ -295,7 +293,7 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		} else if letters := []rune(source); !c.Bool("wide") && len(letters) > 32 {
 			source = string(letters[:20]) + "…" + string(letters[len(letters)-8:])
 		}
-		if s.Kind == follow.KindNode || s.Kind == follow.KindList {
+		if s.Kind == follow.KindNode || s.Kind == volunteer.Kind {
 			versions = count(s.Pins, "pin")
 		}
 		if !s.Changed.IsZero() {
@@ -318,8 +316,8 @@ func printSources(c *cli.Context, sources []follow.Source) {
 }
 
 func sourceNotes(s follow.Source) (notes []string) {
-	if s.Share != nil {
-		notes = append(notes, s.Name+": "+shareText(*s.Share))
+	if s.Kind == volunteer.Kind && s.Keeps != "" {
+		notes = append(notes, s.Name+": keeping "+s.Keeps)
 	}
 	if s.Detail != "" {
 		notes = append(notes, s.Name+": "+s.Detail)
@@ -348,8 +346,4 @@ func sourceNotes(s follow.Source) (notes []string) {
 		notes = append(notes, note)
 	}
 	return notes
-}
-
-func shareText(s follow.Share) string {
-	return fmt.Sprintf("keeping %d of the %s of %q (%s)", s.Items, count(s.Total, "item"), s.Archive, pinset.FormatSize(s.Bytes))
 }

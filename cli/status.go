@@ -238,7 +238,11 @@ func printOverview(c *cli.Context, running *client.Client) error {
 		if err != nil {
 			return err
 		}
-		printAgreement(out, agreement, countItems(c, running), namesOf(c, running), time.Now())
+		if agreement.Members == 1 && isVolunteer(c, running) {
+			fmt.Fprintln(out, count(agreement.Count, "pin")+"; you keep them as a volunteer")
+		} else {
+			printAgreement(out, agreement, countItems(c, running), namesOf(c, running), time.Now())
+		}
 		printClaimInTheWay(c, running, agreement)
 		printVolunteerSums(c, running)
 	}

@@ -3,12 +3,16 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/features/volunteer"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -18,36 +22,60 @@ func volunteerCommand() *cli.Command {
 		Name: "volunteer", Usage: "keep some pins of a public cluster for everyone", ArgsUsage: "/ipns/NAME",
 		Description: "NAME is what `pinfold state publish` has printed in that cluster. You need no\n" +
 			"invite. That cluster decides what you store and serve, so help only one that\n" +
-			"you trust. This creates a cluster of your own, which --cluster can name.\n\n" +
+			"you trust. This creates a cluster of your own, which --cluster can name.\n" +
+			"If that cluster exists, it keeps its data and takes the new name and options.\n\n" +
 			"Example: pinfold volunteer /ipns/archive.example.org --give 50GB",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "give", Usage: "lend `SIZE` of disk space, as in 50GB"},
+			&cli.StringSliceFlag{Name: "only", Usage: "keep only the items that match `PATTERN`, as in 'maps/*' or list:art"},
+			&cli.StringFlag{Name: "nickname", Usage: "appear as `NAME` on the public page of the archive"},
 			&cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"},
 		},
-		Action: volunteer,
+		Action: startVolunteer,
 	}
 }
 
-func volunteer(c *cli.Context) error {
-	address := c.Args().First()
-	source, err := follow.ListName(address)
-	switch {
-	case err != nil:
+// withVolunteerOptions returns s with what the command line says.
+func withVolunteerOptions(c *cli.Context, s volunteer.Settings) volunteer.Settings {
+	s.Address = c.Args().First()
+	if c.IsSet("only") {
+		s.Only = slices.DeleteFunc(c.StringSlice("only"), func(pattern string) bool { return pattern == "" })
+	}
+	if c.IsSet("nickname") {
+		s.Nickname = c.String("nickname")
+	}
+	return s
+}
+
+func startVolunteer(c *cli.Context) error {
+	settings := withVolunteerOptions(c, volunteer.Settings{})
+	source, err := settings.Check()
+	if err != nil {
 		return err
-	case c.String("api") != "":
+	}
+	if c.String("api") != "" {
 		return pinset.Invalid("volunteer does not work with --api").WithHint("run the command on the computer of that peer")
-	case !c.IsSet("give"):
-		return pinset.Invalid("say how much disk space you lend").WithHint("pinfold volunteer %s --give 50GB", address)
 	}
 
 	options, err := namingOptions(c)
 	if err != nil {
 		return err
 	}
+	name := cmp.Or(clusterOption(c), source)
+	if existing, err := options.Dir.Find(name); err == nil {
+		return changeVolunteer(c, existing.Dir, name)
+	}
+	if !c.IsSet("give") {
+		return pinset.Invalid("say how much disk space you lend").
+			WithHint("pinfold volunteer %s --give 50GB\nIf you already help this archive, name your cluster for it with --cluster", settings.Address)
+	}
 
-	options.Volunteer, options.AskText = address, nil // nobody else sees the name of this peer
+	options.Volunteer = settings.Address
+	options.Only = settings.Only
+	options.Nickname = settings.Nickname
+	options.AskText = nil // nobody else sees the name of this peer
 	options.Flags["ipfs.public"] = cmp.Or(options.Flags["ipfs.public"], "true")
-	made, err := daemon.NewCluster(c.Context, options, cmp.Or(clusterOption(c), source))
+	made, err := daemon.NewCluster(c.Context, options, name)
 	if err != nil {
 		return err
 	}
@@ -65,6 +93,36 @@ func volunteer(c *cli.Context) error {
 	return printResult(c, made, fmt.Sprintf("created cluster %q\n%s\n%s", made.Name, wrap(text, 2), next))
 }
 
+// changeVolunteer gives new settings to the volunteer in an existing cluster.
+func changeVolunteer(c *cli.Context, dir datadir.Dir, name string) error {
+	if c.IsSet("give") || c.IsSet("set") {
+		return pinset.Errorf(pinset.KindConflict, "you already have the cluster %q", name).
+			WithHint("to keep its data, leave out --give and --set. To change what it lends: %s config set give SIZE", dir.Program())
+	}
+	if !listening(dir.Socket()) {
+		return pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", name).WithHint("%s up", dir.Program())
+	}
+
+	running := client.New(dir.Socket(), "")
+	defer running.Close()
+	share, err := client.Get(c.Context, running, volunteer.GetShare)
+	if err != nil {
+		return err
+	}
+
+	settings := withVolunteerOptions(c, share.Settings)
+	if err := client.Do(c.Context, running, volunteer.Change, api.BodyOf(settings)); err != nil {
+		return err
+	}
+	return printResult(c, settings, fmt.Sprintf("cluster %q now helps %s\n%s", name, settings.Address, wrap(firstShare(c, dir, share.Source), 2)))
+}
+
+// isVolunteer reports whether the cluster only keeps a part of another one.
+func isVolunteer(c *cli.Context, running *client.Client) bool {
+	o, err := client.Get(c.Context, running, overview.Get)
+	return err == nil && o.Volunteer
+}
+
 // firstShare reads the list now, and describes the result. A failure is no error, because a new
 // IPFS node needs some time to find the public network, and the peer tries again.
 func firstShare(c *cli.Context, dir datadir.Dir, source string) string {
@@ -74,8 +132,8 @@ func firstShare(c *cli.Context, dir datadir.Dir, source string) string {
 		fmt.Fprintln(c.App.ErrWriter, "still reading the published list (after Ctrl-C, your peer goes on)")
 	}
 	s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: source})
-	if err != nil || s.Share == nil {
+	if err != nil {
 		return fmt.Sprintf("cannot read the list yet, and will keep trying: %v", err)
 	}
-	return shareText(*s.Share) + "; checking for changes every 10 minutes"
+	return "keeping " + s.Keeps + "; checking for changes every 10 minutes"
 }

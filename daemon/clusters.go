@@ -67,7 +67,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 		case d != nil:
 			c.Running, c.State, c.Lends = true, d.safety(ctx), d.settings.lent()
 			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
-			c.Volunteer = d.sources.IsVolunteer()
+			c.Volunteer = d.keeper.IsVolunteer()
 		case r.Err != nil:
 			c.State, c.Error, c.Todo = "failed", pinset.Message(r.Err), pinset.TodoOf(r.Err)
 		case r.Known:
@@ -114,7 +114,7 @@ func (d *Daemon) safety(ctx context.Context) string {
 		return string(overview.SafetyUnknown)
 	}
 	isCalm := o.State == overview.SafetySafe || o.State == overview.SafetyNotFound
-	if isCalm && slices.ContainsFunc(d.sources.Health(), follow.IsAlarm) {
+	if isCalm && slices.ContainsFunc(append(d.sources.Health(), d.keeper.Health()...), follow.IsAlarm) {
 		return string(overview.SafetyShort)
 	}
 	return string(o.State)

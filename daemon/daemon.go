@@ -32,6 +32,7 @@ import (
 	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/features/publish"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi"
@@ -65,9 +66,11 @@ type Options struct {
 	ClusterName string // name for a cluster that is created or joined; "" for the usual one
 
 	// These fields matter only when the peer creates its cluster.
-	Public    bool   // let everyone on the Internet fetch the files
-	Isolated  bool   // keep CIDs and data among the members
-	Volunteer string // name of a published archive, of which the cluster keeps a part for everyone
+	Public    bool     // let everyone on the Internet fetch the files
+	Isolated  bool     // keep CIDs and data among the members
+	Volunteer string   // name of a published archive, of which the cluster keeps a part for everyone
+	Only      []string // for a volunteer; see volunteer.Settings
+	Nickname  string   // likewise
 
 	Autostart Autostart // nil if the program cannot install a service for itself
 
@@ -158,6 +161,7 @@ type Daemon struct {
 	history   *history.History
 	links     *link.Linker
 	sources   *follow.Follower
+	keeper    *volunteer.Keeper
 	publisher *publish.Publisher
 	gateway   *gateway.Gateway
 	disk      *diskWatch

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 
-	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
@@ -28,7 +27,7 @@ func (d *Daemon) isFirstStart(ctx context.Context) bool {
 	if !d.dir.Has(firstStartFile) {
 		return false
 	}
-	sources, err := d.sources.Sources(ctx)
+	sources, err := d.allSources().Sources(ctx)
 	if err != nil {
 		return false
 	}
@@ -66,7 +65,9 @@ func (o Options) forNewCluster(in api.NewCluster) (Options, error) {
 	o.ClusterName, o.Public, o.Isolated, o.Volunteer = in.Name, in.Public, in.Isolated, in.Volunteer
 	maps.Copy(o.Flags, in.Settings)
 	if in.Volunteer != "" {
-		source, err := follow.ListName(in.Volunteer)
+		o.Only = in.Only
+		o.Nickname = in.Nickname
+		source, err := o.volunteerSettings().Check()
 		if err != nil {
 			return o, err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
@@ -221,9 +222,15 @@ func (o Options) createCluster(ctx context.Context, name string, cfg config.Conf
 		return datadir.Cluster{}, err
 	}
 	if o.Volunteer != "" {
-		files[volunteerFile] = []byte(o.Volunteer)
+		if files[volunteerFile], err = o.volunteerSettings().FirstFile(); err != nil {
+			return datadir.Cluster{}, err
+		}
 	}
 	return o.createClusterDir(f, identity.NewRendezvousKeys(rendezvous), files)
+}
+
+func (o Options) volunteerSettings() volunteer.Settings {
+	return volunteer.Settings{Address: o.Volunteer, Only: o.Only, Nickname: o.Nickname}
 }
 
 // SaveSettings saves the settings in the flags and the environment, for a peer that will

@@ -310,9 +310,17 @@ func (d *Daemon) keep() time.Duration {
 
 // openFeatures creates the features, which stand on the core. A new feature needs its
 // constructor and one row here.
-func (d *Daemon) openFeatures(ctx context.Context) error {
+func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	ms := d.members
-	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Observe: d.observe})
+	d.keeper, err = volunteer.NewKeeper(ms, volunteer.KeeperConfig{
+		File: d.dir.Path(volunteerFile), Key: d.key, State: d.timed, Pins: d.cluster, Network: d.network, Node: d.node.Node,
+		Names: ipfsclient.NamerOf(d.node.Node), Local: d.tracker.Local, Reader: d.fetcher.Reader, ClusterName: d.dir.LocalName,
+	})
+	if err != nil {
+		return err
+	}
+
+	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Observe: d.observe, IsVolunteer: d.keeper.IsVolunteer})
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
 		Findings: func() []health.Finding { return d.findings(d.overview.Health()) },
@@ -343,9 +351,6 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		Status: d.status.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
 		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
 	})
-	if err == nil {
-		err = d.startVolunteering(ctx)
-	}
 	if err != nil {
 		return err
 	}
@@ -377,9 +382,17 @@ func (d *Daemon) openFeatures(ctx context.Context) error {
 		d.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", routes: link.Routes(d.links)},
-		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.sources), health: d.sources.Health, metrics: d.sources.Metrics()},
+		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.allSources()), health: d.sources.Health, metrics: d.sources.Metrics(d.keeper.Counts)},
+		{name: "volunteer", run: d.keeper.Run, routes: volunteer.KeeperRoutes(d.keeper), health: d.keeper.Health},
 	}...)
 	return nil
+}
+
+// volunteerFile is in the directory of a volunteer's cluster; see volunteer.KeeperConfig.
+const volunteerFile = "volunteer"
+
+func (d *Daemon) allSources() volunteer.AllSources {
+	return volunteer.AllSources{Others: d.sources, Keeper: d.keeper}
 }
 
 // observe returns a text that changes when the members, the problems or the pause of this peer change.

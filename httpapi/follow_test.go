@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/volunteer"
 )
 
 // fakeSources answers the endpoints of package follow.
@@ -27,3 +28,9 @@ func (f fakeSources) RemoveSource(context.Context, follow.RemoveQuery) error {
 	f.changed()
 	return f.err
 }
+
+// fakeKeeper answers the endpoints of a volunteer.
+type fakeKeeper struct{}
+
+func (fakeKeeper) Share(context.Context) (volunteer.Share, error)   { return volunteer.Share{}, nil }
+func (fakeKeeper) Change(context.Context, volunteer.Settings) error { return nil }

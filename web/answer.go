@@ -149,6 +149,10 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(o.NotFound, "was", "were")+" not found"
 		a.Text = "No member has ever had the data. The members keep searching. No other item lacks copies."
 		a.Actions = []action{{"Show " + these(o.NotFound), "/web/items?state=failed"}}
+	case o.Volunteer:
+		a.Icon, a.Title, a.Short = "circle-check", "Your share has arrived", "Share arrived"
+		a.Text = "You keep one copy of each item for a public archive."
+		a.Actions = []action{{"Show your share", "/web/sources"}}
 	case o.Fewest == 1:
 		return oneCopy(o.Items)
 	case o.Counts[overview.ItemIncomplete] > 0:

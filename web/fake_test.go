@@ -463,6 +463,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, append([]pinset.TreeCluster{{Name: a.name, Members: len(a.members), Online: len(a.members) - len(a.offline)}}, a.linked...))
 	case "GET /policy", "POST /policy":
 		lines = append(lines, a.policy)
+	case "GET /volunteer":
+		lines = append(lines, volunteer.Share{Settings: volunteer.Settings{Address: "/ipns/maps.example.org"}, Archive: "Maps", Items: 1204, Total: 12408, Bytes: 49 * gb})
+	case "POST /volunteer":
 	case "GET /sources":
 		lines = append(lines, a.sources)
 	case "POST /sources":

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/rules"
 	"github.com/pinfold/pinfold/features/unlisted"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -53,7 +54,7 @@ var formUses = map[string]formUse{
 	"cluster-join":      {Page: "/web/clusters", Fill: fields{"invite": "pinfold1abc"}, Sends: "POST /cluster/join.*pinfold1abc"},
 	"cluster-restore":   {Page: "/web/clusters", Fill: fields{"key": "the key", "invite": "pinfold1abc"}, Sends: "POST /cluster/join.*the key"},
 	"cluster-new":       {Page: "/web/clusters", Fill: fields{"name": "Papers"}, Sends: "POST /clusters.*Papers"},
-	"cluster-volunteer": {Page: "/web/clusters", Fill: fields{"archive": "/ipns/example.org", "give": "5"}, Sends: "POST /clusters.*example.org"},
+	"cluster-volunteer": {Page: "/web/clusters", Fill: fields{"archive": "/ipns/example.org", "give": "5", "only": "sea"}, Sends: "POST /clusters.*example.org.*sea"},
 
 	"resume":       {After: "pause", Sends: "POST /resume"},
 	"pause":        {Page: "/web/computer", Press: "hour", Sends: "POST /pause.for=1h"},
@@ -139,6 +140,8 @@ var formUses = map[string]formUse{
 	"rule-add":    {Page: "/web/rules", Fill: fields{"id": "news", "copies": "5", "name": "daily*"}, Sends: "POST /rules/news.*daily"},
 	"publish":     {Page: "/web/rules", Sends: "POST /state/published"},
 
+	"volunteer-change": {Given: asVolunteer, Page: "/web/sources", Fill: fields{"only": "sea, list:art", "nickname": "Ida"}, Sends: `POST /volunteer.*maps.example.org.*"sea","list:art".*Ida`},
+
 	"source-change": {Given: withSource, Page: "/web/sources", Sends: "DELETE /sources/docs"},
 	"source-add":    {Page: "/web/sources", Fill: fields{"address": "/ipns/example.org"}, Sends: "POST /sources.*example.org"},
 
@@ -150,6 +153,10 @@ func withConflict(a *archive) { a.versions[0].Conflict = true }
 func withSlowDisk(a *archive) { a.unanswered = "POST /sources" }
 func asKeeper(a *archive)     { a.members[0].Role = "keeper" }
 func withRule(a *archive)     { a.rules = []rules.Listed{{ID: "news"}} }
+func asVolunteer(a *archive) {
+	a.sources = []follow.Source{{Name: "maps", Kind: volunteer.Kind, Source: "/ipns/maps.example.org", State: follow.StateFollowed, Pins: 1205}}
+}
+
 func withSource(a *archive) {
 	a.sources = []follow.Source{{Name: "docs", Kind: "name", State: follow.StateSafe}}
 }

@@ -111,6 +111,7 @@ func New(c Config) *Server {
 	s.action("POST /web/unlisted/delete", s.overview, s.deleteUnlisted)
 	s.page("GET /web/sources", s.sources)
 	s.action("POST /web/sources", s.sources, s.followName)
+	s.action("POST /web/sources/volunteer", s.sources, s.changeVolunteer)
 	s.action("POST /web/sources/change", s.sources, s.changeSource)
 	s.page("GET "+followPath, s.followPage)
 	s.action("POST "+followPath, s.followPage, s.followFolder)

@@ -7,14 +7,31 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// followed lets sourceRow embed a source without hiding its field Source.
+type followed = follow.Source
+
+type sourceRow struct {
+	followed
+	Share volunteer.Share // zero unless the source is a volunteer's archive
+}
+
 func (s *Server) sources(r *http.Request, v *view) (string, error) {
 	all, err := client.Get(r.Context(), s.API, follow.List)
-	v.Title, v.Data = "Sources", all
+	rows := make([]sourceRow, len(all))
+	for i, source := range all {
+		rows[i].followed = source
+		if source.Kind == volunteer.Kind {
+			rows[i].Share, err = client.Get(r.Context(), s.API, volunteer.GetShare)
+		}
+	}
+
+	v.Title, v.Data = "Sources", rows
 	return "sources", err
 }
 
@@ -84,4 +101,19 @@ func (s *Server) changeSource(r *http.Request) (*notice, error) {
 	}
 	_, err := client.Call(r.Context(), s.API, follow.Sync, follow.SyncQuery{Name: name})
 	return &notice{Text: "Looked at " + isolate(name)}, err
+}
+
+// volunteerSettings reads the fields that all forms for volunteers have.
+func volunteerSettings(form url.Values) volunteer.Settings {
+	s := volunteer.Settings{Address: strings.TrimSpace(form.Get("archive")), Nickname: strings.TrimSpace(form.Get("nickname"))}
+	for pattern := range strings.SplitSeq(form.Get("only"), ",") {
+		if pattern := strings.TrimSpace(pattern); pattern != "" {
+			s.Only = append(s.Only, pattern)
+		}
+	}
+	return s
+}
+
+func (s *Server) changeVolunteer(r *http.Request) (*notice, error) {
+	return &notice{Text: "Saved your choice"}, client.Do(r.Context(), s.API, volunteer.Change, api.BodyOf(volunteerSettings(r.PostForm)))
 }

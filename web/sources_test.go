@@ -93,8 +93,7 @@ func TestRules(t *testing.T) {
 
 func TestPageShowsWhoCanFetch(t *testing.T) {
 	a := harbourStreet()
-	a.sources = []follow.Source{{Name: "maps", Kind: follow.KindList, Source: "/ipns/maps.example.org", State: follow.StateFollowed, Pins: 1205,
-		Share: &follow.Share{Archive: "Maps", Items: 1204, Total: 12408, Bytes: 49 * gb}}}
+	asVolunteer(a)
 	a.members[1].ServesStrangers = true
 	a.policy = []pinset.Rule{{Key: "isolated", Value: "true"}}
 	for page, text := range map[string]string{

@@ -103,10 +103,11 @@ func peerSettings(form url.Values) map[string]string {
 // createCluster creates the cluster that a form describes.
 func (s *Server) createCluster(r *http.Request) (api.Joined, error) {
 	form := r.PostForm
-	in := api.NewCluster{Settings: peerSettings(form)}
+	help := volunteerSettings(form)
+	in := api.NewCluster{Settings: peerSettings(form), Only: help.Only, Nickname: help.Nickname}
 	if form.Get("do") != "volunteer" {
 		in.Name, in.Public, in.Isolated = strings.TrimSpace(form.Get("name")), form.Get("readers") == "public", form.Get("readers") == "isolated"
-	} else if in.Volunteer = strings.TrimSpace(form.Get("archive")); in.Volunteer == "" {
+	} else if in.Volunteer = help.Address; in.Volunteer == "" {
 		return api.Joined{}, pinset.Invalid("enter the address of the archive")
 	}
 	return client.Call(r.Context(), s.API, api.CreateCluster, api.BodyOf(in))

@@ -86,11 +86,11 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.members.ID()))
 	name = cmp.Or(r.Name, shorten(name, maxName))
 	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule, Hold: r.Hold, Every: r.Every, Options: r.Options}
-	_, optionsErr := def.options()
+	_, optionsErr := def.Template()
 	if err := cmp.Or(err, checkName(name), optionsErr, f.members.CheckWriter()); err != nil {
 		return source{}, err
 	}
-	if f.members.Authority().Policy().Isolated && (def.kind() == KindName || def.kind() == KindList || def.kind() == KindNode && at.Path != "") {
+	if f.members.Authority().Policy().Isolated && (def.kind() == KindName || def.kind() == KindNode && at.Path != "") {
 		return source{}, pinset.Isolated("follow a name or another IPFS node")
 	}
 	if def.kind() != KindFolder && !reflect.ValueOf(r.Folder).IsZero() {

@@ -29,7 +29,7 @@ const Records pinset.RecordKind[Definition] = "follow"
 
 // Definition is the replicated part of a source. Any writer can have written it.
 type Definition struct {
-	Source  string            `cbor:"source"`            // "/ipns/…", KindFolder, KindMFS, KindNode or KindList
+	Source  string            `cbor:"source"`            // "/ipns/…", KindFolder, KindMFS or KindNode
 	Peer    peer.ID           `cbor:"peer,omitempty"`    // the only member that watches the source; empty for a name
 	Keep    uint32            `cbor:"keep,omitempty"`    // number of newest versions that do not expire
 	Hold    uint32            `cbor:"hold,omitempty"`    // seconds for which a pin stays after the source no longer needs it
@@ -49,11 +49,10 @@ const (
 	KindFolder = "folder"
 	KindMFS    = "mfs"
 	KindNode   = "node"
-	KindList   = "list" // a part of another cluster's published state
 )
 
 // intervals contains the default time between two passes, for each kind of source.
-var intervals = map[string]time.Duration{KindName: 10 * time.Minute, KindFolder: time.Hour, KindMFS: time.Minute, KindNode: time.Hour, KindList: 10 * time.Minute}
+var intervals = map[string]time.Duration{KindName: 10 * time.Minute, KindFolder: time.Hour, KindMFS: time.Minute, KindNode: time.Hour}
 
 const (
 	defaultKeep = 3
@@ -73,7 +72,7 @@ func (d Definition) kind() string {
 }
 
 // hasVersions reports whether the pins of the source are versions of one item.
-func (d Definition) hasVersions() bool { return d.kind() != KindNode && d.kind() != KindList }
+func (d Definition) hasVersions() bool { return d.kind() != KindNode }
 
 func (d Definition) hold() time.Duration {
 	return cmp.Or(time.Duration(d.Hold)*time.Second, defaultHold)
@@ -100,7 +99,7 @@ func (d Definition) timeOptions() (text string) {
 
 // pinOptions is like keepOptions, for the options of new pins.
 func (d Definition) pinOptions() (text string) {
-	if _, err := d.options(); err != nil {
+	if _, err := d.Template(); err != nil {
 		return ""
 	}
 
@@ -131,8 +130,8 @@ func shellWord(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// options returns a pin without a CID that has the options of the definition.
-func (d Definition) options() (p pinset.Pin, err error) {
+// Template returns a pin without a CID that has the options of the definition.
+func (d Definition) Template() (p pinset.Pin, err error) {
 	allowed := []string{"replication", "replication-min", "replication-max", "tags", "user-allocations", "origins", "priority"}
 	if d.kind() == KindFolder {
 		allowed = append(allowed, "split", "raid")
@@ -184,9 +183,6 @@ func parseSource(text, self string) (source string, l location, name string, err
 			return source, l, root, nil
 		}
 		return "", l, "", pinset.Invalid("%s is neither an IPNS key nor a domain", text)
-	case prefix == KindList && strings.HasPrefix(rest, "/ipns/"):
-		rest, _, name, err = parseSource(rest, self)
-		return KindList, location{Kind: KindList, Path: rest}, name, err
 	case text == KindNode:
 		return KindNode, location{Kind: KindNode}, "node-" + self, nil
 	case prefix == KindNode && rest != "":
@@ -198,6 +194,12 @@ func parseSource(text, self string) (source string, l location, name string, err
 		return KindFolder, location{Kind: KindFolder, Path: filepath.Clean(text)}, filepath.Base(text), nil
 	}
 	return "", l, "", pinset.Invalid("%q is not a source", text).WithHint("use /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS or list:/ipns/NAME")
+}
+
+// DefaultName returns the name that the source /ipns/KEY or /ipns/DOMAIN gets if the user gives none.
+func DefaultName(address string) (string, error) {
+	_, _, name, err := parseSource(address, "")
+	return shorten(name, maxName), err
 }
 
 // shorten returns valid UTF-8 of at most n bytes.

@@ -66,9 +66,6 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	d.Omitted = s.omitted()
 	d.OnRequest = s.def.Every == Never
 	d.ReadsAll = s.observed().readsAll
-	if d.Kind == KindList {
-		s.describeList(&d, pins)
-	}
 	if s.def.hasVersions() {
 		d.Keep, d.Keeps = s.def.retention().last, s.def.retention().String()
 		good := slices.IndexFunc(pins, isLastGood)
@@ -105,8 +102,6 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 	switch {
 	case slices.Contains(s.members.Offline(), s.def.Peer):
 		return StateOffline, "changes arrive when " + s.members.NameOf(s.def.Peer) + " is online again", nil
-	case s.def.kind() == KindList && len(pins) == 0:
-		return StateCopying, "the published list has not been read yet", nil
 	case !s.def.hasVersions():
 		return StateFollowed, "", nil
 	case len(pins) == 0 && s.def.Every == Never:
@@ -152,7 +147,7 @@ func (s source) reviveAdvice() pinset.Todo {
 
 // addAgain returns the command that goes on with the source under its name.
 func (s source) addAgain() pinset.Action {
-	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node", KindList: "list:/ipns/NAME"}[s.def.kind()], "SOURCE")
+	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"}[s.def.kind()], "SOURCE")
 	return pinset.DoFollowAdd.With(what, "--name", pinset.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions())
 }
 
@@ -172,7 +167,7 @@ func (s source) takeOverAdvice() pinset.Todo {
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) (out []problem) {
 	add := func(state SourceState, severity health.Severity, title, detail string, advice pinset.Todo, since time.Time) {
-		f := health.Finding{Code: codePrefix + string(state), Severity: severity,
+		f := health.Finding{Code: CodePrefix + string(state), Severity: severity,
 			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Todo: advice, Since: since}
 		if s.isOthers() {
 			f.Peer = s.def.Peer
@@ -284,12 +279,12 @@ func (s source) wasRemoved(ctx context.Context, version cid.Cid) bool {
 // IsAlarm reports whether a finding says that a source is not saved or has lost much, and the
 // source is not that of another member. The archive must not be called safe then.
 func IsAlarm(f health.Finding) bool {
-	state, isOfSource := strings.CutPrefix(f.Code, codePrefix)
+	state, isOfSource := strings.CutPrefix(f.Code, CodePrefix)
 	return isOfSource && f.Peer == "" && slices.Contains(problemStates, SourceState(state))
 }
 
-// codePrefix and a state form the code of a finding.
-const codePrefix = "source-"
+// CodePrefix and a state form the code of a finding.
+const CodePrefix = "source-"
 
 var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateIncomplete}
 
@@ -319,14 +314,23 @@ func (f *Follower) Health() (out []health.Finding) {
 	return append(out, f.orphans(context.Background())...)
 }
 
-// Metrics returns the metrics about sources.
-func (f *Follower) Metrics() []metrics.Metric {
+// Count is what the metrics say about one source.
+type Count struct {
+	Problem SourceState // the most urgent one, or ""
+	Pins    int
+}
+
+// Metrics returns the metrics about sources. further returns those that another package follows.
+func (f *Follower) Metrics(further func() []Count) []metrics.Metric {
 	return []metrics.Metric{
 		{Name: "sources", Help: "Followed sources, by their most urgent problem on this peer.", Labels: []string{"problem"},
 			Read: func(add metrics.Add) {
 				count := map[SourceState]uint64{}
 				for _, s := range f.defined() {
 					count[append(s.problems(context.Background()), problem{state: "none"})[0].state]++
+				}
+				for _, c := range further() {
+					count[cmp.Or(c.Problem, "none")]++
 				}
 				for _, state := range append([]SourceState{"none"}, problemStates...) {
 					add(count[state], string(state))
@@ -337,6 +341,9 @@ func (f *Follower) Metrics() []metrics.Metric {
 				var pins uint64
 				for _, s := range f.defined() {
 					pins += uint64(s.observed().pins)
+				}
+				for _, c := range further() {
+					pins += uint64(c.Pins)
 				}
 				add(pins)
 			}},

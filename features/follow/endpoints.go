@@ -69,7 +69,7 @@ type Source struct {
 	Changed  time.Time       `json:"changed,omitzero"`   // when the newest pin was made
 	Looked   time.Time       `json:"looked,omitzero"`    // when this peer last looked at the source
 
-	Keeps string    `json:"keeps,omitempty"` // which versions stay, for people
+	Keeps string    `json:"keeps,omitempty"` // which versions stay, or how much of a list, for people
 	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late
 
 	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it
@@ -79,22 +79,11 @@ type Source struct {
 
 	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
 
-	Share *Share `json:"share,omitempty"` // what this peer keeps of a list; nil for other sources, and before the list was read
-
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
 
 	State  SourceState `json:"state"`
 	Detail string      `json:"detail,omitempty"` // explains the state
 	pinset.Todo
-}
-
-// Share is what a volunteer has chosen to keep of a published archive. Each part of a split pin
-// counts as an item.
-type Share struct {
-	Archive string `json:"archive"` // name of the cluster that has published the list
-	Items   int    `json:"items"`
-	Bytes   uint64 `json:"bytes"`
-	Total   int    `json:"total"` // number of items in the archive
 }
 
 // SourceVersion is one version of a source.

@@ -1,5 +1,5 @@
 // Package follow keeps pins in step with sources that change: an IPNS name, a folder, a path in
-// the MFS, all pins of an IPFS node, or a volunteer's part of another cluster's published state.
+// the MFS, or all pins of an IPFS node.
 //
 // The definition of a source is a record in the replicated state. A pass reads the source,
 // compares it with the pins of the owner "follow:NAME", and commits the difference. Every writer
@@ -111,15 +111,14 @@ type watcher struct {
 	work stall.Watch
 
 	// These fields belong to the holder of turn.
-	next        time.Time  // when the next pass is due
-	failures    int        // number of passes in a row that have failed
-	current     cid.Cid    // what the source had in the last pass; undefined after a failure
-	settleAt    time.Time  // when to look again whether new versions have reached their holders; zero if none is awaited
-	renewed     time.Time  // when this peer last announced the IPNS record
-	mended      time.Time  // when a folder was last stored again because of lost data; zero once its version has a copy
-	repoSize    uint64     // size of a followed node before its pins were last listed
-	nextListing time.Time  // when its pins may be listed again
-	planned     listInputs // from what the last complete pass of a list has made its choice
+	next        time.Time // when the next pass is due
+	failures    int       // number of passes in a row that have failed
+	current     cid.Cid   // what the source had in the last pass; undefined after a failure
+	settleAt    time.Time // when to look again whether new versions have reached their holders; zero if none is awaited
+	renewed     time.Time // when this peer last announced the IPNS record
+	mended      time.Time // when a folder was last stored again because of lost data; zero once its version has a copy
+	repoSize    uint64    // size of a followed node before its pins were last listed
+	nextListing time.Time // when its pins may be listed again
 
 	reread bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
 

@@ -20,7 +20,7 @@ import (
 // set it. Otherwise any writer could make this peer read its disk, or call an HTTP API.
 type location struct {
 	Kind string `json:"kind"`
-	Path string `json:"path,omitempty"` // path of a folder or in the MFS, name of a list, or address of a node's API; "" for the own node
+	Path string `json:"path,omitempty"` // path of a folder or in the MFS, or address of a node's API; "" for the own node
 	Auth string `json:"auth,omitempty"` // secret for that API
 
 	FolderOptions
@@ -131,8 +131,7 @@ func (l *localFile) forget(name string) error {
 		return nil
 	}
 	delete(l.locations, name)
-	_ = os.Remove(l.indexPath(name))  // only folders have one
-	_ = os.Remove(l.choicePath(name)) // only lists have one
+	_ = os.Remove(l.indexPath(name)) // only folders have one
 	return l.save(l.locations)
 }
 

@@ -162,8 +162,6 @@ func (s source) passByKind(ctx context.Context, force bool) (err error) {
 		err = s.passVersions(ctx, s.readMFS)
 	case KindNode:
 		err = s.passNode(ctx, force)
-	case KindList:
-		err = s.passList(ctx, force)
 	}
 	return err
 }
@@ -220,7 +218,7 @@ func (s source) allPins(ctx context.Context) (pins, unfinished []pinset.Pin, err
 
 // template returns a new pin of the source, without a CID. With here, this peer is a holder.
 func (s source) template(here bool) (pinset.Pin, error) {
-	p, err := s.def.options()
+	p, err := s.def.Template()
 	p.Owner, p.Replication = s.owner(), p.Replication.Complete(s.cfg.Pins.Replication())
 	p.Include = slices.DeleteFunc(p.Include, func(id peer.ID) bool { return !s.members.IsMember(id) })
 	if here {

@@ -96,6 +96,9 @@ func (sv *Surveyor) checkCopies(d *snapshot, asked bool) []health.Finding {
 	if d == nil || d.short == d.notFound || !sv.members.IsMember(sv.self) || sv.members.IsEvicted() {
 		return nil
 	}
+	if sv.isVolunteer() {
+		return sv.checkWithoutCopy(d)
+	}
 	if len(sv.state.Authority().Members()) == 1 {
 		severity := health.Info
 		if asked {
@@ -184,4 +187,10 @@ func reasonFor(it Item) string {
 		return "the cluster has too few members that may hold it"
 	}
 	return m.Name + " has not fetched the data yet"
+}
+
+// isVolunteer reports whether the cluster is only a volunteer, who is meant to have a single copy.
+func (sv *Surveyor) isVolunteer() bool {
+	a := sv.state.Authority()
+	return sv.helpsArchive != nil && sv.helpsArchive() && len(a.Members()) == 1 && a.Policy().Max == 1
 }

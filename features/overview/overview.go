@@ -127,6 +127,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 }
 
 func (sv *Surveyor) finishOverview(t *tally) Overview {
+	t.Volunteer = sv.isVolunteer()
 	_, isolated := sv.members.OfflineSince()
 	t.At, t.Copies = sv.members.Now().UTC(), sv.reports.View().Replication().Min
 	if isolated {

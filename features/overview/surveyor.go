@@ -37,21 +37,25 @@ type Config struct {
 	// Observe returns a text that changes with everything else that people see, such as the
 	// members. Revision calls it. It may be nil.
 	Observe func(context.Context) string
+
+	// IsVolunteer reports whether the peer keeps a part of another cluster's list. It may be nil.
+	IsVolunteer func() bool
 }
 
 // Surveyor counts the copies of all items. It is safe for concurrent use.
 type Surveyor struct {
-	members *members.Members
-	reports *members.Reports
-	self    peer.ID
-	log     *slog.Logger
-	state   State
-	feed    Feed
-	tracker Tracker
-	status  Status
-	sizes   Sizes
-	observe func(context.Context) string
-	tasks   *wait.Tasks
+	members      *members.Members
+	helpsArchive func() bool // Config.IsVolunteer
+	reports      *members.Reports
+	self         peer.ID
+	log          *slog.Logger
+	state        State
+	feed         Feed
+	tracker      Tracker
+	status       Status
+	sizes        Sizes
+	observe      func(context.Context) string
+	tasks        *wait.Tasks
 
 	reading   sync.Mutex   // held by readFeed
 	changed   changedItems // changes that the catalog does not contain yet
@@ -68,7 +72,7 @@ type Surveyor struct {
 // New returns a Surveyor. Call Run to keep its results up to date.
 func New(ms *members.Members, cfg Config) *Surveyor {
 	sv := &Surveyor{
-		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
+		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
 		observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
 	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)

@@ -145,6 +145,8 @@ type Overview struct {
 	NeedSpace uint64            `json:"need_space"`              // disk space that the members would have to lend in addition, in bytes
 	NeedAt    []SpaceNeed       `json:"need_space_at,omitempty"` // members that would make missing copies if they lent more, the largest amount first
 
+	Volunteer bool `json:"volunteer,omitempty"` // whether the items belong to another cluster, so that one copy is enough
+
 	FewestOnline  int  `json:"fewest_online"`   // like Fewest, but only on the members that are online
 	Coded         bool `json:"coded,omitempty"` // whether an item has an erasure code; for it, Fewest counts the whole copies that would survive the same losses
 	MembersNeeded int  `json:"members_needed"`  // largest number of members that an item needs for its minimum of copies, or for its shards

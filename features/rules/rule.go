@@ -59,11 +59,11 @@ func (r Rule) matches(p pinset.Pin) bool {
 	if (r.Smaller > 0 || r.Larger > 0) && (p.Size <= r.Larger || r.Smaller > 0 && p.Size >= r.Smaller) {
 		return false
 	}
-	return r.Name == "" || matchName(r.Name, p.Name)
+	return r.Name == "" || MatchName(r.Name, p.Name)
 }
 
-// matchName differs from path.Match in that * also matches slashes, and nothing else is special.
-func matchName(pattern, name string) bool {
+// MatchName differs from path.Match in that * also matches slashes, and nothing else is special.
+func MatchName(pattern, name string) bool {
 	pieces := strings.Split(pattern, "*")
 	name, ok := strings.CutPrefix(name, pieces[0])
 	if len(pieces) == 1 {

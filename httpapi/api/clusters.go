@@ -30,6 +30,8 @@ type NewCluster struct {
 	Public    bool              `json:"public,omitempty"`    // everyone on the Internet may fetch the files
 	Isolated  bool              `json:"isolated,omitempty"`  // keep CIDs and data among the members
 	Volunteer string            `json:"volunteer,omitempty"` // /ipns/NAME of a published list, of which the cluster keeps a part
+	Only      []string          `json:"only,omitempty"`      // for a volunteer: keep only these items, such as maps/* or list:art
+	Nickname  string            `json:"nickname,omitempty"`  // for a volunteer: name that the archive shows to everyone
 	Settings  map[string]string `json:"settings,omitempty"`  // settings of the peer, such as "name" and "give"
 }
 

@@ -32,6 +32,7 @@ type Entry struct {
 	ExpireAt time.Time // zero means never
 
 	Item       pinset.ItemID // the same for all versions, parts and remnants of an item
+	Number     uint64        // orders the versions of the item
 	Name       string        // name of the item
 	Collection string        // the item's list or source, such as "list:art"; "" for other items
 
@@ -59,7 +60,7 @@ type Line struct {
 func LineOf(p pinset.Pin) Line {
 	t := p.Type()
 	e := Entry{
-		CID: p.CID, Mode: p.Mode, Size: min(p.Size, maxUnitSize), ExpireAt: p.ExpireAt, Item: p.ID(), Name: p.Name,
+		CID: p.CID, Mode: p.Mode, Size: min(p.Size, maxUnitSize), ExpireAt: p.ExpireAt, Item: p.ID(), Number: p.Number, Name: p.Name,
 		Manifest: p.Manifest, isFolder: t.Role == pinset.RoleFolder, parent: p.ParentCID(),
 	}
 	if t.Role == pinset.RoleList || t.Role == pinset.RoleSource {

@@ -195,7 +195,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	}
 
 	volunteers.Add(v, "")
-	source, _ := follow.ListName(published.Name)
+	source, _ := follow.DefaultName(published.Name)
 	has := func(p *daemontest.Peer) error {
 		s, err := p.Status(t.Context(), item, false)
 		if err == nil && s.Copies == 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/publish"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -91,16 +92,17 @@ func (a publishedArchive) volunteer(name, give string) *daemontest.Peer {
 
 // awaitShare waits until a volunteer has read a list with the given number of items, or any list
 // for 0, and its node has its share and nothing else. It returns the CIDs on the node.
-func awaitShare(t *testing.T, p *daemontest.Peer, total int) (share follow.Share, held map[cid.Cid]bool) {
+func awaitShare(t *testing.T, p *daemontest.Peer, total int) (share volunteer.Share, held map[cid.Cid]bool) {
 	t.Helper()
 	kubotest.Eventually(t, 10*time.Minute, "the volunteer has its share", func() error {
 		time.Sleep(5 * time.Second)
-		all, err := client.Get(t.Context(), p, follow.List)
-		if err != nil || len(all) != 1 || all[0].Share == nil {
-			return fmt.Errorf("sources: %+v, %v", all, err)
+		var err error
+		share, err = client.Get(t.Context(), p, volunteer.GetShare)
+		if err != nil || share.Total == 0 {
+			return fmt.Errorf("share: %+v, %v; %+v", share, err, p.Warnings(t))
 		}
 
-		share, held = *all[0].Share, map[cid.Cid]bool{}
+		held = map[cid.Cid]bool{}
 		for pin, err := range p.Node.Pins(t.Context()) {
 			if err != nil {
 				return err
@@ -188,13 +190,12 @@ func TestItemThatVolunteerRemovesStaysOut(t *testing.T) {
 		a.pinItems(0, 3)
 		v := a.volunteer(a.publish(), "205MB")
 		awaitShare(t, v, 3)
-		sources := daemontest.Must(client.Get(t.Context(), v, follow.List))
-		daemontest.Must(v.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0), Owner: pinset.FollowOwner + sources[0].Name}))
+		daemontest.Must(v.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0), Owner: ownerAt(t, v)}))
 
 		a.pinItems(3, 4)
 		a.publish()
 		time.Sleep(25 * time.Minute)
-		share := daemontest.Must(client.Get(t.Context(), v, follow.List))[0].Share
+		share := daemontest.Must(client.Get(t.Context(), v, volunteer.GetShare))
 		if share.Total != 4 || share.Items != 3 {
 			t.Errorf("share: %+v, want 3 of 4 items", share)
 		}
@@ -266,3 +267,10 @@ func TestVolunteerIgnoresGateways(t *testing.T) {
 		}
 	})
 }
+
+// archiveAt returns the only source of a volunteer.
+func archiveAt(t *testing.T, v *daemontest.Peer) follow.Source {
+	return daemontest.Must(client.Get(t.Context(), v, follow.List))[0]
+}
+
+func ownerAt(t *testing.T, v *daemontest.Peer) string { return volunteer.Owner(archiveAt(t, v).Peer) }
