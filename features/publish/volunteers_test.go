@@ -3,9 +3,12 @@ package publish
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,4 +36,21 @@ func TestSumsOfStaleListsAreNotShown(t *testing.T) {
 	if got := Reported(lists[:2]); got != nil {
 		t.Errorf("without a stand-in: %+v", got)
 	}
+}
+
+func TestStewardsNameLeadsToTheAdminWhoStandsIn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, steward, admin := twoAdmins(t)
+		first := memberstest.Value(steward.StartPublishing(t.Context()))
+		memberstest.Value(admin.StartPublishing(t.Context()))
+		if got := memberstest.Value(admin.Newest(t.Context(), first.Name)); got.String() != first.CID {
+			t.Errorf("got %s, want the steward's list", got)
+		}
+
+		time.Sleep(4 * 24 * time.Hour)
+		later := memberstest.Value(admin.StartPublishing(t.Context()))
+		if got := memberstest.Value(admin.Newest(t.Context(), first.Name)); got.String() != later.CID {
+			t.Errorf("got %s, want the admin's list", got)
+		}
+	})
 }
