@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/features/publish"
-	volunteering "github.com/pinfold/pinfold/features/volunteer"
+	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -18,7 +18,7 @@ import (
 func printVolunteerSums(c *cli.Context, running *client.Client) {
 	lists, _ := client.Get(c.Context, running, publish.List) // fails if the user's token is limited to its own pins
 	if p := publish.Reported(lists); p != nil {
-		fmt.Fprintln(c.App.Writer, wrap(volunteering.DescribeSums(p.Volunteers), 2))
+		fmt.Fprintln(c.App.Writer, wrap(volunteer.DescribeSums(p.Volunteers), 2))
 	}
 }
 
@@ -32,7 +32,7 @@ func printReportedCopies(c *cli.Context, running *client.Client, s pinset.Summar
 		return
 	}
 
-	copies, _ := client.Call(c.Context, running, volunteering.ListCopies, api.ByCID{CID: data}) // fails as in printVolunteerSums
+	copies, _ := client.Call(c.Context, running, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in printVolunteerSums
 	if len(copies) == 0 {
 		return
 	}
@@ -58,7 +58,7 @@ func printReportedCopies(c *cli.Context, running *client.Client, s pinset.Summar
 func describePublicPage(p publish.Published) string {
 	text := "\nThe page that asks for volunteers is\n  " + p.Share + "/page"
 	if p.Volunteers.Count > 0 {
-		text += "\n" + wrap(volunteering.DescribeSums(p.Volunteers), 0)
+		text += "\n" + wrap(volunteer.DescribeSums(p.Volunteers), 0)
 	}
 	if p.Volunteers.Unreachable {
 		text += "\n" + wrap("This peer has no public address yet, so volunteers cannot check in, and choose at random. If that lasts, open its port in your router.", 0)

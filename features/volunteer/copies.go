@@ -106,7 +106,8 @@ func (l *servedList) sizesOf(pins []pinset.Pin, n numbering) (sizes []numberedSi
 	}
 
 	for _, in := range l.items {
-		if u := l.units[in.row]; wanted[in.item] {
+		if wanted[in.item] {
+			u := l.units[in.row]
 			sizes = append(sizes, numberedSize{n.numbers[u.Place], u.Size})
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	patience    = 7 * 24 * time.Hour  // time with a new publisher in which nothing is dropped that has arrived
+	firstWeek   = 7 * 24 * time.Hour  // time with a new publisher in which nothing is dropped that has arrived
 	arrivalTime = 30 * 24 * time.Hour // time for which a volunteer claims a unit that does not arrive
 	maxRounds   = 6                   // requests in one check-in
 )
@@ -82,7 +82,7 @@ func (s *standing) claimsFor(o offer, chosen bitset, now time.Time) claims {
 }
 
 func (s *standing) needsFrom(o offer, claim, needed bitset, now time.Time) needs {
-	n := needs{first: newBitset(len(o.units)), gaps: newBitset(len(o.units)), patient: now.Sub(s.Met) < patience}
+	n := needs{first: newBitset(len(o.units)), gaps: newBitset(len(o.units)), patient: now.Sub(s.Met) < firstWeek}
 	for i := range needed.all() {
 		if claim.has(i) {
 			n.first.add(i)

@@ -44,8 +44,8 @@ func TestGapDisplacesDataOnlyAfterAWeekWithThePublisher(t *testing.T) {
 
 	s := &standing{Publisher: "former publisher", Met: firstCheckIn.AddDate(-1, 0, 0)}
 	wantRows(t, negotiateWith(t, tl, s, o, firstCheckIn), 0)
-	wantRows(t, negotiateWith(t, tl, s, o, firstCheckIn.Add(patience-time.Hour)), 0)
-	wantRows(t, negotiateWith(t, tl, s, o, firstCheckIn.Add(patience)), 1)
+	wantRows(t, negotiateWith(t, tl, s, o, firstCheckIn.Add(firstWeek-time.Hour)), 0)
+	wantRows(t, negotiateWith(t, tl, s, o, firstCheckIn.Add(firstWeek)), 1)
 }
 
 func TestGapIsNotTakenWithoutARecordedClaim(t *testing.T) {
