@@ -593,7 +593,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 			lines = append(lines, line)
 		}
-		if id, found := strings.CutPrefix(path, "GET /allocations/"); found {
+		if id, found := strings.CutPrefix(path, "GET /allocations/"); found && !strings.HasSuffix(id, "/volunteers") {
 			i := slices.IndexFunc(a.items, func(it overview.Item) bool { return it.Pin.CID.String() == id })
 			lines = append(lines, a.items[i].Pin)
 		}

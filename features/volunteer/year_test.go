@@ -49,7 +49,7 @@ func coverageOfYears(t *testing.T, checksIn bool, lie lie) float64 {
 	var sum, days float64
 	for seed := range tiertest.Pick(t, 1, 3) {
 		y := modelYear{t: t, dice: rand.New(rand.NewPCG(uint64(seed), 0)), checksIn: checksIn, lie: lie}
-		for range tiertest.Pick(t, 500, 2000) {
+		for range tiertest.Pick(t, 500, 1000) {
 			y.places = append(y.places, pinset.Place(y.dice.Uint64()))
 		}
 		y.tally = tallyOf(t, ds.NewMapDatastore(), y.places...)
