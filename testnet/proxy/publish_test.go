@@ -51,13 +51,16 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 		t.Errorf("without a change: %+v, then %+v", first, again)
 	}
 
-	admin.must("add", "--cid-version", "1", "--name", "copy", file)
+	content := strings.Fields(admin.must("add", "-Q", "--cid-version", "1", "--name", "copy", file))[0]
 	second := publishNow()
-	if root := kubo.Run("dag", "get", second.CID); !strings.Contains(root, `"parent":"`+first.CID) || !strings.Contains(root, `"allocations"`) {
+	if root := kubo.Run("dag", "get", second.CID); !strings.Contains(root, `"parent":"`+first.CID) || !strings.Contains(root, `"units"`) {
 		t.Errorf("root: %s", root)
 	}
-	if refs := kubo.Run("refs", "-r", second.CID); strings.Count(refs, "bafyrei") != len(strings.Fields(refs)) {
+	if refs := kubo.Run("refs", "-r", second.CID); strings.Contains(refs, content) {
 		t.Errorf("the state links to content: %s", refs)
+	}
+	if page := kubo.Run("cat", "/ipfs/"+second.CID+"/page"); !strings.Contains(page, "pinfold volunteer "+second.Share) {
+		t.Errorf("page: %s", page)
 	}
 
 	successor := startClusterWith(t, [][]string{onKubo})[0]
