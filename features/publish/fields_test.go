@@ -11,9 +11,12 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/lists"
 	"github.com/pinfold/pinfold/features/rules"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -116,5 +119,32 @@ func TestOnlyPublicRecordsArePublished(t *testing.T) {
 	}}
 	if got, err := view.Records(t.Context(), all); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestOnlyThePublishedListLacksPrivateFields(t *testing.T) {
+	p := clustertest.New(t, 1).Peers[0]
+	k := memberstest.CID(1)
+	pair := memberstest.Value(lists.PairRecords.Set("1", lists.PairRecord{Row: k.Bytes(), Link: k.Bytes()}))
+	memberstest.Value(p.Cluster.Import(t.Context(), func(yield func(pinset.ImportLine, error) bool) {
+		if yield(pinset.ImportLine{Records: map[string][]byte{pair.Key: pair.Value}}, nil) {
+			yield(pinset.ImportLine{Pin: pinset.Pin{CID: k, Owner: "list:art", Size: 5, Gateway: "https://example.org/KEY"}}, nil)
+		}
+	}, pinset.ImportOptions{}))
+
+	private := api.ExportLines(func(head func(pinset.Export, []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error) {
+		return p.Cluster.Export(t.Context(), head, pin)
+	})
+	published := New(p.Members, Config{Cluster: p.Cluster}).lines(t.Context())
+	for isPrivate, lines := range map[bool]iter.Seq2[[]byte, error]{true: private, false: published} {
+		var text string
+		for line, err := range lines {
+			text += string(memberstest.Value(line, err))
+		}
+		for part, want := range map[string]bool{pair.Key: true, `"had":true`: true, "example.org": isPrivate} {
+			if strings.Contains(text, part) != want {
+				t.Errorf("private: %t; want %s: %t; got %s", isPrivate, part, want, text)
+			}
+		}
 	}
 }
