@@ -4,7 +4,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,13 +17,16 @@ import (
 	"github.com/ipfs/boxo/ipns"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/features/volunteer"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -138,13 +146,13 @@ func simulateItems(n int) func(cid.Cid) (pinset.Progress, bool) {
 	return func(k cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 1, Bytes: itemSize}, items[k] }
 }
 
-func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
+func TestSixVolunteersWithAFifthEachHaveAllOfAnArchive(t *testing.T) {
 	tiertest.Second(t, "runs many peers with many pins")
 	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(1000))
 		a.pinItems(0, 1000)
 		name, together := a.publish(), map[cid.Cid]bool{}
-		for range 10 {
+		for range 6 {
 			v := a.volunteer(name, "2GB")
 			share, held := awaitShare(t, v, 1000)
 			if share.Bytes > 2e9 {
@@ -154,32 +162,31 @@ func TestTenVolunteersHaveMostOfAnArchive(t *testing.T) {
 			a.End(v)
 		}
 
-		t.Logf("together they have %d items", len(together)-1)
-		if len(together)-1 < 850 {
-			t.Error("that is less than 85 %")
+		for i := range 1000 {
+			if !together[daemontest.SimulatedCID(i)] {
+				t.Fatalf("no volunteer has item %d", i)
+			}
 		}
 	})
 }
 
-func TestVolunteerFollowsChanges(t *testing.T) {
+func TestNewItemsFillFreeSpaceAndDisplaceNothing(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
-		a := newPublishedArchive(t, 1, "1TB", simulateItems(100))
-		a.pinItems(0, 20)
+		a := newPublishedArchive(t, 1, "1TB", simulateItems(40))
+		a.pinItems(0, 15)
 		v := a.volunteer(a.publish(), "205MB")
-		if share, _ := awaitShare(t, v, 20); share.Items != 20 {
+		if share, _ := awaitShare(t, v, 15); share.Items != 15 || share.CheckedIn.IsZero() {
 			t.Fatalf("share: %+v", share)
 		}
 
-		a.pinItems(20, 100)
+		a.pinItems(15, 40)
 		a.publish()
-		time.Sleep(15 * time.Minute)
-		share, held := awaitShare(t, v, 100)
-		for i := range 20 {
-			delete(held, daemontest.SimulatedCID(i))
-		}
-
-		if share.Items != 20 || len(held) < 5 {
-			t.Errorf("the full volunteer has taken %d new items: %+v", len(held)-1, share)
+		time.Sleep(10 * time.Minute)
+		share, held := awaitShare(t, v, 40)
+		for i := range 15 {
+			if share.Items != 20 || !held[daemontest.SimulatedCID(i)] {
+				t.Fatalf("share: %+v, want 20 items with number %d", share, i)
+			}
 		}
 	})
 }
@@ -190,7 +197,7 @@ func TestItemThatVolunteerRemovesStaysOut(t *testing.T) {
 		a.pinItems(0, 3)
 		v := a.volunteer(a.publish(), "205MB")
 		awaitShare(t, v, 3)
-		daemontest.Must(v.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0), Owner: ownerAt(t, v)}))
+		daemontest.Must(v.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0), Owner: volunteer.Owner(v.ID(t))}))
 
 		a.pinItems(3, 4)
 		a.publish()
@@ -273,4 +280,187 @@ func archiveAt(t *testing.T, v *daemontest.Peer) follow.Source {
 	return daemontest.Must(client.Get(t.Context(), v, follow.List))[0]
 }
 
-func ownerAt(t *testing.T, v *daemontest.Peer) string { return volunteer.Owner(archiveAt(t, v).Peer) }
+func syncArchive(t *testing.T, v *daemontest.Peer, force bool) follow.Source {
+	return daemontest.Must(client.Call(t.Context(), v, follow.Sync, follow.SyncQuery{Name: archiveAt(t, v).Name, Force: force}))
+}
+
+func TestVolunteerGetsANewItemFourDaysAfterTheStewardHasDied(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		a := newPublishedArchive(t, 2, "1TB", simulateItems(2))
+		steward, admin := a.Peers[0], a.Peers[1]
+		daemontest.NoError(t, client.Do(t.Context(), steward, members.SetRole, members.RoleChange{ID: admin.ID(t), Role: "admin"}))
+		a.pinItems(0, 1)
+		name := a.publish()
+		daemontest.Must(client.Get(t.Context(), admin, publish.Start))
+		v := a.volunteer(name, "205MB")
+		awaitShare(t, v, 1)
+
+		for _, p := range []*daemontest.Peer{steward, admin, v} { // days pass quickly without peers
+			a.End(p)
+		}
+		time.Sleep(4 * 24 * time.Hour)
+		a.records.Clear() // the DHT has forgotten both names
+
+		a.Peers = a.Peers[1:]
+		a.Start(admin)
+		a.pinItems(1, 2)
+		a.publish()
+		a.Elsewhere().Start(v)
+		kubotest.Eventually(t, 10*time.Minute, "the volunteer has the new item", func() error {
+			time.Sleep(10 * time.Second)
+			s, err := v.Status(t.Context(), daemontest.SimulatedCID(1), true)
+			if err == nil && s.Copies == 0 {
+				err = fmt.Errorf("%+v", archiveAt(t, v))
+			}
+			return err
+		})
+		if _, isAnnounced := a.records.Load(daemontest.Must(ipns.NameFromString(name))); !isAnnounced {
+			t.Error("newcomers cannot find the steward's name")
+		}
+	})
+}
+
+func TestVolunteerMovesToARebuiltArchiveAndStops(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		a := newPublishedArchive(t, 1, "1TB", simulateItems(30))
+		a.pinItems(0, 30)
+		v := a.volunteer(a.publish(), "1GB")
+		awaitShare(t, v, 30)
+		a.End(a.Peers[0])
+
+		rebuilt := publishedArchive{a.Elsewhere(), t, a.records}
+		rebuilt.Add(rebuilt.prepareNaming(rebuilt.Rig, "1TB"), "")
+		rebuilt.SetPolicy("public", "true")
+		rebuilt.pinItems(0, 10)
+		daemontest.NoError(t, client.Do(t.Context(), v, volunteer.Change, api.BodyOf(volunteer.Settings{Address: rebuilt.publish()})))
+		source := syncArchive(t, v, false)
+		share := daemontest.Must(client.Get(t.Context(), v, volunteer.GetShare))
+		if share.Items != 10 || share.Held != 20 || !v.WarnsOf(t, "source-held") {
+			t.Errorf("share: %+v, want 10 items, 20 held ones and a warning", share)
+		}
+		if s := syncArchive(t, v, true); s.State != follow.StateFollowed {
+			t.Errorf("after the loss was accepted: %+v", s)
+		}
+
+		daemontest.NoError(t, client.Do(t.Context(), v, follow.Remove, follow.RemoveQuery{Name: source.Name, Unpin: true, Force: true}))
+		time.Sleep(2 * time.Minute)
+		for p := range v.Pins(t.Context()) {
+			t.Fatalf("%q has stayed", p.Name)
+		}
+
+		if s := v.Follow(t, follow.SourceRequest{Source: "list:" + share.Address}); !strings.HasPrefix(s.Keeps, "10 of the 10 items") {
+			t.Errorf("after a new beginning: %+v", s)
+		}
+	})
+}
+
+func TestItemThatNeverReachesAVolunteerIsNotLost(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		var isGone atomic.Bool
+		items := simulateItems(1)
+		a := newPublishedArchive(t, 1, "1TB", func(k cid.Cid) (pinset.Progress, bool) {
+			size, exists := items(k)
+			return size, exists && !isGone.Load()
+		})
+		a.pinItems(0, 1)
+		name := a.publish()
+		isGone.Store(true)
+
+		v := a.volunteer(name, "205MB")
+		time.Sleep(15 * time.Minute)
+		if warnings := v.Warnings(t); len(warnings) > 0 || daemontest.Finding(t, v, "not-found") == nil {
+			t.Errorf("want only a note that the item was not found; warnings: %+v", warnings)
+		}
+	})
+}
+
+func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
+	tiertest.Second(t, "whole peers run through three days")
+	daemontest.Simulated(t, func(t *testing.T) {
+		a := newPublishedArchive(t, 1, "100MB", nil)
+		a.SetPolicy("replication", "1")
+		member := a.Peers[0]
+		dir := t.TempDir()
+		write := func(i int, data []byte) {
+			daemontest.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), data, 0o600))
+		}
+		for i, data := range slices.Collect(slices.Chunk(daemontest.Noise(1, 30_000_000), 100_000)) {
+			write(2*i, data)
+			write(2*i+1, data[:500])
+		}
+		member.Follow(t, follow.SourceRequest{Source: dir, Name: "mirror", Keep: 1, Hold: 1, Every: follow.Never, Options: map[string]string{"split": "true"}})
+		change := func(hour int) {
+			write(hour*74%600+1, daemontest.Noise(byte(hour+2), 500))
+			daemontest.Must(client.Call(t.Context(), member, follow.Sync, follow.SyncQuery{Name: "mirror"}))
+		}
+
+		time.Sleep(time.Minute)
+		v := a.volunteer(a.publish(), "20MB")
+		share, _ := awaitShare(t, v, 0)
+		if share.Items == share.Total || share.Items <= 20 {
+			t.Fatalf("share: %+v, want a full volunteer with many parts", share)
+		}
+		before := largePartsAt(t, v)
+		blocks := blocksOf(t, v, before)
+
+		for hour := range 75 {
+			if hour == 3 {
+				a.End(v)
+			}
+			change(hour)
+			time.Sleep(time.Hour)
+		}
+		a.Elsewhere().Start(v)
+		time.Sleep(45 * time.Minute)
+
+		after := largePartsAt(t, v)
+		replaced := 0
+		for place, k := range before {
+			if !after[place].Defined() {
+				t.Errorf("the volunteer has given up the unit %v", place)
+			} else if after[place] != k {
+				replaced++
+			}
+		}
+
+		var fetched uint64
+		for k, size := range blocksOf(t, v, after) {
+			fetched += size - blocks[k]
+		}
+		t.Logf("%d of %d parts were replaced, with %d new bytes", replaced, len(before), fetched)
+		if replaced <= len(before)/4 || fetched > share.Bytes/20 {
+			t.Error("want many new parts with few new bytes")
+		}
+		if warnings := v.Warnings(t); len(warnings) > 0 {
+			t.Errorf("warnings: %+v", warnings)
+		}
+	})
+}
+
+// largePartsAt returns the newest part in each unit of a volunteer, without manifests and index parts.
+func largePartsAt(t *testing.T, v *daemontest.Peer) map[pinset.Place]cid.Cid {
+	parts := map[pinset.Place]cid.Cid{}
+	newest := map[pinset.Place]uint64{}
+	for p, err := range v.Pins(t.Context()) {
+		daemontest.NoError(t, err)
+		isListed := p.ExpireAt.IsZero() && p.Noted().Ends == 0
+		if isListed && p.Size >= 100_000 && p.Number >= newest[p.Place] {
+			parts[p.Place] = p.CID
+			newest[p.Place] = p.Number
+		}
+	}
+	return parts
+}
+
+// blocksOf returns the sizes of the blocks of some parts, which must be on a peer's node.
+func blocksOf(t *testing.T, p *daemontest.Peer, parts map[pinset.Place]cid.Cid) map[cid.Cid]uint64 {
+	sizes := map[cid.Cid]uint64{}
+	for _, root := range parts {
+		daemontest.NoError(t, dagwalk.InOrder(t.Context(), dagwalk.Set{}.Visit, root, func(k cid.Cid) ([]pinset.Link, error) {
+			links, size, err := p.Node.LocalLinks(t.Context(), k)
+			sizes[k] = size
+			return links, err
+		}))
+	}
+	return sizes
+}

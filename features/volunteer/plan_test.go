@@ -1,0 +1,251 @@
+package volunteer
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/exportdag"
+	"github.com/pinfold/pinfold/internal/remnant"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const blockSize = 1_000_000
+
+// helper is a volunteer without a peer. Its pins arrive between two passes.
+type helper struct {
+	remnant.Node
+	t      *testing.T
+	now    time.Time
+	space  uint64
+	memory memory
+	pins   map[string]pinset.Pin
+	links  map[cid.Cid][]pinset.Link
+	late   map[cid.Cid]bool // pins that do not arrive
+}
+
+// newHelper returns a volunteer with room for some units of ten blocks.
+func newHelper(t *testing.T, units uint64) *helper {
+	return &helper{
+		t: t, now: time.Unix(1e9, 0), space: (units*10 + 7) * blockSize,
+		pins: map[string]pinset.Pin{}, links: map[cid.Cid][]pinset.Link{}, late: map[cid.Cid]bool{},
+	}
+}
+
+func (h *helper) LocalLinks(_ context.Context, k cid.Cid) ([]pinset.Link, uint64, error) {
+	if links := h.links[k]; links != nil {
+		return links, 0, nil
+	}
+	return nil, blockSize, nil
+}
+
+func (h *helper) local(_ context.Context, k cid.Cid) (pinset.Local, error) {
+	if h.late[k] {
+		return pinset.Local{Status: pinset.StatusWaiting}, nil
+	}
+	return pinset.Local{Status: pinset.StatusPinned}, nil
+}
+
+// list returns a list with the items from..to-1. Each has ten blocks, and in version n, n of them have changed.
+func (h *helper) list(from, to int, versions ...int) *exportdag.List {
+	l := &exportdag.List{}
+	for i := from; i < to; i++ {
+		var entries []exportdag.Entry
+		for _, n := range versions {
+			root := cid.NewCidV1(cid.DagProtobuf, memberstest.CID(100*i+n).Hash())
+			h.links[root] = nil
+			for b := range 10 {
+				block := 100*i + 20 + b
+				if b < n {
+					block += 10
+				}
+				h.links[root] = append(h.links[root], pinset.Link{CID: memberstest.CID(block), Size: blockSize})
+			}
+			entries = append(entries, exportdag.Entry{CID: root, Size: 10 * blockSize, Item: pinset.ItemID(i + 1), Number: uint64(n), Name: fmt.Sprint("maps/", i)})
+		}
+		l.Units = append(l.Units, exportdag.Unit{Place: pinset.Place(i + 1), Size: 10 * blockSize})
+		l.Entries = append(l.Entries, entries)
+	}
+	return l
+}
+
+type pinCount struct{ listed, waiting, expiring, held int }
+
+// pass makes a pass in which the publisher calls all other units gaps, and checks the pins an hour later.
+func (h *helper) pass(list *exportdag.List, force bool, want pinCount) {
+	h.t.Helper()
+	inv, err := takeInventory(h.t.Context(), list, h.pins, &h.memory, &meter{node: h, local: h.local, added: map[[2]cid.Cid]uint64{}}, h.now)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+
+	p := newPlan(inv, pinset.Pin{}, h.space, h.now)
+	p.judgeLosses(20, h.memory.hold(), force)
+	o := p.offer("volunteer")
+	answer := needs{first: newBitset(len(o.units)), gaps: newBitset(len(o.units))}
+	for i, c := range o.units {
+		answer.gaps.add(i)
+		if c.pinned {
+			answer.first.add(i)
+		}
+	}
+	p.keepUnits(choose(o, answer))
+
+	h.memory.Refusals.Kept = p.kept()
+	for _, pin := range p.changes() {
+		h.pins[keyOf(pin.CID)] = pin
+	}
+	h.now = h.now.Add(time.Hour)
+	maps.DeleteFunc(h.pins, func(_ string, p pinset.Pin) bool { return p.Expired(h.now) })
+
+	if got := h.count(); got != want {
+		h.t.Fatalf("pins: %+v, want %+v", got, want)
+	}
+}
+
+func (h *helper) count() (c pinCount) {
+	for _, p := range h.pins {
+		switch {
+		case isHeld(p):
+			c.held++
+		case !p.ExpireAt.IsZero():
+			c.expiring++
+		case p.Noted().Ends != 0:
+			c.waiting++
+		default:
+			c.listed++
+		}
+	}
+	return c
+}
+
+func TestFullVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
+	for name, tc := range map[string]struct {
+		first  int
+		force  bool
+		unread bool
+		want   pinCount
+	}{
+		"nothing":                    {want: pinCount{listed: 30}},
+		"a few items":                {first: 5, want: pinCount{listed: 25, expiring: 5}},
+		"everything":                 {first: 30, want: pinCount{held: 30}},
+		"everything, with force":     {first: 30, force: true, want: pinCount{expiring: 30}},
+		"manifests that nobody sent": {first: 30, unread: true, want: pinCount{waiting: 30}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHelper(t, 30)
+			before := h.list(0, 30, 0)
+			h.pass(before, false, pinCount{listed: 30})
+
+			after := h.list(tc.first, 60, 0)
+			if tc.unread {
+				after.Unread = slices.Concat(before.Entries...)
+			}
+			h.pass(after, tc.force, tc.want)
+			h.pass(after, false, tc.want)
+			h.pass(before, false, pinCount{listed: 30})
+		})
+	}
+}
+
+func TestReplacedVersionsAreNoLossAndDisplaceNoUnit(t *testing.T) {
+	h := newHelper(t, 30)
+	h.pass(h.list(0, 30, 0), false, pinCount{listed: 30})
+	h.pass(h.list(0, 60, 1), false, pinCount{listed: 30, waiting: 30})
+	h.pass(h.list(0, 60, 1), false, pinCount{listed: 30, expiring: 6})
+}
+
+func TestOverwrittenItemsAreHeldAlsoIfTheyArriveOneByOne(t *testing.T) {
+	h := newHelper(t, 100)
+	h.pass(h.list(0, 30, 0), false, pinCount{listed: 30})
+	overwritten := h.list(0, 30, 10)
+	for _, entries := range overwritten.Entries {
+		h.late[entries[0].CID] = true
+	}
+	h.pass(overwritten, false, pinCount{listed: 30, waiting: 30})
+
+	for i, entries := range overwritten.Entries {
+		delete(h.late, entries[0].CID)
+		want := pinCount{listed: 30, waiting: 29 - i, expiring: i + 1}
+		if i >= 7 {
+			want.expiring, want.held = 0, i+1
+		}
+		h.pass(overwritten, false, want)
+	}
+}
+
+func TestLargestVersionCountsUntilTheUnitIsMeasured(t *testing.T) {
+	h := newHelper(t, 6)
+	list := h.list(0, 6, 0, 3)
+	h.pass(list, false, pinCount{listed: 12})
+	h.pass(list, false, pinCount{listed: 10})
+
+	h.space += 10 * blockSize // enough for one version of the sixth unit, but not for both
+	h.pass(list, false, pinCount{listed: 10})
+}
+
+func TestRemovingOnePartRefusesItsItem(t *testing.T) {
+	h := newHelper(t, 30)
+	withSplitItem := func(versions ...int) *exportdag.List {
+		list := h.list(0, 5, versions...)
+		for _, entries := range list.Entries[:3] {
+			for i := range entries {
+				entries[i].Item = 1
+			}
+		}
+		return list
+	}
+	h.pass(withSplitItem(0), false, pinCount{listed: 5})
+
+	key := keyOf(withSplitItem(0).Entries[1][0].CID)
+	removed := h.pins[key]
+	delete(h.pins, key)
+	h.pass(withSplitItem(0), false, pinCount{listed: 2})
+	h.pass(withSplitItem(0, 1), false, pinCount{listed: 4})
+
+	h.pins[key] = removed // the person restores it
+	h.pass(withSplitItem(0, 1), false, pinCount{listed: 10})
+}
+
+func TestOnlySelectsNamesAndCollections(t *testing.T) {
+	h := newHelper(t, 30)
+	list := h.list(0, 30, 0)
+	list.Entries[5][0].Collection = "list:art"
+	h.pass(list, false, pinCount{listed: 30})
+
+	h.memory.Only = []string{"maps/2*", "list:art"}
+	h.pass(list, false, pinCount{listed: 12})
+
+	h.memory.Only = []string{"mpas/*"}
+	if _, err := takeInventory(t.Context(), list, h.pins, &h.memory, nil, h.now); err == nil {
+		t.Error("a typing error would drop all items")
+	}
+}
+
+func TestManifestsAndThenIndexPartsGetATenth(t *testing.T) {
+	h := newHelper(t, 30)
+	h.pass(h.list(0, 30, 0), false, pinCount{listed: 30})
+
+	list := h.list(0, 60, 0)
+	for _, entries := range list.Entries[30:] {
+		entries[0].IsIndex = true
+		entries[0].Name = "index"
+	}
+	list.Entries[45][0].IsManifest = true
+	list.Entries[45][0].Name = "manifest"
+	h.pass(list, false, pinCount{listed: 30})
+
+	names := map[string]int{}
+	for _, p := range h.pins {
+		names[p.Name]++
+	}
+	if names["manifest"] != 1 || names["index"] != 2 {
+		t.Errorf("pins: %v, want the manifest and two index parts", names)
+	}
+}
