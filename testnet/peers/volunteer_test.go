@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/features/publish"
 	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -179,6 +180,10 @@ func TestNewItemsFillFreeSpaceAndDisplaceNothing(t *testing.T) {
 			t.Fatalf("share: %+v", share)
 		}
 
+		if o := daemontest.Must(client.Get(t.Context(), v, overview.Get)); !o.Volunteer {
+			t.Error("commands and page would advise more copies")
+		}
+
 		a.pinItems(15, 40)
 		a.publish()
 		time.Sleep(10 * time.Minute)
@@ -236,6 +241,7 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 			})
 
 			source.Stop()
+			time.Sleep(time.Minute) // the holders publish the sizes
 			name := a.publish()
 			if share, _ := awaitShare(t, a.volunteer(name, "1500KB"), 0); share.Items == share.Total || share.Bytes < 500_000 {
 				t.Errorf("raid %s: the small volunteer has %+v", raid, share)
@@ -377,7 +383,7 @@ func TestItemThatNeverReachesAVolunteerIsNotLost(t *testing.T) {
 func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 	tiertest.Second(t, "whole peers run through three days")
 	daemontest.Simulated(t, func(t *testing.T) {
-		a := newPublishedArchive(t, 1, "100MB", nil)
+		a := newPublishedArchive(t, 1, "40MB", nil)
 		a.SetPolicy("replication", "1")
 		member := a.Peers[0]
 		dir := t.TempDir()
