@@ -313,7 +313,7 @@ func (d *Daemon) keep() time.Duration {
 func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	ms := d.members
 	d.keeper, err = volunteer.NewKeeper(ms, volunteer.KeeperConfig{
-		File: d.dir.Path(volunteerFile), Key: d.key, State: d.timed, Pins: d.cluster, Network: d.network, Node: d.node.Node,
+		File: d.dir.Path(volunteerFile), Key: d.key, Headroom: d.fetchHeadroom(), State: d.timed, Pins: d.cluster, Network: d.network, Node: d.node.Node,
 		Names: ipfsclient.NamerOf(d.node.Node), Local: d.tracker.Local, Reader: d.fetcher.Reader, ClusterName: d.dir.LocalName,
 	})
 	if err != nil {
@@ -390,6 +390,14 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 
 // volunteerFile is in the directory of a volunteer's cluster; see volunteer.KeeperConfig.
 const volunteerFile = "volunteer"
+
+// fetchHeadroom returns the space that a fetch needs at least. Kubo stores a root block before its size is known.
+func (d *Daemon) fetchHeadroom() uint64 {
+	if _, isKubo := d.node.kubo(); isKubo {
+		return pinset.MaxBlock
+	}
+	return 0
+}
 
 func (d *Daemon) allSources() volunteer.AllSources {
 	return volunteer.AllSources{Others: d.sources, Keeper: d.keeper}

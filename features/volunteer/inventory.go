@@ -26,7 +26,7 @@ const (
 	// minShared is the size from which the disk quota counts the common blocks of versions only once.
 	minShared = 256 << 10
 
-	// roomTime is the time after which a pin that the peer refuses no longer waits for others to go.
+	// roomTime is the time that a new pin gets to find room, and to arrive before the other versions.
 	roomTime = time.Hour
 )
 
@@ -45,6 +45,7 @@ type ownUnit struct {
 	entries    []exportdag.Entry
 	bytes      uint64 // the data that the volunteer's pins of these entries stand for
 	isFetching bool
+	hasBase    bool // whether a version has arrived, or has had its time
 }
 
 // formerPin is a pin that the list no longer has. Its note Ends says until when it can stay.
@@ -121,6 +122,7 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 		if !hasSuccessor && versions.last.CID.Defined() { // an earlier version stands for the unit
 			u.pinned, u.arrived = true, true
 		}
+		u.hasBase = u.hasBase || versions.last.CID.Defined()
 		u.allowed = len(u.entries) > 0 || u.pinned
 	}
 	m.Extra = extra
@@ -200,6 +202,7 @@ func (u *ownUnit) measure(ctx context.Context, pins map[string]pinset.Pin, versi
 		if status == pinset.StatusRefused && now.Sub(p.Created) > roomTime {
 			used.cost = e.Size
 		}
+		u.hasBase = u.hasBase || now.Sub(p.Created) > roomTime
 		u.size += used.cost
 		u.bytes += used.bytes
 		u.isFetching = u.isFetching || status != pinset.StatusPinned

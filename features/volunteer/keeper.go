@@ -35,6 +35,9 @@ type KeeperConfig struct {
 	File string // for what the volunteer saves; without that file, the peer is no volunteer
 	Key  identity.Key
 
+	// Headroom is the free space that the IPFS node needs to begin a fetch, in bytes.
+	Headroom uint64
+
 	State   KeeperState
 	Pins    KeeperPins
 	Network KeeperNetwork
@@ -95,7 +98,8 @@ type lastPass struct {
 	list      *exportdag.List
 	space     uint64
 	pins      int
-	isSettled bool // whether the same list, space and pins need no other plan
+	isSettled bool      // whether the same list, space and pins need no other plan
+	bases     []cid.Cid // see plan.bases
 	added     map[[2]cid.Cid]uint64
 }
 
@@ -201,20 +205,47 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 
 	return wait.Loop{Wake: k.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		idle := min(k.remembered().every(), time.Minute)
 		err := k.inTurn(ctx, func() error {
-			m := k.remembered()
-			if !m.isActive() || m.Source.Every == follow.Never || !k.last.pass.isDue(k.members.Now()) {
-				return nil
+			if k.isPassDue(ctx) {
+				_ = k.look(ctx, false) // health shows the error
 			}
-			return k.look(ctx, false) // health shows the error
+			if len(k.last.bases) > 0 {
+				idle = min(idle, basePoll)
+			}
+			return nil
 		})
-		return min(k.remembered().every(), time.Minute), err
+		return idle, err
 	})
+}
+
+// basePoll is how often a volunteer looks whether it can pin the further versions of new units.
+const basePoll = 5 * time.Second
+
+// isPassDue reports whether it is time for a pass, or the versions have arrived for which others wait.
+func (k *Keeper) isPassDue(ctx context.Context) bool {
+	m := k.remembered()
+	if !m.isActive() {
+		return false
+	}
+
+	for len(k.last.bases) > 0 {
+		local, err := k.cfg.Local(ctx, k.last.bases[0])
+		if err != nil || local.Status != pinset.StatusPinned {
+			break
+		}
+		k.last.bases = k.last.bases[1:]
+		if len(k.last.bases) == 0 {
+			return true
+		}
+	}
+	return m.Source.Every != follow.Never && k.last.pass.isDue(k.members.Now())
 }
 
 // Sync makes a pass with a check-in now. With force, it accepts what the list has lost, and IPNS
 // records with lower numbers.
 func (k *Keeper) Sync(ctx context.Context, force bool) error {
+	defer wait.Signal(k.wake)
 	return k.inTurn(ctx, func() error {
 		if !k.IsVolunteer() {
 			return errNoVolunteer()

@@ -162,6 +162,7 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 	}
 
 	k.last.space = space
+	k.last.bases = p.bases
 	k.last.pins = len(pins)
 	k.last.isSettled = p.isSettled()
 	_, err = k.pins(ctx) // for Health
@@ -232,7 +233,7 @@ func (k *Keeper) space(ctx context.Context) (uint64, error) {
 	self, _ := k.members.Authority().Member(k.members.ID())
 	owner := Owner(self.Peer)
 
-	space := self.Lent - self.Lent/100
+	space := less(self.Lent, self.Lent/100+k.cfg.Headroom)
 	for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{}) {
 		if err != nil {
 			return 0, err

@@ -39,6 +39,10 @@ type plan struct {
 
 	next  map[string]pinset.Pin    // the pins that stay, by keyOf
 	items map[string]pinset.ItemID // their items in the archive
+
+	// bases are the newest versions of new units. The others wait for them, because versions that are
+	// fetched at the same time each need their full size.
+	bases []cid.Cid
 }
 
 func newPlan(inv *inventory, template pinset.Pin, space uint64, now time.Time) *plan {
@@ -200,7 +204,12 @@ func (p *plan) keepUnits(chosen bitset) {
 		u := p.units[i]
 		p.free = less(p.free, u.size)
 		for _, e := range u.entries {
-			p.keepEntry(e, u.place)
+			_, exists := p.pins[keyOf(e.CID)]
+			if newest := u.entries[0]; exists || u.hasBase || e.Number == newest.Number {
+				p.keepEntry(e, u.place)
+			} else {
+				p.bases = append(p.bases, newest.CID)
+			}
 		}
 	}
 

@@ -183,6 +183,7 @@ func TestOverwrittenItemsAreHeldAlsoIfTheyArriveOneByOne(t *testing.T) {
 func TestLargestVersionCountsUntilTheUnitIsMeasured(t *testing.T) {
 	h := newHelper(t, 6)
 	list := h.list(0, 6, 0, 3)
+	h.pass(list, false, pinCount{listed: 6}) // the newest versions come first
 	h.pass(list, false, pinCount{listed: 12})
 	h.pass(list, false, pinCount{listed: 10})
 
@@ -210,6 +211,7 @@ func TestRemovingOnePartRefusesItsItem(t *testing.T) {
 	h.pass(withSplitItem(0, 1), false, pinCount{listed: 4})
 
 	h.pins[key] = removed // the person restores it
+	h.pass(withSplitItem(0, 1), false, pinCount{listed: 8})
 	h.pass(withSplitItem(0, 1), false, pinCount{listed: 10})
 }
 

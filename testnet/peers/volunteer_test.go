@@ -381,7 +381,7 @@ func TestItemThatNeverReachesAVolunteerIsNotLost(t *testing.T) {
 }
 
 func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
-	tiertest.Second(t, "whole peers run through three days")
+	tiertest.Second(t, "whole peers run through hours with many blocks")
 	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "40MB", nil)
 		a.SetPolicy("replication", "1")
@@ -409,13 +409,25 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 		before := largePartsAt(t, v)
 		blocks := blocksOf(t, v, before)
 
-		for hour := range 75 {
-			if hour == 3 {
-				a.End(v)
-			}
+		for hour := range 3 {
 			change(hour)
 			time.Sleep(time.Hour)
 		}
+
+		// The volunteer sees only the result of the next 72 changes, and days pass quickly without peers.
+		a.End(v)
+		for hour := range 72 {
+			change(3 + hour)
+		}
+		a.End(member)
+		time.Sleep(72 * time.Hour)
+		a.Elsewhere().Start(member)
+		for range 2 { // the old versions expire
+			daemontest.Must(client.Call(t.Context(), member, follow.Sync, follow.SyncQuery{Name: "mirror"}))
+			time.Sleep(5 * time.Minute)
+		}
+		a.publish()
+
 		a.Elsewhere().Start(v)
 		time.Sleep(45 * time.Minute)
 
@@ -436,6 +448,9 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 		t.Logf("%d of %d parts were replaced, with %d new bytes", replaced, len(before), fetched)
 		if replaced <= len(before)/4 || fetched > share.Bytes/20 {
 			t.Error("want many new parts with few new bytes")
+		}
+		if now := daemontest.Must(client.Get(t.Context(), v, volunteer.GetShare)); now.Total != share.Total || now.Held > 0 {
+			t.Errorf("share: %+v, want only the newest version, and nothing held", now)
 		}
 		if warnings := v.Warnings(t); len(warnings) > 0 {
 			t.Errorf("warnings: %+v", warnings)
