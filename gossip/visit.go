@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -16,6 +17,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/publicaddr"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // A visit is one request of a stranger, and its answer. Each side ends its message by closing its
@@ -93,14 +95,9 @@ func (n *Network) Visit(ctx context.Context, to peer.ID, contact []string, proto
 		n.host.Peerstore().ClearAddrs(to) // in the last visit, the peer may have named private ones
 		defer func() { _ = n.host.Network().ClosePeer(to) }()
 	}
-	clearBackoff(n.host, to)
-	if err := n.host.Connect(ctx, peer.AddrInfo{ID: to, Addrs: addrs}); err != nil {
-		return nil, errors.New(describeDialError(err))
-	}
-
-	s, err := n.host.NewStream(network.WithNoDial(ctx, "visit"), to, proto)
+	s, err := n.openVisit(ctx, peer.AddrInfo{ID: to, Addrs: addrs}, proto)
 	if err != nil {
-		return nil, fmt.Errorf("the peer does not answer: %w", err)
+		return nil, err
 	}
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { _ = s.Reset() })()
@@ -116,6 +113,26 @@ func (n *Network) Visit(ctx context.Context, to peer.ID, contact []string, proto
 		return nil, errors.New("the peer's answer is too large")
 	}
 	return answer, nil
+}
+
+// openVisit connects, and opens a stream. If the connection ends before that, it tries again until
+// ctx ends, because that can happen when visits follow each other closely.
+func (n *Network) openVisit(ctx context.Context, to peer.AddrInfo, proto protocol.ID) (network.Stream, error) {
+	for pause := time.Second; ; pause *= 2 {
+		clearBackoff(n.host, to.ID)
+		if err := n.host.Connect(ctx, to); err != nil {
+			return nil, errors.New(describeDialError(err))
+		}
+
+		s, err := n.host.NewStream(network.WithNoDial(ctx, "visit"), to.ID, proto)
+		if err == nil {
+			return s, nil
+		}
+		hasEnded := len(n.host.Network().ConnsToPeer(to.ID)) == 0
+		if !hasEnded || wait.Sleep(ctx, pause) != nil {
+			return nil, fmt.Errorf("the peer does not answer: %w", err)
+		}
+	}
 }
 
 // publicOnly returns the addresses that begin with a public IP address. It resolves names first,
