@@ -129,6 +129,7 @@ type outcome struct {
 	checkInErr error
 	pins       int
 	held       int // number of held pins
+	later      int // number of chosen versions that have no pin yet; see plan.bases
 	unread     int // number of split pins whose parts are unknown
 }
 

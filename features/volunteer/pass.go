@@ -165,6 +165,7 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 	k.last.bases = p.bases
 	k.last.pins = len(pins)
 	k.last.isSettled = p.isSettled()
+	k.observe(func(o *outcome) { o.later = len(p.bases) })
 	_, err = k.pins(ctx) // for Health
 	return err
 }

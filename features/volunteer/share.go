@@ -59,7 +59,7 @@ func (k *Keeper) Share(ctx context.Context) (Share, error) {
 	}
 	pins, err := k.pins(ctx)
 
-	s := Share{Settings: m.Settings, Source: m.Name, CheckedIn: m.Standing.Answered}
+	s := Share{Settings: m.Settings, Source: m.Name, Items: k.observed().later, CheckedIn: m.Standing.Answered}
 	type version struct {
 		place  pinset.Place
 		number uint64

@@ -422,8 +422,8 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 		a.End(member)
 		time.Sleep(72 * time.Hour)
 		a.Elsewhere().Start(member)
-		for range 2 { // the old versions expire
-			daemontest.Must(client.Call(t.Context(), member, follow.Sync, follow.SyncQuery{Name: "mirror"}))
+		for range 3 { // the old versions expire
+			daemontest.Must(client.Call(t.Context(), member, follow.Sync, follow.SyncQuery{Name: "mirror", Force: true}))
 			time.Sleep(5 * time.Minute)
 		}
 		a.publish()
