@@ -156,6 +156,7 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 	}
 
 	p.keepUnits(chosen)
+	k.fetchRoots(ctx, p.updates, space/100)
 	k.last.isSettled = false
 	if err := k.commit(ctx, p, m); err != nil {
 		return err
@@ -168,6 +169,26 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 	k.observe(func(o *outcome) { o.later = len(p.bases) })
 	_, err = k.pins(ctx) // for Health
 	return err
+}
+
+// fetchRoots reads the root blocks of new versions, for a short time and up to some bytes. Their
+// links have sizes. Without them, each fetch needs room for the largest possible block, which a small
+// volunteer lacks when it is full.
+func (k *Keeper) fetchRoots(ctx context.Context, roots []cid.Cid, bytes uint64) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+
+	dag := k.cfg.Reader(ctx, k.last.root)
+	for _, root := range roots {
+		if bytes == 0 {
+			return
+		}
+		nd, err := dag.Get(ctx, root)
+		if err != nil {
+			return // the tracker goes on searching
+		}
+		bytes = less(bytes, uint64(len(nd.RawData())))
+	}
 }
 
 func dropsUnits(o offer, chosen bitset) bool {

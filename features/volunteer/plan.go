@@ -43,6 +43,8 @@ type plan struct {
 	// bases are the newest versions of new units. The others wait for them, because versions that are
 	// fetched at the same time each need their full size.
 	bases []cid.Cid
+
+	updates []cid.Cid // new versions in units that have a base
 }
 
 func newPlan(inv *inventory, template pinset.Pin, space uint64, now time.Time) *plan {
@@ -205,6 +207,9 @@ func (p *plan) keepUnits(chosen bitset) {
 		p.free = less(p.free, u.size)
 		for _, e := range u.entries {
 			_, exists := p.pins[keyOf(e.CID)]
+			if !exists && u.hasBase && e.CID.Type() == cid.DagProtobuf {
+				p.updates = append(p.updates, e.CID)
+			}
 			if newest := u.entries[0]; exists || u.hasBase || e.Number == newest.Number {
 				p.keepEntry(e, u.place)
 			} else {
