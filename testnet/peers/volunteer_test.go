@@ -394,7 +394,10 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 			write(2*i, data)
 			write(2*i+1, data[:500])
 		}
-		member.Follow(t, follow.SourceRequest{Source: dir, Name: "mirror", Keep: 1, Hold: 1, Every: follow.Never, Options: map[string]string{"split": "true"}})
+		member.Follow(t, follow.SourceRequest{
+			Source: dir, Name: "mirror", Keep: 1, Hold: 1, Every: follow.Never, Options: map[string]string{"split": "true"},
+			Folder: follow.FolderOptions{NoMtime: true, NoMode: true},
+		})
 		change := func(hour int) {
 			write(hour*74%600+1, daemontest.Noise(byte(hour+2), 500))
 		}
