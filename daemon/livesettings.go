@@ -121,8 +121,11 @@ func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warni
 
 	give := d.settings.lent()
 	if used := d.tracker.Stats().Used; used > give {
-		warnings = append(warnings, fmt.Sprintf("this peer holds %s, but lends only %s. It deletes the rest once other members hold it",
-			pinset.FormatSize(used), pinset.FormatSize(give)))
+		when := "once other members hold it"
+		if d.keeper.IsVolunteer() {
+			when = "soon, even if no other volunteer has it"
+		}
+		warnings = append(warnings, fmt.Sprintf("this peer holds %s, but lends only %s. It deletes the rest %s", pinset.FormatSize(used), pinset.FormatSize(give), when))
 	}
 
 	days, perDay := d.state.Authority().Policy().FillDays, d.settings.trafficLimits().PerDay()

@@ -29,7 +29,7 @@ func Shown() []string {
 		"the sources' names, kinds, IPNS names and schedules, and the rules",
 		"the cluster's name and ID, and the IDs of its steward and admins",
 		"the volunteers' nicknames, and how much they report",
-		"this computer's public IP addresses, and those of its relays",
+		"this computer's public IP addresses, its relays, and some public IPFS nodes",
 	}
 }
 

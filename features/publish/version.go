@@ -32,7 +32,8 @@ const (
 )
 
 // publish makes a new version, unless today's is still true. It returns the newest version.
-// New reports of volunteers alone make a version only if a person has asked for one.
+// New reports of volunteers alone make a version only if a person has asked for one, or if they
+// cover twice as much, or a further tenth of the archive.
 // pb.writing must be held.
 func (pb *Publisher) publish(ctx context.Context, asked bool) (pinset.Pin, error) {
 	self := pb.members.ID()
@@ -67,7 +68,10 @@ func (pb *Publisher) publish(ctx context.Context, asked bool) (pinset.Pin, error
 		Owner: pinset.StateOwner + self.String(), Name: pinName, Replication: pinset.Replication{Min: 1, Max: allMembers},
 		Notes: &pinset.Notes{Digest: hex.EncodeToString(digest[:]), Items: end.Pins, Volunteers: sums},
 	}
-	hasChanged := last.Noted().Digest != next.Noted().Digest || asked && last.Noted().Volunteers != sums
+
+	shown := last.Noted().Volunteers
+	hasNews := asked && sums != shown || sums.Once > shown.Once+min(shown.Once, sums.Bytes/10)
+	hasChanged := hasNews || last.Noted().Digest != next.Noted().Digest
 	if !hasChanged && pb.members.Now().Sub(last.Created).Abs() < renewAfter {
 		return last, pb.cfg.Volunteers.Serve(ctx, last.CID, contents)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -172,7 +171,7 @@ func (inv *inventory) selectEntries(m *memory, refused map[pinset.ItemID]bool, n
 		return nil, pinset.NotFound("the published list has no items that can be read")
 	}
 	if !selectsAny {
-		return nil, pinset.NotFound("no item in the published list matches %s", strings.Join(m.Only, " or "))
+		return nil, errUnmatched(m.Only)
 	}
 	return listed, nil
 }

@@ -96,6 +96,7 @@ type lastPass struct {
 	named     cid.Cid // the root to which the name has led
 	root      cid.Cid // that of list; the publisher can have named a newer one
 	list      *exportdag.List
+	lent      uint64
 	space     uint64
 	pins      int
 	isSettled bool      // whether the same list, space and pins need no other plan
@@ -128,9 +129,10 @@ type outcome struct {
 	failing    time.Time // since when passes fail
 	checkInErr error
 	pins       int
-	held       int // number of held pins
-	later      int // number of chosen versions that have no pin yet; see plan.bases
-	unread     int // number of split pins whose parts are unknown
+	held       int      // number of held pins
+	later      int      // number of chosen versions that have no pin yet; see plan.bases
+	unread     int      // number of split pins whose parts are unknown
+	unmatched  []string // see Settings.unmatched
 }
 
 // NewKeeper returns a Keeper. Call Run to follow the list.
@@ -223,7 +225,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 // basePoll is how often a volunteer looks whether it can pin the further versions of new units.
 const basePoll = 5 * time.Second
 
-// isPassDue reports whether it is time for a pass, or the versions have arrived for which others wait.
+// isPassDue reports whether it is time for a pass, the peer lends another size, or the versions
+// have arrived for which others wait.
 func (k *Keeper) isPassDue(ctx context.Context) bool {
 	m := k.remembered()
 	if !m.isActive() {
@@ -240,7 +243,9 @@ func (k *Keeper) isPassDue(ctx context.Context) bool {
 			return true
 		}
 	}
-	return m.Source.Every != follow.Never && k.last.pass.isDue(k.members.Now())
+
+	isDue := k.last.pass.isDue(k.members.Now()) || k.lent() != k.last.lent
+	return isDue && m.Source.Every != follow.Never
 }
 
 // Sync makes a pass with a check-in now. With force, it accepts what the list has lost, and IPNS
@@ -324,6 +329,13 @@ func (k *Keeper) apply(m *memory, s Settings) error {
 	name, err := s.Check()
 	if err != nil {
 		return err
+	}
+
+	// A typing error would drop the items that were meant.
+	if k.last.list != nil && s.Address == m.Address && !slices.Equal(s.Only, m.Only) {
+		if unmatched := s.unmatched(k.last.list); len(unmatched) > 0 {
+			return errUnmatched(unmatched)
+		}
 	}
 
 	// The same address can be that of an admin who was evicted since, so it is trusted anew only

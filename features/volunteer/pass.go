@@ -23,6 +23,11 @@ const (
 
 // pass brings the pins in step with the newest list. The caller must hold the turn.
 func (k *Keeper) pass(ctx context.Context, force bool) error {
+	if lent := k.lent(); lent != k.last.lent {
+		k.last.lent = lent
+		k.last.checkIn = schedule{}
+	}
+
 	found, err := k.resolve(ctx, force)
 	if err != nil {
 		return err
@@ -101,7 +106,9 @@ func (k *Keeper) read(ctx context.Context, found listname.Found, root cid.Cid) e
 	k.last.root = root
 	k.last.list = list
 	k.last.isSettled = false
-	k.observe(func(o *outcome) { o.unread = len(list.Unread) })
+
+	unmatched := k.remembered().unmatched(list)
+	k.observe(func(o *outcome) { o.unread, o.unmatched = len(list.Unread), unmatched })
 	return nil
 }
 
@@ -142,7 +149,8 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 	// Only the publisher knows which units can go without leaving a gap.
 	chosen := choose(o, needs{})
 	needsAdvice := (space != k.last.space || dropsUnits(o, chosen)) && now.Sub(k.last.checkIn.last) >= time.Hour
-	if needsAdvice || k.last.checkIn.isDue(now) {
+	hasNews := k.last.checkIn.failures == 0 && m.Standing.hasNews(o)
+	if needsAdvice || hasNews || k.last.checkIn.isDue(now) {
 		visit := checkIn{
 			network: k.cfg.Network, key: k.cfg.Key, nickname: m.Nickname,
 			cluster: identity.ClusterID(found.Cluster), publisher: found.Publisher, contact: k.last.list.Root.Contact, root: k.last.root,
@@ -244,6 +252,11 @@ func (k *Keeper) template(m memory) (pinset.Pin, error) {
 	p.Rescued = true
 	p.Normalise()
 	return p, err
+}
+
+func (k *Keeper) lent() uint64 {
+	self, _ := k.members.Authority().Member(k.members.ID())
+	return self.Lent
 }
 
 // space returns the bytes that this peer lends, without those of the cluster's other pins. It

@@ -115,3 +115,19 @@ func (s *standing) await(o offer, chosen bitset, now time.Time) {
 	}
 	s.Awaited = awaited
 }
+
+// hasNews reports whether so much has arrived since the last check-in that the archive should not
+// wait a day for it. That is half of the awaited units, and a twentieth of the share, so it happens
+// only a few times.
+func (s *standing) hasNews(o offer) bool {
+	var share, news int
+	for _, c := range o.units {
+		if c.pinned {
+			share++
+		}
+		if _, wasAwaited := s.Awaited[c.place]; wasAwaited && c.arrived {
+			news++
+		}
+	}
+	return news > 0 && 2*news >= len(s.Awaited) && 20*news >= share
+}

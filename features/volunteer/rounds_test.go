@@ -2,6 +2,7 @@ package volunteer
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -78,4 +79,26 @@ func TestClaimEndsIfTheUnitDoesNotArrive(t *testing.T) {
 	o.units[0].arrived = true
 	negotiateWith(t, tl, s, o, firstCheckIn) // with a clock that was set back
 	wantRows(t, claimRows(t, tl, "ann"))
+}
+
+func TestArrivingShareCausesOnlyAFewCheckIns(t *testing.T) {
+	places := make([]pinset.Place, 100)
+	for i := range places {
+		places[i] = pinset.Place(i + 1)
+	}
+	tl := tallyOf(t, ds.NewMapDatastore(), places...)
+	o, s := emptyOffer("ben", 100, places...), new(standing)
+	pinChosen(o, negotiateWith(t, tl, s, o, firstCheckIn))
+
+	var reported []int
+	for i := range o.units {
+		o.units[i].arrived = true
+		if s.hasNews(o) {
+			negotiateWith(t, tl, s, o, firstCheckIn)
+			reported = append(reported, i+1)
+		}
+	}
+	if want := []int{50, 75, 88, 94, 99}; !slices.Equal(reported, want) {
+		t.Errorf("checked in with %v units, want %v", reported, want)
+	}
 }

@@ -47,8 +47,27 @@ func (s Settings) FirstFile() ([]byte, error) {
 }
 
 func (s Settings) selects(e exportdag.Entry) bool {
-	matches := func(pattern string) bool { return pattern == e.Collection || rules.MatchName(pattern, e.Name) }
-	return len(s.Only) == 0 || slices.ContainsFunc(s.Only, matches)
+	return len(s.Only) == 0 || slices.ContainsFunc(s.Only, matcherOf(e))
+}
+
+func matcherOf(e exportdag.Entry) func(pattern string) bool {
+	return func(pattern string) bool { return pattern == e.Collection || rules.MatchName(pattern, e.Name) }
+}
+
+// unmatched returns the patterns that select nothing in a list.
+func (s Settings) unmatched(list *exportdag.List) []string {
+	patterns := slices.Clone(s.Only)
+	for _, entries := range list.Entries {
+		for _, e := range entries {
+			patterns = slices.DeleteFunc(patterns, matcherOf(e))
+		}
+	}
+	return patterns
+}
+
+func errUnmatched(patterns []string) error {
+	return pinset.NotFound("no item in the published list matches %s", strings.Join(patterns, " or ")).
+		WithHint("volunteer again with another --only. The archive's public page names its lists and sources")
 }
 
 // memory is what a volunteer saves. It is never replicated, so no other member can change it.

@@ -134,6 +134,9 @@ func (k *Keeper) asSource(ctx context.Context) (follow.Source, error) {
 	} else {
 		s.Keeps = share.text()
 	}
+	if len(seen.unmatched) > 0 {
+		s.Detail = pinset.Message(errUnmatched(seen.unmatched))
+	}
 	if problems := k.problems(); len(problems) > 0 {
 		s.State = stateOf(problems[0])
 		s.Detail, s.Todo = problems[0].Detail, problems[0].Todo

@@ -488,3 +488,29 @@ func blocksOf(t *testing.T, p *daemontest.Peer, parts map[pinset.Place]cid.Cid) 
 	}
 	return sizes
 }
+
+func TestFirstHoursOfAVolunteer(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		ctx := t.Context()
+		a := newPublishedArchive(t, 1, "1TB", simulateItems(10))
+		a.pinItems(0, 10)
+		v := a.volunteer(a.publish(), "55MB")
+		first, _ := awaitShare(t, v, 10)
+
+		daemontest.Must(client.Call(ctx, v, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: map[string]string{"give": "85MB"}})))
+		time.Sleep(2 * time.Minute)
+		if share, _ := awaitShare(t, v, 10); share.Items != 8 || !share.CheckedIn.After(first.CheckedIn) {
+			t.Errorf("with more space: %+v, want 8 items and a new check-in", share)
+		}
+
+		typo := volunteer.Settings{Address: first.Address, Only: []string{"*", "list:atr"}}
+		if err := client.Do(ctx, v, volunteer.Change, api.BodyOf(typo)); err == nil || !strings.Contains(err.Error(), "matches list:atr") {
+			t.Errorf("a typing error gives %v", err)
+		}
+
+		time.Sleep(90 * time.Minute)
+		if p := publish.Reported(daemontest.Must(client.Get(ctx, a.Peers[0], publish.List))); p == nil || p.Volunteers.Once != 8*itemSize {
+			t.Errorf("the archive shows %+v, want 8 items", p)
+		}
+	})
+}
