@@ -273,6 +273,8 @@ func followRemove(c *cli.Context, running *client.Client) error {
 	pins := "its pins stay"
 	if q.Unpin {
 		pins = "removed its pins"
+	}
+	if q.Unpin && !isHelpedArchive(c, running, q.Name) {
 		defer mentionTrash(c, q.Name)
 	}
 	return printResult(c, map[string]string{"removed": q.Name}, fmt.Sprintf("no longer following %q; %s", q.Name, pins))

@@ -22,17 +22,27 @@ func printVolunteerSums(c *cli.Context, running *client.Client) {
 	}
 }
 
-// printReportedCopies lists the volunteers of an item, if they check in at this peer.
-func printReportedCopies(c *cli.Context, running *client.Client, s pinset.Summary) {
+// reportedStatus is the JSON of `pinfold status NAME`.
+type reportedStatus struct {
+	api.Status
+	Volunteers []volunteer.ReportedCopy `json:"volunteers,omitempty"`
+}
+
+// reportedCopies returns the volunteers of an item, if they check in at this peer.
+func reportedCopies(c *cli.Context, running *client.Client, s pinset.Summary) []volunteer.ReportedCopy {
 	data := s.CID
 	if s.Path != nil {
 		data, _ = cid.Decode(s.Path.Target) // undefined until the path is resolved
 	}
-	if c.Bool("json") || !data.Defined() {
-		return
+	if !data.Defined() {
+		return nil
 	}
 
 	copies, _ := client.Call(c.Context, running, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in printVolunteerSums
+	return copies
+}
+
+func printReportedCopies(c *cli.Context, copies []volunteer.ReportedCopy) {
 	if len(copies) == 0 {
 		return
 	}

@@ -81,10 +81,13 @@ func statusOf(c *cli.Context, running *client.Client, arg string) error {
 	if err != nil {
 		return err
 	}
-	if err := printSummary(c, sum); err != nil {
-		return err
+
+	copies := reportedCopies(c, running, sum)
+	if c.Bool("json") {
+		return printJSON(c, reportedStatus{api.NewStatus(sum), copies})
 	}
-	printReportedCopies(c, running, sum)
+	writeSummary(c.App.Writer, sum, c.Bool("local"))
+	printReportedCopies(c, copies)
 	return nil
 }
 

@@ -155,8 +155,8 @@ func mentionTrashWith(c *cli.Context, note, name string) {
 	}
 
 	fmt.Fprintln(c.App.ErrWriter, note)
-	fmt.Fprintln(c.App.ErrWriter, "  to bring it back: pinfold pin restore", name)
-	fmt.Fprintln(c.App.ErrWriter, "  an admin can delete it: pinfold trash empty", name)
+	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  to bring it back: pinfold pin restore"), name)
+	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  an admin can delete it: pinfold trash empty"), name)
 }
 
 // confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.

@@ -63,7 +63,7 @@ func startVolunteer(c *cli.Context) error {
 	}
 	name := cmp.Or(clusterOption(c), source)
 	if existing, err := options.Dir.Find(name); err == nil {
-		return changeVolunteer(c, existing.Dir, name)
+		return changeVolunteer(c, existing.Dir, name, options.Flags)
 	}
 	if !c.IsSet("give") {
 		return pinset.Invalid("say how much disk space you lend").
@@ -94,11 +94,7 @@ func startVolunteer(c *cli.Context) error {
 }
 
 // changeVolunteer gives new settings to the volunteer in an existing cluster.
-func changeVolunteer(c *cli.Context, dir datadir.Dir, name string) error {
-	if c.IsSet("give") || c.IsSet("set") {
-		return pinset.Errorf(pinset.KindConflict, "you already have the cluster %q", name).
-			WithHint("to keep its data, leave out --give and --set. To change what it lends: %s config set give SIZE", dir.Program())
-	}
+func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[string]string) error {
 	if !listening(dir.Socket()) {
 		return pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", name).WithHint("%s up", dir.Program())
 	}
@@ -111,16 +107,45 @@ func changeVolunteer(c *cli.Context, dir datadir.Dir, name string) error {
 	}
 
 	settings := withVolunteerOptions(c, share.Settings)
+	if len(config) > 0 && settings.Address != share.Address {
+		return pinset.Errorf(pinset.KindConflict, "your cluster %q already helps %s", name, share.Address).
+			WithHint("to move it to the new name, leave out --give and --set. To help both, choose another name with --cluster")
+	}
 	if err := client.Do(c.Context, running, volunteer.Change, api.BodyOf(settings)); err != nil {
 		return err
 	}
+	if err := configureVolunteer(c, running, config); err != nil {
+		return err
+	}
 	return printResult(c, settings, fmt.Sprintf("cluster %q now helps %s\n%s", name, settings.Address, wrap(firstShare(c, dir, share.Source), 2)))
+}
+
+// configureVolunteer returns once the values of --give and --set apply.
+func configureVolunteer(c *cli.Context, running *client.Client, config map[string]string) error {
+	if len(config) == 0 {
+		return nil
+	}
+
+	changed, err := client.Call(c.Context, running, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: config}))
+	if err == nil && changed.Restarts {
+		changed, err = awaitChange(c, running)
+	}
+	for _, warning := range changed.Warnings {
+		printProblem(c.App.ErrWriter, "warning", warning)
+	}
+	return err
 }
 
 // isVolunteer reports whether the cluster only keeps a part of another one.
 func isVolunteer(c *cli.Context, running *client.Client) bool {
 	o, err := client.Get(c.Context, running, overview.Get)
 	return err == nil && o.Volunteer
+}
+
+// isHelpedArchive reports whether a source is the archive of a volunteer. No pin has that name.
+func isHelpedArchive(c *cli.Context, running *client.Client, source string) bool {
+	share, err := client.Get(c.Context, running, volunteer.GetShare)
+	return err == nil && share.Source == source
 }
 
 // firstShare reads the list now, and describes the result. A failure is no error, because a new
@@ -133,7 +158,7 @@ func firstShare(c *cli.Context, dir datadir.Dir, source string) string {
 	}
 	s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: source})
 	if err != nil {
-		return fmt.Sprintf("cannot read the list yet, and will keep trying: %v", err)
+		return fmt.Sprintf("cannot choose your share yet, and will keep trying: %v", err)
 	}
-	return "keeping " + s.Keeps + "; checking for changes every 10 minutes"
+	return "keeping " + s.Keeps + "; " + cmp.Or(s.Detail, "checking for changes every 10 minutes")
 }
