@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"slices"
 	"time"
@@ -315,6 +316,9 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	d.keeper, err = volunteer.NewKeeper(ms, volunteer.KeeperConfig{
 		File: d.dir.Path(volunteerFile), Key: d.key, Headroom: d.fetchHeadroom(), State: d.timed, Pins: d.cluster, Network: d.network, Node: d.node.Node,
 		Names: ipfsclient.NamerOf(d.node.Node), Local: d.tracker.Local, Reader: d.fetcher.Reader, ClusterName: d.dir.LocalName,
+		Removed: func(ctx context.Context, f history.RemovedFilter) iter.Seq2[history.Removed, error] {
+			return d.history.Removed(ctx, f) // which is created below
+		},
 	})
 	if err != nil {
 		return err

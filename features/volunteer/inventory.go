@@ -41,10 +41,12 @@ type inventory struct {
 // ownUnit is a unit with the entries that this volunteer would keep of it.
 type ownUnit struct {
 	candidate
-	entries    []exportdag.Entry
-	bytes      uint64 // the data that the volunteer's pins of these entries stand for
-	isFetching bool
-	hasBase    bool // whether a version has arrived, or has had its time
+	entries     []exportdag.Entry
+	bytes       uint64            // the data that the volunteer's pins of these entries stand for
+	present     []exportdag.Entry // the entries that have arrived
+	presentCost uint64            // what they take of the disk quota
+	isFetching  bool
+	hasBase     bool // whether a version has arrived, or has had its time
 }
 
 // formerPin is a pin that the list no longer has. Its note Ends says until when it can stay.
@@ -197,6 +199,10 @@ func (u *ownUnit) measure(ctx context.Context, pins map[string]pinset.Pin, versi
 		status, used, err := versions.add(ctx, p)
 		if err != nil {
 			return err
+		}
+		if status == pinset.StatusPinned {
+			u.present = append(u.present, e)
+			u.presentCost += used.cost + pinOverhead
 		}
 		if status == pinset.StatusRefused && now.Sub(p.Created) > roomTime {
 			used.cost = e.Size

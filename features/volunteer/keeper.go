@@ -18,6 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/exportdag"
@@ -46,6 +47,8 @@ type KeeperConfig struct {
 
 	// Local returns the status of a CID on this peer; see package tracker.
 	Local func(ctx context.Context, k cid.Cid) (pinset.Local, error)
+	// Removed yields the pins that were removed lately; see package history.
+	Removed func(ctx context.Context, f history.RemovedFilter) iter.Seq2[history.Removed, error]
 	// Reader reads a DAG from anywhere; see package fetch.
 	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
 	// ClusterName returns the name of the volunteer's own cluster on this computer.
@@ -77,6 +80,7 @@ type Keeper struct {
 	cfg     KeeperConfig
 	members *members.Members
 	lists   *exportdag.Reader
+	budget  *readBudget // of lists
 	wake    chan struct{}
 	work    stall.Watch
 
@@ -138,8 +142,9 @@ type outcome struct {
 // NewKeeper returns a Keeper. Call Run to follow the list.
 func NewKeeper(ms *members.Members, cfg KeeperConfig) (*Keeper, error) {
 	m, err := loadMemory(cfg.File)
+	budget := &readBudget{reader: cfg.Reader}
 	return &Keeper{
-		cfg: cfg, members: ms, lists: exportdag.NewReader(cfg.Reader), memory: m,
+		cfg: cfg, members: ms, lists: exportdag.NewReader(budget.open), budget: budget, memory: m,
 		wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), interrupt: func() {},
 	}, err
 }
@@ -280,6 +285,10 @@ func (k *Keeper) look(ctx context.Context, force bool) error {
 		return ctx.Err()
 	}
 
+	if err != nil { // the history may have forgotten a removal when the list is back
+		_, _ = k.noteRefusals(ctx)
+	}
+
 	now := k.members.Now()
 	k.last.pass.done(now, k.remembered().every(), err)
 	k.observe(func(o *outcome) {
@@ -392,4 +401,20 @@ func (k *Keeper) pins(ctx context.Context) (map[string]pinset.Pin, error) {
 
 	k.observe(func(o *outcome) { o.pins, o.held = len(pins), held })
 	return pins, nil
+}
+
+// noteRefusals saves which items a person has removed, and returns the pins.
+func (k *Keeper) noteRefusals(ctx context.Context) (map[string]pinset.Pin, error) {
+	pins, err := k.pins(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	m := k.remembered()
+	own := history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: Owner(k.members.ID()), Owned: true}}
+	if err := m.Refusals.forgetVanished(pins, k.cfg.Removed(ctx, own)); err != nil {
+		return nil, err
+	}
+	m.Refusals.update(pins)
+	return pins, k.remember(m)
 }

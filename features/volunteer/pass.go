@@ -91,8 +91,11 @@ func (k *Keeper) read(ctx context.Context, found listname.Found, root cid.Cid) e
 	if root == k.last.root && len(k.last.list.Unread) == 0 {
 		return nil
 	}
+
+	self, _ := k.members.Authority().Member(k.members.ID())
+	k.budget.renew(self.Lent)
 	list, err := k.lists.Read(ctx, root)
-	if err != nil {
+	if err := cmp.Or(k.budget.check(), err); err != nil {
 		return err
 	}
 	if list.Export.Cluster != found.Cluster {
@@ -116,7 +119,7 @@ func (k *Keeper) read(ctx context.Context, found listname.Found, root cid.Cid) e
 // newerList instead if the publisher names one.
 func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wantsNewest bool) error {
 	now := k.members.Now()
-	pins, err := k.pins(ctx)
+	pins, err := k.noteRefusals(ctx)
 	if err != nil {
 		return err
 	}
@@ -148,7 +151,7 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 
 	// Only the publisher knows which units can go without leaving a gap.
 	chosen := choose(o, needs{})
-	needsAdvice := (space != k.last.space || dropsUnits(o, chosen)) && now.Sub(k.last.checkIn.last) >= time.Hour
+	needsAdvice := (space != k.last.space || p.dropsUnits(chosen)) && now.Sub(k.last.checkIn.last) >= time.Hour
 	hasNews := k.last.checkIn.failures == 0 && m.Standing.hasNews(o)
 	if needsAdvice || hasNews || k.last.checkIn.isDue(now) {
 		visit := checkIn{
@@ -197,15 +200,6 @@ func (k *Keeper) fetchRoots(ctx context.Context, roots []cid.Cid, bytes uint64) 
 		}
 		bytes = less(bytes, uint64(len(nd.RawData())))
 	}
-}
-
-func dropsUnits(o offer, chosen bitset) bool {
-	for i, c := range o.units {
-		if c.pinned && !chosen.has(i) {
-			return true
-		}
-	}
-	return false
 }
 
 // commit carries out a plan, and saves m. A pin that somebody has removed meanwhile stays removed.

@@ -27,7 +27,8 @@ const (
 //  2. manifests and index parts, as far as they fit into a tenth together with the list;
 //  3. as much for units as they take now;
 //  4. the other former pins, the newest first;
-//  5. further units.
+//  5. further units;
+//  6. what has arrived of units that no longer fit.
 type plan struct {
 	*inventory
 	template pinset.Pin
@@ -230,6 +231,41 @@ func (p *plan) keepUnits(chosen bitset) {
 			p.keepFormer(f)
 		}
 	}
+
+	p.keepOutgrown(chosen)
+}
+
+// keepOutgrown keeps what has arrived of the units that were not chosen, while nothing else needs
+// the space. Otherwise a new version that is too large would delete the good ones.
+func (p *plan) keepOutgrown(chosen bitset) {
+	for i, u := range p.units {
+		if chosen.has(i) || u.presentCost > p.free {
+			continue
+		}
+		p.free -= u.presentCost
+		for _, e := range u.present {
+			p.keepEntry(e, u.place)
+		}
+	}
+}
+
+// dropsUnits reports whether a choice leaves no room for a unit that the volunteer has.
+func (p *plan) dropsUnits(chosen bitset) bool {
+	free := p.free
+	for i := range chosen.all() {
+		free = less(free, p.units[i].size)
+	}
+
+	for i, u := range p.units {
+		if !u.pinned || chosen.has(i) {
+			continue
+		}
+		if len(u.present) == 0 || u.presentCost > free {
+			return true
+		}
+		free -= u.presentCost
+	}
+	return false
 }
 
 func (p *plan) keepEntry(e exportdag.Entry, place pinset.Place) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/internal/remnant"
 	"github.com/pinfold/pinfold/pinset"
@@ -250,4 +251,34 @@ func TestManifestsAndThenIndexPartsGetATenth(t *testing.T) {
 	if names["manifest"] != 1 || names["index"] != 2 {
 		t.Errorf("pins: %v, want the manifest and two index parts", names)
 	}
+}
+
+func TestVersionsThatAreTooLargeDeleteNothing(t *testing.T) {
+	h := newHelper(t, 30)
+	h.pass(h.list(0, 30, 0), false, pinCount{listed: 30})
+
+	grown := h.list(0, 30, 0, 1)
+	for i := range grown.Units {
+		grown.Units[i].Size = 2 * h.space
+		grown.Entries[i][1].Size = 2 * h.space
+	}
+	h.pass(grown, false, pinCount{listed: 30})
+	h.pass(grown, false, pinCount{listed: 30})
+}
+
+func TestLostPinsAreNoRefusals(t *testing.T) {
+	h := newHelper(t, 5)
+	list := h.list(0, 5, 0)
+	h.pass(list, false, pinCount{listed: 5})
+
+	clear(h.pins)
+	err := h.memory.Refusals.forgetVanished(h.pins, func(yield func(history.Removed, error) bool) {
+		byHand := pinset.Pin{CID: list.Entries[0][0].CID}
+		expired := pinset.Pin{CID: list.Entries[1][0].CID, ExpireAt: h.now}
+		_ = yield(history.Removed{Pin: byHand}, nil) && yield(history.Removed{Pin: expired}, nil)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.pass(list, false, pinCount{listed: 4})
 }

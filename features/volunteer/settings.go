@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"iter"
 	"maps"
 	"os"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/rules"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/internal/listname"
@@ -122,7 +124,7 @@ func (m memory) every() time.Duration {
 }
 
 // refusals finds the items that a person has removed. A pass only lets pins expire, so any other
-// pin that goes was removed by a person. The keys of both maps come from keyOf.
+// removal is that of a person. The keys of both maps come from keyOf.
 type refusals struct {
 	Kept    map[string]keptPin       `json:"kept,omitempty"`
 	Removed map[string]pinset.ItemID `json:"removed,omitempty"`
@@ -131,6 +133,33 @@ type refusals struct {
 type keptPin struct {
 	Item    pinset.ItemID `json:"item"` // in the archive
 	Expires bool          `json:"expires,omitempty"`
+}
+
+// forgetVanished forgets the pins that have gone although nobody has removed them. That happens
+// when the state is lost, or when it or the volunteer's file comes from a backup.
+func (r *refusals) forgetVanished(pins map[string]pinset.Pin, removals iter.Seq2[history.Removed, error]) error {
+	vanished := map[string]bool{}
+	for key, kept := range r.Kept {
+		if _, exists := pins[key]; !exists && !kept.Expires {
+			vanished[key] = true
+		}
+	}
+	if len(vanished) == 0 {
+		return nil
+	}
+
+	for removal, err := range removals {
+		if err != nil {
+			return err
+		}
+		if removal.Pin.ExpireAt.IsZero() {
+			delete(vanished, keyOf(removal.Pin.CID))
+		}
+	}
+
+	r.Kept = maps.Clone(r.Kept)
+	maps.DeleteFunc(r.Kept, func(key string, _ keptPin) bool { return vanished[key] })
+	return nil
 }
 
 // update compares the pins with those after the last pass, and returns the refused items.
