@@ -95,6 +95,7 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 		}
 	}
 
+	sizes := wholeSizes(lines)
 	cut := map[pinset.Place][]Entry{} // split pins keep their earlier remnants for a while
 	for _, l := range lines {
 		if pinset.IsDerivedOwner(l.owner) {
@@ -102,6 +103,7 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 		}
 		switch {
 		case l.form == pinset.FormWhole:
+			l.entry.Size = cmp.Or(l.entry.Size, sizes[l.dag()])
 			g.add(l.place, l.entry)
 		case l.hasManifest():
 			g.addParts(l, manifests[l.entry.Manifest])
@@ -118,6 +120,25 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 		nameRemnants(entries, slices.Concat(entries, cut[place]))
 	}
 	return g, nil
+}
+
+type dagKey struct {
+	root cid.Cid
+	mode pinset.Mode
+}
+
+func (l Line) dag() dagKey { return dagKey{pinset.V1(l.entry.CID), l.entry.Mode} }
+
+// wholeSizes returns the sizes of the whole pins. Of several pins with the same data, such as an
+// added file and a row of a list, only one may have the size.
+func wholeSizes(lines []Line) map[dagKey]uint64 {
+	sizes := map[dagKey]uint64{}
+	for _, l := range lines {
+		if l.form == pinset.FormWhole && l.entry.Size > 0 {
+			sizes[l.dag()] = l.entry.Size
+		}
+	}
+	return sizes
 }
 
 func errTooLong() error {
