@@ -176,10 +176,13 @@ type HoldingReport struct {
 	NotFound         []cid.Cid // missing pins for which this peer has searched in vain
 	NoNetwork        []cid.Cid // those of NotFound whose search could not reach the public IPFS network
 	RefusedItems     uint64    // number of pins that this peer refuses (StatusRefused)
-	Refused          []cid.Cid // missing pins for which this peer has no space
-	RefusedTemporary []cid.Cid // temporary copies for which this peer has no space
+	Refused          []cid.Cid // missing pins that this peer refuses
+	RefusedTemporary []cid.Cid // temporary copies that this peer refuses
 	Temporary        []cid.Cid // temporary copies that this peer holds
 	DiskAway         bool      // whether the IPFS node or its disk does not work
+
+	// Reasons says why pins are missing or refused. It leaves out those that have ReasonQueued.
+	Reasons map[cid.Cid]Reason
 }
 
 // Usage describes how much of this peer's IPFS node the cluster uses.

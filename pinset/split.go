@@ -170,6 +170,8 @@ type SplitStatus struct {
 
 	OneHousehold bool `json:"one_household,omitempty"` // whether the loss of one household would lose a part or a stripe
 
+	Shortage Reason `json:"-"` // why too few members may hold a part
+
 	Each []PartCopies `json:"-"` // all parts, in no particular order
 
 	// Thin contains the parts that have too few copies or none online, with their number of
@@ -182,7 +184,18 @@ type PartGap struct {
 	CID     cid.Cid
 	Remnant cid.Cid // its largest remnant; undefined if not even its first block was found
 
-	Refusers []peer.ID // holders that have no space to search for the rest; nil if one of the holders searches
+	Refusers []peer.ID // holders that refuse to search for the rest; nil if one of the holders searches
+	Reasons  []Reason  // one for each of the Refusers
+}
+
+// WhyRefusesGap returns the reason of one of the RefusersOfGaps.
+func (a *SplitStatus) WhyRefusesGap(id peer.ID) Reason {
+	for _, gap := range a.Lacking {
+		if i := slices.Index(gap.Refusers, id); i >= 0 {
+			return gap.Reasons[i]
+		}
+	}
+	return NoReason
 }
 
 // RefusersOfGaps returns the Refusers of all gaps, sorted.
@@ -199,9 +212,10 @@ type SplitShare struct {
 	Peer    peer.ID `json:"peer"`
 	Name    string  `json:"name"`
 	Held    uint64  `json:"held"`
-	Missing uint64  `json:"missing"` // parts that the member should hold and has not reported yet, without the refused ones
-	Refused uint64  `json:"refused"` // parts that the member should hold, but has no space for
-	Awaited bool    `json:"-"`       // whether the member is a named or drawn holder of a missing part
+	Missing uint64  `json:"missing"`          // parts that the member should hold and has not reported yet, without the refused ones
+	Refused uint64  `json:"refused"`          // parts that the member should hold, but refuses
+	Reason  Reason  `json:"reason,omitempty"` // why the member lacks parts
+	Awaited bool    `json:"-"`                // whether the member is a named or drawn holder of a missing part
 	Offline bool    `json:"offline,omitempty"`
 	Sole    bool    `json:"sole,omitempty"` // whether some data would be lost without the member
 

@@ -80,7 +80,8 @@ type Local struct {
 	Size      uint64    `json:"size,omitempty"` // size in bytes, with repeated blocks counted once; 0 if not known
 	Attempts  int       `json:"attempt_count"`  // number of failed attempts since the last success
 	Retry     time.Time `json:"retry_at,omitzero"`
-	Error     string    `json:"error"`               // reason why the peer has failed, refuses the pin, or waits
+	Reason    Reason    `json:"reason,omitempty"`    // why the copy is missing or temporary
+	Error     string    `json:"error"`               // details of why the peer has failed, refuses the pin, or waits
 	Temporary bool      `json:"temporary,omitempty"` // whether the peer holds the CID only until the assigned members have their copies
 	External  bool      `json:"external,omitempty"`  // whether the owner of the IPFS node has pinned the CID, which counts as a copy
 
@@ -109,6 +110,7 @@ type Summary struct {
 	Copies     int          `json:"copies"`                 // number of members that hold the CID
 	Short      int          `json:"short"`                  // number of missing copies
 	Reason     string       `json:"short_reason,omitempty"` // why the assigned members cannot hold enough copies, or ""
+	Shortage   Reason       `json:"reason,omitempty"`       // why too few members may hold the CID
 	Split      *SplitStatus `json:"split,omitempty"`        // copies of the parts, if a pin of the CID is split
 	Had        bool         `json:"had,omitempty"`          // only set if there is no copy: whether a member has ever had all the data
 	Since      time.Time    `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
@@ -207,6 +209,7 @@ type QueueItem struct {
 	Left      time.Duration `json:"left,omitempty"` // estimated remaining time in nanoseconds, 0 if not known
 	Attempts  int           `json:"attempts"`       // number of failed attempts since the last success
 	Retry     time.Time     `json:"retry_at,omitzero"`
+	Reason    Reason        `json:"reason,omitempty"` // why the copy is missing or temporary
 	Error     string        `json:"error,omitempty"`
 	Temporary bool          `json:"temporary,omitempty"` // whether the copy is kept only until enough other members have one
 }

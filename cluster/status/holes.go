@@ -86,6 +86,7 @@ func (k *keptParts) addIncomplete(p piece, remnants []pinset.Summary) {
 	for _, h := range p.Holdings {
 		if h.Status == pinset.StatusRefused && !isSearching {
 			gap.Refusers = append(gap.Refusers, h.Peer)
+			gap.Reasons = append(gap.Reasons, h.Reason)
 		}
 	}
 

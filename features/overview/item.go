@@ -43,11 +43,11 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 
 		switch {
 		case isOffline && (isPinned || slices.Contains(c.absentHolders, h.Peer)):
-			unreachable = append(unreachable, MissingCopy{Cause: CauseOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen})
+			unreachable = append(unreachable, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen})
 		case isPinned:
 			online++
 		case h.Assigned || h.Status == pinset.StatusPinning:
-			m := MissingCopy{Cause: CauseOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen}
+			m := MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen}
 			if !isOffline {
 				m = missingCopy(h, c)
 			}
@@ -70,7 +70,7 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 	}
 
 	if s.Short > len(it.Missing)+len(c.absentHolders) {
-		it.Missing = append(it.Missing, MissingCopy{Cause: CauseTooFew})
+		it.Missing = append(it.Missing, MissingCopy{Cause: CauseTooFew, Reason: cmp.Or(s.Shortage, pinset.ReasonTooFewMembers)})
 	}
 	has := func(cause Cause) bool {
 		return slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == cause })
@@ -114,9 +114,9 @@ func copiesOnline(s pinset.Summary, c circumstances) int {
 // missingCopy returns why a member that is online does not have an item.
 func missingCopy(h pinset.Holding, c circumstances) MissingCopy {
 	if c.diskAway[h.Peer] {
-		return MissingCopy{Cause: CauseDiskAway, Peer: h.Peer, Name: h.Name}
+		return MissingCopy{Cause: CauseDiskAway, Reason: h.Reason, Peer: h.Peer, Name: h.Name}
 	}
-	m := MissingCopy{Cause: CauseUnconfirmed, Peer: h.Peer, Name: h.Name, Since: h.Since, Error: h.Error, Progress: h.Progress}
+	m := MissingCopy{Cause: CauseUnconfirmed, Reason: h.Reason, Peer: h.Peer, Name: h.Name, Since: h.Since, Error: h.Error, Progress: h.Progress}
 	m.Left = pinset.TimeLeft(h.Size, h.Progress.Bytes, h.Rate)
 	if h.Retry.After(c.now) { // a time in the past means that the member is already trying again
 		m.Retry = h.Retry

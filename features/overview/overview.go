@@ -242,9 +242,12 @@ func (t *tally) addObstacles(it Item) {
 			continue
 		case CauseNoProvider: // nobody has the data, so list this once and not for each member
 			m.Peer, m.Name = "", ""
+			if m.Reason == pinset.ReasonSearching || m.Reason == pinset.ReasonNoNetwork {
+				m.Reason = pinset.ReasonNotFound
+			}
 		}
 
-		i := slices.IndexFunc(t.Obstacles, func(o Obstacle) bool { return o.Cause == m.Cause && o.Peer == m.Peer })
+		i := slices.IndexFunc(t.Obstacles, func(o Obstacle) bool { return o.Cause == m.Cause && o.Reason == m.Reason && o.Peer == m.Peer })
 		if i < 0 {
 			i, m.Progress, m.Left = len(t.Obstacles), pinset.Progress{}, 0
 			t.Obstacles = append(t.Obstacles, Obstacle{MissingCopy: m})
@@ -295,7 +298,7 @@ func (t *tally) finish(isolated bool) {
 	t.Coded, t.MembersNeeded = t.worst.coded, t.worst.members
 	slices.SortFunc(t.NeedAt, func(a, b SpaceNeed) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Peer, b.Peer)) })
 	slices.SortFunc(t.Obstacles, func(a, b Obstacle) int {
-		return cmp.Or(cmp.Compare(b.Items, a.Items), cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Peer, b.Peer))
+		return cmp.Or(cmp.Compare(b.Items, a.Items), cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Peer, b.Peer))
 	})
 	slices.SortFunc(t.Fetching, func(a, b Item) int { // oldest first, so that a new fetch does not move the others in the list
 		return cmp.Or(a.Missing[0].Since.Compare(b.Missing[0].Since), pinset.CompareCIDs(a.Pin.CID, b.Pin.CID))

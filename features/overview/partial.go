@@ -47,7 +47,7 @@ func (it *incomplete) splitItem(now circumstances, all memberFetches) Item {
 	out := newSplitItem(it.Existing(), max(it.Remnant.Size, 1), now, all)
 	out.Copies, out.Online = 0, 0
 	if it.Had && out.State != ItemLost && len(it.Split.RefusersOfGaps()) == 0 { // the gaps are losses
-		out.State, out.Missing = ItemFailed, []MissingCopy{{Cause: CauseNoProvider}}
+		out.State, out.Missing = ItemFailed, []MissingCopy{{Cause: CauseNoProvider, Reason: pinset.ReasonNotFound}}
 	}
 	if out.State != ItemSafe {
 		return out
@@ -57,7 +57,7 @@ func (it *incomplete) splitItem(now circumstances, all memberFetches) Item {
 	out.State = ItemPartial
 	for _, id := range it.Split.RefusersOfGaps() {
 		out.State = ItemShort
-		out.Missing = append(out.Missing, MissingCopy{Cause: CauseFull, Peer: id, Name: now.name(id)})
+		out.Missing = append(out.Missing, MissingCopy{Cause: CauseFull, Reason: it.Split.WhyRefusesGap(id), Peer: id, Name: now.name(id)})
 	}
 	return out
 }

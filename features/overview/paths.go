@@ -31,7 +31,7 @@ func (sv *Surveyor) inspectPath(ctx context.Context, it *incomplete, offline map
 // rowItem returns the state of a row.
 func (it *incomplete) rowItem(now circumstances, all memberFetches) Item {
 	if it.Path.Wrong != "" {
-		return Item{State: ItemFailed, Want: it.Short, Missing: []MissingCopy{{Cause: CauseNoProvider, Error: it.Path.Wrong}}}
+		return Item{State: ItemFailed, Want: it.Short, Missing: []MissingCopy{{Cause: CauseNoProvider, Reason: pinset.ReasonWrongPath, Error: it.Path.Wrong}}}
 	}
 	if len(it.path) == 0 {
 		return Item{State: ItemWaiting, Want: it.Short}

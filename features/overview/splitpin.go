@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -28,7 +29,7 @@ func newSplitItem(s pinset.Summary, size uint64, c circumstances, fetches member
 			it.Holders = append(it.Holders, m.Peer)
 		}
 		if lastSeen, isOffline := c.offline[m.Peer]; isOffline && a.Complete && m.Held+m.Missing > 0 {
-			offline = append(offline, MissingCopy{Cause: CauseOffline, Peer: m.Peer, Name: m.Name, Since: lastSeen})
+			offline = append(offline, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: m.Peer, Name: m.Name, Since: lastSeen})
 		}
 	}
 
@@ -36,7 +37,7 @@ func newSplitItem(s pinset.Summary, size uint64, c circumstances, fetches member
 	isReadable := isWholeOnline || a.Complete && a.Unreachable == 0
 	for _, id := range a.Whole {
 		if !isReadable && !slices.ContainsFunc(offline, func(m MissingCopy) bool { return m.Peer == id }) {
-			offline = append(offline, MissingCopy{Cause: CauseOffline, Peer: id, Name: c.name(id), Since: c.offline[id]})
+			offline = append(offline, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: c.name(id), Since: c.offline[id]})
 		}
 	}
 
@@ -54,14 +55,14 @@ func newSplitItem(s pinset.Summary, size uint64, c circumstances, fetches member
 	case !isReadable && noProvider:
 		it.State = ItemFailed
 	case !a.Complete:
-		it.State, it.Missing = ItemWaiting, append([]MissingCopy{{Cause: CauseUnfinished}}, it.Missing...)
+		it.State, it.Missing = ItemWaiting, append([]MissingCopy{{Cause: CauseUnfinished, Reason: pinset.ReasonUnfinished}}, it.Missing...)
 		return it
 	case slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseFetching }):
 		it.State = ItemFetching
 	case slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return comesLater(m, c.now) }):
 		it.State = ItemWaiting
 	case len(it.Missing) == 0:
-		it.State, it.Missing = ItemShort, []MissingCopy{{Cause: CauseTooFew}}
+		it.State, it.Missing = ItemShort, []MissingCopy{{Cause: CauseTooFew, Reason: cmp.Or(s.Shortage, pinset.ReasonTooFewMembers)}}
 	default:
 		it.State = ItemShort
 	}
@@ -80,11 +81,11 @@ func missingShares(a *pinset.SplitStatus, size uint64, c circumstances, fetches 
 		lastSeen, isOffline := c.offline[m.Peer]
 		switch {
 		case m.Missing > 0 && isOffline:
-			causes[m.Peer] = MissingCopy{Cause: CauseOffline, Peer: m.Peer, Name: m.Name, Since: lastSeen}
+			causes[m.Peer] = MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: m.Peer, Name: m.Name, Since: lastSeen}
 		case m.Missing > 0:
-			causes[m.Peer] = missingCopy(pinset.Holding{Peer: m.Peer, Name: m.Name}, c)
+			causes[m.Peer] = missingCopy(pinset.Holding{Peer: m.Peer, Name: m.Name, Local: pinset.Local{Reason: m.Reason}}, c)
 		case m.Refused > 0 && a.Short > 0:
-			causes[m.Peer] = MissingCopy{Cause: CauseFull, Peer: m.Peer, Name: m.Name}
+			causes[m.Peer] = MissingCopy{Cause: CauseFull, Reason: m.Reason, Peer: m.Peer, Name: m.Name}
 		}
 	}
 

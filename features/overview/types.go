@@ -51,7 +51,7 @@ func ItemStates() []ItemState {
 	return []ItemState{ItemSafe, ItemIncomplete, ItemPartial, ItemFetching, ItemWaiting, ItemShort, ItemFailed, ItemLost}
 }
 
-// Cause is the reason why a copy is missing.
+// Cause is the class of a missing copy, from which the state of its item follows. People read its pinset.Reason.
 type Cause string
 
 const (
@@ -61,7 +61,7 @@ const (
 	CausePaused      Cause = "paused"      // fetching is paused, or allowed only at certain hours
 	CauseOffline     Cause = "offline"     // the member is offline
 	CauseDiskAway    Cause = "disk_away"   // the member's IPFS node or its disk does not work
-	CauseFull        Cause = "full"        // the member has no disk space left
+	CauseFull        Cause = "full"        // the member refuses the copy
 	CauseNoProvider  Cause = "no_provider" // no IPFS node that is online has the data
 	CauseNoNetwork   Cause = "no_network"  // no member has ever had the data, and this one cannot reach the public IPFS network to search for it
 	CauseError       Cause = "error"       // the member's IPFS node reports an error
@@ -72,7 +72,8 @@ const (
 // MissingCopy describes a copy that a member should have but does not have.
 type MissingCopy struct {
 	Cause    Cause           `json:"cause"`
-	Peer     peer.ID         `json:"peer,omitempty"` // member that should make the copy, or that has one but is offline; "" for CauseTooFew
+	Reason   pinset.Reason   `json:"reason,omitempty"` // the exact reason, as the member or the allocation has given it
+	Peer     peer.ID         `json:"peer,omitempty"`   // member that should make the copy, or that has one but is offline; "" for CauseTooFew
 	Name     string          `json:"peername,omitempty"`
 	Since    time.Time       `json:"since,omitzero"` // when the member went offline, or when the problem began
 	Retry    time.Time       `json:"retry_at,omitzero"`
