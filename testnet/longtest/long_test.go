@@ -218,6 +218,7 @@ func (r *run) writeProfiles(when string) {
 	r.must(err)
 	for _, p := range r.net.Peers {
 		r.must(p.WriteProfiles(ctx, filepath.Join(dir, p.Name+"-"+when)))
+		r.must(os.WriteFile(filepath.Join(dir, p.Name+"-"+when+".files"), []byte(strings.Join(openFiles(p), "\n")+"\n"), 0o644))
 	}
 }
 

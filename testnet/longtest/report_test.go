@@ -132,7 +132,7 @@ func TestRulesFindLeaks(t *testing.T) {
 		"growth in the warm-up": {func(m float64) float64 { return 100 + 10*min(m, 20) }, 0},
 		"peaks during faults":   {func(m float64) float64 { return 100 + 50*float64(int(m)%10/9) }, 0},
 		"slow leak":             {func(m float64) float64 { return 100 + m/4 }, 2},
-		"fast leak":             {func(m float64) float64 { return 100 + m }, 4},
+		"fast leak":             {func(m float64) float64 { return 100 + m }, 5},
 		"missing metrics":       {func(float64) float64 { return 0 }, len(quantities)},
 	} {
 		var s series

@@ -31,7 +31,8 @@ type quantity struct {
 var quantities = []quantity{
 	{"pins", "pinfold_pins", "pins", 1, nil},
 	{"goroutines", "go_goroutines", "goroutines", 1, noTrend},
-	{"descriptors", "process_open_fds", "file descriptors", 1, noTrend},
+	{"descriptors", "descriptors", "file descriptors without tables", 1, noTrend},
+	{"all descriptors", "process_open_fds", "all file descriptors", 1, oneFifth},
 	{"heap", "go_gc_heap_live_bytes", "live heap, MB", 1e6, oneFifth},
 	{"resident", "process_resident_memory_bytes", "resident memory, MB", 1e6, oneFifth},
 }
@@ -64,6 +65,8 @@ func (r *run) sample(ctx context.Context) {
 			if err != nil {
 				continue // the peer is stopped; report checks that enough samples exist
 			}
+			values["descriptors"] = values["process_open_fds"] - float64(countTables(openFiles(p)))
+
 			line := fmt.Sprintf("%.0f,%s", r.clock().Seconds(), p.Name)
 			for _, q := range quantities {
 				line += fmt.Sprintf(",%.0f", values[q.metric])
