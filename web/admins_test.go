@@ -21,6 +21,9 @@ func TestOnlyAdminAppointsSecondOne(t *testing.T) {
 	b := open(t, a, "/", desktop)
 	b.sees("You are the only admin")
 	b.views("only-admin")
+	if text := b.text("main"); strings.Index(text, "Added last") > strings.Index(text, "You are the only admin") {
+		t.Errorf("a chore comes before the archive:\n%s", text)
+	}
 
 	b.choose("[name=admin]", "attic")
 	b.press("Make admin")

@@ -8,7 +8,9 @@ import (
 )
 
 func TestAskPlan(t *testing.T) {
-	b := open(t, harbourStreet(), "/web/plan", desktop)
+	b := open(t, harbourStreet(), "/web/members", desktop)
+	b.press("Plan")
+	b.await("document.readyState === 'complete' && document.querySelector('nav [aria-current=true]')?.innerText === 'Members'")
 	b.choose("select[name=who]", "Oma")
 	b.sees("537 items would get a new copy")
 	b.choose("select[name=does]", "hands")
