@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/save"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,6 +20,7 @@ import (
 func listTree(c *cli.Context, source *listfolder.Reader, from string) error {
 	l := save.Lister{Source: source, Recursive: c.Bool("recursive"), Sums: c.Bool("sha256"), List: source.ListEntry}
 	if !l.Sums { // ListEntry would also read the small files
+		c.Context = browse.Mark(c.Context, browse.Files)
 		l.List = func(ctx context.Context, path, _ string) iter.Seq2[api.Link, error] { return source.List(ctx, path) }
 	}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -54,6 +55,7 @@ func (c *Cluster) tree(ctx context.Context, p pinset.Pin) dagwalk.Tree {
 // A file that was moved or has come back does not count. Neither does one of a version that waits
 // for a merge, because nobody has deleted it.
 func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, path string) (DeletedFiles, error) {
+	ctx = browse.Mark(ctx, browse.Items)
 	versions, err := c.Versions(ctx, k, owner, 0)
 	if err != nil || len(versions) == 0 {
 		return DeletedFiles{Files: []DeletedFile{}}, err
@@ -118,7 +120,7 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 	contents := map[string]string{} // by the key of the version
 	for i, v := range versions {
 		row := FileVersion{Version: i + 1, Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
-		f, err := dagwalk.StatContent(ctx, c.fetcher.Reader(ctx, v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
+		f, err := dagwalk.StatContent(ctx, c.fetcher.Reader(browse.Mark(ctx, browse.Items), v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
 		isAbsent := pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing)
 		if err == nil {
 			row.File = new(api.NewLink(f.Link))

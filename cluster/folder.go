@@ -19,6 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -38,7 +39,7 @@ func NewFolders(c *Cluster) *Folders { return &Folders{cluster: c, browser: unix
 
 // ListFolder returns one page of a folder, or of a search in it. It reads as Cluster.Open does.
 func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Files))
 	defer cancel()
 	page, err := f.browser.Page(ctx, f.cluster.fetcher.Reader(ctx, q.CID), q.CID.String()+"/"+cleanPath(q.Path),
 		unixfs.PageQuery{Offset: q.Offset, Limit: cmp.Or(q.Limit, 100), At: q.At, Search: q.Search, SearchTime: cmp.Or(q.SearchTime, 5*time.Second)})

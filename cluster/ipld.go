@@ -17,6 +17,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/carfile"
 	"github.com/pinfold/pinfold/internal/dagblock"
 	"github.com/pinfold/pinfold/internal/unixfs"
@@ -148,7 +149,7 @@ func (c *Cluster) BlockLinks(ctx context.Context, path string) iter.Seq2[pinset.
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		nd, err := unixfs.Resolve(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
+		nd, err := unixfs.Resolve(ctx, c.fetcher.Reader(browse.Mark(ctx, browse.Files), rootOf(path)), path)
 		if err != nil {
 			yield(pinset.Link{}, err)
 			return

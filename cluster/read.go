@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,8 +34,9 @@ func (c *Cluster) NoteRead(path string) {
 }
 
 // List yields the entries of the directory at a path that starts with /ipfs/CID. It reads as
-// Open does, and continues after a missing block; see unixfs.List.
+// Open does, but does not wait for data without a copy online. It continues after a missing block; see unixfs.List.
 func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
+	ctx = browse.Mark(ctx, browse.Files)
 	path = c.dataPath(ctx, path)
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/fetch"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -109,7 +110,7 @@ func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Ver
 	for i := len(versions) - 1; i > 0 && ctx.Err() == nil; i-- {
 		ctx, cancel := context.WithTimeout(ctx, limit/2)
 		tree := func(v Version) dagwalk.Tree {
-			return dagwalk.Tree{DAG: fetcher.Reader(ctx, v.Pin.CID), Root: v.Pin.CID}
+			return dagwalk.Tree{DAG: fetcher.Reader(browse.Mark(ctx, browse.Items), v.Pin.CID), Root: v.Pin.CID}
 		}
 		if changes, err := dagwalk.Diff(ctx, tree(baseOf(versions, i)), tree(versions[i])); err == nil {
 			versions[i].Changes = &changes

@@ -19,6 +19,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/net/webdav"
 
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -203,6 +204,8 @@ func (s *Server) propfind(w http.ResponseWriter, r *http.Request, owner string) 
 	}
 
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the deadline was for the body; an error means that there is none
+
+	r = r.WithContext(browse.Mark(r.Context(), browse.Files))
 	e, err := s.find(r, owner)
 	if err != nil {
 		return err

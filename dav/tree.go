@@ -16,6 +16,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,8 +28,8 @@ const (
 	keptBlocks   = 100_000 // number of blocks whose kind and size stay in memory
 	parallelList = 64      // number of entries that a list reads at the same time
 
-	// missedTimeout is how long a list waits for a block that was missing before. An item that
-	// nobody has must not hold up each list of the top level.
+	// missedTimeout is how long a list waits for a block that was missing before. A damaged
+	// copy, which the status reports do not show yet, must not hold up each list.
 	missedTimeout = time.Second
 )
 
@@ -160,6 +161,9 @@ func (t *tree) list(ctx context.Context, parent entry) ([]entry, error) {
 		}
 	}
 
+	if parent.made != nil {
+		ctx = browse.Mark(ctx, browse.Items)
+	}
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(parallelList)
 	for _, i := range unread {

@@ -20,6 +20,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -202,6 +203,9 @@ func (s *Server) data(c *call) error {
 		return err
 	}
 
+	if c.params.flag("browse") || format == "list" && !entry.Defined() {
+		c.r = c.r.WithContext(browse.Mark(c.ctx(), browse.Files))
+	}
 	if !entry.Defined() {
 		at = c.existingReading(at)
 	}

@@ -145,6 +145,7 @@ var parameterDocs = map[string]string{
 	"GET /data/{path} format":          "raw for the bytes of a file, tar for a tar file, car for a CAR file of any data, list for the entries of a directory, links for the links in any block, or stat for the entry of the path itself",
 	"GET /data/{path} offset":          "number of bytes to skip at the beginning of a file",
 	"GET /data/{path} entry":           "CID that the list of its directory gave for the path; the peer then need not resolve the path, and a list also has the content of small files",
+	"GET /data/{path} browse":          "boolean: do not wait for data of which no copy is online. Lists never do",
 	"GET /data/{path} preview":         "boolean: do not count this as a read for the rules on demand",
 	"POST /folders/{cid} cid":          "CID of any version of the item",
 	"POST /folders/{cid} path":         "path of the folder inside the item",

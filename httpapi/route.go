@@ -66,7 +66,7 @@ func (s *Server) routes() []route {
 		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations},
 		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
-		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry"}, s.data},
+		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse"}, s.data},
 		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner"}, s.addToFolder},
 		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc},
 		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify},

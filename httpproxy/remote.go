@@ -16,6 +16,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -75,8 +76,13 @@ func (c *call) chooseSource(query url.Values) error {
 		c.resolved[arg], args[i] = to.Path, to.Path
 	}
 
+	ctx := c.ctx
+	if c.cmd.name == "ls" {
+		ctx = browse.Mark(ctx, browse.Files)
+	}
+
 	for _, arg := range args {
-		if c.remote = c.s.deps.Cluster.RemoteReader(c.ctx, arg); c.remote != nil {
+		if c.remote = c.s.deps.Cluster.RemoteReader(ctx, arg); c.remote != nil {
 			own := *c.cmd
 			own.forwarded = false
 			if !c.grant.Link { // linkRead checks the paths first

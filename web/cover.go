@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/thumbnail"
 	"github.com/pinfold/pinfold/pinset"
@@ -67,7 +68,7 @@ func (s *Server) makeCover(ctx context.Context, root string) ([]byte, error) {
 // blocks, because a listing reads all blocks of a large folder. Their links lead to files, to
 // folders, and to further blocks of the same folder.
 func (s *Server) firstPictures(ctx context.Context, root string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, previewTime)
+	ctx, cancel := context.WithTimeout(browse.Mark(ctx, browse.Files), previewTime)
 	defer cancel()
 
 	top, err := s.API.Stat(ctx, root)

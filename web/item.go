@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -134,7 +135,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 
 // isFolderWithin reports whether a CID is a folder whose first block arrives within the given time.
 func (s *Server) isFolderWithin(ctx context.Context, id cid.Cid, limit time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(browse.Mark(ctx, browse.Files), limit)
 	defer cancel()
 	l, err := s.API.Stat(ctx, id.String())
 	return err == nil && l.Dir

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/thumbnail"
 )
@@ -76,7 +77,7 @@ func (s *Server) picture(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) pictureFile(ctx context.Context, at string) (thumbnail.File, error) {
-	l, err := s.API.Stat(ctx, at)
+	l, err := s.API.Stat(browse.Mark(ctx, browse.Files), at)
 	open := func(offset int64) (io.ReadCloser, error) { return s.API.PreviewFrom(ctx, at, offset) }
 	return thumbnail.File{Key: l.CID, Size: l.Size, Open: open}, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/fileview"
 	"github.com/pinfold/pinfold/internal/zipfile"
 	"github.com/pinfold/pinfold/pinset"
@@ -37,7 +38,7 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	if hasNoData || it.Pin.IsPlaceholder() {
 		return &preview{Content: fileview.Content{Away: true}}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), previewTime)
+	ctx, cancel := context.WithTimeout(browse.Mark(r.Context(), browse.Files), previewTime)
 	defer cancel()
 
 	root, file, d := it.Pin.CID.String(), cleanPath(r.URL.Query().Get("file")), new(preview)

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -35,6 +36,7 @@ func (ft *Fetcher) Blocks() *Blocks { return ft.blocks }
 // IPFS node fetches only the blocks that no connected member has. If such a block does not
 // arrive in time, the error is KindNotFound. Only for a root that is not pinned, the service
 // waits until ctx ends. It does not wait at all for what the holders have searched for in vain.
+// If ctx marks a listing (see package browse), it does not wait for data without a copy online.
 func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
 	return unixfs.NewReader(parallelReads, ft.newReading(ctx, root).block)
 }
@@ -54,6 +56,8 @@ func (ft *Fetcher) newReading(ctx context.Context, root cid.Cid) *reading {
 		ft.ConnectForReading(ctx, root)
 		return ft.node.Reader(ctx)
 	})
+	r.isSkipped = sync.OnceValue(func() bool { return r.pinned && ft.listingSkips(ctx, root) })
+
 	own, _ := ft.nodeOf(ctx, ft.self) // after an error, the members can still send the data
 	r.linked = isLink(own)
 	return r
@@ -101,16 +105,47 @@ func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
 	return len(searchers) > 0 && !slices.ContainsFunc(searchers, isApart)
 }
 
+// listingSkips reports whether ctx marks a listing, and the status reports show no copy of a
+// pinned DAG online.
+func (ft *Fetcher) listingSkips(ctx context.Context, root cid.Cid) bool {
+	listed := browse.In(ctx)
+	if listed == browse.Nothing || ft.stripes.splitPins == nil {
+		return false
+	}
+	s, err := ft.stripes.splitPins.ReportedCopies(ctx, root)
+	if err != nil {
+		return false
+	}
+
+	connected := ft.members.Connected()
+	if len(connected) == 0 && len(ft.members.IDs()) > 1 && ft.members.Starting() {
+		return false // this peer does not know yet who is online
+	}
+
+	switch {
+	case s.Split != nil:
+		return s.Split.Online == 0 || s.Split.Gaps > 0
+	case s.Copies > 0:
+		return !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool {
+			return h.Status == pinset.StatusPinned && (h.Peer == ft.self || connected[h.Peer])
+		})
+	}
+
+	wasSearched := slices.ContainsFunc(ft.members.IDs(), func(id peer.ID) bool { return ft.reports.HasNotFound(root, id) })
+	return s.Had || wasSearched || listed == browse.Items
+}
+
 // reading is one read of a DAG.
 type reading struct {
-	ft       *Fetcher
-	root     cid.Cid
-	pinned   bool
-	linked   bool                   // whether the IPFS node is another cluster
-	searches bool                   // whether the read also waits for what the holders have searched for in vain
-	network  func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
-	onFetch  func(bytes int) error  // can be nil
-	missed   atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
+	ft        *Fetcher
+	root      cid.Cid
+	pinned    bool
+	linked    bool                   // whether the IPFS node is another cluster
+	searches  bool                   // whether the read also waits for what the holders have searched for in vain
+	network   func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
+	isSkipped func() bool            // see listingSkips
+	onFetch   func(bytes int) error  // can be nil
+	missed    atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
 }
 
 func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
@@ -147,7 +182,7 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 		case f := <-results:
 			return f.data, f.err
 		case <-unanswered:
-			if r.pinned && !r.linked && !r.searches && r.ft.wasSearchedInVain(ctx, r.root) {
+			if r.pinned && !r.linked && !r.searches && (r.isSkipped() || r.ft.wasSearchedInVain(ctx, r.root)) {
 				return nil, r.ft.errMissing(k) // further searches are the job of package tracker
 			}
 			unanswered, giveUp = nil, r.timeout(k)
@@ -221,7 +256,7 @@ func (r *reading) timeout(k cid.Cid) <-chan time.Time {
 		return nil
 	case !r.pinned:
 		return time.After(unpinnedTimeout)
-	case !r.linked && time.Since(time.Unix(0, r.ft.gaveUp.Load())) < time.Minute:
+	case r.isSkipped(), !r.linked && time.Since(time.Unix(0, r.ft.gaveUp.Load())) < time.Minute:
 		return time.After(shortTimeout)
 	}
 	return time.After(pinnedTimeout)

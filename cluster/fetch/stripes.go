@@ -27,6 +27,7 @@ type SplitPins interface {
 	SplitPins(ctx context.Context) ([]pinset.Pin, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
 	LacksOnlyHoles(ctx context.Context, parent pinset.Pin) bool
+	ReportedCopies(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 }
 
 // SetSplitPins lets the Fetcher rebuild shards. It must be called before the first copy or read.

@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -112,7 +113,11 @@ func (c *Client) ReadEntry(ctx context.Context, path, id string, offset int64) (
 
 // Stat describes a file, directory or symbolic link.
 func (c *Client) Stat(ctx context.Context, path string) (l api.Link, err error) {
-	err = c.doJSON(ctx, request{method: http.MethodGet, path: "/data/" + escapePath(path), query: url.Values{"format": {"stat"}}}, &l)
+	query := url.Values{"format": {"stat"}}
+	if browse.In(ctx) != browse.Nothing {
+		query.Set("browse", "true")
+	}
+	err = c.doJSON(ctx, request{method: http.MethodGet, path: "/data/" + escapePath(path), query: query}, &l)
 	return l, err
 }
 

@@ -72,6 +72,7 @@ func TestTestsDoNotSleep(t *testing.T) {
 var contextValues = map[string]string{
 	"gateway/access.go":              "who visits the gateway, which passes through boxo's handler",
 	"httpapi/api/endpoint.go":        "the caller of a request",
+	"internal/browse/browse.go":      "how long the reads of a request may wait, like its deadline",
 	"internal/httpserver/reverse.go": "the reverse proxy through which a request has come",
 	"internal/httpserver/rules.go":   "what the caller of a request may do without a token",
 	"internal/kuborpc/path.go":       "the linked clusters through which a request has come",
