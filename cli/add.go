@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"maps"
@@ -9,9 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/pinset"
@@ -30,6 +33,8 @@ func addCommand() *cli.Command {
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
 			&cli.StringFlag{Name: "to", Usage: "put the files into the folder `NAME[/PATH]`, as a new version of that item; overwrites nothing"},
 			&cli.BoolFlag{Name: "new-version", Usage: "make a new version without asking, even if another member or folder has used the name"},
+			&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies; the same as --wait alone) or pinned:N (N copies)"},
+			durationFlag("wait-timeout", time.Hour, "with --wait, give up after this `TIME`, as in 10m"),
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			&cli.BoolFlag{Name: "quieter", Aliases: []string{"Q"}, Usage: "print only the last CID"},
 			&cli.BoolFlag{Name: "no-progress", Usage: "do not show a progress bar"},
@@ -74,6 +79,11 @@ func (p *patterns) Set(text string) error {
 func ignorePatterns(c *cli.Context) []string { return *c.Generic("ignore").(*patterns) }
 
 func add(c *cli.Context) error {
+	copies, err := newCopyWait(c)
+	if err != nil {
+		return err
+	}
+
 	ins, err := scanInputs(c)
 	if err != nil {
 		return err
@@ -84,7 +94,7 @@ func add(c *cli.Context) error {
 		return err
 	}
 	if c.IsSet("to") {
-		return addToFolder(c, running, ins)
+		return addToFolder(c, running, ins, copies)
 	}
 
 	options, err := pinOptions(c, running)
@@ -104,13 +114,14 @@ func add(c *cli.Context) error {
 	}
 
 	var splitPins addedSplitPins
-	if err := printAdded(c, api.Filter(uploadAll(c, running, uploads), splitPins.note), ins.total(), options); err != nil {
+	added := api.Filter(uploadAll(c, running, uploads), copies.note)
+	if err := printAdded(c, api.Filter(added, splitPins.note), ins.total(), options); err != nil {
 		return err
 	}
 
 	err = ins.printSummary(c)
 	splitPins.print(c, running)
-	return err
+	return cmp.Or(copies.await(c, running), err)
 }
 
 func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, options url.Values) error {
@@ -222,7 +233,7 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 		return in, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
 	}
 	if info.IsDir() && !c.Bool("recursive") {
-		return in, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", arg)
+		return in, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", datadir.ShellWord(arg))
 	}
 	if in.path, err = filepath.Abs(arg); err != nil {
 		return in, err

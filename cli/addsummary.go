@@ -66,7 +66,7 @@ func (ins inputs) printSummary(c *cli.Context) error {
 
 func unreadableError(omitted []folder.Omission) error {
 	if len(omitted) > 0 && omitted[0].Reason == folder.Unreadable {
-		return pinset.Invalid("%s could not be read; everything else was stored", count(omitted[0].Count, "item"))
+		return pinset.Invalid("%s could not be read; everything else was stored", count(omitted[0].Count, "path"))
 	}
 	return nil
 }

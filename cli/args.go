@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -8,6 +9,9 @@ import (
 
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// waitState matches the values of --wait, which is the only flag whose value is optional.
+var waitState = regexp.MustCompile(`^(accepted|pinned|seen)($|[:,])`)
 
 // reorderFlags moves all flags in front of the other arguments, as urfave/cli needs them.
 func reorderFlags(a *cli.App, args []string) []string {
@@ -38,6 +42,11 @@ func reorderFlags(a *cli.App, args []string) []string {
 		shared := findFlag(a.Flags, word)
 		if len(path) == 0 || (findFlag(command.Flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
 			owner, into = a.Flags, &global
+		}
+
+		hasState := len(rest) > 0 && waitState.MatchString(rest[0])
+		if word == "--wait" && takesValue(owner, word) && !hasState {
+			word = "--wait=pinned"
 		}
 
 		*into = append(*into, word)

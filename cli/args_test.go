@@ -27,7 +27,10 @@ func TestFlagsWorkAfterArguments(t *testing.T) {
 		{"pinfold pin rm add", "pinfold pin rm add"},
 		{"pinfold status --no-such CID", "pinfold status --no-such CID"},
 		{"pinfold join --give 500GB INVITE", "pinfold join --give 500GB INVITE"},
-		{"pinfold pin add CID --wait", "pinfold pin add --wait"}, // urfave/cli then reports that the value is missing
+		{"pinfold pin add CID --wait", "pinfold pin add --wait=pinned CID"},
+		{"pinfold add --wait pinned.txt", "pinfold add --wait=pinned pinned.txt"},
+		{"pinfold add file --wait pinned:2", "pinfold add --wait pinned:2 file"},
+		{"pinfold pin add CID --name", "pinfold pin add --name"}, // urfave/cli then reports that the value is missing
 		{"pinfold pin add CID --dir", "pinfold --dir"},
 	} {
 		if got := strings.Join(reorderFlags(a, strings.Fields(tc.in)), " "); got != tc.want {

@@ -34,7 +34,7 @@ func TestAuditExitCode(t *testing.T) {
 			var out, errs bytes.Buffer
 			args := append([]string{"pinfold", "--dir", t.TempDir(), "--api", strings.TrimPrefix(srv.URL, "http://")}, flags...)
 			code := Run(t.Context(), append(args, "audit", "--since", "12h"), Streams{In: strings.NewReader(""), Out: &out, Err: &errs})
-			if code != tc.code || !strings.Contains(out.String(), "bob") || (code == 1) != strings.Contains(errs.String(), "found problems at 1 of 1 member: reported pins are missing, or a check failed") {
+			if code != tc.code || !strings.Contains(out.String(), "bob") || (code == 1) != strings.Contains(errs.String(), "found problems at 1 of 1 member: reported items are missing, or a check failed") {
 				t.Errorf("%s %q: exit code %d, want %d\n%s%s", name, flags, code, tc.code, &out, &errs)
 			}
 		}

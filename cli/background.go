@@ -148,7 +148,7 @@ func startProcess(c *cli.Context, options daemon.Options) error {
 // startError quotes what pinfold has written to its log since that had the given content.
 func startError(dir datadir.Dir, logged []byte) *pinset.Error {
 	log, _ := os.ReadFile(dir.Home().Log())
-	return pinset.Errorf(pinset.KindUnavailable, "pinfold could not start\n%s", strings.TrimSpace(strings.TrimPrefix(string(log), string(logged))))
+	return pinset.Errorf(pinset.KindUnavailable, "pinfold could not start\n%s", readableLog(strings.TrimPrefix(string(log), string(logged))))
 }
 
 // spawn runs `pinfold service run` without a terminal, and closes ended when that process ends.

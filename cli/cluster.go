@@ -163,7 +163,7 @@ func listClusters(c *cli.Context) error {
 // clusterStates has the words of `status` for the states of a running cluster.
 var clusterStates = map[overview.Safety]string{
 	overview.SafetyLost: "no copy online", overview.SafetyShort: "too few copies", overview.SafetyBusy: "waits for copies",
-	overview.SafetyNotFound: "some pins not found",
+	overview.SafetyNotFound: "some items not found",
 }
 
 func printClusters(c *cli.Context, all []api.Cluster) {
@@ -254,16 +254,18 @@ func adviceInCluster(a *cli.App, todo pinset.Todo) string {
 	return out.String() + inCluster(a, rest)
 }
 
-var commandInHint = regexp.MustCompile(`\bpinfold (cluster secret|[a-z]+)`)
+// commandInHint matches the beginning of a command. It also matches what only looks like one, so that
+// this stays as it is: a path that ends in "pinfold", and the value of --dir or --cluster.
+var commandInHint = regexp.MustCompile(`--(dir|cluster) ("[^"]*"|'[^']*'|\S+)|[\w./\\-]*pinfold (cluster secret|[a-z]+)`)
 
 // inCluster adds the user's --dir and --cluster to the commands in a hint or in advice. Without it, they
 // would change the default cluster.
 func inCluster(a *cli.App, hint string) string {
 	program, selected := a.Metadata["program"].(string)
 	return commandInHint.ReplaceAllStringFunc(hint, func(found string) string {
-		name := strings.TrimPrefix(found, "pinfold ")
+		name, isCommand := strings.CutPrefix(found, "pinfold ")
 		command, _, _ := strings.Cut(name, " ")
-		if !selected || findCommand(a.Commands, command) == nil {
+		if !selected || !isCommand || findCommand(a.Commands, command) == nil {
 			return found
 		}
 		if name == "cluster" || name == "join" { // these are about the computer, not about one of its clusters

@@ -29,17 +29,22 @@ func configCommand() *cli.Command {
 			Description: "Passwords and other secrets are not printed.\n\nExample: pinfold config get give",
 			Action:      getSetting,
 		}, {
-			Name: "set", Usage: "change settings, such as the disk space that you lend", ArgsUsage: "KEY VALUE [KEY VALUE …]",
+			Name: "set", Usage: "change settings, such as the disk space that you lend", ArgsUsage: assignmentsUsage,
 			Description: "This works whether the peer runs or not. If a setting needs a restart, the peer\n" +
 				"restarts by itself. If it cannot start with the new values, the old ones return.\n" +
-				"`pinfold config show` lists the keys.\n\n" +
+				"`pinfold config show` lists the keys. KEY VALUE works like KEY=VALUE.\n" +
+				"For the settings of the whole cluster, see `pinfold policy set`.\n\n" +
 				"Example: pinfold config set give 2TB traffic.schedule 22:00-07:00",
 			Action: setSettings,
 		}, {
 			Name: "unset", Usage: "give settings their default values again", ArgsUsage: "KEY [KEY …]",
 			Description: "Example: pinfold config unset traffic.schedule",
 			Action: func(c *cli.Context) error {
-				return changeConfig(c, api.ConfigChange{Unset: c.Args().Slice()})
+				keys := c.Args().Slice()
+				if i := slices.IndexFunc(keys, isPolicyKey); i >= 0 {
+					return policyKeyError(keys[i]).WithHint("pinfold policy set %s=VALUE", keys[i])
+				}
+				return changeConfig(c, api.ConfigChange{Unset: keys})
 			},
 		}},
 	}
@@ -81,12 +86,16 @@ func showSettings(c *cli.Context) error {
 		fmt.Fprintf(out, "%s = %s  (%s)\n    %s\n", s.Key, cmp.Or(readableValue(s.Value), `""`), s.Source, wrap(s.Doc, 4))
 	}
 
-	_, err = fmt.Fprintln(out, "\nTo change a setting: pinfold config set KEY VALUE")
+	_, err = fmt.Fprintln(out, inCluster(c.App, "\nTo change a setting: pinfold config set KEY VALUE"))
 	return err
 }
 
 func getSetting(c *cli.Context) error {
 	key := c.Args().First()
+	if isPolicyKey(key) {
+		return policyKeyError(key).WithHint("pinfold policy show")
+	}
+
 	settings, err := readSettings(c)
 	if err != nil {
 		return err
@@ -99,12 +108,18 @@ func getSetting(c *cli.Context) error {
 }
 
 func setSettings(c *cli.Context) error {
+	given, err := parseAssignments(c.Args().Slice())
+	if err != nil {
+		return err
+	}
+
 	change := api.ConfigChange{Set: map[string]string{}}
-	for pair := range slices.Chunk(c.Args().Slice(), 2) {
-		if len(pair) < 2 {
-			return pinset.Invalid("%q has no value", pair[0]).WithHint("put commas between the parts of a list, and quotes around a value with spaces")
+	for _, a := range given {
+		if isPolicyKey(a.key) {
+			return policyKeyError(a.key).WithHint("pinfold policy set %s", a)
 		}
-		key, value := pair[0], pair[1]
+
+		key, value := a.key, a.value
 		if earlier := change.Set[key]; key == "tags" && earlier != "" { // like the option --tags, it can be repeated
 			value = earlier + "," + value
 		}
@@ -168,7 +183,7 @@ func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) err
 		return err
 	}
 	if anyPeer(dir) == nil {
-		return printDone(c, fmt.Sprintf("Saved for the next start.\nnext: %s up", dir.Program()))
+		return printDone(c, fmt.Sprintf("Saved for the next start: %s up", dir.Program()))
 	}
 	if _, err := startCluster(c, dir, "status"); err != nil {
 		return fmt.Errorf("the change is saved, but: %w", err)

@@ -73,7 +73,7 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 		}
 
 		if last > 0 && !strings.Contains(c.Args().First(), q.CID.String()) {
-			fmt.Fprintf(c.App.ErrWriter, "to fetch one: pinfold get %s --version %d\n", pinset.Quote(c.Args().First()), last)
+			fmt.Fprint(c.App.ErrWriter, inCluster(c.App, fmt.Sprintf("to fetch one: pinfold get %s --version %d\n", pinset.Quote(c.Args().First()), last)))
 		}
 	})
 }
@@ -119,5 +119,5 @@ func printDeleted(c *cli.Context, files []cluster.DeletedFile) {
 	for _, f := range files {
 		fmt.Fprintf(c.App.Writer, "%s  %10d  %10s  %s\n", f.Gone.Local().Format("2006-01-02 15:04"), f.Version, pinset.FormatSize(f.File.Size), oneLine(f.File.Name))
 	}
-	fmt.Fprintf(c.App.ErrWriter, "to bring %s back: pinfold pin deleted %s --restore DIR\n", count(len(files), "file"), pinset.Quote(c.Args().First()))
+	fmt.Fprint(c.App.ErrWriter, inCluster(c.App, fmt.Sprintf("to bring %s back: pinfold pin deleted %s --restore DIR\n", count(len(files), "file"), pinset.Quote(c.Args().First()))))
 }

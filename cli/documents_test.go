@@ -50,3 +50,18 @@ func unknownWord(words []string) string {
 	}
 	return ""
 }
+
+func TestShortHelpHasTheCommandsOfTheReadme(t *testing.T) {
+	readme, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var help strings.Builder
+	printProgramHelp(&help, app(Streams{}))
+	for _, m := range regexp.MustCompile("(?:`|    |\\$ )pinfold ([a-z]+)").FindAllStringSubmatch(string(readme), -1) {
+		if !regexp.MustCompile(`(?m)(^.{8}|^More:.* )` + m[1] + `\b`).MatchString(help.String()) {
+			t.Errorf("the short help lacks %s", m[1])
+		}
+	}
+}

@@ -41,7 +41,7 @@ func followCommand() *cli.Command {
 				periodFlag("hourly", "hours", "none"), periodFlag("daily", "days", "7"), periodFlag("weekly", "weeks", "none"),
 				periodFlag("monthly", "months", "12"), periodFlag("yearly", "years", "unlimited"),
 				&cli.StringFlag{Name: "keep-within", Usage: "keep all versions within this `TIME` before the newest, as in 1y6m (months) or 2d12h", DefaultText: "none"},
-				optionalDurationFlag("hold", "7 days", "keep older versions and removed pins for this `TIME`, as in 30d"),
+				optionalDurationFlag("hold", "7 days", "keep older versions and removed items for this `TIME`, as in 30d"),
 				&cli.StringFlag{Name: "every", Usage: "look at the source after this `TIME`, as in 30m or 1d; never leaves it to follow sync",
 					DefaultText: "names 10 minutes, folders 1 hour, MFS 1 minute"},
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
@@ -68,8 +68,8 @@ func followCommand() *cli.Command {
 			}),
 		}, {
 			Name: "rm", Usage: "stop following a source", ArgsUsage: "NAME",
-			Description: "Its pins stay, unless you give --unpin. Only an admin can stop the source of\nanother member.",
-			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its pins"},
+			Description: "Its items stay, unless you give --unpin. Only an admin can stop the source of\nanother member.",
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its items"},
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
 			Action: withPeer(followRemove),
 		}},
@@ -132,7 +132,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	has := count(s.Pins, "pin")
+	has := count(s.Pins, "item")
 	if len(s.Versions) > 0 {
 		has = "now " + s.Versions[0].CID.String()
 	}
@@ -270,9 +270,9 @@ func followRemove(c *cli.Context, running *client.Client) error {
 	if err := client.Do(c.Context, running, follow.Remove, q); err != nil {
 		return err
 	}
-	pins := "its pins stay"
+	pins := "its items stay"
 	if q.Unpin {
-		pins = "removed its pins"
+		pins = "removed its items"
 	}
 	if q.Unpin && !isHelpedArchive(c, running, q.Name) {
 		defer mentionTrash(c, q.Name)
@@ -296,7 +296,7 @@ func printSources(c *cli.Context, sources []follow.Source) {
 			source = string(letters[:20]) + "…" + string(letters[len(letters)-8:])
 		}
 		if s.Kind == follow.KindNode || s.Kind == volunteer.Kind {
-			versions = count(s.Pins, "pin")
+			versions = count(s.Pins, "item")
 		}
 		if !s.Changed.IsZero() {
 			changed = ago(s.Changed)

@@ -21,7 +21,7 @@ import (
 
 func getCommand() *cli.Command {
 	return &cli.Command{
-		Name: "get", Usage: "download a file or directory, or all pins", ArgsUsage: "[CID[/PATH]]",
+		Name: "get", Usage: "download a file or directory, or all items", ArgsUsage: "[CID[/PATH]]",
 		Description: "Reads from this peer's IPFS node if it has the data, otherwise from other\n" +
 			"members or from the public IPFS network. If data is missing, get saves all\n" +
 			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
@@ -38,7 +38,7 @@ func getCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "save as `PATH`", DefaultText: "the last part of the path"},
 			&cli.BoolFlag{Name: "force", Usage: "replace existing files that have other content"},
-			&cli.BoolFlag{Name: "all", Usage: "save every pin under its name, in the directory that -o names"},
+			&cli.BoolFlag{Name: "all", Usage: "save every item under its name, in the directory that -o names"},
 			&cli.BoolFlag{Name: "car", Usage: "save a CAR file, with all blocks as they are"},
 			&cli.BoolFlag{Name: "bag", Usage: "save a BagIt bag, with the checksums of all files"},
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},

@@ -33,20 +33,25 @@ var firstCommands = []struct {
 	title string
 	names []string
 }{
-	{"Start", []string{"up", "web", "invite", "join"}},
-	{"Keep files", []string{"add", "follow", "pin", "get", "share"}},
-	{"Check", []string{"status", "peers", "health"}},
+	{"Start", []string{"up", "web", "invite", "join", "service"}},
+	{"Keep", []string{"add", "follow", "pin", "list", "mirror", "volunteer"}},
+	{"Read", []string{"ls", "get", "share"}},
+	{"Check", []string{"status", "peers"}},
 }
 
+// furtherCommands are only named there. The two lists together have all commands of the README.
+const furtherCommands = "health, audit, token, testnet; `pinfold help --all` lists all"
+
 func printProgramHelp(out io.Writer, a *cli.App) {
-	fmt.Fprintf(out, "%s\n\nUsage: pinfold COMMAND [OPTIONS]\n\n", a.Description)
+	fmt.Fprintf(out, "%s\nUsage: pinfold COMMAND [OPTIONS]\n\n", a.Description)
 	for _, group := range firstCommands {
-		fmt.Fprintf(out, "%s:\n", group.title)
+		title := group.title + ":"
 		for _, name := range group.names {
-			fmt.Fprintf(out, "  %-9s %s\n", name, findCommand(a.Commands, name).Usage)
+			fmt.Fprintf(out, "%-7s %-10s %s\n", title, name, findCommand(a.Commands, name).Usage)
+			title = ""
 		}
 	}
-	fmt.Fprintln(out, "\n`pinfold COMMAND --help` explains a command.\n`pinfold help --all` lists all commands and options.")
+	fmt.Fprintf(out, "More:   %s\n\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
 }
 
 func helpCommand() *cli.Command {
@@ -91,7 +96,7 @@ func printAllCommands(out io.Writer, a *cli.App) {
 		fmt.Fprintf(out, "  %-9s %s\n", c.Name, c.Usage)
 	}
 	printOptions(out, "Options for all commands", a.VisibleFlags())
-	fmt.Fprintln(out, "\n`pinfold COMMAND --help` explains a command.\nWhere a command takes a CID, you can also use the name of a pin.")
+	fmt.Fprintln(out, "\n`pinfold COMMAND --help` explains a command.\nWhere a command takes a CID, you can also use the name of an item.")
 	fmt.Fprintln(out, "\n"+wrap(exitCodes, 0))
 }
 

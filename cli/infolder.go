@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,7 +87,7 @@ func statInFolder(c *cli.Context, running *client.Client, arg string, at api.Fol
 }
 
 // addToFolder is `pinfold add --to`.
-func addToFolder(c *cli.Context, running *client.Client, ins inputs) error {
+func addToFolder(c *cli.Context, running *client.Client, ins inputs, copies *copyWait) error {
 	if err := checkAddToFolder(c, ins); err != nil {
 		return err
 	}
@@ -117,7 +118,10 @@ func addToFolder(c *cli.Context, running *client.Client, ins inputs) error {
 	if err := printVersion(c, made, text); err != nil {
 		return err
 	}
-	return ins.printSummary(c)
+
+	err = ins.printSummary(c)
+	copies.note(&api.Added{CID: &made.CID})
+	return cmp.Or(copies.await(c, running), err)
 }
 
 func printRenamed(c *cli.Context, made api.NewVersion) {

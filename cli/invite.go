@@ -62,13 +62,16 @@ func createInvite(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if !c.Bool("json") {
-		printInviteNotes(c.App.ErrWriter, invite, inCluster(c.App, "pinfold invite rm "+invite.ID))
-		if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
-			fmt.Fprintln(c.App.ErrWriter, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
-		}
+	if err := printResult(c, invite, invite.Text); err != nil || c.Bool("json") {
+		return err
 	}
-	return printResult(c, invite, invite.Text)
+
+	fmt.Fprintln(c.App.ErrWriter)
+	printInviteNotes(c.App.ErrWriter, invite, inCluster(c.App, "pinfold invite rm "+invite.ID))
+	if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
+		fmt.Fprintln(c.App.ErrWriter, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
+	}
+	return nil
 }
 
 const inviteTime = "2006-01-02 15:04"
@@ -94,13 +97,13 @@ func printInviteNotes(out io.Writer, invite pinset.Invite, closeCommand string) 
 		fmt.Fprintln(out, "Keep your peer running, because no other writer knows this invite yet.")
 	}
 
-	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send this line in a\n"+
+	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send it in a\n"+
 		"private message. Your friend runs `pinfold join` and pastes it there.")
 }
 
 func printInvites(c *cli.Context, l members.InviteList) {
 	if len(l.Invites) == 0 {
-		fmt.Fprintln(c.App.Writer, "There are no invites. To create one: pinfold invite")
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "There are no invites. To create one: pinfold invite"))
 		return
 	}
 

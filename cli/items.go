@@ -89,8 +89,8 @@ func findPinTarget(c *cli.Context, running *client.Client, arg string) (pinTarge
 
 	newest := versions[len(versions)-1]
 	if newest.Type().Role == pinset.RoleSource && !c.IsSet("owner") {
-		fmt.Fprintf(c.App.ErrWriter, "pinfold: warning: %q follows a source, so this makes a separate pin that gets no new versions\n", newest.Name)
-		fmt.Fprintln(c.App.ErrWriter, "pinfold: hint: to change the options of a source, add it again: pinfold follow add")
+		fmt.Fprintf(c.App.ErrWriter, "pinfold: warning: %q follows a source, so this makes a separate item that gets no new versions\n", newest.Name)
+		fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "pinfold: hint: to change the options of a source, add it again: pinfold follow add"))
 	}
 	if strings.Contains(path, "/") || !isOwnPin(c, newest) {
 		return pinTarget{path: path}, nil

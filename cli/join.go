@@ -30,9 +30,9 @@ func joinCommand() *cli.Command {
 			"asks for it, or pass it on standard input. Other users of this computer can see\n" +
 			"an INVITE that is part of the command.\n\n" +
 			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
-			"pins and other members is replaced. --cluster gives the new one a name.\n\n" +
+			"items and other members is replaced. --cluster gives the new one a name.\n\n" +
 			"With --again, a member forgets what it knows about its cluster, and takes the\n" +
-			"admins and the list of pins from the maker of the invite. It keeps its key and\n" +
+			"admins and the list of items from the maker of the invite. It keeps its key and\n" +
 			"its data. Use that if `pinfold health` or a new steward tells you to.\n\n" +
 			"If your peer is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
 		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
@@ -135,7 +135,7 @@ func joinAgain(c *cli.Context, text string) error {
 		}
 	}
 
-	question := fmt.Sprintf("The maker of this invite then decides who the admins of %q are, and which pins it has. Do you have the invite from a member that you trust?", invite.Name)
+	question := fmt.Sprintf("The maker of this invite then decides who the admins of %q are, and which items it has. Do you have the invite from a member that you trust?", invite.Name)
 	if err := insist(c, question); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, cluster string) string {
 	if len(options.Flags) > 0 {
 		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this peer was already a member")
-		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" set")
+		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" config set KEY VALUE")
 		printProblem(c.App.ErrWriter, "hint", "to add a second peer on this computer: pinfold --dir DIR join")
 	}
 	if c.String("api") == "" && wasRemoved(c, client.New(dir.Socket(), "")) {
@@ -252,7 +252,7 @@ func leave(c *cli.Context, running *client.Client) error {
 			return err
 		}
 		if n := preview.Needed; n.Copies > 0 {
-			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this peer%s", count(n.Copies, "pin"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
+			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this peer%s", count(n.Copies, "item"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
 				WithHint("run `pinfold drain` and wait, or leave anyway: pinfold leave --force")
 		}
 	}
@@ -310,7 +310,7 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 
 	amount := func(a pinset.Amount, text string) {
 		if a.Copies > 0 {
-			fmt.Fprintf(out, "- %s\n", wrap(fmt.Sprintf("%s (%s) %s", count(a.Copies, "pin"), pinset.FormatSize(a.Bytes), text), 2))
+			fmt.Fprintf(out, "- %s\n", wrap(fmt.Sprintf("%s (%s) %s", count(a.Copies, "item"), pinset.FormatSize(a.Bytes), text), 2))
 		}
 	}
 
@@ -335,7 +335,7 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 		fmt.Fprintf(out, "- %s\n", wrap("The IPFS node is not available, so nothing is removed yet. The next `pinfold up` does it, if you run it within a day. ("+w.NodeError+")", 2))
 	}
 	if !w.Ended {
-		fmt.Fprintln(out, "- The peer is still checking its pins and will stop after that.")
+		fmt.Fprintln(out, "- The peer is still checking its items and will stop after that.")
 	}
 	if removed {
 		fmt.Fprintln(out, strings.TrimSpace(`

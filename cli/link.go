@@ -22,11 +22,11 @@ func linkCommand() *cli.Command {
 			"`pinfold link join`.",
 		Subcommands: []*cli.Command{{
 			Name: "invite", Usage: "let a peer of another cluster use this cluster", ArgsUsage: "NAME",
-			Description: "NAME is the owner of the pins that the other cluster makes here. It sees only\n" +
-				"these pins. The invite is a secret. Send it in a private message.\n\n" +
+			Description: "NAME is the owner of the items that the other cluster makes here. It sees only\n" +
+				"these items. The invite is a secret. Send it in a private message.\n\n" +
 				"Example: pinfold link invite south --quota 2TB",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "quota", Usage: "allow pins of at most `SIZE` in total", DefaultText: "no limit"},
+				&cli.StringFlag{Name: "quota", Usage: "allow items of at most `SIZE` in total", DefaultText: "no limit"},
 				&cli.StringFlag{Name: "scope", Usage: "`SCOPE` of the link: \"read\" allows only reading; \"pin\" also allows adding and pinning data", Value: identity.LinkPin},
 			},
 			Action: withPeer(linkInvite),
@@ -44,7 +44,7 @@ func linkCommand() *cli.Command {
 			Action: shows(link.List, printLinks),
 		}, {
 			Name: "rm", Usage: "remove a link", ArgsUsage: "NAME",
-			Description: "The pins of the other cluster stay. To remove them, too:\n" +
+			Description: "The items of the other cluster stay. To remove them, too:\n" +
 				"pinfold pin rm --owner NAME CID",
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
 				name := c.Args().First()
@@ -70,14 +70,16 @@ func linkInvite(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if !c.Bool("json") {
-		fmt.Fprintln(c.App.ErrWriter, "The invite is a secret. Send this line in a private message to the owner of a\n"+
-			"peer in the other cluster, who runs `pinfold link join` and pastes it there.")
-		if invite.LocalOnly != "" {
-			fmt.Fprintln(c.App.ErrWriter, wrap("It works only in your local network: "+invite.LocalOnly+".", 0))
-		}
+	if err := printResult(c, invite, invite.Text); err != nil || c.Bool("json") {
+		return err
 	}
-	return printResult(c, invite, invite.Text)
+
+	fmt.Fprintln(c.App.ErrWriter, "\nThe invite is a secret. Send it in a private message to the owner of a\n"+
+		"peer in the other cluster, who runs `pinfold link join` and pastes it there.")
+	if invite.LocalOnly != "" {
+		fmt.Fprintln(c.App.ErrWriter, wrap("It works only in your local network: "+invite.LocalOnly+".", 0))
+	}
+	return nil
 }
 
 func linkJoin(c *cli.Context) error {
@@ -148,7 +150,7 @@ func printTree(c *cli.Context, tree []pinset.TreeCluster) {
 			t.Row(name, "", "", "", "unavailable")
 			continue
 		}
-		t.Row(name, pinset.FormatSize(k.Usable), fmt.Sprintf("%d of %d", k.Online, k.Members), count(k.Short, "pin"),
+		t.Row(name, pinset.FormatSize(k.Usable), fmt.Sprintf("%d of %d", k.Online, k.Members), count(k.Short, "item"),
 			roundTrip(k.RoundTrip))
 	}
 

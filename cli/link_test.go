@@ -28,7 +28,7 @@ func TestTreeFitsTheTerminal(t *testing.T) {
 		}
 	}
 
-	for _, want := range []string{"999 GB", "10 of 12", "10000 pins", "1234 ms", "    south", "unavailable\n", "none of its members"} {
+	for _, want := range []string{"999 GB", "10 of 12", "10000 items", "1234 ms", "    south", "unavailable\n", "none of its members"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the tree lacks %q:\n%s", want, &out)
 		}

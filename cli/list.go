@@ -50,8 +50,8 @@ func addressListCommand() *cli.Command {
 			Flags:       []cli.Flag{&cli.BoolFlag{Name: "add", Usage: "add them, and count a row as saved only with its links"}},
 			Action:      withPeer(printListLinks),
 		}, {
-			Name: "rm", Usage: "remove a list with all its pins", ArgsUsage: "NAME",
-			Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "remove it even if it has a large part of all pins"}, yesToRemovalFlag()},
+			Name: "rm", Usage: "remove a list with all its items", ArgsUsage: "NAME",
+			Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "remove it even if it has a large part of all items"}, yesToRemovalFlag()},
 			Action: withPeer(removeAddressList),
 		}},
 	}
@@ -87,7 +87,7 @@ func listNamed(c *cli.Context) lists.ByName { return lists.ByName{Name: c.Args()
 
 func printAddressLists(c *cli.Context, all []lists.List) {
 	if len(all) == 0 {
-		fmt.Fprintln(c.App.Writer, "there are no lists; to add one: pinfold list add --help. To list pins: pinfold pin ls")
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "there are no lists; to add one: pinfold list add --help. To list items: pinfold pin ls"))
 		return
 	}
 	titles := []string{"NAME"}
@@ -287,5 +287,5 @@ func removeAddressList(c *cli.Context, running *client.Client) error {
 	}
 
 	undo := inCluster(c.App, fmt.Sprintf("to undo: pinfold pin restore --owner %s --since %s", removed.Owner, removed.Since.Format(time.RFC3339)))
-	return printResult(c, removed, fmt.Sprintf("removed the list %s with %s\n%s\n%s", list.Name, count(removed.Pins, "pin"), pinset.UndoNote, undo))
+	return printResult(c, removed, fmt.Sprintf("removed the list %s with %s\n%s\n%s", list.Name, count(removed.Pins, "item"), pinset.UndoNote, undo))
 }

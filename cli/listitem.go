@@ -44,7 +44,7 @@ func findInList(c *cli.Context, running *client.Client, arg string) (string, err
 				return "", err
 			}
 			if p.Name == name && (name != list.Name || p.Type().Role != pinset.RoleList) {
-				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q stands for the pin with this name. For the list, type %s", name, listfolder.Path(list)))
+				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q stands for the item with this name. For the list, type %s", name, listfolder.Path(list)))
 				return "", nil
 			}
 		}

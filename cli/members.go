@@ -21,7 +21,7 @@ import (
 
 func peersCommand() *cli.Command {
 	return &cli.Command{
-		Name: "peers", Usage: "list the members; confirm, replace or evict one, or set its role",
+		Name: "peers", Usage: "list, confirm, replace or evict members, or set their roles",
 		Description: "With --wide, this also shows why a member cannot be reached.",
 		Subcommands: []*cli.Command{confirmCommand(), vouchCommand(), roleCommand(), replaceCommand(), evictCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
@@ -233,13 +233,13 @@ func idCommand() *cli.Command {
 func drainCommand() *cli.Command {
 	return &cli.Command{
 		Name: "drain", Usage: "hand over all data before leaving", ArgsUsage: "[NAME]",
-		Description: "The peer takes no new pins and keeps its data until other members have it.\n" +
+		Description: "The peer takes no new items and keeps its data until other members have it.\n" +
 			"`pinfold status` tells you when you can leave.\n" +
 			"An admin can drain another member by its name.",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new pins again"}},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new items again"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			if c.Bool("stop") {
-				return "The peer takes new pins again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
+				return "The peer takes new items again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
 			}
 			if name := c.Args().First(); name != "" {
 				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
@@ -248,7 +248,7 @@ func drainCommand() *cli.Command {
 				return "", err
 			}
 
-			text := "This peer hands over its data. `pinfold status` shows when you can leave."
+			text := inCluster(c.App, "This peer hands over its data. `pinfold status` shows when you can leave.")
 			if preview, err := running.PreviewLeave(c.Context); err == nil && len(preview.WaitsFor)+len(preview.Guests) > 0 { // the drain has begun even if this fails
 				text += "\nNow " + draining(preview, namesOf(c, running)) + "."
 			}
@@ -284,7 +284,7 @@ func roleCommand() *cli.Command {
 func replaceCommand() *cli.Command {
 	return &cli.Command{
 		Name: "replace", Usage: "move a member's data to a new member (admins only)", ArgsUsage: "OLD NEW",
-		Description: "Both must be members. OLD hands over its data to NEW, and gets no new pins.\n" +
+		Description: "Both must be members. OLD hands over its data to NEW, and gets no new items.\n" +
 			"The other members keep what they have if NEW lends as much disk space as OLD.\n" +
 			"NEW becomes a confirmed member. If both have the same name, NEW also gets the\n" +
 			"role of OLD, and its place if NEW has set none. Only the steward can pass on\n" +
@@ -317,7 +317,7 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 	}
 
 	if steward.ID == old && steward.Self {
-		text += "\nThis peer is the steward. Before it leaves: pinfold steward give " + newName
+		text += inCluster(c.App, "\nThis peer is the steward. Before it leaves: pinfold steward give ") + newName
 	} else if steward.ID == old {
 		text += "\n" + wrap(oldName+" is the steward. It must hand that role over, or if it is gone, a member takes it: pinfold steward claim", 0)
 	}
@@ -370,11 +370,11 @@ func mirrorCommand() *cli.Command {
 		Description: "A mirror keeps its own share, and these copies in addition. They count like all\n" +
 			"others. If the space that it lends is used up, they give way to needed copies.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
-			change("add", "mirror a member, or with --all the whole cluster", "mirror all pins of the cluster",
+			change("add", "mirror a member, or with --all the whole cluster", "mirror all items of the cluster",
 				"This peer now makes the copies that fit. `pinfold mirror ls` shows the progress.\n"+
 					"A member's own pins on Kubo are included only after that member has typed:\n  pinfold follow add node", members.AddMirror),
 			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows(cluster.ListMirrors, printMirrors)},
-			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all pins of the cluster",
+			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all items of the cluster",
 				"This peer keeps its own share. It deletes the other copies once their holders\nhave confirmed theirs.", members.RemoveMirror),
 		},
 	}
@@ -382,7 +382,7 @@ func mirrorCommand() *cli.Command {
 
 func printMirrors(c *cli.Context, all []pinset.Mirror) {
 	if len(all) == 0 {
-		fmt.Fprintln(c.App.Writer, "no mirrors; create one with: pinfold mirror add NAME")
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "no mirrors; create one with: pinfold mirror add NAME"))
 		return
 	}
 
@@ -413,7 +413,7 @@ func behind(m pinset.Mirror) string {
 		return "nothing"
 	}
 
-	text := amount(m.Behind, "pin", m.Missing)
+	text := amount(m.Behind, "item", m.Missing)
 	if age := time.Since(m.LastReport); !m.Self && age > 5*time.Minute {
 		text += " " + ago(m.LastReport)
 	}

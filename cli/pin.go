@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -15,6 +16,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -24,10 +26,10 @@ import (
 func pinCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "pin",
-		Usage: "add, list, remove and restore pins",
+		Usage: "pin CIDs; list, remove and restore items",
 		Subcommands: []*cli.Command{{
 			Name: "add", Usage: "pin CIDs", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
-			Description: "Returns when the pin is saved on this peer's disk. The members then fetch\n" +
+			Description: "Returns when the item is saved on this peer's disk. The members then fetch\n" +
 				"their copies: `pinfold status CID` shows how far they are.\n" +
 				"If the CID is already pinned, only the options you give change. Clear one\n" +
 				"with an empty value: --name \"\", --tags \"\". --expire-in 0 means never.\n" +
@@ -41,11 +43,11 @@ func pinCommand() *cli.Command {
 				fromFlag(),
 				originsFlag(),
 				&cli.BoolFlag{Name: "adopt", Usage: "let pinfold manage the pin that you made on this IPFS node"},
-				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies), pinned:N (N copies) or seen:N (N members know the pin)"},
+				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies; the same as --wait alone), pinned:N (N copies) or seen:N (N members know the item)"},
 				optionalDurationFlag("wait-timeout", "2 minutes", "with --wait, give up after this `TIME`, as in 10m")),
 			Action: withPeer(pinAdd),
 		}, {
-			Name: "update", Usage: "replace a pin by a newer version", ArgsUsage: "OLD NEW",
+			Name: "update", Usage: "replace an item by a newer version", ArgsUsage: "OLD NEW",
 			Description: "Pins NEW with the options of OLD, except those you give. Removes OLD once\n" +
 				"enough members hold NEW. They fetch only what OLD does not have. If the\n" +
 				"command is interrupted, both stay pinned, and you can run it again.\n\n" +
@@ -55,15 +57,15 @@ func pinCommand() *cli.Command {
 			Action: withPeer(pinUpdate),
 		}, {
 			Name: "rm", Usage: "unpin CIDs, or remove files from a folder", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
-			Description: "To protect you from mistakes, this fails if a large part of the pinset would\n" +
+			Description: "To protect you from mistakes, this fails if a large part of all items would\n" +
 				"be removed within ten minutes. The limit is mass_removal in `pinfold policy\n" +
-				"show`. For some time, `pinfold pin restore` brings removed pins back.\n" +
+				"show`. For some time, `pinfold pin restore` brings removed items back.\n" +
 				"A name stands for all versions, and the command asks before it removes several.\n\n" +
 				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
-				"without that file or folder. An address that was pinned stands for its pin.\n\n" +
+				"without that file or folder. An address that was pinned stands for its item.\n\n" +
 				"Example: pinfold pin rm CID",
 			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"), yesToRemovalFlag(),
-				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset, or a version with files that no other one has"}},
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has"}},
 			Action: withPeer(pinRemove),
 		},
 			versionsCommand(), mergeCommand(),
@@ -75,7 +77,7 @@ func pinCommand() *cli.Command {
 }
 
 func ownerFlag() cli.Flag {
-	return &cli.StringFlag{Name: "owner", Usage: "`OWNER` of the pin; each owner's pins are independent"}
+	return &cli.StringFlag{Name: "owner", Usage: "`OWNER` of the item; each owner's items are independent"}
 }
 
 // fromFlag sets the API's query parameter gateway.
@@ -91,13 +93,13 @@ func originsFlag() cli.Flag {
 // Each of the pinFlags sets the API's query parameter of the same name.
 func pinFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "name", Usage: "name the pin `NAME`"},
-		&cli.IntFlag{Name: "replication", Aliases: []string{"r-factor"}, Usage: "keep `N` copies; -1 for one on every member, 0 for the default", DefaultText: "the cluster's"},
+		&cli.StringFlag{Name: "name", Usage: "name the item `NAME`"},
+		&cli.StringFlag{Name: "replication", Aliases: []string{"r-factor"}, Usage: "number of `COPIES`, as in 3, 2..3 or all; 0 for the default", DefaultText: "the cluster's"},
 		&cli.IntFlag{Name: "replication-min", Usage: "report a problem if there are fewer than `N` copies", DefaultText: "the cluster's"},
 		&cli.IntFlag{Name: "replication-max", Usage: "make up to `N` copies", DefaultText: "the cluster's"},
 		&cli.StringFlag{Name: "tags", Usage: "keep copies only on members with all these `TAGS`"},
 		&cli.StringFlag{Name: "on", Usage: "always keep copies on these `MEMBERS` (names or peer IDs)"},
-		&cli.StringSliceFlag{Name: "meta", Usage: "store `KEY=VALUE` with the pin; can be repeated"},
+		&cli.StringSliceFlag{Name: "meta", Usage: "store `KEY=VALUE` with the item; can be repeated"},
 		&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"},
 		optionalDurationFlag("expire-in", "never", "unpin after this `TIME`, as in 12h or 30d"),
 		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
@@ -132,6 +134,10 @@ func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 		}
 	}
 
+	if err := convertReplication(q); err != nil {
+		return nil, err
+	}
+
 	meta, err := keyValues("--meta", c.StringSlice("meta"))
 	if err != nil {
 		return nil, err
@@ -153,6 +159,30 @@ func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
 		q.Set("user-allocations", strings.Join(ids, ","))
 	}
 	return q, nil
+}
+
+// convertReplication replaces a value of --replication, such as all or 2..3, by the API's numbers.
+func convertReplication(q url.Values) error {
+	if !q.Has("replication") {
+		return nil
+	}
+	if q.Has("replication-min") || q.Has("replication-max") {
+		return pinset.Invalid("--replication sets both bounds, so leave out --replication-min and --replication-max")
+	}
+
+	copies, err := pinset.ParseReplication(q.Get("replication"))
+	if err := cmp.Or(err, copies.Validate()); err != nil {
+		return pinset.Invalid("--%s", pinset.Message(err))
+	}
+
+	if copies.Min == copies.Max {
+		q.Set("replication", strconv.Itoa(copies.Min))
+		return nil
+	}
+	q.Del("replication")
+	q.Set("replication-min", strconv.Itoa(copies.Min))
+	q.Set("replication-max", strconv.Itoa(copies.Max))
+	return nil
 }
 
 // findCIDs returns the CIDs of a command's arguments; see findPinned.
@@ -185,7 +215,7 @@ func findPinned(c *cli.Context, running *client.Client, arg string) (cid.Cid, []
 		return cid.Undef, nil, err
 	}
 	if len(pins) == 0 {
-		return cid.Undef, nil, pinset.NotFound("%s has no pin of its own", arg).WithHint("leave out the path, or find the CID with: pinfold ls --wide %s", arg)
+		return cid.Undef, nil, pinset.NotFound("%s is not an item of its own", arg).WithHint("leave out the path, or find the CID with: pinfold ls --wide %s", datadir.ShellWord(arg))
 	}
 
 	isChosen := func(p pinset.Pin) bool { return p.Owner == c.String("owner") }
@@ -250,7 +280,7 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 	}
 	if a, err := parseAddress(arg); err == nil {
 		if c.IsSet("version") {
-			return "", nil, pinset.Invalid("--version needs the name of a pin, because a CID already stands for one version")
+			return "", nil, pinset.Invalid("--version needs the name of an item, because a CID already stands for one version")
 		}
 		return a.String(), nil, nil
 	}
@@ -299,11 +329,11 @@ func unknownName(c *cli.Context, running *client.Client, arg string) error {
 	}
 	slices.Sort(longer)
 
-	hint := "list your pins with: pinfold pin ls"
+	hint := "list your items with: pinfold pin ls"
 	if len(longer) > 0 {
 		hint = "give a whole name, such as " + strings.Join(slices.Compact(longer), " or ")
 	}
-	return pinset.NotFound("%q is neither a CID nor the name of a pin", arg).WithHint("%s", hint)
+	return pinset.NotFound("%q is neither a CID nor the name of an item", arg).WithHint("%s", hint)
 }
 
 // findName returns the versions of the item with the given name, the oldest first. It prefers the
@@ -345,9 +375,9 @@ func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([
 	case err != nil:
 		return nil, err
 	case len(found) == 0:
-		return nil, pinset.NotFound("no pin has the name %q", name)
+		return nil, pinset.NotFound("no item has the name %q", name)
 	case len(found) > 1:
-		return nil, pinset.Errorf(pinset.KindConflict, "%d pins have the name %q:\n  %s", len(found), name, strings.Join(found, "\n  ")).
+		return nil, pinset.Errorf(pinset.KindConflict, "%d items have the name %q:\n  %s", len(found), name, strings.Join(found, "\n  ")).
 			WithHint(`use the CID of the one you mean. To rename it: pinfold pin add CID --owner "" --name NAME`)
 	}
 	return item, nil
@@ -379,10 +409,6 @@ func withRenamedVersions(c *cli.Context, running *client.Client, named []pinset.
 }
 
 func pinAdd(c *cli.Context, running *client.Client) error {
-	if wait := c.String("wait"); strings.HasPrefix(wait, "-") { // if the user gives no value for --wait, urfave/cli takes the next flag as the value
-		return pinset.Invalid("--wait %q: want seen:N, pinned:N or pinned", wait).WithHint("pinfold pin add CID --wait pinned --wait-timeout 3s")
-	}
-
 	options, err := pinOptions(c, running)
 	if err != nil {
 		return err
@@ -428,14 +454,12 @@ func printPinned(c *cli.Context, p api.Pin) error {
 		state = "pinned"
 	}
 
-	what := p.Pin.CID.String()
-	if p.IsRow() {
-		what = oneLine(p.Address)
-		if state == "accepted" && p.Changed == nil {
-			note += "the members look for the folders on its path\n"
-		}
+	if p.IsRow() && state == "accepted" && p.Changed == nil {
+		note += "the members look for the folders on its path\n"
 	}
-	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %s\n", state, what, note, inCluster(c.App, "pinfold status"), p.Pin.CID)
+
+	what := shownAddress(p.Pin)
+	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %s\n", state, what, note, inCluster(c.App, "pinfold status"), datadir.ShellWord(what))
 	return err
 }
 
@@ -545,6 +569,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		}
 	}
 
+	var address string // of the last removal
 	for i, r := range removals {
 		r.Force = c.Bool("force")
 		if i == 0 {
@@ -559,10 +584,15 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		if err != nil {
 			return err
 		}
+
+		address = r.CID.String() // as the user has spelled it
+		if removed.IsRow() {
+			address = shownAddress(removed.Pin)
+		}
 		if c.Bool("json") {
 			err = printJSON(c, removed)
 		} else {
-			_, err = fmt.Fprintf(c.App.Writer, "unpinned %s\n", r.CID)
+			_, err = fmt.Fprintf(c.App.Writer, "unpinned %s\n", address)
 		}
 		if err != nil {
 			return err
@@ -570,7 +600,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 	}
 
 	if len(removals) == 1 {
-		mentionTrashWith(c, note, removals[0].CID.String())
+		mentionTrashWith(c, note, address)
 	} else if c.NArg() == 1 {
 		mentionTrashWith(c, note, c.Args().First())
 	} else if len(removals) > 1 {

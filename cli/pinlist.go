@@ -22,15 +22,15 @@ import (
 
 func pinListCommand() *cli.Command {
 	return &cli.Command{
-		Name: "ls", Usage: "list pins", ArgsUsage: "[CID …]",
-		Description: "Lists the name, size and CID of all pins, or of those that match the options.\n" +
-			"With --json or --quiet, the pins come in the order of their CIDs, by default.\n\n" +
-			"If there are more pins than --limit, the last line shows how to continue.\n\n" +
+		Name: "ls", Usage: "list items", ArgsUsage: "[CID …]",
+		Description: "Lists the name, size and CID of all items, or of those that match the options.\n" +
+			"With --json or --quiet, the items come in the order of their CIDs, by default.\n\n" +
+			"If there are more items than --limit, the last line shows how to continue.\n\n" +
 			"Example: pinfold pin ls --name 'holiday*'",
 		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			allVersionsFlag("list older versions, too"),
-			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a split pin, and who has them"},
-			&cli.BoolFlag{Name: "removed", Usage: "list removed pins that can be restored, the latest first"}),
+			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a split item, and who has them"},
+			&cli.BoolFlag{Name: "removed", Usage: "list removed items that can be restored, the latest first"}),
 		Action: withPeer(pinList),
 	}
 }
@@ -40,25 +40,25 @@ func pinListCommand() *cli.Command {
 func removedFlags() []cli.Flag {
 	return []cli.Flag{
 		ownerFlag(),
-		&cli.StringFlag{Name: "name", Usage: "only pins with this `NAME`; NAME* matches the beginning"},
-		&cli.StringFlag{Name: "since", Usage: "only pins made (or removed) after `TIME`, as in 2h (two hours ago) or 2027-01-31T12:00:00Z"},
+		&cli.StringFlag{Name: "name", Usage: "only items with this `NAME`; NAME* matches the beginning"},
+		&cli.StringFlag{Name: "since", Usage: "only items made (or removed) after `TIME`, as in 2h (two hours ago) or 2027-01-31T12:00:00Z"},
 	}
 }
 
 func filterFlags() []cli.Flag {
 	return append(removedFlags(),
-		&cli.StringFlag{Name: "prefix", Usage: "only pins whose name begins with `TEXT`"},
-		&cli.StringFlag{Name: "tags", Usage: "only pins that have all these `TAGS`"},
+		&cli.StringFlag{Name: "prefix", Usage: "only items whose name begins with `TEXT`"},
+		&cli.StringFlag{Name: "tags", Usage: "only items that have all these `TAGS`"},
 		stateFilterFlag(),
-		&cli.StringFlag{Name: "before", Usage: "only pins made before `TIME`, in the same form as for --since"},
+		&cli.StringFlag{Name: "before", Usage: "only items made before `TIME`, in the same form as for --since"},
 		&cli.StringFlag{Name: "sort", Usage: "`ORDER`: cid, name, or date (latest first)", DefaultText: "date with --since or --before, otherwise name"},
-		&cli.IntFlag{Name: "limit", Usage: "list at most `N` pins", DefaultText: "all"},
+		&cli.IntFlag{Name: "limit", Usage: "list at most `N` items", DefaultText: "all"},
 		&cli.StringFlag{Name: "cursor", Usage: "continue a list after `CURSOR`; repeat the other options of that list"},
 	)
 }
 
 func stateFilterFlag() cli.Flag {
-	return &cli.StringFlag{Name: "filter", Usage: "only pins in one of these `STATES`, as in error,short (an error on a member, or too few copies)"}
+	return &cli.StringFlag{Name: "filter", Usage: "only items in one of these `STATES`, as in error,short (an error on a member, or too few copies)"}
 }
 
 func pinFilter(c *cli.Context) (url.Values, error) {
@@ -115,7 +115,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 	}
 
 	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out), isInConflict: conflictMarks(c, running)}
-	_, err = forEach(pins, func(p pinset.Pin) (err error) {
+	listed, err := forEach(pins, func(p pinset.Pin) (err error) {
 		switch {
 		case c.Bool("json"):
 			err = printJSON(c, p)
@@ -129,11 +129,13 @@ func pinList(c *cli.Context, running *client.Client) error {
 
 	err = cmp.Or(err, table.flush())
 	switch {
+	case err == nil && listed == 0 && c.NumFlags() == 0 && !c.Bool("json"):
+		fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "there are no items; to add one: pinfold add FILE"))
 	case err != nil || rest == "":
 	case c.Bool("json"):
 		err = printJSON(c, map[string]string{"cursor": rest})
 	default:
-		_, err = fmt.Fprintf(c.App.ErrWriter, "for more pins, add --cursor %s\n", rest)
+		_, err = fmt.Fprintf(c.App.ErrWriter, "for more items, add --cursor %s\n", rest)
 	}
 	return err
 }
@@ -154,6 +156,14 @@ func orderByName(filter url.Values) (callerSorts bool) {
 
 func pinName(p pinset.Pin) string {
 	return cmp.Or(oneLine(p.Title()), "unnamed") + owned(p.Owner)
+}
+
+// shownAddress returns the CID of a pin. For a row, whose CID names no data, it returns the address.
+func shownAddress(p pinset.Pin) string {
+	if p.IsRow() {
+		return oneLine(p.Address)
+	}
+	return p.CID.String()
 }
 
 // pinsOf yields the pins of each CID: that of the owner in the option --owner, or those of
@@ -178,19 +188,19 @@ func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[pi
 
 func restoreCommand() *cli.Command {
 	return &cli.Command{
-		Name: "restore", Usage: "bring removed pins back", ArgsUsage: "[CID …]",
-		Description: "Restores pins by CID, by name, by the time of their removal, or all. A peer\n" +
-			"knows the pins that were removed since it joined, for the retention time in\n" +
+		Name: "restore", Usage: "bring removed items back", ArgsUsage: "[CID …]",
+		Description: "Restores items by CID, by name, by the time of their removal, or all. A peer\n" +
+			"knows the items that were removed since it joined, for the retention time in\n" +
 			"`pinfold policy show`. The data stays for 7 days: see `pinfold trash`.\n\n" +
 			"Example: pinfold pin restore --since 2h",
-		Flags:  append(removalFlags(), &cli.BoolFlag{Name: "all", Usage: "restore every removed pin"}),
+		Flags:  append(removalFlags(), &cli.BoolFlag{Name: "all", Usage: "restore every removed item"}),
 		Action: withPeer(restore),
 	}
 }
 
 func restore(c *cli.Context, running *client.Client) error {
 	if some := c.Args().Present() || c.String("name") != "" || c.String("since") != "" || c.String("by") != ""; some == c.Bool("all") {
-		return pinset.Invalid("pin restore: give CIDs, --name, --since, --by or --all").WithHint("list removed pins with: pinfold pin ls --removed")
+		return pinset.Invalid("pin restore: give CIDs, --name, --since, --by or --all").WithHint("list removed items with: pinfold pin ls --removed")
 	}
 	filter, err := removedFilter(c, running)
 	if err != nil {
@@ -205,11 +215,11 @@ func restore(c *cli.Context, running *client.Client) error {
 		return printRestored(c, r)
 	})
 	if err == nil && missing > 0 {
-		return pinset.NotFound("the data of %s is missing", count(missing, "pin")).
+		return pinset.NotFound("the data of %s is missing", count(missing, "item")).
 			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --filter short")
 	}
 	if err == nil && n == 0 {
-		return pinset.NotFound("this peer knows no removed pin that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")
+		return pinset.NotFound("this peer knows no removed item that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")
 	}
 	return err
 }
@@ -219,11 +229,11 @@ func printRestored(c *cli.Context, r history.Restored) (err error) {
 	case c.Bool("json"):
 		err = printJSON(c, p)
 	case r.Warning == "":
-		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", pinName(p), p.CID)
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", pinName(p), shownAddress(p))
 	case !r.Missing:
-		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n  %s\n", pinName(p), p.CID, wrap(r.Warning, 2))
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n  %s\n", pinName(p), shownAddress(p), wrap(r.Warning, 2))
 	default:
-		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", pinName(p), p.CID, wrap(r.Warning, 2))
+		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", pinName(p), shownAddress(p), wrap(r.Warning, 2))
 	}
 	return err
 }
@@ -285,7 +295,7 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 
 // unknownRemovedName is like unknownName for removed pins.
 func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
-	hint := "list removed pins with: pinfold pin ls --removed"
+	hint := "list removed items with: pinfold pin ls --removed"
 	list, _ := pinset.RoleList.NameOf(name)
 	owner := pinset.ListOwner + list
 	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
@@ -294,7 +304,7 @@ func unknownRemovedName(c *cli.Context, running *client.Client, name string) err
 			break
 		}
 	}
-	return pinset.NotFound("no removed pin has the name %q", name).WithHint("%s", hint)
+	return pinset.NotFound("no removed item has the name %q", name).WithHint("%s", hint)
 }
 
 // removedAt is like pinsAt, but returns the keys of removed pins.
@@ -370,12 +380,12 @@ func removedText(versions []history.Removed, names func(peer.ID) string) string 
 	case len(versions) > 1:
 		text += ", " + count(len(versions), "version") + "\n"
 		for _, v := range versions {
-			text += fmt.Sprintf("  %s  %s\n", v.Pin.CID, v.Pin.Created.Local().Format(minute))
+			text += fmt.Sprintf("  %s  %s\n", shownAddress(v.Pin), v.Pin.Created.Local().Format(minute))
 		}
 	case r.Pin.Number > 0:
-		text += fmt.Sprintf(", version of %s\n  %s\n", r.Pin.Created.Local().Format(minute), r.Pin.CID)
+		text += fmt.Sprintf(", version of %s\n  %s\n", r.Pin.Created.Local().Format(minute), shownAddress(r.Pin))
 	default:
-		text += fmt.Sprintf("\n  %s\n", r.Pin.CID)
+		text += fmt.Sprintf("\n  %s\n", shownAddress(r.Pin))
 	}
 
 	how := r.Done() + " by " + names(r.By)

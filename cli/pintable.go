@@ -64,12 +64,12 @@ func (t *pinTable) format(p pinset.Pin) string {
 		name += " (conflict)"
 	}
 	if t.wide {
-		return fmt.Sprintf("%-30s  %10s  %-7s  %-9s  %s\n", name, bytes, replicationText(p.Replication), p.Mode, p.CID)
+		return fmt.Sprintf("%-30s  %10s  %-7s  %-9s  %s\n", name, bytes, replicationText(p.Replication), p.Mode, shownAddress(p))
 	}
 	start := fmt.Sprintf("%-*s  %8s", nameColumn, name, bytes)
-	line := start + "  " + p.CID.String()
+	line := start + "  " + shownAddress(p)
 	if t.columns > 0 && utf8.RuneCountInString(line) > t.columns {
-		line = start + "\n  " + p.CID.String()
+		line = start + "\n  " + shownAddress(p)
 	}
 	return line + "\n"
 }

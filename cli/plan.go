@@ -19,8 +19,8 @@ import (
 
 func explainCommand() *cli.Command {
 	return &cli.Command{
-		Name: "explain", Usage: "show how the members for a pin were chosen", ArgsUsage: "CID",
-		Description: "Ranks the members for each pin of the CID. The first ones hold a copy. Members\n" +
+		Name: "explain", Usage: "show how the members for an item were chosen", ArgsUsage: "CID",
+		Description: "Ranks the members for each item of the CID. The first ones hold a copy. Members\n" +
 			"that lend more are chosen more often, and copies go to different locations if\n" +
 			"possible.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
@@ -55,7 +55,7 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 		how, each = "stored as "+p.Raid.String(), ""
 	}
 
-	fmt.Fprintf(out, "%s%s: %s", cmp.Or(oneLine(p.Name), "unnamed pin"), owner, how)
+	fmt.Fprintf(out, "%s%s: %s", cmp.Or(oneLine(p.Name), "unnamed item"), owner, how)
 	if p.Size > 0 {
 		fmt.Fprintf(out, ", %s%s", pinset.FormatSize(p.Size), each)
 	}
@@ -94,7 +94,7 @@ func planCommand() *cli.Command {
 			"  drain:NAME         a member hands over its data before it leaves\n" +
 			"  give:NAME=SIZE     a member lends SIZE\n" +
 			"  mirror:NAME=OTHER  a member mirrors OTHER, or * for everything\n" +
-			"  replication=N      pins have N copies by default (or N..M, all, or per-region)\n\n" +
+			"  replication=N      items have N copies by default (or N..M, all or per-region)\n\n" +
 			"PLACE is written as HOUSEHOLD or REGION/HOUSEHOLD.\n\n" +
 			"Example: pinfold plan --if join:2TB@attic --if leave:alice",
 		Flags:       []cli.Flag{&cli.StringSliceFlag{Name: "if", Usage: "`CHANGE` to simulate; can be repeated"}},

@@ -17,9 +17,9 @@ import (
 func queueCommand() *cli.Command {
 	return &cli.Command{
 		Name: "queue", Usage: "show what this peer is fetching; pause, resume or retry it",
-		Description: "New pins come before repairs, and pins with high priority before both. If no\n" +
-			"online peer has the data of a pin, it is retried later, or at once with\n`pinfold queue recover`.",
-		Flags:       []cli.Flag{&cli.IntFlag{Name: "limit", Value: 20, Usage: "show at most `N` waiting pins"}},
+		Description: "New items come before repairs, and items with high priority before both. If no\n" +
+			"online peer has the data of an item, it is retried later, or at once with\n`pinfold queue recover`.",
+		Flags:       []cli.Flag{&cli.IntFlag{Name: "limit", Value: 20, Usage: "show at most `N` waiting items"}},
 		Subcommands: []*cli.Command{pauseCommand(), resumeCommand(), recoverCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			q, err := running.Queue(c.Context, c.Int("limit"))
@@ -33,7 +33,7 @@ func queueCommand() *cli.Command {
 					id, _ := cid.Decode(item.CID)
 					p, _, _ := running.PinOf(c.Context, id, item.Owner) // ignore the error, because the output shows the CID if there is no name
 					if p.Type().Fragment() {
-						return "part of " + cmp.Or(p.Name, "an unnamed pin")
+						return "part of " + cmp.Or(p.Name, "an unnamed item")
 					}
 					return p.Name
 				}
@@ -45,13 +45,13 @@ func queueCommand() *cli.Command {
 
 func recoverCommand() *cli.Command {
 	return &cli.Command{
-		Name: "recover", Usage: "retry failed and waiting pins now", ArgsUsage: "[CID …]",
+		Name: "recover", Usage: "retry failed and waiting items now", ArgsUsage: "[CID …]",
 		Description: "Without a CID, retries all of them.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			if !c.Args().Present() {
 				n, err := forEach(running.RecoverAll(c.Context), func(s pinset.Summary) error { return printSummary(c, s) })
 				if n == 0 && err == nil && !c.Bool("json") {
-					_, err = fmt.Fprintln(c.App.Writer, "no pin has failed or is waiting")
+					_, err = fmt.Fprintln(c.App.Writer, "no item has failed or is waiting")
 				}
 				return err
 			}
@@ -114,7 +114,7 @@ func resumeCommand() *cli.Command {
 			if err := running.Resume(c.Context); err != nil {
 				return err
 			}
-			return printDone(c, "This peer fetches pins again.")
+			return printDone(c, "This peer fetches items again.")
 		}),
 	}
 }

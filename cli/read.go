@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -23,7 +24,7 @@ func catCommand() *cli.Command {
 			return download(c, func(running *client.Client, path string) error {
 				body, err := listfolder.NewReader(running).ReadFrom(c.Context, path, 0)
 				if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
-					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: pinfold ls %s", path)
+					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: pinfold ls %s", datadir.ShellWord(c.Args().First()))
 				}
 				if err != nil {
 					return err
@@ -38,8 +39,10 @@ func catCommand() *cli.Command {
 
 func lsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "ls", Usage: "list the files in a directory; with --wide, also their CIDs", ArgsUsage: "CID[/PATH]",
-		Description: "With --sha256, ls reads the files, and prints their checksums as sha256sum does.\n\n" +
+		Name: "ls", Usage: "list the items, or the files in one", ArgsUsage: "[CID[/PATH]]",
+		Description: "Alone, ls lists the items. `pinfold pin ls` can also filter and sort them.\n" +
+			"With --wide, it shows the CID of each file.\n" +
+			"With --sha256, ls reads the files, and prints their checksums as sha256sum does.\n\n" +
 			"Example: pinfold ls -r --sha256 holiday > SHA256SUMS\n" +
 			"         cd holiday && sha256sum -c ../SHA256SUMS",
 		Flags: []cli.Flag{
@@ -48,6 +51,9 @@ func lsCommand() *cli.Command {
 			versionFlag(),
 		},
 		Action: func(c *cli.Context) error {
+			if !c.Args().Present() {
+				return withPeer(listAllItems)(c)
+			}
 			return download(c, func(running *client.Client, path string) error {
 				source := listfolder.NewReader(running)
 				if c.Bool("recursive") || c.Bool("sha256") {
@@ -76,6 +82,16 @@ func lsCommand() *cli.Command {
 			})
 		},
 	}
+}
+
+// listAllItems is ls without an argument.
+func listAllItems(c *cli.Context, running *client.Client) error {
+	for _, name := range []string{"recursive", "sha256", "version"} {
+		if c.IsSet(name) {
+			return pinset.Invalid("--%s needs the name of an item", name).WithHint("list the items with: pinfold ls")
+		}
+	}
+	return pinList(c, running)
 }
 
 func printLink(c *cli.Context, link api.Link) error {
@@ -147,7 +163,7 @@ func checkResolved(c *cli.Context, running *client.Client, path string) error {
 	case s.Path.Wrong != "":
 		return pinset.NotFound("the address of %q is wrong: %s", c.Args().First(), s.Path.Wrong).WithHint("remove it, and add the correct address")
 	}
-	return pinset.NotFound("the members have not found this address yet").WithHint("pinfold status %s", at.Root)
+	return pinset.NotFound("the members have not found this address yet").WithHint("pinfold status %s", datadir.ShellWord(c.Args().First()))
 }
 
 // withVersionsHint replaces the error about a path that an item does not have. asked is what the

@@ -24,9 +24,9 @@ func receiptCommand() *cli.Command {
 	return &cli.Command{
 		Name: "receipt", Usage: "print a signed proof of who holds a CID", ArgsUsage: "CID",
 		Description: "The receipt contains the status reports of the members that hold the CID. Anyone\n" +
-			"can check it offline. For a split pin, the receipt is an audit report, as\n" +
+			"can check it offline. For a split item, the receipt is an audit report, as\n" +
 			"`pinfold audit report` makes it.\n" +
-			"For a pin that is called verify, type: pinfold audit receipt -- verify\n\nExample: pinfold audit receipt CID > receipt.json\n" +
+			"For an item that is called verify, type: pinfold audit receipt -- verify\n\nExample: pinfold audit receipt CID > receipt.json\n" +
 			"         pinfold audit verify receipt.json",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			cids, err := findCIDs(c, running)
@@ -155,7 +155,7 @@ func printReceipt(c *cli.Context, r audit.ReceiptCheck) {
 func printHolders(c *cli.Context, cl audit.ReceiptClaims) {
 	out := c.App.Writer
 	for _, p := range cl.Pins {
-		fmt.Fprintf(out, "%s%s\n", cmp.Or(oneLine(p.Name), "unnamed pin"), owned(p.Owner))
+		fmt.Fprintf(out, "%s%s\n", cmp.Or(oneLine(p.Name), "unnamed item"), owned(p.Owner))
 	}
 	fmt.Fprintf(out, "  %s\n", cl.CID)
 	fmt.Fprintf(out, "on %s, %d of %s held this data (copies needed: %d)\n\n", cl.At.Local().Format(time.DateTime), len(cl.Holders), count(cl.Members, "member"), cl.Needed)
@@ -183,7 +183,7 @@ func auditCommand() *cli.Command {
 		Name: "audit", Usage: "check the members' copies; print receipts and audit reports",
 		Description: "Compares the status reports of all members. The exit code is 1 if a member lost\n" +
 			"a copy that it had reported, contradicted itself, or failed a challenge. In a\n" +
-			"challenge, a member has to send random blocks of a pin.\n\n" +
+			"challenge, a member has to send random blocks of an item.\n\n" +
 			"Example: pinfold audit --since 7d --challenge 10",
 		Flags: []cli.Flag{
 			durationFlag("since", 30*24*time.Hour, "check the status reports of the last `TIME`, as in 7d"),
@@ -197,7 +197,7 @@ func auditCommand() *cli.Command {
 			}
 			err = show(c, a, func(c *cli.Context, a audit.Audit) { printAudit(c.App.Writer, a, c.Bool("wide")) })
 			if err == nil && a.Broken > 0 {
-				err = pinset.Errorf(pinset.KindInternal, "found problems at %d of %s: reported pins are missing, or a check failed", a.Broken, count(len(a.Members), "member"))
+				err = pinset.Errorf(pinset.KindInternal, "found problems at %d of %s: reported items are missing, or a check failed", a.Broken, count(len(a.Members), "member"))
 			}
 			return err
 		}),
@@ -206,7 +206,7 @@ func auditCommand() *cli.Command {
 
 func printAudit(out io.Writer, a audit.Audit, wide bool) {
 	now := time.Now()
-	fmt.Fprintf(out, "%s, %s, since %s\n", count(a.Pins, "pin"), count(len(a.Members), "member"), a.From.Local().Format(time.DateOnly))
+	fmt.Fprintf(out, "%s, %s, since %s\n", count(a.Pins, "item"), count(len(a.Members), "member"), a.From.Local().Format(time.DateOnly))
 	t := tableTo(out, "MEMBER", "LOST", "MISSING", "HELD", "ASSIGNED", "STATUS REPORT", "NOTE")
 	t.Wide = wide
 	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
@@ -246,7 +246,7 @@ func printAudit(out io.Writer, a audit.Audit, wide bool) {
 		fmt.Fprintf(out, "%d of %s passed\n", passed, count(len(a.Tests), "challenge"))
 	}
 	if a.Broken == 0 {
-		fmt.Fprintln(out, "every member still has the pins that it reported")
+		fmt.Fprintln(out, "every member still has the items that it reported")
 	}
 }
 
@@ -262,13 +262,13 @@ func auditNote(m audit.AuditedPeer, now time.Time) string {
 		notes = append(notes, "reports incomplete "+since(m.IncompleteSince, now))
 	}
 	if m.Refused > 0 {
-		notes = append(notes, count(m.Refused, "pin")+" refused")
+		notes = append(notes, count(m.Refused, "item")+" refused")
 	}
 	if m.Unreported > 0 {
-		notes = append(notes, count(m.Unreported, "pin")+" not reported yet")
+		notes = append(notes, count(m.Unreported, "item")+" not reported yet")
 	}
 	if m.Repaired > 0 {
-		notes = append(notes, count(m.Repaired, "pin")+" lost and fetched again")
+		notes = append(notes, count(m.Repaired, "item")+" lost and fetched again")
 	}
 	if m.Failed > 0 {
 		notes = append(notes, count(m.Failed, "failed challenge"))

@@ -35,7 +35,7 @@ func makeReport(c *cli.Context, running *client.Client) error {
 	if len(cids) > 0 {
 		q.CID = cids[0].String()
 	} else if c.IsSet("version") {
-		return pinset.Invalid("--version needs the name of a pin").WithHint("usage: pinfold audit report NAME --version N")
+		return pinset.Invalid("--version needs the name of an item").WithHint("usage: pinfold audit report NAME --version N")
 	}
 	if !c.Bool("html") {
 		doc, err := client.Call(c.Context, running, audit.GetReport, q)
@@ -81,7 +81,7 @@ func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 	}
 
 	for _, it := range r.Items {
-		fmt.Fprintf(out, "\n%s%s: %s\n  %s\n  %s\n", cmp.Or(oneLine(it.Name), "unnamed pin"), owned(it.Owner), it.Verdict(), it.CID, it.Form())
+		fmt.Fprintf(out, "\n%s%s: %s\n  %s\n  %s\n", cmp.Or(oneLine(it.Name), "unnamed item"), owned(it.Owner), it.Verdict(), it.CID, it.Form())
 		if !it.Added.IsZero() { // tells the versions of an item apart
 			fmt.Fprintf(out, "  added %s\n", audit.FormatTime(it.Added))
 		}

@@ -104,10 +104,10 @@ func (r *changed) restore(c *cli.Context, running *client.Client, by peer.ID, fr
 
 	r.Restored += uint64(n)
 	if missing > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --filter short", count(missing, "restored pin")))
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --filter short", count(missing, "restored item")))
 	}
 	if err != nil {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot bring back the removed pins: %v. Try again: pinfold pin restore --by %s --since %s", err, by, from.UTC().Format(time.RFC3339)))
+		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot bring back the removed items: %v. Try again: pinfold pin restore --by %s --since %s", err, by, from.UTC().Format(time.RFC3339)))
 	}
 }
 
@@ -126,7 +126,7 @@ func (r changed) print(c *cli.Context, text string) error {
 		printList(out, "All changes:", r.Changes)
 	}
 	if r.Restored > 0 {
-		fmt.Fprintf(out, "Brought back %s.\n", count(r.Restored, "removed pin"))
+		fmt.Fprintf(out, "Brought back %s.\n", count(r.Restored, "removed item"))
 	}
 
 	printNotes(out, r.Notes)

@@ -14,19 +14,19 @@ import (
 
 func ruleCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rule", Usage: "give pins more copies by name, size, age or demand",
+		Name: "rule", Usage: "give items more copies by name, size, age or demand",
 		Subcommands: []*cli.Command{{
 			Name: "add", Usage: "add or replace a rule", ArgsUsage: "RULE",
-			Description: "A pin must meet all conditions of the rule. A rule only adds copies.\n\n" +
+			Description: "An item must meet all conditions of the rule. A rule only adds copies.\n\n" +
 				"Example: pinfold rule add news --name 'news/*' --younger 90d --replication 5\n" +
 				"         pinfold rule add popular --reads 10 --replication 4",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "replication", Usage: "number of `COPIES`, as in 4, 3..5 or all"},
-				&cli.StringFlag{Name: "name", Usage: "only pins whose name matches `PATTERN`; * stands for any text"},
-				&cli.StringFlag{Name: "smaller", Usage: "only pins smaller than `SIZE`, as in 10MB"},
-				&cli.StringFlag{Name: "larger", Usage: "only pins larger than `SIZE`"},
-				&cli.StringFlag{Name: "younger", Usage: "only pins younger than `TIME`, as in 90d or 12h"},
-				&cli.UintFlag{Name: "reads", Usage: "only pins that were read `N` times in a week on one member", DefaultText: "any"},
+				&cli.StringFlag{Name: "name", Usage: "only items whose name matches `PATTERN`; * stands for any text"},
+				&cli.StringFlag{Name: "smaller", Usage: "only items smaller than `SIZE`, as in 10MB"},
+				&cli.StringFlag{Name: "larger", Usage: "only items larger than `SIZE`"},
+				&cli.StringFlag{Name: "younger", Usage: "only items younger than `TIME`, as in 90d or 12h"},
+				&cli.UintFlag{Name: "reads", Usage: "only items that were read `N` times in a week on one member", DefaultText: "any"},
 			},
 			Action: withPeer(addRule),
 		}, {
@@ -72,7 +72,7 @@ func addRule(c *cli.Context, running *client.Client) (err error) {
 	if err != nil {
 		return err
 	}
-	return printResult(c, added, fmt.Sprintf("rule %s gives %s more copies now", added.ID, amount(added.Pins, "pin", added.Bytes)))
+	return printResult(c, added, fmt.Sprintf("rule %s gives %s more copies now", added.ID, amount(added.Pins, "item", added.Bytes)))
 }
 
 // parseAge returns the seconds of a time such as 12h or 90d.
@@ -86,7 +86,7 @@ func parseAge(text string) (uint32, error) {
 
 func printCopyRules(c *cli.Context, list []rules.Listed) {
 	if len(list) == 0 {
-		fmt.Fprintln(c.App.Writer, "there are no rules; to add one: pinfold rule add --help")
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "there are no rules; to add one: pinfold rule add --help"))
 		return
 	}
 	t := newTable(c, "RULE", "COPIES", "PINS", "SIZE", "CONDITIONS")

@@ -39,6 +39,10 @@ type Streams struct {
 // Main runs the command line of this process and returns its exit code.
 func Main() int {
 	config.TakeSecret()
+	if !slices.Contains(os.Args, "--verbose") {
+		silenceLibraries()
+	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return Run(ctx, os.Args, Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
@@ -192,6 +196,9 @@ var longFlag = regexp.MustCompile(`(^| )-(\w[\w-]+)`)
 
 func usageError(c *cli.Context, err error, _ bool) error {
 	text := longFlag.ReplaceAllString(err.Error(), "$1--$2")
+	if start, ok := strings.CutSuffix(text, ": parse error"); ok && strings.HasPrefix(text, "invalid value") {
+		text = start + ": want a whole number" // flags of other types explain themselves
+	}
 	if flag, unknown := strings.CutPrefix(text, "flag provided but not defined: "); unknown {
 		text = "unknown flag " + flag
 		if near := similarFlag(slices.Concat(c.Command.Flags, c.App.Flags), flag); near != "" {

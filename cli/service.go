@@ -229,7 +229,7 @@ func runService(c *cli.Context) error {
 	defer file.Close()
 	c.App.ErrWriter = file
 	events := slog.New(slog.NewTextHandler(file, nil))
-	options := daemon.Options{Dir: dir, Version: Version, Log: logger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
+	options := daemon.Options{Dir: dir, Version: Version, Log: rawLogger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
 	run.run = func(ctx context.Context) error {
 		if isService {
 			unlock, err := becomeService(ctx, dir)

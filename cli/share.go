@@ -21,7 +21,7 @@ func shareCommand() *cli.Command {
 	return &cli.Command{
 		Name: "share", Usage: "make a share link that opens a file or folder in a browser", ArgsUsage: "NAME[/PATH]",
 		Description: "A share link opens only this file or folder. People need no account or IPFS.\n" +
-			"For a pin that has the name of a command below, type: pinfold share -- open\n\n" +
+			"For an item that has the name of a command below, type: pinfold share -- open\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
@@ -38,7 +38,7 @@ func shareCommand() *cli.Command {
 			Action: withPeer(removeShare),
 		}, {
 			Name: "open", Usage: "let other computers open the share links",
-			Description: "pinfold opens a port at which others get what is shared, or all pins of a\n" +
+			Description: "pinfold opens a port at which others get what is shared, or all items of a\n" +
 				"public cluster. It asks your router to forward the port, and says who can\n" +
 				"open the share links. The port stays open after a restart.",
 			Action: shows(gateway.OpenSharePort, printOpened),
@@ -137,7 +137,7 @@ func printReach(c *cli.Context, r gateway.Reach) {
 }
 
 func printOpened(c *cli.Context, r gateway.Reach) {
-	fmt.Fprintf(c.App.Writer, "share links now begin with %s; to see them: pinfold share ls\n", r.URL)
+	fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("share links now begin with %s; to see them: pinfold share ls\n", r.URL)))
 	printReach(c, r)
 }
 
@@ -147,7 +147,7 @@ func printClosed(c *cli.Context, r gateway.Reach) {
 
 func printShares(c *cli.Context, list gateway.Shares) {
 	if len(list.Shares) == 0 {
-		fmt.Fprintln(c.App.Writer, "nothing is shared; to make a share link: pinfold share NAME")
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "nothing is shared; to make a share link: pinfold share NAME"))
 		return
 	}
 

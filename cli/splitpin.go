@@ -134,7 +134,7 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 // listParts lists the parts of split pins.
 func listParts(c *cli.Context, running *client.Client, cids []cid.Cid) error {
 	if len(cids) == 0 {
-		return pinset.Invalid("--parts needs the name or the CID of a pin").WithHint("pinfold pin ls --parts NAME")
+		return pinset.Invalid("--parts needs the name or the CID of an item").WithHint("pinfold pin ls --parts NAME")
 	}
 	for _, id := range cids {
 		_, err := forEach(client.Stream(c.Context, running, split.ListParts, api.ByCID{CID: id}), func(p split.Part) error {

@@ -26,9 +26,9 @@ import (
 
 func stateCommand() *cli.Command {
 	return &cli.Command{
-		Name: "state", Usage: "export, import or compact the list of pins",
+		Name: "state", Usage: "export, import or compact the list of items",
 		Subcommands: []*cli.Command{{
-			Name: "export", Usage: "save the list of pins", ArgsUsage: "[FILE]",
+			Name: "export", Usage: "save the list of items", ArgsUsage: "[FILE]",
 			Description: "Writes a new FILE, or to standard output. The format is JSON lines, signed by\n" +
 				"this peer, which ipfs-cluster can also import. The data itself is not exported.\n" +
 				"It also works while the peer is stopped.\n\n" +
@@ -36,7 +36,7 @@ func stateCommand() *cli.Command {
 			Flags:  []cli.Flag{&cli.BoolFlag{Name: "car", Usage: "write a CAR file instead"}},
 			Action: stateExport,
 		}, {
-			Name: "publish", Usage: "keep the list of pins under an IPNS name (admins only)",
+			Name: "publish", Usage: "keep the list of items under an IPNS name (admins only)",
 			Description: shownToStrangers() + "\n" +
 				"This peer publishes again each hour if something has changed. The cluster must\n" +
 				"be public: pinfold policy set public=true",
@@ -46,15 +46,15 @@ func stateCommand() *cli.Command {
 			},
 			Action: withPeer(statePublish),
 		}, {
-			Name: "import", Usage: "add the pins of an export from pinfold or ipfs-cluster", ArgsUsage: "FILE",
+			Name: "import", Usage: "add the items of an export from pinfold or ipfs-cluster", ArgsUsage: "FILE",
 			Description: "Checks the whole FILE first, and changes nothing if a line is wrong. Existing\n" +
-				"pins keep their options. If it is interrupted, you can run it again. With -,\n" +
+				"items keep their options. If it is interrupted, you can run it again. With -,\n" +
 				"reads standard input, without checking it first. FILE can also be the\n" +
 				"/ipns/ name or the CID of a published list.\n\n" +
 				"Example: pinfold state import --dry-run pins.jsonl",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing it"},
-				&cli.BoolFlag{Name: "replace", Usage: "overwrite the options of existing pins"},
+				&cli.BoolFlag{Name: "replace", Usage: "overwrite the options of existing items"},
 				&cli.BoolFlag{Name: "partial", Usage: "skip invalid lines and import the others"},
 				fromFlag(),
 			},
@@ -63,7 +63,7 @@ func stateCommand() *cli.Command {
 			Name: "info", Usage: "show the length of the history and when it is compacted",
 			Action: withPeer(stateInfo),
 		}, {
-			Name: "compact", Usage: "replace the history by a snapshot of the current pins",
+			Name: "compact", Usage: "replace the history by a snapshot of the current items",
 			Description: "This needs an answer from every member and from the steward, even if the steward\n" +
 				"has been away for long. Nobody has to stop working.\n" +
 				"`pinfold state info` shows who has not answered. If a member will not return, an\n" +
@@ -106,7 +106,7 @@ func stateExport(c *cli.Context) error {
 		return exportError(file, err)
 	}
 
-	done := "saved the list of pins in " + file
+	done := "saved the list of items in " + file
 	if c.Bool("car") {
 		var root cid.Cid
 		var about exportdag.About
@@ -235,7 +235,7 @@ func statePublish(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	text := fmt.Sprintf("published %s as\n  %s\nThis version is\n  %s", count(p.Pins, "pin"), p.Share, p.CID)
+	text := fmt.Sprintf("published %s as\n  %s\nThis version is\n  %s", count(p.Pins, "item"), p.Share, p.CID)
 	text += describePublicPage(p)
 	if p.Warning != "" {
 		text += "\n" + wrap("Warning: "+p.Warning, 0)
@@ -281,7 +281,7 @@ func onePerLine(in io.Reader) io.Reader {
 				err = out.Encode(pin)
 			}
 			if err != nil {
-				return pinset.Wrap(pinset.KindInvalid, err, "read the pins")
+				return pinset.Wrap(pinset.KindInvalid, err, "read the items")
 			}
 		}
 	})
@@ -295,8 +295,8 @@ func piped(write func(io.Writer) error) io.Reader {
 
 func reportImport(c *cli.Context, i pinset.Import, err error) error {
 	if err == nil && i.Bad == i.Lines && i.Source != "pinfold" {
-		return pinset.Invalid("%s contains no pins", c.Args().First()).
-			WithHint("export the pins with `pinfold state export` or `ipfs-cluster-ctl --enc=json pin ls`")
+		return pinset.Invalid("%s contains no items", c.Args().First()).
+			WithHint("export the items with `pinfold state export` or `ipfs-cluster-ctl --enc=json pin ls`")
 	}
 	if err == nil {
 		err = show(c, i, func(c *cli.Context, i pinset.Import) { printImported(c.App.Writer, i) })
@@ -320,7 +320,7 @@ func stateCompact(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return printDone(c, compactionNews(steward)+" `pinfold state info` shows the progress.")
+	return printDone(c, compactionNews(steward)+inCluster(c.App, " `pinfold state info` shows the progress."))
 }
 
 func compactionNews(steward members.Steward) string {
@@ -350,7 +350,7 @@ func stateInfo(c *cli.Context, running *client.Client) error {
 
 func printState(out io.Writer, info pinset.StateInfo, steward members.Steward) {
 	t := tableTo(out)
-	t.Row("pins", fmt.Sprint(info.Pins))
+	t.Row("items", fmt.Sprint(info.Pins))
 	history := count(info.Blocks, "change")
 	if info.Epoch > 0 {
 		history += " since the last snapshot"
@@ -394,7 +394,7 @@ func nextCompaction(c pinset.AutoCompaction) string {
 	case !c.Auto:
 		return "only when you run `pinfold state compact`, because state.compact is false"
 	case !c.Long:
-		return "automatic, once the history is much longer than the list of pins"
+		return "automatic, once the history is much longer than the list of items"
 	}
 	return "due; this peer is starting it"
 }
@@ -415,7 +415,7 @@ func printImported(out io.Writer, i pinset.Import) {
 		would = "would be "
 	}
 
-	fmt.Fprintf(out, "%s %sadded, %d %sreplaced\n", count(i.Added, "pin"), would, i.Changed, would)
+	fmt.Fprintf(out, "%s %sadded, %d %sreplaced\n", count(i.Added, "item"), would, i.Changed, would)
 	for _, note := range []struct {
 		n    uint64
 		text string

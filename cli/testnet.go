@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
 )
@@ -112,7 +113,7 @@ func runTestnet(c *cli.Context) error {
 	for _, n := range clusters {
 		defer n.Close()
 		for _, p := range n.Peers {
-			fmt.Fprintf(out, "%s: %spinfold --dir %s status\n", p.Name, sudo, p.Dir)
+			fmt.Fprintf(out, "%s: %spinfold --dir %s status\n", p.Name, sudo, datadir.ShellWord(p.Dir))
 		}
 	}
 
@@ -152,7 +153,7 @@ func runTestnet(c *cli.Context) error {
 	if !c.IsSet("topology") {
 		in := ""
 		if opts.Keep {
-			in = " --in " + opts.Dir
+			in = " --in " + datadir.ShellWord(opts.Dir)
 		}
 		fmt.Fprintf(out, "To partition the network, and to reconnect it:\n  %[1]spinfold testnet cut%[2]s p1 p2,p3\n  %[1]spinfold testnet heal%[2]s\n", sudo, in)
 	}

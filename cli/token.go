@@ -30,16 +30,16 @@ func tokenCommand() *cli.Command {
 				"  gc      delete unpinned data\n" +
 				"  admin   everything\n\n" +
 				"With --dav, the token opens the files in a file manager, and can only read.\n\n" +
-				"With --psa, the token is for `ipfs pin remote` and IPFS Desktop. Its pins belong\n" +
+				"With --psa, it is for `ipfs pin remote` and IPFS Desktop. Its items belong\n" +
 				"to the owner NOTE, and it sees no others.\n\n" +
 				"Example: pinfold token add website --scope read --scope pin",
 			Flags: []cli.Flag{
 				&cli.StringSliceFlag{Name: "scope", Aliases: []string{"s"}, Usage: "allow `SCOPE`; can be repeated"},
 				&cli.BoolFlag{Name: "dav", Usage: "allow only reading over WebDAV, and print how to use it"},
 				&cli.BoolFlag{Name: "psa", Usage: "allow only the Pinning Service API, and print how to use it"},
-				&cli.StringFlag{Name: "quota", Usage: "with --psa, allow pins of this `SIZE` in total, as in 10GB", DefaultText: "no limit"},
-				&cli.StringFlag{Name: "owner", Usage: "allow only pins of `OWNER`"},
-				&cli.StringFlag{Name: "prefix", Usage: "allow changes only to pins whose name begins with `TEXT`"},
+				&cli.StringFlag{Name: "quota", Usage: "with --psa, allow items of this `SIZE` in total, as in 10GB", DefaultText: "no limit"},
+				&cli.StringFlag{Name: "owner", Usage: "allow only items of `OWNER`"},
+				&cli.StringFlag{Name: "prefix", Usage: "allow changes only to items whose name begins with `TEXT`"},
 				optionalDurationFlag("expire-in", "never", "expire after this `TIME`, as in 30d"),
 				&cli.StringFlag{Name: "secret", Usage: "use this `SECRET`, in the form bearer:TEXT or basic:USER:TEXT", EnvVars: []string{"PINFOLD_TOKEN_SECRET"}},
 			},
@@ -181,13 +181,13 @@ func tokenList(c *cli.Context, running *client.Client) error {
 func allowed(t api.Token) string {
 	text := strings.Join(t.Scopes, " ")
 	if t.Owner != "" {
-		text += ", pins of " + t.Owner
+		text += ", items of " + t.Owner
 	}
 	if t.Quota > 0 {
 		text += ", up to " + pinset.FormatSize(t.Quota)
 	}
 	if t.NamePrefix != "" {
-		text += ", pins named " + t.NamePrefix + "*"
+		text += ", items named " + t.NamePrefix + "*"
 	}
 	return text
 }

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -19,10 +19,10 @@ import (
 )
 
 func trashCommand() *cli.Command {
-	list := &cli.Command{Name: "ls", Usage: "list removed pins whose data is still there", ArgsUsage: "[NAME or CID …]", Flags: removalFlags(), Action: withPeer(listTrash)}
+	list := &cli.Command{Name: "ls", Usage: "list removed items whose data is still there", ArgsUsage: "[NAME or CID …]", Flags: removalFlags(), Action: withPeer(listTrash)}
 	return &cli.Command{
-		Name: "trash", Usage: "list or delete the data of removed pins",
-		Description: "When a pin is removed, the members keep its data for 7 days (`trash` in\n" +
+		Name: "trash", Usage: "list or delete the data of removed items",
+		Description: "When an item is removed, the members keep its data for 7 days (`trash` in\n" +
 			"`pinfold policy show`, and each member's setting tracker.keep), so that\n" +
 			"`pinfold pin restore` can bring it back. It counts as used disk space. Only\n" +
 			"fresh trash goes earlier, when a member needs its space: data that the member\n" +
@@ -50,7 +50,7 @@ func trashCommand() *cli.Command {
 
 // removalFlags returns the flags that select removed pins.
 func removalFlags() []cli.Flag {
-	return append(removedFlags(), &cli.StringFlag{Name: "by", Usage: "only pins that the member `NAME` has removed"})
+	return append(removedFlags(), &cli.StringFlag{Name: "by", Usage: "only items that the member `NAME` has removed"})
 }
 
 // trashed yields the removed pins of which a member still has the data.
@@ -71,7 +71,7 @@ func listTrash(c *cli.Context, running *client.Client) error {
 	case n == 0:
 		_, err = fmt.Fprintln(c.App.Writer, "the trash is empty")
 	default:
-		_, err = fmt.Fprintf(c.App.Writer, "%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "item"))
+		_, err = fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "item"))))
 	}
 	return err
 }
@@ -82,7 +82,7 @@ func printLoweredPolicy(c *cli.Context, running *client.Client) bool {
 	all, _ := client.Get(c.Context, running, history.ListMassRemovals) // a token that is bound to an owner may not ask
 	i := slices.IndexFunc(all, func(m history.MassRemoval) bool { return m.OldReplication != "" })
 	if i >= 0 {
-		fmt.Fprintf(c.App.Writer, "the further copies of all pins, because the policy now asks for one copy\n  an admin can undo that: pinfold policy set replication=%s\n", all[i].OldReplication)
+		fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("the further copies of all items, because the policy now asks for one copy\n  an admin can undo that: pinfold policy set replication=%s\n", all[i].OldReplication)))
 	}
 	return i >= 0
 }
@@ -97,7 +97,7 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 		if err != nil {
 			return err
 		}
-		if n > 0 && !ask(fmt.Sprintf("Delete the data of %s for good?", count(n, "removed pin"))) {
+		if n > 0 && !ask(fmt.Sprintf("Delete the data of %s for good?", count(n, "removed item"))) {
 			return nil
 		}
 	}
@@ -114,11 +114,11 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 			case m.Error != "":
 				fmt.Fprintf(c.App.Writer, "%s keeps its trash: %s. Run this command again later\n", m.Name, m.Error)
 			case m.Waiting.Copies > 0:
-				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "pin"), pinset.FormatSize(m.Waiting.Bytes))
+				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "item"), pinset.FormatSize(m.Waiting.Bytes))
 			case m.Freed.Copies == 0:
-				fmt.Fprintf(c.App.Writer, "%s has nothing to delete: it has no copy, or another pin needs the data\n", m.Name)
+				fmt.Fprintf(c.App.Writer, "%s has nothing to delete: it has no copy, or another item needs the data\n", m.Name)
 			default:
-				fmt.Fprintf(c.App.Writer, "%s has deleted its data of %s (%s)\n", m.Name, count(m.Freed.Copies, "pin"), pinset.FormatSize(m.Freed.Bytes))
+				fmt.Fprintf(c.App.Writer, "%s has deleted its data of %s (%s)\n", m.Name, count(m.Freed.Copies, "item"), pinset.FormatSize(m.Freed.Bytes))
 			}
 		}
 	})
@@ -149,10 +149,7 @@ func mentionTrashWith(c *cli.Context, note, name string) {
 	if c.Bool("json") {
 		return
 	}
-	name = cmp.Or(name, "NAME")
-	if strings.Contains(name, " ") {
-		name = strconv.Quote(name)
-	}
+	name = datadir.ShellWord(cmp.Or(name, "NAME"))
 
 	fmt.Fprintln(c.App.ErrWriter, note)
 	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  to bring it back: pinfold pin restore"), name)
@@ -168,7 +165,7 @@ func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
 		return nil // a token may be allowed to remove pins, but not to read the overview
 	}
 
-	const warning = "pins are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
+	const warning = "items are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
 	if asker(c) == nil || c.Bool("yes") {
 		fmt.Fprintln(c.App.ErrWriter, "warning:", warning)
 		return nil
@@ -177,5 +174,5 @@ func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
 }
 
 func yesToRemovalFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "yes", Usage: "do not ask if other pins are waiting for the space"}
+	return &cli.BoolFlag{Name: "yes", Usage: "do not ask if other items are waiting for the space"}
 }

@@ -5,11 +5,14 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/daemon/config"
 )
 
 // walk calls visit for every command.
@@ -137,7 +140,14 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"mirror lst", 2, []string{`unknown command "mirror lst"`, "hint: pinfold mirror --help"}},
 		{"queue pause tomorrow", 2, []string{`"tomorrow"`, "2h"}},
 		{"config set give much", 2, []string{`"much"`}},
-		{"config set", 2, []string{"usage: pinfold config set KEY VALUE"}},
+		{"config set", 2, []string{"usage: pinfold config set KEY=VALUE"}},
+		{"config set replication 3", 2, []string{"hint: pinfold policy set replication=3"}},
+		{"config get grace", 2, []string{"hint: pinfold policy show"}},
+		{"config unset grace", 2, []string{"hint: pinfold policy set grace=VALUE"}},
+		{"policy set give=1TB", 2, []string{"hint: pinfold config set give=1TB"}},
+		{"add --wait pinned:0 NONE", 2, []string{"pinned:N"}},
+		{"add --wait -n NONE", 2, []string{"adds nothing"}},
+		{"add --replication-min x NONE", 2, []string{"want a whole number"}},
 		{"init --regoin fr", 2, []string{"unknown flag --regoin", "did you mean --region?"}},
 		{"status --jsno", 2, []string{"unknown flag --jsno", "did you mean --json?"}},
 		{"pin add --name", 2, []string{"flag needs an argument: --name"}},
@@ -184,5 +194,28 @@ func TestEmptyNameDoesNotMirrorEverything(t *testing.T) {
 	code := Run(t.Context(), []string{"pinfold", "--api", "127.0.0.1:1", "mirror", "add", ""}, Streams{Out: &out, Err: &out})
 	if code != 2 || !strings.Contains(out.String(), "give the name of a member, or --all") {
 		t.Errorf("exit code %d: %s", code, &out)
+	}
+}
+
+func TestNoKeyIsBothASettingAndPolicy(t *testing.T) {
+	for _, s := range config.Settings() {
+		if isPolicyKey(s.Key) {
+			t.Errorf("`config set` and `policy set` would both refuse %s", s.Key)
+		}
+	}
+}
+
+func TestHintCanBePasted(t *testing.T) {
+	for name, needsQuotes := range map[string]bool{"pinfold": false, ".pinfold": false, "my pinfold": true, "pinfold up": true} {
+		dir := filepath.Join(t.TempDir(), name)
+		var out bytes.Buffer
+		Run(t.Context(), []string{"pinfold", "--dir", dir, "ls"}, Streams{Out: &out, Err: &out})
+
+		if needsQuotes {
+			dir = strconv.Quote(dir)
+		}
+		if want := ": pinfold --dir " + dir + " up\n"; !strings.HasSuffix(out.String(), want) {
+			t.Errorf("the hint does not end in %q:\n%s", want, &out)
+		}
 	}
 }

@@ -15,9 +15,9 @@ import (
 func unlistedCommand() *cli.Command {
 	list := shows(unlisted.List, printUnlisted)
 	return &cli.Command{
-		Name: "unlisted", Usage: "list, pin or delete data on this peer that has no pin",
+		Name: "unlisted", Usage: "list, pin or delete data on this peer that is in no item",
 		Description: "If a disk comes from another computer, or the data directory was lost or\n" +
-			"restored, the disk can have data that no pin lists. pinfold keeps it until you\n" +
+			"restored, the disk can have data that is in no item. pinfold keeps it until you\n" +
 			"decide.",
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
@@ -34,7 +34,7 @@ func unlistedCommand() *cli.Command {
 			Action:      withPeer(pinUnlisted),
 		}, {
 			Name: "delete", Usage: "delete the data for good", ArgsUsage: "[NAME or CID …]",
-			Description: "Without arguments, this deletes everything that has no pin. It works only on the\npeer's computer.\n\nExample: pinfold unlisted delete holiday",
+			Description: "Without arguments, this deletes all unlisted data. It works only on the\npeer's computer.\n\nExample: pinfold unlisted delete holiday",
 			Flags:       []cli.Flag{yesFlag("do not ask")},
 			Action:      withPeer(deleteUnlisted),
 		}},
@@ -47,9 +47,9 @@ func printUnlisted(c *cli.Context, items []unlisted.Item) {
 		return
 	}
 	printUnlistedTable(c, items)
-	fmt.Fprintf(c.App.Writer, "%s. To pin them again: pinfold unlisted pin\n", count(len(items), "item"))
+	fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("%s. To pin them again: pinfold unlisted pin\n", count(len(items), "item"))))
 	if slices.ContainsFunc(items, unlisted.Item.IsPartial) {
-		fmt.Fprintln(c.App.Writer, "A split pin with only some of its parts here needs the disks of other members.")
+		fmt.Fprintln(c.App.Writer, "A split item with only some of its parts here needs the disks of other members.")
 	}
 }
 
@@ -100,7 +100,7 @@ func unlistedPartial(r unlisted.Result) string {
 		return ""
 	}
 	return fmt.Sprintf("\nThis peer has only some parts of %s. For the rest, let peers with the\n"+
-		"disks of the other members join: pinfold invite", count(r.Partial, "split pin"))
+		"disks of the other members join: pinfold invite", count(r.Partial, "split item"))
 }
 
 func unlistedLeft(r unlisted.Result) string {

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
-	"log/slog"
 	"maps"
 	"os"
 	"os/exec"
@@ -48,8 +46,6 @@ func upCommand() *cli.Command {
 
 			greeted := false
 			options.Autostart = newAutostart(options.Dir)
-			log.SetFlags(0)
-			log.SetOutput(slog.NewLogLogger(options.Log.Handler(), slog.LevelDebug).Writer()) // some libraries write to Go's standard logger; show this only with --verbose
 			if !c.Bool("json") {
 				options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), text) }
 			}
@@ -172,14 +168,6 @@ func warnOfVariables(c *cli.Context) {
 	for _, warning := range config.IgnoredVariables(os.Environ()) {
 		printProblem(c.App.ErrWriter, "warning", warning)
 	}
-}
-
-func logger(c *cli.Context) *slog.Logger {
-	level := slog.LevelWarn
-	if c.Bool("verbose") {
-		level = slog.LevelDebug
-	}
-	return slog.New(slog.NewTextHandler(c.App.ErrWriter, &slog.HandlerOptions{Level: level}))
 }
 
 // loginPath follows the address of the web page in a login link.

@@ -61,7 +61,7 @@ func listVersions(c *cli.Context, running *client.Client) error {
 			if v.Conflict && versions[len(versions)-1].Pin.Type().Role == pinset.RoleSource {
 				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; copy them to the source to keep both")
 			} else if v.Conflict {
-				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; to keep both: pinfold pin merge", v.Pin.CID)
+				fmt.Fprintln(c.App.Writer, inCluster(c.App, "     the newest version lacks these changes; to keep both: pinfold pin merge"), v.Pin.CID)
 			}
 			if !v.Pin.ExpireAt.IsZero() {
 				fmt.Fprintf(c.App.Writer, "     expires on %s\n", v.Pin.ExpireAt.Local().Format("2006-01-02 15:04"))

@@ -19,7 +19,7 @@ import (
 
 func volunteerCommand() *cli.Command {
 	return &cli.Command{
-		Name: "volunteer", Usage: "keep some pins of a public cluster for everyone", ArgsUsage: "/ipns/NAME",
+		Name: "volunteer", Usage: "keep some items of a public cluster for everyone", ArgsUsage: "/ipns/NAME",
 		Description: "NAME is what `pinfold state publish` has printed in that cluster. You need no\n" +
 			"invite. That cluster decides what you store and serve, so help only one that\n" +
 			"you trust. This creates a cluster of your own, which --cluster can name.\n" +
@@ -86,7 +86,7 @@ func startVolunteer(c *cli.Context) error {
 		return err
 	}
 
-	text := "pinfold chooses your share of the pins when it runs"
+	text := "pinfold chooses your share of the items when it runs"
 	if listening(dir.Socket()) {
 		text = firstShare(c, dir, source)
 	}

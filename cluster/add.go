@@ -253,7 +253,7 @@ func (a *adder) newPin(e pinset.Added) pinset.Pin {
 func (a *adder) withExisting(p, old pinset.Pin) (pinset.Pin, error) {
 	switch {
 	case !strings.HasPrefix(old.Name, a.opts.NamePrefix):
-		return p, pinset.Errorf(pinset.KindForbidden, "%s is already pinned as %q, and your token may only change pins whose name starts with %q", p.CID, old.Name, a.opts.NamePrefix)
+		return p, pinset.Errorf(pinset.KindForbidden, "%s is already pinned as %q, and your token may only change items whose name starts with %q", p.CID, old.Name, a.opts.NamePrefix)
 	case a.opts.RenameExisting && !old.Expired(a.c.members.Now()):
 		old.CID, old.Name, old.Mode, old.Size = p.CID, cmp.Or(p.Name, old.Name), p.Mode, max(p.Size, old.Size)
 		return old, nil

@@ -228,7 +228,7 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item 
 		p = append(pinset.DefaultPins(pins), pins...)[0]
 	}
 	if !strings.HasPrefix(p.Name, by.NamePrefix) {
-		return item, nil, pinset.Forbidden("%s may only change pins whose name starts with %q", by.Name, by.NamePrefix)
+		return item, nil, pinset.Forbidden("%s may only change items whose name starts with %q", by.Name, by.NamePrefix)
 	}
 	if err := f.cluster.members.CheckWriter(); err != nil {
 		return item, nil, err

@@ -127,7 +127,7 @@ func checkSameName(p, other pinset.Pin) error {
 	if other.Name == p.Name || other.Name == "" {
 		return nil
 	}
-	return pinset.Errorf(pinset.KindConflict, "the same data is already pinned as %q, and the owner %q can have only one pin of it", other.Name, p.Owner).
+	return pinset.Errorf(pinset.KindConflict, "the same data is already pinned as %q, and the owner %q can have only one item of it", other.Name, p.Owner).
 		WithHint("use that item, or rename it")
 }
 

@@ -141,7 +141,7 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	}
 	if exists && old.Split && p.Raid != 0 && p.Raid != old.Raid && p.Manifest == "" {
 		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already kept in parts, and their erasure code cannot change", p.CID).
-			WithHint("pin it again with another --owner, and then remove the old pin")
+			WithHint("pin it again with another --owner, and then remove the old item")
 	}
 	if exists && p.Item == 0 && old.Expired(now) && old.Name != "" && p.Name != old.Name {
 		p = p.AsNewItem(newItemID()) // users no longer see the old pin, so this is no version of its item

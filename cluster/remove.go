@@ -224,7 +224,7 @@ func (g *removalGuard) allow(now time.Time, pins, planned, percent uint64) error
 	}
 	before := pins + g.removed
 	if total := g.removed + max(planned, 1); total > max(removalsAlways, before*percent/100) {
-		return pinset.Errorf(pinset.KindRefused, "%w: this would remove %d of %d pins within %s, and the limit is %d %%",
+		return pinset.Errorf(pinset.KindRefused, "%w: this would remove %d of %d items within %s, and the limit is %d %%",
 			pinset.ErrMassRemoval, total, before, pinset.FormatDuration(removalPeriod), percent)
 	}
 	g.removed++

@@ -232,7 +232,7 @@ func checkStoppedEmpty(ctx context.Context, c datadir.Cluster, log *slog.Logger)
 }
 
 // errInUse means that another cluster must not replace this one.
-var errInUse = errors.New("the cluster has pins or other members")
+var errInUse = errors.New("the cluster has items or other members")
 
 func checkEmpty(s *crdtstate.State) error {
 	if s.Summary().Count > 0 || len(s.Authority().Members()) > 1 {

@@ -122,7 +122,7 @@ func checkToken(t api.Token) error {
 	case slices.Contains(t.Scopes, string(pinset.ScopePSA)) && t.Owner == "":
 		return pinset.Invalid("owner: a token with the scope psa needs one").WithHint("%s", pinset.DoTokenAdd.With("--psa", "NAME"))
 	case t.NamePrefix != "" && slices.Equal(t.Scopes, []string{string(pinset.ScopeDAV)}):
-		return pinset.Invalid("prefix: it limits only changes, so the token would still read all pins").WithHint("%s", pinset.DoTokenAdd.With("--dav", "NAME", "--owner", "OWNER"))
+		return pinset.Invalid("prefix: it limits only changes, so the token would still read all items").WithHint("%s", pinset.DoTokenAdd.With("--dav", "NAME", "--owner", "OWNER"))
 	case !t.Expires.IsZero() && !t.Expires.After(time.Now()):
 		return pinset.Invalid("expires %s: want a time in the future", t.Expires.Format(time.RFC3339))
 	}

@@ -30,7 +30,7 @@ func declared(r api.Route) route {
 
 	out.handle = func(c *call) error {
 		if owner, bound := c.caller().Bound(); bound && !r.ForOwners {
-			return pinset.Forbidden("%s may not %s %s: it may see only the pins of owner %q", c.grant.Name(), r.Method, r.Path, owner).
+			return pinset.Forbidden("%s may not %s %s: it may see only the items of owner %q", c.grant.Name(), r.Method, r.Path, owner).
 				WithHint("use a token without an owner")
 		}
 

@@ -51,7 +51,7 @@ var endpointDocs = map[string]endpointDoc{
 	"GET /pins":                   {"Show which members hold each CID.", linesOf[api.Status]{}, nil},
 	"GET /pins/{path}":            {"Show which members hold a CID.", api.Status{}, nil},
 	"POST /pins/{path}":           {"Pin a CID, or a file or directory by its path. The response is sent when the pin is on this peer's disk.", api.Pin{}, nil},
-	"DELETE /pins/{path}":         {"Remove one owner's pin. The error is 429 if too many pins are removed within ten minutes.", api.Pin{}, nil},
+	"DELETE /pins/{path}":         {"Remove one owner's pin. The error is 429 if too many items are removed within ten minutes.", api.Pin{}, nil},
 	"POST /pins/{cid}/recover":    {"Retry a failed pin at once.", api.Status{}, nil},
 	"POST /pins/recover":          {"Retry all failed pins at once, and list the CIDs that are not settled yet.", linesOf[api.Status]{}, nil},
 	"GET /allocations":            {"List the pins.", linesOf[api.Pin]{}, nil},

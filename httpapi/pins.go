@@ -262,7 +262,7 @@ func (c *call) waitFor(ctx context.Context, p pinset.Pin, r pinset.ChangeID, w w
 		state, err = c.waitPinned(limited, id, w.pinned)
 	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return pinset.Errorf(pinset.KindTimeout, "pin %s: the pin is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
+		return pinset.Errorf(pinset.KindTimeout, "pin %s: the item is saved, but after %s it is only %s. The members continue in the background", id, pinset.FormatDuration(w.limit), cmp.Or(state, "queued")).
 			WithHint("%s", pinset.DoStatus.With(id))
 	}
 	return err
@@ -300,11 +300,7 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 
 		want := copies
 		if want < 0 {
-			want = st.Copies + st.Short
-			if able := len(st.Allocation); able > 0 {
-				want = min(want, able) // do not wait for more copies than there are members that can hold them
-			}
-			want = max(want, 1)
+			want = api.EnoughCopies(st)
 		}
 		if st.Copies >= want {
 			return "", nil

@@ -132,7 +132,7 @@ func KindOf(err error) Kind {
 }
 
 // ErrMassRemoval means that a removal would exceed the policy mass_removal. It has KindRefused.
-var ErrMassRemoval = errors.New("too many pins are removed")
+var ErrMassRemoval = errors.New("too many items are removed")
 
 // HTTPStatus returns the HTTP status of a response with an error.
 func HTTPStatus(err error) int {

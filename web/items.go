@@ -64,7 +64,7 @@ type removedRow struct {
 
 // The filters "here" and "removed" are no states of items, and exist only on this page.
 var filters = []filter{{Text: "All"}, {Text: "Safe", URL: "safe"}, {Text: "Short of copies", URL: "short"}, {Text: "Fetching", URL: "fetching"},
-	{Text: "Waiting", URL: "waiting"}, {Text: "Partial", URL: "partial,incomplete"}, {Text: "No copy online", URL: "lost,failed"}, {Text: "On this computer", URL: "here"}, {Text: "Removed", URL: "removed"}}
+	{Text: "Waiting", URL: "waiting"}, {Text: "Partial", URL: "partial,incomplete"}, {Text: "No copy online", URL: "lost,failed"}, {Text: "On this computer", URL: "here"}, {Text: "Trash", URL: "removed"}}
 
 func (s *Server) items(r *http.Request, v *view) (string, error) {
 	v.Title = "Items"

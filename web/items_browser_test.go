@@ -224,7 +224,7 @@ func TestRestoreRemovedItem(t *testing.T) {
 	a := harbourStreet()
 	a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
 	b := open(t, a, "/web/items", phone)
-	b.press("Removed")
+	b.press("Trash")
 	b.sees("Removed today at")
 	b.sees("by study-pc. You can restore it until")
 	b.accessible()

@@ -112,7 +112,7 @@ func (ft *Fetcher) Health() (out []health.Finding) {
 		names := membership.Names(a, g.Members)
 		detail := fmt.Sprintf("%s count as a single member, %s", names, membership.Name(a, g.Members[0]))
 		if g.Unproven {
-			detail = names + " all get pins, but their IPFS node stores only one copy of each pin"
+			detail = names + " all get items, but their IPFS node stores only one copy of each item"
 		}
 
 		out = append(out, health.Finding{

@@ -105,7 +105,7 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 		return err
 	}
 	if err := ms.Drain(ctx, old); err != nil {
-		return pinset.Errorf(pinset.KindOf(err), "%s now gets the pins of %s, but the old member does not hand over their data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
+		return pinset.Errorf(pinset.KindOf(err), "%s now gets the items of %s, but the old member does not hand over their data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
 			WithHint("try again: %s", pinset.DoDrain.With(ms.NameOf(old)))
 	}
 	return nil

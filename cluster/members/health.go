@@ -223,7 +223,7 @@ func (ms *Members) checkClock() []health.Finding {
 	return []health.Finding{{
 		Code: "clock", Severity: health.Warning,
 		Title:  fmt.Sprintf("this computer's clock is %s %s the other members' clocks", pinset.FormatRoughly(ahead.Abs()), direction),
-		Detail: "the other members see wrong times in the status reports of this peer, and pins may expire late",
+		Detail: "the other members see wrong times in the status reports of this peer, and items may expire late",
 		Todo:   pinset.Advise("synchronise the clock with a time server (NTP)"),
 	}}
 }
@@ -251,7 +251,7 @@ func (ms *Members) checkDraining() []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "draining", Severity: health.Info,
-		Title: "this peer is draining: it takes no new pins",
+		Title: "this peer is draining: it takes no new items",
 		Todo:  pinset.Advise("%q works as soon as other members have its data. To stop draining: %s", pinset.DoLeave, pinset.DoDrainStop),
 	}}
 }

@@ -164,7 +164,7 @@ func (ms *Members) checkRendezvousKey() []health.Finding {
 		return []health.Finding{{
 			Code: "rendezvous-key-exposed", Severity: health.Warning,
 			Title:  "an evicted member may know the cluster's rendezvous key",
-			Detail: "they cannot join or read pins with the rendezvous key, but they can look up the addresses of the members",
+			Detail: "they cannot join or read items with the rendezvous key, but they can look up the addresses of the members",
 			Todo:   advice,
 		}}
 	}

@@ -58,7 +58,7 @@ func (ms *Members) checkVersions() (out []health.Finding) {
 		out = append(out, health.Finding{
 			Code: "member-too-old", Severity: health.Warning,
 			Title:  "pinfold is too old for this cluster on " + membership.Names(a, tooOld),
-			Detail: "these members keep their data, but get no new pins",
+			Detail: "these members keep their data, but get no new items",
 			Todo:   pinset.Advise("ask their owners to update pinfold"),
 		})
 	}

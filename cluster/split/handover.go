@@ -262,10 +262,10 @@ func (h *handover) remindHolders(ctx context.Context, unit []parts.Listing) {
 func (h *handover) currentParent(ctx context.Context) (pinset.Pin, error) {
 	parent, err := h.cfg.State.Pin(ctx, h.parent.CID, h.parent.Owner)
 	if err != nil {
-		return parent, pinset.Wrap(pinset.KindOf(err), err, "the pin was removed while it was being split")
+		return parent, pinset.Wrap(pinset.KindOf(err), err, "the item was removed while it was being split")
 	}
 	if parent.PartSet != h.parent.PartSet {
-		return parent, pinset.Errorf(pinset.KindConflict, "another member has begun to split the pin")
+		return parent, pinset.Errorf(pinset.KindConflict, "another member has begun to split the item")
 	}
 	if err := h.extend(ctx, parent); err != nil {
 		return parent, err
@@ -377,7 +377,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 		case err != nil:
 			return false, err
 		case len(s.Pins) == 0:
-			return false, pinset.NotFound("the pin was removed while it was being split")
+			return false, pinset.NotFound("the item was removed while it was being split")
 		case hasArrived(s):
 			return true, nil
 		}

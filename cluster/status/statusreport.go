@@ -158,7 +158,7 @@ func (rp *Reporter) reportHealth() []health.Finding {
 	}
 	return []health.Finding{{
 		Code: "report", Severity: health.Error,
-		Title:  "this peer cannot report to the other members which pins it holds",
+		Title:  "this peer cannot report to the other members which items it holds",
 		Detail: rp.statusReportErr.Error(),
 		Todo:   pinset.Advise("check that the disk with pinfold's directory has free space and is writable (df, mount, dmesg)"),
 	}}

@@ -37,7 +37,7 @@ import (
 type Config struct {
 	Name      string       `key:"name" default:"name of the computer" options:"live" doc:"name of this peer, as other members see it"`
 	Give      OptionalSize `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this peer lends to the cluster; with '0', it stores nothing"`
-	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this peer, such as 'ssd'; pins can require peers with certain tags"`
+	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this peer, such as 'ssd'; items can require peers with certain tags"`
 	Region    string       `key:"region" options:"live" doc:"region in which this peer is; copies are spread over regions"`
 	Household string       `key:"household" options:"live" doc:"household in which this peer is; copies are kept in different households where possible"`
 
@@ -110,7 +110,7 @@ type Config struct {
 	}
 
 	Gateway struct {
-		Listen string `key:"gateway.listen" doc:"address of the HTTP gateway; empty turns it off. On 127.0.0.1 it shows all pins; on other addresses only shared items, or all pins of a public cluster"`
+		Listen string `key:"gateway.listen" doc:"address of the HTTP gateway; empty turns it off. On 127.0.0.1 it shows all items; on other addresses only shared items, or all items of a public cluster"`
 		URL    string `key:"gateway.url" doc:"address under which other people reach the gateway, such as 'https://files.example.org'; share links begin with it. If it is set, the gateway treats all readers as strangers"`
 	}
 
@@ -119,7 +119,7 @@ type Config struct {
 	}
 
 	State struct {
-		Store   string `key:"state.store" doc:"database for the list of pins: 'badger' or 'pebble'; fixed after the first start"`
+		Store   string `key:"state.store" doc:"database for the list of items: 'badger' or 'pebble'; fixed after the first start"`
 		Compact bool   `key:"state.compact" doc:"ask the members to compact the history when it has become long"`
 	}
 
@@ -130,18 +130,18 @@ type Config struct {
 	}
 
 	Tracker struct {
-		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many pins to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
+		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many items to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
 		Reserve     uint64        `key:"tracker.reserve" doc:"disk space that pinfold always leaves free for other programs"`
 		Grace       time.Duration `key:"tracker.grace" doc:"how long this peer keeps a copy after it has moved to other members; '0s' means the time in the cluster's policy"`
-		Keep        time.Duration `key:"tracker.keep" doc:"how long this peer keeps the data of a removed pin at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`
-		Outage      time.Duration `key:"tracker.outage" doc:"time after which this peer makes temporary copies of an offline member's pins"`
+		Keep        time.Duration `key:"tracker.keep" doc:"how long this peer keeps the data of a removed item at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`
+		Outage      time.Duration `key:"tracker.outage" doc:"time after which this peer makes temporary copies of an offline member's items"`
 	}
 
 	Traffic struct {
 		Day      uint64 `key:"traffic.day" options:"live" doc:"maximum amount of data to fetch per day, such as '20GB'; '0' means no limit"`
 		Month    uint64 `key:"traffic.month" options:"live" doc:"maximum amount of data to fetch per month; '0' means no limit"`
-		Schedule string `key:"traffic.schedule" options:"live" doc:"hours in which large pins may be fetched, such as '22:00-07:00,12:00-13:30'; empty means at any time"`
-		Paused   string `key:"traffic.paused_until" options:"live" doc:"time until which no new pins are fetched, such as '2027-01-31T12:00:00Z'; 'pinfold queue pause' and 'pinfold queue resume' change it"`
+		Schedule string `key:"traffic.schedule" options:"live" doc:"hours in which large items may be fetched, such as '22:00-07:00,12:00-13:30'; empty means at any time"`
+		Paused   string `key:"traffic.paused_until" options:"live" doc:"time until which no new items are fetched, such as '2027-01-31T12:00:00Z'; 'pinfold queue pause' and 'pinfold queue resume' change it"`
 	}
 }
 

@@ -207,7 +207,7 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	case au.reports.Covered(ctx, p.pin, p.member) || au.reports.Disputed(p.member, copies.ItemHash(p.pin.CID)):
 		au.openDispute(dispute{p.member, p.pin.CID, last})
 	default:
-		t.Inconclusive, t.Error = true, "since the request, this member has reported that it does not hold the pin"
+		t.Inconclusive, t.Error = true, "since the request, this member has reported that it does not hold the item"
 	}
 	return t
 }

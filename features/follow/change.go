@@ -132,7 +132,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	// versions, and versions are not the pins of a node.
 	pins, err := s.pins(ctx)
 	if len(pins) > 0 && (pins[0].Place == 0) == s.def.hasVersions() {
-		return taken.WithHint("choose another name with --name, or remove its pins: %s", pinset.DoFollowRmUnpin.With(pinset.Quote(s.name)))
+		return taken.WithHint("choose another name with --name, or remove its items: %s", pinset.DoFollowRmUnpin.With(pinset.Quote(s.name)))
 	}
 	return err
 }

@@ -142,7 +142,7 @@ func (d Definition) Template() (p pinset.Pin, err error) {
 	q := url.Values{}
 	for name, value := range d.Options {
 		if !strings.HasPrefix(name, "meta-") && !slices.Contains(allowed, name) {
-			return p, pinset.Invalid("the pins of a source cannot have the option %s", name)
+			return p, pinset.Invalid("the items of a source cannot have the option %s", name)
 		}
 		q.Set(name, value)
 	}

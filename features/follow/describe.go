@@ -119,7 +119,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateSafe, "", nil
 	case c.reached:
 		return StateShort, "the cluster has too few members for all copies", nil
-	case c.exist:
+	case c.exist, s.def.Peer != "": // the member that has read the source has the data before it reports its copy
 		return StateCopying, "the newest version has not reached all its holders", nil
 	}
 	return StateCopying, "no member has the newest version yet", nil
@@ -188,7 +188,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		add(StateOverdue, health.Warning, "is not saved now, because the look at it has stopped", stalled[0].Detail, stalled[0].Todo, stalled[0].Since)
 	} else if seen.err != nil && s.isWatchedHere() {
 		advice := pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(quoted))
-		add(StateFailed, health.Error, "cannot be followed, and its pins stay as they are", pinset.Message(seen.err), advice, seen.failing)
+		add(StateFailed, health.Error, "cannot be followed, and its items stay as they are", pinset.Message(seen.err), advice, seen.failing)
 	} else if s.wasRemoved(ctx, seen.savedAs) {
 		add(StateOverdue, health.Warning, "is not saved now", "somebody has removed its newest version. The next look at the source saves it again",
 			pinset.Advise("to save it now: %s\nTo stop following it: %s", pinset.DoFollowSync.With(quoted), pinset.DoFollowRm.With(quoted)), time.Time{})

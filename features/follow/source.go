@@ -60,7 +60,7 @@ func (s source) abandoned() string {
 	case s.def.Peer == s.members.ID() && s.at.Kind != kind:
 		return "it was not added on this computer"
 	case !s.members.Authority().CanWrite(s.def.Peer):
-		return s.members.NameOf(s.def.Peer) + " may not add pins"
+		return s.members.NameOf(s.def.Peer) + " may not add items"
 	}
 	return ""
 }

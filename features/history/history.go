@@ -343,8 +343,8 @@ func (h *History) checkUnsharedChanges() []health.Finding {
 
 	return []health.Finding{{
 		Code: "unshared-pins", Severity: health.Warning,
-		Title:  "the pins that you added last may exist only here",
+		Title:  "the items that you added last may exist only here",
 		Detail: "the other members no longer accept changes from this peer",
-		Todo:   pinset.Advise("before you leave, save the list of pins with %q, and files that nobody else has with %q", pinset.DoStateExport.With("FILE"), pinset.DoGet.With("CID")),
+		Todo:   pinset.Advise("before you leave, save the list of items with %q, and files that nobody else has with %q", pinset.DoStateExport.With("FILE"), pinset.DoGet.With("CID")),
 	}}
 }

@@ -305,7 +305,7 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 
 		out = append(out, health.Finding{
 			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
-			Title:  fmt.Sprintf("%s has %s %d of %d pins", m.Name, m.Done, m.Pins, m.Of),
+			Title:  fmt.Sprintf("%s has %s %d of %d items", m.Name, m.Done, m.Pins, m.Of),
 			Detail: detail,
 			Todo: pinset.Advise("to undo this: %s\nIf it was intended, an admin can free the space: %s",
 				pinset.DoPinRestore.With("--by", m.By, "--since", m.Since.Format(time.RFC3339)), pinset.DoTrashEmpty),

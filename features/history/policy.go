@@ -91,7 +91,7 @@ func (h *History) loweredPolicy() (MassRemoval, bool) {
 func policyFinding(m MassRemoval, detail string) health.Finding {
 	return health.Finding{
 		Code: MassRemovalCode, Severity: health.Warning, Since: m.Since, Detail: detail,
-		Title: "an admin has changed the policy, so that pins need only one copy",
+		Title: "an admin has changed the policy, so that items need only one copy",
 		Todo: pinset.Advise("an admin can undo this: %s\nIf it was intended, an admin can free the space: %s",
 			pinset.DoPolicySetReplication.With(m.OldReplication), pinset.DoTrashEmpty),
 	}

@@ -58,7 +58,7 @@ func (lk *Linker) checkLinkName(ctx context.Context, name string) error {
 	if err != nil || own.Copies == 0 || lk.state.Authority().HadLink(name) {
 		return err
 	}
-	return pinset.Errorf(pinset.KindConflict, "%d pins in this cluster already belong to %q, and a link with this name could remove them", own.Copies, name).
+	return pinset.Errorf(pinset.KindConflict, "%d items in this cluster already belong to %q, and a link with this name could remove them", own.Copies, name).
 		WithHint("choose another name for the link")
 }
 

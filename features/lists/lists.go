@@ -319,7 +319,7 @@ func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error)
 	began := slices.MinFunc([]time.Time{k.members.Now(), k.members.CorrectedNow()}, time.Time.Compare)
 	err = k.cfg.Pins.UnpinAll(ctx, pins, q.Force)
 	if errors.Is(err, pinset.ErrMassRemoval) {
-		return RemovedList{}, pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all pins", pinset.ErrMassRemoval, q.Name)
+		return RemovedList{}, pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all items", pinset.ErrMassRemoval, q.Name)
 	}
 	if err != nil {
 		return RemovedList{}, fmt.Errorf("the list was not removed, or only a part of it: %w", err)

@@ -82,7 +82,7 @@ func ExplainBalance(a *identity.Authority, view *allocation.View, b Balance) []L
 
 	out = append(out, siteLimits(a, view, b)...)
 	if b.Unsized > 0 {
-		add("size-unknown", pinset.Todo{}, "pins of unknown size: %d. They count as 0 until a member has fetched the data", b.Unsized)
+		add("size-unknown", pinset.Todo{}, "items of unknown size: %d. They count as 0 until a member has fetched the data", b.Unsized)
 	}
 	if b.Spread.Most-b.Spread.Least <= evenSpread*b.Spread.Mean {
 		return out
@@ -112,8 +112,8 @@ func fewestCopies(b Balance) uint64 {
 func siteLimits(a *identity.Authority, view *allocation.View, b Balance) []Limit {
 	copies := view.Replication().Max
 	if copies == pinset.Everywhere {
-		return []Limit{{Code: "everywhere", Title: "every pin goes to every member, so the smallest member is full first",
-			Todo: pinset.Advise("ask for fewer copies of pins that need not be everywhere: %s", pinset.DoPinAdd.With("--replication", "N", "CID"))}}
+		return []Limit{{Code: "everywhere", Title: "every item goes to every member, so the smallest member is full first",
+			Todo: pinset.Advise("ask for fewer copies of items that need not be everywhere: %s", pinset.DoPinAdd.With("--replication", "N", "CID"))}}
 	}
 
 	var lent uint64
@@ -135,7 +135,7 @@ func siteLimits(a *identity.Authority, view *allocation.View, b Balance) []Limit
 	}
 
 	return []Limit{{Code: "site-too-large",
-		Title: fmt.Sprintf("%s of the %s of lent disk space cannot be used: the copies of a pin go to different households or regions, and the smaller ones fill up first",
+		Title: fmt.Sprintf("%s of the %s of lent disk space cannot be used: the copies of an item go to different households or regions, and the smaller ones fill up first",
 			pinset.FormatSize(idle), pinset.FormatSize(lent)),
 		Todo: pinset.Advise("lend more disk space in the smaller households or regions, or ask for fewer copies. To see the effect: %s",
 			pinset.DoPlan.With("--if", fmt.Sprintf("replication=%d", max(1, copies-1))))}}

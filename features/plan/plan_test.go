@@ -296,7 +296,7 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 		{"too few members", []uint64{1000, 1000}, nil, nil, []string{"few-members"}, "3 copies"},
 		{"over full", []uint64{30, 1000, 1000}, nil, nil, []string{"over-full", "site-too-large", "few-pins"}, "peer0 is assigned 40 GB but lends only 30 GB"},
 		{"sizes not known", []uint64{1000, 1000, 1000}, func(r *clustertest.Rig, i int) pinset.Pin { return pinset.Pin{CID: memberstest.CID(i)} }, nil,
-			[]string{"size-unknown"}, "pins of unknown size: 40"},
+			[]string{"size-unknown"}, "items of unknown size: 40"},
 		{"everywhere", []uint64{100, 1000, 1000}, nil, func(t *testing.T, r *clustertest.Rig) {
 			p := identity.DefaultPolicy()
 			p.Min, p.Max = -1, -1

@@ -362,7 +362,7 @@ func (pb *Publisher) checkOwnList() []health.Finding {
 	}
 
 	return []health.Finding{{
-		Code: "publish-failed", Severity: health.Warning, Title: "the published list of pins is out of date", Detail: err.Error(),
+		Code: "publish-failed", Severity: health.Warning, Title: "the published list of items is out of date", Detail: err.Error(),
 		Todo: pinset.Advise("pinfold tries again by itself. To stop: %s", pinset.DoStatePublish.With("--stop")),
 	}}
 }

@@ -91,10 +91,10 @@ func (pb *Publisher) mayPublish() error {
 		return err
 	}
 	if pb.members.Authority().Policy().Isolated {
-		return pinset.Isolated("publish its list of pins")
+		return pinset.Isolated("publish its list of items")
 	}
 	if !pb.members.Authority().Policy().Public {
-		return pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of pins").
+		return pinset.Errorf(pinset.KindConflict, "only a public cluster can publish its list of items").
 			WithHint("open the cluster with %q, or save the list in a file: %s", pinset.DoPolicySet.With("public=true"), pinset.DoStateExport.With("FILE"))
 	}
 	return nil

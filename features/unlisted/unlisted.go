@@ -197,7 +197,7 @@ func finding(titles []string, since time.Time) health.Finding {
 	}
 	return health.Finding{
 		Code: Code, Severity: health.Warning, Since: since,
-		Title:  fmt.Sprintf("this computer has %s that the list of pins does not have", english.Plural(len(titles), "item", "")),
+		Title:  fmt.Sprintf("this computer has %s that the list of items does not have", english.Plural(len(titles), "item", "")),
 		Detail: names,
 		Todo: pinset.Advise("pinfold keeps this data until you decide.\nTo see it: %s\nTo pin it again: %s\nTo delete it: %s",
 			pinset.DoUnlisted, pinset.DoUnlistedPin, pinset.DoUnlistedDelete),

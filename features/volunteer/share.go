@@ -133,7 +133,7 @@ func (k *Keeper) problems() (out []health.Finding) {
 	if stalled := k.work.Findings(); len(stalled) > 0 {
 		add(follow.StateOverdue, health.Warning, "is not followed now, because the look at it has stopped", stalled[0])
 	} else if seen.err != nil {
-		add(follow.StateFailed, health.Error, "cannot be followed, and its pins stay as they are", health.Finding{
+		add(follow.StateFailed, health.Error, "cannot be followed, and its items stay as they are", health.Finding{
 			Detail: pinset.Message(seen.err), Since: seen.failing,
 			Todo: pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(pinset.Quote(name))),
 		})

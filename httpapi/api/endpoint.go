@@ -178,7 +178,7 @@ func (c Caller) ForItem(owner string) Caller {
 
 func (c Caller) checkOwn(asked *string) error {
 	if asked != nil && *asked != c.Owner {
-		return pinset.Forbidden("%s may only use pins of owner %q, not of %q", c.Name, c.Owner, *asked)
+		return pinset.Forbidden("%s may only use items of owner %q, not of %q", c.Name, c.Owner, *asked)
 	}
 	return nil
 }

@@ -226,3 +226,22 @@ func TestSizeCountsEqualBlocksOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyLinksToDataThatIsNotStoredAreReported(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "sub/file", "")
+	write(t, dir, ".hidden", "")
+	for name, target := range map[string]string{
+		"file": "sub/file", "folder": "sub", "sub/chain": "../folder/file", "absolute": filepath.Join(dir, "sub"),
+		"dangling": "none", "hidden": ".hidden", "loop": "loop", "outside": "..",
+	} {
+		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
+			t.Skip(err)
+		}
+	}
+
+	report := Report(func(*Tree) string { return "" }, scan(t, dir, Options{}))
+	if got := strings.Join(report[len(report)-1].Paths, " "); got != "dangling hidden loop outside" {
+		t.Errorf("the report names the links %s", got)
+	}
+}

@@ -17,7 +17,7 @@ const (
 	Unreadable Reason = "unreadable" // it keeps its content from the last version, if that has one
 	Changed    Reason = "changed"    // it has changed while it was read, so it can be a mix of old and new
 	Hidden     Reason = "hidden"     // its name begins with a dot
-	Link       Reason = "link"       // it is stored as a symbolic link, without the data behind it
+	Link       Reason = "link"       // it is stored as a symbolic link, and leads to nothing that is stored with it
 	Special    Reason = "special"    // it is a socket, a pipe or a device
 	Own        Reason = "own"        // it belongs to pinfold or to an IPFS node
 	Ignored    Reason = "ignored"    // the user has asked to leave it out
@@ -59,7 +59,7 @@ func (e *entry) reason() Reason {
 		return Unreadable
 	case e.changed:
 		return Changed
-	case e.target != "":
+	case e.target != "" && !e.leadsInside:
 		return Link
 	}
 	return ""

@@ -21,6 +21,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/pinfold/pinfold/internal/stall"
@@ -62,6 +63,8 @@ type entry struct {
 	leftOut Reason // "" if the rules include the entry
 	err     error  // why the entry cannot be read
 	changed bool   // whether the file has changed while it was read
+
+	leadsInside bool // whether a symbolic link leads to an entry that is stored, too
 }
 
 func (e *entry) isFile() bool {
@@ -88,6 +91,13 @@ func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
 	}
 
 	t.visit(ctx, t.root, nil, nil)
+	for e := range t.all() {
+		if e.target != "" {
+			hops := maxHops
+			e.leadsInside = t.resolve(t.root, e.path, &hops) != nil
+		}
+	}
+
 	if t.root.isFile() {
 		t.probe(ctx, t.root, false)
 	}
@@ -124,6 +134,53 @@ func (t *Tree) visit(ctx context.Context, e *entry, ignored rules, parents []fs.
 	case !mode.IsRegular():
 		e.leftOut = Special
 	}
+}
+
+// maxHops is the number of symbolic links that one path may lead through.
+const maxHops = 40
+
+// resolve returns the entry to which a path leads from a folder, or nil if the path leaves what is
+// stored. Each symbolic link uses up one of the hops.
+func (t *Tree) resolve(from *entry, at string, hops *int) *entry {
+	for name := range strings.SplitSeq(at, "/") {
+		switch {
+		case from == nil, name == ".." && from == t.root:
+			return nil
+		case name == "..":
+			from = t.resolve(t.root, path.Dir(from.path), hops)
+		case name != "" && name != ".":
+			from = t.resolveName(from, name, hops)
+		}
+	}
+	return from
+}
+
+// resolveName is like resolve for one name in a folder.
+func (t *Tree) resolveName(dir *entry, name string, hops *int) *entry {
+	i, found := slices.BinarySearchFunc(dir.entries, name, func(e *entry, name string) int { return strings.Compare(path.Base(e.path), name) })
+	if !found || dir.entries[i].leftOut != "" {
+		return nil
+	}
+
+	e := dir.entries[i]
+	if e.target == "" {
+		return e
+	}
+
+	*hops--
+	if *hops < 0 {
+		return nil
+	}
+	if !filepath.IsAbs(e.target) {
+		return t.resolve(dir, filepath.ToSlash(e.target), hops)
+	}
+
+	top, _ := filepath.Abs(t.path) // after an error, Rel fails
+	below, err := filepath.Rel(top, e.target)
+	if err != nil {
+		return nil
+	}
+	return t.resolve(t.root, filepath.ToSlash(below), hops)
 }
 
 var errLoop = errors.New("the symbolic link points to a folder that contains it")

@@ -219,7 +219,7 @@ func (g Grant) Name() string { return cmp.Or(g.User, "this token") }
 // CheckName returns an error if the token may not change pins with the given name.
 func (g Grant) CheckName(pin string) error {
 	if !strings.HasPrefix(pin, g.NamePrefix) {
-		return pinset.Forbidden("%s may only change pins whose name starts with %q, not %q", g.Name(), g.NamePrefix, pin)
+		return pinset.Forbidden("%s may only change items whose name starts with %q, not %q", g.Name(), g.NamePrefix, pin)
 	}
 	return nil
 }

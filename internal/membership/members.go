@@ -95,7 +95,7 @@ func CheckWriter(a *identity.Authority, self peer.ID) error {
 	case !a.IsMember(self):
 		return pinset.Errorf(pinset.KindUnavailable, "this peer is not a member yet: it is still syncing for the first time").WithHint("%s", pinset.DoStatus)
 	}
-	return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s and may not write pins", a.Role(self)).
+	return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s and may not change items", a.Role(self)).
 		WithHint("ask an admin of the cluster for the role writer")
 }
 

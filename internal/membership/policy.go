@@ -67,22 +67,22 @@ type policyKey struct {
 func policyKeys() []policyKey {
 	const seconds, number = "whole seconds, as in 30s, 15m or 3d", "a whole number"
 	return []policyKey{
-		key("writers", "who may write pins: members (all members), or list (only members with the role writer or admin)",
+		key("writers", "who may change items: members (all members), or list (only members with the role writer or admin)",
 			"", func(s string) (identity.Writers, error) { return identity.Writers(s), nil }, // Policy.Encode checks the value
 			func(p *identity.Policy) *identity.Writers { return &p.Writers }),
 		key("only_admins_invite", "whether only admins may invite; otherwise writers may, too",
 			"true or false", strconv.ParseBool, func(p *identity.Policy) *bool { return &p.AdminsInvite }),
-		{"replication", "default number of copies of a pin: a range such as 2..3, a single number, 'all' for a copy on every member, or 'per-region' for a copy in each region",
+		{"replication", "default number of copies of an item: a range such as 2..3, a single number, 'all' for a copy on every member, or 'per-region' for a copy in each region",
 			func(p identity.Policy) string { return pinset.Replication{Min: p.Min, Max: p.Max}.String() }, setReplication},
 		key("absent", "time offline after which the others can remove a member, if more than half of them agree; 0s means never",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Absent }),
 		key("grace", "how long a member keeps an old copy after the new holders have theirs",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Grace }),
-		key("retention", "how long the names and options of removed pins are remembered; their data stays only for the time in trash",
+		key("retention", "how long the names and options of removed items are remembered; their data stays only for the time in trash",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Retention }),
-		key("trash", "how long the holders keep the data of a removed pin, so that the removal can be undone; 0s means not at all",
+		key("trash", "how long the holders keep the data of a removed item, so that the removal can be undone; 0s means not at all",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Trash }),
-		key("mass_removal", "percentage of the pinset that one peer may remove within ten minutes without --force",
+		key("mass_removal", "percentage of all items that one peer may remove within ten minutes without --force",
 			number, parseNumber, func(p *identity.Policy) *uint64 { return &p.MassRemoval }),
 		key("fill_days", "number of days in which a member with a daily traffic limit must be able to fetch all data assigned to it",
 			number, parseNumber, func(p *identity.Policy) *uint64 { return &p.FillDays }),

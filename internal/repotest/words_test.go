@@ -18,7 +18,7 @@ var retiredWords = []struct {
 }{
 	{word: `\b(the|whole|your|a|this) collection\b|collection_`, instead: "cluster, or items"},
 	{word: `network splits?\b|network is split|split the network`, instead: "network partition"},
-	{word: `(split|coded) archive`, instead: "split pin"},
+	{word: `(split|coded) archive`, instead: "split item"},
 	{word: `signed reports?\b`, instead: "status report, or audit report"},
 	{word: `(a|the) published state`, instead: "published list"},
 	{word: `(this|that|your|one|another|other|new) machines?\b`, instead: "computer"},

@@ -97,7 +97,7 @@ func TestAddressesSurviveGarbageCollection(t *testing.T) {
 	for _, address := range []string{"ipfs://" + above + "7.png", dead} {
 		run("", "status", address)
 		run("unpinned", "pin", "rm", address)
-		if code, _, errs := p.Run("status", address); code == 0 || !strings.Contains(errs, "has no pin of its own") {
+		if code, _, errs := p.Run("status", address); code == 0 || !strings.Contains(errs, "is not an item of its own") {
 			t.Errorf("after its removal, the status of %s ends with %d: %s", address, code, errs)
 		}
 	}

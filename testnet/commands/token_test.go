@@ -27,7 +27,7 @@ func TestTokenCommands(t *testing.T) {
 		{"token add --psa app --quota lots", 2, "--quota lots"},
 		{"token add cron --scope pin --quota 1GB", 2, "only a token with the scope psa"},
 		{"token add --dav laptop --scope pin", 2, "cannot be combined"},
-		{"token add --dav laptop --prefix a/", 2, "would still read all pins"},
+		{"token add --dav laptop --prefix a/", 2, "would still read all items"},
 		{"token rm 0123", 3, "hint: " + program + " token ls"},
 	} {
 		if code, out, errs := run(strings.Fields(tc.args)...); code != tc.code || !strings.Contains(errs, tc.says) || out != "" {

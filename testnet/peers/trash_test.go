@@ -47,7 +47,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		r.Run(admin)
 		time.Sleep(time.Minute)
 		for i, p := range r.Peers {
-			if f := daemontest.Finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 pins") {
+			if f := daemontest.Finding(t, p, history.MassRemovalCode); f == nil || !strings.Contains(f.Title, "removed 12 of 12 items") {
 				t.Errorf("peer %d warns: %+v", i, f)
 			}
 		}
@@ -164,9 +164,9 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 		change func(p *pinset.Pin)
 		title  string
 	}{
-		"one copy":         {func(p *pinset.Pin) { p.Replication = pinset.Replication{Min: 1, Max: 1} }, "has left only one copy of 6 of 6 pins"},
-		"expiry next week": {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(200 * time.Hour) }, "has brought forward the expiry of 6 of 6 pins"},
-		"expiry at once":   {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 pins"},
+		"one copy":         {func(p *pinset.Pin) { p.Replication = pinset.Replication{Min: 1, Max: 1} }, "has left only one copy of 6 of 6 items"},
+		"expiry next week": {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(200 * time.Hour) }, "has brought forward the expiry of 6 of 6 items"},
+		"expiry at once":   {func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(30 * time.Second) }, "has removed 6 of 6 items"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			daemontest.Simulated(t, func(t *testing.T) {

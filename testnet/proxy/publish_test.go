@@ -64,7 +64,7 @@ func TestPublishedStateRebuildsTheCluster(t *testing.T) {
 	}
 
 	successor := startClusterWith(t, [][]string{onKubo})[0]
-	if out := successor.must("state", "import", second.CID); !strings.Contains(out, "2 pins added") || !strings.Contains(out, "signed by") {
+	if out := successor.must("state", "import", second.CID); !strings.Contains(out, "2 items added") || !strings.Contains(out, "signed by") {
 		t.Errorf("import: %s", out)
 	}
 

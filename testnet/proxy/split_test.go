@@ -60,7 +60,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 		"100 % has 2":                     {"status", "films"},
 		"every file of films has enough":  {"status", "--files", "films"},
 		"bafy":                            {"pin", "ls", "--parts", "films"},
-		"every member still has the pins": {"audit"},
+		"every member still has the items": {"audit"},
 	} {
 		if out := b.must(args...); !strings.Contains(out, want) {
 			t.Errorf("%v: want %q in %s", args, want, out)
@@ -80,7 +80,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	}
 
 	b.must("pin", "rm", root)
-	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted its data of 1 pin") != 1 || strings.Count(out, "keeps 1 pin") < 2 {
+	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted its data of 1 item") != 1 || strings.Count(out, "keeps 1 item") < 2 {
 		t.Errorf("trash empty: %s", out)
 	}
 

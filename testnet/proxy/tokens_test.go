@@ -146,7 +146,7 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 			{"pin/update?arg=" + own + "&arg=" + childOfD, nil},
 			{"pin/rm?arg=" + hello, nil},
 		} {
-			if r := news(tc.path, tc.files...); r.status == 200 && r.trailer == "" || !strings.Contains(r.body+r.trailer, "may only change pins") && !strings.Contains(r.body, "not possible with") {
+			if r := news(tc.path, tc.files...); r.status == 200 && r.trailer == "" || !strings.Contains(r.body+r.trailer, "may only change items") && !strings.Contains(r.body, "not possible with") {
 				t.Errorf("%s: %d %s %s", tc.path, r.status, r.body, r.trailer)
 			}
 		}
@@ -194,7 +194,7 @@ func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 			{"block/put", doc, false}, {"block/put?pin=true", doc, true},
 		} {
 			r := ask(t, p.api, request{path: tc.path, files: []file{tc.file}, header: map[string]string{"Authorization": "Bearer " + made.Text}})
-			if said := strings.Contains(r.body+r.trailer, "may only change pins whose name starts with"); said != tc.pins || !tc.pins && r.status != 200 {
+			if said := strings.Contains(r.body+r.trailer, "may only change items whose name starts with"); said != tc.pins || !tc.pins && r.status != 200 {
 				t.Errorf("%s: %d %s %s", tc.path, r.status, r.body, r.trailer)
 			}
 		}
