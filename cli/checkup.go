@@ -3,14 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/overview"
@@ -26,6 +23,8 @@ type checkup struct {
 	overview overview.Overview // what the web page shows
 	findings []health.Finding
 	ok       bool // whether no finding is an error
+
+	isUncounted bool // whether the peer gave no overview
 }
 
 // Codes of the findings that a checkup adds to those of the peer.
@@ -79,6 +78,7 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 	}
 
 	uncounted := err
+	result.isUncounted = err != nil
 	if result.ok, result.findings, err = running.Health(ctx); err != nil {
 		return result, err
 	}
@@ -96,7 +96,7 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 	case o.Volunteer: // the archive has the other copies
 	case o.State == overview.SafetySafe && o.Items > 0 && o.Fewest == 1:
 		result.findings = append(result.findings, health.Finding{Code: codeOneCopy, Severity: health.Info,
-			Title: "some pins are set to one copy, so one broken disk destroys them",
+			Title: "some items are set to one copy, so one broken disk destroys them",
 			Todo:  pinset.Todo{Advice: "to keep more copies: pinfold pin add --replication 2 CID"}})
 	}
 	return result, nil
@@ -125,40 +125,12 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 			Title: fmt.Sprintf("cluster %q: %s", k.Name, f.Title), Todo: pinset.Advise("to see more: %s health", dir.Program())}}
 	}
 
-	if lack := lackOfCopies(result.overview); lack != "" {
+	// A peer has no finding while the copies may still come by themselves.
+	if o := result.overview; o.State != overview.SafetySafe && o.Items > 0 {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Info,
-			Title: fmt.Sprintf("cluster %q: %s", k.Name, lack), Todo: pinset.Advise("to see more: %s status", dir.Program())}}
+			Title: fmt.Sprintf("cluster %q: %s", k.Name, o.Verdict().Title), Todo: pinset.Advise("to see more: %s status", dir.Program())}}
 	}
 	return nil
-}
-
-// lackOfCopies describes the pins that are not safe, or returns "". A peer has no finding about
-// them while the copies may still come by themselves.
-func lackOfCopies(o overview.Overview) string {
-	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.Counts[overview.ItemIncomplete]
-	switch {
-	case o.State == overview.SafetySafe || o.Items == 0:
-		return ""
-	case o.State == overview.SafetyUnknown:
-		return "it is not known whether its pins are safe"
-	case o.State == overview.SafetyNotFound && o.Partial() > 0:
-		return fmt.Sprintf("%s found only in part, %d not found", count(o.Partial(), "pin"), o.NotFound)
-	case o.State == overview.SafetyNotFound:
-		return count(o.NotFound, "pin") + " not found"
-	case awaited(o) != "":
-		return fmt.Sprintf("too few copies of %s, while %s is offline", count(unsafe, "pin"), awaited(o))
-	}
-	return "too few copies of " + count(unsafe, "pin")
-}
-
-// awaited returns the name of the offline member for which the most copies wait, or "".
-func awaited(o overview.Overview) string {
-	for _, b := range o.Obstacles {
-		if b.Cause == overview.CauseOffline {
-			return oneLine(b.Name)
-		}
-	}
-	return ""
 }
 
 func isProblem(f health.Finding) bool { return f.Severity.AtLeast(health.Warning) }
@@ -166,48 +138,4 @@ func isProblem(f health.Finding) bool { return f.Severity.AtLeast(health.Warning
 // isWorthMention reports whether `status` shows a finding.
 func isWorthMention(f health.Finding) bool {
 	return isProblem(f) || follow.IsAlarm(f) || slices.Contains([]string{codeOtherCluster, codeOneCopy, codeNotCounted, overview.CodeOneHousehold}, f.Code)
-}
-
-// print writes the problems, and then the verdict. more is the command that tells more.
-func (k checkup) print(out io.Writer, more string) {
-	for _, f := range k.findings {
-		if isWorthMention(f) {
-			fmt.Fprintln(out, wrap(string(f.Severity)+": "+f.Title, 2))
-		}
-		if f.Code == daemon.CodeOwnPins { // an offer, which does not change the verdict
-			fmt.Fprintf(out, "%s\n  %s\n", wrap(f.Title, 2), f.Advice)
-		}
-	}
-	fmt.Fprintf(out, "\n%s\n", k.verdict(more))
-}
-
-func (k checkup) verdict(more string) string {
-	o, whatToDo := k.overview, "To see what to do: "+more
-	isCounted := !o.Reading && !o.Counting
-	switch {
-	case o.State == overview.SafetyUnknown && isCounted && o.Items > 0:
-		return "This peer hears no other member, so it cannot tell whether your pins are safe.\n" + whatToDo
-	case o.State == overview.SafetyLost:
-		lost := o.Lost()
-		return fmt.Sprintf("Something is wrong: there is no copy online of %s.\n%s", count(lost, "item"), whatToDo)
-	case o.State == overview.SafetyShort, slices.ContainsFunc(k.findings, isProblem):
-		return "Something needs your attention.\n" + whatToDo
-	case o.Counting:
-		return "The peer is still counting the copies. Try again in half a minute."
-	case o.State == overview.SafetyUnknown:
-		return "It is not known yet whether your pins are safe.\nTo see why: " + more
-	case o.State == overview.SafetyBusy && awaited(o) != "":
-		return fmt.Sprintf("Some copies wait for %s, which is offline.\nTo see since when: %s", awaited(o), strings.TrimSuffix(more, "health")+"peers")
-	case o.State == overview.SafetyBusy:
-		return "The members are still making copies. You need to do nothing."
-	case o.State == overview.SafetyNotFound && o.Partial() > 0:
-		return fmt.Sprintf("The members have not found all of %s, and keep searching. What exists has its copies.", count(o.NotFound+o.Partial(), "pin"))
-	case o.State == overview.SafetyNotFound:
-		return fmt.Sprintf("The members have not found %s, and keep searching. No other pin lacks copies.", count(o.NotFound, "pin"))
-	case slices.ContainsFunc(k.findings, isWorthMention):
-		return "Nothing is wrong, but see the note above.\nTo see more: " + more
-	case o.Counts[overview.ItemIncomplete] > 0:
-		return fmt.Sprintf("Nothing is wrong. The members keep searching for the rest of %s.", count(o.Counts[overview.ItemIncomplete], "list"))
-	}
-	return "Everything is all right."
 }

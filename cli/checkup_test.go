@@ -17,7 +17,8 @@ import (
 )
 
 var waitsForCarol = overview.Overview{State: overview.SafetyBusy, Items: 3, Counts: map[overview.ItemState]int{overview.ItemSafe: 2},
-	Obstacles: []overview.Obstacle{{MissingCopy: overview.MissingCopy{Cause: overview.CauseOffline, Name: "carol"}}}}
+	Words: map[overview.Word]int{overview.Safe: 2, overview.Waiting: 1}, Reasons: map[pinset.Reason]overview.Affected{pinset.ReasonOffline: {Items: 1}},
+	Obstacles: []overview.Obstacle{{MissingCopy: overview.MissingCopy{Cause: overview.CauseOffline, Reason: pinset.ReasonOffline, Name: "carol"}}}}
 
 // The only copy of a new pin may be on this laptop, in a cluster that has no finding yet.
 func TestStatusNamesAnotherClusterThatLacksCopies(t *testing.T) {
@@ -38,7 +39,7 @@ func TestStatusNamesAnotherClusterThatLacksCopies(t *testing.T) {
 	defer srv.Close()
 
 	got := checkOtherCluster(t.Context(), api.Cluster{Name: "family", Directory: dir})
-	if len(got) != 1 || !isWorthMention(got[0]) || got[0].Title != `cluster "family": too few copies of 1 pin, while carol is offline` {
+	if len(got) != 1 || !isWorthMention(got[0]) || got[0].Title != `cluster "family": 1 item is waiting` {
 		t.Errorf("findings: %+v", got)
 	}
 }
@@ -46,9 +47,10 @@ func TestStatusNamesAnotherClusterThatLacksCopies(t *testing.T) {
 func TestStatusMarksAPinWithNoCopyOnline(t *testing.T) {
 	away := pinset.Holding{Name: "carol", Offline: true, Local: pinset.Local{Status: pinset.StatusPinned}}
 	here := pinset.Holding{Name: "alice", Local: pinset.Local{Status: pinset.StatusPinned}}
-	for want, holdings := range map[string][]pinset.Holding{"only.txt: 1 copy, none online\n": {away}, "only.txt: 2 copies\n": {away, here}} {
+	for want, holdings := range map[string][]pinset.Holding{"only.txt: 1 copy (no copy online)\n": {away}, "only.txt: 2 copies (safe)\n": {away, here}} {
 		var out strings.Builder
-		writeSummary(&out, pinset.Summary{Pins: []pinset.Pin{{Name: "only.txt"}}, Copies: len(holdings), Holdings: holdings}, false)
+		s := pinset.Summary{Pins: []pinset.Pin{{Name: "only.txt"}}, Copies: len(holdings), Holdings: holdings}
+		writeSummary(&out, s, overview.WordFor(&s, ""), false)
 		contains(t, "status", out.String(), want)
 	}
 }
@@ -56,7 +58,7 @@ func TestStatusMarksAPinWithNoCopyOnline(t *testing.T) {
 func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 	const allRight = "Everything is all right."
 	with := func(state overview.Safety) overview.Overview {
-		return overview.Overview{State: state, Items: 3, Fewest: 2, Counts: map[overview.ItemState]int{overview.ItemLost: 1, overview.ItemFailed: 1}}
+		return overview.Overview{State: state, Items: 3, Fewest: 2, FewestOnline: 2, Words: map[overview.Word]int{overview.Lost: 1, overview.ShortOfCopies: 1, overview.Fetching: 1}}
 	}
 	for _, tc := range []struct {
 		name     string
@@ -66,13 +68,13 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 		health   string
 	}{
 		{"a note", with(overview.SafetySafe), health.Info, allRight, "info: the title"},
-		{"a warning", with(overview.SafetySafe), health.Warning, "warning: the title\n\nSomething needs your attention.\nTo see what to do: pinfold health", "warning: the title"},
-		{"copying", with(overview.SafetyBusy), health.Info, "still making copies", ""},
-		{"a holder is offline", waitsForCarol, health.Info, "wait for carol, which is offline.\nTo see since when: pinfold peers", ""},
-		{"too few copies", with(overview.SafetyShort), health.Info, "needs your attention", ""},
-		{"no copy online", with(overview.SafetyLost), health.Warning, "no copy online of 2 items", ""},
-		{"alone", with(overview.SafetyUnknown), health.Warning, "cannot tell whether your pins are safe", ""},
-		{"counting", overview.Overview{State: overview.SafetyUnknown, Counting: true, Items: 3}, health.Info, "still counting", "is counting the copies"},
+		{"a warning", with(overview.SafetySafe), health.Warning, "but something needs your attention", "warning: the title"},
+		{"copying", with(overview.SafetyBusy), health.Info, "Members are fetching 1 item", ""},
+		{"a holder is offline", waitsForCarol, health.Info, "1 item: carol is offline", ""},
+		{"too few copies", with(overview.SafetyShort), health.Info, "1 item is short of copies", ""},
+		{"lost", with(overview.SafetyLost), health.Warning, "1 item is lost", ""},
+		{"alone", with(overview.SafetyUnknown), health.Warning, "cannot tell whether your items are safe", ""},
+		{"counting", overview.Overview{State: overview.SafetyUnknown, Counting: true, Items: 3}, health.Info, "Counting the copies", "is counting the copies"},
 		{"starting", overview.Overview{State: overview.SafetyUnknown, Reading: true, Items: 3}, health.Info, "not known yet", "has just started"},
 		{"one copy", overview.Overview{State: overview.SafetySafe, Items: 3, Fewest: 1}, health.Info, "one broken disk", "one broken disk"},
 	} {
@@ -101,13 +103,5 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 				t.Errorf("status says that all is right:\n%s", status)
 			}
 		})
-	}
-}
-
-func TestStatusNeverContradictsTheOverview(t *testing.T) {
-	for _, o := range []overview.Overview{{State: overview.SafetyShort}, {State: overview.SafetyBusy, Short: 9}, {State: overview.SafetyLost}, {State: overview.SafetyUnknown}} {
-		if findsEnoughCopies(o) {
-			t.Errorf("%+v", o)
-		}
 	}
 }

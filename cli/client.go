@@ -136,7 +136,7 @@ func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, 
 
 func namesOf(c *cli.Context, running *client.Client) func(peer.ID) string {
 	names := map[peer.ID]string{}
-	for p, err := range running.Peers(c.Context) {
+	for p, err := range running.KnownPeers(c.Context) {
 		if err != nil {
 			break // continue without names: the command then prints peer IDs
 		}

@@ -162,7 +162,7 @@ func listClusters(c *cli.Context) error {
 
 // clusterStates has the words of `status` for the states of a running cluster.
 var clusterStates = map[overview.Safety]string{
-	overview.SafetyLost: "no copy online", overview.SafetyShort: "too few copies", overview.SafetyBusy: "waits for copies",
+	overview.SafetyLost: "no copy online", overview.SafetyShort: "short of copies", overview.SafetyBusy: "waits for copies",
 	overview.SafetyNotFound: "some items not found",
 }
 

@@ -12,21 +12,13 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// describeRemnant returns a text such as "partial, 298 of 300 files, 3 copies".
+// describeRemnant returns a text such as "partly found, 298 of 300 files, 3 copies".
 func describeRemnant(r *pinset.Remnant) string {
 	copies := count(r.Copies, "copy")
 	if r.Short > 0 {
 		copies = fmt.Sprintf("%d of %d copies", r.Copies, r.Copies+r.Short)
 	}
-	return fmt.Sprintf("partial, %s, %s", r.Amount(), copies)
-}
-
-// isPartial reports whether no member has ever had all of a pin, and what exists has its copies.
-func isPartial(s pinset.Summary) bool {
-	if s.Remnant == nil || s.Remnant.Short > 0 || s.Had {
-		return false
-	}
-	return s.Split == nil || s.Split.Gaps > 0
+	return fmt.Sprintf("partly found, %s, %s", r.Amount(), copies)
 }
 
 // missingFiles lists the files that the remnant of a pin lacks.

@@ -58,7 +58,7 @@ func filterFlags() []cli.Flag {
 }
 
 func stateFilterFlag() cli.Flag {
-	return &cli.StringFlag{Name: "filter", Usage: "only items in one of these `STATES`, as in error,short (an error on a member, or too few copies)"}
+	return &cli.StringFlag{Name: "filter", Usage: "only items in one of these `STATES`, as in not-found,short-of-copies; or a value of --json, such as pin_error"}
 }
 
 func pinFilter(c *cli.Context) (url.Values, error) {

@@ -100,32 +100,6 @@ func TestTimes(t *testing.T) {
 	}
 }
 
-func TestAgreement(t *testing.T) {
-	names := func(id peer.ID) string { return string(id) }
-	all := pinset.Agreement{Members: 5, Online: 5, Agree: 5, Count: 120, Groups: []pinset.AgreeingGroup{{Members: []peer.ID{"ann"}}}}
-	split := pinset.Agreement{Members: 5, Online: 3, Agree: 2, Count: 1, Sync: "synchronising: 3 deltas", Groups: []pinset.AgreeingGroup{
-		{Members: []peer.ID{"ann", "bob"}, Online: true, Count: 1},
-		{Members: []peer.ID{"carl"}, Online: true, Since: noon.Add(-time.Hour), Count: 4, Behind: 2, Unknown: 1},
-		{Members: []peer.ID{"dan", "eve"}, Behind: 1}}}
-	recent := pinset.Agreement{Members: 5, Online: 4, Agree: 2, Count: 1, Groups: []pinset.AgreeingGroup{
-		{Members: []peer.ID{"ann", "bob"}, Online: true, Count: 1},
-		{Members: []peer.ID{"carl"}, Online: true, Since: noon.Add(-time.Second)}, {Members: []peer.ID{"dan"}, Online: true}}}
-	for _, tc := range []struct {
-		a    pinset.Agreement
-		want []string
-	}{
-		{all, []string{"5 items (120 pins); all 5 members are in sync\n"}},
-		{recent, []string{"1 item; 2 of 5 members are in sync, 2 catching up\n"}},
-		{split, []string{"synchronising: 3 deltas\n", "1 item; 2 of 5 members are in sync, 2 offline\n",
-			"  carl: not in sync since 11:00; has 4 pins; 2 changes behind; 1 change that\n    this peer has not received yet\n",
-			"  dan, eve: offline since this peer started; 1 change behind\n"}},
-	} {
-		var out strings.Builder
-		printAgreement(&out, tc.a, min(int(tc.a.Count), 5), names, noon)
-		contains(t, tc.want[0], out.String(), tc.want...)
-	}
-}
-
 func holding(name string, assigned bool, l pinset.Local) pinset.Holding {
 	return pinset.Holding{Peer: peer.ID(name), Name: name, Assigned: assigned, Local: l}
 }
@@ -140,12 +114,12 @@ func TestSummary(t *testing.T) {
 	}}
 
 	var out strings.Builder
-	writeSummary(&out, s, false)
-	want := fmt.Sprintf("holiday: 1 of 2 copies\n  %s\n  no space\n  ann   pinned\n  bob   pinning     34 MB fetched, 2 MB/s, 30 seconds left\n  carl  pin_queued\n  eve   unknown\n", id)
+	writeSummary(&out, s, "", false)
+	want := fmt.Sprintf("holiday: 1 of 2 copies\n  %s\n  no space\n  ann   pinned\n  bob   fetching  34 MB fetched, 2 MB/s, 30 seconds left\n  carl  waiting\n  eve   unknown\n", id)
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
-	if got := copyProgress(s); got != "1 of 2 copies; bob: 34 MB fetched, 2 MB/s, 30 seconds left; carl: pin_queued; eve: unknown" {
+	if got := copyProgress(s); got != "1 of 2 copies; bob: 34 MB fetched, 2 MB/s, 30 seconds left; carl: waiting; eve: unknown" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -231,7 +205,7 @@ func TestQueue(t *testing.T) {
 	names := func(t pinset.QueueItem) string { return map[string]string{"bafyA": "holiday"}[t.CID] }
 	printQueue(&out, q, names, false)
 	contains(t, "queue", out.String(), "0 fetching, 0 waiting, 2 to be checked again later\n",
-		"holiday  pinned     temporary copy, next check now\n", "bafyB    pin_error  timeout; retry now\n")
+		"holiday  pinned  temporary copy, next check now\n", "bafyB    error   timeout; retry now\n")
 }
 
 func TestQueueCountsSearchesSeparately(t *testing.T) {
@@ -244,7 +218,7 @@ func TestQueueCountsSearchesSeparately(t *testing.T) {
 func TestDraining(t *testing.T) {
 	contains(t, "done", draining(pinset.LeaveResult{}, nil), "you can leave now (pinfold leave)")
 	preview := pinset.LeaveResult{Needed: pinset.Amount{Copies: 2, Bytes: 3e9}, WaitsFor: []peer.ID{"a"}}
-	contains(t, "not yet", draining(preview, func(peer.ID) string { return "bob" }), "others still need 2 pins (3 GB) from it; it waits for bob")
+	contains(t, "not yet", draining(preview, func(peer.ID) string { return "bob" }), "others still need 2 copies (3 GB) from it; it waits for bob")
 }
 
 func TestNextCompaction(t *testing.T) {

@@ -14,12 +14,13 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// printVolunteerSums prints what the archive's volunteers report, if it has any.
-func printVolunteerSums(c *cli.Context, running *client.Client) {
+// volunteerSums returns what the archive's volunteers report, or "" if it has none.
+func volunteerSums(c *cli.Context, running *client.Client) string {
 	lists, _ := client.Get(c.Context, running, publish.List) // fails if the user's token is limited to its own pins
 	if p := publish.Reported(lists); p != nil {
-		fmt.Fprintln(c.App.Writer, wrap(volunteer.DescribeSums(p.Volunteers), 2))
+		return volunteer.DescribeSums(p.Volunteers)
 	}
+	return ""
 }
 
 // reportedStatus is the JSON of `pinfold status NAME`.
@@ -38,7 +39,7 @@ func reportedCopies(c *cli.Context, running *client.Client, s pinset.Summary) []
 		return nil
 	}
 
-	copies, _ := client.Call(c.Context, running, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in printVolunteerSums
+	copies, _ := client.Call(c.Context, running, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in volunteerSums
 	return copies
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -23,19 +22,18 @@ import (
 
 func statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "show whether everything is all right", ArgsUsage: "[CID …]",
-		Description: "Without a CID, lists the pins that have too few copies or none online, and the\n" +
-			"problems of all clusters of this computer. The last line says whether you need\n" +
-			"to do something.\n" +
-			"With a CID or a name, shows the copies of that pin, or the state of that list.\n" +
-			"For a pin that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
+		Name: "status", Usage: "show whether everything is all right", ArgsUsage: "[NAME …]",
+		Description: "Says on one screen whether your items are safe, what is in the way, and what to\n" +
+			"do about it. That includes the problems of other clusters of this computer.\n" +
+			"With a name or a CID, shows the copies of that item.\n" +
+			"For an item that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
 		Subcommands: []*cli.Command{explainCommand()},
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "all", Usage: "list every pin"},
+			&cli.BoolFlag{Name: "all", Usage: "list every item"},
 			allVersionsFlag("with --all, also list older versions that have enough copies"),
 			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
 			stateFilterFlag(),
-			&cli.BoolFlag{Name: "files", Usage: "list the files that are missing, or at risk in a split pin"},
+			&cli.BoolFlag{Name: "files", Usage: "list the files that are missing, or at risk in a split item"},
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network partition, and conflicts"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
@@ -43,11 +41,14 @@ func statusCommand() *cli.Command {
 			case c.Args().Present() && c.Bool("merges"):
 				return pinset.Invalid("status: --merges does not work together with CIDs")
 			case c.Bool("files") && !c.Args().Present():
-				return pinset.Invalid("status: --files needs the name or the CID of a pin").WithHint("pinfold status NAME --files")
+				return pinset.Invalid("status: --files needs the name or the CID of an item").WithHint("pinfold status NAME --files")
 			case c.Bool("merges"):
 				return statusMerges(c, running)
-			case !c.Args().Present():
+			case c.Args().Present():
+			case c.Bool("json"), c.Bool("all"), c.Bool("local"), c.IsSet("filter"):
 				return statusAll(c, running)
+			default:
+				return printScreen(c, running)
 			}
 
 			for _, arg := range c.Args().Slice() {
@@ -86,139 +87,94 @@ func statusOf(c *cli.Context, running *client.Client, arg string) error {
 	if c.Bool("json") {
 		return printJSON(c, reportedStatus{api.NewStatus(sum), copies})
 	}
-	writeSummary(c.App.Writer, sum, c.Bool("local"))
+
+	wordFor, err := itemWords(c, running, overview.UnsafeQuery{CID: id.String()})
+	if err != nil {
+		return err
+	}
+	writeSummary(c.App.Writer, sum, wordFor(&sum), c.Bool("local"))
 	printReportedCopies(c, copies)
 	return nil
 }
 
-// shortListed is the number of pins that `pinfold status` lists without --all.
+// shortListed is the number of rows or volunteers that the status of one item lists.
 const shortListed = 20
 
+// itemWords returns a function that names the state of an item. It returns "" with --json and --local.
+func itemWords(c *cli.Context, running *client.Client, q overview.UnsafeQuery) (func(*pinset.Summary) overview.Word, error) {
+	if c.Bool("json") || c.Bool("local") {
+		return func(*pinset.Summary) overview.Word { return "" }, nil
+	}
+
+	counted := map[string]overview.Word{}
+	for u, err := range client.Stream(c.Context, running, overview.ListUnsafe, q) {
+		if err != nil {
+			return nil, err
+		}
+		counted[u.CID] = u.Word
+	}
+	return func(s *pinset.Summary) overview.Word { return overview.WordFor(s, counted[pinset.V1(s.CID).String()]) }, nil
+}
+
+// statusAll lists the items that the flags select, each with its copies.
 func statusAll(c *cli.Context, running *client.Client) error {
-	deficit := c.String("filter") == "short" && !c.Bool("all") && !c.Bool("local") // the reports answer that, without asking other members
-	if !c.Bool("json") && !deficit {
-		if err := printOverview(c, running); err != nil {
-			return err
-		}
-	}
-
-	everything := c.Bool("json") || c.Bool("all") || c.Bool("local") || c.IsSet("filter")
-	var short, partial, unfinished, unreachable int
-	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
-	if c.Bool("all") {
-		filter.Set("newest", newestOnly(c))
-	}
-
-	list := running.StatusAll(c.Context, filter, nil)
-	if deficit {
-		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
-	}
-
-	groupsRows := !c.Bool("json") && !c.Bool("local") && !c.IsSet("filter")
-	hasLists := false
-	said := nodeErrors{}
-	pins, err := forEach(list, func(sum pinset.Summary) error {
-		hasLists = hasLists || slices.ContainsFunc(sum.Pins, func(p pinset.Pin) bool { return p.Type().Role == pinset.RoleList })
-		if groupsRows && overview.AreRows(sum.Pins) {
-			return nil
-		}
-
-		if sum.IsPlaceholder() {
-			unfinished++
-		} else if isPartial(sum) {
-			partial++
-		} else if sum.Short > 0 {
-			short++
-		}
-
-		listed := sum.Short > 0 && short <= shortListed
-		if isPartial(sum) {
-			listed = partial <= shortListed
-		}
-		if sum.Short == 0 && hasNoCopyOnline(sum) {
-			unreachable++
-			listed = unreachable <= shortListed
-		}
-		if !everything && !listed {
-			return nil
-		}
-
-		if !c.Bool("json") {
-			for i, h := range sum.Holdings {
-				sum.Holdings[i].Error = said.once(h.Error)
-			}
-		}
-		return printSummary(c, sum)
-	})
-	if err == nil && hasLists && groupsRows {
-		err = printListItems(c, running)
-	}
-	if err != nil || c.Bool("json") {
-		return err
-	}
-
-	out := c.App.Writer
-	if c.Bool("local") {
-		printHealthErrors(c, running)
-		_, err = fmt.Fprintf(out, "%s on this peer\n", count(pins, "pin"))
-		return err
-	}
-
-	result, err := checkComputer(c, running)
+	wordFor, err := itemWords(c, running, overview.UnsafeQuery{})
 	if err != nil {
 		return err
 	}
 
-	// Copies come and go while a long list is read, and only the overview knows which pins nobody has
-	// ever had. Show the number that the findings show.
-	isComplete := deficit || !c.IsSet("filter")
-	isLong := short > shortListed && result.overview.Short > shortListed
-	if isComplete && (isLong || hasLists || result.overview.NotFound > 0) {
-		short = result.overview.Short
-		pins = max(pins, short)
+	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
+	if c.Bool("all") {
+		filter.Set("newest", newestOnly(c))
+	}
+	list := running.StatusAll(c.Context, filter, nil)
+	if c.String("filter") == "short" && !c.Bool("all") && !c.Bool("local") { // the reports answer that, without asking other members
+		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
 	}
 
-	if partial > 0 {
-		fmt.Fprintf(out, "pins that were found only in part: %d\n", partial)
-	}
+	out := c.App.Writer
+	groupsRows := !c.Bool("local") && !c.IsSet("filter")
+	hasLists := false
+	said := nodeErrors{}
+	var listed overview.Affected
+	listed.Items, err = forEach(list, func(sum pinset.Summary) error {
+		if c.Bool("json") {
+			return printSummary(c, sum)
+		}
 
-	mayHaveEnough := partial == 0 && findsEnoughCopies(result.overview)
+		hasLists = hasLists || slices.ContainsFunc(sum.Pins, func(p pinset.Pin) bool { return p.Type().Role == pinset.RoleList })
+		if overview.AreRows(sum.Pins) {
+			listed.Rows++
+			if groupsRows {
+				return nil
+			}
+		}
+
+		for i, h := range sum.Holdings {
+			sum.Holdings[i].Error = said.once(h.Error)
+		}
+		writeSummary(out, sum, wordFor(&sum), c.Bool("local"))
+		return nil
+	})
+
 	switch {
-	case short > 0:
-		total := fmt.Sprintf(" of %d", pins)
-		if c.IsSet("filter") { // the other pins were not counted
-			total = ""
+	case err != nil || c.Bool("json"):
+		return err
+	case c.Bool("local"):
+		printHealthErrors(c, running)
+		_, err = fmt.Fprintf(out, "%s on this peer\n", listed)
+		return err
+	case c.IsSet("filter"):
+		_, err = fmt.Fprintln(out, listed)
+		return err
+	case hasLists:
+		if err := printListItems(c, running); err != nil {
+			return err
 		}
-		fmt.Fprintf(out, "pins with too few copies: %d%s\n", short, total)
-		if isLong && !everything {
-			fmt.Fprintf(out, "only %d of these pins are listed. To list all pins: %s\n", shortListed, inCluster(c.App, "pinfold status --all"))
-		}
-	case c.IsSet("filter") && !deficit, !mayHaveEnough: // the other pins were not looked at, or the verdict tells more
-	case unfinished > 0:
-		fmt.Fprintln(out, "every finished pin has enough copies")
-	case pins > 0 || deficit:
-		fmt.Fprintln(out, "every pin has enough copies")
 	}
 
-	result.print(out, inCluster(c.App, "pinfold health"))
-	return nil
-}
-
-// findsEnoughCopies reports whether the overview knows of no finished pin with too few copies.
-func findsEnoughCopies(o overview.Overview) bool {
-	if o.Counts[overview.ItemIncomplete] > 0 {
-		return false
-	}
-	return o.State == overview.SafetySafe || o.State == overview.SafetyBusy && o.Short+o.NotFound == 0
-}
-
-// hasNoCopyOnline reports whether a pin has copies, but only on members that do not answer.
-func hasNoCopyOnline(s pinset.Summary) bool {
-	if s.Split != nil {
-		return s.Copies > 0 && s.Split.Online == 0 && len(s.Split.Whole) == 0
-	}
-	isOnline := func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned && !h.Offline }
-	return s.Copies > 0 && !slices.ContainsFunc(s.Holdings, isOnline)
+	fmt.Fprintln(out)
+	return printScreen(c, running)
 }
 
 // wasRemoved reports whether the peer runs, and is no longer a member.
@@ -227,56 +183,11 @@ func wasRemoved(c *cli.Context, running *client.Client) bool {
 	return err == nil && self.State == "left"
 }
 
-func printOverview(c *cli.Context, running *client.Client) error {
-	self, err := running.Self(c.Context)
-	if err != nil {
-		return err
-	}
-
-	out := c.App.Writer
-	if self.State == "left" {
-		fmt.Fprintln(out, inCluster(c.App, "This peer is no longer a member and gets no new pins: see `pinfold health`."))
-	} else {
-		agreement, err := client.Get(c.Context, running, members.GetAgreement)
-		if err != nil {
-			return err
-		}
-		if agreement.Members == 1 && isVolunteer(c, running) {
-			fmt.Fprintln(out, count(agreement.Count, "pin")+"; you keep them as a volunteer")
-		} else {
-			printAgreement(out, agreement, countItems(c, running), namesOf(c, running), time.Now())
-		}
-		printClaimInTheWay(c, running, agreement)
-		printVolunteerSums(c, running)
-	}
-	if self.State == "draining" {
-		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading
-			fmt.Fprintln(out, inCluster(c.App, draining(preview, namesOf(c, running))))
-		}
-	}
-	if self.Traffic != "" {
-		fmt.Fprintf(out, "this peer: %s\n", self.Traffic)
-	}
-	return nil
-}
-
-// countItems returns the number of items, or 0 if it is not known.
-func countItems(c *cli.Context, running *client.Client) int {
-	if c.Bool("local") { // the overview asks other members
-		return 0
-	}
-	o, err := client.Get(c.Context, running, overview.Get)
-	if err != nil || o.Reading || o.Counting {
-		return 0
-	}
-	return o.Items
-}
-
 func printSummary(c *cli.Context, s pinset.Summary) error {
 	if c.Bool("json") {
 		return printJSON(c, api.NewStatus(s))
 	}
-	writeSummary(c.App.Writer, s, c.Bool("local"))
+	writeSummary(c.App.Writer, s, "", c.Bool("local"))
 	return nil
 }
 
@@ -309,7 +220,7 @@ func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	if needed.Copies == 0 {
 		return "the others have all data of this peer, so you can leave now (pinfold leave)"
 	}
-	return fmt.Sprintf("this peer is draining: others still need %s (%s) from it", count(needed.Copies, "pin"), pinset.FormatSize(needed.Bytes)) + waitsFor(preview, names)
+	return fmt.Sprintf("this peer is draining: others still need %s (%s) from it", count(needed.Copies, "copy"), pinset.FormatSize(needed.Bytes)) + waitsFor(preview, names)
 }
 
 // waitsFor names the members that a leaving peer waits for, as the end of a sentence.
@@ -328,77 +239,27 @@ func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	return "; it waits for " + strings.Join(list, ", ") + " to confirm a copy"
 }
 
-func printAgreement(out io.Writer, a pinset.Agreement, items int, names func(peer.ID) string, now time.Time) {
-	if a.Sync != "" {
-		fmt.Fprintln(out, a.Sync)
+// stateNote returns a text such as " (waiting since 14:05)", or "" if it would add nothing.
+func stateNote(s pinset.Summary, word overview.Word) string {
+	isOnlyCopy := word == overview.Safe && s.Copies == 1
+	if word == "" || word == overview.PartlyFound || isOnlyCopy || len(s.Pins) == 0 {
+		return ""
 	}
-	catchingUp, offline := 0, 0
-	var details []string
-	for i, s := range a.Groups {
-		switch {
-		case i == 0: // the first group contains this peer and the members that have the same pinset
-		case s.Online && (s.Since.IsZero() || now.Sub(s.Since) < time.Minute):
-			catchingUp += len(s.Members)
-		default:
-			if !s.Online {
-				offline += len(s.Members)
-			}
-			details = append(details, difference(s, names, now))
-		}
-	}
-
-	line := count(a.Count, "pin")
-	if uint64(items) == a.Count {
-		line = count(items, "item")
-	} else if items > 0 {
-		line = fmt.Sprintf("%s (%s)", count(items, "item"), line) // each version and each row of a list is a pin
-	}
-
-	switch {
-	case a.Members == 1:
-		line += "; this peer is the only member (pinfold invite: invite a friend)"
-	case a.Agree == a.Members:
-		line += fmt.Sprintf("; all %d members are in sync", a.Members)
-	default:
-		line += fmt.Sprintf("; %d of %d members are in sync", a.Agree, a.Members)
-	}
-
-	if catchingUp > 0 {
-		line += fmt.Sprintf(", %d catching up", catchingUp)
-	}
-	if offline > 0 {
-		line += fmt.Sprintf(", %d offline", offline)
-	}
-
-	fmt.Fprintln(out, line)
-	for _, d := range details {
-		fmt.Fprintln(out, "  "+wrap(d, 4))
-	}
+	return " (" + strings.TrimSpace(string(word)+" "+since(s.Since, time.Now())) + ")"
 }
 
-func difference(s pinset.AgreeingGroup, names func(peer.ID) string, now time.Time) string {
-	members := make([]string, len(s.Members))
-	for i, id := range s.Members {
-		members[i] = names(id)
+// addressOf returns the address that people know. The CID of a row means nothing to other programs.
+func addressOf(s pinset.Summary) string {
+	if len(s.Pins) > 0 && s.Pins[0].IsRow() {
+		return "ipfs://" + oneLine(s.Pins[0].Address)
 	}
-
-	since := cmp.Or(since(s.Since, now), "since this peer started")
-	text := fmt.Sprintf("%s: offline %s", strings.Join(members, ", "), since)
-	if s.Online {
-		text = fmt.Sprintf("%s: not in sync %s; has %s", strings.Join(members, ", "), since, count(s.Count, "pin"))
-	}
-	if s.Behind > 0 {
-		text += fmt.Sprintf("; %s behind", count(s.Behind, "change"))
-	}
-	if s.Unknown > 0 {
-		text += fmt.Sprintf("; %s that this peer has not received yet", count(s.Unknown, "change"))
-	}
-	return text
+	return s.CID.String()
 }
 
-func writeSummary(out io.Writer, s pinset.Summary, local bool) {
+// writeSummary prints an item with its copies. word can be "".
+func writeSummary(out io.Writer, s pinset.Summary, word overview.Word, local bool) {
 	if s.Split != nil {
-		writeSplit(out, s, local)
+		writeSplit(out, s, word, local)
 		return
 	}
 
@@ -410,22 +271,11 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 		line += ": " + describeRemnant(s.Remnant)
 	case s.Short > 0:
 		line += fmt.Sprintf(": %d of %d copies", s.Copies, s.Copies+s.Short)
-		if !s.Since.IsZero() {
-			line += " " + since(s.Since, now)
-		}
 	default:
 		line += ": " + count(s.Copies, "copy")
 	}
 
-	if !local && hasNoCopyOnline(s) {
-		line += ", none online"
-	}
-
-	address := s.CID.String()
-	if len(s.Pins) > 0 && s.Pins[0].IsRow() { // the CID of a row means nothing to other programs
-		address = "ipfs://" + oneLine(s.Pins[0].Address)
-	}
-	fmt.Fprintf(out, "%s\n  %s\n", line, address)
+	fmt.Fprintf(out, "%s%s\n  %s\n", line, stateNote(s, word), addressOf(s))
 	if s.Remnant != nil && !local {
 		fmt.Fprintf(out, "  %s are kept; to see what is missing, add --files\n", pinset.FormatSize(s.Remnant.Size))
 	}
@@ -452,7 +302,7 @@ func summaryName(s pinset.Summary) string {
 			names = append(names, oneLine(p.Title()))
 		}
 	}
-	return cmp.Or(strings.Join(names, ", "), "unnamed pin")
+	return cmp.Or(strings.Join(names, ", "), "unnamed item")
 }
 
 func holdingStatus(h pinset.Holding) string {
@@ -474,7 +324,19 @@ func copyState(status, why string) string {
 	if status == pinset.StatusUnexpected.String() && strings.HasPrefix(why, nodeDown) {
 		return "unavailable"
 	}
-	return status
+	return cmp.Or(copyWords[status], status)
+}
+
+// copyWords has the words for those statuses of a copy whose names are made for programs.
+var copyWords = map[string]string{
+	pinset.StatusPinning.String():     string(overview.Fetching),
+	pinset.StatusQueued.String():      string(overview.Waiting),
+	pinset.StatusWaiting.String():     "searching",
+	pinset.StatusPinError.String():    "error",
+	pinset.StatusUnpinning.String():   "removing",
+	pinset.StatusUnpinQueued.String(): "removing",
+	pinset.StatusUnpinError.String():  "cannot remove",
+	pinset.StatusUnexpected.String():  "missing",
 }
 
 // nodeErrors contains the errors of IPFS nodes that a list has shown.
@@ -557,7 +419,7 @@ func printMerges(out io.Writer, merges []history.Merge, names func(peer.ID) stri
 	for _, m := range merges {
 		fmt.Fprintln(out, m.Began.Local().Format(time.DateTime))
 		for _, f := range m.From {
-			fmt.Fprintf(out, "  %s from %s: %s added or changed, %d removed\n", count(f.Deltas, "change"), names(f.Author), count(f.Pinned, "pin"), f.Removed)
+			fmt.Fprintf(out, "  %s from %s: %s added or changed, %d removed\n", count(f.Deltas, "change"), names(f.Author), count(f.Pinned, "item"), f.Removed)
 		}
 		for _, conflict := range m.Contested {
 			fmt.Fprintf(out, "  conflict about %s%s\n    %s\n", conflict.CID, owned(conflict.Owner), wrap(resolution(conflict, names), 4))

@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/follow"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/features/volunteer"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -134,12 +133,6 @@ func configureVolunteer(c *cli.Context, running *client.Client, config map[strin
 		printProblem(c.App.ErrWriter, "warning", warning)
 	}
 	return err
-}
-
-// isVolunteer reports whether the cluster only keeps a part of another one.
-func isVolunteer(c *cli.Context, running *client.Client) bool {
-	o, err := client.Get(c.Context, running, overview.Get)
-	return err == nil && o.Volunteer
 }
 
 // isHelpedArchive reports whether a source is the archive of a volunteer. No pin has that name.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"iter"
 	"sync"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/fetch"
@@ -93,18 +93,21 @@ func addReported(p *pinset.Peer, m about) {
 	p.IPFS.Error = m.Node.Error
 }
 
-// Peers yields the state of all members, sorted by id.
+// answerWait is how long Peers waits for the members. A frozen computer stays connected for a while.
+const answerWait = 750 * time.Millisecond
+
+// Peers yields the state of all members, sorted by id. For a member that does not answer at once,
+// it yields what this peer knows.
 func (c *Cluster) Peers(ctx context.Context) iter.Seq2[pinset.Peer, error] {
 	return func(yield func(pinset.Peer, error) bool) {
 		ids, states := c.members.IDs(), c.members.States()
 		peers := make([]pinset.Peer, len(ids))
-		g := new(errgroup.Group)
-		g.SetLimit(members.RequestLimit)
+		var all sync.WaitGroup
 		for i, id := range ids {
-			g.Go(func() error { peers[i] = c.peer(ctx, id, states[id]); return nil })
+			all.Go(func() { peers[i] = c.peer(ctx, id, states[id]) })
 		}
 
-		_ = g.Wait()
+		all.Wait()
 		if err := ctx.Err(); err != nil {
 			yield(pinset.Peer{}, err)
 			return
@@ -160,6 +163,22 @@ func (c *Cluster) peer(ctx context.Context, id peer.ID, s pinset.PeerState) pins
 		return p
 	}
 
+	// The request goes on, so that this peer learns from a late answer, or from the timeout.
+	answer := make(chan pinset.Peer, 1)
+	known := p
+	c.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) { answer <- c.askAbout(ctx, known) })
+	select {
+	case p = <-answer:
+	case <-time.After(answerWait):
+		p.Error = "has not answered yet"
+	case <-ctx.Done():
+	}
+	return p
+}
+
+// askAbout adds what a member says about itself.
+func (c *Cluster) askAbout(ctx context.Context, p pinset.Peer) pinset.Peer {
+	id := p.ID
 	var ping sync.WaitGroup
 	ping.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, members.RequestTimeout)

@@ -32,7 +32,7 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 		r.Peers[4].Node.Stop()
 		began := time.Now()
 		got := clustertest.PeersOf(t, r.Peers[0])
-		if took := time.Since(began); took > members.RequestTimeout || len(got) != 5 {
+		if took := time.Since(began); took > time.Second || len(got) != 5 {
 			t.Errorf("%d peers after %s", len(got), took)
 		}
 
@@ -48,7 +48,7 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 			{"this peer", 0, true, 42, "test", "", false},
 			{"one that answers", 1, true, 42, "test", "", false},
 			{"one that is away", 2, false, 300, "", "", false},
-			{"one that hangs", 3, true, 0, "", "timed out", false},
+			{"one that hangs", 3, true, 0, "", "has not answered", false},
 			{"one without its IPFS node", 4, true, 42, "test", "", true},
 		} {
 			p := got[r.IDs.ID(tc.i)]

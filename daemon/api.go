@@ -97,6 +97,10 @@ type apiDaemon struct {
 
 func (a apiDaemon) Health(ctx context.Context) []health.Finding { return a.d.health(ctx) }
 
+func (a apiDaemon) WordFilter(ctx context.Context, text string) (func(*pinset.Summary) bool, error) {
+	return a.d.overview.WordFilter(ctx, text)
+}
+
 func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }
 
 func (a apiDaemon) StateInfo() (pinset.StateInfo, error)          { return a.d.state.Info() }

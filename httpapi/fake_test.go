@@ -784,6 +784,14 @@ func (f *fake) Overview(context.Context) (overview.Overview, error) { return f.o
 
 func (f *fake) FetchReports(context.Context) {}
 
+func (f *fake) WordFilter(context.Context, string) (func(*pinset.Summary) bool, error) {
+	return nil, nil
+}
+
+func (f *fake) Unsafe(context.Context, overview.UnsafeQuery) iter.Seq2[overview.Unsafe, error] {
+	return func(yield func(overview.Unsafe, error) bool) { yield(overview.Unsafe{Word: overview.Waiting}, nil) }
+}
+
 func (f *fake) Revision(context.Context) string { return f.overview.Revision }
 
 func (f *fake) OverviewOf(_ context.Context, owner string) (overview.Overview, error) {

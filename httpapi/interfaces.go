@@ -40,6 +40,8 @@ type Daemon interface {
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error]
+	// WordFilter selects CIDs by a word that people read, such as not-found. It returns nil for any other text.
+	WordFilter(ctx context.Context, text string) (func(*pinset.Summary) bool, error)
 	Recover(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	RecoverAll(ctx context.Context) error
 

@@ -351,7 +351,7 @@ func (s *Server) allocations(c *call) error {
 	}
 
 	with := c.params.flagOr("allocations", true)
-	f := c.params.filter("status")
+	f := c.filter("status")
 	q := c.pinFilter()
 	q.Sized = c.params.flag("sizes")
 	if len(kinds) > 0 && !slices.Contains(kinds, "all") && !slices.Contains(kinds, "pin") {

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -17,12 +18,14 @@ type filter struct {
 	any      bool // whether the filter has any condition; without conditions it selects all CIDs
 	statuses [pinset.StatusClusterError + 1]bool
 	short    bool
+	words    []func(*pinset.Summary) bool
 	newest   pinset.Newest // without conditions, older versions are left out if they have enough copies
 }
 
 // filter reads a list of status names. It accepts the names of pinset.Status, the groups
-// "error" and "queued" of ipfs-cluster, and "short" for CIDs with too few copies.
-func (p params) filter(param string) (f filter) {
+// "error" and "queued" of ipfs-cluster, "short" for CIDs with too few copies, and the words of Daemon.WordFilter.
+func (c *call) filter(param string) (f filter) {
+	p := c.params
 	for _, name := range p.words(param) {
 		name = strings.TrimSpace(name)
 		var match []pinset.Status
@@ -38,11 +41,17 @@ func (p params) filter(param string) (f filter) {
 		case "sharded": // this status selects nothing, because pinfold has no sharded pins
 		default:
 			s, err := pinset.ParseStatus(name)
-			if err != nil {
-				p.fail(pinset.Invalid("query parameter %s: %w, error, queued, or short for CIDs with too few copies; separate several values with commas", param, err))
+			if err == nil {
+				match = []pinset.Status{s}
+				break
+			}
+
+			selects, failure := c.daemon.WordFilter(c.ctx(), name)
+			if selects == nil {
+				p.fail(cmp.Or[error](failure, pinset.Invalid("query parameter %s: %w, error, queued, short for CIDs with too few copies, or the state of an item, such as not-found; separate several values with commas", param, err)))
 				return f
 			}
-			match = []pinset.Status{s}
+			f.words = append(f.words, selects)
 		}
 
 		f.any = true
@@ -60,11 +69,16 @@ func (f *filter) matches(s *pinset.Summary) bool {
 	if !f.any || f.short && s.Short > 0 {
 		return true
 	}
+	for _, selects := range f.words {
+		if selects(s) {
+			return true
+		}
+	}
 	return slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Status <= pinset.StatusClusterError && f.statuses[h.Status] })
 }
 
 func (s *Server) statuses(c *call) error {
-	f, local, ids := c.params.filter("filter"), c.params.flag("local"), c.params.cids("cids")
+	f, local, ids := c.filter("filter"), c.params.flag("local"), c.params.cids("cids")
 	q := c.pinFilter()
 	var err error
 	if f.newest, err = c.newestVersions(q); err != nil {

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -51,7 +52,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoPolicySetReplication: {url: "/", text: "Undo on the overview"},
 	pinset.DoQueueResume:          {url: "/web/computer", text: "Fetch again"},
 	pinset.DoRuleLs:               {url: "/web/rules", text: "Show the rules"},
-	pinset.DoStatusFilterShort:    {url: "/web/items?state=short,lost,failed", text: "Show items"},
+	pinset.DoStatusFilterShort:    {url: itemsURL(overview.Words()[1:]...), text: "Show items"},
 	pinset.DoSteward:              {url: "/web/members", text: "Show the members"},
 	pinset.DoStewardClaim:         {url: "/web/members?steward=claim", text: "Become the steward"},
 	pinset.DoStewardGive:          {url: "/web/members", text: "Choose “Hand over to them” in the menu of that member"},
@@ -150,6 +151,13 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 
 	for i, a := range todo.Actions {
 		page := pageActions[a.Kind]
+		if a.Kind == pinset.DoStatus && len(a.Args) == 2 {
+			// With "refused", the command also lists items that have copies.
+			if w, ok := overview.ParseWord(a.Args[1]); ok && w != overview.Refused {
+				page.url, page.text = itemsURL(w), "Show items"
+			}
+		}
+
 		switch {
 		case a.Remote || page.choosesPeer:
 			shown = append(shown, mark("", a.String()))

@@ -106,59 +106,54 @@ func allRemoved(last *history.Removed) answer {
 	return a
 }
 
+// answerTo adds the page's colour, explanation and buttons to the verdict.
 func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
-	a := answer{State: o.State}
-	unsafe := o.Items - o.Counts[overview.ItemSafe] - o.NotFound - o.Partial() - o.Counts[overview.ItemIncomplete]
-	switch {
-	case o.Reading:
-		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "clock", "Reading the archive", "Reading"
+	v := o.Verdict()
+	a := answer{State: o.State, Title: pageWords(v.Title)}
+	show := []action{{"Show " + these(v.Items), itemsURL(v.Words...)}}
+	switch v.Kind {
+	case overview.VerdictReading:
+		a.State, a.Icon, a.Short = overview.SafetyUnknown, "clock", "Reading"
 		a.Text = "This takes a few seconds after a start."
-	case o.State == overview.SafetyUnknown && o.Counting:
-		a.Icon, a.Title, a.Short = "clock", "Counting the copies", "Counting"
+	case overview.VerdictCounting:
+		a.Icon, a.Short = "clock", "Counting"
 		a.Text = "This page updates itself."
-	case o.State == overview.SafetyUnknown:
-		a.Icon, a.Title, a.Short = "wifi-off", "No other member answers", "No member answers"
+	case overview.VerdictCutOff:
+		a.Icon, a.Short = "wifi-off", "No member answers"
 		a.Text = fmt.Sprintf("Either they are offline, or this computer is. At %s, %s. This page updates itself when one answers.", o.At.Local().Format("15:04"), lastKnown(o))
-	case o.Items == 0:
-		a.State, a.Icon, a.Title, a.Short = overview.SafetyUnknown, "folder-open", "The archive is empty", "Empty"
+	case overview.VerdictEmpty:
+		a.State, a.Icon, a.Short = overview.SafetyUnknown, "folder-open", "Empty"
 		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}
-	case o.State == overview.SafetyLost:
-		lost := o.Lost()
-		a.Icon, a.Title = "octagon-x", items(lost, "has", "have")+" no copy online"
-		a.Text, a.Actions = whyLost(o, now), []action{{"Show " + these(lost), "/web/items?state=lost,failed"}}
-	case o.State == overview.SafetyShort:
-		a.Icon, a.Title = "triangle-alert", items(o.Counts[overview.ItemShort], "needs", "need")+" another copy"
+	case overview.VerdictLost:
+		a.Icon = "octagon-x"
+		a.Text, a.Actions = whyLost(o, now), show
+	case overview.VerdictAlone:
+		a.State, a.Icon, a.Short = overview.SafetyBusy, "users", "Only your copy"
+		a.Text, a.Actions = "Next, invite someone who keeps another copy.", []action{inviteSomeone}
+	case overview.VerdictShort:
+		a.Icon = "triangle-alert"
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
-	case o.State == overview.SafetyBusy:
-		a.Icon, a.Title = "circle-arrow-down", items(unsafe, "is", "are")+" being copied"
-		if safe := o.Counts[overview.ItemSafe]; safe > 0 && safe+unsafe == o.Items && !o.Counting {
+	case overview.VerdictBusy:
+		a.Icon = "circle-arrow-down"
+		if safe := o.Counts[overview.ItemSafe]; safe > 0 && safe+v.Items == o.Items && !o.Counting {
 			a.Text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
 		}
 		if o.Left > 0 {
 			a.Text += "About " + left(o.Left) + "."
 		}
-	case o.State == overview.SafetyNotFound && o.Partial() > 0:
-		incomplete := o.NotFound + o.Partial()
-		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(o.Partial(), "was", "were")+" found only in part"
-		if o.NotFound > 0 {
-			a.Title += ", and " + count(o.NotFound) + " not at all"
-		}
-		a.Text = "What exists has its copies. The members keep searching for the rest."
-		a.Actions = []action{{"Show " + these(incomplete), "/web/items?state=partial,failed"}}
-	case o.State == overview.SafetyNotFound:
-		a.State, a.Icon, a.Title = overview.SafetyBusy, "clock", items(o.NotFound, "was", "were")+" not found"
-		a.Text = "No member has ever had the data. The members keep searching. No other item lacks copies."
-		a.Actions = []action{{"Show " + these(o.NotFound), "/web/items?state=failed"}}
-	case o.Volunteer:
-		a.Icon, a.Title, a.Short = "circle-check", "Your share has arrived", "Share arrived"
+	case overview.VerdictNotFound:
+		a.State, a.Icon = overview.SafetyBusy, "clock"
+		a.Text, a.Actions = "What exists has its copies. The members keep searching for the rest.", show
+	case overview.VerdictShare:
+		a.Icon, a.Short = "circle-check", "Share arrived"
 		a.Text = "You keep one copy of each item for a public archive."
 		a.Actions = []action{{"Show your share", "/web/sources"}}
-	case o.Fewest == 1:
-		return oneCopy(o.Items)
-	case o.Counts[overview.ItemIncomplete] > 0:
-		a = allFoundIsSafe(o)
-	default:
-		a.Icon, a.Title, a.Short, a.Text = "circle-check", allSafe(o.Items), "All safe", howSafe(o.Items, o)
+	case overview.VerdictOneCopy:
+		a = oneCopy(a.Title, o.Items)
+	case overview.VerdictIncomplete:
+		a = allFoundIsSafe(a.Title, o)
+	case overview.VerdictSafe:
+		a.Icon, a.Short, a.Text = "circle-check", "All safe", howSafe(o.Items, o)
 	}
 
 	if a.Short == "" {
@@ -168,14 +163,13 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 }
 
 // oneCopy is the answer if no copy is missing, but some items are meant to have only one.
-func oneCopy(items int) answer {
+func oneCopy(title string, items int) answer {
 	a := answer{
-		State: overview.SafetyUnknown, Icon: "triangle-alert", Title: "Some items have only one copy", Short: "Only one copy",
+		State: overview.SafetyUnknown, Icon: "triangle-alert", Title: title, Short: "Only one copy",
 		Text:    "One broken disk destroys them. They are set to one copy. To keep more, open an item and choose “Change”.",
 		Actions: []action{{"Show items", "/web/items"}},
 	}
 	if items == 1 {
-		a.Title = "Your item has only one copy"
 		a.Text = "One broken disk destroys it. It is set to one copy. To keep more, open it and choose “Change”."
 	}
 	return a
@@ -194,16 +188,6 @@ func these(n int) string {
 		return "the item"
 	}
 	return fmt.Sprintf("the %s items", count(n))
-}
-
-func allSafe(items int) string {
-	switch items {
-	case 1:
-		return "Your item is safe"
-	case 2:
-		return "Both items are safe"
-	}
-	return fmt.Sprintf("All %s items are safe", count(items))
 }
 
 func lastKnown(o *overview.Overview) string {
@@ -273,7 +257,7 @@ func whatIsLeft(o *overview.Overview) string {
 func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	text := whatIsLeft(o)
 	if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseDiskAway }); i >= 0 {
-		return text + askForDisk(o.Obstacles[i].Name), []action{{"Show items", "/web/items?state=short"}}
+		return text + askForDisk(o.Obstacles[i].Name), []action{{"Show items", itemsURL(o.Verdict().Words...)}}
 	}
 
 	for _, b := range o.Obstacles {
@@ -295,5 +279,5 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 		}
 		return text + sentence(strings.TrimPrefix(help, "or ")), actions
 	}
-	return text, []action{{"Show items", "/web/items?state=short"}}
+	return text, []action{{"Show items", itemsURL(o.Verdict().Words...)}}
 }

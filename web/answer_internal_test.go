@@ -66,3 +66,11 @@ func TestStoppedBackupIsNotGreen(t *testing.T) {
 		}
 	}
 }
+
+func TestAloneInANewArchiveIsNeitherAnAlarmNorSafe(t *testing.T) {
+	o := overview.Overview{State: overview.SafetyShort, New: true, Items: 1,
+		Counts: map[overview.ItemState]int{overview.ItemShort: 1}, Words: map[overview.Word]int{overview.ShortOfCopies: 1}}
+	if a := answerTo(&o, time.Now(), false); a.State != overview.SafetyBusy || a.Actions[0] != inviteSomeone {
+		t.Errorf("%+v", a)
+	}
+}

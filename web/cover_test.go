@@ -147,7 +147,7 @@ func TestHeadlineAfterADeadLaptop(t *testing.T) {
 	}{
 		"safe":   {overview.ItemSafe, 3, "The files of “Photos” are safe", true},
 		"copied": {overview.ItemFetching, 1, "The files of “Photos” are not lost, but have too few copies", true},
-		"short":  {overview.ItemShort, 1, "1 item needs another copy", true},
+		"short":  {overview.ItemShort, 1, "1 item is short of copies", true},
 		"lost":   {overview.ItemLost, 0, "1 item has no copy online", false},
 	} {
 		t.Run(name, func(t *testing.T) {

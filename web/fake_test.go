@@ -202,6 +202,7 @@ func (a *archive) state() overview.Overview {
 	o := a.overview
 	o.Items, o.Copies, o.Fewest, o.Counts, o.At = len(a.items), 3, 3, map[overview.ItemState]int{}, time.Now()
 	o.FewestOnline = 3
+	o.Words = map[overview.Word]int{}
 	obstacles := map[string]*overview.Obstacle{}
 	for _, it := range a.items {
 		if it.Older && it.State == overview.ItemSafe { // the daemon does not count it either
@@ -209,6 +210,7 @@ func (a *archive) state() overview.Overview {
 			continue
 		}
 		o.Counts[it.State]++
+		o.Words[it.Word()]++
 		o.Fewest = min(o.Fewest, it.Copies)
 		o.FewestOnline = o.Fewest
 		if slices.Contains(it.Holders, a.members[0].ID) {
@@ -255,7 +257,7 @@ func (a *archive) state() overview.Overview {
 // page returns the items that a request for GET /items selects.
 func (a *archive) page(r *http.Request) overview.ItemPage {
 	q := r.URL.Query()
-	page := overview.ItemPage{Counts: map[overview.ItemState]int{}}
+	page := overview.ItemPage{Words: map[overview.Word]int{}, Counts: map[overview.ItemState]int{}}
 	before, _ := time.Parse(time.RFC3339, q.Get("before"))
 	for _, it := range a.items {
 		if !before.IsZero() && !it.Pin.Created.Before(before) {
@@ -273,12 +275,16 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		here := slices.Contains(it.Holders, a.members[0].ID)
 		page.All++
 		page.Counts[it.State]++
+		page.Words[it.Word()]++
 		if here {
 			page.Here++
 		}
 
 		waits := slices.ContainsFunc(it.Missing, func(m overview.MissingCopy) bool { return m.Peer.String() == q.Get("peer") })
 		if s := q.Get("state"); s != "" && !strings.Contains(s, string(it.State)) || q.Get("here") == "true" && !here || q.Get("peer") != "" && !waits {
+			continue
+		}
+		if words := strings.Join(q["word"], ","); words != "" && !strings.Contains(words, string(it.Word())) {
 			continue
 		}
 		page.Items = append(page.Items, it)

@@ -62,9 +62,17 @@ type removedRow struct {
 	Versions                    []string // see removedRef
 }
 
-// The filters "here" and "removed" are no states of items, and exist only on this page.
-var filters = []filter{{Text: "All"}, {Text: "Safe", URL: "safe"}, {Text: "Short of copies", URL: "short"}, {Text: "Fetching", URL: "fetching"},
-	{Text: "Waiting", URL: "waiting"}, {Text: "Partial", URL: "partial,incomplete"}, {Text: "No copy online", URL: "lost,failed"}, {Text: "On this computer", URL: "here"}, {Text: "Trash", URL: "removed"}}
+// usualFilters are shown even if they select nothing.
+var usualFilters = []overview.Word{overview.Safe, overview.Fetching, overview.ShortOfCopies, overview.NoCopyOnline}
+
+// itemsURL returns the address of the list of items with some words.
+func itemsURL(words ...overview.Word) string {
+	var slugs []string
+	for _, w := range words {
+		slugs = append(slugs, w.Slug())
+	}
+	return "/web/items?state=" + strings.Join(slugs, ",")
+}
 
 func (s *Server) items(r *http.Request, v *view) (string, error) {
 	v.Title = "Items"
@@ -146,6 +154,16 @@ func itemQuery(r *http.Request, d *itemsData) (ask overview.ItemQuery, err error
 	default:
 		for state := range strings.SplitSeq(d.State, ",") {
 			ask.States = append(ask.States, overview.ItemState(state))
+			if w, ok := overview.ParseWord(state); ok {
+				ask.Words = append(ask.Words, w)
+			}
+		}
+
+		// An address has either words or the states of the API.
+		if len(ask.Words) == len(ask.States) {
+			ask.States = nil
+		} else {
+			ask.Words = nil
 		}
 	}
 	return ask, nil
@@ -174,30 +192,23 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 		}
 	}
 
-	for _, f := range filters {
-		n := 0
-		switch f.URL {
-		case "":
-			n = page.All
-		case "here":
-			n = page.Here
-		case "removed":
-			n = len(removed)
-		default:
-			for state := range strings.SplitSeq(f.URL, ",") {
-				n += page.Counts[overview.ItemState(state)]
-			}
-		}
-
-		f.Current, f.Count = f.URL == d.State, count(n)
-		if f.URL == "removed" && n == 0 { // the page reads the removed items only if it needs them
-			f.Count = ""
-		}
-		if isRare := f.URL == "waiting" || f.URL == "partial,incomplete"; !isRare || n > 0 || f.Current {
-			f.URL = d.link("state", f.URL)
-			d.Filters = append(d.Filters, f)
+	add := func(text, state, count string) {
+		d.Filters = append(d.Filters, filter{Text: text, URL: d.link("state", state), Count: count, Current: state == d.State})
+	}
+	add("All", "", count(page.All))
+	for _, w := range overview.Words() {
+		if page.Words[w] > 0 || w.Slug() == d.State || slices.Contains(usualFilters, w) {
+			add(strings.TrimSuffix(sentence(string(w)), "."), w.Slug(), count(page.Words[w]))
 		}
 	}
+
+	// These are no states of items, and exist only on this page.
+	inTrash := "" // the page reads the removed items only if it needs them
+	if len(removed) > 0 {
+		inTrash = count(len(removed))
+	}
+	add("On this computer", "here", count(page.Here))
+	add("Trash", "removed", inTrash)
 	return removed, nil
 }
 

@@ -92,8 +92,9 @@ func TestSearchItems(t *testing.T) {
 	b.sees("No item is called “2019 lakex”")
 	b.press("Clear the search")
 	b.sees("1 to 12 of 12")
-	b.press("No copy online 2")
-	b.sees("1 to 2 of 2")
+	b.press("No copy online 1")
+	b.sees("1 to 1 of 1")
+	b.sees("Not found 1")
 }
 
 // The links on the overview lead to the right items.

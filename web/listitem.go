@@ -40,10 +40,12 @@ func newListRow(it *overview.Item, added string) itemRow {
 	}
 
 	switch {
+	case it.Word() == overview.Lost:
+		row.Reason = &itemReason{"circle-x", "lost", addresses(l.Lost, "is", "are") + " lost."}
 	case l.Lost > 0:
 		row.Reason = &itemReason{"circle-x", "lost", addresses(l.Lost, "has", "have") + " no copy online."}
 	case it.State == overview.ItemShort:
-		row.Reason = &itemReason{"triangle-alert", "short", addresses(l.Short, "needs", "need") + " another copy."}
+		row.Reason = &itemReason{"triangle-alert", "short", addresses(l.Short, "is", "are") + " not safe."}
 	case l.Short > 0:
 		row.Reason = &itemReason{"circle-arrow-down", "busy", addresses(l.Short, "is", "are") + " being copied."}
 	case l.Safe < l.Total:
@@ -53,11 +55,11 @@ func newListRow(it *overview.Item, added string) itemRow {
 }
 
 // allFoundIsSafe is the answer if no copy is missing, but lists are incomplete.
-func allFoundIsSafe(o *overview.Overview) answer {
-	a := answer{State: o.State, Icon: "circle-check", Title: "All that has arrived is safe", Actions: []action{{"Show lists", "/web/lists"}}}
+func allFoundIsSafe(title string, o *overview.Overview) answer {
+	a := answer{State: o.State, Icon: "circle-check", Title: title, Actions: []action{{"Show lists", "/web/lists"}}}
 	a.Text = "The members keep searching for the rest of " + plural(o.Counts[overview.ItemIncomplete], "list") + "."
 	if o.Fewest == 0 {
-		a.State, a.Icon, a.Title = overview.SafetyUnknown, "clock", "Nothing is saved in full yet"
+		a.State, a.Icon = overview.SafetyUnknown, "clock"
 	} else if o.FewestOnline < o.Fewest {
 		a.Text += " " + howSafe(o.Items, o)
 	}

@@ -83,7 +83,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	d.Request = trashRequest(v.Findings)
 	d.Unlisted = v.unlistedData()
 	d.addProblems(v.Findings)
-	if d.Plots, err = s.plots(r, v.Now); err != nil {
+	if d.Plots, err = s.plots(r, o, v.Now); err != nil {
 		return "", err
 	}
 	if d.Volunteers, err = s.volunteerSums(r.Context()); err != nil {
@@ -113,7 +113,7 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 		return nil
 	}
 	for _, b := range o.Obstacles {
-		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: "/web/items?state=short"}
+		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: itemsURL(overview.ShortOfCopies, overview.Refused, overview.Waiting)}
 		if b.Rows == b.Items {
 			r.Title = addresses(b.Rows, "waits", "wait")
 		} else if b.Rows > 0 {
@@ -126,7 +126,7 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 			r.Text = "The archive has fewer members than an item should have copies, or too few have the tags that it asks for."
 		case overview.CauseNoProvider:
 			r.Title += " for a computer that has the data"
-			r.Text, r.URL = "The members keep trying.", "/web/items?state=lost,failed"
+			r.Text, r.URL = "The members keep trying.", itemsURL(overview.Lost, overview.NotFound)
 		default:
 			if b.Name != "" {
 				r.Title += " for " + b.Name

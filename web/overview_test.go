@@ -27,7 +27,7 @@ func TestOverviewUpdatesItself(t *testing.T) {
 	b := open(t, a, "/", desktop)
 	b.sees("All 12 items are safe")
 	a.change(func() { a.goOffline("attic", time.Now().Add(-50*time.Hour)) })
-	b.sees("items need another copy")
+	b.sees("items are short of copies")
 	if eval[int](b, "document.querySelectorAll('body').length") != 1 {
 		t.Error("the update has replaced the whole page, so that the focus is lost")
 	}
@@ -79,7 +79,7 @@ func TestHiddenPageUpdatesItsTab(t *testing.T) {
 	b.await("Object.defineProperty(document, 'hidden', { value: true }) && document.dispatchEvent(new Event('visibilitychange'))")
 	a.change(func() { a.goOffline("attic", time.Now().Add(-50*time.Hour)) })
 	b.await("Boolean(updateTab())") // instead of waiting for its timer
-	b.await("/another copy · Members · /.test(document.title) && document.querySelector('link[rel=icon]').href.includes('/short.svg')")
+	b.await("/short of copies · Members · /.test(document.title) && document.querySelector('link[rel=icon]').href.includes('/short.svg')")
 }
 
 // TestScreenshots writes the pictures in the documentation; see the flag -pictures.

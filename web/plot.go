@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/features/events"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 )
 
@@ -63,7 +64,7 @@ const plotTime = 30 * 24 * time.Hour
 
 // plots draws how much disk space was in use, and how many items lacked copies, in the
 // last 30 days. It returns nothing until the peer has run for some hours.
-func (s *Server) plots(r *http.Request, now time.Time) ([]plot, error) {
+func (s *Server) plots(r *http.Request, o *overview.Overview, now time.Time) ([]plot, error) {
 	samples, err := client.Get(r.Context(), s.API, events.GetSamples)
 	if err != nil || len(samples) < 3 {
 		return nil, err
@@ -104,6 +105,6 @@ func (s *Server) plots(r *http.Request, now time.Time) ([]plot, error) {
 	return []plot{
 		{"Disk in use", part(last.Used, last.Lent), from, svg(area("lent", lent, disk) + area("used", used, disk)),
 			[]string{size(uint64(disk)), size(uint64(disk / 2)), "0"}},
-		{"Items short of copies", count(last.Items - last.Safe), from, svg(bars("short", short, items)), []string{count(int(items)), count(int(items / 2)), "0"}},
+		{"Items that are not safe", count(o.Items - o.Words[overview.Safe]), from, svg(bars("short", short, items)), []string{count(int(items)), count(int(items / 2)), "0"}},
 	}, nil
 }

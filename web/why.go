@@ -59,11 +59,11 @@ type itemReason struct{ Icon, Class, Text string }
 // nil if the item is safe.
 func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReason {
 	if it.State == overview.ItemPartial {
-		return &itemReason{"clock", "busy", "Partial: " + it.Remnant.Amount() + ". The members keep searching for the rest."}
+		return &itemReason{"clock", "busy", "Partly found: " + it.Remnant.Amount() + ". The members keep searching for the rest."}
 	}
 	r := whyCopiesLack(it, members, now)
 	if r != nil && it.Remnant != nil {
-		r.Text = "Partial: " + it.Remnant.Amount() + ". " + r.Text
+		r.Text = "Partly found: " + it.Remnant.Amount() + ". " + r.Text
 	}
 	return r
 }

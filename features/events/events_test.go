@@ -50,7 +50,7 @@ func TestEventsOfCluster(t *testing.T) {
 		want := []string{name(0) + " added “photos”"}
 		r.Split(h)
 		time.Sleep(15 * time.Minute)
-		want = append(want, "1 pin has no copy online", name(h)+" is offline")
+		want = append(want, "1 item has no copy online", name(h)+" is offline")
 		if diff := cmp.Diff(want, happened(t, asker, events.Query{})); diff != "" {
 			t.Fatalf("(-want +got)\n%s", diff)
 		}
@@ -58,7 +58,7 @@ func TestEventsOfCluster(t *testing.T) {
 		time.Sleep(15 * time.Minute)
 		memberstest.Must(t, 0, asker.Monitor(t.Context(), 23*time.Hour)) // the test would take long otherwise
 		time.Sleep(3 * time.Hour)
-		want = append(want, "1 pin has too few copies: "+name(h)+" is offline",
+		want = append(want, "1 item has no copy online to make more from: "+name(h)+" is offline",
 			name(h)+" has been offline for a long time: 1 of 4 members have voted to remove them; if more than half do, the member is removed, and others replace their copies")
 		if got := happened(t, asker, events.Query{}); len(got) != len(want) {
 			t.Errorf("nothing is solved yet, but the events are %q", got)
@@ -68,7 +68,7 @@ func TestEventsOfCluster(t *testing.T) {
 		clear(r.Cut)
 		r.Mu.Unlock()
 		time.Sleep(20 * time.Minute)
-		want = append(want, name(h)+" is online again", "solved: 1 pin has too few copies", "solved: 1 pin has no copy online")
+		want = append(want, name(h)+" is online again", "solved: 1 item has no copy online to make more from", "solved: 1 item has no copy online")
 		got := happened(t, asker, events.Query{})
 		slices.Sort(got[3:]) // some events happen within seconds
 		slices.Sort(want[3:])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -23,6 +24,8 @@ var (
 		Doc: "Return the state of an item."}
 	ListDeficit = api.Stream[api.None, api.Status]{Method: "GET", Path: "/deficit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the CIDs that have too few copies, according to the latest status reports of the members."}
+	ListUnsafe = api.Stream[UnsafeQuery, Unsafe]{Method: "GET", Path: "/unsafe", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List the CIDs that were not safe at the last count, each with the word that people read."}
 )
 
 // Get is Follow for a client that wants only the current overview.
@@ -47,6 +50,7 @@ type service interface {
 	Item(ctx context.Context, c cid.Cid) (Item, error)
 	ItemOf(ctx context.Context, c cid.Cid, owner string) (Item, error)
 	Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error]
+	Unsafe(ctx context.Context, q UnsafeQuery) iter.Seq2[Unsafe, error]
 	FetchReports(ctx context.Context)
 	Revision(ctx context.Context) string
 }
@@ -54,7 +58,10 @@ type service interface {
 // Routes returns the endpoints of this package with their handlers.
 func Routes(s service) []api.Route {
 	h := handlers{s}
-	return []api.Route{api.HandleStream(Follow, h.follow), api.Handle(ListItems, h.items), api.Handle(GetItem, h.item), api.HandleStream(ListDeficit, h.deficit)}
+	return []api.Route{
+		api.HandleStream(Follow, h.follow), api.Handle(ListItems, h.items), api.Handle(GetItem, h.item),
+		api.HandleStream(ListDeficit, h.deficit), api.HandleStream(ListUnsafe, h.unsafe),
+	}
 }
 
 type handlers struct{ service }
@@ -95,6 +102,12 @@ func (h handlers) items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 			return ItemPage{}, pinset.Wrap(pinset.KindInvalid, err, "query parameter state")
 		}
 	}
+	for _, w := range q.Words {
+		if !slices.Contains(Words(), w) {
+			return ItemPage{}, pinset.Invalid("query parameter word: %q is not one of %q", w, Words())
+		}
+	}
+
 	q.Owner, q.Owned = api.CallerOf(ctx).Bound()
 	return h.Items(ctx, q)
 }
@@ -118,4 +131,10 @@ func (h handlers) deficit(ctx context.Context, _ api.None) iter.Seq2[api.Status,
 			}
 		}
 	}
+}
+
+func (h handlers) unsafe(ctx context.Context, q UnsafeQuery) iter.Seq2[Unsafe, error] {
+	h.FetchReports(ctx)
+	q.Owner, q.Owned = api.CallerOf(ctx).Bound()
+	return h.Unsafe(ctx, q)
 }

@@ -38,6 +38,7 @@ type class struct {
 
 	// These also include what the members have said about their fetches.
 	state, asRow ItemState
+	word         Word
 	want         int
 	had          bool
 	firstOwner   string // see firstItem
@@ -54,6 +55,10 @@ func (c *class) allOwners(yield func(string) bool) {
 			return
 		}
 	}
+}
+
+func (c *class) hasOwner(owner string) bool {
+	return strings.Contains(ownerEnd+c.owners, ownerEnd+owner+ownerEnd)
 }
 
 // isOnlyInLists is like AreRows.
@@ -161,7 +166,7 @@ func (l *lookups) inspect(ctx context.Context, pins []pinset.Pin) (*incomplete, 
 
 // classOf returns the class of a CID that has all its copies.
 func classOf(pins []pinset.Pin) class {
-	c := class{items: rowsOf(pins, nil), isPlain: true, state: ItemSafe, asRow: ItemSafe, standing: Standing{State: ItemSafe}}
+	c := class{items: rowsOf(pins, nil), isPlain: true, state: ItemSafe, asRow: ItemSafe, word: Safe, standing: Standing{State: ItemSafe}}
 	for _, p := range pins {
 		if p.Type().Listed() {
 			c.pins++
@@ -200,6 +205,7 @@ func (l *lookups) judge(c *class, it *incomplete, old *entry) *details {
 		shown = it.item(l.scan.now, l.fetches)
 	}
 	c.state, c.asRow = shown.State, it.asRow(shown)
+	c.word = shown.Word()
 	c.want = shown.Want
 	c.had = shown.Had
 	c.firstOwner = shown.Pin.Owner

@@ -96,19 +96,19 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 			t.addCopies(own)
 		}
 		if own.State == ItemSafe {
-			t.count(ItemSafe, rowsOf(pins, newest))
+			t.count(ItemSafe, Safe, rowsOf(pins, newest))
 		} else {
 			t.countRows(own, rowsOf(pins, nil))
 		}
 		for _, p := range pins {
 			if isRow(p) {
-				lists.add(p.Owner, it.asRow(own), p.Size)
+				lists.add(p.Owner, it.asRow(own), own.Word(), p.Size)
 			}
 		}
 	}
 
 	for _, list := range lists {
-		t.count(list.State, 1)
+		t.count(list.State, list.Word(), 1)
 	}
 	f.addSums(t)
 	return f, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -37,31 +38,23 @@ func checkNotFound(s *snapshot) []health.Finding {
 	if s == nil || s.notFound == 0 {
 		return nil
 	}
-	title := "1 pin was not found"
-	if s.notFound > 1 {
-		title = fmt.Sprintf("%d pins were not found", s.notFound)
-	}
 
 	return []health.Finding{{
-		Code: "not-found", Severity: health.Info, Title: title,
+		Code: "not-found", Severity: health.Info, Title: NotFound.Of(s.notFound),
 		Detail: "no member has ever had the data; the members keep searching",
-		Todo:   pinset.Advise("to see which: %s", pinset.DoStatusFilterShort),
+		Todo:   pinset.Advise("to see which: %s", NotFound.show()),
 	}}
 }
 
 // checkOnline reports items that only members who are offline have. It goes on when their copies
 // stop counting, because the problem would otherwise be announced as solved.
 func (sv *Surveyor) checkOnline(s *snapshot) []health.Finding {
-	if s == nil || s.onlyOffline == 0 || sv.members.IsEvicted() {
+	if s == nil || s.onlyOffline.Items == 0 || sv.members.IsEvicted() {
 		return nil
-	}
-	title := "1 pin has no copy online"
-	if lost := s.onlyOffline; lost > 1 {
-		title = fmt.Sprintf("%d pins have no copy online", lost)
 	}
 
 	return []health.Finding{{
-		Code: "no-copy-online", Severity: health.Warning, Title: title,
+		Code: "no-copy-online", Severity: health.Warning, Title: NoCopyOnline.of(s.onlyOffline),
 		Todo: pinset.Advise("ask the owners of the members that are offline to switch them on. To see who that is: %s", pinset.DoPeers),
 	}}
 }
@@ -106,7 +99,7 @@ func (sv *Surveyor) checkCopies(d *snapshot, asked bool) []health.Finding {
 		}
 		return append(sv.checkWithoutCopy(d), health.Finding{
 			Code: "only-member", Severity: severity,
-			Title: "you are the only member, so your pins have a single copy",
+			Title: "you are the only member, so your items have a single copy",
 			Todo:  pinset.Advise("invite a friend: %s", pinset.DoInvite),
 		})
 	}
@@ -131,15 +124,12 @@ func (sv *Surveyor) checkCopies(d *snapshot, asked bool) []health.Finding {
 	}
 
 	it := oldest.item(oldest.cid)
-	title, reason := "1 pin has too few copies", reasonFor(it)
+	title, reason := d.describeUnsafe(), reasonFor(it)
 	if it.Split != nil {
 		reason = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), reason)
 	}
-	if short := d.short - d.notFound; short > 1 {
-		title = fmt.Sprintf("%d pins have too few copies", short)
-		if reason != "" { // the reason explains only the pin that has lacked copies longest
-			reason = "for example, " + reason
-		}
+	if d.short-d.notFound > 1 && reason != "" { // the reason explains only the item that has lacked copies longest
+		reason = "for example, " + reason
 	}
 
 	return []health.Finding{{
@@ -150,16 +140,29 @@ func (sv *Surveyor) checkCopies(d *snapshot, asked bool) []health.Finding {
 	}}
 }
 
+// describeUnsafe counts the CIDs with too few copies by their words, the worst first.
+func (s *snapshot) describeUnsafe() string {
+	var clauses []string
+	for _, w := range slices.Backward(Words()) {
+		switch a := s.unsafe[w]; {
+		case a.Items == 0:
+		case w == NoCopyOnline: // checkOnline also counts those that have their minimum
+			clauses = append(clauses, w.of(a)+" to make more from")
+		default:
+			clauses = append(clauses, w.of(a))
+		}
+	}
+	return strings.Join(clauses, ", ")
+}
+
 // checkWithoutCopy reports the pins that the only member does not have, and cannot get.
 func (sv *Surveyor) checkWithoutCopy(d *snapshot) []health.Finding {
-	lost := sv.withFetches(sv.tasks.Context(), d, time.Minute).sum.Lost()
-	if lost == 0 {
+	o := &sv.withFetches(sv.tasks.Context(), d, time.Minute).sum.Overview
+	if o.Lost() == 0 {
 		return nil
 	}
-	title := "1 pin has no copy"
-	if lost > 1 {
-		title = fmt.Sprintf("%d pins have no copy", lost)
-	}
+
+	title := o.verdictOn(VerdictLost, NoCopyOnline, Lost).Title
 	return []health.Finding{{Code: "copies-missing", Severity: health.Warning, Title: title, Todo: pinset.Advise("to see which and why: %s", pinset.DoStatusFilterShort)}}
 }
 

@@ -35,12 +35,12 @@ func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
 		time.Sleep(29 * time.Second)
 		want("at first", "", "")
 		time.Sleep(time.Second)
-		want("after half a minute", health.Info, "1 pin has too few copies")
+		want("after half a minute", health.Info, "1 item is waiting")
 		p.MustPin(pinset.Pin{CID: memberstest.CID(2)})
 		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
-		want("a second one", health.Info, "2 pins have too few copies")
+		want("a second one", health.Info, "2 items are waiting")
 		time.Sleep(time.Hour)
-		want("after an hour", health.Warning, "2 pins have too few copies")
+		want("after an hour", health.Warning, "2 items are waiting")
 		for _, o := range r.Peers {
 			o.Says()
 		}

@@ -46,7 +46,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 	for _, key := range keys {
 		if key.list != nil {
 			if isCounting && key.list.State == ItemSafe {
-				key.list.State = ItemWaiting
+				key.list.State, key.list.List.Word = ItemWaiting, Waiting
 			}
 			page.Items = append(page.Items, *key.list)
 			continue
@@ -117,6 +117,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (pa
 	var last *pinRow    // rows that sort after this one are on later pages
 	end := q.Offset + max(q.Limit, 1)
 	page.Counts, page.versions = map[ItemState]int{}, countVersions(rows, &q)
+	page.Words = map[Word]int{}
 	hasCID := cidPrefix(q.Search)
 	lists := s.lists.clone()
 	for r := range lists.group(rows, &q) {
@@ -129,11 +130,11 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (pa
 			continue
 		}
 
-		state := ItemWaiting // if the pin is newer than the snapshot
+		state, word := ItemWaiting, Waiting // if the pin is newer than the snapshot
 		if r.isList() {
-			state = lists[r.owner].State
+			state, word = lists[r.owner].State, lists[r.owner].Word()
 		} else if e != nil && e.pins > 0 {
-			state = e.state
+			state, word = e.state, e.word
 		}
 
 		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
@@ -147,10 +148,14 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (pa
 
 		page.All++
 		page.Counts[state]++
+		page.Words[word]++
 		if r.here {
 			page.Here++
 		}
 		if !anyState && !slices.Contains(q.States, state) || q.Here && !r.here {
+			continue
+		}
+		if len(q.Words) > 0 && !slices.Contains(q.Words, word) {
 			continue
 		}
 
@@ -290,7 +295,7 @@ func (sv *Surveyor) firstPage(q ItemQuery, s *snapshot) (page ItemPage, keys []i
 	for _, k := range s.newest.items[:n] {
 		keys = append(keys, itemKey{cid: k.cid})
 	}
-	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere(s)}, keys, true
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Words: t.Words, Here: sv.itemsHere(s)}, keys, true
 }
 
 const (

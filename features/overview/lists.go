@@ -14,7 +14,8 @@ import (
 // ListItem describes an item that is a list.
 type ListItem struct {
 	Name    string    `json:"name"`
-	Created time.Time `json:"created"` // when its first row was added
+	Created time.Time `json:"created"`        // when its first row was added
+	Word    Word      `json:"word,omitempty"` // what people read about its state
 
 	Total int `json:"total"` // number of rows
 	Safe  int `json:"safe"`  // number of rows that have their copies
@@ -73,18 +74,20 @@ func (all listItems) clone() listItems {
 func (all listItems) addRows(e *entry) {
 	for owner := range e.allOwners {
 		if pinset.RoleOf(owner) == pinset.RoleList {
-			all.add(owner, e.asRow, e.size)
+			all.add(owner, e.asRow, e.word, e.size)
 		}
 	}
 }
 
-func (all listItems) add(owner string, row ItemState, size uint64) {
+func (all listItems) add(owner string, row ItemState, word Word, size uint64) {
 	it := all[owner]
 	if it == nil {
 		name, _ := pinset.RoleList.NameOf(owner)
-		it = &Item{State: row, List: &ListItem{Name: name}}
+		it = &Item{State: row, List: &ListItem{Name: name, Word: word}}
 		all[owner] = it
 	}
+
+	it.List.Word = it.wordWith(row, word)
 	if slices.Index(ItemStates(), row) > slices.Index(ItemStates(), it.State) {
 		it.State = row
 	}
@@ -99,6 +102,21 @@ func (all listItems) add(owner string, row ItemState, size uint64) {
 	case ItemFailed, ItemLost:
 		it.List.Lost++
 	}
+}
+
+// wordWith returns the word of a list with one more row. That is the word of its worst row, but an
+// incomplete list of which something has arrived is partly found.
+func (it *Item) wordWith(row ItemState, word Word) Word {
+	own := it.List.Word
+	ownRank, rowRank := slices.Index(ItemStates(), it.State), slices.Index(ItemStates(), row)
+	hasArrived := func(w Word) bool { return w == Safe || w == PartlyFound }
+	switch {
+	case ItemStates()[max(ownRank, rowRank)] == ItemIncomplete && (hasArrived(own) || hasArrived(word)):
+		return PartlyFound
+	case rowRank > ownRank, rowRank == ownRank && slices.Index(Words(), word) > slices.Index(Words(), own):
+		return word
+	}
+	return own
 }
 
 // isList reports whether a row of the index stands for a whole list.
@@ -132,7 +150,7 @@ func (all listItems) group(index []pinRow, q *ItemQuery) iter.Seq[*pinRow] {
 
 		for owner, l := range lists {
 			for all[owner] == nil || all[owner].List.Total < pins[owner] { // these pins are newer than the snapshot
-				all.add(owner, ItemIncomplete, 0)
+				all.add(owner, ItemIncomplete, Waiting, 0)
 			}
 
 			it := all[owner]

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -49,7 +48,7 @@ func (sv *Surveyor) itemsHere(s *snapshot) int {
 func (sv *Surveyor) tally(s *snapshot) *tally {
 	t := s.sum.clone()
 	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 {
-		t.count(ItemWaiting, added)
+		t.count(ItemWaiting, Waiting, added)
 	}
 	return t
 }
@@ -99,7 +98,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 
 	t.sizes.items = s.sum.sizes.items
 	for k, e := range s.rows.All {
-		if !e.lacksCopy || !strings.Contains(ownerEnd+e.owners, ownerEnd+owner+ownerEnd) {
+		if !e.lacksCopy || !e.hasOwner(owner) {
 			continue
 		}
 		it := e.item(k)
@@ -122,12 +121,14 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	}
 
 	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
+	t.Words = page.Words
 	t.Counting = isCounting
 	return sv.finishOverview(t), nil
 }
 
 func (sv *Surveyor) finishOverview(t *tally) Overview {
 	t.Volunteer = sv.isVolunteer()
+	t.New = len(sv.state.Authority().EverMembers()) == 1
 	_, isolated := sv.members.OfflineSince()
 	t.At, t.Copies = sv.members.Now().UTC(), sv.reports.View().Replication().Min
 	if isolated {
@@ -167,12 +168,15 @@ type tally struct {
 }
 
 func newTally(self peer.ID) *tally {
-	return &tally{self: self, sizes: newSharedSizes(), Overview: Overview{Counts: map[ItemState]int{}, Obstacles: []Obstacle{}, Fetching: []Item{}}}
+	return &tally{self: self, sizes: newSharedSizes(), Overview: Overview{
+		Counts: map[ItemState]int{}, Words: map[Word]int{}, Reasons: map[pinset.Reason]Affected{}, Obstacles: []Obstacle{}, Fetching: []Item{},
+	}}
 }
 
 func (t *tally) clone() *tally {
 	c := *t
 	c.Counts = maps.Clone(t.Counts)
+	c.Words = maps.Clone(t.Words)
 	c.Obstacles = slices.Clone(t.Obstacles)
 	c.Fetching = slices.Clone(t.Fetching)
 	c.NeedAt = slices.Clone(t.NeedAt)
@@ -180,17 +184,22 @@ func (t *tally) clone() *tally {
 }
 
 // count adds n items in a state. n can be negative.
-func (t *tally) count(state ItemState, n int) {
+func (t *tally) count(state ItemState, word Word, n int) {
 	t.Items += n
 	t.Counts[state] += n
 	if t.Counts[state] == 0 {
 		delete(t.Counts, state)
 	}
+
+	t.Words[word] += n
+	if t.Words[word] == 0 {
+		delete(t.Words, word)
+	}
 }
 
 // countRows counts an item n times.
 func (t *tally) countRows(it Item, n int) {
-	t.count(it.State, n)
+	t.count(it.State, it.Word(), n)
 	if it.IsNotFound() {
 		t.NotFound += n
 	}
@@ -236,6 +245,7 @@ func (t *tally) addObstacles(it Item) {
 		missing = missing[:1]
 	}
 
+	var counted []pinset.Reason
 	for _, m := range missing {
 		switch m.Cause {
 		case CauseFetching, CauseUnconfirmed, CauseQueued, CauseUnfinished:
@@ -265,6 +275,10 @@ func (t *tally) addObstacles(it Item) {
 		o.Bytes += t.sizes.growth(sumKey{field: "Obstacles", cause: m.Cause, member: m.Peer}, it.Pin.CID, it.Size)
 		if isRow(it.Pin) {
 			o.Rows++
+		}
+		if !slices.Contains(counted, m.Reason) {
+			counted = append(counted, m.Reason)
+			t.Reasons[m.Reason] = t.Reasons[m.Reason].with(it)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package overview
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -111,13 +110,9 @@ func checkPartial(s *snapshot) []health.Finding {
 	if s == nil || s.partial == 0 {
 		return nil
 	}
-	title := "1 pin was found only in part"
-	if n := s.partial; n > 1 {
-		title = fmt.Sprintf("%d pins were found only in part", n)
-	}
 	return []health.Finding{{
-		Code: "partial", Severity: health.Info, Title: title,
+		Code: "partial", Severity: health.Info, Title: PartlyFound.Of(s.partial),
 		Detail: "what exists has its copies; the members keep searching for the rest",
-		Todo:   pinset.Advise("to see which: %s", pinset.DoStatusFilterShort),
+		Todo:   pinset.Advise("to see which: %s", PartlyFound.show()),
 	}}
 }

@@ -29,8 +29,10 @@ type snapshot struct {
 	short       int // those with fewer copies than their minimum
 	notFound    int // those of the short ones that no member has ever had
 	partial     int
-	onlyOffline int
+	onlyOffline Affected
 	derivedHere int
+
+	unsafe map[Word]Affected // the short CIDs, without those that were not found
 
 	longestShort      oldest // without those that were not found
 	longestUnfinished oldest
@@ -52,7 +54,7 @@ func (o *oldest) add(k cid.Cid, e *entry) {
 
 // newSnapshot adds up the catalog. It reads nothing from the state.
 func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions) *snapshot {
-	s := &snapshot{rows: rows, sum: newTally(self), lists: listItems{}, conflicts: v.conflicts()}
+	s := &snapshot{rows: rows, sum: newTally(self), lists: listItems{}, unsafe: map[Word]Affected{}, conflicts: v.conflicts()}
 	households := newHouseholdCount()
 	safe := 0
 	for k, e := range rows.All {
@@ -100,10 +102,10 @@ func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions) *snap
 		}
 	}
 
-	s.sum.count(ItemSafe, safe)
+	s.sum.count(ItemSafe, Safe, safe)
 	s.sum.worst.add(s.rest)
 	for _, list := range s.lists {
-		s.sum.count(list.State, 1)
+		s.sum.count(list.State, list.Word(), 1)
 	}
 	s.oneHousehold = households.findings()
 	return s
@@ -120,6 +122,10 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 		s.sum.countRows(it, e.items)
 	}
 
+	if e.isShort && !e.isNotFound {
+		s.unsafe[e.word] = s.unsafe[e.word].with(it)
+	}
+
 	switch {
 	case e.isShort && e.isNotFound:
 		s.short++
@@ -133,7 +139,7 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 		s.partial++
 	}
 	if e.isOnlyOffline {
-		s.onlyOffline++
+		s.onlyOffline = s.onlyOffline.with(it)
 	}
 }
 

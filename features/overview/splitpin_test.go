@@ -37,7 +37,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 				p.Says(parts[0])
 			}
 			check("one part has no copy", overview.ItemWaiting)
-			if text := fmt.Sprint(me.Health(t.Context())); !strings.Contains(text, "1 pin has too few copies") || !strings.Contains(text, "films") {
+			if text := fmt.Sprint(me.Health(t.Context())); !strings.Contains(text, "copies-missing") || !strings.Contains(text, "films") {
 				t.Errorf("health: %s", text)
 			}
 

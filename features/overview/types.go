@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -129,6 +130,36 @@ type Obstacle struct {
 	Bytes uint64 `json:"bytes"`          // total size of the counted items, without those of unknown size
 }
 
+// Affected counts CIDs that lack copies.
+type Affected struct {
+	Items int `json:"items"`
+	Rows  int `json:"rows,omitempty"` // as in Obstacle
+}
+
+func (a Affected) with(it Item) Affected {
+	a.Items++
+	if isRow(it.Pin) {
+		a.Rows++
+	}
+	return a
+}
+
+// String returns a text such as "2 items and 30 addresses".
+func (a Affected) String() string {
+	rows := humanize.Comma(int64(a.Rows)) + " addresses"
+	if a.Rows == 1 {
+		rows = "1 address"
+	}
+
+	switch a.Rows {
+	case 0:
+		return countItems(a.Items)
+	case a.Items:
+		return rows
+	}
+	return countItems(a.Items-a.Rows) + " and " + rows
+}
+
 // Overview answers whether all items are safe, and what is missing if they are not.
 type Overview struct {
 	State     Safety            `json:"state"`
@@ -146,6 +177,10 @@ type Overview struct {
 	NeedSpace uint64            `json:"need_space"`              // disk space that the members would have to lend in addition, in bytes
 	NeedAt    []SpaceNeed       `json:"need_space_at,omitempty"` // members that would make missing copies if they lent more, the largest amount first
 
+	Words   map[Word]int               `json:"words,omitempty"`   // number of items for each word that people read
+	Reasons map[pinset.Reason]Affected `json:"reasons,omitempty"` // what the obstacles with each reason affect together
+
+	New       bool `json:"new,omitempty"`       // whether the cluster has never had a second member
 	Volunteer bool `json:"volunteer,omitempty"` // whether the items belong to another cluster, so that one copy is enough
 
 	FewestOnline  int  `json:"fewest_online"`   // like Fewest, but only on the members that are online
@@ -166,6 +201,7 @@ type Overview struct {
 type ItemQuery struct {
 	Search string      `query:"search"`                                  // words that the name contains, regardless of upper and lower case; or a CID, or at least its first eight characters
 	States []ItemState `query:"state"`                                   // only items in one of these states, separated by commas: safe, incomplete, partial, fetching, waiting, short, failed, lost
+	Words  []Word      `query:"word"`                                    // only items with one of these words, separated by commas, such as: not found
 	Here   bool        `query:"here"`                                    // only items that this computer has
 	Peer   peer.ID     `query:"peer"`                                    // peer ID of a member; only items with a missing copy that this member should have
 	Holder peer.ID     `query:"holder"`                                  // peer ID of a member; only items that this member has
@@ -207,11 +243,12 @@ const (
 // ItemPage is one page of the items that match an ItemQuery.
 type ItemPage struct {
 	Items  []Item            `json:"items"`
-	Total  int               `json:"total"`  // number of items on all pages
-	Counts map[ItemState]int `json:"counts"` // number of items in each state, even if the query selects only some states
-	Here   int               `json:"here"`   // number of items that this computer has
-	All    int               `json:"all"`    // number of items in all states, even if the query selects only some
-	Newer  int               `json:"newer"`  // number of items that were added after ItemQuery.Before
+	Total  int               `json:"total"`           // number of items on all pages
+	Counts map[ItemState]int `json:"counts"`          // number of items in each state, even if the query selects only some states
+	Words  map[Word]int      `json:"words,omitempty"` // like Counts, for the words that people read
+	Here   int               `json:"here"`            // number of items that this computer has
+	All    int               `json:"all"`             // number of items in all states, even if the query selects only some
+	Newer  int               `json:"newer"`           // number of items that were added after ItemQuery.Before
 
 	Counting bool `json:"counting,omitempty"` // whether the latest changes are still being counted, so that the numbers are older
 

@@ -51,7 +51,7 @@ func TestRescueFromKubosGatewayGetsAllLivingFiles(t *testing.T) {
 
 	for node, p := range members {
 		testnettest.Poll(t, 2*time.Minute, "the member on "+node+" keeps a part", func() error {
-			if _, out, _ := p.Run("status", root); !strings.Contains(out, "partial") {
+			if _, out, _ := p.Run("status", root); !strings.Contains(out, "partly found") {
 				return fmt.Errorf("the status is %s", out)
 			}
 			return nil

@@ -76,7 +76,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			})
 
 			p.Expect(
-				testnettest.Command{Args: "status", Code: 0, Text: []string{"error: the IPFS node does not work", tc.why, "pins with too few copies: 1 of 1"}},
+				testnettest.Command{Args: "status", Code: 0, Text: []string{"error: the IPFS node does not work", tc.why, "1 item"}},
 				testnettest.Command{Args: "status " + testnettest.MissingCID, Code: 0, Text: []string{": 0 of", tc.why}},
 				testnettest.Command{Args: "queue", Code: 0, Text: []string{"error: the IPFS node does not work", "1 waiting"}},
 			)
