@@ -64,6 +64,8 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 		if p := got[r.IDs.ID(1)]; !p.Agrees || p.Role != "writer" || got[r.IDs.ID(0)].Role != "admin" || p.Pins != 1 {
 			t.Errorf("%+v", p)
 		}
+
+		time.Sleep(members.RequestTimeout + time.Second) // the request to the member that hangs has gone on
 	})
 }
 
