@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // group contains the members of one failure domain, or a single member.
@@ -150,6 +152,7 @@ const (
 	hasLeft
 	draining
 	nothingLent
+	sharedNode
 	tagsMissing
 	tooSmall
 	numExclusions
@@ -162,6 +165,8 @@ func (v *View) exclusion(i int32, q *query) exclusion {
 		return hasLeft
 	case m.State == Draining:
 		return draining
+	case v.effective[i] == 0 && m.SharesNode:
+		return sharedNode
 	case v.effective[i] == 0:
 		return nothingLent
 	case !m.hasTags(q.tags):
@@ -180,7 +185,9 @@ func (q *query) text(r exclusion) string {
 	case draining:
 		return "draining"
 	case nothingLent:
-		return "without free capacity"
+		return "lending no space"
+	case sharedNode:
+		return "storing in the same IPFS node or cluster as another member"
 	case tagsMissing:
 		return "without the tags " + strings.Join(q.tags, ", ")
 	case tooSmall:
@@ -189,26 +196,37 @@ func (q *query) text(r exclusion) string {
 	return "fit"
 }
 
-// reason returns a text that tells users why too few members can hold a pin.
-func (v *View) reason(q *query) string {
+var exclusionReasons = [numExclusions]pinset.Reason{
+	draining:    pinset.ReasonDraining,
+	nothingLent: pinset.ReasonNothingLent,
+	sharedNode:  pinset.ReasonSharedNode,
+	tagsMissing: pinset.ReasonTags,
+	tooSmall:    pinset.ReasonTooLarge,
+}
+
+// shortage returns why too few members can hold a pin, and a text with the details. Of several reasons,
+// it returns the one that excludes the most members.
+func (v *View) shortage(q *query) (pinset.Reason, string) {
 	var count [numExclusions]int
 	for i := range v.members {
 		count[v.exclusion(int32(i), q)]++
 	}
 
 	all := len(v.members) - count[hasLeft]
-	switch {
-	case count[notExcluded] == all && all == 1:
-		return "the cluster has only 1 member"
-	case count[notExcluded] == all:
-		return fmt.Sprintf("the cluster has only %d members", all)
+	why := pinset.ReasonTooFewMembers
+	if count[notExcluded] == all {
+		return why, fmt.Sprintf("%s: only %d", why.Words(), all)
 	}
 
-	out := fmt.Sprintf("%d of %d members can hold the pin", count[notExcluded], all)
+	most := 0
+	details := fmt.Sprintf("%d of %d members can hold it", count[notExcluded], all)
 	for r := draining; r < numExclusions; r++ {
-		if n := count[r]; n > 0 {
-			out += fmt.Sprintf("; %d %s", n, q.text(r))
+		if count[r] > 0 {
+			details += fmt.Sprintf("; %d %s", count[r], q.text(r))
+		}
+		if count[r] > most {
+			why, most = exclusionReasons[r], count[r]
 		}
 	}
-	return out
+	return why, why.Words() + ": " + details
 }

@@ -18,7 +18,7 @@ const (
 )
 
 const (
-	whyCertain  = "has a copy of every pin, because this member, its household or its region lends a large part of all disk space"
+	whyCertain  = "preferred for items with these settings, because this member, its household or its region lends a large part of the space"
 	whyNotFirst = "only one member in this household or region gets a copy, and another one there comes first"
 )
 

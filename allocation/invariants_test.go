@@ -363,7 +363,7 @@ func TestShortageIsExplained(t *testing.T) {
 	members[0].State, members[1].State, members[2].Mirror = Left, Draining, true
 	members[3].Cap, members[4].Cap, members[5].Tags = 4096, 0, []string{"eu"}
 	got := NewView(members, Policy{}).Allocate(Item{Hash: d.hash(), Size: 1 << 30, Tags: []string{"eu"}})
-	const want = `1 of 5 members can hold the pin; 1 draining; 1 without free capacity; 2 without the tags eu`
+	const want = `too few members have the required tags: 1 of 5 members can hold it; 1 draining; 1 lending no space; 2 without the tags eu`
 	if got.Reason != want || got.Short != 1 || len(got.Holders) != 1 {
 		t.Errorf("got %d holders, short %d, %q\nwant %q", len(got.Holders), got.Short, got.Reason, want)
 	}

@@ -38,6 +38,9 @@ type Member struct {
 	State       State
 	Incarnation uint64  // increases each time the member rejoins
 	Replaces    peer.ID // former member whose pins this member takes over, or empty
+
+	// SharesNode says that Cap is 0 because another member has the same IPFS node. It changes no placement, only its reason.
+	SharesNode bool
 }
 
 // placementID returns the ID from which the member's random numbers are derived. A member

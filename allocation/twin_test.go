@@ -12,7 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
-var samePlacement = cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Placement{}, "Reason")}
+var samePlacement = cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Placement{}, "Reason", "Shortage")}
 
 // cases calls f with random clusters, policies and items.
 func cases(t *testing.T, clusters, items int, f func(d *dice, members []Member, p Policy, v *View, it Item)) {

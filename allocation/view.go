@@ -51,8 +51,9 @@ type Placement struct {
 	// Required is how many Holders the pin needs for its minimum number of copies. The
 	// others, at the end of the list, hold extra copies.
 	Required int
-	Short    int    // number of copies that are missing to reach the minimum
-	Reason   string // explains why copies are missing; empty if none are missing
+	Short    int           // number of copies that are missing to reach the minimum
+	Shortage pinset.Reason // why copies are missing
+	Reason   string        // the words of Shortage with its details; empty if none are missing
 }
 
 // Chosen returns the holders without the appended ones. Nothing waits for those.
@@ -154,7 +155,7 @@ func (v *View) Allocate(it Item) Placement {
 	out.Required = min(least, len(chosen))
 	out.Short = least - out.Required
 	if out.Short > 0 {
-		out.Reason = v.reason(&q)
+		out.Shortage, out.Reason = v.shortage(&q)
 	}
 	return out
 }

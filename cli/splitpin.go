@@ -82,16 +82,17 @@ const diskAwayNote = "its IPFS node or its disk does not work"
 func shareNote(m pinset.SplitShare, h pinset.Holding, now time.Time) string {
 	var notes []string
 	switch {
-	case m.Missing > 0 && m.Offline:
+	case m.Missing > 0 && (m.Offline || m.DiskAway || m.Reason.IsTrouble()):
 		notes = append(notes, pinset.FormatSize(m.Missing)+" missing")
-	case m.Missing > 0 && m.DiskAway:
-		notes = append(notes, pinset.FormatSize(m.Missing)+" missing", diskAwayNote)
 	case m.Missing > 0:
 		notes = append(notes, "fetching "+pinset.FormatSize(m.Missing)+" more")
 	}
 
 	if m.Refused > 0 {
-		notes = append(notes, "no space for "+pinset.FormatSize(m.Refused)+" more")
+		notes = append(notes, "refuses "+pinset.FormatSize(m.Refused)+" more")
+	}
+	if m.Reason.IsTrouble() && !m.Offline {
+		notes = append(notes, m.Reason.Words())
 	}
 	if m.Offline {
 		notes = append(notes, "offline since "+clock(now.Add(-h.Age), now))

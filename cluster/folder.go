@@ -69,6 +69,9 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	switch source, isFollowed := pinset.RoleSource.NameOf(p.Owner); {
 	case isFollowed:
 		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
+	case p.Type().Role == pinset.RoleList:
+		list, _ := pinset.RoleList.NameOf(p.Owner)
+		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this folder is in the list %q, whose addresses always lead to the same files", list)
 	case pinset.UserOf(p.Owner) != pinset.UserOf(owner):
 		return refuse(pinset.Advise("change it there, or download it and add it as a new item"), "this folder belongs to another program or cluster")
 	case p.IsRow():

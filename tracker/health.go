@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/node"
@@ -88,10 +89,9 @@ func (t *Tracker) Health() (out []health.Finding) {
 
 	add(refused > 0, health.Finding{Code: "refused", Severity: health.Warning,
 		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Todo: pinset.Advise("see the reasons: %s", pinset.DoStatus.With("--filter", "refused"))})
-	add(s.Used > s.Lent+s.Lent/100, health.Finding{Code: "quota-exceeded", Severity: health.Warning,
-		Title:  fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
-		Detail: "a pin that names this member stays here until it names another one",
-		Todo:   pinset.Advise("wait until other members have copies, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))})
+	if s.Used > s.Lent+s.Lent/100 {
+		out = append(out, t.quotaExceeded(s))
+	}
 	add(s.Trash.Bytes > t.account.Totals().Fresh.Bytes && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
 		Title: fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Todo:  pinset.Advise("see what is in it: %s\nAn admin can delete that data for good: %s", pinset.DoTrash, pinset.DoTrashEmpty)})
@@ -117,4 +117,19 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(use.TodayLimit > 0 && use.Today >= use.TodayLimit || use.MonthLimit > 0 && use.Month >= use.MonthLimit, f)
 	lacksSpace := refused > 0 || s.Used > s.Lent
 	return append(out, t.holders.Health(lacksSpace)...)
+}
+
+// quotaExceeded describes a peer that uses more space than it lends.
+func (t *Tracker) quotaExceeded(s Stats) health.Finding {
+	lendMore := pinset.DoConfigSetGive.With("SIZE")
+	f := health.Finding{Code: "quota-exceeded", Severity: health.Warning,
+		Title:  fmt.Sprintf("pinfold uses %s, but you lend only %s", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)),
+		Detail: "an item that names this member stays here until it names another one, or until this member drains",
+		Todo:   pinset.Advise("wait until other members have copies, or lend more disk space: %s", lendMore)}
+
+	if others := t.holders.View().Without(t.cfg.Self); others.Allocate(allocation.Item{}).Short > 0 {
+		f.Detail = "the cluster has too few other members to take over these copies"
+		f.Todo = pinset.Advise("keep fewer items, or lend more disk space: %s", lendMore)
+	}
+	return f
 }

@@ -66,7 +66,7 @@ func (t *Tracker) describe(ctx context.Context, jobs []queue.Job) ([]pinset.Queu
 		items = append(items, pinset.QueueItem{
 			CID: l.CID.String(), Owner: j.Owner, Priority: j.Priority.String(), Lane: j.Lane.String(), Status: l.Status.String(), Since: l.Since,
 			Blocks: l.Progress.Blocks, Bytes: l.Progress.Bytes, Size: l.Size, Rate: l.Rate, Left: pinset.TimeLeft(l.Size, l.Progress.Bytes, l.Rate),
-			Attempts: l.Attempts, Retry: j.Due(), Error: l.Error, Temporary: l.Temporary && l.Status == pinset.StatusPinned,
+			Attempts: l.Attempts, Retry: j.Due(), Reason: l.Reason, Error: l.Error, Temporary: l.Temporary && l.Status == pinset.StatusPinned,
 		})
 	}
 	return items, nil

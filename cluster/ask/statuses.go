@@ -28,7 +28,7 @@ func (s Statuses) MarshalCBOR() ([]byte, error) {
 		out[i] = local{
 			CID: l.CID.Bytes(), Direct: l.Mode == pinset.Direct, Status: l.Status.String(), Since: toMillis(l.Since),
 			Blocks: l.Progress.Blocks, Bytes: l.Progress.Bytes, Rate: l.Rate, Size: l.Size, Attempts: l.Attempts, Retry: toMillis(l.Retry),
-			Error: Clean(l.Error), Temporary: l.Temporary, External: l.External, NoNetwork: l.NoNetwork,
+			Error: Clean(l.Error), Temporary: l.Temporary, External: l.External, NoNetwork: l.NoNetwork, Reason: l.Reason.String(),
 		}
 	}
 	return cbor.Marshal(out)
@@ -54,7 +54,7 @@ func (s *Statuses) UnmarshalCBOR(b []byte) error {
 		out := pinset.Local{
 			CID: c, Since: fromMillis(l.Since), Progress: pinset.Progress{Blocks: l.Blocks, Bytes: l.Bytes}, Rate: l.Rate, Size: l.Size,
 			Attempts: min(max(l.Attempts, 0), math.MaxInt32), Retry: fromMillis(l.Retry), Error: Clean(l.Error), Temporary: l.Temporary, External: l.External,
-			NoNetwork: l.NoNetwork,
+			NoNetwork: l.NoNetwork, Reason: pinset.ReasonNamed(l.Reason),
 		}
 		if l.Direct {
 			out.Mode = pinset.Direct
@@ -79,6 +79,7 @@ type local struct {
 	Size      uint64 `cbor:"z,omitempty"`
 	Attempts  int    `cbor:"n,omitempty"`
 	Retry     int64  `cbor:"r,omitempty"`
+	Reason    string `cbor:"q,omitempty"`
 	Error     string `cbor:"e,omitempty"`
 	Temporary bool   `cbor:"i,omitempty"`
 	External  bool   `cbor:"o,omitempty"`

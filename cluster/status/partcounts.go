@@ -35,6 +35,7 @@ type unitCount struct {
 	parts, copies, online, short int
 	unreachable                  uint64
 	oneHousehold                 bool
+	shortage                     pinset.Reason
 
 	byCopies []uint64
 	shares   []unitShare
@@ -48,6 +49,7 @@ type unitShare struct {
 	held, missing, refused uint64
 	member                 int32 // index in partCounts.members
 	awaited, sole          bool
+	reason                 pinset.Reason
 }
 
 // versionSum keeps the sum of a version's units until one of them changes.
@@ -250,7 +252,7 @@ func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*pa
 	c := &rp.counts
 	a := rp.countKept(parent, kept, c.watcher.Offline())
 	u := &unitCount{
-		rows: slices.Clone(unit), raid: parent.Raid, parts: a.Parts, copies: a.Copies, online: a.Online, short: a.Short,
+		rows: slices.Clone(unit), raid: parent.Raid, parts: a.Parts, copies: a.Copies, online: a.Online, short: a.Short, shortage: a.Shortage,
 		unreachable: a.Unreachable, oneHousehold: a.OneHousehold, byCopies: a.ByCopies, each: a.Each, gaps: a.Lacking,
 		shares: make([]unitShare, 0, len(a.Members)),
 	}
@@ -261,7 +263,7 @@ func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*pa
 		if !slices.Contains(c.members, m.Peer) {
 			c.members = append(c.members, m.Peer)
 		}
-		u.shares = append(u.shares, unitShare{m.Held, m.Missing, m.Refused, int32(slices.Index(c.members, m.Peer)), m.Awaited, m.Sole})
+		u.shares = append(u.shares, unitShare{m.Held, m.Missing, m.Refused, int32(slices.Index(c.members, m.Peer)), m.Awaited, m.Sole, m.Reason})
 	}
 
 	isMeasured := kept.parts == len(unit) && len(kept.gaps) == 0
@@ -291,6 +293,7 @@ func (u *unitCount) addTo(a *pinset.SplitStatus, members []peer.ID) {
 
 	a.Copies, a.Online = min(a.Copies, u.copies), min(a.Online, u.online)
 	a.Short = max(a.Short, u.short)
+	a.Shortage = max(a.Shortage, u.shortage)
 	a.Unreachable += u.unreachable
 	a.OneHousehold = a.OneHousehold || u.oneHousehold
 	a.Complete = true
@@ -315,6 +318,7 @@ func (u *unitCount) addTo(a *pinset.SplitStatus, members []peer.ID) {
 		m.Held += share.held
 		m.Missing += share.missing
 		m.Refused += share.refused
+		m.Reason = graver(m.Reason, share.reason)
 		m.Awaited = m.Awaited || share.awaited
 		m.Sole = m.Sole || share.sole
 	}

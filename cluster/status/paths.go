@@ -126,6 +126,7 @@ func lowerTo(s, folder pinset.Summary) pinset.Summary {
 		case h.Status != pinset.StatusPinned:
 		case j >= 0:
 			h.Status, h.Error = folder.Holdings[j].Status, folder.Holdings[j].Error
+			h.Reason = folder.Holdings[j].Reason
 		case folder.Copies == 0:
 			h.Status = pinset.StatusQueued
 		}

@@ -48,6 +48,7 @@ func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Sum
 		}
 	}
 
+	s.Shortage = cmp.Or(s.Shortage, s.Split.Shortage)
 	if a := s.Split; a.Gaps == 0 && a.Copies >= s.Copies {
 		s.Copies, s.Short = a.Copies, max(a.Short, s.Short+s.Copies-a.Copies)
 	}
@@ -94,6 +95,7 @@ func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.
 func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.Holding {
 	h := pinset.Holding{Peer: m.Peer, Name: m.Name, Assigned: true, Required: true, Offline: m.Offline}
 	h.CID, h.Size, h.Progress.Bytes = s.CID, m.Held+m.Missing+m.Refused, m.Held
+	h.Reason = m.Reason
 	if m.Offline {
 		h.Age = max(rp.members.Now().Sub(rp.members.LastSeen(m.Peer)), time.Second)
 	}
@@ -101,18 +103,20 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.H
 	switch {
 	case m.Missing > 0 && m.Offline:
 		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all their parts"
+		h.Reason = pinset.ReasonOffline
 	case m.Missing > 0 && m.DiskAway:
 		h.Status, h.Error = pinset.StatusPinError, cannotServe
 	case m.Missing > 0 || !s.Split.Complete:
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Split.Short > 0:
-		h.Status, h.Error = pinset.StatusRefused, "this member has no space for "+pinset.FormatSize(m.Refused)+" of their parts"
+		h.Status, h.Error = pinset.StatusRefused, "this member refuses "+pinset.FormatSize(m.Refused)+" of their parts"
 	case slices.Contains(s.Split.RefusersOfGaps(), m.Peer):
-		h.Status, h.Error = pinset.StatusRefused, "this member has no space to search for the rest"
+		h.Status, h.Error = pinset.StatusRefused, "this member does not search for the rest"
+		h.Reason = s.Split.WhyRefusesGap(m.Peer)
 	case s.Split.Gaps > 0:
 		h.Status, h.Error = pinset.StatusWaiting, "this member keeps their share of what exists"
 	default:
-		h.Status = pinset.StatusPinned
+		h.Status, h.Reason = pinset.StatusPinned, pinset.NoReason
 	}
 	return h
 }
@@ -139,6 +143,9 @@ func (rp *Reporter) countKept(parent pinset.Pin, kept keptParts, offline map[pee
 	parent.Parts = uint32(len(all))
 	a := copies.CountSplit(parent, all)
 	a.Parts = kept.parts
+	for _, p := range kept.pieces {
+		a.Shortage = max(a.Shortage, p.Shortage)
+	}
 	a.Gaps, a.Lacking = len(kept.gaps), kept.gaps
 	a.OneHousehold = copies.RestsOnOneHousehold(view, all, parent.Raid)
 	for id := range copies.SoleHolders(all, parent.Raid) {
@@ -151,8 +158,22 @@ func (rp *Reporter) countKept(parent pinset.Pin, kept keptParts, offline map[pee
 	return a
 }
 
+// graver returns the reason that stands for two parts of a member. Their order does not matter.
+func graver(a, b pinset.Reason) pinset.Reason {
+	switch {
+	case a.IsTrouble() && b.IsTrouble():
+		return min(a, b) // a member's own limits come before the results of its searches
+	case a.IsTrouble():
+		return a
+	case b.IsTrouble():
+		return b
+	}
+	return max(a, b)
+}
+
 func addToShare(m pinset.SplitShare, h pinset.Holding, bytes uint64) pinset.SplitShare {
 	m.Peer = h.Peer
+	m.Reason = graver(m.Reason, h.Reason)
 	switch h.Status {
 	case pinset.StatusPinned:
 		m.Held += bytes

@@ -116,6 +116,7 @@ func (rp *Reporter) markDisputed(k cid.Cid, holdings []pinset.Holding) {
 	for i := range holdings {
 		if h := &holdings[i]; h.Status == pinset.StatusPinned && rp.reports.Disputed(h.Peer, hash) {
 			h.Status, h.Error = pinset.StatusPinError, failedChallenge
+			h.Reason = pinset.ReasonDisputed
 		}
 	}
 }
@@ -160,14 +161,18 @@ func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy
 	h := rp.newHolding(a, id)
 	h.CID, h.Mode = k, a.Mode
 	_, absent, _ := rp.members.Away()
-	switch {
-	case !absent[id] && hasCopy:
+	if !absent[id] && hasCopy {
 		h.Status = pinset.StatusPinned
+		return h
+	}
+
+	h.Reason = rp.reports.Why(k, id)
+	switch {
 	case slices.Contains(rp.reports.Declined(k), id):
-		h.Status, h.Error = pinset.StatusRefused, "this member reports having no space for the pin"
+		h.Status, h.Error = pinset.StatusRefused, copies.ErrorOf(h.Reason)
 	case !absent[id] && rp.reports.HasNotFound(k, id):
 		h.NoNetwork = rp.reports.LackedNetwork(k, id)
-		h.Status, h.Error = pinset.StatusWaiting, copies.WhyNotFound(h.NoNetwork)
+		h.Status, h.Error = pinset.StatusWaiting, copies.ErrorOf(h.Reason)
 	}
 	return h
 }
@@ -201,13 +206,14 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	case !s.Except.IsKnown():
 		h.Error = "this member lacks many pins, and the list of them has not arrived yet"
 	case s.Except.Lacks(copies.ItemHash(h.CID)):
-		h.Error = "this member has not fetched the data yet"
+		h.Error = copies.ErrorOf(h.Reason)
 	default:
 		h.Error = "the pin or the list of members has changed, and this member has not reported since then"
 	}
 
 	if offline {
 		h.Status, h.Since = pinset.StatusClusterError, rp.members.LastSeen(h.Peer)
+		h.Reason = pinset.ReasonOffline
 	}
 }
 
@@ -270,6 +276,7 @@ func (rp *Reporter) reportedCopies(ctx context.Context, k cid.Cid) (pinset.Summa
 		if !outdated && !a.Includes(id) && !away[id] {
 			h := rp.reported(k, a, id, false)
 			h.Status, h.Temporary, h.Error = pinset.StatusPinned, true, ""
+			h.Reason = pinset.NoReason
 			holdings = append(holdings, h)
 		}
 	}

@@ -488,13 +488,13 @@ func TestReportsNameEveryPinWithItsReason(t *testing.T) {
 		all = append(all, memberstest.CID(i))
 	}
 
-	with := func(why copies.Reason) []cid.Cid { return all[why*each:][:each] }
+	with := func(why copies.Kind) []cid.Cid { return all[why*each:][:each] }
 	s := clustertest.New(t, 1).Peers[0].NewStatusReport(pinset.HoldingReport{
 		Missing: all[:3*each], NotFound: with(copies.NotFound), Refused: with(copies.Refused),
 		RefusedTemporary: with(copies.RefusedTemporary), Temporary: with(copies.HeldTemporary),
 	}, nil)
 	for i, k := range all {
-		if why := copies.Reason(i / each); !s.Except.Has(copies.ItemHash(k), why) {
+		if why := copies.Kind(i / each); !s.Except.Has(copies.ItemHash(k), why) {
 			t.Fatalf("pin %d is not named with the reason %d", i, why)
 		}
 	}

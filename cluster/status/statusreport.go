@@ -99,24 +99,26 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 
 // exceptionsOf returns the pins that a status report names, each with its reason.
 func exceptionsOf(r pinset.HoldingReport) copies.Exceptions {
-	reasons := make(map[cid.Cid]copies.Reason, len(r.NotFound)+len(r.Refused))
+	kinds := make(map[cid.Cid]copies.Kind, len(r.NotFound)+len(r.Refused))
 	for _, k := range r.NotFound {
-		reasons[k] = copies.NotFound
+		kinds[k] = copies.NotFound
 	}
 	for _, k := range r.Refused {
-		reasons[k] = copies.Refused
+		kinds[k] = copies.Refused
 	}
 
 	entries := make([]uint64, 0, len(r.Missing))
-	add := func(k cid.Cid, why copies.Reason) { entries = append(entries, why.Entry(copies.ItemHash(k))) }
+	add := func(k cid.Cid, kind copies.Kind) {
+		entries = append(entries, kind.Because(copies.ItemHash(k), r.Reasons[k]))
+	}
 	for _, k := range r.Missing {
-		add(k, cmp.Or(reasons[k], copies.Waiting))
-		delete(reasons, k)
+		add(k, cmp.Or(kinds[k], copies.Waiting))
+		delete(kinds, k)
 	}
 
 	// If a refused pin is not missing, this peer has what is assigned to it, and refuses only more.
-	for k, why := range reasons {
-		if why == copies.Refused {
+	for k, kind := range kinds {
+		if kind == copies.Refused {
 			add(k, copies.RefusedTemporary)
 		}
 	}

@@ -31,7 +31,7 @@ const (
 	Partly   State = "partly"    // only a part of it or of its links was found, and that part has its minimum of copies
 	NotFound State = "not-found" // no member has ever had it, and they have searched in vain
 	Waiting  State = "waiting"   // it lacks copies for any other reason
-	Refused  State = "refused"   // it lacks copies, because members have no space for it
+	Refused  State = "refused"   // it lacks copies, because members refuse it
 	Short    State = "short"     // it is on a disk, but has too few copies
 	Lost     State = "lost"      // it is not found, although a member has had it
 	Wrong    State = "wrong"     // its folder lacks the name in its path

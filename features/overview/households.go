@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,7 +40,7 @@ func riskOf(view *allocation.View, pins []pinset.Pin, it *Item) *householdRisk {
 	for _, m := range it.Missing {
 		isElsewhere := it.Split != nil || !view.SameHousehold(m.Peer, it.Holders[0])
 		if m.Peer != "" && isElsewhere {
-			r.obstacles = append(r.obstacles, fmt.Sprintf("%q %s", m.Name, cmp.Or(offSiteObstacles[m.Cause], "has no copy yet")))
+			r.obstacles = append(r.obstacles, fmt.Sprintf("%q %s", m.Name, m.Reason.Words()))
 		}
 	}
 	return r
@@ -76,8 +75,6 @@ func (c *householdCount) add(r *householdRisk) {
 		c.obstacles[reason]++
 	}
 }
-
-var offSiteObstacles = map[Cause]string{CauseFull: "is full", CauseOffline: "is offline", CauseDiskAway: "cannot use its disk"}
 
 func (c *householdCount) findings() []health.Finding {
 	if len(c.items) == 0 {

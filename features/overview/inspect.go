@@ -101,9 +101,12 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 		}
 
 		l := pinset.Local{CID: p.CID, Mode: a.Mode, Status: s.reports.Status(ctx, p, id)}
+		if l.Status != pinset.StatusPinned {
+			l.Reason = sv.reports.Why(p.CID, id)
+		}
 		if l.Status == pinset.StatusWaiting {
 			l.NoNetwork = sv.reports.LackedNetwork(p.CID, id)
-			l.Error = copies.WhyNotFound(l.NoNetwork)
+			l.Error = copies.ErrorOf(l.Reason)
 		}
 		holdings = append(holdings, pinset.Holding{
 			Peer: id, Name: s.now.name(id), Assigned: true, Required: slices.Contains(a.Required, id),

@@ -40,6 +40,9 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 		if isPinned {
 			it.Holders = append(it.Holders, h.Peer)
 		}
+		if isPinned && h.Temporary && h.Reason != pinset.NoReason {
+			it.Temporary = append(it.Temporary, TemporaryCopy{h.Peer, h.Reason})
+		}
 
 		switch {
 		case isOffline && (isPinned || slices.Contains(c.absentHolders, h.Peer)):
@@ -134,8 +137,8 @@ func missingCopy(h pinset.Holding, c circumstances) MissingCopy {
 		m.Cause = CauseFull
 	case pinset.StatusPinError, pinset.StatusUnexpected:
 		m.Cause = CauseError
-	case pinset.StatusQueued:
-		if !m.Retry.IsZero() {
+	default:
+		if h.Reason == pinset.ReasonPaused || h.Reason == pinset.ReasonHours || h.Reason == pinset.ReasonTraffic {
 			m.Cause = CausePaused
 		}
 	}

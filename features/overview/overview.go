@@ -235,7 +235,7 @@ func (t *tally) addCopies(it Item) {
 }
 
 func (t *tally) addObstacles(it Item) {
-	if it.State == ItemShort && it.Missing[0].Cause != CauseTooFew && it.Missing[0].Cause != CauseDiskAway {
+	if it.State == ItemShort && mayNeedSpace(it.Missing[0]) {
 		t.NeedSpace += t.sizes.growth(sumKey{field: "NeedSpace"}, it.Pin.CID, it.lacking())
 		t.addNeeds(it)
 	}
@@ -272,7 +272,7 @@ func (t *tally) addObstacles(it Item) {
 		}
 
 		o.Items++
-		o.Bytes += t.sizes.growth(sumKey{field: "Obstacles", cause: m.Cause, member: m.Peer}, it.Pin.CID, it.Size)
+		o.Bytes += t.sizes.growth(sumKey{field: "Obstacles", cause: m.Cause, reason: m.Reason, member: m.Peer}, it.Pin.CID, it.Size)
 		if isRow(it.Pin) {
 			o.Rows++
 		}
@@ -283,12 +283,17 @@ func (t *tally) addObstacles(it Item) {
 	}
 }
 
+// mayNeedSpace reports whether more lent space can make up for a missing copy.
+func mayNeedSpace(m MissingCopy) bool {
+	return m.Cause != CauseTooFew && m.Cause != CauseDiskAway && !m.refusesAnyway()
+}
+
 // addNeeds counts an item for the members that would make a copy of it if they had space. These
 // are the ones that refuse it. If none does, this peer can help, unless it has a copy already.
 func (t *tally) addNeeds(it Item) {
 	var helpers []MissingCopy
 	for _, m := range it.Missing {
-		if m.Cause == CauseFull {
+		if m.Cause == CauseFull && !m.refusesAnyway() {
 			helpers = append(helpers, m)
 		}
 	}

@@ -18,6 +18,7 @@ type sharedSizes struct {
 type sumKey struct {
 	field  string
 	cause  Cause
+	reason pinset.Reason
 	member peer.ID
 }
 

@@ -83,6 +83,17 @@ type MissingCopy struct {
 	Left     time.Duration   `json:"left,omitempty"` // estimated time until the copy is complete in nanoseconds, 0 if not known
 }
 
+// refusesAnyway reports whether the member would also refuse the copy if it lent more.
+func (m MissingCopy) refusesAnyway() bool {
+	return m.Cause == CauseFull && m.Reason.IsTrouble() && !m.Reason.NeedsLentSpace()
+}
+
+// TemporaryCopy says why a member still has an item.
+type TemporaryCopy struct {
+	Peer   peer.ID       `json:"peer"`
+	Reason pinset.Reason `json:"reason"`
+}
+
 // Item is a pinned CID or a list of addresses, with its state in the cluster.
 type Item struct {
 	Pin     pinset.Pin    `json:"pin,omitzero"` // missing for a list; if several owners have pinned the CID, the pin of the first owner in alphabetical order
@@ -93,6 +104,8 @@ type Item struct {
 	Want    int           `json:"want"`              // number of copies that the item needs to be safe, but never less than Copies
 	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
 	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
+
+	Temporary []TemporaryCopy `json:"temporary,omitempty"` // only for a single item: copies on members to which it is not assigned
 
 	Had bool `json:"had,omitempty"` // only set if there is no copy: whether a member has ever had the item, or what exists of it
 

@@ -145,7 +145,7 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 		m.Name, m.Lent = r.Name, r.Lent
 		switch {
 		case slices.Contains(refusing, m.Peer):
-			m.Rule += "; this member reports having no space for the pin"
+			m.Rule += "; " + pl.reports.Why(p.CID, m.Peer).Text("this member")
 		case slices.Contains(temporary, m.Peer):
 			m.Rule += "; this member holds a temporary copy"
 		}

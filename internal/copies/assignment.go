@@ -17,8 +17,9 @@ type Assignment struct {
 	Size        uint64 // size of the DAG in bytes, as published by members
 	Replication pinset.Replication
 	Mode        pinset.Mode
-	Needed      int    // how many copies the CID needs: the highest minimum of all its pins
-	Reason      string // why fewer copies than Needed are assigned, "" if there are enough
+	Needed      int           // how many copies the CID needs: the highest minimum of all its pins
+	Shortage    pinset.Reason // as in allocation.Placement
+	Reason      string        // why fewer copies than Needed are assigned, "" if there are enough
 	Holders     []peer.ID
 	Required    []peer.ID // holders whose copies count towards the minimum
 	Chosen      []peer.ID // holders that are not only appended; see allocation.Placement
@@ -35,7 +36,7 @@ func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 		a.Required = union(a.Required, placed.Holders[:min(placed.Required, len(placed.Holders))])
 		a.Chosen = union(a.Chosen, placed.Chosen())
 		if placed.Short > 0 && a.Reason == "" {
-			a.Reason = placed.Reason
+			a.Shortage, a.Reason = placed.Shortage, placed.Reason
 		}
 		if needed := placed.Required + placed.Short; needed > a.Needed || a.Replication.IsDefault() {
 			a.Needed = max(needed, a.Needed)
@@ -68,7 +69,7 @@ func (a Assignment) Includes(id peer.ID) bool { return slices.Contains(a.Holders
 
 // Summary counts the copies of a CID, given its status at each member.
 func (a Assignment) Summary(k cid.Cid, holdings []pinset.Holding) pinset.Summary {
-	s := pinset.Summary{CID: k, Pins: a.Pins, Allocation: a.Chosen, Want: a.Replication, Holdings: holdings}
+	s := pinset.Summary{CID: k, Pins: a.Pins, Allocation: a.Chosen, Want: a.Replication, Holdings: holdings, Shortage: a.Shortage}
 	s.Copies = CountWhole(HoldersOf(a.Pins, holdings, nil)).Copies
 	s.Short = max(0, a.Needed-s.Copies)
 	if s.Reason = a.Reason; s.Short > 0 && s.Reason == "" {

@@ -126,13 +126,20 @@ func (c *Coverage) LackedNetwork(k cid.Cid, id peer.ID) bool {
 	return s != nil && s.Except.Has(ItemHash(k), NoNetwork)
 }
 
-// WhyNotFound explains the status of a member that has searched in vain.
-func WhyNotFound(lackedNetwork bool) string {
-	if lackedNetwork {
-		return "this member has searched for the data, but could not reach the public IPFS network"
+// Why returns the reason that a member reports for lacking or refusing a CID.
+func (c *Coverage) Why(k cid.Cid, id peer.ID) pinset.Reason {
+	s, hash := c.Counted(id), ItemHash(k)
+	switch {
+	case s == nil:
+		return pinset.ReasonUnreported
+	case c.store.Disputed(id, hash) && !s.Except.Lacks(hash):
+		return pinset.ReasonDisputed
 	}
-	return "this member has searched for the data, and has not found it"
+	return s.Except.Why(hash)
 }
+
+// ErrorOf returns the text for pinset.Local.Error if only the reason is known.
+func ErrorOf(why pinset.Reason) string { return why.Text("this member") }
 
 // Searched returns for each CID whether a member other than the given ones has searched everywhere in vain.
 func (c *Coverage) Searched(cids []cid.Cid, except map[peer.ID]bool) []bool {

@@ -19,22 +19,32 @@ func ItemHash(k cid.Cid) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Reason says why a status report names a pin.
-type Reason uint64
+// Kind is what a status report says about a pin that it names.
+type Kind uint64
 
 const (
-	Waiting          Reason = iota // the pin is missing, and the member will fetch it
-	NotFound                       // the pin is missing, and the member has searched for it in vain
-	Refused                        // the pin is missing, and the member refuses it, for example for lack of space
-	RefusedTemporary               // the member refuses to hold the pin in place of another member
-	HeldTemporary                  // the member holds the pin in place of another member
-	NoNetwork                      // in addition to NotFound: the search could not reach the public IPFS network
-
-	reasonMask = 7 // the bits of an entry that contain its reason
+	Waiting          Kind = iota // the pin is missing, and the member will fetch it
+	NotFound                     // the pin is missing, and the member has searched for it in vain
+	Refused                      // the pin is missing, and the member refuses it, for example for lack of space
+	RefusedTemporary             // the member refuses to hold the pin in place of another member
+	HeldTemporary                // the member holds the pin in place of another member
+	NoNetwork                    // in addition to NotFound: the search could not reach the public IPFS network
 )
 
-// Entry returns the entry of Exceptions that names a pin for this reason.
-func (r Reason) Entry(hash uint64) uint64 { return hash&^reasonMask | uint64(r) }
+// The last byte of an entry has the Kind in its upper three bits, and a pinset.Reason in the others.
+const (
+	reasonBits = 5
+	reasonMask = 1<<reasonBits - 1
+	lastByte   = 0xff
+)
+
+// Entry returns the entry of Exceptions that names a pin, without a reason.
+func (k Kind) Entry(hash uint64) uint64 { return hash&^lastByte | uint64(k)<<reasonBits }
+
+// Because is like Entry, with the reason why the pin is missing or refused.
+func (k Kind) Because(hash uint64, why pinset.Reason) uint64 {
+	return k.Entry(hash) | uint64(why)&reasonMask
+}
 
 // Exceptions is the exact set of pins for which a member's copies differ from what is assigned
 // to it. It is never modified. The zero value is the empty set.
@@ -80,16 +90,40 @@ func (x Exceptions) Equal(y Exceptions) bool {
 	return x.digest == y.digest && x.size == y.size && x.IsKnown() == y.IsKnown()
 }
 
-// Has reports whether the set is known to name a pin for the given reason.
-func (x Exceptions) Has(hash uint64, why Reason) bool {
-	_, found := slices.BinarySearch(x.entries, why.Entry(hash))
+// find returns a pin's first entry among those of a range of kinds.
+func (x Exceptions) find(hash uint64, first, last Kind) (entry uint64, found bool) {
+	i, _ := slices.BinarySearch(x.entries, first.Entry(hash))
+	if i == len(x.entries) || x.entries[i] > last.Entry(hash)|reasonMask {
+		return 0, false
+	}
+	return x.entries[i], true
+}
+
+// Has reports whether the set is known to have an entry of this kind for a pin.
+func (x Exceptions) Has(hash uint64, k Kind) bool {
+	_, found := x.find(hash, k, k)
 	return found
+}
+
+// Why returns the member's reason for lacking or refusing a pin, or ReasonUnreported if the set has no such entry.
+func (x Exceptions) Why(hash uint64) pinset.Reason {
+	entry, found := x.find(hash, Waiting, RefusedTemporary)
+	why := pinset.Reason(entry & reasonMask)
+	switch {
+	case !found:
+		return pinset.ReasonUnreported
+	case entry == Waiting.Entry(hash):
+		return pinset.ReasonQueued
+	case why > pinset.ReasonDiskAway: // from a newer version
+		return pinset.NoReason
+	}
+	return why
 }
 
 // Lacks reports whether a pin is missing, or may be missing because the set is not known.
 func (x Exceptions) Lacks(hash uint64) bool {
-	i, _ := slices.BinarySearch(x.entries, Waiting.Entry(hash))
-	return !x.IsKnown() || i < len(x.entries) && x.entries[i] <= Refused.Entry(hash)
+	_, found := x.find(hash, Waiting, Refused)
+	return found || !x.IsKnown()
 }
 
 // Refuses reports whether the member is known to refuse a permanent or temporary copy of a pin.
@@ -97,15 +131,15 @@ func (x Exceptions) Refuses(hash uint64) bool {
 	return x.Has(hash, Refused) || x.Has(hash, RefusedTemporary)
 }
 
-// only returns the entries with the given reasons.
-func (x Exceptions) only(reasons ...Reason) Exceptions {
+// only returns the entries of the given kinds, without their reasons.
+func (x Exceptions) only(kinds ...Kind) Exceptions {
 	var entries []uint64
 	for _, e := range x.entries {
-		if slices.Contains(reasons, Reason(e&reasonMask)) {
-			entries = append(entries, e)
+		if slices.Contains(kinds, Kind(e&lastByte>>reasonBits)) {
+			entries = append(entries, e&^reasonMask)
 		}
 	}
-	return exceptionsOf(entries)
+	return exceptionsOf(slices.Compact(entries))
 }
 
 // Rebuild returns x with its entries, given another set and the encoded difference between the two.

@@ -26,11 +26,11 @@ func waiting(from, to int) Exceptions {
 
 func TestExceptionsAreExact(t *testing.T) {
 	rnd := rand.New(rand.NewSource(1))
-	reasons := map[uint64]Reason{}
+	reasons := map[uint64]Kind{}
 	var entries []uint64
 	for i := range 50_000 {
 		hash := rnd.Uint64()
-		reasons[hash] = Reason(i % 5)
+		reasons[hash] = Kind(i % 5)
 		entries = append(entries, reasons[hash].Entry(hash))
 	}
 

@@ -29,7 +29,8 @@ func AllocationInput(a *identity.Authority) ([]allocation.Member, allocation.Pol
 		if r.State == identity.Draining {
 			m.State = allocation.Draining
 		}
-		if _, duplicate := shared.CountedAs[r.Peer]; duplicate || a.Role(r.Peer) == identity.RoleObserver {
+		_, m.SharesNode = shared.CountedAs[r.Peer]
+		if m.SharesNode || a.Role(r.Peer) == identity.RoleObserver {
 			m.Cap, m.Mirror, m.Mirrors = 0, false, nil
 		}
 		out = append(out, m)

@@ -219,7 +219,7 @@ func lineSays(r *daemontest.Rig, c cid.Cid, refuser, standIn peer.ID) {
 			return err
 		}
 		for _, m := range e.Pins[0].Members {
-			refuses, stands := strings.Contains(m.Rule, "no space for the pin"), strings.Contains(m.Rule, "a temporary copy")
+			refuses, stands := strings.Contains(m.Rule, pinset.ReasonLentSpace.Words()), strings.Contains(m.Rule, "a temporary copy")
 			if refuses != (m.Peer == refuser) || stands != (m.Peer == standIn) {
 				return fmt.Errorf("%s: %s", m.Name, m.Rule)
 			}

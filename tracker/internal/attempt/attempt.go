@@ -79,7 +79,7 @@ func (a *Attempt) Run(ctx context.Context) Result {
 	// Since the caller has looked, other fetches can have reserved the space or the traffic.
 	if !a.budget.reserve() {
 		why := a.budget.spaceAtRefusal(e, e.Need()).Reason(e.Need())
-		return Result{End: NotBegun, Entry: scheduler.Refuse(now, k, e, why)}
+		return Result{End: NotBegun, Entry: scheduler.Refuse(now, k, e, pinset.ReasonLentSpace, why)}
 	}
 	traffic := a.Account.Traffic.Reserve(now, &a.lease.Traffic, TrafficFor(a.lease, e, a.Assigned))
 	if traffic.Reason != "" {
@@ -104,6 +104,9 @@ func (a *Attempt) Run(ctx context.Context) Result {
 		f.received = a.storedBytes(ctx, why, r.Progress.Bytes)
 	}
 	_, f.size = a.budget.sizes()
+	if r.End == DiskLow {
+		f.space = a.Account.Now()
+	}
 	if r.End == OverQuota {
 		f.space = a.budget.spaceAtRefusal(r.Entry, f.size)
 		f.denied = a.budget.deniedBytes()

@@ -76,7 +76,7 @@ type failure struct {
 	stop
 	received uint64      // number of bytes that it has left on the node
 	size     uint64      // size of the DAG in bytes, as found during the fetch, 0 if unknown
-	space    quota.Space // set for OverQuota
+	space    quota.Space // set for OverQuota and DiskLow
 	denied   uint64      // for OverQuota, the number of bytes that the node has asked for in vain
 	neverHad bool        // see Assignment.NeverHad
 	kept     uint64      // size in bytes of the DAG's remnant, or 0
@@ -108,16 +108,17 @@ func (f failure) record(now time.Time, k cid.Cid, e ledger.Entry) ledger.Entry {
 	case OverTraffic:
 		return scheduler.WaitForTraffic(now, k, e, f.traffic)
 	case Refused:
-		return scheduler.Refuse(now, k, e, scheduler.Reason(f.err))
+		return scheduler.Refuse(now, k, e, pinset.ReasonLowerCluster, scheduler.Details(f.err))
 	case OverQuota, DiskLow:
 		e.Expected = max(e.Expected, f.received, f.size)
 		if e.Need() == 0 { // trash gives way only to a known need; a measured size replaces this one
 			e.NoteClaim(f.denied)
 		}
-		if f.end == OverQuota {
-			tooLarge(&e, f.space)
+		if f.end == DiskLow {
+			return scheduler.Refuse(now, k, e, f.space.WhyDiskIsLow(), f.aboutSpace())
 		}
-		return scheduler.Refuse(now, k, e, f.aboutSpace())
+		tooLarge(&e, f.space)
+		return scheduler.Refuse(now, k, e, pinset.ReasonLentSpace, f.aboutSpace())
 	case Paused:
 		return scheduler.Resume(now, e, f.err)
 	case NotSearched:

@@ -60,7 +60,8 @@ type Entry struct {
 	Attempts     uint64        `cbor:"try,omitempty"`   // number of failed attempts since the last success
 	NoNetwork    bool          `cbor:"nonet,omitempty"` // the latest search could not reach the public network
 	Retry        int64         `cbor:"next,omitempty"`
-	Error        string        `cbor:"err,omitempty"`
+	Reason       pinset.Reason `cbor:"why,omitempty"`  // why the entry has its State
+	Error        string        `cbor:"err,omitempty"`  // the details of Reason
 	Garbage      bool          `cbor:"garb,omitempty"` // Partial is a copy that pinfold has unpinned, and that the node has not deleted yet
 	Wrapped      bool          `cbor:"wrap,omitempty"` // pinfold pins a wrapper of the CID, because another pinfold has pinned the CID on the same node
 
@@ -159,12 +160,16 @@ func (e Entry) PinnedCID(c cid.Cid) cid.Cid {
 	return c
 }
 
-// SetState changes the state, and records when.
+// SetState changes the state, and records when. The reason for the earlier state ends with it.
 func (e *Entry) SetState(s pinset.Status, now time.Time) {
 	if e.State != s {
 		e.State, e.Since = s, now.UnixMilli()
+		e.Reason = pinset.NoReason
 	}
 }
+
+// Explain records why the entry has its state.
+func (e *Entry) Explain(why pinset.Reason, details string) { e.Reason, e.Error = why, details }
 
 // Unpinning reports whether the replica is waiting to be unpinned.
 func (e *Entry) Unpinning() bool {

@@ -59,6 +59,17 @@ func (p Status) CannotServe() Problem {
 	return p.Identity
 }
 
+// Reason returns why no job can use the node, if that is so.
+func (p Status) Reason() pinset.Reason {
+	switch {
+	case p.Offline.Present() && !errors.Is(p.Identity.Err, pinset.ErrDiskAway):
+		return pinset.ReasonNodeDown
+	case p.Identity.Present():
+		return pinset.ReasonDiskAway
+	}
+	return pinset.NoReason
+}
+
 // OutageIsDue reports whether the node has been offline for so long that BeginOutage must be called.
 func (p Status) OutageIsDue() bool {
 	return p.Offline.Present() && !p.Outage.Present() && time.Since(p.Offline.Since) >= restartTime

@@ -109,21 +109,23 @@ type Job struct {
 	Lane      Lane
 	phase     phase
 	Priority  pinset.Priority
-	Lacks     Resource // what the fetch waits for
-	Checks    uint8    // how many times in a row this peer has checked whether the unassigned copy can be removed
-	Assigned  bool     // the CID is assigned to this peer
-	Confirmed bool     // the node has confirmed the pin
-	Refused   bool     // this peer cannot hold the CID, and tells the cluster so
-	Excess    bool     // the holders that are ranked before this peer make enough copies
-	Handoff   bool     // this peer holds the CID as a handoff replica, in place of other members
-	Suspect   bool     // the pin is perhaps missing on the node, so a worker must check the CID
-	Changed   bool     // the CID has changed since a worker took the job
-	NotFound  bool     // a whole search for the data has failed
-	NoNetwork bool     // that search could not reach the public network
-	Unasked   bool     // the last fetch has ended before the members or a gateway have answered
-	Rank      int8     // this peer's position among the holders, starting at 0, or -1 if it is none
-	Lacking   uint8    // 1 + the number of members that lacked the CID when their reports were last read, or 0
-	Cached    any      // data about the CID that its next worker can use; nil for most jobs, to save memory
+	Lacks     Resource      // what the fetch waits for
+	Reason    pinset.Reason // as in the ledger entry
+	Kept      pinset.Reason // why a copy stays that is not assigned to this peer
+	Checks    uint8         // how many times in a row this peer has checked whether the unassigned copy can be removed
+	Assigned  bool          // the CID is assigned to this peer
+	Confirmed bool          // the node has confirmed the pin
+	Refused   bool          // this peer cannot hold the CID, and tells the cluster so
+	Excess    bool          // the holders that are ranked before this peer make enough copies
+	Handoff   bool          // this peer holds the CID as a handoff replica, in place of other members
+	Suspect   bool          // the pin is perhaps missing on the node, so a worker must check the CID
+	Changed   bool          // the CID has changed since a worker took the job
+	NotFound  bool          // a whole search for the data has failed
+	NoNetwork bool          // that search could not reach the public network
+	Unasked   bool          // the last fetch has ended before the members or a gateway have answered
+	Rank      int8          // this peer's position among the holders, starting at 0, or -1 if it is none
+	Lacking   uint8         // 1 + the number of members that lacked the CID when their reports were last read, or 0
+	Cached    any           // data about the CID that its next worker can use; nil for most jobs, to save memory
 
 	LatePinDeadline int64 // a cancelled or failed request can still create a pin until this time, in Unix milliseconds
 }

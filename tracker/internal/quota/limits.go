@@ -95,32 +95,32 @@ type FetchRequest struct {
 
 // Decision tells whether a download may start or continue.
 type Decision struct {
-	Left      uint64    // number of bytes that can be downloaded now within the limits
-	Reason    string    // why the download must wait; empty if it may start
-	Retry     time.Time // when to ask again; zero if the limits never allow it
-	OverLimit bool      // true if a traffic limit is reached; false if the download only waits for the scheduled hours
+	Left   uint64        // number of bytes that can be downloaded now within the limits
+	Why    pinset.Reason // why the download must wait
+	Reason string        // the details of Why; empty if the download may start
+	Retry  time.Time     // when to ask again; zero if the limits never allow it
 }
 
 // May decides whether a download may start now.
 func (r TrafficLimits) May(now time.Time, spent Counter, a FetchRequest) Decision {
 	spent = spent.At(now)
 	if r.Paused.After(now) {
-		return Decision{Reason: "downloads are paused", Retry: r.Paused}
+		return Decision{Why: pinset.ReasonPaused, Reason: "downloads are paused", Retry: r.Paused}
 	}
 
 	l := r.tightest(now, spent)
 	open := r.Schedule.Open(now)
 	switch {
 	case !open && (a.Bulk || a.Size > SmallFetch):
-		return Decision{Reason: fmt.Sprintf("the download waits for the scheduled hours for large downloads (%s)", r.Schedule), Retry: r.Schedule.Next(now)}
+		return Decision{Why: pinset.ReasonHours, Reason: fmt.Sprintf("the download waits for the scheduled hours for large downloads (%s)", r.Schedule), Retry: r.Schedule.Next(now)}
 	case r.Month > 0 && a.Size > r.Month:
-		return Decision{OverLimit: true, Reason: fmt.Sprintf("the download needs %s, more than the monthly traffic limit of %s",
+		return Decision{Why: pinset.ReasonTraffic, Reason: fmt.Sprintf("the download needs %s, more than the monthly traffic limit of %s",
 			pinset.FormatSize(a.Size), pinset.FormatSize(r.Month))}
 	case l.left == 0:
-		return Decision{OverLimit: true, Retry: l.renewed, Reason: fmt.Sprintf("the traffic limit of %s per %s is used up",
+		return Decision{Why: pinset.ReasonTraffic, Retry: l.renewed, Reason: fmt.Sprintf("the traffic limit of %s per %s is used up",
 			pinset.FormatSize(l.most), l.period)}
 	case a.Size > l.left && a.Size <= l.most:
-		return Decision{OverLimit: true, Retry: l.renewed, Reason: fmt.Sprintf("the download needs %s, but only %s of the traffic limit of %s per %s are left",
+		return Decision{Why: pinset.ReasonTraffic, Retry: l.renewed, Reason: fmt.Sprintf("the download needs %s, but only %s of the traffic limit of %s per %s are left",
 			pinset.FormatSize(a.Size), pinset.FormatSize(l.left), pinset.FormatSize(l.most), l.period)}
 	}
 

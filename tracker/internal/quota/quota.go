@@ -385,25 +385,36 @@ func (s Space) aboutTrash() string {
 	return fmt.Sprintf("; %s are in the trash, which an admin can empty: pinfold trash empty", pinset.FormatSize(s.Trash))
 }
 
-// Refusal returns why a replica of the given size cannot be fetched, or "". The size is 0
+// Refusal returns why a replica of the given size cannot be fetched, or NoReason. The size is 0
 // if it is unknown.
-func (s Space) Refusal(need uint64) string {
+func (s Space) Refusal(need uint64) (why pinset.Reason, details string) {
 	switch {
 	case s.Over(max(need, 1)):
-		return s.Reason(need)
+		return pinset.ReasonLentSpace, s.Reason(need)
 	case s.Wanted > 0 && s.Over(need+s.Wanted):
-		return "this copy is an extra one, and this peer needs its remaining space for pins with too few copies"
+		return pinset.ReasonExtraCopy, "this copy is an extra one, and this peer needs its remaining space for pins with too few copies"
 	case s.Inodes.Lack(1):
-		return s.Inodes.Shortage()
+		return s.WhyDiskIsLow(), s.Inodes.Shortage()
 	case s.Known && (s.Free < s.Reserve || need > s.Free-s.Reserve):
 		if s.Cluster != "" {
-			return fmt.Sprintf("cluster %s has only %s free", s.Cluster, pinset.FormatSize(s.Free))
+			return s.WhyDiskIsLow(), fmt.Sprintf("cluster %s has only %s free", s.Cluster, pinset.FormatSize(s.Free))
 		}
 		if s.Free == 0 {
-			return "the disk is full"
+			return s.WhyDiskIsLow(), "the disk is full"
 		}
-		return fmt.Sprintf("the disk has %s free, and %s must stay free",
+		return s.WhyDiskIsLow(), fmt.Sprintf("the disk has %s free, and %s must stay free",
 			pinset.FormatSize(s.Free), pinset.FormatSize(s.Reserve))
 	}
-	return ""
+	return pinset.NoReason, ""
+}
+
+// WhyDiskIsLow returns the reason for a replica that the disk cannot take, however much is lent.
+func (s Space) WhyDiskIsLow() pinset.Reason {
+	switch {
+	case s.Inodes.Lack(1):
+		return pinset.ReasonInodes
+	case s.Cluster != "":
+		return pinset.ReasonLowerCluster
+	}
+	return pinset.ReasonDiskFull
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/account"
 	"github.com/pinfold/pinfold/tracker/internal/holders"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -254,7 +255,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 		forTrash = fitting(needs, after.Without(totalBytes(excess)).Room())
 		reachable := after.Lent + totalBytes(excess)
 		target = fitting(needs, reachable-min(reachable, after.Used))
-		if !r.account.Now().Over(target) && after.Refusal(target) != "" {
+		if why, _ := after.Refusal(target); !r.account.Now().Over(target) && why != pinset.NoReason {
 			target = 0 // the disk is full, and not the quota
 		}
 		r.account.Demand.ForFetches(target)

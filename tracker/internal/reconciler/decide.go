@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -75,6 +76,7 @@ type action struct {
 	mode  pinset.Mode      // mode of the pin to add or remove; only used with actFetch and actUnpin
 	at    time.Time        // when to decide again; only used with actKeep
 	why   deletion.Verdict // only used with actUnpin
+	kept  pinset.Reason    // why a copy stays that is not assigned to this peer; only used with actKeep
 	ended bool             // fetching or unpinning failed; the reason is in the ledger entry
 }
 
@@ -93,11 +95,11 @@ func decide(now time.Time, f facts) action {
 	known := e.Exists()
 	f.assigned.Record(e, f.pinCount)
 	ours := f.isOurs(f.node)
-	target, at, why := keepDepth(now, &f, ours)
+	target, st, why := keepDepth(now, &f, ours)
 	if e.Retention.IsDamaged() {
 		recordMissing(now, &f, ledger.Nothing, ours)
 		e.Handoff = ledger.Nothing
-		return action{verb: actKeep, entry: *e, at: at}
+		return st.keep(*e)
 	}
 	if target == f.assigned.Depth && !ours {
 		e.Handoff = ledger.Nothing // pinfold has no pin on the node, so there is no handoff replica
@@ -117,17 +119,17 @@ func decide(now time.Time, f facts) action {
 	case target == ledger.Nothing:
 		return unpinOurs(now, &f, why)
 	case ours && f.node.depth >= target && !f.broken:
-		return useOurPin(now, &f, target, at, why)
+		return useOurPin(now, &f, target, st, why)
 	case !ours && f.node.depth >= target:
-		return useExternalPin(now, &f, at)
+		return useExternalPin(now, &f, st)
 	case !ours && f.assigned.Depth > ledger.Nothing && f.node.depth >= f.assigned.Depth:
 		e.Handoff = ledger.Nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
-		return useExternalPin(now, &f, at)
+		return useExternalPin(now, &f, st)
 	}
 
 	recordMissing(now, &f, target, ours)
 	if f.node.depth > ledger.Nothing && !ours {
-		return refuse(now, &f, externalPinInTheWay)
+		return refuse(now, &f, pinset.ReasonOwnerPin, externalPinInTheWay)
 	}
 	return fetchMissing(now, &f, target)
 }
@@ -154,9 +156,9 @@ func garbageEntry(now time.Time, f *facts) ledger.Entry {
 
 // keepDepth returns which part of the DAG this peer should keep now. A copy that is no
 // longer assigned to this peer stays until enough other members have one, and then for a
-// grace period. The second result is the end of this period, if it is running. The third says
+// grace period. The second result is the period that is running, if any. The third says
 // why the rest of the copy may be deleted.
-func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, time.Time, deletion.Verdict) {
+func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion.Verdict) {
 	e := &f.entry
 	e.Apply(retention.Inspected{})
 	var onNode ledger.Depth // pinfold's own pin; after a crash, the ledger perhaps does not list it
@@ -184,7 +186,7 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, time.Time, del
 			if damaged && f.pinCount == 0 {
 				e.Apply(retention.Damaged{})
 			}
-			return held, after(now, why.Wait), why
+			return held, undoTime(now, why.Wait), why
 		}
 	}
 
@@ -192,31 +194,31 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, time.Time, del
 	case held <= f.assigned.Depth:
 		e.Handoff = ledger.Nothing
 		e.Apply(retention.Needed{})
-		return f.assigned.Depth, time.Time{}, why
+		return f.assigned.Depth, stay{}, why
 	case e.Unpinning() && onNode == ledger.Nothing && f.assigned.Handoff == ledger.Nothing: // pinfold has already removed the pin that is no longer needed
-		return f.assigned.Depth, time.Time{}, why
+		return f.assigned.Depth, stay{}, why
 	case isKept:
-		return held, time.Time{}, deletion.Verdict{}
+		return held, stay{}, deletion.Verdict{}
 	case f.pinCount == 0 && (e.Seen || e.Handoff == ledger.Nothing):
-		return f.assigned.Depth, time.Time{}, why
+		return f.assigned.Depth, stay{}, why
 	case f.pinCount > 0 && !f.covered:
 		e.Apply(retention.Needed{})
-		return held, time.Time{}, deletion.Verdict{}
+		return held, stay{}, deletion.Verdict{}
 	case f.pinCount > 0 && f.node.depth == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
-		return f.assigned.Depth, time.Time{}, why
+		return f.assigned.Depth, stay{}, why
 	}
 
-	at, why := judgeExcess(now, f, why)
+	st, why := judgeExcess(now, f, why)
 	if !why.Allowed() {
-		return held, at, why
+		return held, st, why
 	}
-	return f.assigned.Depth, time.Time{}, why
+	return f.assigned.Depth, stay{}, why
 }
 
 // judgeExcess decides about a copy that enough other members report, or an import that was never
-// pinned. If the copy stays, it returns when that may change, or zero. unpinned is the verdict on
+// pinned. If the copy stays, it returns the period that is running, if any. unpinned is the verdict on
 // the part of the copy that no pin needs.
-func judgeExcess(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time, deletion.Verdict) {
+func judgeExcess(now time.Time, f *facts, unpinned deletion.Verdict) (stay, deletion.Verdict) {
 	e := &f.entry
 	e.Apply(retention.Covered{At: now})
 
@@ -225,29 +227,39 @@ func judgeExcess(now time.Time, f *facts, unpinned deletion.Verdict) (time.Time,
 		if best.Wait > 0 && f.isOurs(f.node) && f.assigned.Depth == ledger.Nothing {
 			e.Apply(retention.Cut{})
 		}
-		return after(now, best.Wait), best
+		return undoTime(now, best.Wait), best
 	}
 	if end, _ := e.Retention.GraceEnd(f.grace); now.Before(end) {
-		return end, deletion.Verdict{}
+		return stay{pinset.ReasonGrace, end}, deletion.Verdict{}
 	}
 	if f.pinCount == 0 {
-		return time.Time{}, unpinned
+		return stay{}, unpinned
 	}
 
 	excess := e.Retention.Excess(now, f.periods, f.holders)
 	excess.Confirmed, excess.Changed = !f.unconfirmed, excess.Changed && othersHoldIt
-	return time.Time{}, deletion.Decide(excess)
+	return stay{}, deletion.Decide(excess)
 }
 
-// after returns the end of a wait, or zero if there is none.
-func after(now time.Time, wait time.Duration) time.Time {
+// stay is a period for which a copy is kept. In the zero value, the copy waits for other members and not for a time.
+type stay struct {
+	why pinset.Reason
+	end time.Time
+}
+
+// undoTime returns the stay during which a removal or a change can be undone.
+func undoTime(now time.Time, wait time.Duration) stay {
 	if wait == 0 {
-		return time.Time{}
+		return stay{}
 	}
-	return now.Add(wait)
+	return stay{pinset.ReasonUndo, now.Add(wait)}
 }
 
-func useOurPin(now time.Time, f *facts, target ledger.Depth, at time.Time, why deletion.Verdict) action {
+func (st stay) keep(e ledger.Entry) action {
+	return action{verb: actKeep, entry: e, at: st.end, kept: cmp.Or(st.why, pinset.ReasonAwaitsCopies)}
+}
+
+func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deletion.Verdict) action {
 	e := &f.entry
 	due := target == f.assigned.Depth
 
@@ -257,11 +269,11 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, at time.Time, why d
 	fresh := f.fetched && (due || e.Actual < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
 	if fresh && !f.sharedPin && f.space.Over(e.Size) {
 		e.Expected, e.Partial, e.MaxPartial = max(e.Expected, e.Size), max(e.Partial, e.Size), 0
-		e.Error = f.space.Reason(e.Expected)
 		if e.Growth > 0 {
 			e.Growth = max(e.Growth, e.Size-e.Overlap)
 		}
 		e.SetState(pinset.StatusRefused, now)
+		e.Explain(pinset.ReasonLentSpace, f.space.Reason(e.Expected))
 		return unpinOurs(now, f, garbage())
 	}
 
@@ -278,7 +290,7 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, at time.Time, why d
 
 	e.SetState(pinset.StatusPinned, now)
 	if target > f.assigned.Depth {
-		return action{verb: actKeep, entry: *e, at: at}
+		return st.keep(*e)
 	}
 
 	e.Handoff = ledger.Nothing
@@ -288,13 +300,13 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, at time.Time, why d
 // useExternalPin records in the ledger entry that the node's owner has pinned the CID.
 // It returns an action that changes nothing on the node, because pinfold needs no pin of
 // its own.
-func useExternalPin(now time.Time, f *facts, at time.Time) action {
+func useExternalPin(now time.Time, f *facts, st stay) action {
 	e := &f.entry
 	recordExternalPin(e, f.node)
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, now)
 	if f.assigned.Depth == ledger.Nothing {
-		return action{verb: actKeep, entry: *e, at: at}
+		return st.keep(*e)
 	}
 	return action{verb: actNothing, entry: *e}
 }
@@ -308,6 +320,7 @@ func clearFailure(e *ledger.Entry) {
 	e.Garbage, e.Growth = false, 0
 	e.Attempts, e.Retry, e.Error, e.Expected, e.Partial, e.MaxPartial, e.TrafficWait = 0, 0, "", 0, 0, 0, false
 	e.Claimed = 0
+	e.Reason = pinset.NoReason
 }
 
 // recordMissing updates the ledger entry of a CID that the IPFS node no longer pins.
@@ -325,10 +338,10 @@ func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 	case e.Held() <= f.node.depth && e.Actual <= placed:
 	case e.Actual > placed && !e.Unpinning() && f.incomplete.depth == ledger.Nothing:
 		e.SetState(pinset.StatusUnexpected, now)
-		e.Error = "another program removed the pin from the IPFS node"
+		e.Explain(pinset.ReasonUnpinned, "another program removed the pin from the IPFS node")
 	default:
 		e.SetState(pinset.StatusQueued, now) // pinfold has unpinned the CID, the node has lost blocks of it, or the node's owner has removed the pin that held it
-		e.Error = ""
+		e.Explain(pinset.NoReason, "")
 	}
 
 	if e.Actual > placed {
@@ -346,8 +359,8 @@ func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 
 const externalPinInTheWay = "the owner of the IPFS node has pinned only the first block of this data. Before pinfold can pin all of it, remove that pin: ipfs pin rm CID"
 
-func refuse(now time.Time, f *facts, why string) action {
-	return action{verb: actRefuse, entry: scheduler.Refuse(now, f.cid, f.entry, why)}
+func refuse(now time.Time, f *facts, why pinset.Reason, details string) action {
+	return action{verb: actRefuse, entry: scheduler.Refuse(now, f.cid, f.entry, why, details)}
 }
 
 func unpinOurs(now time.Time, f *facts, why deletion.Verdict) action {
@@ -365,19 +378,19 @@ func fetchMissing(now time.Time, f *facts, target ledger.Depth) action {
 	case pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusUnexpected, pinset.StatusRefused:
 	default:
 		e.SetState(pinset.StatusQueued, now)
-		e.Error = ""
+		e.Explain(pinset.NoReason, "")
 	}
 
 	e.NoteClaim(f.assigned.Size)
-	if why := f.space.Refusal(e.Need()); why != "" {
-		return refuse(now, f, why)
+	if why, details := f.space.Refusal(e.Need()); why != pinset.NoReason {
+		return refuse(now, f, why, details)
 	}
 	if f.traffic.Reason != "" {
 		return action{verb: actRefuse, entry: scheduler.WaitForTraffic(now, f.cid, *e, f.traffic)}
 	}
 	if e.State == pinset.StatusRefused {
 		e.SetState(pinset.StatusQueued, now)
-		e.Error = ""
+		e.Explain(pinset.NoReason, "")
 	}
 
 	e.TrafficWait, e.Garbage = false, false

@@ -138,7 +138,7 @@ func (rc *Reconciler) Reconcile(ctx context.Context, l *scheduler.Lease, why Cau
 			return scheduler.Outcome{}, err
 		case a.done():
 			rc.cfg.Planner.NoteCopy(ctx, l.CID(), l.Entry(), g.pins, g.assigned.Rank)
-			return scheduler.Outcome{Entry: l.Entry(), Assigned: g.assigned, At: a.at}, nil
+			return scheduler.Outcome{Entry: l.Entry(), Assigned: g.assigned, At: a.at, Kept: a.kept}, nil
 		case fetched:
 			g.setFetched(a)
 			err = g.measure(ctx)

@@ -18,9 +18,10 @@ import (
 type Outcome struct {
 	Entry    ledger.Entry
 	Assigned holders.Assignment
-	At       time.Time // time of the next check; not used after a failure, when the ledger entry contains the time of the next attempt
-	isNew    bool      // true if the pin was just added; false if the copy moved to this peer or is being repaired
-	quiet    bool      // true if finishJob need not notify the subscribers
+	At       time.Time     // time of the next check; not used after a failure, when the ledger entry contains the time of the next attempt
+	Kept     pinset.Reason // why a copy stays that is not assigned to this peer
+	isNew    bool          // true if the pin was just added; false if the copy moved to this peer or is being repaired
+	quiet    bool          // true if finishJob need not notify the subscribers
 }
 
 // servesAsHandoff reports whether this peer has an excess replica that counts in place of a holder's.
@@ -52,6 +53,8 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	}
 
 	j.Owner, j.Priority, j.Need, j.Lacks = o.Assigned.Owner, o.Assigned.Priority, e.Need(), queue.Nothing
+	j.Reason = e.Reason
+	j.Kept = o.Kept
 	j.Excess = o.Assigned.Excess
 	if e.TrafficWait {
 		j.Lacks = queue.Traffic

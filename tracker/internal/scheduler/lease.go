@@ -111,6 +111,7 @@ func (s *Scheduler) Withdraw(ctx context.Context, isAssigned map[cid.Cid]bool) (
 		if assigned {
 			j := l.job
 			s.report.update(j, func() { j.Assigned, j.Confirmed, j.Refused = true, false, true })
+			j.Reason = pinset.ReasonLentSpace
 		}
 	}
 	s.mu.Unlock()

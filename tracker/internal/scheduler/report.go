@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
@@ -51,15 +53,21 @@ func (s *Scheduler) Report() pinset.HoldingReport {
 		return r
 	}
 
-	lacksNetwork := s.network.isLacking()
+	now := s.conditions()
+	r.Reasons = map[cid.Cid]pinset.Reason{}
 	for j := range s.queue.All() {
+		if j.Missing() || j.Refused {
+			if why := s.reportedReason(j, &now); why != pinset.ReasonQueued {
+				r.Reasons[j.CID] = why
+			}
+		}
 		if j.Missing() {
 			r.Need += j.Need
 			r.Missing = append(r.Missing, j.CID)
 		}
 		if j.Missing() && j.NotFound {
 			r.NotFound = append(r.NotFound, j.CID)
-			if j.NoNetwork || lacksNetwork {
+			if j.NoNetwork || now.lacksNetwork {
 				r.NoNetwork = append(r.NoNetwork, j.CID)
 			}
 		}

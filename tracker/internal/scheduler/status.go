@@ -13,7 +13,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/tracker/internal/queue"
-	"github.com/pinfold/pinfold/tracker/internal/quota"
 )
 
 // activity is what a worker knows about a CID, and the ledger does not show yet.
@@ -99,7 +98,7 @@ func (s *Scheduler) isHidden(k cid.Cid, e ledger.Entry) bool {
 func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Local {
 	l := pinset.Local{
 		CID: e.PinnedCID(k), Status: e.State, Since: time.UnixMilli(e.Since), Size: max(e.Size, e.Expected),
-		Mode: max(e.Desired, e.Held(), e.Handoff).Mode(), Attempts: int(e.Attempts), Error: e.Error,
+		Mode: max(e.Desired, e.Held(), e.Handoff).Mode(), Attempts: int(e.Attempts), Reason: e.Reason, Error: e.Error,
 		Temporary: max(e.Held(), e.Handoff) > e.Desired, External: e.External > ledger.Nothing,
 	}
 
@@ -113,10 +112,12 @@ func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Lo
 
 	status := s.node.Status()
 	if status.Offline.Present() && l.Error == "" {
+		l.Reason = status.Reason()
 		l.Error = "the IPFS node does not work: " + pinset.Message(status.Offline.Err)
 	}
 	if unable := status.CannotServe(); unable.Present() && e.State == pinset.StatusPinned {
 		l.Status, l.Since = pinset.StatusUnexpected, unable.Since
+		l.Reason = status.Reason()
 		if !status.Offline.Present() {
 			l.Error = unable.Err.Error()
 		}
@@ -128,18 +129,33 @@ func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Lo
 	}
 	l.NoNetwork = l.Status == pinset.StatusWaiting && (e.NoNetwork || s.network.isLacking())
 	if l.NoNetwork {
+		l.Reason = pinset.ReasonNoNetwork
 		l.Error += "; the public IPFS network could not be reached"
 	}
 
-	if worker == nil && e.State == pinset.StatusQueued && l.Error == "" {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if j := s.queue.Find(k); j != nil {
-			decision := s.account.Traffic.May(time.Now(), nil, quota.FetchRequest{Bulk: j.Lane.CanWait()})
-			l.Error, l.Retry = decision.Reason, decision.Retry
+	switch l.Status {
+	case pinset.StatusPinned:
+		if l.Temporary {
+			l.Reason = cmp.Or(l.Reason, s.jobOf(k).Kept)
+		}
+	case pinset.StatusQueued, pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusRefused, pinset.StatusUnexpected:
+		now, lane := s.conditions(), s.jobOf(k).Lane
+		l.Reason = now.whyMissing(l.Reason, lane)
+		if traffic := now.traffic(lane); l.Reason == traffic.Why && l.Error == "" {
+			l.Error, l.Retry = traffic.Reason, traffic.Retry
 		}
 	}
 	return l
+}
+
+// jobOf returns a copy of a CID's job, or the zero value.
+func (s *Scheduler) jobOf(k cid.Cid) queue.Job {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if j := s.queue.Find(k); j != nil {
+		return *j
+	}
+	return queue.Job{}
 }
 
 // describe adds to the status of an entry what its worker is doing.
@@ -157,7 +173,7 @@ func (l *Lease) describe(out pinset.Local, e ledger.Entry) pinset.Local {
 	case doing.confirmed && e.Held() == ledger.Nothing:
 		out.Status, out.Since = pinset.StatusPinned, f.LastProgress
 		out.Progress = f.Progress
-		out.Error = ""
+		out.Reason, out.Error = pinset.NoReason, ""
 	case doing.unpinning:
 		out.Status, out.Since = pinset.StatusUnpinning, l.began
 	case doing.removed && e.State == pinset.StatusPinned:
@@ -165,12 +181,13 @@ func (l *Lease) describe(out pinset.Local, e ledger.Entry) pinset.Local {
 	case f.Running:
 		out.Status, out.Since = pinset.StatusPinning, l.began
 		out.Progress, out.Rate = f.Progress, f.Rate
-		out.Error = f.WaitsFor
+		out.Reason, out.Error = pinset.ReasonFetching, f.WaitsFor
 		if f.WaitsFor != "" {
-			out.Status = pinset.StatusWaiting
+			out.Status, out.Reason = pinset.StatusWaiting, pinset.ReasonSearching
 		}
 		if f.Lost && e.State == pinset.StatusWaiting {
 			out.Since = time.UnixMilli(e.Since)
+			out.Reason = e.Reason
 		}
 	}
 	return out

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"errors"
 	"math"
 	"strings"
 	"time"
@@ -28,9 +29,9 @@ const (
 
 // Refuse postpones a copy that this peer cannot hold, usually for lack of space, and tells the cluster
 // so. The wait ends early when enough space is free.
-func Refuse(now time.Time, k cid.Cid, e ledger.Entry, why string) ledger.Entry {
+func Refuse(now time.Time, k cid.Cid, e ledger.Entry, why pinset.Reason, details string) ledger.Entry {
 	e.SetState(pinset.StatusRefused, now)
-	e.Error = why
+	e.Explain(why, details)
 	e.TrafficWait = false
 	e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
 	return e
@@ -39,12 +40,13 @@ func Refuse(now time.Time, k cid.Cid, e ledger.Entry, why string) ledger.Entry {
 // WaitForTraffic postpones a fetch until the traffic limits allow it, also if they are raised.
 func WaitForTraffic(now time.Time, k cid.Cid, e ledger.Entry, why quota.Decision) ledger.Entry {
 	switch {
-	case why.OverLimit:
+	case why.Why == pinset.ReasonTraffic:
 		e.SetState(pinset.StatusRefused, now)
 	case e.State != pinset.StatusUnexpected:
 		e.SetState(pinset.StatusQueued, now)
 	}
-	e.Error, e.TrafficWait = why.Reason, true
+	e.Explain(why.Why, why.Reason)
+	e.TrafficWait = true
 	e.Retry = why.Retry.Add(queue.Jitter(k, e.Attempts, trafficJitter)).UnixMilli()
 	if why.Retry.IsZero() { // the current limits never allow a fetch of this size
 		e.Retry = now.Add(queue.Jitter(k, e.Attempts, refusedRetry)).UnixMilli()
@@ -56,9 +58,9 @@ func WaitForTraffic(now time.Time, k cid.Cid, e ledger.Entry, why quota.Decision
 // the data exists; see Searches.
 func WaitForProvider(now time.Time, k cid.Cid, e ledger.Entry, neverHad bool, why error) ledger.Entry {
 	e.SetState(pinset.StatusWaiting, now)
-	e.Error = Reason(why)
 	e.Retry = now.Add(searchPause(k, e.Attempts, neverHad)).UnixMilli()
 	e.Attempts++
+	e.Explain(searchResult(e), Details(why))
 	return e
 }
 
@@ -74,7 +76,7 @@ func searchPause(k cid.Cid, attempts uint64, neverHad bool) time.Duration {
 // WaitForSearchSlot lets a fetch wait for its turn to search. That does not count as an attempt.
 func WaitForSearchSlot(now time.Time, e ledger.Entry, why error) ledger.Entry {
 	e.SetState(pinset.StatusWaiting, now)
-	e.Error = Reason(why)
+	e.Explain(searchResult(e), Details(why))
 	e.Retry = now.UnixMilli()
 	return e
 }
@@ -82,7 +84,7 @@ func WaitForSearchSlot(now time.Time, e ledger.Entry, why error) ledger.Entry {
 // Resume lets a paused fetch go on in the next free download slot.
 func Resume(now time.Time, e ledger.Entry, why error) ledger.Entry {
 	e.SetState(pinset.StatusWaiting, now)
-	e.Error = Reason(why)
+	e.Explain(searchResult(e), Details(why))
 	e.Retry = 0
 	return e
 }
@@ -91,7 +93,7 @@ func Resume(now time.Time, e ledger.Entry, why error) ledger.Entry {
 // could not write can do so again.
 func BackOff(now time.Time, k cid.Cid, e ledger.Entry, state pinset.Status, why error) ledger.Entry {
 	e.SetState(state, now)
-	e.Error = Reason(why)
+	e.Explain(reasonOf(why), Details(why))
 	e.Retry = now.Add(queue.Backoff(k, e.Attempts, errorBase, backoffMost)).UnixMilli()
 	e.Attempts++
 	return e
@@ -107,8 +109,32 @@ func WaitForFamily(now time.Time, e ledger.Entry) (ledger.Entry, time.Time) {
 	return e, at
 }
 
-// Reason returns the message of an error, short enough for the ledger.
-func Reason(err error) string {
+// searchResult returns what the searches for an entry's data have shown so far.
+func searchResult(e ledger.Entry) pinset.Reason {
+	switch {
+	case e.Attempts == 0:
+		return pinset.ReasonSearching
+	case e.NoNetwork:
+		return pinset.ReasonNoNetwork
+	}
+	return pinset.ReasonNotFound
+}
+
+// reasonOf returns the reason for an error of the IPFS node.
+func reasonOf(err error) pinset.Reason {
+	switch {
+	case errors.Is(err, pinset.ErrDiskFull):
+		return pinset.ReasonDiskFull
+	case errors.Is(err, pinset.ErrReadOnly):
+		return pinset.ReasonReadOnly
+	case errors.Is(err, pinset.ErrMissing):
+		return pinset.ReasonNotFound
+	}
+	return pinset.ReasonNodeError
+}
+
+// Details returns the message of an error, short enough for the ledger.
+func Details(err error) string {
 	text := pinset.Message(err)
 	if len(text) <= maxError {
 		return text
