@@ -214,8 +214,11 @@ func (v *View) shortage(q *query) (pinset.Reason, string) {
 
 	all := len(v.members) - count[hasLeft]
 	why := pinset.ReasonTooFewMembers
-	if count[notExcluded] == all {
-		return why, fmt.Sprintf("%s: only %d", why.Words(), all)
+	switch {
+	case count[notExcluded] == all && all == 1:
+		return why, "the cluster has only 1 member"
+	case count[notExcluded] == all:
+		return why, fmt.Sprintf("the cluster has only %d members", all)
 	}
 
 	most := 0

@@ -25,7 +25,8 @@ func (v *View) CheckCode(it Item) error {
 	q := query{tags: it.Tags}
 	members, n := v.eligible(&q), it.Raid.Shards()
 	if len(members) < n {
-		return pinset.Errorf(pinset.KindRefused, "the code %s needs %d members, but %s", it.Raid, n, v.reason(&q)).
+		_, why := v.shortage(&q)
+		return pinset.Errorf(pinset.KindRefused, "the code %s needs %d members, but %s", it.Raid, n, why).
 			WithHint("choose a code with fewer shards, keep whole copies, or invite somebody: %s", pinset.DoInvite)
 	}
 	if homes := len(v.homes(members)); homes < n {

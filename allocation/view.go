@@ -53,7 +53,7 @@ type Placement struct {
 	Required int
 	Short    int           // number of copies that are missing to reach the minimum
 	Shortage pinset.Reason // why copies are missing
-	Reason   string        // the words of Shortage with its details; empty if none are missing
+	Reason   string        // Shortage in words, with the numbers of members; empty if none are missing
 }
 
 // Chosen returns the holders without the appended ones. Nothing waits for those.

@@ -49,7 +49,7 @@ func TestCommandsInHintsKeepTheDirectory(t *testing.T) {
 }
 
 func TestQueueExplainsAStoppedNodeOnce(t *testing.T) {
-	item := pinset.QueueItem{Status: pinset.StatusUnexpected.String(), Error: nodeDown + ": refused"}
+	item := pinset.QueueItem{Status: pinset.StatusUnexpected.String(), Reason: pinset.ReasonNodeDown, Error: "refused"}
 	var out strings.Builder
 	printQueue(&out, pinset.Queue{Running: []pinset.QueueItem{item, item}}, func(pinset.QueueItem) string { return "x" }, true)
 	if text := out.String(); strings.Count(text, "refused") != 1 || strings.Count(text, "unavailable") != 2 {

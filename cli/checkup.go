@@ -96,7 +96,7 @@ func checkCluster(ctx context.Context, running *client.Client) (result checkup, 
 	case o.Volunteer: // the archive has the other copies
 	case o.State == overview.SafetySafe && o.Items > 0 && o.Fewest == 1:
 		result.findings = append(result.findings, health.Finding{Code: codeOneCopy, Severity: health.Info,
-			Title: "some items are set to one copy, so one broken disk destroys them",
+			Title: "some items are set to one copy, so each depends on a single member",
 			Todo:  pinset.Todo{Advice: "to keep more copies: pinfold pin add --replication 2 CID"}})
 	}
 	return result, nil

@@ -76,7 +76,7 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 		{"alone", with(overview.SafetyUnknown), health.Warning, "cannot tell whether your items are safe", ""},
 		{"counting", overview.Overview{State: overview.SafetyUnknown, Counting: true, Items: 3}, health.Info, "Counting the copies", "is counting the copies"},
 		{"starting", overview.Overview{State: overview.SafetyUnknown, Reading: true, Items: 3}, health.Info, "not known yet", "has just started"},
-		{"one copy", overview.Overview{State: overview.SafetySafe, Items: 3, Fewest: 1}, health.Info, "one broken disk", "one broken disk"},
+		{"one copy", overview.Overview{State: overview.SafetySafe, Items: 3, Fewest: 1}, health.Info, "single member", "single member"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			answers := map[string]any{

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,8 +38,20 @@ func givenDirectory(c *cli.Context) (datadir.Dir, error) {
 	return datadir.Dir(d), err
 }
 
+type clientKey struct{}
+
+// WithClient returns a context in which Run sends the requests of all commands through a client. That
+// is for peers without a socket, such as those in virtual time.
+func WithClient(ctx context.Context, running *client.Client) context.Context {
+	return context.WithValue(ctx, clientKey{}, running)
+}
+
 // connect returns a client for the daemon at --api or in the peer's data directory.
 func connect(c *cli.Context) (*client.Client, error) {
+	if running, ok := c.Context.Value(clientKey{}).(*client.Client); ok {
+		return running, nil
+	}
+
 	address, token := c.String("api"), c.String("token")
 	if address == "" {
 		dir, err := directory(c)

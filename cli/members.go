@@ -249,7 +249,7 @@ func drainCommand() *cli.Command {
 			}
 
 			text := inCluster(c.App, "This peer hands over its data. `pinfold status` shows when you can leave.")
-			if preview, err := running.PreviewLeave(c.Context); err == nil && len(preview.WaitsFor)+len(preview.Guests) > 0 { // the drain has begun even if this fails
+			if preview, err := running.PreviewLeave(c.Context); err == nil && preview.Needed.Copies > 0 { // the drain has begun even if this fails
 				text += "\nNow " + draining(preview, namesOf(c, running)) + "."
 			}
 			return text, nil

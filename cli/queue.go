@@ -29,6 +29,7 @@ func queueCommand() *cli.Command {
 
 			return show(c, q, func(c *cli.Context, q pinset.Queue) {
 				printHealthErrors(c, running)
+				printPause(c, q.PausedUntil)
 				name := func(item pinset.QueueItem) string {
 					id, _ := cid.Decode(item.CID)
 					p, _, _ := running.PinOf(c.Context, id, item.Owner) // ignore the error, because the output shows the CID if there is no name
@@ -86,13 +87,13 @@ func pauseCommand() *cli.Command {
 			"Example: pinfold queue pause 2h",
 		Action: func(c *cli.Context) error {
 			var d time.Duration
-			done := "This peer fetches nothing until you run `pinfold queue resume`."
+			done := "This peer starts no new download until you run `pinfold queue resume`."
 			if text := c.Args().First(); text != "" {
 				var err error
 				if d, err = pinset.ParseDuration(text); err != nil || d <= 0 {
 					return pinset.Invalid("pause %q: want a time such as 90m, 2h or 3d", text).WithHint("pinfold queue pause 2h")
 				}
-				done = "This peer fetches nothing until " + clock(time.Now().Add(d), time.Now()) + "."
+				done = "This peer starts no new download until " + clock(time.Now().Add(d), time.Now()) + "."
 			}
 
 			running, err := connect(c)
@@ -102,7 +103,7 @@ func pauseCommand() *cli.Command {
 			if err := running.Pause(c.Context, d); err != nil {
 				return err
 			}
-			return printDone(c, done)
+			return printDone(c, done+"\nIt finishes those that are running.")
 		},
 	}
 }
@@ -193,6 +194,19 @@ func printVerified(c *cli.Context, v client.Verified, complete bool) error {
 	return printResult(c, fields, strings.Join(lines, "\n"))
 }
 
+// printPause prints pinset.Queue.PausedUntil.
+func printPause(c *cli.Context, end time.Time) {
+	if end.IsZero() {
+		return
+	}
+
+	until := clock(end, time.Now())
+	if end.Year() >= 9999 {
+		until = inCluster(c.App, "you run `pinfold queue resume`")
+	}
+	fmt.Fprintln(c.App.Writer, "new downloads are paused until "+until)
+}
+
 func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) string, wide bool) {
 	if len(q.Running)+q.Waiting+q.Delayed == 0 {
 		fmt.Fprintln(out, "this peer has nothing to fetch")
@@ -234,7 +248,7 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 		}
 
 		name := oneLine(cmp.Or(names(item), shortCID(item.CID)))
-		cells := []string{name, copyState(item.Status, item.Error), size(item.Bytes), size(item.Size), speed, left, note}
+		cells := []string{name, copyState(item.Status, item.Reason), size(item.Bytes), size(item.Size), speed, left, note}
 		if wide {
 			cells = append([]string{item.CID, item.Owner, item.Priority}, cells...)
 		}
@@ -242,20 +256,25 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 	}
 
 	said := nodeErrors{}
+	why := func(item pinset.QueueItem) string { return reasonNote(item.Reason, said.once(item.Reason, item.Error)) }
 	for _, item := range q.Running {
-		row(item, said.once(item.Error))
+		row(item, why(item))
 	}
 	for _, item := range q.Ready {
-		row(item, item.Lane)
+		note := item.Lane
+		if item.Reason.IsTrouble() {
+			note = why(item)
+		}
+		row(item, note)
 	}
 
 	for _, item := range q.Later {
-		note := "retry " + next(item.Retry, now)
+		note, step := why(item), "retry "
 		if item.Temporary {
-			note = "temporary copy, next check " + next(item.Retry, now)
+			note, step = cmp.Or(note, "temporary copy"), "next check "
 		}
-		if item.Error != "" {
-			note = said.once(item.Error) + "; " + note
+		if item.Reason != pinset.ReasonPaused { // a pause may have no end
+			note = strings.TrimPrefix(note+"; "+step+next(item.Retry, now), "; ")
 		}
 		row(item, note)
 	}

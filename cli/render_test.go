@@ -205,7 +205,7 @@ func TestQueue(t *testing.T) {
 	names := func(t pinset.QueueItem) string { return map[string]string{"bafyA": "holiday"}[t.CID] }
 	printQueue(&out, q, names, false)
 	contains(t, "queue", out.String(), "0 fetching, 0 waiting, 2 to be checked again later\n",
-		"holiday  pinned  temporary copy, next check now\n", "bafyB    error   timeout; retry now\n")
+		"holiday  pinned  temporary copy; next check now\n", "bafyB    error   timeout; retry now\n")
 }
 
 func TestQueueCountsSearchesSeparately(t *testing.T) {

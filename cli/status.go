@@ -151,7 +151,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		}
 
 		for i, h := range sum.Holdings {
-			sum.Holdings[i].Error = said.once(h.Error)
+			sum.Holdings[i].Error = said.once(h.Reason, h.Error)
 		}
 		writeSummary(out, sum, wordFor(&sum), c.Bool("local"))
 		return nil
@@ -228,6 +228,10 @@ func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	if len(preview.Guests) > 0 {
 		return "; the copies of guests do not count until an admin runs `pinfold peers confirm " + oneLine(preview.Guests[0]) + "`"
 	}
+	if preview.Advice != "" {
+		return "; " + preview.Advice
+	}
+
 	var list []string
 	for _, id := range preview.WaitsFor {
 		list = append(list, names(id))
@@ -298,8 +302,8 @@ func summaryName(s pinset.Summary) string {
 	}
 	var names []string
 	for _, p := range s.Pins {
-		if p.Title() != "" {
-			names = append(names, oneLine(p.Title()))
+		if name := oneLine(p.Title()); name != "" && !slices.Contains(names, name) { // a rule's pin has the name of its item
+			names = append(names, name)
 		}
 	}
 	return cmp.Or(strings.Join(names, ", "), "unnamed item")
@@ -312,16 +316,13 @@ func holdingStatus(h pinset.Holding) string {
 	case h.Status == pinset.StatusUndefined, h.Status == pinset.StatusClusterError:
 		return "unknown" // the member has not reported a status for this CID, or does not answer
 	}
-	return copyState(h.Status.String(), h.Error)
+	return copyState(h.Status.String(), h.Reason)
 }
-
-// nodeDown begins the error of each copy on a member whose IPFS node does not answer.
-const nodeDown = "the IPFS node does not work"
 
 // copyState returns the word for the status of a copy. The API has no status of its own for a
 // copy that is still pinned on a node that does not answer.
-func copyState(status, why string) string {
-	if status == pinset.StatusUnexpected.String() && strings.HasPrefix(why, nodeDown) {
+func copyState(status string, why pinset.Reason) string {
+	if status == pinset.StatusUnexpected.String() && (why == pinset.ReasonNodeDown || why == pinset.ReasonDiskAway) {
 		return "unavailable"
 	}
 	return cmp.Or(copyWords[status], status)
@@ -342,15 +343,30 @@ var copyWords = map[string]string{
 // nodeErrors contains the errors of IPFS nodes that a list has shown.
 type nodeErrors map[string]bool
 
-// once returns the error of a copy, without the details if they are about the node and were shown before.
-func (said nodeErrors) once(why string) string {
-	if said[why] {
-		return nodeDown
+// once returns the details of a reason, unless they are about the node and were shown before.
+func (said nodeErrors) once(why pinset.Reason, details string) string {
+	if said[details] {
+		return ""
 	}
-	if strings.HasPrefix(why, nodeDown) {
-		said[why] = true
+	if why == pinset.ReasonNodeDown {
+		said[details] = true
 	}
-	return why
+	return details
+}
+
+// reasonNote returns the words of a reason, with its details if they tell more.
+func reasonNote(why pinset.Reason, details string) string {
+	switch why {
+	case pinset.NoReason, pinset.ReasonFetching, pinset.ReasonOffline: // the state says so
+		return details
+	case pinset.ReasonPaused, pinset.ReasonExtraCopy, pinset.ReasonUnpinned, pinset.ReasonDisputed:
+		return why.Words()
+	}
+
+	if details == "" || strings.HasSuffix(details, why.Words()) {
+		return why.Words()
+	}
+	return why.Words() + " (" + details + ")"
 }
 
 func holdingNote(h pinset.Holding, now time.Time) string {
@@ -365,14 +381,14 @@ func holdingNote(h pinset.Holding, now time.Time) string {
 		}
 		notes = append(notes, note)
 	}
-	if h.Temporary {
-		notes = append(notes, "temporary copy, until enough others have confirmed theirs")
+	if h.Temporary && (h.Reason == pinset.NoReason || h.Status != pinset.StatusPinned) {
+		notes = append(notes, "temporary copy")
 	}
 	if h.External {
 		notes = append(notes, "pinned by the owner of the IPFS node")
 	}
-	if h.Error != "" {
-		notes = append(notes, h.Error)
+	if note := reasonNote(h.Reason, h.Error); note != "" {
+		notes = append(notes, note)
 	}
 	if h.Attempts > 0 && !h.Retry.IsZero() {
 		notes = append(notes, fmt.Sprintf("attempt %d %s", h.Attempts+1, next(h.Retry, now)))

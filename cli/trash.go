@@ -160,7 +160,7 @@ func mentionTrashWith(c *cli.Context, note, name string) {
 // At a terminal, it asks whether to go on.
 func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
 	o, err := client.Get(c.Context, running, overview.Get)
-	isFull := func(o overview.Obstacle) bool { return o.Cause == overview.CauseFull }
+	isFull := func(o overview.Obstacle) bool { return o.Reason.NeedsLentSpace() || o.Reason == pinset.ReasonDiskFull }
 	if err != nil || !slices.ContainsFunc(o.Obstacles, isFull) {
 		return nil // a token may be allowed to remove pins, but not to read the overview
 	}

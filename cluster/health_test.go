@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	ma "github.com/multiformats/go-multiaddr"
+
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
@@ -142,6 +144,24 @@ func TestHealthOfAPeerThatFindsNobody(t *testing.T) {
 			if len(found) == 0 || !strings.Contains(found[0].Advice, want) {
 				t.Errorf("online %v: %+v", online, found)
 			}
+		}
+	})
+}
+
+func TestMembersOnThisComputerAreNoFaultOfItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		time.Sleep(time.Minute)
+		r.Split(0)
+		time.Sleep(5 * time.Minute)
+		synctest.Wait()
+		for _, p := range r.Peers {
+			p.Net.OwnAddrs = []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/9096")}
+		}
+
+		r.Peers[0].Net.Connection = pinset.Connectivity{NoRoute: true}
+		if found := r.Peers[0].Health(t.Context()); len(found) == 0 || !strings.Contains(found[0].Advice, "start them again") {
+			t.Errorf("%+v", found)
 		}
 	})
 }

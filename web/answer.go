@@ -166,11 +166,11 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 func oneCopy(title string, items int) answer {
 	a := answer{
 		State: overview.SafetyUnknown, Icon: "triangle-alert", Title: title, Short: "Only one copy",
-		Text:    "One broken disk destroys them. They are set to one copy. To keep more, open an item and choose “Change”.",
+		Text:    "Each depends on a single member. They are set to one copy. To keep more, open an item and choose “Change”.",
 		Actions: []action{{"Show items", "/web/items"}},
 	}
 	if items == 1 {
-		a.Text = "One broken disk destroys it. It is set to one copy. To keep more, open it and choose “Change”."
+		a.Text = "It depends on a single member. It is set to one copy. To keep more, open it and choose “Change”."
 	}
 	return a
 }
@@ -222,16 +222,12 @@ func whyLost(o *overview.Overview, now time.Time) string {
 		case overview.CauseOffline:
 			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask them to switch their computer on.", b.Name, offline(b.MissingCopy, now))
 		case overview.CauseDiskAway:
-			return askForDisk(b.Name)
+			return reasonAndCure(b.MissingCopy)
 		case overview.CauseNoProvider:
 			return "Nobody who is online has the data. Ask the person who shared it to switch on their computer."
 		}
 	}
 	return "The members keep trying to find the data."
-}
-
-func askForDisk(member string) string {
-	return diskAway(isolate(member)) + " They have to start the node, or connect or replace the disk."
 }
 
 // whatIsLeft says how bad it is that items lack copies.
@@ -257,12 +253,12 @@ func whatIsLeft(o *overview.Overview) string {
 func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	text := whatIsLeft(o)
 	if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseDiskAway }); i >= 0 {
-		return text + askForDisk(o.Obstacles[i].Name), []action{{"Show items", itemsURL(o.Verdict().Words...)}}
+		return text + reasonAndCure(o.Obstacles[i].MissingCopy), []action{{"Show items", itemsURL(o.Verdict().Words...)}}
 	}
 
 	for _, b := range o.Obstacles {
 		if b.Cause == overview.CauseTooFew {
-			return text + "Invite someone who keeps another copy.", []action{inviteSomeone}
+			return text + reasonAndCure(b.MissingCopy), []action{inviteSomeone}
 		}
 	}
 
@@ -278,6 +274,10 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 			help = "ask " + isolate(o.Obstacles[i].Name) + " to switch their computer on, " + help
 		}
 		return text + sentence(strings.TrimPrefix(help, "or ")), actions
+	}
+
+	if len(o.Obstacles) > 0 {
+		text += reasonAndCure(o.Obstacles[0].MissingCopy)
 	}
 	return text, []action{{"Show items", itemsURL(o.Verdict().Words...)}}
 }

@@ -178,7 +178,7 @@ func (d *computerData) describe(v *view) {
 	case !d.Network.Online:
 		d.State = memberState{"wifi-off", "short", "No node of the public IPFS network answers."}
 	case d.Paused != "":
-		d.State = memberState{"pause", "unknown", "Online, but fetches nothing " + d.Paused + "."}
+		d.State = memberState{"pause", "unknown", "Online, but starts no new download " + d.Paused + "."}
 	case len(d.Others) == 0:
 		d.State = memberState{"circle-check", "safe", "Online."}
 	default:

@@ -68,7 +68,7 @@ func TestChangeSettingsOfComputer(t *testing.T) {
 	b.picture("this-computer-error")
 	b.press("Pause fetching")
 	b.press("For 1 hour")
-	b.sees("Online, but fetches nothing until")
+	b.sees("Online, but starts no new download until")
 	b.unfold("network")
 	b.sees("Nothing is fetched until")
 	b.press("Overview")

@@ -192,7 +192,7 @@ func (a *archive) goOffline(name string, since time.Time) {
 		if at := slices.Index(it.Holders, id); at >= 0 {
 			it.Holders = slices.Delete(it.Holders, at, at+1)
 			it.State, it.Copies = overview.ItemShort, it.Copies-1
-			it.Missing = append(it.Missing, overview.MissingCopy{Cause: overview.CauseOffline, Peer: id, Name: name, Since: since})
+			it.Missing = append(it.Missing, overview.MissingCopy{Cause: overview.CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: since})
 		}
 	}
 }
@@ -711,7 +711,7 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 	}
 
 	it := a.add(name, uint64(bytes), time.Now())
-	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
+	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
 	added := api.Added{Name: name}
 	if r.URL.Query().Has("version-of") {
 		added.Warning = `the new version lacks "bob.jpg"`

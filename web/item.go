@@ -148,6 +148,11 @@ func (d *itemData) addMembers(it *overview.Item, members []memberBar, now time.T
 		if m.Self {
 			row.Text = "This computer"
 		}
+		for _, c := range it.Temporary {
+			if c.Peer == m.Peer.ID {
+				row.Text = sentence(c.Reason.Words())
+			}
+		}
 		if m.Offline {
 			row.Text = m.Problem.Text
 		}

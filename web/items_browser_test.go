@@ -40,13 +40,13 @@ func troubled() *archive {
 	}
 
 	progress := pinset.Progress{Bytes: 2.1 * gb}
-	missing(0, overview.ItemFetching, 1, overview.MissingCopy{Cause: overview.CauseFetching, Name: "yuki 雪", Progress: progress, Left: 12 * time.Minute},
-		overview.MissingCopy{Cause: overview.CauseFetching, Name: "bilal-nas"})
-	missing(6, overview.ItemShort, 2, overview.MissingCopy{Cause: overview.CauseFull, Name: "City Library, Harbour Street branch, reading room"})
-	missing(7, overview.ItemWaiting, 2, overview.MissingCopy{Cause: overview.CausePaused, Name: "bilal-nas", Retry: time.Date(2026, 12, 24, 22, 0, 0, 0, time.Local)})
+	missing(0, overview.ItemFetching, 1, overview.MissingCopy{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "yuki 雪", Progress: progress, Left: 12 * time.Minute},
+		overview.MissingCopy{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"})
+	missing(6, overview.ItemShort, 2, overview.MissingCopy{Cause: overview.CauseFull, Reason: pinset.ReasonDiskFull, Name: "City Library, Harbour Street branch, reading room"})
+	missing(7, overview.ItemWaiting, 2, overview.MissingCopy{Cause: overview.CausePaused, Reason: pinset.ReasonPaused, Name: "bilal-nas", Retry: time.Date(2026, 12, 24, 22, 0, 0, 0, time.Local)})
 	a.items[10].Size = 0
-	missing(10, overview.ItemFailed, 0, overview.MissingCopy{Cause: overview.CauseNoProvider, Name: "bilal-nas"})
-	missing(11, overview.ItemLost, 0, overview.MissingCopy{Cause: overview.CauseOffline, Name: "attic", Since: time.Now().Add(-50 * time.Hour)})
+	missing(10, overview.ItemFailed, 0, overview.MissingCopy{Cause: overview.CauseNoProvider, Reason: pinset.ReasonNotFound, Name: "bilal-nas"})
+	missing(11, overview.ItemLost, 0, overview.MissingCopy{Cause: overview.CauseOffline, Reason: pinset.ReasonOffline, Name: "attic", Since: time.Now().Add(-50 * time.Hour)})
 	return a
 }
 

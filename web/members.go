@@ -136,17 +136,18 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 	return nil
 }
 
-// obstacleState returns the icon and the text for an online member that is full or
+// obstacleState returns the icon and the text for an online member that refuses copies or is
 // paused, or whose IPFS node reports an error. For all other causes of a missing copy, it
 // returns nil.
 func obstacleState(m overview.MissingCopy) *memberState {
+	text := strings.TrimSuffix(sentence(m.Reason.Words()), ".")
 	switch m.Cause {
 	case overview.CauseFull:
-		return &memberState{"hard-drive", "short", "No disk space left"}
+		return &memberState{"hard-drive", "short", text}
 	case overview.CauseError:
-		return &memberState{"triangle-alert", "short", "The IPFS node reports an error"}
+		return &memberState{"triangle-alert", "short", text}
 	case overview.CausePaused:
-		return &memberState{"pause", "unknown", "Paused"}
+		return &memberState{"pause", "unknown", text}
 	}
 	return nil
 }

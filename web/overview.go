@@ -122,8 +122,8 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 
 		switch b.Cause {
 		case overview.CauseTooFew:
-			r.Title += " for a new member"
-			r.Text = "The archive has fewer members than an item should have copies, or too few have the tags that it asks for."
+			r.Title += " for another member"
+			r.Text = reasonAndCure(b.MissingCopy)
 		case overview.CauseNoProvider:
 			r.Title += " for a computer that has the data"
 			r.Text, r.URL = "The members keep trying.", itemsURL(overview.Lost, overview.NotFound)

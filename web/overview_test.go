@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestOverview(t *testing.T) {
@@ -107,7 +108,7 @@ func TestScreenshots(t *testing.T) {
 func TestNoLinkToMoreFetchesIfAllAreShown(t *testing.T) {
 	a := harbourStreet()
 	it := &a.items[0]
-	it.State, it.Missing = overview.ItemShort, []overview.MissingCopy{{Cause: overview.CauseFetching, Name: "bilal-nas"}}
+	it.State, it.Missing = overview.ItemShort, []overview.MissingCopy{{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"}}
 	a.overview.Fetching = []overview.Item{*it}
 	b := open(t, a, "/", desktop)
 	b.sees("bilal-nas fetches it")

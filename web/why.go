@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func causeIcon(c overview.Cause) string {
@@ -27,30 +28,36 @@ func causeIcon(c overview.Cause) string {
 
 // why says what keeps a member from making a copy, as in "is offline since Monday 18:40".
 func why(m overview.MissingCopy, now time.Time) string {
-	switch m.Cause {
-	case overview.CauseFetching:
-		return "is fetching it now"
-	case overview.CauseUnconfirmed:
-		return "has not confirmed its copy yet"
-	case overview.CausePaused:
-		if m.Retry.IsZero() {
-			return "has paused fetching"
-		}
-		return "fetches again at " + m.Retry.Local().Format("15:04")
-	case overview.CauseOffline:
+	words := m.Reason.Words()
+	switch {
+	case m.Reason == pinset.ReasonOffline:
 		return "is " + offline(m, now)
-	case overview.CauseDiskAway:
-		return "has an IPFS node or a disk that does not work"
-	case overview.CauseFull:
-		return "has no disk space left"
-	case overview.CauseNoProvider:
-		return "finds no computer that has it"
-	case overview.CauseNoNetwork:
-		return "cannot reach the public IPFS network"
-	case overview.CauseError:
-		return "tries again after an error: " + pageWords(m.Error)
+	case m.Reason == pinset.ReasonNodeError && m.Error != "":
+		return words + ": " + pageWords(m.Error)
+	case m.Cause == overview.CausePaused && !m.Retry.IsZero() && m.Retry.Sub(now) < 24*time.Hour:
+		return words + ", and goes on at " + m.Retry.Local().Format("15:04")
 	}
-	return "fetches other items first"
+	return words
+}
+
+// reasonText returns the reason of a missing copy as a sentence.
+func reasonText(m overview.MissingCopy) string {
+	if m.Name == "" {
+		return sentence(m.Reason.Text(""))
+	}
+	return m.Reason.Text(isolate(m.Name)) + "."
+}
+
+// reasonAndCure is like reasonText, and adds the cure without its command.
+func reasonAndCure(m overview.MissingCopy) string {
+	cure := strings.TrimSuffix(m.Reason.Cure("").Split()[0], ": ")
+	switch {
+	case cure == "":
+		return reasonText(m)
+	case m.Name != "":
+		cure = "to do there: " + cure
+	}
+	return reasonText(m) + " " + sentence(cure)
 }
 
 type itemReason struct{ Icon, Class, Text string }
@@ -90,14 +97,12 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		switch m.Cause {
 		case overview.CauseOffline:
 			r.Text = "Waits for " + m.Name + ", " + offline(m, now) + "." + whyNoOther(it, members)
-		case overview.CauseDiskAway:
-			r.Text = "Waits for " + m.Name + ", whose IPFS node or disk does not work."
-		case overview.CauseFull:
-			r.Text = "Waits for " + m.Name + ", who has no disk space left."
+		case overview.CauseDiskAway, overview.CauseFull:
+			r.Text = "Waits for " + m.Name + ", who " + why(m, now) + "."
 		case overview.CauseTooFew:
-			r.Text = fmt.Sprintf("There are too few members for %d copies.", it.Want)
+			r.Text = fmt.Sprintf("It needs %d copies, but %s.", it.Want, m.Reason.Words())
 			if it.IsCoded() {
-				r.Text = "There are too few members for the code " + it.Split.Raid.String() + "."
+				r.Text = fmt.Sprintf("It has the code %s, but %s.", it.Split.Raid, m.Reason.Words())
 			}
 		}
 	case overview.ItemFailed:
@@ -121,17 +126,13 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 func whyItemIsLost(it *overview.Item, m overview.MissingCopy, now time.Time) string {
 	switch {
 	case m.Cause == overview.CauseDiskAway && it.Split != nil:
-		return "Some of it cannot be read. " + diskAway(m.Name)
+		return "Some of it cannot be read. " + m.Reason.Text(m.Name) + "."
 	case m.Cause == overview.CauseDiskAway:
-		return "No copy can be read. " + diskAway(m.Name)
+		return "No copy can be read. " + m.Reason.Text(m.Name) + "."
 	case it.Split != nil:
 		return "Some of it is only on members that are offline. " + m.Name + " is " + offline(m, now) + "."
 	}
 	return "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
-}
-
-func diskAway(member string) string {
-	return "The IPFS node or the disk of " + member + " does not work."
 }
 
 func offline(m overview.MissingCopy, now time.Time) string {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
@@ -60,7 +62,8 @@ func (ms *Members) checkOffline() []health.Finding {
 		}
 	}
 
-	if a.Online == 1 {
+	areHere := ms.ranOnThisComputer(a.Offline)
+	if a.Online == 1 && !areHere {
 		if n := ms.network.Connectivity(); !n.Online {
 			return []health.Finding{silenceFinding(n, len(a.Offline) > 0, last)}
 		}
@@ -70,7 +73,9 @@ func (ms *Members) checkOffline() []health.Finding {
 	}
 
 	names, advice := membership.Names(ms.state.Authority(), a.Offline), pinset.Advise("no action is needed if they will be back")
-	if a.Online == 1 {
+	if areHere {
+		advice = pinset.Advise("start them again; they have run on this computer")
+	} else if a.Online == 1 {
 		advice = freshInviteAdvice
 	}
 
@@ -95,6 +100,27 @@ func (ms *Members) checkOffline() []health.Finding {
 		Detail: "offline: " + names,
 		Todo:   pinset.Advise("no action is needed if they will be back. To see all members: %s", pinset.DoPeers),
 	}}
+}
+
+// ranOnThisComputer reports whether some members have only IP addresses of this computer. Its
+// connection to the Internet then cannot be why they are offline.
+func (ms *Members) ranOnThisComputer(ids []peer.ID) bool {
+	if len(ids) == 0 {
+		return false
+	}
+
+	own, _ := manet.InterfaceMultiaddrs() // after an error, only loopback counts
+	isElsewhere := func(a ma.Multiaddr) bool {
+		return len(a) == 0 || !manet.IsIPLoopback(a) && !slices.ContainsFunc(own, a[:1].Equal)
+	}
+
+	states := ms.States()
+	for _, id := range ids {
+		if addrs := states[id].Addrs; len(addrs) == 0 || slices.ContainsFunc(addrs, isElsewhere) {
+			return false
+		}
+	}
+	return true
 }
 
 // silenceFinding describes a peer that hears no member, and gets no answer from the Internet.

@@ -171,25 +171,10 @@ func reasonFor(it Item) string {
 		return ""
 	}
 	m := it.Missing[0]
-	switch m.Cause {
-	case CauseOffline:
-		return m.Name + " is offline"
-	case CauseDiskAway:
-		return "the IPFS node or the disk of " + m.Name + " does not work"
-	case CauseFull:
-		return m.Name + " has no disk space left"
-	case CauseNoProvider:
-		return "no IPFS node that is online has the data"
-	case CauseNoNetwork:
-		return m.Name + " cannot reach the public IPFS network"
-	case CauseError:
-		return m.Name + " reports an error: " + m.Error
-	case CauseUnfinished:
-		return "not all parts are made yet"
-	case CauseTooFew:
-		return "the cluster has too few members that may hold it"
+	if m.Reason == pinset.ReasonNodeError && m.Error != "" {
+		return m.Reason.Text(m.Name) + ": " + m.Error
 	}
-	return m.Name + " has not fetched the data yet"
+	return m.Reason.Text(m.Name)
 }
 
 // isVolunteer reports whether the cluster is only a volunteer, who is meant to have a single copy.

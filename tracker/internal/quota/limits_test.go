@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const gb = uint64(1e9)
@@ -53,7 +55,7 @@ func TestMay(t *testing.T) {
 		{"of unknown size by day", TrafficLimits{Schedule: night, Day: gb}, spent(gb-5, gb-5), FetchRequest{}, 5, "", time.Time{}, false},
 	} {
 		got := tc.rules.May(now, tc.spent, tc.ask)
-		if got.Left != tc.left || (got.Reason == "") != (tc.why == "") || !strings.Contains(got.Reason, tc.why) || !got.Retry.Equal(tc.at) || got.OverLimit != tc.traffic {
+		if got.Left != tc.left || (got.Reason == "") != (tc.why == "") || !strings.Contains(got.Reason, tc.why) || !got.Retry.Equal(tc.at) || (got.Why == pinset.ReasonTraffic) != tc.traffic {
 			t.Errorf("%s: %+v; want left %d, why %q, at %s, traffic %v", tc.name, got, tc.left, tc.why, tc.at, tc.traffic)
 		}
 	}
