@@ -228,8 +228,8 @@ func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	if len(preview.Guests) > 0 {
 		return "; the copies of guests do not count until an admin runs `pinfold peers confirm " + oneLine(preview.Guests[0]) + "`"
 	}
-	if preview.Advice != "" {
-		return "; " + preview.Advice
+	if why := preview.Shortage; why != pinset.NoReason {
+		return "; nobody can take over, because " + why.Words() + "; " + why.Cure("").Advice
 	}
 
 	var list []string

@@ -542,6 +542,7 @@ type LeaveResult struct {
 	Examples  []string  `json:"examples"`            // CIDs of the copies that Needed counts, at most MaxLeaveExamples
 	WaitsFor  []peer.ID `json:"waits_for,omitempty"` // members that should hold the copies that Needed counts, and have not confirmed that they do
 	Guests    []string  `json:"guests,omitempty"`    // names of the guests whose copies would count if an admin confirmed them
+	Shortage  Reason    `json:"reason,omitempty"`    // why no other member may hold some of the copies that Needed counts
 	Todo                // how the user can also unpin the copies that the cluster still needs
 	NodeError string    `json:"node_error,omitempty"` // error of the IPFS node, or ""; after an error, the daemon unpins the copies at its next start
 }

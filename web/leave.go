@@ -53,6 +53,9 @@ func (s *Server) checkLeave(r *http.Request) error {
 	}
 
 	preview, err := s.API.PreviewLeave(r.Context())
+	if why := preview.Shortage; why != pinset.NoReason {
+		return pinset.Errorf(pinset.KindRefused, "nobody can take over some items, because %s", why.Words()).WithHint("%s", why.Cure(""))
+	}
 	if n := preview.Needed; err == nil && n.Copies > 0 {
 		return pinset.Errorf(pinset.KindRefused, "the others still need %s (%s) from this computer", plural(int(n.Copies), "item"), size(n.Bytes)).
 			WithHint("move your copies to others, and try again later")

@@ -219,6 +219,7 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 
 		full.Holds()
 		full.Tracker.Mu.Lock()
+		full.Tracker.Holding.Reasons = map[cid.Cid]pinset.Reason{memberstest.CID(1): pinset.ReasonDiskFull}
 		full.Tracker.Holding.RefusedTemporary = []cid.Cid{memberstest.CID(1)}
 		full.Tracker.Mu.Unlock()
 		memberstest.Must(t, 0, full.Publish(t.Context()))
@@ -241,7 +242,7 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 		}
 
 		s = clustertest.DeficitOf(t, p)[memberstest.CID(1)]
-		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: this member reports having no space for the pin" {
+		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: this member has no disk space left" {
 			t.Errorf("short by %d: %q", s.Short, s.Reason)
 		}
 

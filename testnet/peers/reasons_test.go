@@ -62,24 +62,29 @@ var reasonCases = map[pinset.Reason]reasonCase{
 		s.expect(s.bob, "starts no new download", "queue", "pause")
 		s.expect(s.bob, "paused until you run", "queue")
 	}},
-	pinset.ReasonHours: {before: func(s *reasonScene) {
-		s.item.Size = 100e6
+	pinset.ReasonHours: {node: ipfsclienttest.Config{Speed: 1e6}, before: func(s *reasonScene) {
 		from := time.Now().Add(5 * time.Hour)
 		s.run(s.bob, "config", "set", "traffic.schedule", from.Format("15:04-")+from.Add(time.Hour).Format("15:04"))
 	}},
-	pinset.ReasonTraffic:   {set: map[string]string{"traffic.month": "50MB"}, before: func(s *reasonScene) { s.item.Size = 100e6 }},
+	pinset.ReasonTraffic:   {set: map[string]string{"traffic.month": "50MB"}, node: ipfsclienttest.Config{Speed: 1e6}},
 	pinset.ReasonLentSpace: {set: map[string]string{"give": "50MB"}},
 	pinset.ReasonExtraCopy: {set: map[string]string{"give": "2MB"}, before: func(s *reasonScene) {
 		s.item.Replication.Min = 1
 		s.item.Include = []peer.ID{s.alice.ID(s.t)}
 		s.try(s.bob, daemontest.Noise(1, 3e6), "add", "--name", "large", "-") // bob keeps the space for another attempt
+		s.run(s.bob, "gc")
 	}},
 	pinset.ReasonDiskFull: {node: ipfsclienttest.Config{Disk: 50e6}},
 	pinset.ReasonInodes:   {wrap: func(s *reasonScene) ipfsclient.Node { return nodeWithoutInodes{s.node} }},
 	pinset.ReasonLowerCluster: {join: func(s *reasonScene) {
 		s.bob.Node = nil
-		s.Add(s.bob, s.NewCluster("below", 2, nil).Link("above", 1e6))
-	}, before: func(s *reasonScene) { s.item.Size = 100e6 }},
+		below := s.Elsewhere()
+		below.Name = "below"
+		lower := below.Join(nil)
+		below.SetPolicy("replication", "1")
+		s.Add(s.bob, below.Link("above", 0))
+		s.run(lower, "config", "set", "give", "50MB")
+	}},
 	pinset.ReasonOwnerPin: {before: func(s *reasonScene) {
 		daemontest.NoError(s.t, s.node.Pin(s.t.Context(), s.item.CID, pinset.PinOptions{Mode: pinset.Direct}))
 	}},

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -188,9 +189,7 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 			goes := d.rc.holders.IsCovered(ctx, list) && (ownerDecides || d.rc.holders.IsConfirmed(ctx, list, got[it.CID]))
 			if !goes && it.Entry.Actual > ledger.Nothing {
 				d.addAwaited(ctx, list, got[it.CID], w)
-				if how == askHolders && w.Advice == "" {
-					w.Todo = whyNobodyTakes(view, list, it.Entry.Size)
-				}
+				w.Shortage = cmp.Or(w.Shortage, whyNobodyTakes(view, list, it.Entry.Size))
 			}
 
 			confirmed := d.rc.holders.CountConfirmed(ctx, view, pinsOf(list), list, got[it.CID])
@@ -206,18 +205,18 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 	return nil
 }
 
-// whyNobodyTakes returns the allocation's reason and its cure if one of the pins has no holder
+// whyNobodyTakes returns the allocation's reason if one of the pins has no holder
 // among the other members.
-func whyNobodyTakes(others *allocation.View, required []holders.Requirement, size uint64) pinset.Todo {
+func whyNobodyTakes(others *allocation.View, required []holders.Requirement, size uint64) pinset.Reason {
 	for _, r := range required {
 		if !r.Pin.CID.Defined() {
 			continue
 		}
 		if placed := others.Allocate(allocation.ItemOf(r.Pin, size)); len(placed.Holders) == 0 {
-			return pinset.Advise("nobody can take over, because %s; %s", placed.Shortage.Words(), placed.Shortage.Cure(""))
+			return placed.Shortage
 		}
 	}
-	return pinset.Todo{}
+	return pinset.NoReason
 }
 
 func pinsOf(required []holders.Requirement) (pins []pinset.Pin) {

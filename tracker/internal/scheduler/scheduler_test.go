@@ -134,7 +134,7 @@ func TestCachedItemsAreDeleted(t *testing.T) {
 // Copies that do not fit into the disk quota wait for long, so they are not cached.
 func TestRefusedItemsAreNotCached(t *testing.T) {
 	s, k := newScheduler(t), testCID(1)
-	enqueue(t, s, k, Refuse(time.Now(), k, queued, "no space"))
+	enqueue(t, s, k, Refuse(time.Now(), k, queued, pinset.ReasonLentSpace, "no space"))
 	if n := s.Stats().Postponed; n != 1 || isCached(s, k) {
 		t.Errorf("%d jobs are postponed; cached: %t", n, isCached(s, k))
 	}
