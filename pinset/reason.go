@@ -33,6 +33,7 @@ const (
 
 	// The tracker of a member that keeps a temporary copy gives these.
 	ReasonAwaitsCopies
+	ReasonNewMembers
 	ReasonGrace
 	ReasonUndo
 
@@ -101,6 +102,7 @@ var reasons = [numReasons]reasonInfo{
 		cure: "connect or replace the disk"},
 
 	ReasonAwaitsCopies: {name: "awaits_copies", member: "keeps a temporary copy, until enough others have confirmed theirs"},
+	ReasonNewMembers:   {name: "new_members", member: "keeps a temporary copy, because the word of guests and new members is not enough"},
 	ReasonGrace:        {name: "grace", member: "keeps a temporary copy, until the grace time is over"},
 	ReasonUndo:         {name: "undo", member: "keeps a temporary copy, as long as the last change can be undone"},
 

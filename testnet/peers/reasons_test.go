@@ -108,8 +108,15 @@ var reasonCases = map[pinset.Reason]reasonCase{
 		s.Run(s.bob)
 	}},
 
-	pinset.ReasonAwaitsCopies: {after: func(s *reasonScene) { s.moveToThird("50MB") }},
-	pinset.ReasonGrace:        {set: map[string]string{"tracker.grace": "1h"}, after: func(s *reasonScene) { s.moveToThird("1TB") }},
+	pinset.ReasonAwaitsCopies: {before: func(s *reasonScene) { s.Join(map[string]string{"give": "50MB"}) }, after: (*reasonScene).moveToThird},
+	pinset.ReasonNewMembers: {after: func(s *reasonScene) {
+		s.Join(nil)
+		s.moveToThird()
+	}},
+	pinset.ReasonGrace: {set: map[string]string{"tracker.grace": "1h"}, before: func(s *reasonScene) {
+		s.Join(nil)
+		s.item.Include = []peer.ID{s.bob.ID(s.t)}
+	}, after: (*reasonScene).moveToThird},
 	pinset.ReasonUndo: {after: func(s *reasonScene) {
 		daemontest.Must(s.alice.Unpin(s.t.Context(), pinset.Removal{CID: s.item.CID, Force: true}))
 		s.item.Mode = pinset.Direct
@@ -227,9 +234,9 @@ func (s *reasonScene) failPins(err error) {
 	}})
 }
 
-// moveToThird assigns the copy of bob to a new member.
-func (s *reasonScene) moveToThird(give string) {
-	s.item.Include = []peer.ID{s.alice.ID(s.t), s.Join(map[string]string{"give": give}).ID(s.t)}
+// moveToThird assigns the copy of bob to the third member.
+func (s *reasonScene) moveToThird() {
+	s.item.Include = []peer.ID{s.alice.ID(s.t), s.Peers[2].ID(s.t)}
 	s.pin()
 }
 

@@ -31,6 +31,9 @@ type Requirement struct {
 	isWitness bool // see witnessFor and outsideEachHousehold; members with handoff replicas cannot stand in
 }
 
+// LacksTrustedHolders reports whether too few holders remain without guests and newcomers.
+func (r Requirement) LacksTrustedHolders() bool { return len(r.Among) < r.Need }
+
 // Requirements returns what must hold before this peer deletes all of its copy beyond the part that it
 // keeps. since is when it first saw a pin, in Unix milliseconds, or 0 if it never has. possible is
 // false if the cluster has too few members for one of the pins.

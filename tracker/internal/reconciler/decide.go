@@ -30,6 +30,7 @@ type facts struct {
 	neededByParent  bool         // the DAG is the largest remnant of a DAG that this peer is fetching
 	covered         bool         // this peer can remove data that is not assigned to it, because enough other members hold it
 	unconfirmed     bool         // too few of these members have confirmed their copies yet
+	untrusted       bool         // the copy has moved to guests or newcomers, who cannot cover it
 	pinned          ledger.Depth // largest part of the DAG that a pin in the pinset needs
 	broken          bool         // pinfold has counted the blocks of its pin, and some are missing
 	fetched         bool         // the worker has just fetched the CID, and the node has confirmed the pin
@@ -203,6 +204,9 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion
 		return f.assigned.Depth, stay{}, why
 	case f.pinCount > 0 && !f.covered:
 		e.Apply(retention.Needed{})
+		if f.untrusted {
+			return held, stay{why: pinset.ReasonNewMembers}, deletion.Verdict{}
+		}
 		return held, stay{}, deletion.Verdict{}
 	case f.pinCount > 0 && f.node.depth == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
 		return f.assigned.Depth, stay{}, why

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -151,12 +152,14 @@ func (g *inspection) readPins(ctx context.Context) (err error) {
 // to it. It asks the holders only when the grace period is over.
 func (g *inspection) checkExcess(ctx context.Context) error {
 	g.covered, g.unconfirmed = false, true
+	g.untrusted = false
 	required, possible, err := g.rc.holders.Requirements(ctx, g.view, g.pins, g.assigned.Depth, g.entry.Retention.FirstSeen())
 	if err != nil || !possible {
 		return err
 	}
 
 	g.covered = g.assigned.Handoff == ledger.Nothing && g.rc.holders.IsCovered(ctx, required) // a copy in place of others is never covered
+	g.untrusted = g.assigned.Handoff == ledger.Nothing && slices.ContainsFunc(required, holders.Requirement.LacksTrustedHolders)
 	g.unconfirmed = len(required) > 0
 	g.holders = holders.CountSplit(g.view, g.pins)
 	g.possibleHolders = holders.CountPossible(g.view, g.pins, required)
