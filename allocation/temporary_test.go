@@ -115,7 +115,7 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 
 	got := [][]string{fields(Member{}), fields(Item{}), fields(Policy{})}
 	want := [][]string{
-		{"ID", "Cap", "DailyCap", "Domains", "Tags", "Mirror", "Mirrors", "State", "Incarnation", "Replaces"},
+		{"ID", "Cap", "DailyCap", "Domains", "Tags", "Mirror", "Mirrors", "State", "Incarnation", "Replaces", "SharesNode"},
 		{"Hash", "Salt", "Place", "Replication", "Tags", "Include", "By", "Size", "Split", "Raid", "Shard", "Index"},
 		{"FillDays", "Replication"},
 	}

@@ -171,6 +171,9 @@ func reasonFor(it Item) string {
 		return ""
 	}
 	m := it.Missing[0]
+	if it.State == ItemFailed { // that is no single member's fault
+		m.Name = ""
+	}
 	if m.Reason == pinset.ReasonNodeError && m.Error != "" {
 		return m.Reason.Text(m.Name) + ": " + m.Error
 	}

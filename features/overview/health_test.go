@@ -64,7 +64,7 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 
 		time.Sleep(10 * time.Second) // until the snapshot contains the pin
 		for _, p := range r.Peers {
-			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusWaiting})
+			p.Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusWaiting, Reason: pinset.ReasonNotFound})
 		}
 
 		time.Sleep(2 * time.Minute)
@@ -73,7 +73,7 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 		}
 
 		found := slices.DeleteFunc(r.Peers[0].Health(t.Context()), func(h health.Finding) bool { return h.Code != "copies-missing" })
-		if len(found) != 1 || found[0].Severity != health.Warning || found[0].Detail != "no IPFS node that is online has the data" {
+		if len(found) != 1 || found[0].Severity != health.Warning || found[0].Detail != "nobody who is online has the data" {
 			t.Errorf("health says %+v", found)
 		}
 	})

@@ -3,6 +3,8 @@ package overview_test
 import (
 	"testing"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
@@ -29,13 +31,14 @@ func TestItemsInOneHouseholdAreNamedAndSafe(t *testing.T) {
 	r.Peers[1].Says()
 	small.Holds(memberstest.CID(0), memberstest.CID(1))
 	small.Tracker.Holding.Refused = small.Tracker.Holding.Missing
+	small.Tracker.Holding.Reasons = map[cid.Cid]pinset.Reason{memberstest.CID(0): pinset.ReasonDiskFull, memberstest.CID(1): pinset.ReasonDiskFull}
 	memberstest.Must(t, 0, small.Publish(t.Context()))
 
 	if got := memberstest.Value(p.Overview(t.Context())).State; got != overview.SafetySafe {
 		t.Errorf("the items are %s", got)
 	}
 	found := p.LatestHealth(t.Context())
-	if want := `2 items have all copies in one household: "peer2" is full`; len(found) != 1 || found[0].Title != want || found[0].Severity != health.Info {
+	if want := `2 items have all copies in one household: "peer2" has no disk space left`; len(found) != 1 || found[0].Title != want || found[0].Severity != health.Info {
 		t.Errorf("got %+v, want %s", found, want)
 	}
 

@@ -65,7 +65,9 @@ func TestStateOfAnItem(t *testing.T) {
 	}
 	paused := at("b", pinset.StatusQueued)
 	paused.Retry = now.Add(time.Hour)
+	paused.Reason = pinset.ReasonHours
 	noLongerPaused := paused
+	noLongerPaused.Reason = pinset.ReasonQueued
 	noLongerPaused.Retry = justNow
 	refusedTemporary := pinset.Holding{Peer: "d", Local: pinset.Local{Status: pinset.StatusRefused}}
 	held := pinset.StatusPinned

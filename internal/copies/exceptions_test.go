@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity/identitytest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // hashNumber returns the hash of the pin with a number.
@@ -31,7 +32,7 @@ func TestExceptionsAreExact(t *testing.T) {
 	for i := range 50_000 {
 		hash := rnd.Uint64()
 		reasons[hash] = Kind(i % 5)
-		entries = append(entries, reasons[hash].Entry(hash))
+		entries = append(entries, reasons[hash].Because(hash, pinset.Reason(i%32)))
 	}
 
 	x := NewExceptions(entries...)

@@ -31,7 +31,7 @@ func full(c *identitytest.Cluster) StatusReport {
 	return StatusReport{
 		Author: c.ID(1), Seq: 7, At: identitytest.Start(), View: [32]byte{1, 2, 3},
 		Vector: pinset.Vector{c.ID(0): {Seq: 12}, c.ID(1): {Seq: 3}, c.ID(2): {Seq: 1 << 40}},
-		Items:  1200, Bytes: 6e11, Missing: 2, Except: NewExceptions(NotFound.Entry(8), Waiting.Entry(1<<63)),
+		Items:  1200, Bytes: 6e11, Missing: 2, Except: NewExceptions(NotFound.Because(1<<8, pinset.ReasonNotFound), Waiting.Entry(1<<63)),
 		CompleteSince: identitytest.Start().Add(-time.Hour), Count: 4000, Digest: bytes.Repeat([]byte{4}, 32),
 	}
 }
@@ -43,9 +43,9 @@ func TestStatusReportEncodingIsStable(t *testing.T) {
 	for name, s := range map[string]StatusReport{
 		"full":     full(c),
 		"chained":  {Author: c.ID(1), Seq: 2, At: identitytest.Start(), Vector: pinset.Vector{}, Refused: 3, PrevHash: bytes.Repeat([]byte{5}, 32)},
-		"tight":    {Author: c.ID(1), Seq: 3, At: identitytest.Start(), Vector: pinset.Vector{}, Except: NewExceptions(RefusedTemporary.Entry(8))},
+		"tight":    {Author: c.ID(1), Seq: 3, At: identitytest.Start(), Vector: pinset.Vector{}, Except: NewExceptions(RefusedTemporary.Because(1<<8, pinset.ReasonDiskAway))},
 		"large":    {Author: c.ID(1), Seq: 5, At: identitytest.Start(), Vector: pinset.Vector{}, Except: Exceptions{digest: [32]byte{6}, size: 20_000}, base: [32]byte{7}, diff: EncodeEntries([]uint64{8})},
-		"standing": {Author: c.ID(1), Seq: 4, At: identitytest.Start(), Vector: pinset.Vector{}, Except: NewExceptions(HeldTemporary.Entry(8), HeldTemporary.Entry(16))},
+		"standing": {Author: c.ID(1), Seq: 4, At: identitytest.Start(), Vector: pinset.Vector{}, Except: NewExceptions(HeldTemporary.Entry(1<<8), HeldTemporary.Entry(2<<8))},
 		"empty":    {Author: c.ID(1), Seq: 1, At: identitytest.Start(), Vector: pinset.Vector{}},
 	} {
 		raw, err := s.Seal(c.Keys[1], c.Founding.ID())

@@ -70,6 +70,7 @@ func TestTestsDoNotSleep(t *testing.T) {
 
 // contextValues lists the files that may call context.WithValue, each with its reason.
 var contextValues = map[string]string{
+	"cli/client.go":                  "lets tests run every command against a peer in virtual time",
 	"gateway/access.go":              "who visits the gateway, which passes through boxo's handler",
 	"httpapi/api/endpoint.go":        "the caller of a request",
 	"internal/browse/browse.go":      "how long the reads of a request may wait, like its deadline",

@@ -3,7 +3,6 @@
 package peers_test
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,6 +10,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -68,10 +69,17 @@ var reasonCases = map[pinset.Reason]reasonCase{
 	}},
 	pinset.ReasonTraffic:   {set: map[string]string{"traffic.month": "50MB"}, node: ipfsclienttest.Config{Speed: 1e6}},
 	pinset.ReasonLentSpace: {set: map[string]string{"give": "50MB"}},
-	pinset.ReasonExtraCopy: {set: map[string]string{"give": "2MB"}, before: func(s *reasonScene) {
+	pinset.ReasonExtraCopy: {set: map[string]string{"give": "102MB"}, before: func(s *reasonScene) {
 		s.item.Replication.Min = 1
 		s.item.Include = []peer.ID{s.alice.ID(s.t)}
-		s.try(s.bob, daemontest.Noise(1, 3e6), "add", "--name", "large", "-") // bob keeps the space for another attempt
+		s.useDeadData() // its size stays unknown, so it would fit
+		s.PinAt(s.alice, 10, s.bob.ID(s.t))
+		s.Holders(10, s.bob.ID(s.t))
+
+		// The file does not fit, and bob keeps the space for another attempt.
+		file := filepath.Join(s.t.TempDir(), "large")
+		daemontest.NoError(s.t, os.WriteFile(file, daemontest.Noise(1, 3e6), 0o600))
+		s.try(s.bob, "add", file)
 		s.run(s.bob, "gc")
 	}},
 	pinset.ReasonDiskFull: {node: ipfsclienttest.Config{Disk: 50e6}},
@@ -241,16 +249,16 @@ func (s *reasonScene) moveToThird() {
 }
 
 // try runs a command, and returns its output in one line.
-func (s *reasonScene) try(p *daemontest.Peer, input []byte, args ...string) (output string, code int) {
+func (s *reasonScene) try(p *daemontest.Peer, args ...string) (output string, code int) {
 	var out strings.Builder
-	streams := cli.Streams{In: bytes.NewReader(input), Out: &out, Err: &out}
+	streams := cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out}
 	code = cli.Run(cli.WithClient(s.t.Context(), p.Client), append([]string{"pinfold", "--api", "peer"}, args...), streams)
 	return strings.Join(strings.Fields(out.String()), " "), code
 }
 
 // run is like try for a command that must succeed.
 func (s *reasonScene) run(p *daemontest.Peer, args ...string) string {
-	out, code := s.try(p, nil, args...)
+	out, code := s.try(p, args...)
 	if code != 0 {
 		s.t.Fatalf("%s: %s", args, out)
 	}
