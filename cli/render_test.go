@@ -287,3 +287,9 @@ func TestUpPrintsAddressesOnlyIfVerbose(t *testing.T) {
 		}
 	}
 }
+
+func TestItemWithARuleIsNamedOnce(t *testing.T) {
+	if got := summaryName(pinset.Summary{Pins: []pinset.Pin{{Name: "h5"}, {Name: "h5"}}}); got != "h5" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -221,12 +221,21 @@ func (s *reasonScene) read(why pinset.Reason, c reasonCase) error {
 		return fmt.Errorf("the page lacks %q:\n%s", words, got)
 	}
 
+	if got := s.run(s.alice, "status"); isOnFirstScreen(why) && !strings.Contains(got, why.Text("p2")) {
+		return fmt.Errorf("the first screen says: %s", got)
+	}
+
 	// Lists and sums do not ask bob.
 	isReported := why <= pinset.ReasonDiskAway && !c.isStep
 	if got := s.alice.Daemon.Members().Reports().Why(s.item.CID, s.bob.ID(s.t)); isReported && got != why {
 		return fmt.Errorf("the status report says %q", got)
 	}
 	return nil
+}
+
+// isOnFirstScreen reports whether a reason keeps the item from being safe until somebody acts.
+func isOnFirstScreen(why pinset.Reason) bool {
+	return why.Cure("").Advice != "" && why != pinset.ReasonExtraCopy && why != pinset.ReasonNoNetwork // in these cases, alice finds no data either
 }
 
 func (s *reasonScene) pin() { daemontest.Must(clienttest.Pin(s.t.Context(), s.alice, s.item, "")) }
