@@ -191,7 +191,7 @@ func (q *query) text(r exclusion) string {
 	case tagsMissing:
 		return "without the tags " + strings.Join(q.tags, ", ")
 	case tooSmall:
-		return fmt.Sprintf("lending less than %d GiB, the minimum for a pin of this size", minCapacity(q.class)>>10)
+		return fmt.Sprintf("lending less than %d GiB, the minimum for an item of this size", minCapacity(q.class)>>10)
 	}
 	return "fit"
 }

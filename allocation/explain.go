@@ -39,7 +39,7 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 		i := v.index[id]
 		switch {
 		case at < len(q.include):
-			add(i, Named, "the user chose this member for the pin")
+			add(i, Named, "the user chose this member for the item")
 		case at < placed.Required:
 			add(i, Required, p.why(i, at-len(q.include), "chosen at random; more capacity means a higher chance"))
 		case at < len(placed.Chosen()):
@@ -82,7 +82,7 @@ func (v *View) explainAppended(q *query, it *Item, rows []pinset.RankedMember) {
 		case m.Mirror:
 			row.Role, row.Rule = Mirroring, "mirrors everything"
 		default:
-			row.Role, row.Rule = Mirroring, "mirrors a member that holds the pin, or has added it"
+			row.Role, row.Rule = Mirroring, "mirrors a member that holds the item, or has added it"
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (p *plan) why(member int32, rank int, defaultReason string) string {
 func (v *View) whyNot(i int32, q *query) string {
 	r := v.exclusion(i, q)
 	if r == notExcluded {
-		return "in the same household or region as a member that the user chose for the pin"
+		return "in the same household or region as a member that the user chose for the item"
 	}
 	return q.text(r)
 }

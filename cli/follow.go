@@ -70,7 +70,7 @@ func followCommand() *cli.Command {
 			Name: "rm", Usage: "stop following a source", ArgsUsage: "NAME",
 			Description: "Its items stay, unless you give --unpin. Only an admin can stop the source of\nanother member.",
 			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its items"},
-				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of the pinset"}},
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items"}},
 			Action: withPeer(followRemove),
 		}},
 	}

@@ -73,10 +73,10 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Todo:   todo})
 	wait, isWaiting := t.reclaimer.LongestWait()
 	add(isWaiting, health.Finding{Code: "add-waits", Severity: health.Info, Title: "an add waits for space", Detail: wait.Reason, Since: wait.Since})
-	addProblem(t.account.Problems().Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of pins; nothing new is stored",
+	addProblem(t.account.Problems().Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of items; nothing new is stored",
 		Todo: pinset.Advise("check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold")})
 	addProblem(t.planner.Problem(), health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
-	addProblem(p.Check, health.Finding{Code: "item", Severity: health.Warning, Title: "a pin could not be checked; pinfold tries again"})
+	addProblem(p.Check, health.Finding{Code: "item", Severity: health.Warning, Title: "an item could not be checked; pinfold tries again"})
 	lost, refused := s.Items[pinset.StatusUnexpected], s.Items[pinset.StatusRefused]
 	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Warning,
 		Title: fmt.Sprintf("another program has removed pins from the IPFS node (%d); pinfold fetches them again", lost),
@@ -88,12 +88,12 @@ func (t *Tracker) Health() (out []health.Finding) {
 	}
 
 	add(refused > 0, health.Finding{Code: "refused", Severity: health.Warning,
-		Title: fmt.Sprintf("this peer cannot hold %d of its pins now", refused), Todo: pinset.Advise("see the reasons: %s", pinset.DoStatus.With("--filter", "refused"))})
+		Title: fmt.Sprintf("this peer cannot hold %d of its items now", refused), Todo: pinset.Advise("see the reasons: %s", pinset.DoStatus.With("--filter", "refused"))})
 	if s.Used > s.Lent+s.Lent/100 {
 		out = append(out, t.quotaExceeded(s))
 	}
 	add(s.Trash.Bytes > t.account.Totals().Fresh.Bytes && (s.Used > s.Lent || refused > 0), health.Finding{Code: "trash", Severity: health.Warning,
-		Title: fmt.Sprintf("this peer cannot store some pins, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
+		Title: fmt.Sprintf("this peer cannot store some items, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Todo:  pinset.Advise("see what is in it: %s\nAn admin can delete that data for good: %s", pinset.DoTrash, pinset.DoTrashEmpty)})
 	request := fmt.Sprintf("an admin asks you to delete %s in the trash for good", pinset.FormatSize(s.Requested.Bytes))
 	if s.RequestedCut > 0 {
@@ -105,7 +105,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		Detail: fmt.Sprintf("if you do nothing, your peer keeps this data until it has run for %s since the removal (tracker.keep)", pinset.FormatDuration(t.cfg.Keep)),
 		Todo:   pinset.Advise("see what is in it: %s\nTo delete it: %s", pinset.DoTrash, pinset.DoTrashAccept)})
 	add(s.Garbage > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
-		Title: fmt.Sprintf("%s of removed pins are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Garbage)),
+		Title: fmt.Sprintf("%s of removed items are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Garbage)),
 		Todo: pinset.Advise("run %q, which also deletes everything that you have not pinned yourself. To let pinfold do this when it needs space, type: %s",
 			pinset.DoOtherProgram.With("ipfs repo gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))})
 	f := health.Finding{Code: "traffic-used-up", Severity: health.Info, Title: "the traffic limit is reached; nothing new is fetched",

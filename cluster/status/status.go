@@ -204,11 +204,11 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	case rp.reports.Disputed(h.Peer, copies.ItemHash(h.CID)):
 		h.Error = failedChallenge
 	case !s.Except.IsKnown():
-		h.Error = "this member lacks many pins, and the list of them has not arrived yet"
+		h.Error = "this member lacks many items, and the list of them has not arrived yet"
 	case s.Except.Lacks(copies.ItemHash(h.CID)):
 		h.Error = copies.ErrorOf(h.Reason)
 	default:
-		h.Error = "the pin or the list of members has changed, and this member has not reported since then"
+		h.Error = "the item or the list of members has changed, and this member has not reported since then"
 	}
 
 	if offline {

@@ -25,6 +25,9 @@ var retiredWords = []struct {
 	{word: `different homes|homes? or region`, instead: "household"},
 	{word: `members? (can |must )?takes? over`, instead: "become the steward, or get the copies"},
 	{word: `\b(a|the|this) (cluster|peer|pin)\b|>cluster\b|\bpinset\b`, instead: "archive, computer or item", in: "web/templates/"},
+	{word: `\b(an?|each|every|all|no|only|new|removed|split|unnamed|list|list of) pins?\b|\bthe pinset\b`, instead: "item", in: "cli/"},
+	{word: `\b(a|each|every|list of) \*?pins?\b`, instead: "item", in: "README.md"},
+	{word: `list [“*]Removed`, instead: "trash"},
 }
 
 func TestTextsHaveNoRetiredWords(t *testing.T) {
@@ -34,6 +37,25 @@ func TestTextsHaveNoRetiredWords(t *testing.T) {
 		for path, text := range texts {
 			if found := word.FindString(text); found != "" && strings.HasPrefix(path, r.in) {
 				t.Errorf("%s has %q; the word is: %s", path, found, r.instead)
+			}
+		}
+	}
+}
+
+func TestCommandsCountItems(t *testing.T) {
+	countsPins := regexp.MustCompile(`\b(count|amount)\([^"]*, "pin"`)
+	for _, s := range sources(t) {
+		if s.dir != "cli" || s.test || s.path == "cli/takeover.go" { // that file counts the pins of ipfs-cluster
+			continue
+		}
+
+		text, err := os.ReadFile(s.path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if countsPins.MatchString(line) && !strings.Contains(line, "on the IPFS node") {
+				t.Errorf("%s counts pins; the word is item: %s", s.path, line)
 			}
 		}
 	}
