@@ -50,7 +50,7 @@ func TestTokenCommands(t *testing.T) {
 	}
 
 	code, out, _ = run("token", "ls")
-	for _, want := range []string{"administrator never", "read pin, pins of alice, pins named a/*", "by hand", "from now"} {
+	for _, want := range []string{"administrator never", "read pin, items of alice, items named a/*", "by hand", "from now"} {
 		if !strings.Contains(testnettest.Unwrap(out), want) {
 			t.Errorf("ls: %d, lacks %q:\n%s", code, want, out)
 		}
@@ -75,7 +75,7 @@ func TestTokenCommands(t *testing.T) {
 
 	_, out, errs = run("token", "add", "--psa", "laptop", "--quota", "10GB")
 	_, list, _ := run("token", "ls")
-	for _, want := range []string{"ipfs pin remote service add pinfold http://", "/psa pinfold-token-", "API endpoint", "psa, pins of laptop, up to 10 GB"} {
+	for _, want := range []string{"ipfs pin remote service add pinfold http://", "/psa pinfold-token-", "API endpoint", "psa, items of laptop, up to 10 GB"} {
 		if !strings.Contains(testnettest.Unwrap(out+list), want) {
 			t.Errorf("--psa lacks %q:\n%s%s%s", want, out, errs, list)
 		}
