@@ -22,7 +22,7 @@ const (
 
 // firstMark is the content of formatFile for format 1. That format has changed before the first
 // release, and directories from before the last change have only the number, or another word.
-const firstMark = "1 r5"
+const firstMark = "1 r6"
 
 // upgrades contains the steps from each format to the next one, beginning with the step from 1
 // to 2. A step runs while the directory is locked, and before anything in it is opened. It must
@@ -55,7 +55,7 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 	switch mark {
 	case firstMark:
 		return dirFormat{number: 1, marked: true}, nil
-	case "1", "1 r2", "1 r3", "1 r4":
+	case "1", "1 r2", "1 r3", "1 r4", "1 r5":
 		return dirFormat{}, d.olderError(errBeforeRelease{})
 	}
 
