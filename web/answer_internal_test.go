@@ -74,3 +74,10 @@ func TestAloneInANewArchiveIsNeitherAnAlarmNorSafe(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 }
+
+func TestReasonCallsTheClusterAnArchive(t *testing.T) {
+	got := reasonAndCure(overview.MissingCopy{Reason: pinset.ReasonTooFewMembers})
+	if want := "The archive has too few members. Invite a friend."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -43,7 +43,7 @@ func why(m overview.MissingCopy, now time.Time) string {
 // reasonText returns the reason of a missing copy as a sentence.
 func reasonText(m overview.MissingCopy) string {
 	if m.Name == "" {
-		return sentence(m.Reason.Text(""))
+		return message(m.Reason.Text(""))
 	}
 	return m.Reason.Text(isolate(m.Name)) + "."
 }
@@ -100,9 +100,9 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		case overview.CauseDiskAway, overview.CauseFull:
 			r.Text = "Waits for " + m.Name + ", who " + why(m, now) + "."
 		case overview.CauseTooFew:
-			r.Text = fmt.Sprintf("It needs %d copies, but %s.", it.Want, m.Reason.Words())
+			r.Text = fmt.Sprintf("It needs %d copies, but %s.", it.Want, pageWords(m.Reason.Words()))
 			if it.IsCoded() {
-				r.Text = fmt.Sprintf("It has the code %s, but %s.", it.Split.Raid, m.Reason.Words())
+				r.Text = fmt.Sprintf("It has the code %s, but %s.", it.Split.Raid, pageWords(m.Reason.Words()))
 			}
 		}
 	case overview.ItemFailed:
