@@ -115,7 +115,8 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	}
 
 	for _, f := range result.findings {
-		if f.Code == codeOtherCluster || !isWorthMention(f) {
+		isNextStep := f.Code == "only-member" && result.overview.New
+		if f.Code == codeOtherCluster || isNextStep || !isWorthMention(f) {
 			continue
 		}
 		if f.Severity == health.Error {
@@ -125,7 +126,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 			Title: fmt.Sprintf("cluster %q: %s", k.Name, f.Title), Todo: pinset.Advise("to see more: %s health", dir.Program())}}
 	}
 
-	// A peer has no finding while the copies may still come by themselves.
+	// The cluster is new, or its copies may still come by themselves.
 	if o := result.overview; o.State != overview.SafetySafe && o.Items > 0 {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Info,
 			Title: fmt.Sprintf("cluster %q: %s", k.Name, o.Verdict().Title), Todo: pinset.Advise("to see more: %s status", dir.Program())}}
