@@ -172,7 +172,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 		return
 	}
 
-	t := newTable(c, "NAME", "MEMBERS", "PINS", "USED", "LENDS", "STATE")
+	t := newTable(c, "NAME", "MEMBERS", "ITEMS", "USED", "LENDS", "STATE")
 	for _, k := range all {
 		members, pins, used, state := "-", "-", "-", cmp.Or(clusterStates[overview.Safety(k.State)], k.State)
 		if k.Running {

@@ -118,7 +118,7 @@ func printLinks(c *cli.Context, l link.ClusterLinks) {
 		return
 	}
 
-	t := newTable(c, "LINK", "USED", "QUOTA", "PINS", "SCOPE", "LAST SEEN")
+	t := newTable(c, "LINK", "USED", "QUOTA", "ITEMS", "SCOPE", "LAST SEEN")
 	for _, k := range l.Links {
 		seen := "not yet"
 		if !k.LastSeen.IsZero() {

@@ -386,7 +386,7 @@ func printMirrors(c *cli.Context, all []pinset.Mirror) {
 		return
 	}
 
-	t := newTable(c, "MIRROR", "OF", "TO FETCH", "PINS", "SIZE", "LAST CHANGE", "NOTE")
+	t := newTable(c, "MIRROR", "OF", "TO FETCH", "ITEMS", "SIZE", "LAST CHANGE", "NOTE")
 	for _, m := range all {
 		who, of, changed := m.Name, cmp.Or(m.OfName, m.Of), ""
 		if m.Self {

@@ -31,7 +31,9 @@ func pinListCommand() *cli.Command {
 			allVersionsFlag("list older versions, too"),
 			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a split item, and who has them"},
 			&cli.BoolFlag{Name: "removed", Usage: "list removed items that can be restored, the latest first"}),
-		Action: withPeer(pinList),
+		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			return pinList(c, running, (*pinTable).add)
+		}),
 	}
 }
 
@@ -84,7 +86,8 @@ func pinFilter(c *cli.Context) (url.Values, error) {
 	return filter, nil
 }
 
-func pinList(c *cli.Context, running *client.Client) error {
+// pinList prints the pins that the flags select. add puts one of them into the table for people.
+func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.Pin) error) error {
 	filter, err := pinFilter(c)
 	if err != nil {
 		return err
@@ -122,7 +125,7 @@ func pinList(c *cli.Context, running *client.Client) error {
 		case c.Bool("quiet"):
 			_, err = fmt.Fprintln(out, p.CID)
 		default:
-			err = table.add(p)
+			err = add(table, p)
 		}
 		return err
 	})

@@ -28,12 +28,33 @@ type pinTable struct {
 	columns      int                   // width of the terminal, or 0 to print one line for each pin
 	isInConflict func(pinset.Pin) bool // can be nil
 	rows         []pinRow
+	lists        map[string]bool // names of the lists that addItem has shown
 }
 
 type pinRow struct{ name, text string }
 
 func (t *pinTable) add(p pinset.Pin) error {
-	t.rows = append(t.rows, pinRow{p.Name, t.format(p)})
+	return t.addRow(pinRow{p.Name, t.format(p)})
+}
+
+// addItem is like add, but all pins of a list share one line, because a list is one item.
+func (t *pinTable) addItem(p pinset.Pin) error {
+	name, isInList := pinset.RoleList.NameOf(p.Owner)
+	switch {
+	case !isInList:
+		return t.add(p)
+	case t.lists[name]:
+		return nil
+	case t.lists == nil:
+		t.lists = map[string]bool{}
+	}
+
+	t.lists[name] = true
+	return t.addRow(pinRow{name, fmt.Sprintf("%-*s  %8s  a list of addresses\n", nameColumn, oneLine(name), "-")})
+}
+
+func (t *pinTable) addRow(row pinRow) error {
+	t.rows = append(t.rows, row)
 	if t.sorts && len(t.rows) > maxSortedPins {
 		t.sorts = false
 		fmt.Fprintln(t.notes, "this list is not sorted, because it is very long. To sort it anyway, add --sort name")

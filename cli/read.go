@@ -91,7 +91,7 @@ func listAllItems(c *cli.Context, running *client.Client) error {
 			return pinset.Invalid("--%s needs the name of an item", name).WithHint("list the items with: pinfold ls")
 		}
 	}
-	return pinList(c, running)
+	return pinList(c, running, (*pinTable).addItem)
 }
 
 func printLink(c *cli.Context, link api.Link) error {

@@ -89,7 +89,7 @@ func printCopyRules(c *cli.Context, list []rules.Listed) {
 		fmt.Fprintln(c.App.Writer, inCluster(c.App, "there are no rules; to add one: pinfold rule add --help"))
 		return
 	}
-	t := newTable(c, "RULE", "COPIES", "PINS", "SIZE", "CONDITIONS")
+	t := newTable(c, "RULE", "COPIES", "ITEMS", "SIZE", "CONDITIONS")
 	for _, l := range list {
 		t.Row(oneLine(l.ID), l.Rule.Replication().String(), fmt.Sprint(l.Pins), pinset.FormatSize(l.Bytes), oneLine(l.Rule.Conditions()))
 	}
