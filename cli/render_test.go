@@ -79,6 +79,8 @@ func TestWrapKeepsCommandsOnOneLine(t *testing.T) {
 		{text + " and `pinfold peers` too", text + " and\n    `pinfold peers` too"},
 		{text + " run: pinfold peers --wide", text + " run:\n    pinfold peers --wide"},
 		{"warning: pinfold waits, " + text, "warning: pinfold waits, " + text[:49] + "\n    " + text[50:]},
+		{"see: pinfold peers. Or: pinfold gc. Then wait", "see: pinfold peers\n    Or: pinfold gc\n    Then wait"},
+		{`see: pinfold status "Dr. No"`, `see: pinfold status "Dr. No"`},
 		{"first\n  second", "first\n    second"},
 	} {
 		if got := wrap(tc.in, 4); got != tc.want {

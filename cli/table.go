@@ -134,6 +134,7 @@ func (t *table) widths() (widths []int, last int) {
 
 // wrap breaks text into lines. Commands stay on one line, so that users can copy them.
 func wrap(text string, indent int) string {
+	text = sentenceAfterCommand.ReplaceAllString(text, "$1\n$2")
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		lines[i] = wrapLine(strings.TrimSpace(line), indent)
@@ -160,6 +161,10 @@ func wrapLine(line string, indent int) string {
 	}
 	return b.String()
 }
+
+// sentenceAfterCommand matches a command, its period, and the start of the next sentence. A command
+// has to end its line, or people paste the rest with it.
+var sentenceAfterCommand = regexp.MustCompile(`(: pinfold (?:"[^"]*"|'[^']*'|[^"',;(\n])+?)\. ([A-Z])`)
 
 // commandInText matches commands in backquotes, and those after a colon.
 var commandInText = regexp.MustCompile("`[^`]*`|: (pinfold|ipfs) ([^(,]|,[^ ])*$")
