@@ -284,7 +284,9 @@ func leave(c *cli.Context, running *client.Client) error {
 	}
 
 	return show(c, leaveReply{Left: true, Announced: announced, Ended: ended, Others: len(dir.Clusters()) > 0 && ended && c.String("api") == "", LeaveResult: result}, func(c *cli.Context, r leaveReply) {
-		printLeft(c.App.Writer, r, self.State == "left")
+		var text strings.Builder
+		printLeft(&text, r, self.State == "left")
+		fmt.Fprint(c.App.Writer, inCluster(c.App, text.String()))
 	})
 }
 

@@ -304,9 +304,10 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 		return err
 	}
 
-	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: pinfold peers evict %[2]s", newName, oldName)
+	evict := inCluster(c.App, "pinfold peers evict")
+	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: %[3]s %[4]s", newName, oldName, evict, pinset.Quote(oldName))
 	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
-		text = fmt.Sprintf("%s has taken the place of the former member. To ban the old key:\n  pinfold peers evict %s", newName, old)
+		text = fmt.Sprintf("%s has taken the place of the former member. To ban the old key:\n  %s %s", newName, evict, old)
 	}
 
 	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails

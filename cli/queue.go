@@ -103,7 +103,7 @@ func pauseCommand() *cli.Command {
 			if err := running.Pause(c.Context, d); err != nil {
 				return err
 			}
-			return printDone(c, done+"\nIt finishes those that are running.")
+			return printDone(c, inCluster(c.App, done)+"\nIt finishes those that are running.")
 		},
 	}
 }
@@ -281,6 +281,6 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 
 	t.Flush()
 	if more := q.Waiting + q.Delayed - len(q.Ready) - len(q.Later); more > 0 {
-		fmt.Fprintf(out, "and %d more: see `pinfold queue --limit N`\n", more)
+		fmt.Fprintf(out, "and %d more; --limit N shows them\n", more)
 	}
 }

@@ -92,7 +92,7 @@ func pinUnlisted(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return printResult(c, r, "pinned "+count(r.Items, "item")+unlistedPartial(r)+unlistedLeft(r))
+	return printResult(c, r, "pinned "+count(r.Items, "item")+inCluster(c.App, unlistedPartial(r)+unlistedLeft(r)))
 }
 
 func unlistedPartial(r unlisted.Result) string {
@@ -120,7 +120,7 @@ func deleteUnlisted(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return printResult(c, r, "deleted "+count(r.Items, "item")+unlistedLeft(r))
+	return printResult(c, r, "deleted "+count(r.Items, "item")+inCluster(c.App, unlistedLeft(r)))
 }
 
 // agreeToDelete asks the user. A script must name the items, or use --yes.
