@@ -94,7 +94,8 @@ func addReported(p *pinset.Peer, m about) {
 }
 
 // answerWait is how long Peers waits for the members. A frozen computer stays connected for a while.
-const answerWait = 750 * time.Millisecond
+// A member whose IPFS node hangs needs a second to say so.
+const answerWait = 1250 * time.Millisecond
 
 // Peers yields the state of all members, sorted by id. For a member that does not answer at once,
 // it yields what this peer knows.

@@ -32,7 +32,7 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 		r.Peers[4].Node.Stop()
 		began := time.Now()
 		got := clustertest.PeersOf(t, r.Peers[0])
-		if took := time.Since(began); took > time.Second || len(got) != 5 {
+		if took := time.Since(began); took > 2*time.Second || len(got) != 5 {
 			t.Errorf("%d peers after %s", len(got), took)
 		}
 

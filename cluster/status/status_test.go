@@ -468,7 +468,8 @@ func TestFrozenMemberIsAskedOnce(t *testing.T) {
 			}
 		}
 
-		if took := time.Since(began); took > members.RequestTimeout {
+		// Peers returns before its request times out, so the first list is the one that waits.
+		if took := time.Since(began); took > members.RequestTimeout+2*time.Second {
 			t.Errorf("took %s", took)
 		}
 		delete(r.Peers[0].Net.Faults, h)

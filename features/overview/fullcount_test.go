@@ -25,7 +25,7 @@ func (f *Figures) addSums(t *tally) {
 	f.Missing, f.NeedSpace = t.Missing, t.NeedSpace
 	f.Obstacles = map[string]int{}
 	for _, o := range t.Obstacles {
-		f.Obstacles[fmt.Sprint(o.Cause, " ", o.Name)] = o.Items
+		f.Obstacles[fmt.Sprint(o.Cause, " ", o.Reason, " ", o.Name)] = o.Items
 	}
 }
 
