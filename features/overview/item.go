@@ -117,9 +117,6 @@ func copiesOnline(s pinset.Summary, c circumstances) int {
 // missingCopy returns why a member that is online does not have an item.
 func missingCopy(h pinset.Holding, c circumstances) MissingCopy {
 	if c.diskAway[h.Peer] {
-		if !h.Reason.IsTrouble() { // the report is older than the item, but says this about all items
-			h.Reason = pinset.ReasonDiskAway
-		}
 		return MissingCopy{Cause: CauseDiskAway, Reason: h.Reason, Peer: h.Peer, Name: h.Name}
 	}
 	m := MissingCopy{Cause: CauseUnconfirmed, Reason: h.Reason, Peer: h.Peer, Name: h.Name, Since: h.Since, Error: h.Error, Progress: h.Progress}
