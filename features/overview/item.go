@@ -50,7 +50,7 @@ func newItem(s pinset.Summary, size uint64, c circumstances) Item {
 		case isPinned:
 			online++
 		case h.Assigned || h.Status == pinset.StatusPinning:
-			m := MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen}
+			m := c.offlineCopy(h.Peer, h.Name)
 			if !isOffline {
 				m = missingCopy(h, c)
 			}
@@ -112,6 +112,15 @@ func copiesOnline(s pinset.Summary, c circumstances) int {
 	}
 	whole := slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !slices.Contains(s.Split.Whole, h.Peer) })
 	return max(s.Split.Online, copies.CountWhole(copies.HoldersOf(s.Pins, whole, c.offline)).Online)
+}
+
+// offlineCopy returns the copy that an offline member lacks.
+func (c circumstances) offlineCopy(id peer.ID, name string) MissingCopy {
+	m := MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: c.offline[id]}
+	if c.diskAway[id] { // switching a computer off does not mend its disk
+		m.Cause = CauseDiskAway
+	}
+	return m
 }
 
 // missingCopy returns why a member that is online does not have an item.

@@ -78,10 +78,10 @@ func missingShares(a *pinset.SplitStatus, size uint64, c circumstances, fetches 
 	var held, all uint64
 	for _, m := range a.Members {
 		held, all = held+m.Held, all+m.Held+m.Missing
-		lastSeen, isOffline := c.offline[m.Peer]
+		_, isOffline := c.offline[m.Peer]
 		switch {
 		case m.Missing > 0 && isOffline:
-			causes[m.Peer] = MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: m.Peer, Name: m.Name, Since: lastSeen}
+			causes[m.Peer] = c.offlineCopy(m.Peer, m.Name)
 		case m.Missing > 0:
 			causes[m.Peer] = missingCopy(pinset.Holding{Peer: m.Peer, Name: m.Name, Local: pinset.Local{Reason: m.Reason}}, c)
 		case m.Refused > 0 && a.Short > 0:
