@@ -101,7 +101,7 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 			return s, nil
 		}
 		if time.Now().After(end) {
-			return s, pinset.Errorf(pinset.KindTimeout, "%s is stored, but has only %d of %d copies so far. The members continue in the background", summaryName(s), s.Copies, want).
+			return s, pinset.Errorf(pinset.KindTimeout, "%s is stored, but has only %d of %d copies so far%s. The members continue in the background", summaryName(s), s.Copies, want, missingCopies(s)).
 				WithHint("pinfold status %s", id)
 		}
 

@@ -105,3 +105,23 @@ func TestStatusSaysWhetherEverythingIsAllRight(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusIsNotCalmWhileTheNodeHangs(t *testing.T) {
+	answers := map[string]any{
+		"/overview":  overview.Overview{State: overview.SafetySafe, Items: 3, Fewest: 2, FewestOnline: 2},
+		"/id":        map[string]any{"ipfs": map[string]string{"error": "it took too long"}},
+		"/agreement": struct{}{},
+		"/health":    api.Health{OK: true},
+	}
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if answer, ok := answers[r.URL.Path]; ok {
+			_ = json.NewEncoder(w).Encode(answer)
+		}
+	}))
+	defer srv.Close()
+
+	var out strings.Builder
+	Run(t.Context(), []string{"pinfold", "--api", srv.URL, "status"}, Streams{Out: &out, Err: &out})
+	contains(t, "status", out.String(), "needs your attention")
+	contains(t, "status", out.String(), "it took too long")
+}

@@ -59,6 +59,7 @@ func printScreen(c *cli.Context, running *client.Client) (err error) {
 		s.peers = append(s.peers, p)
 	}
 
+	s.noteSilentNode()
 	s.volunteers = volunteerSums(c, running)
 	if s.self.State == "draining" {
 		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading
@@ -68,6 +69,13 @@ func printScreen(c *cli.Context, running *client.Client) (err error) {
 
 	_, err = fmt.Fprint(c.App.Writer, s.String())
 	return err
+}
+
+// noteSilentNode adds a warning if the IPFS node has just failed to answer. The peer's own finding comes later.
+func (s *screen) noteSilentNode() {
+	if s.ok && s.self.IPFS.Error != "" {
+		s.findings = append(s.findings, health.Finding{Severity: health.Warning, Title: "the IPFS node has not answered", Detail: s.self.IPFS.Error})
+	}
 }
 
 // String returns the verdict and the members, and between them as many entries as fit.

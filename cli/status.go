@@ -423,6 +423,11 @@ func copyProgress(s pinset.Summary) string {
 	if s.Remnant != nil {
 		out = describeRemnant(s.Remnant)
 	}
+	return out + missingCopies(s)
+}
+
+// missingCopies says why each assigned member lacks its copy, as the end of a sentence.
+func missingCopies(s pinset.Summary) (out string) {
 	for _, h := range s.Holdings {
 		if h.Assigned && h.Status != pinset.StatusPinned {
 			out += fmt.Sprintf("; %s: %s", h.Name, cmp.Or(holdingNote(h, time.Now()), holdingStatus(h)))

@@ -140,6 +140,8 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		}
 		if o.Left > 0 {
 			a.Text += "About " + left(o.Left) + "."
+		} else if len(o.Obstacles) > 0 {
+			a.Text += reasonAndCure(o.Obstacles[0].MissingCopy)
 		}
 	case overview.VerdictNotFound:
 		a.State, a.Icon = overview.SafetyBusy, "clock"
