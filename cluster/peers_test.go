@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -66,6 +68,28 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 		}
 
 		time.Sleep(members.RequestTimeout + time.Second) // the request to the member that hangs has gone on
+	})
+}
+
+func TestViewsDoNotWaitForAFrozenMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		me, k := r.Peers[0], memberstest.CID(1)
+		me.SetSplitPins(me.Reporter)
+		me.MustPin(pinset.Pin{CID: k})
+		me.Net.Set(1, memberstest.Hang)
+		me.Net.Said = map[int]pinset.PeerState{1: {Connected: true, LastSeen: time.Now()}}
+		time.Sleep(5 * time.Minute)
+
+		began := time.Now()
+		memberstest.Value(me.Status(t.Context(), k, false))
+		ctx := browse.Mark(t.Context(), browse.Items)
+		if _, err := me.Stat(ctx, "/ipfs/"+k.String()); !errors.Is(err, pinset.ErrMissing) {
+			t.Errorf("a listing: %v", err)
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the views took %s", took)
+		}
 	})
 }
 

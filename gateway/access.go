@@ -16,6 +16,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -96,7 +97,12 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 		}
 		v.tree.isOff = asksForRawBlock(r)
 		defer v.tree.end()
-		next.ServeHTTP(v, r.WithContext(context.WithValue(r.Context(), visitKey{}, v)))
+
+		ctx := context.WithValue(r.Context(), visitKey{}, v)
+		if strings.HasSuffix(r.URL.Path, "/") && r.URL.RawQuery == "" { // a folder's page, and no download
+			ctx = browse.Mark(ctx, browse.Files)
+		}
+		next.ServeHTTP(v, r.WithContext(ctx))
 	})
 }
 

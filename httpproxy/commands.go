@@ -142,7 +142,7 @@ func (s *Server) commandTable() map[string]*command {
 	}
 
 	for _, c := range slices.Concat(nodeCommands(), kuboCommands()) {
-		if readsData(c.name) {
+		if readsData(c.name) || c.name == "files/stat" {
 			c.own = c.run
 		}
 		switch {

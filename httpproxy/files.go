@@ -67,6 +67,14 @@ func checkMFSPath(path string) error {
 
 // lookUpSource is like lookUp, but the path can also begin with /ipns/.
 func (c *call) lookUpSource(path string) (ipld.Node, error) {
+	if c.remote != nil {
+		nd, err := folders.Resolve(c.ctx, c.remote, path)
+		if pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing) {
+			err = os.ErrNotExist // as in lookUp
+		}
+		return nd, err
+	}
+
 	if strings.HasPrefix(path, "/ipns/") {
 		k, err := c.resolve(path)
 		if err != nil {

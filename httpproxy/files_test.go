@@ -1,13 +1,21 @@
 package httpproxy
 
 import (
+	"context"
+	"errors"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
 	dagtest "github.com/ipfs/boxo/ipld/merkledag/test"
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/boxo/mfs"
+	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/browse"
+	folders "github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestWriteFailsIfFileChanged(t *testing.T) {
@@ -35,5 +43,34 @@ func TestWriteFailsIfFileChanged(t *testing.T) {
 	}
 	if _, err := write(root, first, second); err != nil {
 		t.Errorf("after no other change: %v", err)
+	}
+}
+
+// deadCluster has items of which no copy is online.
+type deadCluster struct{ *northCluster }
+
+func (deadCluster) RemoteReader(ctx context.Context, _ string) ipld.DAGService {
+	if browse.In(ctx) == browse.Nothing {
+		return nil
+	}
+	return folders.NewReader(1, func(context.Context, cid.Cid) ([]byte, error) {
+		return nil, pinset.NotFound("%w", pinset.ErrMissing)
+	})
+}
+
+func TestStatOfAnItemIsAListing(t *testing.T) {
+	n := new(northCluster)
+	s := n.server()
+	s.deps.Cluster = deadCluster{n}
+	item := "/ipfs/" + merkledag.NodeWithData([]byte("dead")).Cid().String()
+
+	for query, isForKubo := range map[string]bool{item: false, item + "&with-local=true": true, "/own": true} {
+		c := &call{s: s, ctx: t.Context(), cmd: s.commands["files/stat"], request: httptest.NewRequest("POST", "/?arg="+query, nil)}
+		if err := c.parse(nil); err != nil || c.cmd.forwarded != isForKubo {
+			t.Fatalf("%s: forwarded is %v, %v", query, c.cmd.forwarded, err)
+		}
+		if !isForKubo && !errors.Is(c.cmd.run(c), pinset.ErrMissing) {
+			t.Errorf("%s is not reported as missing", query)
+		}
 	}
 }

@@ -53,6 +53,11 @@ func (c *call) chooseSource(query url.Values) error {
 		return nil
 	}
 
+	isStat := c.cmd.name == "files/stat"
+	if isStat && (c.grant.Link || isSet("with-local") || !strings.HasPrefix(c.mfsPath(0), "/ipfs/")) {
+		return nil // the question is about the node itself
+	}
+
 	args := slices.Concat(c.args, c.peekStdin())
 	for i, arg := range args {
 		if !strings.HasPrefix(arg, "/ipns/") {
@@ -77,7 +82,7 @@ func (c *call) chooseSource(query url.Values) error {
 	}
 
 	ctx := c.ctx
-	if c.cmd.name == "ls" {
+	if c.cmd.name == "ls" || isStat {
 		ctx = browse.Mark(ctx, browse.Files)
 	}
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -263,6 +264,10 @@ func (b *Blocks) search(ctx context.Context, root cid.Cid, w wanted, sender *ato
 	defer cancel()
 
 	rest := b.members.Connected()
+	if browse.In(ctx) != browse.Nothing {
+		rest = b.members.Answering()
+	}
+
 	answers, waiting := make(chan answer, len(rest)), 0
 	start := func(id peer.ID) {
 		delete(rest, id)

@@ -117,7 +117,7 @@ func (ft *Fetcher) listingSkips(ctx context.Context, root cid.Cid) bool {
 		return false
 	}
 
-	connected := ft.members.Connected()
+	connected := ft.members.Answering()
 	if len(connected) == 0 && len(ft.members.IDs()) > 1 && ft.members.Starting() {
 		return false // this peer does not know yet who is online
 	}

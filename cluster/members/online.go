@@ -25,6 +25,23 @@ func (ms *Members) Connected() map[peer.ID]bool {
 	return out
 }
 
+// Answering is like Connected, without the members that have fallen silent. A frozen computer stays
+// connected for a while after it counts as offline, and no view should wait for it.
+func (ms *Members) Answering() map[peer.ID]bool {
+	out := ms.Connected()
+	limit := ms.Now().Add(-ms.cfg.OnlineTimeout)
+	if ms.presence.awakeSince().After(limit) { // this peer has not listened for long enough
+		return out
+	}
+
+	for id, s := range ms.States() {
+		if !s.LastSeen.IsZero() && s.LastSeen.Before(limit) {
+			delete(out, id)
+		}
+	}
+	return out
+}
+
 // IsMember reports whether a peer is a member now.
 func (ms *Members) IsMember(id peer.ID) bool { return ms.state.Authority().IsMember(id) }
 

@@ -91,24 +91,29 @@ func Ask[In, Out any](ctx context.Context, ms *Members, id peer.ID, kind ask.Kin
 
 // AskConnected asks all connected members, and returns the answers of those that answer.
 func AskConnected[In, Out any](ctx context.Context, ms *Members, kind ask.Kind[In, Out], args In) map[peer.ID]Out {
-	return askEach(ms, kind, func(id peer.ID) (Out, error) { return Ask(ctx, ms, id, kind, args) })
+	return askEach(ms, ms.Connected(), kind, func(id peer.ID) (Out, error) { return Ask(ctx, ms, id, kind, args) })
+}
+
+// AskAnswering is like AskConnected, for a view that somebody waits for; see Members.Answering.
+func AskAnswering[In, Out any](ctx context.Context, ms *Members, kind ask.Kind[In, Out], args In) map[peer.ID]Out {
+	return askEach(ms, ms.Answering(), kind, func(id peer.ID) (Out, error) { return Ask(ctx, ms, id, kind, args) })
 }
 
 // AskConnectedSlow is like AskConnected, for a request that the members pass on to their IPFS nodes.
 func AskConnectedSlow[In, Out any](ctx context.Context, ms *Members, kind ask.Kind[In, Out], args In) map[peer.ID]Out {
-	return askEach(ms, kind, func(id peer.ID) (Out, error) {
+	return askEach(ms, ms.Connected(), kind, func(id peer.ID) (Out, error) {
 		ctx, cancel := context.WithTimeout(ctx, TaskTimeout)
 		defer cancel()
 		return AskSlow(ctx, ms, id, kind, args)
 	})
 }
 
-func askEach[In, Out any](ms *Members, kind ask.Kind[In, Out], askOne func(peer.ID) (Out, error)) map[peer.ID]Out {
+func askEach[In, Out any](ms *Members, ids map[peer.ID]bool, kind ask.Kind[In, Out], askOne func(peer.ID) (Out, error)) map[peer.ID]Out {
 	var mu sync.Mutex
 	answers := map[peer.ID]Out{}
 	g := new(errgroup.Group)
 	g.SetLimit(RequestLimit)
-	for id := range ms.Connected() {
+	for id := range ids {
 		g.Go(func() error {
 			f, err := askOne(id)
 			if err != nil {

@@ -48,7 +48,7 @@ const askAllLimit = 48
 // last status report. If w is not nil, holdings does not ask members that have already
 // reported the status.
 func (rp *Reporter) holdings(ctx context.Context, k cid.Cid, a copies.Assignment, w *watch) []pinset.Holding {
-	connected := rp.members.Connected()
+	connected := rp.members.Answering()
 	ids := slices.Clone(a.Holders)
 	for _, id := range rp.members.IDs() {
 		mayHaveIt := len(connected) <= askAllLimit || slices.Contains(rp.reports.Temporary(k), id)

@@ -86,7 +86,7 @@ func (rp *Reporter) memberLists(ctx context.Context, local bool) []memberList {
 	none := copies.Assignment{}
 	lists := []memberList{{stream.Start(rp.tracker.All(ctx)), rp.self, rp.newHolding(none, rp.self)}}
 	if !local {
-		for id := range rp.members.Connected() {
+		for id := range rp.members.Answering() {
 			lists = append(lists, memberList{stream.Start(rp.listOf(ctx, id)), id, rp.newHolding(none, id)})
 		}
 	}

@@ -48,7 +48,7 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 	until, inTrash := map[cid.Cid]int64{}, map[peer.ID]bool{}
 	loose := map[cid.Cid]bool{} // parts that a member has only as garbage
 	for group := range slices.Chunk(listed, ask.BatchStatuses) {
-		answers := members.AskConnected(ctx, h.members, trashRequest, cidsOf(group))
+		answers := members.AskAnswering(ctx, h.members, trashRequest, cidsOf(group))
 		answers[h.self], _ = h.answerTrash(ctx, h.self, cidsOf(group)) // after an error, this peer counts as having none
 		for id, found := range answers {
 			for i, t := range found[:min(len(found), len(group))] {

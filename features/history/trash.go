@@ -117,7 +117,7 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 		items.CIDs = append(items.CIDs, r.Pin.CID)
 	}
 
-	answers := members.AskConnected(ctx, h.members, trashRequest, items)
+	answers := members.AskAnswering(ctx, h.members, trashRequest, items)
 	answers[h.self], _ = h.answerTrash(ctx, h.self, items) // after an error, this peer counts as not asked
 	for _, id := range h.members.IDs() {
 		for i := range batch {

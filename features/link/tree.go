@@ -53,7 +53,7 @@ func (lk *Linker) clustersBelow(ctx context.Context, passed []string) [][]pinset
 	}
 
 	add(lk.belowSelf(ctx, passed))
-	for _, below := range members.AskConnected(ctx, lk.members, belowRequest, belowArgs{passed}) {
+	for _, below := range members.AskAnswering(ctx, lk.members, belowRequest, belowArgs{passed}) {
 		add(below)
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b []pinset.TreeCluster) int { return cmp.Compare(a[0].Name, b[0].Name) })

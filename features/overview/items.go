@@ -386,7 +386,7 @@ func (sv *Surveyor) answerFetches(ctx context.Context, _ peer.ID, _ ask.None) (a
 
 func (sv *Surveyor) askFetches(ctx context.Context) memberFetches {
 	own, err := sv.tracker.Fetches(ctx, ask.BatchStatuses)
-	answers := members.AskConnected(ctx, sv.members, fetchesRequest, ask.None{}) // if a member does not answer, callers use its status report
+	answers := members.AskAnswering(ctx, sv.members, fetchesRequest, ask.None{}) // if a member does not answer, callers use its status report
 	if err == nil {
 		answers[sv.self] = own
 	}
