@@ -24,13 +24,17 @@ func openFiles(p *testnet.Peer) (names []string) {
 	return names
 }
 
-// countTables returns how many of the open files are tables of a database. A table that was deleted
-// or is open twice would be a leak, so it is not counted.
-func countTables(names []string) (n int) {
-	for _, name := range slices.Compact(slices.Clone(names)) {
-		if strings.HasSuffix(name, ".sst") {
-			n++
+// countKinds counts the result of openFiles. It leaves out the tables of the databases, which grow
+// with the history. A table that was deleted or is open twice would be a leak, so it counts.
+func countKinds(names []string) (files, sockets float64) {
+	for i, name := range names {
+		isRepeated := i > 0 && name == names[i-1]
+		switch {
+		case strings.HasPrefix(name, "socket:"):
+			sockets++
+		case isRepeated || !strings.HasSuffix(name, ".sst"):
+			files++
 		}
 	}
-	return n
+	return files, sockets
 }

@@ -31,14 +31,19 @@ type quantity struct {
 var quantities = []quantity{
 	{"pins", "pinfold_pins", "pins", 1, nil},
 	{"goroutines", "go_goroutines", "goroutines", 1, noTrend},
-	{"descriptors", "descriptors", "file descriptors without tables", 1, noTrend},
-	{"all descriptors", "process_open_fds", "all file descriptors", 1, oneFifth},
+	{"files", "files", "open files", 1, noTrend},
+	{"sockets", "sockets", "sockets", 1, twoForEachMember},
 	{"heap", "go_gc_heap_live_bytes", "live heap, MB", 1e6, oneFifth},
 	{"resident", "process_resident_memory_bytes", "resident memory, MB", 1e6, oneFifth},
 }
 
 // noTrend allows for the few connections and requests that happen to be open.
 func noTrend(from float64) float64 { return max(3, from/20) }
+
+// twoForEachMember allows for what a fault can leave behind, once for each other member: the listener
+// of a tunnel, and a second connection if both sides have dialled at once. That is less than one
+// socket for each cut or restart between the two rounds.
+func twoForEachMember(float64) float64 { return 2 * float64(len(peers)-1) }
 
 func oneFifth(from float64) float64 { return from / 5 }
 
@@ -65,7 +70,7 @@ func (r *run) sample(ctx context.Context) {
 			if err != nil {
 				continue // the peer is stopped; report checks that enough samples exist
 			}
-			values["descriptors"] = values["process_open_fds"] - float64(countTables(openFiles(p)))
+			values["files"], values["sockets"] = countKinds(openFiles(p))
 
 			line := fmt.Sprintf("%.0f,%s", r.clock().Seconds(), p.Name)
 			for _, q := range quantities {
