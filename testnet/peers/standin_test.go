@@ -130,7 +130,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if s.CID == short.CID && strings.Count(s.Reason, "refuses a temporary copy: this member reports") == 3 {
+				if s.CID == short.CID && strings.Count(s.Reason, "refuses a temporary copy: this member has too little of the lent space") == 3 {
 					return nil
 				}
 			}
