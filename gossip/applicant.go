@@ -162,8 +162,7 @@ func (ap *applicant) ask(ctx context.Context, name string, p peer.AddrInfo) host
 	defer cancel()
 	a := hostAnswer{host: name, id: p.ID}
 
-	clearBackoff(ap.host, p.ID)
-	if err := ap.host.Connect(ctx, p); err != nil {
+	if err := connectNow(ctx, ap.host, p); err != nil {
 		a.err = errors.New(describeDialError(err))
 		return a
 	}
@@ -209,7 +208,10 @@ func (ap *applicant) searchPublicNetwork(ctx context.Context) {
 		}
 
 		for _, p := range members {
+			began := time.Now()
 			a := ap.ask(ctx, "a member in the public IPFS network", p)
+			ap.cfg.Log.Debug("asked a member in the public IPFS network", "peer", p.ID, "took", time.Since(began), "err", a.err)
+
 			if a.invite != "" || a.state == identity.SecretClosed {
 				ap.published.Store(&a)
 			}

@@ -114,6 +114,20 @@ func (n *Network) noteRelayAddrs(addrs []ma.Multiaddr) {
 	}
 }
 
+// connectNow connects to a peer, also right after a failure. libp2p would learn the addresses of
+// the peer's relays one by one, and wait five seconds for each that does not work from here, such as
+// those for IPv6. So it gets them all at once.
+func connectNow(ctx context.Context, h host.Host, p peer.AddrInfo) error {
+	for _, a := range relayAddrs([]peer.AddrInfo{p}) {
+		if addr, relay := peer.SplitAddr(a); relay != "" && len(addr) > 0 {
+			h.Peerstore().AddAddr(relay, addr, peerstore.TempAddrTTL)
+		}
+	}
+
+	clearBackoff(h, p.ID)
+	return h.Connect(ctx, p)
+}
+
 // clearBackoff makes libp2p dial p at once, even if it has just failed to reach p.
 func clearBackoff(h host.Host, p peer.ID) {
 	if s, ok := h.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {

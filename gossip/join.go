@@ -287,8 +287,7 @@ func (j *joiner) fail(ctx context.Context, err error) {
 func (j *joiner) ask(ctx context.Context, p peer.AddrInfo) (err error) {
 	dial, cancel := context.WithTimeout(ctx, inviteTimeout)
 	defer cancel()
-	clearBackoff(j.host, p.ID)
-	if err := j.host.Connect(dial, p); err != nil {
+	if err := connectNow(dial, j.host, p); err != nil {
 		return fmt.Errorf("%w to %s: %s", errNoConnection, p.ID, describeDialError(err))
 	}
 

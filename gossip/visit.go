@@ -119,8 +119,7 @@ func (n *Network) Visit(ctx context.Context, to peer.ID, contact []string, proto
 // ctx ends, because that can happen when visits follow each other closely.
 func (n *Network) openVisit(ctx context.Context, to peer.AddrInfo, proto protocol.ID) (network.Stream, error) {
 	for pause := time.Second; ; pause *= 2 {
-		clearBackoff(n.host, to.ID)
-		if err := n.host.Connect(ctx, to); err != nil {
+		if err := connectNow(ctx, n.host, to); err != nil {
 			return nil, errors.New(describeDialError(err))
 		}
 
