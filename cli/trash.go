@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/overview"
@@ -69,11 +70,19 @@ func listTrash(c *cli.Context, running *client.Client) error {
 	switch {
 	case err != nil || c.Bool("json"), n == 0 && lowered:
 	case n == 0:
-		_, err = fmt.Fprintln(c.App.Writer, "the trash is empty")
+		_, err = fmt.Fprintln(c.App.Writer, emptyTrashText(c, running))
 	default:
 		_, err = fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "item"))))
 	}
 	return err
+}
+
+// emptyTrashText does not speak for members that are offline.
+func emptyTrashText(c *cli.Context, running *client.Client) string {
+	if a, err := client.Get(c.Context, running, members.GetAgreement); err == nil && len(a.Offline) > 0 {
+		return inCluster(c.App, "the trash is empty on the members that are online. For all removed items: pinfold pin ls --removed")
+	}
+	return "the trash is empty"
 }
 
 // printLoweredPolicy mentions the copies that a change of the policy has put into the trash, and
