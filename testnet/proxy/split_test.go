@@ -57,9 +57,9 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	}
 
 	for want, args := range map[string][]string{
-		"100 % has 2":                     {"status", "films"},
-		"every file of films has enough":  {"status", "--files", "films"},
-		"bafy":                            {"pin", "ls", "--parts", "films"},
+		"100 % has 2":                      {"status", "films"},
+		"every file of films has enough":   {"status", "--files", "films"},
+		"bafy":                             {"pin", "ls", "--parts", "films"},
 		"every member still has the items": {"audit"},
 	} {
 		if out := b.must(args...); !strings.Contains(out, want) {
