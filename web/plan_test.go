@@ -31,7 +31,7 @@ func TestPlanOfAnArchiveThatIsNotSafe(t *testing.T) {
 	a.goOffline("attic", time.Now().Add(-50*time.Hour))
 	b := open(t, a, "/web/plan?who=new", desktop)
 	b.sees("Nothing would get worse")
-	b.sees("need another copy now")
+	b.sees("are short of copies now")
 	b.picture("plan-not-safe")
 }
 
