@@ -20,7 +20,7 @@ import (
 
 const (
 	checkInProtocol protocol.ID = "/pinfold/volunteer/1"
-	checkInKind                 = "check-in" // see identity.Seal
+	checkInKind     string      = "check-in" // see identity.Seal
 
 	maxNickname = 40 // in characters
 )
