@@ -175,7 +175,7 @@ func (r *run) changeFolders(ctx context.Context) {
 			return err
 		}))
 		if i%4 == 3 {
-			_, err := r.pinfold(r.anyPeer(), "gc")
+			_, err := r.pinfold(r.net.Peers[i/4%len(peers)], "gc") // in turn, because a Kubo that is left out fills up
 			r.count("gc", err)
 		}
 	}
