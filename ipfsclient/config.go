@@ -133,6 +133,10 @@ func parseAuth(auth string) (string, error) {
 	return "", pinset.Invalid("ipfs auth: want bearer:TOKEN or basic:USER:PASSWORD")
 }
 
+// idleTimeout is how long an unused connection to Kubo stays open. A burst of work opens dozens,
+// each with its buffers in both programs, and a new one costs little.
+const idleTimeout = 3 * time.Second
+
 // transport returns the HTTP transport for requests to the IPFS node. It ignores the
 // proxy settings in the environment, which are meant for the Internet.
 func transport(cfg Config, at endpoint) *http.Transport {
@@ -159,7 +163,7 @@ func transport(cfg Config, at endpoint) *http.Transport {
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 64,
 		WriteBufferSize:     64 << 10, // size of the write buffer in bytes; large, because that makes uploads faster
-		IdleConnTimeout:     90 * time.Second,
+		IdleConnTimeout:     idleTimeout,
 	}
 }
 
