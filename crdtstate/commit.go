@@ -26,6 +26,9 @@ func SizeOp(c cid.Cid, bytes uint64) pinset.Op {
 	return pinset.Op{Key: blocklog.SizeKey(c), Value: blocklog.EncodeSize(bytes)}
 }
 
+// SizeOp is the function SizeOp, for callers that know the state only by an interface.
+func (*State) SizeOp(c cid.Cid, bytes uint64) pinset.Op { return SizeOp(c, bytes) }
+
 // MaxOps is the maximum number of changes in one call of Commit.
 const MaxOps = 500
 

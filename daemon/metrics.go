@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/metrics"
@@ -113,5 +111,3 @@ func (t *timedState) Commit(ctx context.Context, ops ...pinset.Op) (pinset.Chang
 	}
 	return receipt, err
 }
-
-func (t *timedState) SizeOp(c cid.Cid, bytes uint64) pinset.Op { return crdtstate.SizeOp(c, bytes) }

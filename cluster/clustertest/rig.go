@@ -1,5 +1,8 @@
-// Package clustertest runs the core and the features of several peers in one process, with a
-// fake state, network and trackers. Tests of the packages below cluster use it.
+// Package clustertest runs the core of several peers in one process, with a fake state, network
+// and trackers. Tests of the packages below cluster and features use it.
+//
+// Of the features, it has only those whose health checks other tests read. Go compiles this package
+// again for the tests of each package that it imports, so other features are built by their tests.
 package clustertest
 
 import (
@@ -22,15 +25,11 @@ import (
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/cluster/status"
-	"github.com/pinfold/pinfold/crdtstate"
-	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
-	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/features/events"
 	"github.com/pinfold/pinfold/features/history"
-	"github.com/pinfold/pinfold/features/link"
 	"github.com/pinfold/pinfold/features/overview"
-	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -52,9 +51,6 @@ type Peer struct {
 	*overview.Surveyor
 	*events.Log
 	*history.History
-	*audit.Auditor
-	*plan.Planner
-	*link.Linker
 
 	Tracker  *Tracker
 	Findings []health.Finding // problems of other parts, which Health includes
@@ -92,7 +88,7 @@ func (r *Rig) complete(member *memberstest.Peer) *Peer {
 
 // OnState returns a peer with a real replicated state, which is that of the founder. All other
 // members seem to be connected, and cannot be asked. The fields State and Net are nil.
-func OnState(ids *crdtstatetest.Cluster, state *crdtstate.State) *Peer {
+func OnState[F anyFeed](ids *identitytest.Cluster, state realState[F]) *Peer {
 	p := &Peer{
 		Peer:    &memberstest.Peer{Node: new(ipfsclienttest.World).Node(), Store: dssync.MutexWrap(ds.NewMapDatastore()), Clock: time.Now},
 		Tracker: &Tracker{Items: map[string]pinset.Local{}},
@@ -102,14 +98,16 @@ func OnState(ids *crdtstatetest.Cluster, state *crdtstate.State) *Peer {
 		net.states = append(net.states, pinset.PeerState{ID: key.ID(), Connected: true})
 	}
 
-	p.Build(ids.Keys[0], ids.RendezvousKey, sizedState{state}, net)
-	p.build(ids.Keys[0], sizedState{state}, net, func() anyFeed { return state.Subscribe() })
+	p.Build(ids.Keys[0], ids.RendezvousKey, state, net)
+	p.build(ids.Keys[0], state, net, func() anyFeed { return state.Subscribe() })
 	return p
 }
 
-type sizedState struct{ *crdtstate.State }
-
-func (sizedState) SizeOp(c cid.Cid, bytes uint64) pinset.Op { return crdtstate.SizeOp(c, bytes) }
+// realState is a *crdtstate.State. Naming that would link both databases into each test program.
+type realState[F anyFeed] interface {
+	anyState
+	Subscribe() F
+}
 
 type connectedNetwork struct {
 	anyNetwork
@@ -142,7 +140,6 @@ type anyState interface {
 	cluster.State
 	overview.State
 	history.State
-	audit.State
 }
 
 type anyFeed interface {
@@ -155,7 +152,6 @@ type anyNetwork interface {
 	fetch.Network
 	status.Network
 	cluster.Network
-	link.Network
 }
 
 // build creates the parts that stand on the members, in the same way as package daemon.
@@ -174,12 +170,6 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
 	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
-	p.Auditor = audit.New(p.Members, audit.Config{Key: key, State: state, Blocks: p.Fetcher.Blocks(), SplitPins: p.Reporter, OwnNode: p.Fetcher.OwnNode, Condition: p.Tracker.Condition})
-	p.Planner = plan.New(p.Members, state, p.Cluster)
-	p.Linker = link.New(p.Members, link.Config{
-		State: state, Network: net, Items: p.Surveyor, Capacity: p.Capacity,
-		Used: func(context.Context) *link.UsedCluster { return nil }, Below: func(context.Context, []string) []pinset.TreeCluster { return nil },
-	})
 }
 
 // Run runs the background tasks of all parts until ctx ends or one of them fails.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/internal/cbor"
@@ -32,14 +31,14 @@ func accountOf(t *testing.T, a audit.Audit, id peer.ID) audit.AuditedPeer {
 // The member loses a pin and fetches it again. The auditing peer restarts in between.
 func TestAuditListsLostPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 3)
+		r := newRig(t, 3)
 		everywhere := pinset.Replication{Min: 3, Max: 3}
 		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "kept", Size: 100, Replication: everywhere})
 		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(2), Name: "lost", Owner: "bob", Replication: everywhere})
 		liar := r.IDs.ID(1)
 		run := func() (audit.Audit, audit.AuditedPeer) {
 			t.Helper()
-			a, err := r.Peers[0].Audit(t.Context(), 30*24*time.Hour, 0)
+			a, err := r.auditors[0].Audit(t.Context(), 30*24*time.Hour, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -63,7 +62,7 @@ func TestAuditListsLostPins(t *testing.T) {
 		time.Sleep(time.Hour)
 		r.Peers[1].Tracker.Holding.Items++ // it goes on speaking
 		memberstest.Must(t, 0, r.Peers[1].Publish(t.Context()))
-		r.Open(0, r.Peers[0].Store) // restart the auditing peer
+		r.auditors[0] = auditorOf(r.Open(0, r.Peers[0].Store)) // restart the auditing peer
 		a, m := run()
 		if m.Lost != 1 || m.Held != 1 || m.Promised != 2 || a.Broken != 1 || len(a.Lost) != 1 || m.Reports != 4 || len(m.Contradictions) != 0 || !m.Online {
 			t.Fatalf("%+v, %+v", a, m)
@@ -87,7 +86,7 @@ func TestAuditListsLostPins(t *testing.T) {
 }
 
 func TestAuditFindsContradictingStatusReports(t *testing.T) {
-	r := clustertest.New(t, 3)
+	r := newRig(t, 3)
 	forger := func(seq, items uint64, prev []byte) []byte {
 		s := copies.StatusReport{Seq: seq, Items: items, View: r.Peers[0].View().Digest(), At: time.Now(), Vector: pinset.Vector{}}
 		if prev != nil {
@@ -104,7 +103,7 @@ func TestAuditFindsContradictingStatusReports(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		a, err := r.Peers[i].Audit(t.Context(), time.Hour, 0)
+		a, err := r.auditors[i].Audit(t.Context(), time.Hour, 0)
 		memberstest.Must(t, a, err)
 		return accountOf(t, a, r.IDs.ID(1))
 	}
@@ -134,7 +133,7 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		has    []int
-		do     func(r *clustertest.Rig)
+		do     func(r *rig)
 		met    bool
 		away   bool
 		broken bool
@@ -143,21 +142,21 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 		{"it has it", []int{0, 1}, nil, true, false, false, ""},
 		{"it has nothing of it", []int{0}, nil, false, false, true, "does not have block"},
 		{"only it has the data", []int{1}, nil, true, false, false, ""},
-		{"it sends another block", []int{0, 1}, func(r *clustertest.Rig) {
+		{"it sends another block", []int{0, 1}, func(r *rig) {
 			r.Peers[0].Net.Set(1, replacedBy([]byte("else")))
 		}, false, false, true, "does not have block"},
-		{"it is away", []int{0, 1}, func(r *clustertest.Rig) { r.Split(1) }, false, true, false, "not connected"},
-		{"it breaks off", []int{0, 1}, func(r *clustertest.Rig) { r.Peers[0].Net.Set(1, memberstest.TornAfter(0)) }, false, true, false, "broke off"},
+		{"it is away", []int{0, 1}, func(r *rig) { r.Split(1) }, false, true, false, "not connected"},
+		{"it breaks off", []int{0, 1}, func(r *rig) { r.Peers[0].Net.Set(1, memberstest.TornAfter(0)) }, false, true, false, "broke off"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := clustertest.New(t, 3)
+			r := newRig(t, 3)
 			r.AddFile(tc.has...)
 			r.Peers[1].Says()
 			if tc.do != nil {
 				tc.do(r)
 			}
 
-			a, err := r.Peers[0].Audit(t.Context(), 1, 5)
+			a, err := r.auditors[0].Audit(t.Context(), 1, 5)
 			memberstest.Must(t, a, err)
 			if len(a.Tests) != 1 { // peer 2 has made no status report, and peer 0 does not challenge itself
 				t.Fatalf("%+v", a.Tests)
@@ -176,14 +175,14 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 
 // A member is not blamed if it has reported in the meantime that it lost the data.
 func TestChallengeAcceptsChangedStatusReport(t *testing.T) {
-	r := clustertest.New(t, 3)
+	r := newRig(t, 3)
 	p := r.AddFile(0)
 	r.Peers[1].Says()
 	r.Peers[0].Net.Set(1, func(_ context.Context, frames iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
 		r.Peers[1].Says(p.CID)
 		return frames
 	})
-	a, err := r.Peers[0].Audit(t.Context(), 1, 1)
+	a, err := r.auditors[0].Audit(t.Context(), 1, 1)
 	memberstest.Must(t, a, err)
 	if len(a.Tests) != 1 || !a.Tests[0].Inconclusive || a.Broken != 0 {
 		t.Errorf("%+v", a)
@@ -193,7 +192,7 @@ func TestChallengeAcceptsChangedStatusReport(t *testing.T) {
 // A member keeps reporting a copy that it cannot send. The copy counts again when it can.
 func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 3)
+		r := newRig(t, 3)
 		p, me := r.AddFile(0, 1), r.Peers[0]
 		r.Peers[1].Says()
 		want := func(when string, copies, findings int) {
@@ -202,8 +201,8 @@ func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 			memberstest.Must(t, reported, err)
 			asked, err := me.Status(t.Context(), p.CID, false)
 			memberstest.Must(t, asked, err)
-			if reported.Copies != copies || asked.Copies != copies || len(me.Auditor.Health()) != findings {
-				t.Errorf("%s: %d copies by reports, %d by answers, %+v", when, reported.Copies, asked.Copies, me.Auditor.Health())
+			if reported.Copies != copies || asked.Copies != copies || len(r.auditors[0].Health()) != findings {
+				t.Errorf("%s: %d copies by reports, %d by answers, %+v", when, reported.Copies, asked.Copies, r.auditors[0].Health())
 			}
 		}
 
@@ -211,13 +210,13 @@ func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 		want("before", 1, 0)
 		me.Net.Set(1, replacedBy([]byte("else")))
 		ctx, cancel := context.WithCancel(t.Context())
-		go func() { _ = me.Auditor.Run(ctx) }()
+		go func() { _ = r.auditors[0].Run(ctx) }()
 		time.Sleep(4 * time.Hour)
 		cancel()
 		synctest.Wait()
 		me.Net.Set(1, nil)
 		want("after the hourly challenges", 0, 1)
-		go func() { _ = me.Auditor.Run(t.Context()) }()
+		go func() { _ = r.auditors[0].Run(t.Context()) }()
 		time.Sleep(25 * time.Minute) // the pause between two requests is a tenth of the dispute's age
 		want("after the repair", 1, 0)
 	})

@@ -11,7 +11,6 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/identity"
@@ -22,12 +21,12 @@ import (
 
 // withReceipt runs f in a cluster of four. The steward, 0, holds nothing. 1 and 2 have said for
 // two hours that they hold memberstest.CID(1), and 3 issues the receipt.
-func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt)) {
+func withReceipt(t *testing.T, f func(t *testing.T, r *rig, doc audit.SignedReceipt)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 4)
+		r := newRig(t, 4)
 		holders := []peer.ID{r.IDs.ID(1), r.IDs.ID(2)}
 		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "kept", Size: 100, Replication: pinset.Replication{Min: 2, Max: 2}, Include: holders})
-		if _, err := r.Peers[3].Receipt(t.Context(), memberstest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
+		if _, err := r.auditors[3].Receipt(t.Context(), memberstest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("before any report: %v", err)
 		}
 
@@ -44,7 +43,7 @@ func withReceipt(t *testing.T, f func(t *testing.T, r *clustertest.Rig, doc audi
 			time.Sleep(time.Hour)
 		}
 
-		doc, err := r.Peers[3].Receipt(t.Context(), memberstest.CID(1))
+		doc, err := r.auditors[3].Receipt(t.Context(), memberstest.CID(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +72,7 @@ func check(t *testing.T, doc audit.SignedReceipt) audit.ReceiptCheck {
 }
 
 func TestReceiptShowsHolders(t *testing.T) {
-	withReceipt(t, func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt) {
+	withReceipt(t, func(t *testing.T, r *rig, doc audit.SignedReceipt) {
 		got := check(t, doc)
 		if !got.Valid || len(got.Faults) > 0 {
 			t.Fatalf("%+v", got)
@@ -94,7 +93,7 @@ func TestReceiptShowsHolders(t *testing.T) {
 			}
 		}
 
-		if _, err := r.Peers[3].Receipt(t.Context(), memberstest.CID(9)); pinset.KindOf(err) != pinset.KindNotFound {
+		if _, err := r.auditors[3].Receipt(t.Context(), memberstest.CID(9)); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("of what is not pinned: %v", err)
 		}
 	})
@@ -102,7 +101,7 @@ func TestReceiptShowsHolders(t *testing.T) {
 
 // Changing any readable field or any signed byte makes the receipt invalid.
 func TestChangedReceiptIsInvalid(t *testing.T) {
-	withReceipt(t, func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt) {
+	withReceipt(t, func(t *testing.T, r *rig, doc audit.SignedReceipt) {
 		raw, _ := json.Marshal(doc)
 		var tree map[string]any
 		if err := json.Unmarshal(raw, &tree); err != nil {
@@ -185,7 +184,7 @@ func eachLeaf(v any, path string, visit func(path string, set func(any), was any
 
 // A member signs a receipt with wrong contents, and somebody else signs a correct one.
 func TestForgedReceiptIsInvalid(t *testing.T) {
-	withReceipt(t, func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt) {
+	withReceipt(t, func(t *testing.T, r *rig, doc audit.SignedReceipt) {
 		id := r.IDs.Founding.ID()
 		word := func(i int, change func(*copies.StatusReport)) []byte {
 			s := *r.Peers[i].Reports.Latest(r.IDs.ID(i))
@@ -284,14 +283,14 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 // Without it, people outside the cluster cannot verify the receipt.
 func TestReceiptNeedsStatusReportOfSteward(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 3)
+		r := newRig(t, 3)
 		r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
 		r.Peers[1].Says()
-		if _, err := r.Peers[2].Receipt(t.Context(), memberstest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
+		if _, err := r.auditors[2].Receipt(t.Context(), memberstest.CID(1)); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("before the steward's report: %v", err)
 		}
 		r.Peers[0].Says()
-		if doc, err := r.Peers[2].Receipt(t.Context(), memberstest.CID(1)); err != nil || !check(t, doc).Valid {
+		if doc, err := r.auditors[2].Receipt(t.Context(), memberstest.CID(1)); err != nil || !check(t, doc).Valid {
 			t.Errorf("after it: %v", err)
 		}
 	})
@@ -299,7 +298,7 @@ func TestReceiptNeedsStatusReportOfSteward(t *testing.T) {
 
 func TestReceiptOfHolderThatLacksManyPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 2)
+		r := newRig(t, 2)
 		r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(0), Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(1)}})
 		var missing []cid.Cid
 		for i := range 5000 {
@@ -308,13 +307,13 @@ func TestReceiptOfHolderThatLacksManyPins(t *testing.T) {
 
 		r.Peers[0].Says()
 		r.Peers[1].Says(missing...)
-		if _, err := r.Peers[0].Receipt(t.Context(), memberstest.CID(0)); pinset.KindOf(err) != pinset.KindUnavailable {
+		if _, err := r.auditors[0].Receipt(t.Context(), memberstest.CID(0)); pinset.KindOf(err) != pinset.KindUnavailable {
 			t.Errorf("before the list of missing pins has arrived: %v", err)
 		}
 
 		defer r.Run(t, 0)()
 		time.Sleep(time.Second)
-		if doc, err := r.Peers[0].Receipt(t.Context(), memberstest.CID(0)); err != nil || !check(t, doc).Valid {
+		if doc, err := r.auditors[0].Receipt(t.Context(), memberstest.CID(0)); err != nil || !check(t, doc).Valid {
 			t.Errorf("after it: %v", err)
 		}
 	})
@@ -322,7 +321,7 @@ func TestReceiptOfHolderThatLacksManyPins(t *testing.T) {
 
 // The steward is away.
 func TestReceiptVerifiedByAMember(t *testing.T) {
-	withReceipt(t, func(t *testing.T, r *clustertest.Rig, doc audit.SignedReceipt) {
+	withReceipt(t, func(t *testing.T, r *rig, doc audit.SignedReceipt) {
 		id := r.IDs.Founding.ID()
 		left, _, _, err := audit.OpenReceipt(id, doc.Signed)
 		if err != nil {

@@ -30,13 +30,13 @@ func hold(p *clustertest.Peer, c repair.Condition, cids ...cid.Cid) {
 }
 
 // reportOf returns the report of peer 0 on the whole cluster, as a stranger sees it.
-func reportOf(t *testing.T, r *clustertest.Rig) *audit.Report {
+func reportOf(t *testing.T, r *rig) *audit.Report {
 	t.Helper()
 	for _, p := range r.Peers {
 		p.Says()
 	}
 
-	doc, err := r.Peers[0].Report(t.Context(), cid.Undef)
+	doc, err := r.auditors[0].Report(t.Context(), cid.Undef)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := clustertest.New(t, 4)
+				r := newRig(t, 4)
 				tc.pin.CID = memberstest.CID(1)
 				cids := []cid.Cid{tc.pin.CID}
 				if tc.parts > 0 {
@@ -98,17 +98,17 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 
 func TestReportCountsNoUncertainCopy(t *testing.T) {
 	k := memberstest.CID(1)
-	for name, change := range map[string]func(r *clustertest.Rig){
-		"no answer":        func(r *clustertest.Rig) { r.Split(2) },
-		"only the root":    func(r *clustertest.Rig) { hold(r.Peers[2], repair.Condition{Mode: pinset.Direct}, k) },
-		"failed challenge": func(r *clustertest.Rig) { r.Peers[0].SetDisputed(r.IDs.ID(2), copies.ItemHash(k), true) },
-		"another day": func(r *clustertest.Rig) {
+	for name, change := range map[string]func(r *rig){
+		"no answer":        func(r *rig) { r.Split(2) },
+		"only the root":    func(r *rig) { hold(r.Peers[2], repair.Condition{Mode: pinset.Direct}, k) },
+		"failed challenge": func(r *rig) { r.Peers[0].SetDisputed(r.IDs.ID(2), copies.ItemHash(k), true) },
+		"another day": func(r *rig) {
 			r.Peers[2].Clock = func() time.Time { return time.Now().Add(-48 * time.Hour) }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := clustertest.New(t, 3)
+				r := newRig(t, 3)
 				r.Peers[0].MustPin(pinset.Pin{CID: k})
 				for _, p := range r.Peers {
 					hold(p, repair.Condition{}, k)
@@ -132,7 +132,7 @@ func TestReportCountsNoUncertainCopy(t *testing.T) {
 
 func TestReportShowsReadingsAndRepairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 2)
+		r := newRig(t, 2)
 		_, parts := r.PinSplit(pinset.Pin{CID: memberstest.CID(1), Name: "films"}, 2)
 		early, late := time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
 		hold(r.Peers[0], repair.Condition{LastRead: early}, parts[0])
@@ -151,11 +151,11 @@ func TestReportShowsReadingsAndRepairs(t *testing.T) {
 
 func TestChangedReportFailsItsCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 2)
+		r := newRig(t, 2)
 		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: `</script><script type="application/json" id="report">`})
 		hold(r.Peers[1], repair.Condition{}, memberstest.CID(1))
 		r.Peers[0].Says()
-		doc := memberstest.Value(r.Peers[0].Report(t.Context(), memberstest.CID(1)))
+		doc := memberstest.Value(r.auditors[0].Report(t.Context(), memberstest.CID(1)))
 		text, page := string(memberstest.Value(json.Marshal(doc))), string(memberstest.Value(audit.Page(doc)))
 		doc.Claims.Report.MayLose = 1
 		for _, tc := range []struct {

@@ -256,7 +256,7 @@ func TestPinRemovedJustBeforeACompactionCanBeRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := crdtstatetest.New(t, 1)
 		state := ids.All()[0]
-		c := clustertest.OnState(ids, state)
+		c := clustertest.OnState(ids.Cluster, state)
 		go c.History.Run(t.Context())
 		synctest.Wait() // the History now pauses
 		p := crdtstatetest.Pin(1)

@@ -82,7 +82,7 @@ func TestLateChangesAreUndone(t *testing.T) {
 				c.Commit(r.founder, pinset.Op{Key: e.Key, Value: e.Value})
 			}
 
-			peer := clustertest.OnState(c, r.founder)
+			peer := clustertest.OnState(c.Cluster, r.founder)
 			peer.Clock = func() time.Time { return now }
 			tc.do(r)
 			memberstest.Must(t, 0, peer.ReadLog(ctx))
@@ -118,7 +118,7 @@ func TestRunningPeerRestoresWithinSeconds(t *testing.T) {
 			c.Commit(s[0], pinset.Op{Key: e.Key, Value: e.Value})
 		}
 
-		peer := clustertest.OnState(c, s[0])
+		peer := clustertest.OnState(c.Cluster, s[0])
 		go peer.History.Run(t.Context())
 		c.Commit(s[1], crdtstatetest.UnpinOp(p))
 		c.Pull(s[0], s[1])

@@ -81,7 +81,7 @@ func manyItems(b *testing.B) (*clustertest.Peer, *crdtstatetest.Cluster) {
 		fillItems(b, ids, state)
 	}
 
-	c := clustertest.OnState(ids, state)
+	c := clustertest.OnState(ids.Cluster, state)
 	for i := range manyMembers {
 		report(b, c, ids, i, copies.StatusReport{Seq: 1, At: time.Now(), View: c.View().Digest(), Vector: state.Vector(), CompleteSince: time.Now()})
 	}
@@ -228,7 +228,7 @@ func BenchmarkManyVersions(b *testing.B) {
 	cfg.Store, cfg.Dir = "pebble", b.TempDir()
 	state := ids.OpenWith(cfg)
 	enterAll(ids, state)
-	c := clustertest.OnState(ids, state)
+	c := clustertest.OnState(ids.Cluster, state)
 
 	listed := make([]parts.Listing, 7000)
 	number, written := 0, 0

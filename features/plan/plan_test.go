@@ -56,7 +56,7 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 		}
 	}
 
-	o, err := p.Outlook(t.Context(), []string{"give:peer1=1.5TB"})
+	o, err := plannerOf(p).Outlook(t.Context(), []string{"give:peer1=1.5TB"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func TestOutlookOfEachKindOfChange(t *testing.T) {
 		}},
 	} {
 		r := filled(t, 40, 1000, 1000, 2000, 4000)
-		o, err := r.Peers[0].Outlook(t.Context(), tc.ifs)
+		o, err := plannerOf(r.Peers[0]).Outlook(t.Context(), tc.ifs)
 		if err != nil {
 			t.Errorf("%v: %v", tc.ifs, err)
 			continue
@@ -179,13 +179,13 @@ func TestOutlookWarnings(t *testing.T) {
 		"join:1TB@rf/new": "",
 		"give:peer1=20GB": "peer1 would be assigned 60 GB but lends only 20 GB",
 	} {
-		o, err := p.Outlook(t.Context(), []string{ifs})
+		o, err := plannerOf(p).Outlook(t.Context(), []string{ifs})
 		if err != nil || want != "" && !strings.Contains(strings.Join(o.Warnings, "; "), want) || want == "" && len(o.Warnings) > 0 {
 			t.Errorf("%s: warnings %q, %v, want one that says %q", ifs, o.Warnings, err, want)
 		}
 	}
 
-	o, err := p.Outlook(t.Context(), []string{"join:1TB@home1"})
+	o, err := plannerOf(p).Outlook(t.Context(), []string{"join:1TB@home1"})
 	if err != nil || prospectOf(t, o, "joiner 1").Site != "fr/home1" {
 		t.Errorf("a joiner at a known home has the site %+v, %v", prospectOf(t, o, "joiner 1"), err)
 	}
@@ -215,13 +215,13 @@ func TestOutlookRefusesInvalidChanges(t *testing.T) {
 		"leave:peer1,give:peer1=1TB": "already left",
 		"":                           `--if ""`,
 	} {
-		_, err := p.Outlook(t.Context(), strings.Split(ifs, ","))
+		_, err := plannerOf(p).Outlook(t.Context(), strings.Split(ifs, ","))
 		if k := pinset.KindOf(err); k != pinset.KindInvalid && k != pinset.KindNotFound || !strings.Contains(fmt.Sprint(err), want) || !strings.Contains(fmt.Sprint(err), "--if") {
 			t.Errorf("%q: %v, want it refused with %q", ifs, err, want)
 		}
 	}
 
-	if _, err := p.Outlook(t.Context(), []string{"jion:2TB"}); pinset.HintOf(err) != "did you mean join?" {
+	if _, err := plannerOf(p).Outlook(t.Context(), []string{"jion:2TB"}); pinset.HintOf(err) != "did you mean join?" {
 		t.Errorf("hint %q", pinset.HintOf(err))
 	}
 }
@@ -237,7 +237,7 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 
 	pin := p.MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "one", Size: 5e9})
 	other := p.MustPin(pinset.Pin{CID: memberstest.CID(1), Owner: "alice", Name: "hers", Include: []peer.ID{r.IDs.ID(3)}, Replication: pinset.Replication{Min: 1, Max: 1}})
-	e, err := p.Explain(t.Context(), memberstest.CID(1))
+	e, err := plannerOf(p).Explain(t.Context(), memberstest.CID(1))
 	if err != nil || len(e.Pins) != 2 || e.CID != memberstest.CID(1).String() {
 		t.Fatalf("%+v, %v", e, err)
 	}
@@ -268,7 +268,7 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 			t.Errorf("beside a named holder: %+v", m)
 		}
 	}
-	if _, err := p.Explain(t.Context(), memberstest.CID(2)); pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) == "" {
+	if _, err := plannerOf(p).Explain(t.Context(), memberstest.CID(2)); pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) == "" {
 		t.Errorf("an unpinned CID: %v", err)
 	}
 }
@@ -276,7 +276,7 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 func TestExplainSaysWhyCopiesAreMissing(t *testing.T) {
 	p := clustertest.New(t, 3).Peers[0]
 	p.MustPin(pinset.Pin{CID: memberstest.CID(1), Tags: []string{"tape"}})
-	e, err := p.Explain(t.Context(), memberstest.CID(1))
+	e, err := plannerOf(p).Explain(t.Context(), memberstest.CID(1))
 	if err != nil || e.Pins[0].Short != 2 || !strings.Contains(e.Pins[0].Reason, "tape") || !strings.Contains(e.Pins[0].Members[0].Rule, "tape") {
 		t.Errorf("%+v, %v", e, err)
 	}
@@ -323,7 +323,7 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 				r.Peers[0].MustPin(pin)
 			}
 
-			b, err := r.Peers[0].Balance(t.Context())
+			b, err := plannerOf(r.Peers[0]).Balance(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -356,7 +356,7 @@ func TestItemCountsWithItsLargestVersion(t *testing.T) {
 
 	var lost uint64
 	for _, change := range []string{"leave:peer0", "leave:peer1"} {
-		o := memberstest.Value(p.Outlook(t.Context(), []string{change}))
+		o := memberstest.Value(plannerOf(p).Outlook(t.Context(), []string{change}))
 		if o.Pins != 1 || o.Older != 2 || o.Bytes != 3e6 || o.Members[0].Before.Bytes != 3e6 {
 			t.Errorf("%s: %+v", change, o)
 		}
@@ -366,3 +366,5 @@ func TestItemCountsWithItsLargestVersion(t *testing.T) {
 		t.Errorf("the version with one copy is lost in %d plans, want 1", lost)
 	}
 }
+
+func plannerOf(p *clustertest.Peer) *plan.Planner { return plan.New(p.Members, p.State, p.Cluster) }

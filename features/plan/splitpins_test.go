@@ -23,14 +23,14 @@ func TestCodedPinCountsAsOnePin(t *testing.T) {
 	}
 	leaving := []string{"leave:peer1", "leave:peer2", "leave:peer3"}
 	for n, want := range []struct{ atRisk, lost uint64 }{{0, 0}, {1, 0}, {1, 0}, {1, 1}} {
-		o, err := p.Outlook(t.Context(), leaving[:n])
+		o, err := plannerOf(p).Outlook(t.Context(), leaving[:n])
 		if err != nil || o.Pins != 1 || o.Bytes != 4e6 || o.AtRisk != want.atRisk || o.Lost != want.lost || o.Short != (plan.BeforeAfter{After: want.atRisk}) ||
 			o.Members[0].Before.Bytes != 1e6 || o.Coded.Before/1e8 != 399 {
 			t.Errorf("%d members leave: %+v, %v", n, o, err)
 		}
 	}
 
-	e, err := p.Explain(t.Context(), parent.CID)
+	e, err := plannerOf(p).Explain(t.Context(), parent.CID)
 	if err != nil || e.Pins[0].Short != 0 || !strings.HasPrefix(e.Pins[0].Members[5].Rule, "gets 1 of the parts") {
 		t.Errorf("%+v, %v", e, err)
 	}
