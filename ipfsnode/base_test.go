@@ -24,6 +24,7 @@ func addVersion(t *testing.T, n ipfsclient.Adder, note, pinName string) cid.Cid 
 // A garbage collection reads the pins one after the other. It can pass a new version before that
 // is stored, and reach the base after that is removed.
 func TestGCKeepsTheBlocksThatAVersionHasFromItsBase(t *testing.T) {
+	t.Parallel()
 	n := testNode(t)
 	base, next := addVersion(t, n, "old", "folder"), addVersion(t, n, "new", "")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -49,6 +50,7 @@ func TestGCKeepsTheBlocksThatAVersionHasFromItsBase(t *testing.T) {
 }
 
 func TestPinWithABase(t *testing.T) {
+	t.Parallel()
 	t.Run("embedded", func(t *testing.T) { testPinWithABase(t, testNode(t)) })
 	t.Run("Kubo", func(t *testing.T) { testPinWithABase(t, kubo(t)) })
 }

@@ -18,6 +18,7 @@ func kubo(t *testing.T) *ipfsclient.Client {
 }
 
 func TestEmbeddedConforms(t *testing.T) {
+	t.Parallel()
 	for name, open := range map[string]func(*testing.T) ipfsclienttest.Subject{
 		"fetching from another embedded node": func(t *testing.T) ipfsclienttest.Subject {
 			return ipfsclienttest.Subject{Node: testNode(t), Other: testNode(t)}

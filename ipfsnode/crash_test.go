@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	flag.Set("test.parallel", "4") // these tests mostly wait
 	disktest.UseMemory()
 	os.Exit(m.Run())
 }
@@ -220,6 +222,7 @@ func onlyHash(ctx context.Context, n *Node, b []byte) (c cid.Cid, err error) {
 // A node is killed again and again while it adds and pins data, and while it collects
 // garbage.
 func TestPinsSurviveKill9(t *testing.T) {
+	t.Parallel()
 	rounds := 6
 	if !tiertest.All(t) {
 		rounds = 3
@@ -312,6 +315,7 @@ func acknowledged(pins map[string]string, output, script []string) (interrupted 
 }
 
 func TestCancelledPinContinuesWhereItStopped(t *testing.T) {
+	t.Parallel()
 	source := testNode(t)
 	dir := t.TempDir()
 	data := noise(7, 24<<20)

@@ -18,6 +18,7 @@ import (
 )
 
 func TestDelegatedRouterFindsProvider(t *testing.T) {
+	t.Parallel()
 	provider, bootstrap := testNode(t), testNode(t)
 	root := add(t, provider, file(noise(1, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
 	router := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

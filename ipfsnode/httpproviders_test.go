@@ -39,6 +39,7 @@ func TestFetchOverWebSocket(t *testing.T) {
 }
 
 func TestHTTPSProviders(t *testing.T) {
+	t.Parallel()
 	source, member := testNode(t), testNode(t).swarm.host
 	root := add(t, source, file(noise(1, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
 	var requests atomic.Int32

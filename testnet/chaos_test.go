@@ -107,7 +107,7 @@ func (c *chaos) addFiles() {
 	for n, node := range c.nodes {
 		var entries []files.DirEntry
 		for i := n; i < len(c.cids); i += len(c.nodes) {
-			entries = append(entries, files.FileEntry(fmt.Sprint(i), files.NewBytesFile(blob(i, 1000))))
+			entries = append(entries, files.FileEntry(fmt.Sprint(i), files.NewBytesFile(testnettest.Blob(i, 1000))))
 		}
 
 		for a, err := range node.Add(c.t.Context(), files.NewSliceDirectory(entries), pinset.AddOptions{CIDVersion: 1}, "") {

@@ -193,7 +193,7 @@ func addFiles(t *testing.T, p *testnet.Peer) map[cid.Cid][]byte {
 	t.Helper()
 	out := map[cid.Cid][]byte{}
 	for i := range 20 {
-		content := blob(i, 10_000)
+		content := testnettest.Blob(i, 10_000)
 		if i == 0 {
 			content = testnettest.Random(5_000_000)
 		}
@@ -205,7 +205,7 @@ func addFiles(t *testing.T, p *testnet.Peer) map[cid.Cid][]byte {
 func checkFiles(t *testing.T, p *testnet.Peer, files map[cid.Cid][]byte) {
 	t.Helper()
 	for k, want := range files {
-		if got, err := read(t.Context(), p, k); err != nil || !bytes.Equal(got, want) {
+		if got, err := testnettest.Read(t.Context(), p, k); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("read %s at %s: %d bytes, %v, want %d bytes", k, p.Name, len(got), err, len(want))
 		}
 	}

@@ -27,7 +27,10 @@ func TestOnlyDagblockDecodesBlocks(t *testing.T) {
 		for prefix := range mayDecode {
 			isAllowed = isAllowed || strings.HasPrefix(s.path, prefix)
 		}
-		if call := generalDecoder.Find(s.text); call != nil && !isAllowed {
+		if isAllowed {
+			continue
+		}
+		if call := generalDecoder.Find(s.text); call != nil {
 			t.Errorf("%s has %q, which lets a stranger's block fill the memory: use package dagblock", s.path, call)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // The ipfs command gives the same results with the proxy as with a plain Kubo.
-func TestIPFSCommand(t *testing.T) {
+func TestIPFSCommandScript(t *testing.T) {
 	t.Parallel()
 	raw, err := os.ReadFile("testdata/commands.txt")
 	check(t, err)
@@ -36,7 +36,7 @@ func TestIPFSCommand(t *testing.T) {
 	}
 
 	model, modelWant := runOn(kubotest.StartModel(t))
-	onBothNodes(t, func(t *testing.T, p *peer, embedded bool) {
+	onBothNodes(t, func(t *testing.T, p *restPeer, embedded bool) {
 		reference, want := model, modelWant
 		if !embedded && os.Getenv(kubotest.BinaryVariable) != "" {
 			reference, want = runOn(kubotest.Start(t))

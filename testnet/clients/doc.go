@@ -3,6 +3,9 @@
 // These tests use nothing but HTTP, so they notice when a change of the code changes what a
 // client sees.
 //
+// The files proxy*_test.go send Kubo's requests to the IPFS proxy. Many of them compare the answers
+// with those of Kubo.
+//
 // Further tests check that pinfold and ipfs-cluster can use each other as their IPFS node, and
 // run the guide to moving from ipfs-cluster.
 package clients

@@ -25,7 +25,7 @@ func TestKubosGoClient(t *testing.T) {
 	}
 
 	want := run(t, kubotest.Start(t).API)
-	onBothNodes(t, func(t *testing.T, p *peer, _ bool) {
+	onBothNodes(t, func(t *testing.T, p *restPeer, _ bool) {
 		if diff := cmp.Diff(want, run(t, p.proxy)); diff != "" {
 			t.Errorf("-Kubo +proxy:\n%s", diff)
 		}

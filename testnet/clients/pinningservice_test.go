@@ -28,7 +28,7 @@ type account struct {
 	api.MadeToken
 }
 
-func (p *peer) account(t *testing.T, token api.Token) account {
+func (p *restPeer) account(t *testing.T, token api.Token) account {
 	t.Helper()
 	made, err := client.New(p.rest, p.token).AddToken(t.Context(), token, "")
 	check(t, err)
@@ -103,7 +103,7 @@ func rawCID(text string) string {
 	return cid.NewCidV1(cid.Raw, sum).String()
 }
 
-func (p *peer) addRaw(t *testing.T, text string) string {
+func (p *restPeer) addRaw(t *testing.T, text string) string {
 	t.Helper()
 	if status, body := p.call(t, "POST /add?cid-version=1&raw-leaves=true", text); status != 200 {
 		t.Fatal(body)
@@ -111,13 +111,13 @@ func (p *peer) addRaw(t *testing.T, text string) string {
 	return rawCID(text)
 }
 
-func (p *peer) hasPin(t *testing.T, owner, cid string) bool {
+func (p *restPeer) hasPin(t *testing.T, owner, cid string) bool {
 	t.Helper()
 	_, body := p.call(t, "GET /allocations?owner="+owner, "")
 	return strings.Contains(body, cid)
 }
 
-func (p *peer) awaitNoPin(t *testing.T, owner, cid string) {
+func (p *restPeer) awaitNoPin(t *testing.T, owner, cid string) {
 	t.Helper()
 	kubotest.Eventually(t, testTimeout, "the pin is gone", func() error {
 		if p.hasPin(t, owner, cid) {
@@ -136,7 +136,7 @@ func kuboFile(t *testing.T, k *kubotest.Daemon, text string) string {
 
 func TestPinRemote(t *testing.T) {
 	t.Parallel()
-	onBothNodes(t, func(t *testing.T, p *peer, _ bool) {
+	onBothNodes(t, func(t *testing.T, p *restPeer, _ bool) {
 		a := p.account(t, api.PinningToken("laptop", 0))
 		k := kubotest.Init(t)
 		k.Run(strings.Fields(a.PinningService().Command())[1:]...)
@@ -187,7 +187,7 @@ func TestPinRemote(t *testing.T) {
 // Nothing else connects the nodes in this test.
 func TestOriginsAndDelegates(t *testing.T) {
 	t.Parallel()
-	p := startPeer(t, "")
+	p := startRESTPeer(t, "")
 	a := p.account(t, api.PinningToken("laptop", 0))
 
 	origin := kubotest.Start(t)
@@ -207,10 +207,10 @@ func TestOriginsAndDelegates(t *testing.T) {
 
 func TestOneCIDSeveralTimesOnAnyMember(t *testing.T) {
 	t.Parallel()
-	p := startPeer(t, "")
+	p := startRESTPeer(t, "")
 	data := p.addRaw(t, "data")
 	invite := p.expect(t, "POST /cluster/invite", "", 200, object{"invite": text})
-	other := startPeer(t, fmt.Sprint(invite["invite"]), "name=p2")
+	other := startRESTPeer(t, fmt.Sprint(invite["invite"]), "name=p2")
 	a, there := p.account(t, api.PinningToken("twice", 0)), other.account(t, api.PinningToken("twice", 0))
 	one, two := a.pin("", data, "one"), a.pin("", data, "two")
 	there.await(two, "pinned")
@@ -234,7 +234,7 @@ func TestOneCIDSeveralTimesOnAnyMember(t *testing.T) {
 
 func TestReplaceAndQuota(t *testing.T) {
 	t.Parallel()
-	p := startPeer(t, "")
+	p := startRESTPeer(t, "")
 
 	t.Run("the old data stays until the new is pinned", func(t *testing.T) {
 		a, old := p.account(t, api.PinningToken("replacer", 0)), p.addRaw(t, "old")
@@ -327,7 +327,7 @@ func TestReplaceAndQuota(t *testing.T) {
 
 func TestPinFiltersAndErrors(t *testing.T) {
 	t.Parallel()
-	p := startPeer(t, "")
+	p := startRESTPeer(t, "")
 	a, data := p.account(t, api.PinningToken("lister", 0)), p.addRaw(t, "data")
 	for _, name := range []string{"Ärger", "ärger", "ÄrgerX", "b"} {
 		a.await(a.pin("", data, name), "pinned")
@@ -381,7 +381,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 	if got := reader.do("POST /pins", "{}", 403).Error; !strings.Contains(got.Details, "needs scope psa or pin") {
 		t.Errorf("too weak: %+v", got)
 	}
-	if status, _ := (&peer{rest: p.rest, token: a.Text}).call(t, "GET /allocations", ""); status != 403 {
+	if status, _ := (&restPeer{rest: p.rest, token: a.Text}).call(t, "GET /allocations", ""); status != 403 {
 		t.Errorf("the token at the REST API: %d", status)
 	}
 
@@ -389,7 +389,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 	if got := a.do("GET /pins", "", 401).Error; !strings.Contains(got.Details, "revoked token") {
 		t.Errorf("revoked: %+v", got)
 	}
-	if _, body := (&peer{rest: p.rest, token: a.Text}).call(t, "GET /id", ""); !strings.Contains(body, "revoked token") {
+	if _, body := (&restPeer{rest: p.rest, token: a.Text}).call(t, "GET /id", ""); !strings.Contains(body, "revoked token") {
 		t.Errorf("revoked, at the REST API: %s", body)
 	}
 }

@@ -52,15 +52,15 @@ var (
 	addedShape  = object{"name": "f.txt", "cid": anyCID, "size": number{}, "allocations": filled{peerID}}
 	metricShape = object{"name": text, "peer": peerID, "value": text, "expire": number{}, "valid": boolean{}, "weight": number{},
 		"partitionable": boolean{}, "received_at": number{}}
-	alertShape = with(metricShape, object{"triggered_at": timestamp})
+	alertShape = extend(metricShape, object{"triggered_at": timestamp})
 	graphShape = object{"cluster_id": peerID, "id_to_peername": byPeer{text}, "ipfs_links": object{}, "cluster_links": byPeer{listOf{peerID}},
 		"cluster_trust_links": byPeer{boolean{}}, "cluster_to_ipfs": byPeer{peerID}}
 	gcShape    = object{"peer_map": byPeer{object{"peer": peerID, "peername": text, "keys": filled{object{"key": anyCID}}, "error": optional{text}}}}
 	errorShape = object{"code": number{}, "message": text}
 )
 
-// with returns an object with the fields of both arguments.
-func with(base, more object) object {
+// extend returns an object with the fields of both arguments.
+func extend(base, more object) object {
 	all := object{}
 	for _, o := range []object{base, more} {
 		for name, shape := range o {
@@ -121,7 +121,7 @@ func differences(path string, v, shape any) (out []string) {
 // expect sends a request to the REST API. The response must have the given status, and
 // consist of one or more values with the given shape, or be empty if the shape is nil. expect
 // returns the last value if it is an object.
-func (p *peer) expect(t *testing.T, request, file string, status int, shape any) (last map[string]any) {
+func (p *restPeer) expect(t *testing.T, request, file string, status int, shape any) (last map[string]any) {
 	t.Helper()
 	got, body := p.call(t, request, file)
 	if got != status || (body == "") != (shape == nil) {
@@ -143,9 +143,9 @@ func (p *peer) expect(t *testing.T, request, file string, status int, shape any)
 // Each answer in the dialect of ipfs-cluster has all fields that ipfs-cluster always sends.
 func TestRESTAnswersHaveTheShapeOfIPFSCluster(t *testing.T) {
 	t.Parallel()
-	p := startPeer(t, "")
+	p := startRESTPeer(t, "")
 	invite := p.expect(t, "POST /cluster/invite", "", 200, object{"invite": text})
-	other := startPeer(t, fmt.Sprint(invite["invite"]), "name=p2")
+	other := startRESTPeer(t, fmt.Sprint(invite["invite"]), "name=p2")
 	p.await(t, "/peers", `"state":"active"`, 2)
 	otherID := fmt.Sprint(other.expect(t, "GET /id", "", 200, idShape)["id"])
 	file := fmt.Sprint(p.expect(t, "POST /add", "plain", 200, addedShape)["cid"])
@@ -153,7 +153,7 @@ func TestRESTAnswersHaveTheShapeOfIPFSCluster(t *testing.T) {
 	p.await(t, "/pins/"+file, `"status":"pinned"`, 2)
 	const missing = "bafkreibm6jg3ux5qumhcn2b3flc3tyu6dmlb4xa7u5bf44yegnrjhc4yeq"
 	options := "?name=n&mode=recursive&replication-min=1&replication-max=2&shard-size=0&meta-k=v&expire-in=1h&user-allocations=" + otherID + "&origins=/ip4/127.0.0.1/tcp/1/p2p/" + otherID
-	withOptions := with(pinShape, object{"name": "n", "replication_factor_min": 1.0, "replication_factor_max": 2.0, "metadata": object{"k": "v"},
+	withOptions := extend(pinShape, object{"name": "n", "replication_factor_min": 1.0, "replication_factor_max": 2.0, "metadata": object{"k": "v"},
 		"user_allocations": filled{otherID}, "allocations": filled{peerID}, "origins": filled{address}})
 
 	for _, row := range []struct {
@@ -163,8 +163,8 @@ func TestRESTAnswersHaveTheShapeOfIPFSCluster(t *testing.T) {
 	}{
 		{"GET /health", "", 204, nil},
 		{"GET /version", "", 200, object{"version": "test"}},
-		{"GET /id", "", 200, with(idShape, object{"cluster_peers_addresses": filled{address}})},
-		{"GET /peers", "", 200, with(idShape, object{"cluster_peers_addresses": filled{address}})},
+		{"GET /id", "", 200, extend(idShape, object{"cluster_peers_addresses": filled{address}})},
+		{"GET /peers", "", 200, extend(idShape, object{"cluster_peers_addresses": filled{address}})},
 		{"GET /health/graph", "", 200, graphShape},
 		{"GET /health/alerts", "", 200, listOf{alertShape}},
 		{"GET /monitor/metrics", "", 200, filled{text}},
@@ -176,14 +176,14 @@ func TestRESTAnswersHaveTheShapeOfIPFSCluster(t *testing.T) {
 		{"POST /pins/" + dir + options, "", 200, withOptions},
 		{"POST /pins/ipfs/" + dir + "/f.txt", "", 200, pinShape},
 		{"POST /pins/" + missing + "?pin-update=" + file, "", 200, pinShape},
-		{"GET /allocations", "", 200, with(pinShape, object{"allocations": filled{peerID}})},
+		{"GET /allocations", "", 200, extend(pinShape, object{"allocations": filled{peerID}})},
 		{"GET /allocations?filter=pin", "", 200, pinShape},
 		{"GET /allocations/" + dir, "", 200, withOptions},
 		{"GET /pins", "", 200, statusShape},
 		{"GET /pins?filter=pinned&local=true", "", 200, statusShape},
 		{"GET /pins?cids=" + file + "," + dir, "", 200, statusShape},
-		{"GET /pins/" + file, "", 200, with(statusShape, object{"allocations": filled{peerID}})},
-		{"GET /pins/" + dir + "?local=true", "", 200, with(statusShape, object{"name": "n", "metadata": object{"k": "v"}})},
+		{"GET /pins/" + file, "", 200, extend(statusShape, object{"allocations": filled{peerID}})},
+		{"GET /pins/" + dir + "?local=true", "", 200, extend(statusShape, object{"name": "n", "metadata": object{"k": "v"}})},
 		{"POST /pins/" + missing + "/recover", "", 200, statusShape},
 		{"POST /pins/recover", "", 200, statusShape},
 		{"DELETE /pins/ipfs/" + dir + "/f.txt", "", 200, pinShape},
@@ -203,13 +203,13 @@ func TestRESTAnswersHaveTheShapeOfIPFSCluster(t *testing.T) {
 // The options of `ipfs-cluster-ctl add` give the same CIDs as those of `ipfs add`.
 func TestRESTAddGivesTheCIDsOfKubo(t *testing.T) {
 	t.Parallel()
-	onBothNodes(t, func(t *testing.T, p *peer, _ bool) {
+	onBothNodes(t, func(t *testing.T, p *restPeer, _ bool) {
 		for query, want := range map[string]string{
 			"layout=balanced&hash=sha2-256&chunker=size-2": "QmePCzGD2XAwU6sL1MJMrVCkxFmnwNwzf7Z34H7Zn7Yw35",
 			"layout=trickle&chunker=size-2":                "QmYkYxD6faz35F5xctnKpGDeqNH4uN4AaN7mFhEquGBa6x",
 			"hash=sha3-512&cid-version=0":                  "bafkriqdv2ut4g2hs57uer3hwwbz2gz3hqaeal2po6kyyk7k7tbhqg3vw36er25pxfwnrkriyyhgvra2sq3i5vgry325d32mlljj6l3lyvbexm",
 		} {
-			p.expect(t, "POST /add?"+query, "hello", 200, with(addedShape, object{"cid": want}))
+			p.expect(t, "POST /add?"+query, "hello", 200, extend(addedShape, object{"cid": want}))
 		}
 		added := p.expect(t, "POST /add?no-pin=true", "not pinned", 200, object{"cid": anyCID})
 		p.expect(t, fmt.Sprint("GET /allocations/", added["cid"]), "", 404, errorShape)

@@ -2,6 +2,8 @@
 // check what the commands do and say: at the first start, with hostile folders, with a full
 // disk, behind nginx, and when Kubo does not work.
 //
+// processes_test.go runs the peers of `pinfold testnet`, kills them and cuts their network.
+//
 // The scripts in testdata/scripts check the output and the exit codes of commands.
 //
 // TestGuides runs the commands of the README and of the guides for everyday tasks, as they are

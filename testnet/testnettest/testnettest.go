@@ -5,9 +5,12 @@
 package testnettest
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -122,6 +125,23 @@ func Add(t *testing.T, p *testnet.Peer, content []byte, copies int) cid.Cid {
 		}
 	}
 	return root
+}
+
+// Read returns what a peer gives for a CID.
+func Read(ctx context.Context, p *testnet.Peer, c cid.Cid) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	body, _, err := p.Client.Read(ctx, c.String())
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(body)
+}
+
+// Blob returns about size bytes, which differ for each i.
+func Blob(i, size int) []byte {
+	return bytes.Repeat(fmt.Appendf(nil, "%d pinfold ", i), size/10)
 }
 
 // AwaitStored waits until a peer reports that a CID has a copy.

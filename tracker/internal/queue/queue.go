@@ -201,8 +201,10 @@ func (q *Queue) IsBusy(c cid.Cid) bool {
 
 // Ready returns the number of jobs that are neither running nor postponed.
 func (q *Queue) Ready() (n int) {
-	for l := range NumLanes {
-		n += q.ReadyIn(l)
+	for _, o := range q.owners {
+		for l := range NumLanes {
+			n += o.lanes[l].Len()
+		}
 	}
 	return n
 }

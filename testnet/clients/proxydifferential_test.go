@@ -1,6 +1,6 @@
 //go:build secondtier
 
-package proxy_test
+package clients
 
 import (
 	"bytes"
@@ -94,7 +94,7 @@ func comparedHeaders() []string {
 func TestSameResponsesAsKubo(t *testing.T) {
 	ref, behind := kubotest.Start(t), kubotest.Start(t)
 	p := startPeer(t, behind)
-	kubo := url(t, ref)
+	kubo := urlOf(t, ref)
 	ask(t, kubo, request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
 	mustCover(t)
 	for i, tc := range slices.Concat(intercepted(), forwarded()) {
@@ -154,7 +154,7 @@ func answersLikeKubo(t *testing.T, all []comparison) {
 	t.Helper()
 	ref := kubotest.StartModel(t)
 	p := startPeer(t, nil)
-	kubo := url(t, ref)
+	kubo := urlOf(t, ref)
 	ask(t, kubo, request{path: "pin/rm?arg=" + emptied})
 	for i, tc := range all {
 		t.Run(fmt.Sprintf("%03d %s", i, tc.path), func(t *testing.T) {

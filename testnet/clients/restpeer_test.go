@@ -9,7 +9,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/disk/disktest"
@@ -17,13 +16,10 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// testTimeout limits operations that should succeed.
-const testTimeout = time.Minute
-
 func TestMain(m *testing.M) { testnettest.MainAsProgram(m, disktest.UseMemory) }
 
-// peer is a running daemon.
-type peer struct {
+// restPeer is a running daemon, which a test knows only by its addresses and its token.
+type restPeer struct {
 	rest  string // URL of the REST API
 	proxy string // multiaddress of the IPFS proxy
 	token string // token with scope admin
@@ -31,26 +27,26 @@ type peer struct {
 
 // onBothNodes runs a test with a new peer that uses Kubo, and with one that uses the
 // embedded node.
-func onBothNodes(t *testing.T, test func(t *testing.T, p *peer, embedded bool)) {
+func onBothNodes(t *testing.T, test func(t *testing.T, p *restPeer, embedded bool)) {
 	t.Run("Kubo", func(t *testing.T) {
 		t.Parallel()
-		test(t, startPeer(t, "", "ipfs.node=kubo", "ipfs.api="+kubotest.Start(t).API), false)
+		test(t, startRESTPeer(t, "", "ipfs.node=kubo", "ipfs.api="+kubotest.Start(t).API), false)
 	})
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
-		test(t, startPeer(t, ""), true)
+		test(t, startRESTPeer(t, ""), true)
 	})
 }
 
-// startPeer starts a daemon with the given settings. If the invite is "", the daemon
+// startRESTPeer starts a daemon with the given settings. If the invite is "", the daemon
 // creates a cluster.
-func startPeer(t *testing.T, invite string, settings ...string) *peer {
+func startRESTPeer(t *testing.T, invite string, settings ...string) *restPeer {
 	t.Helper()
 	usual := []string{"name=p1", "give=8GB", "api.listen=127.0.0.1:0", "proxy.listen=127.0.0.1:0"}
 	started := testnettest.StartPeerIn(t, testnettest.NewDir(t), invite, testnettest.Settings(append(usual, settings...)...))
 	token, err := os.ReadFile(datadir.Dir(started.Dir).Token())
 	check(t, err)
-	p := &peer{rest: "http://127.0.0.1:" + portOf(started.REST), proxy: "/ip4/127.0.0.1/tcp/" + portOf(started.Proxy), token: strings.TrimSpace(string(token))}
+	p := &restPeer{rest: "http://127.0.0.1:" + portOf(started.REST), proxy: "/ip4/127.0.0.1/tcp/" + portOf(started.Proxy), token: strings.TrimSpace(string(token))}
 	p.await(t, "/peers", `"state":"active"`, 1)
 	return p
 }
@@ -59,7 +55,7 @@ func portOf(url string) string { return url[strings.LastIndexByte(url, ':')+1:] 
 
 // call sends a request such as "GET /id" to the REST API, and returns the status and the
 // body of the response. If file is not "", the request uploads a file with this content.
-func (p *peer) call(t *testing.T, request, file string) (status int, body string) {
+func (p *restPeer) call(t *testing.T, request, file string) (status int, body string) {
 	t.Helper()
 	method, path, _ := strings.Cut(request, " ")
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
@@ -85,7 +81,7 @@ func (p *peer) call(t *testing.T, request, file string) (status int, body string
 }
 
 // await waits until the response for a path of the REST API contains a text at least n times.
-func (p *peer) await(t *testing.T, path, text string, n int) {
+func (p *restPeer) await(t *testing.T, path, text string, n int) {
 	t.Helper()
 	kubotest.Eventually(t, testTimeout, fmt.Sprintf("%s contains %s %d times", path, text, n), func() error {
 		if _, body := p.call(t, "GET "+path, ""); strings.Count(body, text) < n {

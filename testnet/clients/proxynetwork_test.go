@@ -1,4 +1,4 @@
-package proxy_test
+package clients
 
 import (
 	"encoding/json"

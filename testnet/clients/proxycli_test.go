@@ -1,6 +1,6 @@
 //go:build secondtier
 
-package proxy_test
+package clients
 
 import (
 	"bytes"
@@ -72,7 +72,7 @@ func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 	}
 
 	p := startPeer(t, behind)
-	ask(t, url(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
+	ask(t, urlOf(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
 	dir := t.TempDir()
 	for name, text := range map[string]string{"a.txt": "hello\n", "d/a.txt": "hello\n", "d/b/c.txt": "deep\n", "d/.hidden": "h\n", "big": strings.Repeat("0123456789abcdef", 40000), "o.json": `{"a":[1,2]}`, "c.car": car} {
 		file := filepath.Join(dir, name)

@@ -1,4 +1,4 @@
-package proxy_test
+package clients
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 	"mime/multipart"
 	"net/http"
 	"net/textproto"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"github.com/pinfold/pinfold/cli"
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/internal/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/testnettest"
@@ -30,11 +28,6 @@ import (
 
 // testTimeout limits operations that should succeed.
 const testTimeout = 5 * time.Minute
-
-func TestMain(m *testing.M) {
-	disktest.UseMemory()
-	os.Exit(m.Run())
-}
 
 // peer is a pinfold daemon with its IPFS proxy.
 type peer struct {
@@ -54,7 +47,7 @@ func startPeer(t testing.TB, kubo *kubotest.Daemon, set ...string) *peer {
 	}
 	p := runPeer(t, "", set)
 	if kubo != nil {
-		p.kubo = url(t, kubo)
+		p.kubo = urlOf(t, kubo)
 	}
 	return p
 }
@@ -80,8 +73,8 @@ func runPeer(t testing.TB, invite string, set []string) *peer {
 	return p
 }
 
-// url returns the URL of a Kubo.
-func url(t testing.TB, kubo *kubotest.Daemon) string {
+// urlOf returns the URL of a Kubo.
+func urlOf(t testing.TB, kubo *kubotest.Daemon) string {
 	t.Helper()
 	m, err := multiaddr.NewMultiaddr(kubo.API)
 	if err != nil {

@@ -1,10 +1,9 @@
-package testnet_test
+package commands
 
 import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -22,8 +21,6 @@ import (
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
-
-func TestMain(m *testing.M) { testnettest.MainAsProgram(m) }
 
 // awaitCopies waits until all peers agree on the number of pins, and every pin has enough
 // copies.
@@ -56,35 +53,19 @@ func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 	})
 }
 
-// read returns what a peer gives for a CID.
-func read(ctx context.Context, p *testnet.Peer, c cid.Cid) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, testnettest.Timeout)
-	defer cancel()
-	body, _, err := p.Client.Read(ctx, c.String())
-	if err != nil {
-		return nil, err
-	}
-	defer body.Close()
-	return io.ReadAll(body)
-}
-
 func allRead(t *testing.T, n *testnet.Network, c cid.Cid, want []byte) {
 	t.Helper()
 	for _, p := range n.Peers {
-		if got, err := read(t.Context(), p, c); err != nil || !bytes.Equal(got, want) {
+		if got, err := testnettest.Read(t.Context(), p, c); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("read %s at %s: %d bytes, %v, want %d bytes", c, p.Name, len(got), err, len(want))
 		}
 	}
 }
 
-func blob(i, size int) []byte {
-	return bytes.Repeat(fmt.Appendf(nil, "%d pinfold ", i), size/10)
-}
-
 func TestAddedFileIsReadableAtEveryPeer(t *testing.T) {
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 3})
-	content := blob(1, 2_000_000)
+	content := testnettest.Blob(1, 2_000_000)
 	root := testnettest.Add(t, n.Peers[0], content, 2)
 	awaitCopies(t, n, 1)
 	allRead(t, n, root, content)
@@ -94,7 +75,7 @@ func TestAddedFileSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 2})
 	adder := n.Peers[0]
-	content := blob(2, 3_000_000)
+	content := testnettest.Blob(2, 3_000_000)
 	root := testnettest.Add(t, adder, content, 2)
 	if err := adder.Kill(); err != nil {
 		t.Fatal(err)
@@ -114,20 +95,20 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 3})
 	p1, p3 := n.Peers[0], n.Peers[2]
-	before := blob(7, 100_000)
+	before := testnettest.Blob(7, 100_000)
 	allRead(t, n, testnettest.Add(t, p3, before, 3), before) // now their IPFS nodes are connected
 	if err := n.Cut(t.Context(), "p1,p2", "p3"); err != nil {
 		t.Fatal(err)
 	}
 
-	here, there := blob(3, 100_000), blob(4, 100_000)
+	here, there := testnettest.Blob(3, 100_000), testnettest.Blob(4, 100_000)
 	a, b := testnettest.Add(t, p1, here, 2), testnettest.Add(t, p3, there, 2)
 	for p, c := range map[*testnet.Peer]cid.Cid{p1: b, p3: a} {
 		if _, _, err := p.Client.PinOf(t.Context(), c, ""); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("%s knows %s from the other side: %v", p.Name, c, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-		if _, err := read(ctx, p, c); err == nil {
+		if _, err := testnettest.Read(ctx, p, c); err == nil {
 			t.Errorf("%s can read %s from the other side", p.Name, c)
 		}
 		cancel()
@@ -216,7 +197,7 @@ func TestKuboAndEmbeddedNodesExchangeData(t *testing.T) {
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	n := testnettest.Start(t, testnet.Options{Peers: 2, Kubos: 1})
 	first, second := n.Peers[0], n.Peers[1]
-	a, b := blob(5, 1_500_000), blob(6, 1_500_000)
+	a, b := testnettest.Blob(5, 1_500_000), testnettest.Blob(6, 1_500_000)
 	fromKubo, fromEmbedded := testnettest.Add(t, first, a, 2), testnettest.Add(t, second, b, 2)
 	awaitCopies(t, n, 2)
 	allRead(t, n, fromKubo, a)

@@ -1,6 +1,6 @@
 //go:build unix && secondtier
 
-package proxy_test
+package clients
 
 import (
 	"bufio"
@@ -44,7 +44,7 @@ type turn struct{ clock, here, kubos float64 }
 func (t turn) worked() float64 { return t.here + t.kubos }
 
 func compareAdds(b *testing.B, p *peer) {
-	bases := [2]string{url(b, kubotest.Start(b)), p.api}
+	bases := [2]string{urlOf(b, kubotest.Start(b)), p.api}
 	size, seed := benchSize(), uint64(1)
 	var turns [2][]turn
 	first := 0.0
@@ -211,7 +211,7 @@ func BenchmarkForwarded(b *testing.B) {
 	p := startPeer(b, ref)
 	var took [2][]time.Duration
 	for b.Loop() {
-		for i, base := range []string{url(b, ref), p.api} {
+		for i, base := range []string{urlOf(b, ref), p.api} {
 			start := time.Now()
 			r, err := http.Post(base+"/api/v0/block/stat?arg="+emptied, "", nil)
 			if err != nil {

@@ -1,6 +1,6 @@
 //go:build secondtier
 
-package proxy_test
+package clients
 
 import (
 	"encoding/binary"
@@ -47,7 +47,7 @@ func TestUploadsToKuboRespectTheLentSpace(t *testing.T) {
 	}
 
 	var stat struct{ RepoSize uint64 }
-	if err := json.Unmarshal([]byte(ask(t, url(t, kubo), request{path: "repo/stat?size-only=true"}).body), &stat); err != nil {
+	if err := json.Unmarshal([]byte(ask(t, urlOf(t, kubo), request{path: "repo/stat?size-only=true"}).body), &stat); err != nil {
 		t.Fatal(err)
 	}
 	if stat.RepoSize > lent+slack {

@@ -1,6 +1,6 @@
 //go:build secondtier
 
-package proxy_test
+package clients
 
 import (
 	"context"
@@ -85,8 +85,8 @@ func TestKuboRPCClient(t *testing.T) {
 	}
 
 	ref := kubotest.Start(t)
-	ask(t, url(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
-	want, got := run(url(t, ref)), run(startPeer(t, kubotest.Start(t)).api)
+	ask(t, urlOf(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
+	want, got := run(urlOf(t, ref)), run(startPeer(t, kubotest.Start(t)).api)
 	if len(want) < 25 || len(want) != len(got) {
 		t.Fatalf("%d calls at Kubo, %d at the proxy, want at least 25", len(want), len(got))
 	}

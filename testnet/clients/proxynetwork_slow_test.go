@@ -1,6 +1,6 @@
 //go:build secondtier
 
-package proxy_test
+package clients
 
 import (
 	"strings"
@@ -58,7 +58,7 @@ func networked() []comparison {
 func TestSwarmPeersLikeKubo(t *testing.T) {
 	other, ref := kubotest.Start(t), kubotest.Start(t)
 	p := startPeer(t, nil)
-	for _, at := range []string{url(t, ref), p.api} {
+	for _, at := range []string{urlOf(t, ref), p.api} {
 		if r := ask(t, at, request{path: "swarm/connect?arg=" + other.Addresses()[0]}); r.status != 200 {
 			t.Fatal(r.body)
 		}
@@ -66,7 +66,7 @@ func TestSwarmPeersLikeKubo(t *testing.T) {
 
 	for _, path := range []string{"swarm/peers", "swarm/peers?identify=true", "id?arg=" + other.ID} {
 		tc := like(shape, path)
-		want, got := ask(t, url(t, ref), tc.request), ask(t, p.api, tc.request)
+		want, got := ask(t, urlOf(t, ref), tc.request), ask(t, p.api, tc.request)
 		if diff := tc.diff(want, got); diff != "" || !strings.Contains(got.body, other.ID) {
 			t.Errorf("%s: %s\nKubo:  %d %q\nproxy: %d %q", path, diff, want.status, cut(want.body), got.status, cut(got.body))
 		}

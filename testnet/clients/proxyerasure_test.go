@@ -1,6 +1,6 @@
 //go:build secondtier
 
-package proxy_test
+package clients
 
 import (
 	"errors"
