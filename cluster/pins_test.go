@@ -69,7 +69,7 @@ func TestPinValidation(t *testing.T) {
 					t.Fatalf("got %+v, %+v, %v", got, receipt, err)
 				}
 				stored, err := r.Peers[tc.peer].PinOf(context.Background(), tc.pin.CID, tc.pin.Owner)
-				if diff := cmp.Diff(got, stored, clustertest.Same); diff != "" || err != nil {
+				if diff := cmp.Diff(got, stored, clustertest.Same()); diff != "" || err != nil {
 					t.Fatalf("stored otherwise: %v %s", err, diff)
 				}
 				return
@@ -87,7 +87,7 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 	first := r.Peers[0].MustPin(p)
 	second := r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "a"})
 	first.By = pinset.AddersOf(r.IDs.ID(0), r.IDs.ID(1))
-	if diff := cmp.Diff(first, second, clustertest.Same); diff != "" {
+	if diff := cmp.Diff(first, second, clustertest.Same()); diff != "" {
 		t.Error(diff)
 	}
 

@@ -239,9 +239,13 @@ func (p *Peer) MustPin(pin pinset.Pin) pinset.Pin {
 	return out
 }
 
-var Same = cmp.Options{
-	cmp.Comparer(func(a, b cid.Cid) bool { return a == b }),
-	cmpopts.IgnoreUnexported(pinset.Pin{}),
+// Same returns the options with which cmp compares pins. It is no variable, because the linker
+// keeps all exported methods of a program that reaches cmp, which doubles its size.
+func Same() cmp.Options {
+	return cmp.Options{
+		cmp.Comparer(func(a, b cid.Cid) bool { return a == b }),
+		cmpopts.IgnoreUnexported(pinset.Pin{}),
+	}
 }
 
 // Rig returns the rig that the peer belongs to.

@@ -25,7 +25,7 @@ func TestSumOfPartsEqualsFullCount(t *testing.T) {
 				for _, p := range memberstest.Value(me.SplitPins(t.Context())) {
 					got, want := memberstest.Value(me.SplitOf(t.Context(), p)), memberstest.Value(me.CountAllParts(t.Context(), p))
 					memberstest.Must(t, 0, me.AddEachPart(t.Context(), pinset.Summary{Pins: []pinset.Pin{p}, Split: got}))
-					if diff := cmp.Diff(want, got, clustertest.Same, anyOrder, cmpopts.EquateEmpty()); diff != "" {
+					if diff := cmp.Diff(want, got, clustertest.Same(), anyOrder, cmpopts.EquateEmpty()); diff != "" {
 						t.Fatalf("seed %d, step %d, %s:\n%s", seed, step, event, diff)
 					}
 				}

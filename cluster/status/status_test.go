@@ -316,7 +316,7 @@ func compareSummaries(t *testing.T, r *clustertest.Rig, where string, want, got 
 		slices.SortFunc(list, func(a, b pinset.Holding) int { return strings.Compare(string(a.Peer), string(b.Peer)) })
 	}
 
-	if diff := cmp.Diff(want, got, clustertest.Same); diff != "" {
+	if diff := cmp.Diff(want, got, clustertest.Same()); diff != "" {
 		t.Fatalf("%s: %s", where, diff)
 	}
 }

@@ -175,12 +175,12 @@ func TestMergesAreRecorded(t *testing.T) {
 		{CID: pinset.CIDText(memberstest.CID(3)), Kept: true, Winner: bob, Others: []peer.ID{w.ID()}},
 		{CID: pinset.CIDText(memberstest.CID(2)), Kept: true, Winner: w.ID(), Others: []peer.ID{bob}},
 	}}}
-	if diff := cmp.Diff(want, memberstest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
+	if diff := cmp.Diff(want, memberstest.Value(w.Merges(t.Context())), clustertest.Same()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 
 	w.open()
-	if diff := cmp.Diff(want, memberstest.Value(w.Merges(t.Context())), clustertest.Same); diff != "" {
+	if diff := cmp.Diff(want, memberstest.Value(w.Merges(t.Context())), clustertest.Same()); diff != "" {
 		t.Errorf("after a restart (-want +got)\n%s", diff)
 	}
 }
