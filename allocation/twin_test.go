@@ -94,7 +94,7 @@ func TestHoldsEqualsAllocate(t *testing.T) {
 	cases(t, clusters, 20, func(d *dice, members []Member, p Policy, v *View, it Item) {
 		checkHolds(t, v, it, v.Members())
 	})
-	for _, n := range []int{100, 300, 1000} {
+	for _, n := range tiertest.Pick(t, []int{100, 300}, []int{100, 300, 1000}) {
 		d := dice(n)
 		for _, members := range [][]Member{d.plain(n), d.flat(n)} {
 			v := NewView(members, Policy{})

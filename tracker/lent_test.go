@@ -169,7 +169,7 @@ func (h *quotaTest) event(n uint64) {
 // The node never stores a byte more than the disk quota, whatever the cluster pins. Sizes
 // are known, unknown or too small, and the node's owner adds files too.
 func TestNeverAByteOverWhatIsLent(t *testing.T) {
-	pins, seeds := tiertest.Pick(t, 300, 500), tiertest.Pick[uint64](t, 1, 3)
+	pins, seeds := tiertest.Pick(t, 150, 500), tiertest.Pick[uint64](t, 1, 3)
 	for seed := range tiertest.Seeds(0, seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { playLent(t, seed, pins) })

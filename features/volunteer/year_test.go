@@ -35,6 +35,9 @@ func TestVolunteersCoverAnArchiveForAYear(t *testing.T) {
 		"what others hold":       func(_ int, _ float64, held bool) bool { return held },
 	} {
 		t.Run("liars claim "+name, func(t *testing.T) {
+			if name != "all" {
+				tiertest.Second(t, "each lie takes another year")
+			}
 			covered := coverageOfYears(t, true, lie)
 			t.Logf("%.1f %% are covered", covered)
 			if covered < random-2 {

@@ -35,7 +35,10 @@ func TestTextsHaveNoRetiredWords(t *testing.T) {
 	for _, r := range retiredWords {
 		word := regexp.MustCompile(`(?i)` + r.word)
 		for path, text := range texts {
-			if found := word.FindString(text); found != "" && strings.HasPrefix(path, r.in) {
+			if !strings.HasPrefix(path, r.in) {
+				continue
+			}
+			if found := word.FindString(text); found != "" {
 				t.Errorf("%s has %q; the word is: %s", path, found, r.instead)
 			}
 		}

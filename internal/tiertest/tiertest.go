@@ -11,6 +11,7 @@ package tiertest
 import (
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -21,6 +22,13 @@ const Tag = "secondtier"
 // SizeAttribute marks, in the output of go test -json, a test that does more in the second tier.
 // Package resttest uses it to run no test twice at the same size.
 const SizeAttribute = "sized-by-tier"
+
+// The first tier has small heaps and much garbage. With Go's default, collecting it takes a tenth of the time.
+func init() {
+	if testing.Testing() && !Tagged && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+}
 
 // All reports whether both tiers run, for a test that does more then.
 func All(t testing.TB) bool {

@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-func TestMain(m *testing.M) { testnettest.MainAsProgram(m) }
+func TestMain(m *testing.M) { testnettest.MainAsProgram(m, disktest.UseMemory) }
 
 // scriptTimeout is how long the script command until waits.
 const scriptTimeout = 5 * time.Minute
