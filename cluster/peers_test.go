@@ -148,6 +148,7 @@ func TestAboutDoesNotWaitForIPFSNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
 		r.Peers[1].Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Hang, ipfsclienttest.OpIdentity)})
+		defer time.Sleep(members.NodeTimeout) // until the request has ended
 		began := time.Now()
 		p := clustertest.PeersOf(t, r.Peers[0])[r.IDs.ID(1)]
 		if took := time.Since(began); took >= members.RequestTimeout || p.Used != 42 || p.IPFS.Error == "" || p.Error != "" {
@@ -162,6 +163,7 @@ func TestPeersDoNotWaitForHangingIPFSNode(t *testing.T) {
 		r := clustertest.New(t, 2)
 		before := clustertest.PeersOf(t, r.Peers[0])[r.IDs.ID(1)].IPFS
 		r.Peers[1].Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Hang, ipfsclienttest.OpIdentity)})
+		defer time.Sleep(members.NodeTimeout) // until the request has ended
 		for range 3 {
 			began := time.Now()
 			p := clustertest.PeersOf(t, r.Peers[0])[r.IDs.ID(1)]
@@ -322,4 +324,35 @@ func TestBehindCountsUnconfirmedChanges(t *testing.T) {
 	if p := got[r.IDs.ID(2)]; !p.Agrees || p.Behind != 0 {
 		t.Errorf("online: agrees %v, behind by %d", p.Agrees, p.Behind)
 	}
+}
+
+// `pinfold status` makes several requests that each describe this peer.
+func TestOnlyTheFirstRequestWaitsForAFrozenIPFSNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := clustertest.New(t, 1).Peers[0]
+		thaw := make(chan struct{})
+		p.Node.Break(ipfsclienttest.Faults{Before: func(ctx context.Context, _ ipfsclienttest.Call) error {
+			select {
+			case <-thaw:
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		}})
+
+		began := time.Now()
+		for range 5 {
+			if p.Self(t.Context()).IPFS.Error == "" {
+				t.Error("the node hangs, but there is no error")
+			}
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("five requests took %s", took)
+		}
+
+		close(thaw)
+		synctest.Wait()
+		if node := p.Self(t.Context()).IPFS; node.Error != "" {
+			t.Errorf("the node answers again: %s", node.Error)
+		}
+	})
 }

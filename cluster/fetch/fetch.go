@@ -72,6 +72,8 @@ type Fetcher struct {
 	stripes stripes
 	copying sync.Map // maps the ID of each member to a channel that limits the requests of copies to it
 
+	identifying atomic.Pointer[identityRequest] // nil unless a request runs
+
 	gateways gateways
 	kept     keptDAGs
 
