@@ -110,10 +110,8 @@ func (c *Cluster) addError(err error) error {
 	var e *pinset.Error
 	switch {
 	case !errors.As(err, &e):
-	case e.Kind == pinset.KindRefused && c.tracker.Usage().Trash > 0 && !errors.Is(err, pinset.ErrDiskFull):
-		return pinset.Errorf(e.Kind, "cannot store this, because %s are in the trash: %w", pinset.FormatSize(c.tracker.Usage().Trash), e).
-			WithHint("fresh trash gives way in a moment, or after an hour if it was a rescue. An admin can delete the rest for good: %s. Or lend more disk space: %s",
-				pinset.DoTrashEmpty, pinset.DoConfigSetGive.With("SIZE"))
+	case errors.Is(e, pinset.ErrDiskLimit): // the node does not know what the space is used for
+		return pinset.Errorf(e.Kind, "%w", e).WithHint("%s", c.tracker.RefusedAddHint())
 	case e.Kind == pinset.KindRefused:
 		return e
 	case errors.Is(err, pinset.ErrDiskFull):

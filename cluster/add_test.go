@@ -233,3 +233,18 @@ func TestAddDoesNotWaitForTheSize(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedAddKeepsItsReasonBesideTheTrash(t *testing.T) {
+	p := clustertest.New(t, 1).Peers[0]
+	p.Tracker.TrashBytes = 1
+	for refusal, hint := range map[error]string{
+		pinset.Errorf(pinset.KindRefused, "Kubo is full of garbage").WithHint("collect it"): "collect it",
+		pinset.Errorf(pinset.KindRefused, "%w", pinset.ErrDiskLimit):                        "make room",
+	} {
+		p.Node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Fail(refusal), ipfsclienttest.OpAdd)})
+		_, err := clustertest.AddFiles(t, p, clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{})
+		if err == nil || err.Error() != refusal.Error() || pinset.HintOf(err) != hint {
+			t.Errorf("got %v (%s), want %v (%s)", err, pinset.HintOf(err), refusal, hint)
+		}
+	}
+}

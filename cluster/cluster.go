@@ -126,6 +126,8 @@ type Tracker interface {
 	// KeepFetched pins what has arrived of the items that no member has.
 	KeepFetched(ctx context.Context) error
 	Usage() pinset.Usage
+	// RefusedAddHint tells the user how to make space for an upload.
+	RefusedAddHint() pinset.Todo
 }
 
 // Node is this peer's IPFS node; see package ipfsclient.

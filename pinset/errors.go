@@ -160,6 +160,9 @@ func TodoOf(err error) Todo {
 	return Todo{}
 }
 
+// ErrDiskLimit means that the embedded node has filled the lent space.
+var ErrDiskLimit = errors.New("disk limit reached")
+
 // Reasons why an IPFS node cannot write to its disk.
 var (
 	ErrDiskFull = errors.New("the disk is full")

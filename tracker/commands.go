@@ -142,6 +142,9 @@ func (t *Tracker) MakeMoreRoom(ctx context.Context) {
 	t.reclaimer.MakeMoreRoom(ctx)
 }
 
+// RefusedAddHint tells the user how to make space for an upload.
+func (t *Tracker) RefusedAddHint() pinset.Todo { return t.reclaimer.RefusedAddHint() }
+
 // DeleteFreshTrash unpins all fresh trash, also that of rescues, so that the next garbage collection deletes it.
 // If that fails for a copy, the copy stays in the trash.
 func (t *Tracker) DeleteFreshTrash(ctx context.Context) {

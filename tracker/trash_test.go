@@ -1,12 +1,15 @@
 package tracker
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -113,4 +116,28 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 		r.wantPinned(rest, "")
 		r.wantStatus(restored, pinset.StatusPinned)
 	})
+}
+
+func TestTrashIsBlamedOnlyIfEmptyingItHelps(t *testing.T) {
+	for size, helps := range map[uint64]bool{1024: true, 2000: false} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newRig(t, self, other)
+				r.cfg.TrashPeriod = func() time.Duration { return week }
+				r.cfg.Lent = func() uint64 { return 1500 }
+				defer r.start().stop()
+
+				r.sets.pin(pinAt(testCID(1), "old", self))
+				settle(time.Minute)
+				r.sets.unpin(testCID(1), "")
+				r.sets.pin(sizedPin(2, size))
+				settle(time.Minute)
+
+				r.wantStatus(testCID(2), pinset.StatusRefused)
+				if blamed := slices.ContainsFunc(r.Health(), func(f health.Finding) bool { return f.Code == "trash" }); blamed != helps {
+					t.Errorf("the trash is blamed: %t, want %t", blamed, helps)
+				}
+			})
+		})
+	}
 }

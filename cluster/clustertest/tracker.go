@@ -17,6 +17,8 @@ import (
 
 // Tracker returns what the test has set.
 type Tracker struct {
+	TrashBytes uint64
+
 	Mu           sync.Mutex
 	Items        map[string]pinset.Local // by the key's prefix
 	Holding      pinset.HoldingReport
@@ -117,7 +119,9 @@ func (f *Tracker) Protect(_ context.Context, dag pinset.ImportedDAG) (settled fu
 func (f *Tracker) PinName(name string) string        { return "mark " + name }
 func (f *Tracker) AwaitUnpins(context.Context)       {}
 func (f *Tracker) KeepFetched(context.Context) error { return nil }
-func (f *Tracker) Usage() pinset.Usage               { return pinset.Usage{Used: 42, Queued: 7} }
+func (f *Tracker) Usage() pinset.Usage               { return pinset.Usage{Used: 42, Queued: 7, Trash: f.TrashBytes} }
+
+func (*Tracker) RefusedAddHint() pinset.Todo { return pinset.Advise("make room") }
 
 func (f *Tracker) Report() pinset.HoldingReport {
 	f.Mu.Lock()

@@ -171,7 +171,7 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 		return pinset.NothingLent()
 	}
 	if uint64(taken) > limit {
-		return pinset.Errorf(pinset.KindRefused, "disk limit of %s reached: %s", pinset.FormatSize(limit), u.describe()).
+		return pinset.Errorf(pinset.KindRefused, "%w: %s lent, %s", pinset.ErrDiskLimit, pinset.FormatSize(limit), u.describe()).
 			WithHint("lend more disk space with %q, or remove something and then run: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoGC)
 	}
 	if free < s.cfg.KeepFree+uint64(n) {

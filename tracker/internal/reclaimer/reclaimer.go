@@ -102,7 +102,7 @@ func (r *Reclaimer) Run(ctx context.Context) error {
 		}
 
 		current := r.shortage()
-		urgent := current != seen && r.trashIsInTheWay(current)
+		urgent := current != seen && r.WouldFitWithout(current.fresh+current.garbage)
 		seen = current
 		if !urgent && time.Now().Before(earliest) {
 			continue
@@ -146,14 +146,14 @@ func (r *Reclaimer) shortage() shortage {
 	return shortage{version: r.scheduler.Stats().Version, fresh: r.account.Totals().Fresh.Bytes, garbage: r.account.Collectable()}
 }
 
-// trashIsInTheWay reports whether a refused copy, which is not an excess replica, would fit without the
-// fresh trash and the garbage.
-func (r *Reclaimer) trashIsInTheWay(s shortage) bool {
-	if s.fresh+s.garbage == 0 {
+// WouldFitWithout reports whether a refused copy, which is not an excess replica, would fit if some
+// of the used bytes were deleted.
+func (r *Reclaimer) WouldFitWithout(bytes uint64) bool {
+	if bytes == 0 {
 		return false
 	}
 	space := r.account.Now()
-	roomNow, roomThen := space.Room(), space.Without(s.fresh+s.garbage).Room()
+	roomNow, roomThen := space.Room(), space.Without(bytes).Room()
 
 	return slices.ContainsFunc(r.scheduler.Refusals(), func(refused scheduler.Refusal) bool {
 		return !refused.IsExcess && roomNow < refused.Need && refused.Need <= roomThen

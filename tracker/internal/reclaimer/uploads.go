@@ -257,5 +257,8 @@ func (r *Reclaimer) trashHint() pinset.Todo {
 	if bytes := r.account.AfterCollection().Trash; bytes > 0 {
 		return pinset.Advise("%s are in the trash, which an admin can empty with %q. Or ", pinset.FormatSize(bytes), pinset.DoTrashEmpty)
 	}
+	if bytes := r.account.Totals().Fresh.Bytes; bytes > 0 {
+		return pinset.Advise("%s of fresh trash give way in a moment, or after an hour if it was a rescue. Or ", pinset.FormatSize(bytes))
+	}
 	return pinset.Todo{}
 }

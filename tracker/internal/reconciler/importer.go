@@ -140,7 +140,7 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, si
 		defer im.rc.account.Release(&g.lease.Space)
 		if g.lease.Entry().Actual < x && !im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
 			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
-				WithHint("lend more disk space with %q, or remove something", pinset.DoConfigSetGive.With("SIZE"))
+				WithHint("%s", im.room.RefusedAddHint())
 		}
 		if pin {
 			// Write the pin's name to the ledger first. After a crash, the tracker then knows that
