@@ -61,6 +61,7 @@ type Cluster struct {
 	salts    allocation.Balancer
 
 	tasks       *wait.Tasks
+	abouts      wait.Requests[pinset.Peer] // see askAbout
 	observation observation
 }
 
@@ -71,6 +72,7 @@ func New(ms *members.Members, cfg Config) *Cluster {
 		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(),
 		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher, tasks: wait.NewTasks(),
 	}
+	c.abouts = wait.Requests[pinset.Peer]{Tasks: c.tasks, Wait: answerWait, Timeout: members.TaskTimeout}
 	ask.Handle(ms.Mux(), aboutRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (about, error) { return c.about(ctx), nil })
 	return c
 }

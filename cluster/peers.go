@@ -165,16 +165,13 @@ func (c *Cluster) peer(ctx context.Context, id peer.ID, s pinset.PeerState) pins
 	}
 
 	// The request goes on, so that this peer learns from a late answer, or from the timeout.
-	answer := make(chan pinset.Peer, 1)
 	known := p
-	c.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) { answer <- c.askAbout(ctx, known) })
-	select {
-	case p = <-answer:
-	case <-time.After(answerWait):
+	asked, err := c.abouts.Do(ctx, string(id), func(ctx context.Context) (pinset.Peer, error) { return c.askAbout(ctx, known), nil })
+	if err != nil {
 		p.Error = "has not answered yet"
-	case <-ctx.Done():
+		return p
 	}
-	return p
+	return asked
 }
 
 // askAbout adds what a member says about itself.

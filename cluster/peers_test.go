@@ -356,3 +356,18 @@ func TestOnlyTheFirstRequestWaitsForAFrozenIPFSNode(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheFirstListWaitsForAFrozenMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		r.Peers[0].Net.Set(1, memberstest.Hang)
+		defer time.Sleep(members.TaskTimeout) // until the request has ended
+
+		clustertest.PeersOf(t, r.Peers[0])
+		began := time.Now()
+		p := clustertest.PeersOf(t, r.Peers[0])[r.IDs.ID(1)]
+		if took := time.Since(began); took > 0 || p.Error == "" {
+			t.Errorf("after %s: %+v", took, p)
+		}
+	})
+}

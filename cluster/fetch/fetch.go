@@ -72,7 +72,7 @@ type Fetcher struct {
 	stripes stripes
 	copying sync.Map // maps the ID of each member to a channel that limits the requests of copies to it
 
-	identifying atomic.Pointer[identityRequest] // nil unless a request runs
+	identities wait.Requests[pinset.NodeID] // to this peer's IPFS node
 
 	gateways gateways
 	kept     keptDAGs
@@ -92,6 +92,7 @@ func New(ms *members.Members, cfg Config) *Fetcher {
 		gateways: gateways{client: trustless.New(trustless.PublicTransport())},
 		kept:     keptDAGs{byRoot: map[cid.Cid]*keptDAG{}}, room: cfg.Room,
 	}
+	ft.identities = wait.Requests[pinset.NodeID]{Tasks: ft.tasks, Wait: identityWait, Timeout: members.NodeTimeout}
 	ft.blocks.notSent = ft.noteMissing
 	ft.blocks.rebuild = ft.fromParity
 	ask.Handle(ms.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (NodeInfo, error) { return ft.OwnNode(ctx), nil })

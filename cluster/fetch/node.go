@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -70,54 +71,19 @@ func isLink(n pinset.NodeID) bool { return n.Peer != "" && len(n.Addresses) == 0
 // identityWait is short, because people and other members wait for the answer.
 const identityWait = time.Second
 
-// identityRequest is one request for the identity of this peer's IPFS node.
-type identityRequest struct {
-	overdue time.Time
-	done    chan struct{} // closed once id and err are set
-	id      pinset.NodeID
-	err     error
-}
-
 // identifyNode asks this peer's IPFS node for its ID and addresses. After an error, it
-// also returns the last known ones. Callers share a running request, and nobody waits for
-// one that is overdue. So a frozen node delays only the first of them.
+// also returns the last known ones.
 func (ft *Fetcher) identifyNode(ctx context.Context) (pinset.NodeID, error) {
-	request := ft.requestIdentity(ctx)
-	var err error
-	select {
-	case <-request.done:
-		if request.err == nil {
-			return request.id, nil
-		}
-		err = request.err
-	case <-time.After(time.Until(request.overdue)):
-		err = pinset.Errorf(pinset.KindUnavailable, "the IPFS node has not answered in time")
-	case <-ctx.Done():
-		err = ctx.Err()
+	id, err := ft.identities.Do(ctx, string(ft.self), ft.node.Identity)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = pinset.Errorf(pinset.KindUnavailable, "ipfs id: %w", context.DeadlineExceeded)
 	}
-	return ft.nodes.get(ft.self).NodeID, err
-}
-
-// requestIdentity returns the running request, or starts one.
-func (ft *Fetcher) requestIdentity(ctx context.Context) *identityRequest {
-	request := &identityRequest{overdue: time.Now().Add(identityWait), done: make(chan struct{})}
-	for !ft.identifying.CompareAndSwap(nil, request) {
-		if running := ft.identifying.Load(); running != nil {
-			return running
-		}
+	if err != nil {
+		return ft.nodes.get(ft.self).NodeID, err
 	}
 
-	ft.tasks.Detach(ctx, members.NodeTimeout, func(ctx context.Context) {
-		id, err := ft.node.Identity(ctx)
-		if err == nil {
-			ft.nodes.learn(ft.self, id, ft.members.Now())
-		}
-
-		request.id, request.err = id, err
-		ft.identifying.Store(nil)
-		close(request.done)
-	})
-	return request
+	ft.nodes.learn(ft.self, id, ft.members.Now())
+	return id, nil
 }
 
 // nodeOf returns the identity of a member's IPFS node, and asks for it if necessary.
