@@ -1,6 +1,7 @@
 package overview_test
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -194,4 +195,30 @@ func TestHealthWarnsAsSoonAsTheOverviewDoes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// After a restore from a backup, the items that were added since are missing from the state.
+func TestIncompleteStateIsNeverSafe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		p := r.Peers[0]
+		r.Pin0(pinset.Replication{Min: 2, Max: 2})
+		check := func(when string, state overview.Safety, kind overview.VerdictKind) {
+			t.Helper()
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != state || o.Verdict().Kind != kind {
+				t.Errorf("%s: %s, %q", when, o.State, o.Verdict().Title)
+			}
+		}
+
+		p.Says()
+		r.Peers[1].Says()
+		check("with the whole state", overview.SafetySafe, overview.VerdictSafe)
+
+		p.State.Paused = errors.New("restored from a backup")
+		check("while the changes arrive", overview.SafetyUnknown, overview.VerdictReading)
+
+		r.Split(1)
+		time.Sleep(5 * time.Minute)
+		check("while the other member is off", overview.SafetyUnknown, overview.VerdictCutOff)
+	})
 }

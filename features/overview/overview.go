@@ -129,12 +129,15 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 func (sv *Surveyor) finishOverview(t *tally) Overview {
 	t.Volunteer = sv.isVolunteer()
 	t.New = len(sv.state.Authority().EverMembers()) == 1
-	_, isolated := sv.members.OfflineSince()
+	offline, isolated := sv.members.OfflineSince()
+	if sv.isIncomplete() && len(offline) == len(sv.members.IDs())-1 { // nobody can send what is missing
+		isolated = true
+	}
 	t.At, t.Copies = sv.members.Now().UTC(), sv.reports.View().Replication().Min
 	if isolated {
 		t.At = sv.lastContact()
 	}
-	if !isolated && sv.members.IsAlone() && !sv.members.IsEvicted() { // the peer has just started, and may still find the others
+	if !isolated && sv.isCutOff() && !sv.members.IsEvicted() { // the peer has just started, and may still find the others
 		t.Reading = true
 	}
 	if t.Counting {
@@ -145,10 +148,13 @@ func (sv *Surveyor) finishOverview(t *tally) Overview {
 	return t.Overview
 }
 
-// isCutOff reports whether this peer hears nothing of the others' copies.
+// isCutOff reports whether this peer lacks news from the others, so that it must call nothing safe.
 func (sv *Surveyor) isCutOff() bool {
-	return sv.members.IsAlone() || sv.members.IsEvicted()
+	return sv.members.IsAlone() || sv.members.IsEvicted() || sv.isIncomplete()
 }
+
+// isIncomplete reports whether items can be missing from the state, as after a restore from a backup.
+func (sv *Surveyor) isIncomplete() bool { return sv.state.SigningPaused() != nil }
 
 func (sv *Surveyor) lastContact() (last time.Time) {
 	for _, id := range sv.members.IDs() {

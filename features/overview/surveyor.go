@@ -136,6 +136,8 @@ type State interface {
 	Vector() pinset.Vector
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
+	// SigningPaused returns an error while this peer may lack some of its own changes.
+	SigningPaused() error
 }
 
 // Feed reports changes of the replicated state.

@@ -101,6 +101,7 @@ type State struct {
 	*SharedState
 	self    peer.ID
 	Changes *ChangeLog // nil if the test needs no history
+	Paused  error      // the result of SigningPaused
 }
 
 func (s *State) Commit(_ context.Context, ops ...pinset.Op) (pinset.ChangeID, error) {
@@ -350,7 +351,7 @@ func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 
 func (s *State) Known(context.Context, cid.Cid) (bool, error) { return true, nil }
 
-func (s *State) SigningPaused() error { return nil }
+func (s *State) SigningPaused() error { return s.Paused }
 
 func (s *State) ResumeSigning(context.Context, []cid.Cid) error { return nil }
 
