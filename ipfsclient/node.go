@@ -60,7 +60,7 @@ type Adder interface {
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
 
 	// PinAdded recursively pins a DAG that the caller has imported without Add. If the root
-	// already has a pin, the result is the same as with Add.
+	// already has a pin, the result is the same as with Add. It fails if it cannot get a block that is not in the base.
 	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error
 
 	// ImportCAR stores the blocks of a CAR file, without pinning them.

@@ -43,8 +43,8 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 			return im.EachRoot(dir, func(name string, n files.Node) error {
 				root, err := im.Import(ctx, dag, name, n)
 				if err == nil && !opts.OnlyHash && pinName != "" {
-					name, base := opts.PinFor(root, pinName)
-					err = f.PinAdded(ctx, root.CID, name, base)
+					name, _ := opts.PinFor(root, pinName)
+					err = f.pinComplete(root.CID, name)
 				}
 				if err != nil {
 					return err
@@ -59,7 +59,28 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 }
 
 // PinAdded implements ipfsclient.Adder.
-func (f *Fake) PinAdded(_ context.Context, c cid.Cid, name string, _ pinset.Base) error {
+func (f *Fake) PinAdded(ctx context.Context, c cid.Cid, name string, base pinset.Base) error {
+	if err := f.gcLock.Acquire(ctx, 1); err != nil {
+		return ended(Call{Op: OpAdd}, context.Cause(ctx))
+	}
+	defer f.gcLock.Release(1)
+
+	if old, err := f.pinOf(c); err == nil && old.Mode == pinset.Recursive {
+		return nil
+	}
+
+	checked := pinset.Recursive
+	if base.CID.Defined() { // real nodes take its blocks for granted
+		checked = pinset.Direct
+	}
+	if _, err := f.dagSize(ctx, c, checked); err != nil {
+		return pinset.Invalid("add %s (fake): the data is incomplete: %w", c, err)
+	}
+	return f.pinComplete(c, name)
+}
+
+// pinComplete pins a DAG of which the node has all blocks. gcLock must be held.
+func (f *Fake) pinComplete(c cid.Cid, name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch old, ok := f.pins[c]; {

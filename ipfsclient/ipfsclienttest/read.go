@@ -244,8 +244,11 @@ func (f *Fake) mark(ctx context.Context, b *content) (map[string]bool, error) {
 	links := merkledag.GetLinksDirect(b.offline)
 	for _, c := range f.pinnedCIDs() {
 		f.mu.Lock()
-		p := f.pins[c]
+		p, ok := f.pins[c]
 		f.mu.Unlock()
+		if !ok { // it has just been unpinned
+			continue
+		}
 		if p.simulated || p.lost && !f.Holds(c) { // a repair can have fetched the lost block again
 			continue
 		}

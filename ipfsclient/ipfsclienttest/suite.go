@@ -46,6 +46,7 @@ func Run(t *testing.T, open func(*testing.T) Subject) {
 		{"add with a read error", suiteAddBroken},
 		{"add of nothing", suiteAddNothing},
 		{"add of two files with the same name", suiteAddSameName},
+		{"pin added data that is gone", suitePinAddedGone},
 		{"pin and unpin", suitePin},
 		{"pin names", suitePinNames},
 		{"pin modes", suitePinModes},

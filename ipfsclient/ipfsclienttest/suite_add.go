@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -110,6 +111,15 @@ func suiteAddPins(t *testing.T, s suite) {
 	add(t, s.Node, treeFor(t)(), pinset.AddOptions{CIDVersion: 1}, "mine ü") // adding the same files again must not change the pin
 	wantPin(t, s.Node, pinset.NodePin{CID: root, Name: "mine ü"})
 	unpin(t, s.Node, root, pinset.Recursive)
+}
+
+// A garbage collection can come between an import and PinAdded. A node may then search for the data.
+func suitePinAddedGone(t *testing.T, s suite) {
+	gone := unknown(t)
+	if err := s.Node.PinAdded(within(t, 200*time.Millisecond), gone, "mine", pinset.Base{}); err == nil {
+		t.Error("PinAdded succeeds without the data")
+	}
+	wantNoPin(t, s.Node, gone)
 }
 
 // suiteAddOwners checks that Add does not change pins that the node's owner has created.
