@@ -137,12 +137,11 @@ func checkHost(key, addr string) error {
 		return nil // perhaps by this peer
 	}
 
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
+	if config.Probe(addr) != nil {
 		return pinset.Invalid("%s: this computer cannot listen at %s", key, addr).
 			WithHint("use one of its addresses, such as 127.0.0.1, and a port from 1024 to 65535")
 	}
-	return l.Close()
+	return nil
 }
 
 func checkLent(give uint64, repo pinset.RepoStat) error {

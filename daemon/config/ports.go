@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,13 +64,25 @@ func unusedFrom(addrs string) string {
 // PortInUse reports whether another program listens at an address. libp2p would share the
 // port with it (SO_REUSEPORT), and each would get some of the other's connections.
 func PortInUse(addr string) bool {
-	l, err := listen(addr)
-	if err == nil {
-		l.Close()
-	}
-
+	err := Probe(addr)
 	const windowsInUse = syscall.Errno(10048)
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse)
+}
+
+// Probe listens at an address for a moment, and returns the error of that.
+func Probe(addr string) error {
+	// A process that starts meanwhile would inherit the socket, and keep the port busy until it
+	// runs its program. On some other systems, package net takes this lock itself.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
+
+	l, err := listen(addr)
+	if err != nil {
+		return err
+	}
+	return l.Close()
 }
 
 // ReservePorts occupies the ports of all listeners except the members', until release is called. So

@@ -3,8 +3,13 @@ package config
 import (
 	"fmt"
 	"net"
+	"os/exec"
+	"runtime"
 	"slices"
+	"sync/atomic"
 	"testing"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 func TestOnlyBusyDefaultPortsAreReplaced(t *testing.T) {
@@ -55,5 +60,31 @@ func TestReservedPortsAreInUse(t *testing.T) {
 	defer release()
 	if !PortInUse(addr) {
 		t.Error("another peer could choose", addr)
+	}
+}
+
+func TestProbeLeavesThePortFreeWhileProcessesStart(t *testing.T) {
+	program := tiertest.Program(t, "true")
+	if runtime.GOOS != "linux" {
+		t.Skip("only on Linux does a probe keep processes from starting")
+	}
+	addr := unusedFrom("127.0.0.1:9700")
+
+	var isDone atomic.Bool
+	go func() {
+		defer isDone.Store(true)
+		for range 300 {
+			_ = exec.Command(program).Run()
+		}
+	}()
+
+	busy := 0
+	for !isDone.Load() {
+		if PortInUse(addr) {
+			busy++
+		}
+	}
+	if busy > 0 {
+		t.Errorf("%d probes have found the socket of an earlier one", busy)
 	}
 }

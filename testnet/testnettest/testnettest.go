@@ -13,7 +13,6 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -27,6 +26,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
 )
@@ -198,8 +198,7 @@ func FreePort(t testing.TB) (port string) {
 	t.Helper()
 	for range 100 {
 		port = fmt.Sprint(firstPort + (portOffset+portsUsed.Add(1))%portCount)
-		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
-			l.Close()
+		if config.Probe("127.0.0.1:"+port) == nil {
 			return port
 		}
 	}
