@@ -215,51 +215,54 @@ func TestCapacityOfUnequalMembers(t *testing.T) {
 }
 
 func TestSharedIPFSNodeCountsOnce(t *testing.T) {
-	r := clustertest.New(t, 4)
-	for _, i := range []int{1, 2} {
-		r.Uses(i, r.Peers[1].Node)
-	}
-
-	first, second := r.IDs.ID(1), r.IDs.ID(2)
-	if second < first {
-		first, second = second, first
-	}
-
-	c := r.Peers[0]
-	sum := c.Capacity()
-	if sum.Lent>>20 != 3*(uint64(1e12)>>20) || !cmp.Equal(sum.Shared, [][]peer.ID{{first, second}}) {
-		t.Errorf("capacity %+v", sum)
-	}
-
-	for i := range 50 {
-		if holders := c.Allocate(pinset.Pin{CID: memberstest.CID(i)}); slices.Contains(holders, second) {
-			t.Fatalf("item %d is given to the second member on one IPFS node: %v", i, holders)
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 4)
+		for _, i := range []int{1, 2} {
+			r.Uses(i, r.Peers[1].Node)
 		}
-	}
 
-	if p := c.RecordedPeer(second); p.Share != 0 || !slices.Equal(p.SharesIPFS, []peer.ID{first}) {
-		t.Errorf("the second one's row: %+v", p)
-	}
-	isReported := func() bool { return slices.Contains(clustertest.Problems(c), "shared-ipfs-node") }
-	if isReported() {
-		t.Error("health warns before it is known whether the node is a cluster")
-	}
+		first, second := r.IDs.ID(1), r.IDs.ID(2)
+		if second < first {
+			first, second = second, first
+		}
 
-	c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
-	if !isReported() {
-		t.Error("health does not warn")
-	}
+		c := r.Peers[0]
+		sum := c.Capacity()
+		if sum.Lent>>20 != 3*(uint64(1e12)>>20) || !cmp.Equal(sum.Shared, [][]peer.ID{{first, second}}) {
+			t.Errorf("capacity %+v", sum)
+		}
 
-	c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
-	c.LearnNode(second, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
-	if isReported() {
-		t.Error("health warns although the node has no addresses, so it is another cluster")
-	}
+		for i := range 50 {
+			if holders := c.Allocate(pinset.Pin{CID: memberstest.CID(i)}); slices.Contains(holders, second) {
+				t.Fatalf("item %d is given to the second member on one IPFS node: %v", i, holders)
+			}
+		}
 
-	r.Rewrite(1, func(rec *identity.Record) { rec.Lent /= 2 })
-	if sum := c.Capacity(); sum.Shared[0][0] != r.IDs.ID(2) {
-		t.Errorf("who lends more counts: %+v", sum)
-	}
+		if p := c.RecordedPeer(second); p.Share != 0 || !slices.Equal(p.SharesIPFS, []peer.ID{first}) {
+			t.Errorf("the second one's row: %+v", p)
+		}
+		isReported := func() bool { return slices.Contains(clustertest.Problems(c), "shared-ipfs-node") }
+		if isReported() {
+			t.Error("health warns before it is known whether the node is a cluster")
+		}
+		synctest.Wait() // the check has asked the members, and a late answer would replace what follows
+
+		c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
+		if !isReported() {
+			t.Error("health does not warn")
+		}
+
+		c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
+		c.LearnNode(second, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
+		if isReported() {
+			t.Error("health warns although the node has no addresses, so it is another cluster")
+		}
+
+		r.Rewrite(1, func(rec *identity.Record) { rec.Lent /= 2 })
+		if sum := c.Capacity(); sum.Shared[0][0] != r.IDs.ID(2) {
+			t.Errorf("who lends more counts: %+v", sum)
+		}
+	})
 }
 
 // A member names the IPFS node of another one, which has not signed for it. If the node has

@@ -171,6 +171,7 @@ func (c cell) run(t *testing.T) []pinset.Pin {
 	x.passWeek()
 	x.collectEverywhere()
 	x.expectKept()
+	x.notePins() // the pin of a rule comes after a random delay
 	x.expectReadable()
 	x.expectQuota()
 
