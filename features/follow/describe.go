@@ -288,14 +288,13 @@ const CodePrefix = "source-"
 
 var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateIncomplete}
 
-// defined returns the sources that Run knows, sorted by name.
+// defined returns the sources, sorted by name. It reads the state, because Run can be behind a
+// command that has returned.
 func (f *Follower) defined() (out []source) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(f.watchers)) {
-		if w := f.watchers[name]; w.seen.def != nil {
-			out = append(out, source{f, w, name, *w.seen.def, f.local.get(name)})
-		}
+	defs, _ := f.definitions(context.Background()) // Run reports the error
+	names := slices.Sorted(maps.Keys(defs))
+	for _, name := range names[:min(len(names), maxSources)] {
+		out = append(out, f.source(name, defs[name]))
 	}
 	return out
 }

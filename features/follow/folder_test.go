@@ -112,6 +112,21 @@ func TestFirstPassKeepsUnreadableContentOfAnAddedVersion(t *testing.T) {
 	}
 }
 
+// Nothing runs in the background here.
+func TestHealthKnowsASourceAsSoonAsTheCommandReturns(t *testing.T) {
+	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	memberstest.Must(t, 0, os.MkdirAll(filepath.Join(dir, "d", folder.IgnoreFile), 0o700))
+	s := m.add(dir)
+	if found := m.Health(); len(found) != 1 || found[0].Code != "source-incomplete" {
+		t.Errorf("after the add, health has %+v", found)
+	}
+
+	memberstest.Must(t, 0, m.RemoveSource(m.ctx, RemoveQuery{Name: s.Name}))
+	if found := m.Health(); len(found) > 0 {
+		t.Errorf("after the removal, health has %+v", found)
+	}
+}
+
 func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
 	const size = 600_000
 	chmod := func(file string) error { return os.Chmod(file, 0o400) }

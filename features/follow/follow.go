@@ -129,7 +129,6 @@ type watcher struct {
 
 // observation is what health checks and lists know about a source.
 type observation struct {
-	def     *Definition // nil if the source is not defined
 	looked  time.Time
 	err     error     // why the last pass has failed
 	failing time.Time // since when passes fail
@@ -194,7 +193,6 @@ func (f *Follower) Run(ctx context.Context) error {
 			if def, ok := defs[name]; !ok || !reflect.DeepEqual(def, w.def) {
 				w.stop()
 				delete(workers, name)
-				f.observe(f.watcherOf(name), func(o *observation) { o.def = nil })
 			}
 		}
 
@@ -202,7 +200,6 @@ func (f *Follower) Run(ctx context.Context) error {
 			if _, ok := workers[name]; !ok {
 				ctx, stop := context.WithCancel(ctx)
 				workers[name] = worker{def, stop}
-				f.observe(f.watcherOf(name), func(o *observation) { o.def = &def })
 				running.Go(func() { f.watch(ctx, name, def) })
 			}
 		}

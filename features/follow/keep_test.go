@@ -293,14 +293,7 @@ func (m member) sync(name string) Source {
 
 // warnings does what Run does after a change, and returns the codes of this computer's problems.
 func (m member) warnings() (codes string) {
-	defs := memberstest.Value(m.reload(m.ctx))
-	for name := range m.watchers {
-		m.watchers[name].seen.def = nil
-	}
-
-	for name, def := range defs {
-		m.watcherOf(name).seen.def = &def
-	}
+	memberstest.Value(m.reload(m.ctx))
 	for _, f := range m.Health() {
 		if f.Peer == "" && f.Severity.AtLeast(health.Warning) {
 			codes += f.Code
