@@ -113,7 +113,7 @@ func judgeAnswers(self peer.ID, answers []hostAnswer) (founds bool, reasons []st
 		case i == 0:
 			reason = "it is the first host, and founds the cluster once all others have answered it"
 		case isFirst && a.state == otherFirst:
-			reason = "its first host does not lead to this peer; all peers need the same list"
+			reason = "it has not found this peer at its first host yet; if that lasts, check that all peers have the same list"
 		}
 
 		if reason != "" {
