@@ -231,7 +231,7 @@ func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits 
 		default:
 			// If somebody restores the version, its time begins again.
 			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
-			next[i].ExpireAt = r.now.Add(min(r.hold, time.Minute) + time.Second) // pins store whole seconds, and must not have expired when they are stored
+			next[i].ExpireAt = r.now.Add(min(r.hold, time.Minute) + time.Second).Truncate(time.Second) // pins store whole seconds, and must not have expired when they are stored
 		}
 	}
 	return next, waits
