@@ -249,10 +249,10 @@ func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pi
 
 // omitted returns what the last good pass has left out, if this peer watches the source.
 func (s source) omitted() []folder.Omission {
-	if !s.isWatchedHere() {
+	if s.def.kind() != KindFolder || !s.isWatchedHere() {
 		return nil
 	}
-	return slices.Clone(s.observed().omitted)
+	return s.local.omitted.get(s.name)
 }
 
 // leftOut returns a note for each kind of entry that a folder's rules leave out, unless the user

@@ -102,8 +102,9 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 		p.finishMending(ctx)
 	}
 
-	omitted := p.report()
-	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
+	if err := s.local.omitted.set(s.name, p.report()); err != nil {
+		s.members.Log().Warn("cannot save which entries of a folder were left out, so a restart forgets them until the next pass", "source", s.name, "err", err)
+	}
 	return content{root: next.Root}, nil
 }
 

@@ -127,6 +127,27 @@ func TestHealthKnowsASourceAsSoonAsTheCommandReturns(t *testing.T) {
 	}
 }
 
+// A source that is looked at only on request has no pass after a start.
+func TestSourceStaysIncompleteAfterARestart(t *testing.T) {
+	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	restart := func() { m.Follower = memberstest.Value(New(m.members, m.cfg)) }
+	obstacle := filepath.Join(dir, "d", folder.IgnoreFile)
+	memberstest.Must(t, 0, os.MkdirAll(obstacle, 0o700))
+	s := m.add(dir)
+
+	restart()
+	if got := memberstest.Value(m.Sources(m.ctx))[0]; got.State != StateIncomplete || got.Detail != s.Detail || got.Todo.Advice != s.Todo.Advice {
+		t.Errorf("after a restart, the source is %+v", got)
+	}
+
+	memberstest.Must(t, 0, os.Remove(obstacle))
+	m.sync(s.Name)
+	restart()
+	if got := m.warnings(); got != "" {
+		t.Errorf("after a complete pass and a restart, health has %s", got)
+	}
+}
+
 func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
 	const size = 600_000
 	chmod := func(file string) error { return os.Chmod(file, 0o400) }

@@ -30,7 +30,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -138,8 +137,7 @@ type observation struct {
 	savedAs cid.Cid     // the newest version after that pass
 	old     oldVersions // zero unless space is short
 
-	omitted  []folder.Omission // by the last good pass of a folder
-	readsAll string            // see Source.ReadsAll
+	readsAll string // see Source.ReadsAll
 }
 
 func (f *Follower) watcherOf(name string) *watcher {

@@ -105,7 +105,7 @@ func (s source) saveIndex(next index) {
 	var raw bytes.Buffer
 	err := gob.NewEncoder(&raw).Encode(next)
 	if err == nil {
-		err = s.local.write(s.local.indexPath(s.name), raw.Bytes())
+		err = writeLocal(s.local.indexPath(s.name), raw.Bytes())
 	}
 	if err != nil {
 		s.members.Log().Warn("cannot save the index of a folder, so the next pass reads more files", "source", s.name, "err", err)

@@ -48,7 +48,8 @@ func (l location) definition(self peer.ID) Definition {
 
 // localFile stores the locations of this peer's sources.
 type localFile struct {
-	dir string
+	dir     string
+	omitted *omissions
 
 	mu        sync.Mutex
 	locations map[string]location // by the name of the source
@@ -59,7 +60,7 @@ type localFile struct {
 }
 
 func openLocal(dir string) (*localFile, error) {
-	l := &localFile{dir: dir, starting: map[string]location{}}
+	l := &localFile{dir: dir, omitted: newOmissions(dir), starting: map[string]location{}}
 	raw, err := os.ReadFile(l.path())
 	if err == nil {
 		err = json.Unmarshal(raw, &l.locations)
@@ -132,6 +133,7 @@ func (l *localFile) forget(name string) error {
 	}
 	delete(l.locations, name)
 	_ = os.Remove(l.indexPath(name)) // only folders have one
+	_ = l.omitted.set(name, nil)     // the first pass of the next folder with this name replaces it
 	return l.save(l.locations)
 }
 
@@ -144,11 +146,12 @@ func (l *localFile) save(locations map[string]location) error {
 	if err != nil {
 		return err
 	}
-	return l.write(l.path(), raw)
+	return writeLocal(l.path(), raw)
 }
 
-func (l *localFile) write(path string, content []byte) error {
-	if err := os.MkdirAll(l.dir, 0o700); err != nil {
+// writeLocal writes a file in Config.Dir, which may not exist yet.
+func writeLocal(path string, content []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	return disk.WriteFile(path, content)
