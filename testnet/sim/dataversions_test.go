@@ -4,6 +4,7 @@ package sim_test
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -253,7 +254,12 @@ func (c *computer) addWith(f *file, meanwhile func()) {
 // The first add relies on holders who then vanish, so it must end. The second one brings their blocks.
 func TestVersionIsAddedWhileTheLastIsLost(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts")
-	withVersion(t, split, func(w *world, first *file, a, _ *computer) {
+	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
+		a, first := w.computers[0], w.newFolder()
+		notOnA := fmt.Sprintf("&user-allocations=%s,%s", w.computers[1].id, w.computers[2].id) // A cannot lose what it holds itself
+		w.must(a.addFolder(first, split+asVersion+notOnA))
+		w.expectSafe(first)
+
 		next := w.scattered(first, 0)
 		loseAll := func() {
 			time.Sleep(10 * time.Second)

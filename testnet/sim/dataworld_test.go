@@ -29,6 +29,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/datadir"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/sim"
@@ -38,6 +39,7 @@ import (
 // what the nodes really store, and compares that with what the peers say and do.
 type world struct {
 	t       *testing.T
+	seed    uint64
 	rand    *rand.Rand
 	network *sim.MemoryNetwork
 	ipfs    *ipfsclienttest.World
@@ -127,7 +129,7 @@ func simulate(t *testing.T, seed uint64, lent []uint64, scenario func(w *world))
 
 func newWorld(t *testing.T, seed uint64) *world {
 	return &world{
-		t: t, rand: rand.New(rand.NewPCG(seed, 1)), network: sim.NewMemoryNetwork(time.Millisecond),
+		t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 1)), network: sim.NewMemoryNetwork(time.Millisecond),
 		ipfs: &ipfsclienttest.World{Open: true}, began: time.Now(), files: map[cid.Cid]*file{},
 	}
 }
@@ -208,8 +210,20 @@ func (w *world) prepare(lent uint64) *computer {
 	cfg, err := dir.LoadConfig(settings)
 	w.must(err)
 	w.must(dir.SaveConfig(cfg))
+	w.giveKey(dir)
 	w.members = append(w.members, m)
 	return c
+}
+
+// giveKey stores the key of the next member. The keys decide who holds what, so they come from the
+// seed: a scenario then meets the same holders in every run.
+func (w *world) giveKey(dir datadir.Dir) {
+	lock, err := dir.Lock() // marks the format of the new directory
+	w.must(err)
+	w.must(lock.Unlock())
+
+	key := identitytest.Key(w.t, int(w.seed+*dataKeys)*1000+len(w.members))
+	w.must(key.Save(dir.KeyFile()))
 }
 
 // joinBy adds a member with an invite. Without one, it founds the cluster.
