@@ -2,7 +2,6 @@ package peers_test
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -10,18 +9,13 @@ import (
 	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
-
-func unusedAddress() string {
-	l := daemontest.Must(net.Listen("tcp", "127.0.0.1:0"))
-	defer l.Close()
-	return l.Addr().String()
-}
 
 func TestMetricsAndPinningServiceHaveTheirOwnPorts(t *testing.T) {
 	t.Parallel()
 	o := computerOptions(t, "ann")
-	metrics, pinning := unusedAddress(), unusedAddress()
+	metrics, pinning := "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t)
 	o.Flags["metrics.listen"], o.Flags["pinning.listen"], o.Flags["api.anonymous"] = metrics, pinning, "read,pin"
 	runComputer(t, o, "archive")
 	moved := daemontest.PinNumber(1)
