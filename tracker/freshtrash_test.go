@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/tracker/internal/ledger"
@@ -164,6 +165,9 @@ func TestRemnantIsAsFreshAsItsItem(t *testing.T) {
 		"a rescue of yesterday": {true, false, 25 * time.Hour, 2 * time.Hour, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if tc.pinned > 24*time.Hour {
+				tiertest.Second(t, "a day passes")
+			}
 			bubble(t, func(t *testing.T) {
 				r, item, kept := remnantRig(t)
 				r.cfg.Keep = week

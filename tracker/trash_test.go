@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -94,7 +95,7 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 
 		direct.Mode = pinset.Direct // as after a removal and a new pin of only the root
 		r.sets.pin(direct)
-		settle(2 * 24 * time.Hour)
+		settle(tiertest.Pick(t, 3*time.Hour, 48*time.Hour))
 		r.sets.pin(newPin(restored))
 		settle(time.Minute)
 		r.wantStatus(restored, pinset.StatusPinned)

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package commands
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -41,6 +44,7 @@ func shardedFolder(t *testing.T) (all []blocks.Block) {
 }
 
 func TestAddressesSurviveGarbageCollection(t *testing.T) {
+	tiertest.Second(t, "waits for blocks that nobody has")
 	t.Parallel()
 	gateway := "127.0.0.1:" + testnettest.FreePort(t)
 	p := testnettest.StartPeerWith(t, map[string]string{"gateway.listen": gateway})

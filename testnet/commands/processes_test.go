@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -103,16 +104,20 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 
 	here, there := testnettest.Blob(3, 100_000), testnettest.Blob(4, 100_000)
 	a, b := testnettest.Add(t, p1, here, 2), testnettest.Add(t, p3, there, 2)
+	var reads sync.WaitGroup
 	for p, c := range map[*testnet.Peer]cid.Cid{p1: b, p3: a} {
 		if _, _, err := p.Client.PinOf(t.Context(), c, ""); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("%s knows %s from the other side: %v", p.Name, c, err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-		if _, err := testnettest.Read(ctx, p, c); err == nil {
-			t.Errorf("%s can read %s from the other side", p.Name, c)
-		}
-		cancel()
+		reads.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			if _, err := testnettest.Read(ctx, p, c); err == nil {
+				t.Errorf("%s can read %s from the other side", p.Name, c)
+			}
+		})
 	}
+	reads.Wait()
 
 	if err := n.Heal(t.Context()); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 
 var (
 	oneSeed = flag.Uint64("seed", 0, "run only this scenario, and show its log")
-	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 2, or 50 in the second tier")
+	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 1, or 50 in the second tier")
 	from    = flag.Uint64("from", 1, "run the scenarios from this one on")
 )
 
@@ -52,7 +52,7 @@ func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)
 // TestScenarios runs random scenarios with splits, crashes, joins, pins and unpins. Once
 // the network has healed, all peers must agree, and no acknowledged write may be lost.
 func TestScenarios(t *testing.T) {
-	for seed := range seedRange(tiertest.Pick[uint64](t, 2, 50)) {
+	for seed := range seedRange(tiertest.Pick[uint64](t, 1, 50)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			s := NewScenario(seed)
