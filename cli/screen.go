@@ -151,6 +151,9 @@ func (s *screen) verdict() string {
 	case v.Kind == overview.VerdictEmpty && !o.Volunteer:
 		lines = append(lines, "Next, add a file or folder: pinfold add PATH")
 	case v.Kind == overview.VerdictAlone:
+		if o.Holes {
+			lines = append(lines, "To see what is missing: pinfold status --all")
+		}
 		lines = append(lines, "Next, invite a friend who keeps another copy: pinfold invite")
 	case len(slugs) > 0:
 		lines = append(lines, "To see which: pinfold status --filter "+strings.Join(slugs, ","))

@@ -214,7 +214,13 @@ func (t *tally) countRows(it Item, n int) {
 func (t *tally) add(it Item) {
 	t.countRows(it, 1)
 	t.addFetches(it)
+	t.addHoles(it)
 	t.addCopies(it)
+}
+
+func (t *tally) addHoles(it Item) {
+	isPartlyFound := it.Remnant != nil && it.Copies == 0
+	t.Holes = t.Holes || isPartlyFound || it.IsNotFound()
 }
 
 func (t *tally) addFetches(it Item) {

@@ -115,6 +115,7 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 	it := e.item(k)
 	s.lacking++
 	s.sum.addFetches(it)
+	s.sum.addHoles(it)
 	if !e.isOnlyInLists() || e.asRow != ItemIncomplete {
 		s.sum.addCopies(it)
 	}

@@ -202,6 +202,8 @@ type Overview struct {
 
 	NotFound int `json:"not_found,omitempty"` // number of the failed items that no member has ever had; they are no alarm
 
+	Holes bool `json:"holes,omitempty"` // whether some data was not found, also of an item or list that is in a worse state
+
 	Short int `json:"short,omitempty"` // number of CIDs with fewer copies than their minimum
 
 	Counting bool          `json:"counting,omitempty"` // whether the latest changes are still being counted; the figures are then older, and the state is never safe

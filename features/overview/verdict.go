@@ -47,7 +47,11 @@ func (o *Overview) Verdict() Verdict {
 	case o.State == SafetyLost:
 		return o.verdictOn(VerdictLost, NoCopyOnline, Lost)
 	case o.State == SafetyShort && o.lacksOnlyMembers():
-		return Verdict{Kind: VerdictAlone, Title: "You have the only copy of " + countItems(o.Words[ShortOfCopies])}
+		title := "You have the only copy of " + countItems(o.Words[ShortOfCopies])
+		if o.Holes {
+			title += ", and some data was not found"
+		}
+		return Verdict{Kind: VerdictAlone, Title: title}
 	case o.State == SafetyShort && o.Words[ShortOfCopies]+o.Words[Refused] == 0:
 		return o.verdictOn(VerdictShort, Waiting)
 	case o.State == SafetyShort:

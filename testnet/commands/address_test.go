@@ -2,6 +2,7 @@ package commands
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"net/url"
@@ -17,6 +18,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -133,4 +135,27 @@ func TestAnyDataGoesInAndComesOut(t *testing.T) {
 
 	run(0, "unpinned", "pin", "rm", "ipfs://"+image.Cid().String())
 	run(0, image.Cid().String(), "pin", "restore", "ipfs://"+image.Cid().String())
+}
+
+func TestFounderIsToldThatTheOnlyCopyHasHoles(t *testing.T) {
+	t.Parallel()
+	p := testnettest.StartPeer(t, "alice", "")
+	expect := func(verdict string, car ...blocks.Block) {
+		t.Helper()
+		file := filepath.Join(t.TempDir(), "data.car")
+		daemontest.NoError(t, os.WriteFile(file, carOf(car...), 0o600))
+		if code, _, errs := p.Run("pin", "add", file); code != 0 {
+			t.Fatal(errs)
+		}
+
+		testnettest.Poll(t, scriptTimeout, verdict, func() error {
+			if _, out, _ := p.Run("status"); !strings.Contains(out, verdict) {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+
+	expect("You have the only copy of 1 item.", merkledag.NewRawNode([]byte("whole")))
+	expect("You have the only copy of 2 items, and some data was not found.", tokenOf(merkledag.NewRawNode([]byte("missing")).Cid()))
 }
