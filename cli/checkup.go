@@ -9,7 +9,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon/datadir"
-	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -17,41 +16,25 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// checkup answers whether everything is all right. `status` prints it in short, and `health`
-// in full, so that the two cannot disagree.
-type checkup struct {
-	overview overview.Overview // what the web page shows
-	findings []health.Finding
-	ok       bool // whether no finding is an error
-
-	isUncounted bool // whether the peer gave no overview
-}
-
-// Codes of the findings that a checkup adds to those of the peer.
-const (
-	codeOtherCluster = "other-cluster" // the peer has it too, for a cluster that cannot start
-	codeOneCopy      = "one-copy"
-	codeNotCounted   = "not-counted"
-)
+// codeOtherCluster is the code of a finding about another cluster of this computer. The peer has one
+// too, if that cluster cannot start.
+const codeOtherCluster = "other-cluster"
 
 // otherClusterTimeout limits the wait for the peer of another cluster.
 const otherClusterTimeout = 10 * time.Second
 
-// checkComputer checks the selected cluster, and adds a warning for each other cluster of this
-// computer that has a problem. With --api, the other clusters are out of reach.
-func checkComputer(c *cli.Context, running *client.Client) (checkup, error) {
-	result, err := checkCluster(c.Context, running)
-	if err != nil || c.String("api") != "" {
-		return result, err
+// otherClusters returns a finding for each other cluster of this computer whose verdict is not ok. These
+// do not change the verdict of the selected cluster. With --api, the other clusters are out of reach.
+func otherClusters(c *cli.Context, own []health.Finding) (others []health.Finding, err error) {
+	if c.String("api") != "" {
+		return nil, nil
 	}
-
 	dir, err := directory(c)
 	if err != nil {
-		return result, err
+		return nil, err
 	}
 
-	knowsOfFailure := slices.ContainsFunc(result.findings, func(f health.Finding) bool { return f.Code == codeOtherCluster })
-	var others []health.Finding
+	knowsOfFailure := slices.ContainsFunc(own, func(f health.Finding) bool { return f.Code == codeOtherCluster })
 	for _, k := range dir.Clusters() {
 		other := datadir.Dir(k.Directory)
 		if other == dir || knowsOfFailure && !listening(other.Socket()) {
@@ -59,84 +42,41 @@ func checkComputer(c *cli.Context, running *client.Client) (checkup, error) {
 		}
 		others = append(others, checkOtherCluster(c.Context, k)...)
 	}
-
-	notes := slices.IndexFunc(result.findings, func(f health.Finding) bool { return !isProblem(f) })
-	if notes < 0 {
-		notes = len(result.findings)
-	}
-
-	result.findings = slices.Insert(result.findings, notes, others...)
-	return result, nil
+	return others, nil
 }
 
-// checkCluster asks one peer. Its findings include a note for each answer of the web page that
-// is not "safe" although nothing is wrong.
-func checkCluster(ctx context.Context, running *client.Client) (result checkup, err error) {
-	// This comes first, because it makes the peer fetch the latest reports.
-	if result.overview, err = client.Get(ctx, running, overview.Get); err != nil {
-		result.overview = overview.Overview{State: overview.SafetyUnknown} // the findings may say why
-	}
-
-	uncounted := err
-	result.isUncounted = err != nil
-	if result.ok, result.findings, err = running.Health(ctx); err != nil {
-		return result, err
-	}
-
-	switch o := result.overview; {
-	case uncounted != nil:
-		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
-			Title: "the copies cannot be counted", Detail: pinset.Message(uncounted)})
-	case o.Reading:
-		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
-			Title: "the peer has just started, and has not counted the copies yet", Todo: pinset.Todo{Advice: "try again in half a minute"}})
-	case o.Counting:
-		result.findings = append(result.findings, health.Finding{Code: codeNotCounted, Severity: health.Info,
-			Title: "the peer is counting the copies; these figures are from " + pinset.FormatRoughly(o.Age) + " ago", Todo: pinset.Todo{Advice: "try again in half a minute"}})
-	case o.Volunteer: // the archive has the other copies
-	case o.State == overview.SafetySafe && o.Items > 0 && o.Fewest == 1:
-		result.findings = append(result.findings, health.Finding{Code: codeOneCopy, Severity: health.Info,
-			Title: "some items are set to one copy, so each depends on a single member",
-			Todo:  pinset.Todo{Advice: "to keep more copies: pinfold pin add --replication 2 CID"}})
-	}
-	return result, nil
-}
-
-// checkOtherCluster returns the most severe problem of a cluster, if it has one. That is never
-// an error, because the exit code of `health` is about the selected cluster.
 func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	ctx, cancel := context.WithTimeout(ctx, otherClusterTimeout)
 	defer cancel()
+
 	dir := datadir.Dir(k.Directory)
-	result, err := checkCluster(ctx, client.New(dir.Socket(), ""))
+	o, err := client.Get(ctx, client.New(dir.Socket(), ""), overview.Get)
 	if err != nil {
 		return []health.Finding{{Code: codeOtherCluster, Severity: health.Warning,
 			Title: fmt.Sprintf("cluster %q does not answer", k.Name), Todo: pinset.Advise("to see why: %s cluster ls", dir.Program())}}
 	}
 
-	for _, f := range result.findings {
-		isNextStep := f.Code == "only-member" && result.overview.New
-		if f.Code == codeOtherCluster || isNextStep || !isWorthMention(f) {
-			continue
-		}
-		if f.Severity == health.Error {
-			f.Severity = health.Warning
-		}
-		return []health.Finding{{Code: codeOtherCluster, Severity: f.Severity, Since: f.Since,
-			Title: fmt.Sprintf("cluster %q: %s", k.Name, f.Title), Todo: pinset.Advise("to see more: %s health", dir.Program())}}
+	f := health.Finding{Code: codeOtherCluster, Severity: health.Note,
+		Title: fmt.Sprintf("cluster %q: %s", k.Name, o.Title), Todo: pinset.Advise("to see more: %s status", dir.Program())}
+	switch o.Verdict {
+	case pinset.VerdictOK:
+		return nil
+	case pinset.VerdictDanger, pinset.VerdictAttention:
+		f.Severity = health.Warning
 	}
 
-	// The cluster is new, or its copies may still come by themselves.
-	if o := result.overview; o.State != overview.SafetySafe && o.Items > 0 {
-		return []health.Finding{{Code: codeOtherCluster, Severity: health.Info,
-			Title: fmt.Sprintf("cluster %q: %s", k.Name, o.Verdict().Title), Todo: pinset.Advise("to see more: %s status", dir.Program())}}
+	// The most severe finding says more than the title, unless it only repeats that.
+	i := slices.IndexFunc(o.Findings, func(g health.Finding) bool { return g.Code != codeOtherCluster })
+	if i >= 0 && o.Findings[i].Severity.AtLeast(health.Note) && !o.Repeats(o.Findings[i]) {
+		f.Title = fmt.Sprintf("cluster %q: %s", k.Name, o.Findings[i].Title)
 	}
-	return nil
+	return []health.Finding{f}
 }
 
-func isProblem(f health.Finding) bool { return f.Severity.AtLeast(health.Warning) }
-
-// isWorthMention reports whether `status` shows a finding.
-func isWorthMention(f health.Finding) bool {
-	return isProblem(f) || follow.IsAlarm(f) || slices.Contains([]string{codeOtherCluster, codeOneCopy, codeNotCounted, overview.CodeOneHousehold}, f.Code)
+// withOtherClusters returns all findings that a command shows, the most severe first.
+func withOtherClusters(c *cli.Context, own []health.Finding) ([]health.Finding, error) {
+	others, err := otherClusters(c, own)
+	all := slices.Concat(own, others)
+	health.Sort(all)
+	return all, err
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pinfold/pinfold/daemon"
 	"github.com/pinfold/pinfold/daemon/datadir"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
@@ -160,10 +159,12 @@ func listClusters(c *cli.Context) error {
 	return show(c, all, printClusters)
 }
 
-// clusterStates has the words of `status` for the states of a running cluster.
-var clusterStates = map[overview.Safety]string{
-	overview.SafetyLost: "no copy online", overview.SafetyShort: "short of copies", overview.SafetyBusy: "waits for copies",
-	overview.SafetyNotFound: "some items not found",
+// clusterStates has words for the verdicts of running clusters.
+var clusterStates = map[string]string{
+	pinset.VerdictDanger.String():    "in danger",
+	pinset.VerdictAlone.String():     "only your copy",
+	pinset.VerdictAttention.String(): "needs attention",
+	pinset.VerdictNoted.String():     "ok, with notes",
 }
 
 func printClusters(c *cli.Context, all []api.Cluster) {
@@ -174,7 +175,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 
 	t := newTable(c, "NAME", "MEMBERS", "ITEMS", "USED", "LENDS", "STATE")
 	for _, k := range all {
-		members, pins, used, state := "-", "-", "-", cmp.Or(clusterStates[overview.Safety(k.State)], k.State)
+		members, pins, used, state := "-", "-", "-", cmp.Or(clusterStates[k.State], k.State)
 		if k.Running {
 			members, pins, used = strconv.Itoa(k.Members), strconv.FormatUint(k.Pins, 10), pinset.FormatSize(k.Used)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 )
 
@@ -25,7 +26,8 @@ func joinFromEnvironment(c *cli.Context, options daemon.Options) error {
 }
 
 // printAlive prints the result of a container's health check.
-func printAlive(c *cli.Context, findings []health.Finding) {
+func printAlive(c *cli.Context, h api.Health) {
+	findings := h.Entries
 	n := map[health.Severity]int{}
 	for _, f := range findings {
 		n[f.Severity]++

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -8,8 +10,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/features/events"
-	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/history"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -18,36 +21,65 @@ import (
 func healthCommand() *cli.Command {
 	return &cli.Command{
 		Name: "health", Usage: "show problems and how to solve them",
-		Description: "The exit code is 7 if you need to do something.",
-		Flags:       []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if the peer does not answer; for the health check of a container"}},
+		Description: "The exit code is 7 if you need to do something, or if it is not known whether\n" +
+			"your items are safe. So scripts and monitors can use this command as their test.\n" +
+			"After a start, it waits up to half a minute for the first count.",
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if the peer does not answer; for the health check of a container"}},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			if c.Bool("alive") {
-				_, findings, err := running.Health(c.Context)
-				if err != nil {
-					return err
-				}
-				return show(c, findings, printAlive)
+			if !c.Bool("alive") {
+				awaitFirstCount(c.Context, running)
 			}
-
-			result, err := checkComputer(c, running)
+			h, err := running.Verdict(c.Context)
 			if err != nil {
 				return err
 			}
-			if err := show(c, result.findings, printFindings); err != nil || result.ok {
+			if c.Bool("alive") {
+				return show(c, h, printAlive)
+			}
+
+			failure := healthError(h)
+			if h.Entries, err = withOtherClusters(c, h.Entries); err != nil {
 				return err
 			}
-			return healthError(result.findings)
+			return cmp.Or(show(c, h, printHealth), failure)
 		}),
 	}
 }
 
-// healthError says who has to act on findings of which at least one is an error.
-func healthError(findings []health.Finding) error {
-	if slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Severity == health.Error && f.Peer == "" }) {
-		return pinset.Errorf(pinset.KindUnavailable, "this peer has a problem that you need to solve")
+// firstCountTime is a little longer than a new peer searches for the others before it calls them offline.
+const firstCountTime = 32 * time.Second
+
+// awaitFirstCount waits while a peer that has just started cannot tell yet whether its items are safe.
+func awaitFirstCount(ctx context.Context, running *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, firstCountTime)
+	defer cancel()
+	for o, err := range client.Stream(ctx, running, overview.Follow, overview.Query{Follow: true}) {
+		if err != nil || !o.Reading { // the next request reports an error
+			return
+		}
 	}
-	return pinset.Errorf(pinset.KindUnavailable, "another member has a problem; tell its owner")
 }
+
+// healthError says why a verdict fails, or returns nil.
+func healthError(h api.Health) error {
+	isHere := func(f health.Finding) bool { return f.IsAlarm() && f.Peer == "" }
+	text := "another member has a problem; tell its owner"
+	switch {
+	case h.Verdict.Passes():
+		return nil
+	case h.Verdict == pinset.VerdictDanger:
+		text = "some items are lost, or have no copy online"
+	case h.Verdict == pinset.VerdictAlone:
+		text = "you have the only copy of your items"
+	case h.Verdict == pinset.VerdictUnknown:
+		text = "it is not known whether everything is all right"
+	case slices.ContainsFunc(h.Entries, isHere):
+		text = "there is a problem that you need to solve"
+	}
+	return pinset.Errorf(pinset.KindUnavailable, "%s", text)
+}
+
+func printHealth(c *cli.Context, h api.Health) { printFindings(c, h.Entries) }
 
 func eventsCommand() *cli.Command {
 	return &cli.Command{
@@ -132,7 +164,7 @@ func printFindings(c *cli.Context, findings []health.Finding) {
 func printHealthErrors(c *cli.Context, running *client.Client) {
 	_, findings, _ := running.Health(c.Context) // after an error, the command shows what it can
 	for _, f := range findings {
-		looksWell := f.Code == history.MassRemovalCode || follow.IsAlarm(f) // the pins that are left can have all their copies
+		looksWell := f.Code == history.MassRemovalCode || f.IsSourceAlarm() // the pins that are left can have all their copies
 		if f.Severity == health.Error || looksWell {
 			fmt.Fprintln(c.App.Writer, wrap(string(f.Severity)+": "+f.Title+inCluster(c.App, " (see `pinfold health`)"), 2))
 		}

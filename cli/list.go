@@ -20,7 +20,7 @@ import (
 
 func addressListCommand() *cli.Command {
 	return &cli.Command{
-		Name: "list", Usage: "rescue lists of CIDs, and show what is saved",
+		Name: "list", Usage: "rescue lists of CIDs, and show what is safe",
 		Action: shows(lists.All, printAddressLists),
 		Subcommands: []*cli.Command{{
 			Name: "add", Usage: "add the addresses in a file to a list", ArgsUsage: "NAME [FILE]",
@@ -37,7 +37,7 @@ func addressListCommand() *cli.Command {
 		}, {
 			Name: "show", Usage: "report the state of each address in a list", ArgsUsage: "NAME",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "filter", Aliases: []string{"state"}, Usage: "only addresses in this `STATE`: saved, partly, short, waiting, refused, not-found, wrong, lost"},
+				&cli.StringFlag{Name: "filter", Aliases: []string{"state"}, Usage: "only addresses in this `STATE`, such as safe, not-found or lost; or wrong"},
 				&cli.StringFlag{Name: "against", Usage: "report on each entry of this `FILE`, in its order"},
 				fieldFlag(), nameFieldFlag(),
 				&cli.BoolFlag{Name: "csv", Usage: "print CSV for a spreadsheet"},
@@ -47,7 +47,7 @@ func addressListCommand() *cli.Command {
 		}, {
 			Name: "links", Usage: "print new addresses that a list's saved data contains", ArgsUsage: "NAME",
 			Description: "Example: pinfold list links art --add",
-			Flags:       []cli.Flag{&cli.BoolFlag{Name: "add", Usage: "add them, and count a row as saved only with its links"}},
+			Flags:       []cli.Flag{&cli.BoolFlag{Name: "add", Usage: "add them, and count a row as safe only with its links"}},
 			Action:      withPeer(printListLinks),
 		}, {
 			Name: "rm", Usage: "remove a list with all its items", ArgsUsage: "NAME",
@@ -90,15 +90,20 @@ func printAddressLists(c *cli.Context, all []lists.List) {
 		fmt.Fprintln(c.App.Writer, inCluster(c.App, "there are no lists; to add one: pinfold list add --help\nTo list items: pinfold pin ls"))
 		return
 	}
+
+	isUnused := func(s pinset.State) bool {
+		return s != pinset.StateSafe && !slices.ContainsFunc(all, func(l lists.List) bool { return l.Counts[s] > 0 })
+	}
+	states := slices.DeleteFunc(pinset.States(), isUnused)
 	titles := []string{"NAME"}
-	for _, s := range lists.States() {
+	for _, s := range states {
 		titles = append(titles, strings.ToUpper(s.Words()))
 	}
 
 	t := newTable(c, append(titles, "SIZE")...)
 	for _, l := range all {
 		row := []string{oneLine(l.Name)}
-		for _, s := range lists.States() {
+		for _, s := range states {
 			row = append(row, humanize.Comma(int64(l.Counts[s])))
 		}
 		t.Row(append(row, pinset.FormatSize(l.Bytes))...)
@@ -190,6 +195,9 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 		if r.Kept != nil {
 			state += ", " + r.Kept.String()
 		}
+		if !r.Until.IsZero() {
+			state += ", " + pinset.FormatUntil(r.Until, time.Now())
+		}
 
 		address := []rune(oneLine(r.Address))
 		if !t.Wide && len(address) > maxCell { // addresses in the same folder differ only at the end
@@ -214,7 +222,7 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 
 func showAgainstFile(c *cli.Context, running *client.Client) error {
 	rows := client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c)})
-	report, err := lists.Against(readList(c, c.String("against")), rows, lists.State(c.String("filter")))
+	report, err := lists.Against(readList(c, c.String("against")), rows, c.String("filter"))
 	if err != nil {
 		return err
 	}
@@ -238,7 +246,7 @@ func showAgainstFile(c *cli.Context, running *client.Client) error {
 	t := newTable(c, "LINE", "NAME", "STATE", "COPIES", "NOTE")
 	defer t.Flush()
 	_, err = forEach(report.Lines(), func(l lists.Line) error {
-		t.Row(fmt.Sprint(l.Line), oneLine(cmp.Or(l.Name, strings.Join(l.Addresses, " "))), l.State.Words(), fmt.Sprint(l.Copies), oneLine(l.Note))
+		t.Row(fmt.Sprint(l.Line), oneLine(cmp.Or(l.Name, strings.Join(l.Addresses, " "))), l.Words(), fmt.Sprint(l.Copies), oneLine(l.Note))
 		return nil
 	})
 	return err

@@ -66,7 +66,7 @@ func printListItems(c *cli.Context, running *client.Client) error {
 }
 
 // statusOfList prints the summary of a list, and the first rows that need attention. With --files, it
-// prints all rows that are not saved.
+// prints all rows that are not safe.
 func statusOfList(c *cli.Context, running *client.Client, path string) error {
 	list, _ := listfolder.ListOf(path)
 	if path != listfolder.Path(list) || c.Bool("local") {
@@ -75,11 +75,11 @@ func statusOfList(c *cli.Context, running *client.Client, path string) error {
 	}
 
 	printRow := func(r lists.Row) error {
-		return printResult(c, r, fmt.Sprintf("  %-9s  %s", r.State.Words(), oneLine(cmp.Or(r.Name, r.Address))))
+		return printResult(c, r, fmt.Sprintf("  %-15s  %s", r.State.Words(), oneLine(cmp.Or(r.Name, r.Address))))
 	}
 	if c.Bool("files") {
 		_, err := forEach(client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list}), func(r lists.Row) error {
-			if r.State == lists.Saved {
+			if r.State == pinset.StateSafe {
 				return nil
 			}
 			return printRow(r)
@@ -100,11 +100,11 @@ func statusOfList(c *cli.Context, running *client.Client, path string) error {
 	}
 
 	printed := 0
-	for _, state := range []lists.State{lists.Lost, lists.Refused, lists.Short} {
+	for _, state := range []pinset.State{pinset.StateNoCopyOnline, pinset.StateLost, pinset.StateRefused, pinset.StateShortOfCopies} {
 		if all[i].Counts[state] == 0 {
 			continue
 		}
-		for r, err := range client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list, State: string(state)}) {
+		for r, err := range client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list, State: state.String()}) {
 			if err != nil {
 				return err
 			}

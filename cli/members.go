@@ -439,6 +439,8 @@ func memberState(p pinset.Peer, offline bool, now time.Time) string {
 		state = p.State // one of "draining", "joining" and "left"
 	case p.DiskAway:
 		state = "broken"
+	case p.CannotWrite != pinset.NoReason:
+		state = "cannot write"
 	case p.Sync != "" || !p.Agrees:
 		state = "syncing"
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/term"
@@ -83,6 +84,9 @@ func (t *pinTable) format(p pinset.Pin) string {
 	name, bytes := pinName(p), cmp.Or(size(p.Size), "-")
 	if t.isInConflict != nil && t.isInConflict(p) {
 		name += " (conflict)"
+	}
+	if end := p.Until(); !end.IsZero() {
+		name += " (" + pinset.FormatUntil(end, time.Now()) + ")"
 	}
 	if t.wide {
 		return fmt.Sprintf("%-30s  %10s  %-7s  %-9s  %s\n", name, bytes, replicationText(p.Replication), p.Mode, shownAddress(p))

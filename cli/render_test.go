@@ -108,7 +108,7 @@ func holding(name string, assigned bool, l pinset.Local) pinset.Holding {
 
 func TestSummary(t *testing.T) {
 	id := cid.MustParse("bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi")
-	s := pinset.Summary{CID: id, Pins: []pinset.Pin{{Name: "holiday"}}, Copies: 1, Short: 1, Reason: "no space", Holdings: []pinset.Holding{
+	s := pinset.Summary{CID: id, Pins: []pinset.Pin{{Name: "holiday"}}, State: pinset.StateFetching, Copies: 1, Short: 1, Reason: "no space", Holdings: []pinset.Holding{
 		holding("ann", true, pinset.Local{Status: pinset.StatusPinned}),
 		holding("bob", true, pinset.Local{Status: pinset.StatusPinning, Progress: pinset.Progress{Blocks: 4, Bytes: 34e6}, Size: 94e6, Rate: 2e6}),
 		holding("carl", true, pinset.Local{Status: pinset.StatusQueued}), holding("dan", false, pinset.Local{Status: pinset.StatusRemote}),
@@ -116,8 +116,8 @@ func TestSummary(t *testing.T) {
 	}}
 
 	var out strings.Builder
-	writeSummary(&out, s, "", false)
-	want := fmt.Sprintf("holiday: 1 of 2 copies\n  %s\n  no space\n  ann   pinned\n  bob   fetching  34 MB fetched, 2 MB/s, 30 seconds left\n  carl  waiting\n  eve   unknown\n", id)
+	writeSummary(&out, s, false)
+	want := fmt.Sprintf("holiday: 1 of 2 copies (fetching)\n  %s\n  no space\n  ann   pinned\n  bob   fetching  34 MB fetched, 2 MB/s, 30 seconds left\n  carl  waiting\n  eve   unknown\n", id)
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}

@@ -6,11 +6,13 @@
 //
 // Commands print text for people, or JSON with --json. Errors go to standard error as
 // "pinfold: error: …", followed by "pinfold: hint: …" if the user can do something.
+// With --json, an error is one line of JSON there, as in the API.
 // The kind of the error determines the exit code (see pinset.Kind).
 package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,6 +26,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,11 +78,31 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		text = "--" + parameter // the error comes from the API, where each flag is a query parameter of the same name
 	}
 
+	if wantsJSON(args) {
+		problem := api.NewProblem(err, 0)
+		problem.Message, problem.Hint = text, adviceInCluster(a, pinset.TodoOf(err))
+		_ = json.NewEncoder(s.Err).Encode(problem) // there is no other place to report a failure
+		return pinset.KindOf(err).Info().Exit
+	}
+
 	printProblem(s.Err, "error", text)
 	if hint := pinset.TodoOf(err); hint.Advice != "" {
 		printProblem(s.Err, "hint", adviceInCluster(a, hint))
 	}
 	return pinset.KindOf(err).Info().Exit
+}
+
+// wantsJSON reports whether a command line has the flag --json. It also works for a line that cannot be parsed.
+func wantsJSON(args []string) (wants bool) {
+	for _, arg := range args {
+		switch arg {
+		case "--":
+			return wants
+		case "--json", "-json", "--json=true":
+			wants = true
+		}
+	}
+	return wants
 }
 
 // printProblem wraps lines only on a terminal, so that scripts can search for messages.

@@ -12,9 +12,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
@@ -30,7 +30,8 @@ const (
 // screen is the output of `pinfold status`. It has only what this peer knows already, so it
 // reads no pins and waits for no member.
 type screen struct {
-	checkup
+	overview  overview.Overview
+	findings  []health.Finding // those of the overview, and of the other clusters of this computer
 	app       *cli.App
 	now       time.Time
 	self      api.Peer
@@ -46,9 +47,17 @@ func printScreen(c *cli.Context, running *client.Client) (err error) {
 	if s.self, err = running.Self(c.Context); err != nil {
 		return err
 	}
-	if s.checkup, err = checkComputer(c, running); err != nil {
+	if s.overview, err = client.Get(c.Context, running, overview.Get); err != nil {
 		return err
 	}
+	if s.findings, err = withOtherClusters(c, s.overview.Findings); err != nil {
+		return err
+	}
+	if c.Bool("json") {
+		s.overview.Findings = s.findings
+		return printJSON(c, s.overview)
+	}
+
 	if s.agreement, err = client.Get(c.Context, running, members.GetAgreement); err != nil {
 		return err
 	}
@@ -59,7 +68,6 @@ func printScreen(c *cli.Context, running *client.Client) (err error) {
 		s.peers = append(s.peers, p)
 	}
 
-	s.noteSilentNode()
 	s.volunteers = volunteerSums(c, running)
 	if s.self.State == "draining" {
 		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading
@@ -69,13 +77,6 @@ func printScreen(c *cli.Context, running *client.Client) (err error) {
 
 	_, err = fmt.Fprint(c.App.Writer, s.String())
 	return err
-}
-
-// noteSilentNode adds a warning if the IPFS node has just failed to answer. The peer's own finding comes later.
-func (s *screen) noteSilentNode() {
-	if s.ok && s.self.IPFS.Error != "" {
-		s.findings = append(s.findings, health.Finding{Severity: health.Warning, Title: "the IPFS node has not answered", Detail: s.self.IPFS.Error})
-	}
 }
 
 // String returns the verdict and the members, and between them as many entries as fit.
@@ -111,46 +112,40 @@ func clip(text string, n int) string {
 // verdict returns the answer, and the number of items in each state.
 func (s *screen) verdict() string {
 	o := &s.overview
-	v := o.Verdict()
-	text := v.Title + "."
-	isAlarm := v.Kind == overview.VerdictLost || v.Kind == overview.VerdictShort
-	problems := slices.DeleteFunc(slices.Clone(s.findings), func(f health.Finding) bool { return !isProblem(f) || s.isRepeated(f) })
+	text := o.Title + "."
 	switch {
 	case s.self.State == "left":
 		return "This peer is no longer a member, and gets no new items.\n"
-	case s.isUncounted:
-		return "It is not known whether your items are safe.\n"
-	case v.Kind == overview.VerdictCutOff:
+	case o.CutOff && o.Verdict == pinset.VerdictBusy:
+		return wrap(text+" This peer has every item, but cannot count the other copies.", 0) + "\n"
+	case o.CutOff && len(o.About) == 0:
 		return wrap(text+" This peer cannot tell whether your items are safe.", 0) + "\n"
-	case o.Reading, v.Kind == overview.VerdictCounting:
-		return text + " It is not known yet whether your items are safe.\n"
-	case !isAlarm && slices.ContainsFunc(s.findings, follow.IsAlarm): // the items may be safe, but out of date
-		text = "A source needs your attention."
-	case isAlarm:
-	case len(problems) > 0:
-		text = v.Title + ", but something needs your attention."
-	case v.Kind == overview.VerdictNotFound, v.Kind == overview.VerdictIncomplete:
+	case (o.Reading || o.Counting) && len(o.About) == 0:
+		return wrap(text+" It is not known yet whether your items are safe.", 0) + "\n"
+	case o.Verdict == pinset.VerdictNoted && o.Holes:
 		text += " The members keep searching."
-	case v.Kind == overview.VerdictBusy && len(o.Obstacles) == 0:
+	case o.Verdict == pinset.VerdictBusy && len(o.About) > 0 && len(o.Obstacles) == 0:
 		text += " You need to do nothing."
-	case v.Kind == overview.VerdictSafe && o.FewestOnline == o.Fewest && !slices.ContainsFunc(s.findings, isWorthMention):
+	case o.Verdict == pinset.VerdictOK && o.Items > 0 && len(s.findings) == len(o.Findings): // no other cluster has anything to say
 		text += " Everything is all right."
 	}
 
 	lines := []string{text}
-	isInTitle := len(o.Words) == 1 && (v.Items > 0 || v.Kind == overview.VerdictSafe || v.Kind == overview.VerdictAlone)
-	if o.Items > 0 && !isInTitle {
+	if o.Items > 0 && !s.titleHasCounts() {
 		lines = append(lines, s.counts())
+	}
+	if o.Ending.Items > 0 {
+		lines = append(lines, o.Ending.Text(s.now)+". To see the dates: pinfold pin ls")
 	}
 
 	var slugs []string
-	for _, w := range v.Words {
-		slugs = append(slugs, w.Slug())
+	for _, state := range o.About {
+		slugs = append(slugs, state.Slug())
 	}
 	switch {
-	case v.Kind == overview.VerdictEmpty && !o.Volunteer:
+	case o.Items == 0 && !o.Volunteer:
 		lines = append(lines, "Next, add a file or folder: pinfold add PATH")
-	case v.Kind == overview.VerdictAlone:
+	case o.Verdict == pinset.VerdictAlone:
 		if o.Holes {
 			lines = append(lines, "To see what is missing: pinfold status --all")
 		}
@@ -161,17 +156,25 @@ func (s *screen) verdict() string {
 	return wrap(inCluster(s.app, strings.Join(lines, "\n")), 0) + "\n"
 }
 
+// titleHasCounts reports whether all items have one state, and the title says which.
+func (s *screen) titleHasCounts() bool {
+	o := &s.overview
+	for state := range o.Counts {
+		if !strings.Contains(o.Title, state.Words()) && o.Verdict != pinset.VerdictAlone {
+			return false
+		}
+	}
+	return len(o.Counts) == 1
+}
+
 // counts returns a text such as "12 items: 10 safe, 2 not found".
 func (s *screen) counts() string {
 	o := &s.overview
 	var parts []string
-	for _, w := range overview.Words() {
-		n := o.Words[w]
-		if w == overview.Safe && (o.Counting || o.Fewest == 1 && o.State == overview.SafetySafe) { // as in the verdict
-			continue
-		}
-		if n > 0 {
-			parts = append(parts, humanize.Comma(int64(n))+" "+string(w))
+	for _, state := range pinset.States() {
+		isOnlyCopy := state == pinset.StateSafe && o.Fewest == 1 && o.State == pinset.StateSafe // the title has said that
+		if n := o.Counts[state]; n > 0 && !isOnlyCopy {
+			parts = append(parts, humanize.Comma(int64(n))+" "+state.Words())
 		}
 	}
 	return strings.TrimSuffix(overview.Affected{Items: o.Items}.String()+": "+strings.Join(parts, ", "), ": ")
@@ -181,9 +184,8 @@ func (s *screen) counts() string {
 func (s *screen) entries() []string {
 	isError := func(f health.Finding) bool { return f.Severity == health.Error }
 	isWarning := func(f health.Finding) bool { return f.Severity == health.Warning }
-	isNote := func(f health.Finding) bool {
-		return !isProblem(f) && (isWorthMention(f) || f.Code == daemon.CodeOwnPins)
-	}
+	isUnknown := func(f health.Finding) bool { return f.Severity == health.Unknown }
+	isNote := func(f health.Finding) bool { return f.Severity == health.Note || f.Code == daemon.CodeOwnPins }
 
 	var notes []string
 	if s.self.Traffic != "" {
@@ -195,7 +197,7 @@ func (s *screen) entries() []string {
 			notes = append(notes, f.Title)
 		}
 	}
-	return slices.Concat(s.problems(isError), s.notes(s.draining), s.causes(), s.problems(isWarning), s.problems(isNote), s.notes(notes...))
+	return slices.Concat(s.problems(isError), s.notes(s.draining), s.causes(), s.problems(isWarning), s.problems(isUnknown), s.problems(isNote), s.notes(notes...))
 }
 
 // entry returns a statement, with its cure below it.
@@ -224,7 +226,7 @@ func (s *screen) problems(selects func(health.Finding) bool) (entries []string) 
 		rest = slices.DeleteFunc(others, func(g health.Finding) bool { return g.Code == f.Code && g.Peer != "" && f.Peer != "" })
 
 		text := f.Title
-		if isProblem(f) {
+		if f.IsAlarm() {
 			text = string(f.Severity) + ": " + text
 		}
 		if alike := len(others) - len(rest); alike > 0 {
@@ -238,30 +240,28 @@ func (s *screen) problems(selects func(health.Finding) bool) (entries []string) 
 	return entries
 }
 
-// isRepeated reports whether the verdict or the causes already say what a finding says.
+// isRepeated reports whether the verdict, the causes or the members already say what a finding says.
 func (s *screen) isRepeated(f health.Finding) bool {
 	o := &s.overview
 	switch f.Code {
-	case "only-member":
-		return o.New || len(o.Obstacles) > 0
-	case "copies-missing", "no-copy-online":
-		return o.State == overview.SafetyShort || o.State == overview.SafetyLost
+	case "members-offline":
+		return !o.CutOff
 	case "refused":
-		return slices.ContainsFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == overview.CauseFull && b.Peer == s.self.ID })
+		return slices.ContainsFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == judge.CauseFull && b.Peer == s.self.ID })
 	}
-	return false
+	return o.Repeats(f)
 }
 
 // causes returns one entry for each reason why copies are missing, the most frequent first.
 func (s *screen) causes() (entries []string) {
 	o := &s.overview
-	if o.State == overview.SafetyUnknown {
+	if o.Reading || o.CutOff {
 		return nil
 	}
 
 	byCount := func(a, b pinset.Reason) int { return cmp.Or(o.Reasons[b].Items-o.Reasons[a].Items, cmp.Compare(a, b)) }
 	for _, reason := range slices.SortedFunc(maps.Keys(o.Reasons), byCount) {
-		if reason == pinset.ReasonTooFewMembers && o.Verdict().Kind == overview.VerdictAlone {
+		if reason == pinset.ReasonTooFewMembers && o.New && o.Counts[pinset.StateShortOfCopies] > 0 && !o.IsAboutAlarm() {
 			continue
 		}
 

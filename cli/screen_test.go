@@ -10,19 +10,24 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
+
+var allProofs = judge.Proofs{Counted: judge.Proof{Holds: true}, Heard: judge.Proof{Holds: true}, Reported: judge.Proof{Holds: true}}
 
 // shortScreen returns a screen with a million items that are short of copies, and members m0, m1 and so on.
 func shortScreen(members int) *screen {
 	const items = 1_000_000
 	s := &screen{app: &cli.App{}, now: noon}
 	s.overview = overview.Overview{
-		State: overview.SafetyShort, Items: items, Reasons: map[pinset.Reason]overview.Affected{},
-		Counts: map[overview.ItemState]int{overview.ItemShort: items}, Words: map[overview.Word]int{overview.ShortOfCopies: items},
+		Items: items, Reasons: map[pinset.Reason]overview.Affected{},
+		Counts: map[pinset.State]int{pinset.StateShortOfCopies: items},
 	}
+	s.overview.Conclude(allProofs)
+
 	for i := range members {
 		name := fmt.Sprint("m", i)
 		s.peers = append(s.peers, pinset.Peer{ID: peer.ID(name), Name: name, State: "active", Agrees: true})
@@ -32,7 +37,7 @@ func shortScreen(members int) *screen {
 
 func (s *screen) addObstacle(p pinset.Peer, reason pinset.Reason) {
 	s.overview.Reasons[reason] = overview.Affected{Items: 7}
-	s.overview.Obstacles = append(s.overview.Obstacles, overview.Obstacle{MissingCopy: overview.MissingCopy{Reason: reason, Peer: p.ID, Name: p.Name}})
+	s.overview.Obstacles = append(s.overview.Obstacles, overview.Obstacle{MissingCopy: judge.MissingCopy{Reason: reason, Peer: p.ID, Name: p.Name}})
 }
 
 func TestStatusFitsOneScreen(t *testing.T) {
@@ -87,6 +92,7 @@ func TestBeingAloneIsANextStepOnlyInANewCluster(t *testing.T) {
 	contains(t, "after the others have left", s.String(), "are short of copies", "pinfold invite")
 
 	s.overview.New = true
+	s.overview.Conclude(allProofs)
 	contains(t, "new", s.String(), "You have the only copy", "Next, invite")
 	for _, word := range []string{"safe", "warning", "attention", "health"} {
 		if strings.Contains(s.String(), word) {

@@ -12,20 +12,20 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/cluster/split"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // writeSplit is writeSummary for a split pin.
-func writeSplit(out io.Writer, s pinset.Summary, word overview.Word, local bool) {
+func writeSplit(out io.Writer, s pinset.Summary, local bool) {
 	a, now := s.Split, time.Now()
 	headline := a.Layout(s.SplitSize())
 	if s.Remnant != nil {
 		headline = describeRemnant(s.Remnant)
 	}
-	fmt.Fprintf(out, "%s: %s\n  %s\n", summaryName(s), headline+stateNote(s, word), addressOf(s))
+	fmt.Fprintf(out, "%s: %s\n  %s\n", summaryName(s), headline+stateNote(s, local), addressOf(s))
+	writeOmitted(out, s)
 	if !local {
 		for _, note := range splitNotes(s, now) {
 			fmt.Fprintf(out, "  %s\n", wrap(note, 2))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
@@ -25,6 +26,7 @@ func statusCommand() *cli.Command {
 		Name: "status", Usage: "show whether everything is all right", ArgsUsage: "[NAME …]",
 		Description: "Says on one screen whether your items are safe, what is in the way, and what to\n" +
 			"do about it. That includes the problems of other clusters of this computer.\n" +
+			"The exit code is 0 whenever the peer answers. For a test, use: pinfold health\n" +
 			"With a name or a CID, shows the copies of that item.\n" +
 			"For an item that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
 		Subcommands: []*cli.Command{explainCommand()},
@@ -45,7 +47,7 @@ func statusCommand() *cli.Command {
 			case c.Bool("merges"):
 				return statusMerges(c, running)
 			case c.Args().Present():
-			case c.Bool("json"), c.Bool("all"), c.Bool("local"), c.IsSet("filter"):
+			case c.Bool("all"), c.Bool("local"), c.IsSet("filter"):
 				return statusAll(c, running)
 			default:
 				return printScreen(c, running)
@@ -88,11 +90,7 @@ func statusOf(c *cli.Context, running *client.Client, arg string) error {
 		return printJSON(c, reportedStatus{api.NewStatus(sum), copies})
 	}
 
-	wordFor, err := itemWords(c, running, overview.UnsafeQuery{CID: id.String()})
-	if err != nil {
-		return err
-	}
-	writeSummary(c.App.Writer, sum, wordFor(&sum), c.Bool("local"))
+	writeSummary(c.App.Writer, sum, c.Bool("local"))
 	printReportedCopies(c, copies)
 	return nil
 }
@@ -100,29 +98,8 @@ func statusOf(c *cli.Context, running *client.Client, arg string) error {
 // shortListed is the number of rows or volunteers that the status of one item lists.
 const shortListed = 20
 
-// itemWords returns a function that names the state of an item. It returns "" with --json and --local.
-func itemWords(c *cli.Context, running *client.Client, q overview.UnsafeQuery) (func(*pinset.Summary) overview.Word, error) {
-	if c.Bool("json") || c.Bool("local") {
-		return func(*pinset.Summary) overview.Word { return "" }, nil
-	}
-
-	counted := map[string]overview.Word{}
-	for u, err := range client.Stream(c.Context, running, overview.ListUnsafe, q) {
-		if err != nil {
-			return nil, err
-		}
-		counted[u.CID] = u.Word
-	}
-	return func(s *pinset.Summary) overview.Word { return overview.WordFor(s, counted[pinset.V1(s.CID).String()]) }, nil
-}
-
 // statusAll lists the items that the flags select, each with its copies.
 func statusAll(c *cli.Context, running *client.Client) error {
-	wordFor, err := itemWords(c, running, overview.UnsafeQuery{})
-	if err != nil {
-		return err
-	}
-
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	if c.Bool("all") {
 		filter.Set("newest", newestOnly(c))
@@ -137,6 +114,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 	hasLists := false
 	said := nodeErrors{}
 	var listed overview.Affected
+	var err error
 	listed.Items, err = forEach(list, func(sum pinset.Summary) error {
 		if c.Bool("json") {
 			return printSummary(c, sum)
@@ -153,7 +131,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		for i, h := range sum.Holdings {
 			sum.Holdings[i].Error = said.once(h.Reason, h.Error)
 		}
-		writeSummary(out, sum, wordFor(&sum), c.Bool("local"))
+		writeSummary(out, sum, c.Bool("local"))
 		return nil
 	})
 
@@ -187,7 +165,7 @@ func printSummary(c *cli.Context, s pinset.Summary) error {
 	if c.Bool("json") {
 		return printJSON(c, api.NewStatus(s))
 	}
-	writeSummary(c.App.Writer, s, "", c.Bool("local"))
+	writeSummary(c.App.Writer, s, c.Bool("local"))
 	return nil
 }
 
@@ -243,13 +221,37 @@ func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	return "; it waits for " + strings.Join(list, ", ") + " to confirm a copy"
 }
 
-// stateNote returns a text such as " (waiting since 14:05)", or "" if it would add nothing.
-func stateNote(s pinset.Summary, word overview.Word) string {
-	isOnlyCopy := word == overview.Safe && s.Copies == 1
-	if word == "" || word == overview.PartlyFound || isOnlyCopy || len(s.Pins) == 0 {
+// stateNote returns a text such as " (waiting since 14:05)" or " (safe until 7 January)", or "" if it
+// would add nothing.
+func stateNote(s pinset.Summary, local bool) string {
+	if local || len(s.Pins) == 0 {
 		return ""
 	}
-	return " (" + strings.TrimSpace(string(word)+" "+since(s.Since, time.Now())) + ")"
+
+	now := time.Now()
+	var words []string
+	isOnlyCopy := s.State == pinset.StateSafe && s.Copies == 1
+	isSaid := s.State == pinset.StatePartlyFound && s.Remnant != nil // see describeRemnant
+	if !isOnlyCopy && !isSaid {
+		words = append(words, strings.TrimSpace(s.State.Words()+" "+since(s.Since, now)))
+	}
+
+	if !s.Until.IsZero() && s.State == pinset.StateSafe && !isOnlyCopy {
+		words[0] += " " + pinset.FormatUntil(s.Until, now)
+	} else if !s.Until.IsZero() {
+		words = append(words, "kept "+pinset.FormatUntil(s.Until, now))
+	}
+
+	if len(words) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(words, ", ") + ")"
+}
+
+func writeOmitted(out io.Writer, s pinset.Summary) {
+	if s.Omitted > 0 {
+		fmt.Fprintf(out, "  %s of the folder could not be read properly when this version was made\n", english.Plural(s.Omitted, "entry", "entries"))
+	}
 }
 
 // addressOf returns the address that people know. The CID of a row means nothing to other programs.
@@ -260,10 +262,10 @@ func addressOf(s pinset.Summary) string {
 	return s.CID.String()
 }
 
-// writeSummary prints an item with its copies. word can be "".
-func writeSummary(out io.Writer, s pinset.Summary, word overview.Word, local bool) {
+// writeSummary prints an item with its copies.
+func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	if s.Split != nil {
-		writeSplit(out, s, word, local)
+		writeSplit(out, s, local)
 		return
 	}
 
@@ -279,7 +281,8 @@ func writeSummary(out io.Writer, s pinset.Summary, word overview.Word, local boo
 		line += ": " + count(s.Copies, "copy")
 	}
 
-	fmt.Fprintf(out, "%s%s\n  %s\n", line, stateNote(s, word), addressOf(s))
+	fmt.Fprintf(out, "%s%s\n  %s\n", line, stateNote(s, local), addressOf(s))
+	writeOmitted(out, s)
 	if s.Remnant != nil && !local {
 		fmt.Fprintf(out, "  %s are kept; to see what is missing, add --files\n", pinset.FormatSize(s.Remnant.Size))
 	}
@@ -330,8 +333,8 @@ func copyState(status string, why pinset.Reason) string {
 
 // copyWords has the words for those statuses of a copy whose names are made for programs.
 var copyWords = map[string]string{
-	pinset.StatusPinning.String():     string(overview.Fetching),
-	pinset.StatusQueued.String():      string(overview.Waiting),
+	pinset.StatusPinning.String():     pinset.StateFetching.Words(),
+	pinset.StatusQueued.String():      pinset.StateWaiting.Words(),
 	pinset.StatusWaiting.String():     "searching",
 	pinset.StatusPinError.String():    "error",
 	pinset.StatusUnpinning.String():   "removing",

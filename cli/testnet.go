@@ -143,7 +143,7 @@ func runTestnet(c *cli.Context) error {
 		return err
 	}
 	if sample, err := first.Status(c.Context, root, false); err == nil {
-		writeSummary(out, sample, "", false)
+		writeSummary(out, sample, false)
 	}
 	if c.Bool("once") || c.Context.Err() != nil {
 		return nil

@@ -36,6 +36,9 @@ type Config struct {
 	Fetcher  *fetch.Fetcher
 	Exchange func() *pinset.Exchange // returns how much data the IPFS node has exchanged with other nodes; the result is nil if the node does not count this
 
+	// Status asks the members which of them have a CID; see package status.
+	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+
 	// Settings is the node whose import settings apply; see ipfsclient.WithImportSettings. It may be nil.
 	Settings ipfsclient.Node
 }
@@ -66,7 +69,7 @@ type Cluster struct {
 }
 
 // New returns a Cluster, which answers the requests of other members at once. Call Run to
-// remove pins when they expire.
+// remove pins when they expire or are replaced.
 func New(ms *members.Members, cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(),

@@ -45,8 +45,8 @@ func TestHealthReportsOnlyLastingProblems(t *testing.T) {
 		want  []string
 	}{
 		{"all is well", func(*clustertest.Peer) {}, 0, nil},
-		{"alone, just after the start", split, 29 * time.Second, nil},
-		{"alone", split, 30 * time.Second, []string{"alone"}},
+		{"alone, just after the start", split, 29 * time.Second, []string{"cut-off"}},
+		{"alone", split, 30 * time.Second, []string{"cut-off", "alone"}},
 		{"a member is offline", func(p *clustertest.Peer) { p.Rig().Split(1) }, 30 * time.Second, []string{"members-offline"}},
 		{"changes are on their way", diverge, 80 * time.Second, nil},
 		{"changes do not arrive", diverge, 3 * time.Minute, []string{"disagreement"}},
@@ -141,7 +141,7 @@ func TestHealthOfAPeerThatFindsNobody(t *testing.T) {
 		for online, want := range map[bool]string{true: "pinfold join NEW-INVITE", false: "Wi-Fi"} {
 			r.Peers[0].Net.Connection = pinset.Connectivity{Online: online, NoRoute: !online}
 			found := r.Peers[0].Health(t.Context())
-			if len(found) == 0 || !strings.Contains(found[0].Advice, want) {
+			if len(found) != 2 || !strings.Contains(found[1].Advice, want) {
 				t.Errorf("online %v: %+v", online, found)
 			}
 		}
@@ -160,7 +160,7 @@ func TestMembersOnThisComputerAreNoFaultOfItsConnection(t *testing.T) {
 		}
 
 		r.Peers[0].Net.Connection = pinset.Connectivity{NoRoute: true}
-		if found := r.Peers[0].Health(t.Context()); len(found) == 0 || !strings.Contains(found[0].Advice, "start them again") {
+		if found := r.Peers[0].Health(t.Context()); len(found) != 2 || !strings.Contains(found[1].Advice, "start them again") {
 			t.Errorf("%+v", found)
 		}
 	})

@@ -57,7 +57,8 @@ func (c *Cluster) recordedPeer(id peer.ID) pinset.Peer {
 		Region: m.Region, Household: m.Household, Mirrored: c.members.IsMirrorOf(m),
 		Lent: m.Lent, InPerDay: m.InPerDay, IPFS: pinset.NodeID{Peer: m.IPFSPeer}, Share: t.Share(m), SharesIPFS: t.Shared.Others(id),
 		Steward: a.Steward() == id, Guest: a.IsGuest(id),
-		DiskAway: c.members.DiskAway(id), ServesStrangers: a.ServesStrangers(m), Version: ask.Clean(m.Version), UpdateTo: members.UpdateTo(m, t.NewestVersion),
+		DiskAway: c.members.DiskAway(id), CannotWrite: c.members.CannotWrite()[id],
+		ServesStrangers: a.ServesStrangers(m), Version: ask.Clean(m.Version), UpdateTo: members.UpdateTo(m, t.NewestVersion),
 	}
 }
 

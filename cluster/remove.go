@@ -43,13 +43,11 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		}
 	}
 	if r.ReplacedBy.Defined() {
-		next, err := c.state.PinsOf(ctx, r.ReplacedBy)
-		isNext := func(o pinset.Pin) bool { return o.Owner == r.Owner || o.ItemKey() == p.ItemKey() }
-		if err != nil || !slices.ContainsFunc(next, isNext) {
+		if _, exists := c.successor(ctx, p, r.ReplacedBy); !exists {
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy)
 		}
 	}
-	if r.ReplacedBy.Defined() && p.IsSplit() {
+	if r.ReplacedBy.Defined() && (p.IsSplit() || !c.mayReplace(ctx, r.ReplacedBy)) {
 		return c.ChangePin(ctx, p.CID, p.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 			if !exists {
 				return p, pinset.NotFound("%s is not pinned", r.CID)
@@ -290,6 +288,10 @@ func (c *Cluster) Run(ctx context.Context) error {
 		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
+		if err := c.finishReplacements(ctx); err != nil && ctx.Err() == nil {
+			c.log.Warn("cannot remove replaced pins, will retry", "err", err)
+		}
+
 		pause = expiryInterval
 		now, vector := c.members.CorrectedNow(), c.state.Vector()
 		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !c.mayExpirePins() {

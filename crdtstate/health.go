@@ -41,7 +41,7 @@ var kinds = []struct {
 	{codeWritesFail, health.Error, 0, "pinfold cannot write its state, so no changes are possible", pinset.Advise("check the disk of the state directory (mount, dmesg); if the problem stays, restart pinfold")},
 	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", pinset.Advise("update pinfold")},
 	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", pinset.Advise("the changes have no effect; if the author is a member, ask them to check their peer, or ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
-	{codeSendsTooMuch, health.Warning, time.Hour, "%s sends too many changes, so this peer accepts them slowly", pinset.Advise("if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
+	{codeSendsTooMuch, health.Note, time.Hour, "%s sends too many changes, so this peer accepts them slowly", pinset.Advise("if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
 	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask the member to check this, and to join again with a new key")},
 }
 
@@ -84,6 +84,12 @@ func (p *problems) markSolved(code string) {
 	delete(p.found, problemKey{code: code})
 }
 
+func (p *problems) has(code string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.found[problemKey{code: code}] != nil
+}
+
 func (p *problems) findings() (out []health.Finding) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,13 +115,29 @@ func (p *problems) findings() (out []health.Finding) {
 	return out
 }
 
-// Health returns the current and recent problems of the state.
-func (s *State) Health() []health.Finding {
+// CannotWrite returns why the state cannot be changed on this disk, or pinset.NoReason.
+func (s *State) CannotWrite() pinset.Reason {
+	s.noteFreeSpace()
+	switch {
+	case s.health.has(codeDiskFull):
+		return pinset.ReasonDiskFull
+	case s.health.has(codeWritesFail):
+		return pinset.ReasonReadOnly
+	}
+	return pinset.NoReason
+}
+
+func (s *State) noteFreeSpace() {
 	if free, err := s.cfg.Disk.FreeSpace(); err == nil && free < reserve {
 		s.health.add(codeDiskFull, "", fmt.Sprintf("%s are free, but pinfold needs %s to write", pinset.FormatSize(free), pinset.FormatSize(reserve)))
 	} else if err == nil {
 		s.health.markSolved(codeDiskFull)
 	}
+}
+
+// Health returns the current and recent problems of the state.
+func (s *State) Health() []health.Finding {
+	s.noteFreeSpace()
 	if level := s.Authority().Level(); level > identity.OwnLevel {
 		s.health.add(codeTooNew, "", fmt.Sprintf("the cluster uses feature level %d, and this version only %d, so it neither sees nor makes changes", level, identity.OwnLevel))
 	}

@@ -94,7 +94,7 @@ func appendTerms(terms []term, p *pinset.Pin) []term {
 			terms = append(terms, kindTerm(kind), familyTerm(pinset.FamilyOf(p.Owner), kind))
 		}
 	}
-	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.SplitPins, pinset.RemnantPins, pinset.RulePins} {
+	for _, kind := range []pinset.PinKind{pinset.ExpiringPins, pinset.SplitPins, pinset.RemnantPins, pinset.RulePins, pinset.ReplacedPins} {
 		if kind.Includes(p) {
 			terms = append(terms, kindTerm(kind))
 		}

@@ -66,7 +66,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	pinning := d.newPinningAPI()
-	functions := apiDaemon{d.cluster, d.folders, d.status, d.members, d}
+	functions := apiDaemon{d.cluster, d.folders, status.Answers{Reporter: d.status}, d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
 	routes = append(routes, httpapi.ClusterRoutes(functions)...)
 	routes = append(routes, httpapi.ComputerRoutes(functions)...)
@@ -90,15 +90,17 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 type apiDaemon struct {
 	*cluster.Cluster
 	*cluster.Folders
-	*status.Reporter
+	status.Answers
 	*members.Members
 	d *Daemon
 }
 
-func (a apiDaemon) Health(ctx context.Context) []health.Finding { return a.d.health(ctx) }
+func (a apiDaemon) Faults() []health.Finding { return a.d.faults() }
 
-func (a apiDaemon) WordFilter(ctx context.Context, text string) (func(*pinset.Summary) bool, error) {
-	return a.d.overview.WordFilter(ctx, text)
+func (a apiDaemon) Health(ctx context.Context) (api.Health, error) {
+	a.d.status.FetchReports(ctx)
+	o, err := a.d.overview.Overview(ctx)
+	return api.Health{OK: o.Verdict.Passes(), Ready: len(a.d.faults()) == 0, Verdict: o.Verdict, Entries: o.Findings}, err
 }
 
 func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }

@@ -2,11 +2,8 @@ package daemon
 
 import (
 	"context"
-	"slices"
 
 	"github.com/pinfold/pinfold/daemon/datadir"
-	"github.com/pinfold/pinfold/features/follow"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -65,7 +62,12 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 
 		switch d := r.Daemon; {
 		case d != nil:
-			c.Running, c.State, c.Lends = true, d.safety(ctx), d.settings.lent()
+			o, err := d.overview.Overview(ctx)
+			if err != nil {
+				return nil, err
+			}
+			c.State, c.Title = o.Verdict.String(), o.Title
+			c.Running, c.Lends = true, d.settings.lent()
 			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
 			c.Volunteer = d.keeper.IsVolunteer()
 		case r.Err != nil:
@@ -105,19 +107,6 @@ func (a apiDaemon) ClusterLogin(ctx context.Context, in api.ByCluster) ([]string
 		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.Name).WithHint("%s", pinset.TodoOf(r.Err).Or("try again in a few seconds"))
 	}
 	return r.Daemon.web.LoginLinks(ctx), nil
-}
-
-// safety returns the state in the cluster's overview.
-func (d *Daemon) safety(ctx context.Context) string {
-	o, err := d.overview.Overview(ctx)
-	if err != nil {
-		return string(overview.SafetyUnknown)
-	}
-	isCalm := o.State == overview.SafetySafe || o.State == overview.SafetyNotFound
-	if isCalm && slices.ContainsFunc(append(d.sources.Health(), d.keeper.Health()...), follow.IsAlarm) {
-		return string(overview.SafetyShort)
-	}
-	return string(o.State)
 }
 
 // clusterNames implements web.Config.Clusters.

@@ -280,7 +280,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	for _, h := range d.ownPins.health() {
 		g.Notes = append(g.Notes, h.Title+"\n  "+h.Advice)
 	}
-	for _, h := range d.health(ctx) {
+	for _, h := range d.members.Present(d.findings()) {
 		if h.Severity == health.Error {
 			g.Notes = append(g.Notes, fmt.Sprintf("problem: %s\n  what to do: %s", h.Title, h.Advice))
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/crdtstate"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -56,16 +55,6 @@ func (d *Daemon) metricList() []metrics.Metric {
 					add(x.FromOthers, "others", "in")
 					add(x.ToMembers, "members", "out")
 					add(x.ToOthers, "others", "out")
-				}
-			}},
-		{Name: "health", Help: "Health findings by severity.", Labels: []string{"severity"},
-			Read: func(add metrics.Add) {
-				count := map[health.Severity]uint64{}
-				for _, f := range d.health(context.Background()) {
-					count[f.Severity]++
-				}
-				for _, s := range health.Severities() {
-					add(count[s], string(s))
 				}
 			}},
 	}

@@ -30,9 +30,9 @@ type ipfsNode struct {
 	config.NodeKind
 	description string                      // name and address of the node, shown when the daemon has started
 	link        *linkedCluster              // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
-	run         func(context.Context) error // background work of the embedded node; nil for Kubo, which is a separate process
+	run         func(context.Context) error // background work; can be nil
 	notes       []string                    // messages for the user, shown when the daemon has started
-	findings    []health.Finding
+	health      func() []health.Finding     // can be nil
 	exposure    kuboExposure
 }
 
@@ -114,13 +114,6 @@ func (n *ipfsNode) IsLeaf(c cid.Cid) bool {
 	return c.Type() == cid.Raw
 }
 
-func (n *ipfsNode) Health() []health.Finding {
-	if e, ok := n.Node.(*ipfsnode.Node); ok {
-		return e.Health()
-	}
-	return n.findings
-}
-
 // openNode opens the IPFS node that is set in the configuration. If an external node such
 // as Kubo does not answer, openNode still succeeds. The daemon then informs the user, and
 // continues when the node is back.
@@ -200,7 +193,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	}
 
 	d.closers = append(d.closers, node.Close)
-	n := &ipfsNode{Node: node, NodeKind: config.NodeKinds["embedded"], run: node.Run, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
+	n := &ipfsNode{Node: node, NodeKind: config.NodeKinds["embedded"], run: node.Run, health: node.Health, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
 	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
 		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
 			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
@@ -256,26 +249,17 @@ func openKubo(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode,
 		return nil, nil, err
 	}
 
-	n := &ipfsNode{Node: client, NodeKind: config.NodeKinds["kubo"], description: "Kubo at " + at.API}
+	checks := &kuboChecks{client: client}
+	n := &ipfsNode{Node: client, NodeKind: config.NodeKinds["kubo"], description: "Kubo at " + at.API, run: checks.run, health: checks.health}
 	if n.noteUnavailable(ctx) {
 		return n, client, nil
 	}
 
-	warn := func(code, title string, advice pinset.Todo) {
-		n.findings = append(n.findings, health.Finding{Code: code, Severity: health.Warning, Title: title, Todo: advice, Since: time.Now()})
-		n.notes = append(n.notes, title+"\n  what to do: "+advice.Advice)
-	}
-	if client.IsIPFSCluster(ctx) {
-		warn("ipfs-cluster", "the IPFS node is an ipfs-cluster, where pinfold cannot remove data or limit its size",
-			pinset.Advise("use one of the cluster's Kubo nodes as the IPFS node. To do this, type: %s", pinset.DoConfigSet.With("ipfs.api", "/ip4/…/tcp/5001")))
-	}
-	if client.LosesDataInPowerCut(ctx) {
-		warn("ipfs-sync", "a power cut on the IPFS node's computer can destroy new files",
-			pinset.Advise(`run ipfs config edit on that computer, set "sync" to true in Datastore.Spec, and restart Kubo`))
-	}
-	if client.ReturnsDamagedData(ctx) {
-		n.findings = append(n.findings, health.Finding{Code: "ipfs-hash-on-read", Severity: health.Info, Title: "Kubo does not notice if data on its disk is damaged",
-			Todo: pinset.Advise("run ipfs config --bool Datastore.HashOnRead true, and restart Kubo")})
+	checks.update(ctx)
+	for _, f := range checks.health() {
+		if f.IsAlarm() {
+			n.notes = append(n.notes, f.Title+"\n  what to do: "+f.Advice)
+		}
 	}
 	return n, client, nil
 }

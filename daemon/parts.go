@@ -62,6 +62,7 @@ type part struct {
 	routes  []api.Route
 	health  func() []health.Finding
 	metrics []metrics.Metric
+	isVital bool // whether the peer cannot work while health returns an error of its own
 }
 
 // openNetwork creates d.network, which connects this peer to the other members, and
@@ -93,6 +94,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority, Commit: d.timed.Commit,
 		StatusReports: reports, Answerer: mux, Epochs: d.state, NodeAddrs: d.node.addrs,
 		Refused:      isSendersFault,
+		CannotWrite:  d.cannotWrite,
 		SecretInvite: func(own []ma.Multiaddr) (identity.SecretState, string, error) { return d.members.SecretInvite(own) },
 	}); err != nil {
 		return err
@@ -107,6 +109,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		Key: d.key, RendezvousKeys: d.rendezvousKeys, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
 		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log, Clock: d.opts.Clock, PublicNodes: d.network.InviteNodes,
 		Keep: d.cfg.Tracker.Keep, ContainerIP: config.ContainerIP(), Secret: cfg.Secret, FoundedBySecret: d.dir.Has(foundedBySecretFile),
+		CannotWrite: d.cannotWrite,
 	})
 	return err
 }
@@ -156,7 +159,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	})
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
-		Settings: d.node.Node,
+		Status: d.status.Status, Settings: d.node.Node,
 	})
 	d.openSplitter(spool)
 	d.paths = paths.New(ms, paths.Config{
@@ -166,10 +169,10 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.folders = cluster.NewFolders(d.cluster)
 	changes, rights := d.state.SubscribeRecords(), d.state.SubscribeRecords()
 	d.parts = []part{
-		{name: "state", health: d.state.Health},
-		{name: "network", run: d.network.Run, health: d.network.Health},
-		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health},
-		{name: "IPFS node", run: d.node.run, health: d.node.Health},
+		{name: "state", health: d.state.Health, isVital: true},
+		{name: "network", run: d.network.Run, health: d.network.Health, isVital: true},
+		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health, isVital: true},
+		{name: "IPFS node", run: d.node.run, health: d.node.health},
 		{name: "blocks for strangers", run: func(ctx context.Context) error { return d.pinned.Run(ctx, d.tracker) }, health: d.checkAnnouncements},
 		{name: "settings", health: d.settings.Health},
 		{name: "key", health: d.checkSteward},
@@ -178,7 +181,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "rights", run: func(ctx context.Context) error { return ms.RunDuties(ctx, rights) }},
 		{name: "fetch", run: d.fetcher.Run, health: d.fetcher.Health},
 		{name: "repair", run: d.repair.Run, health: d.repair.Health},
-		{name: "status", run: d.status.Run, health: d.status.Health},
+		{name: "status", run: d.status.Run, health: d.status.Health, isVital: true},
 		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
 		{name: "split", run: d.splitter.Run, routes: split.Routes(d.splitter), health: d.splitter.Health},
 		{name: "remnants", run: d.remnants.Run, routes: remnants.Routes(d.remnants)},
@@ -324,10 +327,13 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		return err
 	}
 
-	d.overview = overview.New(ms, overview.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Observe: d.observe, IsVolunteer: d.keeper.IsVolunteer})
+	d.overview = overview.New(ms, overview.Config{
+		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher,
+		Checks: d.findings, Probe: d.probeNode, Observe: d.observe, IsVolunteer: d.keeper.IsVolunteer,
+	})
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
-		Findings: func() []health.Finding { return d.findings(d.overview.Health()) },
+		Findings: d.overview.Health,
 		Urgent:   func() []health.Finding { return append(ms.RightsHealth(), d.history.LateHealth()...) },
 	})
 	if err != nil {
@@ -352,7 +358,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	})
 	d.sources, err = follow.New(ms, follow.Config{
 		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
-		Status: d.status.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
+		Status: d.status.Status, Answer: status.Answers{Reporter: d.status}.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
 		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
 	})
 	if err != nil {
@@ -364,7 +370,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		return err
 	}
 
-	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Survey: d.overview, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
+	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Survey: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
@@ -410,7 +416,7 @@ func (d *Daemon) allSources() volunteer.AllSources {
 // observe returns a text that changes when the members, the problems or the pause of this peer change.
 func (d *Daemon) observe(ctx context.Context) string {
 	var problems []string
-	for _, f := range d.findings(nil) {
+	for _, f := range d.findings() {
 		problems = append(problems, fmt.Sprint(f.Code, f.Severity))
 	}
 	slices.Sort(problems)
@@ -423,18 +429,39 @@ func (d *Daemon) onKubo(ctx context.Context) bool {
 	return ok && !kubo.IsIPFSCluster(ctx)
 }
 
-// health returns the current problems, most severe first.
-func (d *Daemon) health(ctx context.Context) []health.Finding {
-	return d.findings(d.overview.LatestHealth(ctx))
-}
-
-// findings returns the problems of all parts, and the given ones about missing copies. Counting
-// the copies takes time, so the caller decides how recent these must be.
-func (d *Daemon) findings(copies []health.Finding) (out []health.Finding) {
+// findings returns the results of the health checks of all parts.
+func (d *Daemon) findings() (out []health.Finding) {
 	for _, p := range d.parts {
 		if p.health != nil {
 			out = append(out, p.health()...)
 		}
 	}
-	return d.members.Present(append(out, copies...))
+	return out
+}
+
+// faults returns the problems because of which this peer cannot work.
+func (d *Daemon) faults() (out []health.Finding) {
+	for _, p := range d.parts {
+		if p.isVital {
+			out = append(out, p.health()...)
+		}
+	}
+	return slices.DeleteFunc(out, func(f health.Finding) bool { return f.Severity != health.Error || f.Peer != "" })
+}
+
+// probeNode reports an IPFS node that does not answer, unless the tracker already does.
+func (d *Daemon) probeNode(ctx context.Context) []health.Finding {
+	found := d.fetcher.CheckNode(ctx)
+	if len(found) > 0 && len(d.faults()) > 0 {
+		return nil
+	}
+	return found
+}
+
+// cannotWrite returns why this peer can store nothing new, or pinset.NoReason.
+func (d *Daemon) cannotWrite() pinset.Reason {
+	if !d.ready.Load() {
+		return pinset.NoReason
+	}
+	return cmp.Or(d.state.CannotWrite(), d.tracker.CannotWrite())
 }

@@ -121,7 +121,7 @@ func (o Options) beginWaiting() (*waitingPeer, error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", w.refuse)
 	mux.HandleFunc("GET /health", func(rw http.ResponseWriter, _ *http.Request) {
-		writeJSON(rw, http.StatusOK, api.Health{OK: true, Entries: []health.Finding{*w.finding.Load()}})
+		writeJSON(rw, http.StatusOK, api.Health{Entries: []health.Finding{*w.finding.Load()}})
 	})
 	if o.Program != nil {
 		mux.HandleFunc(api.StopProgram.Method+" "+api.StopProgram.Path, func(rw http.ResponseWriter, _ *http.Request) {

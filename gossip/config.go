@@ -150,6 +150,7 @@ type Answerer interface {
 type Deps struct {
 	Blocks        Blocks
 	Summary       func() pinset.StateSummary
+	CannotWrite   func() pinset.Reason       // why this peer can store nothing new, for its heartbeats; may be nil
 	Authority     func() *identity.Authority // called for every message, and must therefore be fast
 	StatusReports StatusReports
 	Answerer      Answerer

@@ -74,10 +74,20 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 	t.update(p, func(info *peerInfo) {
 		info.LastSeen, info.StatusReport = time.Now(), h.Seq
 		info.Epoch = h.Epoch
+		info.CannotWrite = writeFault(h.CannotWrite)
 		info.ClockAhead = time.Until(time.UnixMicro(int64(h.Number)))
 		info.Heads, info.Count, info.Digest, info.Blocks = heads, h.Count, [32]byte(h.Digest), h.Blocks
 	})
 	return heads, true
+}
+
+// writeFault reads Heartbeat.CannotWrite. A later version can send other reasons.
+func writeFault(number uint64) pinset.Reason {
+	switch number {
+	case uint64(pinset.NoReason), uint64(pinset.ReasonDiskFull), uint64(pinset.ReasonInodes):
+		return pinset.Reason(number)
+	}
+	return pinset.ReasonReadOnly
 }
 
 // setStewards stores the stewards after the founder that p has accepted, the name of the last
@@ -207,14 +217,18 @@ func (n *Network) Connected() []peer.ID {
 }
 
 func (n *Network) state(p peer.ID) (s pinset.PeerState) {
+	isConnected := n.host.Network().Connectedness(p) == network.Connected
 	n.peers.update(p, func(info *peerInfo) {
+		if isConnected { // the last dial can have failed before p has dialed this peer
+			info.Error = ""
+		}
 		s = info.PeerState
 		if s.Sync != nil {
 			progress := *s.Sync
 			s.Sync = &progress
 		}
 	})
-	s.ID, s.Addrs, s.Connected = p, n.addrsOf(p), n.host.Network().Connectedness(p) == network.Connected
+	s.ID, s.Addrs, s.Connected = p, n.addrsOf(p), isConnected
 	if s.Connected {
 		s.Connection, s.Relay = n.connectionTo(p)
 	}

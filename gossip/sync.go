@@ -50,6 +50,9 @@ func (n *Network) heartbeat(withAddrs bool) wire.Heartbeat {
 		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(),
 	}
 	h.Stewards, h.StewardName, h.StewardSignature = n.ownStewards()
+	if n.deps.CannotWrite != nil {
+		h.CannotWrite = uint64(n.deps.CannotWrite())
+	}
 	if withAddrs {
 		h.Addrs = n.signedAddrs(n.ID())
 	}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/httpapi/client/clienttest"
@@ -30,7 +31,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-var same = cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(pinset.Pin{}), cmp.Comparer(cid.Cid.Equals)}
+var same = cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(pinset.Pin{}, overview.ListItem{}), cmp.Comparer(cid.Cid.Equals)}
 
 func all[T any](t *testing.T, seq iter.Seq2[T, error]) (out []T) {
 	t.Helper()

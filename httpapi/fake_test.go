@@ -24,6 +24,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/remnants"
 	"github.com/pinfold/pinfold/cluster/split"
@@ -570,7 +571,15 @@ func (f *fake) Leave(_ context.Context, byOwner bool) error {
 	return f.err
 }
 
-func (f *fake) Health(context.Context) []health.Finding { return f.entries }
+func (f *fake) Health(context.Context) (api.Health, error) {
+	holds := judge.Proof{Holds: true}
+	verdict := judge.Cluster(judge.Counts{States: f.overview.Counts}, f.entries, judge.Proofs{Counted: holds, Heard: holds, Reported: holds})
+	return api.Health{OK: verdict.Passes(), Ready: len(f.Faults()) == 0, Verdict: verdict, Entries: f.entries}, nil
+}
+
+func (f *fake) Faults() []health.Finding {
+	return slices.DeleteFunc(slices.Clone(f.entries), func(e health.Finding) bool { return e.Severity != health.Error })
+}
 
 func (f *fake) Seen(context.Context, pinset.ChangeID) (int, error) { return 1, f.err }
 
@@ -783,14 +792,6 @@ func (f *fake) IsMember(id peer.ID) bool { return id == f.key.ID() }
 func (f *fake) Overview(context.Context) (overview.Overview, error) { return f.overview, f.err }
 
 func (f *fake) FetchReports(context.Context) {}
-
-func (f *fake) WordFilter(context.Context, string) (func(*pinset.Summary) bool, error) {
-	return nil, nil
-}
-
-func (f *fake) Unsafe(context.Context, overview.UnsafeQuery) iter.Seq2[overview.Unsafe, error] {
-	return func(yield func(overview.Unsafe, error) bool) { yield(overview.Unsafe{Word: overview.Waiting}, nil) }
-}
 
 func (f *fake) Revision(context.Context) string { return f.overview.Revision }
 

@@ -40,8 +40,6 @@ type Daemon interface {
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error]
-	// WordFilter selects CIDs by a word that people read, such as not-found. It returns nil for any other text.
-	WordFilter(ctx context.Context, text string) (func(*pinset.Summary) bool, error)
 	Recover(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	RecoverAll(ctx context.Context) error
 
@@ -79,7 +77,8 @@ type Daemon interface {
 	Remove(ctx context.Context, id peer.ID) error
 
 	// This peer
-	Health(ctx context.Context) []health.Finding
+	Health(ctx context.Context) (api.Health, error)
+	Faults() []health.Finding // the problems because of which this peer cannot work; quicker than Health
 	Bandwidth() map[string]pinset.Bandwidth
 }
 

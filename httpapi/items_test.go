@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"net/http"
 	"reflect"
 	"testing"
 	"time"
@@ -36,7 +37,7 @@ func TestOverviewAndItems(t *testing.T) {
 	}
 
 	q := overview.ItemQuery{
-		Search: "lake & house", States: []overview.ItemState{overview.ItemShort, overview.ItemLost}, Here: true, Peer: testPeer("x"), Holder: testPeer("y"),
+		Search: "lake & house", States: []pinset.State{pinset.StateShortOfCopies, pinset.StateNoCopyOnline}, Here: true, Peer: testPeer("x"), Holder: testPeer("y"),
 		Order: overview.ItemsLargest, Before: time.Unix(1e9, 0).UTC(), Offset: 100, Limit: 20,
 	}
 	page, err := client.Call(t.Context(), c, overview.ListItems, q)
@@ -46,8 +47,8 @@ func TestOverviewAndItems(t *testing.T) {
 	if diff := cmp.Diff(q, s.itemQuery); diff != "" {
 		t.Errorf("query: %s", diff)
 	}
-	if _, err := client.Call(t.Context(), c, overview.ListItems, overview.ItemQuery{States: []overview.ItemState{"gone"}}); pinset.KindOf(err) != pinset.KindInvalid {
-		t.Errorf("unknown state: %v", err)
+	if status, _, body := ask(t, http.DefaultClient, "GET", "http://"+s.tcp+"/items?state=gone", "Authorization", "Bearer alice"); status != http.StatusBadRequest {
+		t.Errorf("unknown state: %d, %+v", status, body)
 	}
 
 	if o, err := client.Get(t.Context(), alice, overview.Get); err != nil || len(o.Fetching) > 0 {

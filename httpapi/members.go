@@ -29,29 +29,50 @@ func (s *Server) metrics(c *call) error {
 	return nil
 }
 
-// healthOf lists the problems of this peer. Clients without a token see only the codes of
-// the problems. With ready=true, the HTTP status is 503 if one of the problems is an
-// error.
+// healthOf gives the verdict, and lists the problems. Clients without a token see only their codes.
+// With ready=true, the HTTP status is 503 if this peer cannot work. With strict=true, it is 503
+// whenever `pinfold health` fails.
 func (s *Server) healthOf(c *call) error {
-	ready := c.params.flag("ready")
-	h := api.Health{OK: true, Entries: slices.Clone(c.daemon.Health(c.ctx()))}
-	var errors []string
-	for i, e := range h.Entries {
-		if e.Severity == health.Error {
-			h.OK, errors = false, append(errors, e.Code)
-		}
-		if !c.known {
-			h.Entries[i] = health.Finding{Code: e.Code, Severity: e.Severity}
+	ready, strict := c.params.flag("ready"), c.params.flag("strict")
+	if ready {
+		if faults := c.daemon.Faults(); len(faults) > 0 {
+			return unhealthy("this peer has problems", faults)
 		}
 	}
 
-	switch {
-	case ready && !h.OK:
-		return &httpserver.StatusError{Status: http.StatusServiceUnavailable, Err: pinset.Errorf(pinset.KindUnavailable, "this peer has problems: %s", strings.Join(errors, ", "))}
-	case c.r.Header.Get("Accept") == "":
+	wantsJSON := c.r.Header.Get("Accept") != ""
+	if !wantsJSON && !strict { // a probe must not wait for the count
 		return c.done(nil)
 	}
+
+	h, err := c.daemon.Health(c.ctx())
+	switch {
+	case err != nil:
+		return err
+	case strict && !h.OK:
+		return unhealthy("the verdict is "+h.Verdict.String(), h.Entries)
+	case !wantsJSON:
+		return c.done(nil)
+	}
+
+	if !c.known {
+		h.Entries = slices.Clone(h.Entries)
+		for i, e := range h.Entries {
+			h.Entries[i] = health.Finding{Code: e.Code, Severity: e.Severity}
+		}
+	}
 	return c.json(h, nil)
+}
+
+// unhealthy returns an error that names only the codes of problems, because anybody may read it.
+func unhealthy(text string, findings []health.Finding) error {
+	var codes []string
+	for _, f := range findings {
+		if f.Severity.AtLeast(health.Unknown) {
+			codes = append(codes, f.Code)
+		}
+	}
+	return &httpserver.StatusError{Status: http.StatusServiceUnavailable, Err: pinset.Errorf(pinset.KindUnavailable, "%s: %s", text, strings.Join(codes, ", "))}
 }
 
 // members returns all members. This peer comes first.
@@ -153,15 +174,16 @@ func (s *Server) bandwidth(c *call) error { return c.json(c.daemon.Bandwidth(), 
 // alerts leaves out mere notes, because scripts for ipfs-cluster take every entry for a fault.
 func (s *Server) alerts(c *call) error {
 	self := c.daemon.Self(c.ctx())
+	h, err := c.daemon.Health(c.ctx())
 	var out []api.Alert
-	for _, e := range c.daemon.Health(c.ctx()) {
-		if e.Severity == health.Info {
+	for _, e := range h.Entries {
+		if !e.IsAlarm() {
 			continue
 		}
 		out = append(out, api.Alert{Metric: api.Metric{Name: e.Code, Peer: self.ID.String(), Value: e.Detail, ReceivedAt: unixNano(e.Since)},
 			Triggered: e.Since.UTC(), Severity: string(e.Severity), Title: e.Title, Todo: e.Todo})
 	}
-	return c.json(out, nil)
+	return c.json(out, err)
 }
 
 func metricFuncs() map[string]func(pinset.Peer) string {

@@ -37,7 +37,7 @@ type (
 )
 
 var endpointDocs = map[string]endpointDoc{
-	"GET /health":                 {"List the current problems of this peer. Without a token, the response contains only their codes and severities. Without an Accept header, it is 204, as in ipfs-cluster.", api.Health{}, nil},
+	"GET /health":                 {"Return the verdict, and the current problems. Without a token, the response contains only their codes and severities. Without an Accept header, it is 204, as in ipfs-cluster.", api.Health{}, nil},
 	"GET /version":                {"Return the version of the daemon.", api.Version{}, nil},
 	"GET /metrics":                {"Return metrics for Prometheus.", file{}, nil},
 	"GET /id":                     {"Describe this peer and its cluster.", api.Peer{}, nil},
@@ -120,7 +120,8 @@ var parameterDocs = map[string]string{
 	"quiet":               "boolean: no effect",
 	"quieter":             "boolean: no effect",
 	"raw-leaves":          "boolean: as in Kubo",
-	"ready":               "boolean: respond with 503 if one of the problems is an error",
+	"ready":               "boolean: respond with 503 if this peer cannot work",
+	"strict":              "boolean: respond with 503 whenever `pinfold health` fails",
 	"recursive":           "boolean: no effect",
 	"replace":             "boolean: replace existing pins whose options differ",
 	"replication":         "integer: number of copies, or -1 for a copy on every member",

@@ -44,7 +44,7 @@ func changes() []string {
 func (s *Server) routes() []route {
 	read, pin, admin := pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdmin
 	return []route{
-		{"GET", "/health", "", []string{"ready"}, s.healthOf},
+		{"GET", "/health", "", []string{"ready", "strict"}, s.healthOf},
 		{"GET", "/version", "", nil, s.version},
 		{"GET", "/metrics", "", nil, s.metrics},
 		{"GET", "/id", read, nil, s.id},

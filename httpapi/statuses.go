@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -18,12 +17,12 @@ type filter struct {
 	any      bool // whether the filter has any condition; without conditions it selects all CIDs
 	statuses [pinset.StatusClusterError + 1]bool
 	short    bool
-	words    []func(*pinset.Summary) bool
+	states   []pinset.State
 	newest   pinset.Newest // without conditions, older versions are left out if they have enough copies
 }
 
 // filter reads a list of status names. It accepts the names of pinset.Status, the groups
-// "error" and "queued" of ipfs-cluster, "short" for CIDs with too few copies, and the words of Daemon.WordFilter.
+// "error" and "queued" of ipfs-cluster, "short" for CIDs with too few copies, and the names of pinset.State.
 func (c *call) filter(param string) (f filter) {
 	p := c.params
 	for _, name := range p.words(param) {
@@ -41,17 +40,17 @@ func (c *call) filter(param string) (f filter) {
 		case "sharded": // this status selects nothing, because pinfold has no sharded pins
 		default:
 			s, err := pinset.ParseStatus(name)
-			if err == nil {
-				match = []pinset.Status{s}
-				break
-			}
-
-			selects, failure := c.daemon.WordFilter(c.ctx(), name)
-			if selects == nil {
-				p.fail(cmp.Or[error](failure, pinset.Invalid("query parameter %s: %w, error, queued, short for CIDs with too few copies, or the state of an item, such as not-found; separate several values with commas", param, err)))
+			state, stateErr := pinset.ParseState(name)
+			if err != nil && stateErr != nil {
+				p.fail(pinset.Invalid("query parameter %s: %w, error, queued, short for CIDs with too few copies, or the state of an item, such as not-found; separate several values with commas", param, err))
 				return f
 			}
-			f.words = append(f.words, selects)
+			if err == nil {
+				match = []pinset.Status{s}
+			}
+			if stateErr == nil {
+				f.states = append(f.states, state)
+			}
 		}
 
 		f.any = true
@@ -69,10 +68,8 @@ func (f *filter) matches(s *pinset.Summary) bool {
 	if !f.any || f.short && s.Short > 0 {
 		return true
 	}
-	for _, selects := range f.words {
-		if selects(s) {
-			return true
-		}
+	if len(s.Pins) > 0 && slices.Contains(f.states, s.State) {
+		return true
 	}
 	return slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Status <= pinset.StatusClusterError && f.statuses[h.Status] })
 }

@@ -460,13 +460,13 @@ func TestKuboLosesDataInPowerCut(t *testing.T) {
 		}))
 		for host, want := range map[string]bool{"kubo": true, "127.0.0.1:5001": runtime.GOOS != "linux"} {
 			c.baseURL = "http://" + host + "/api/v0/"
-			if got := c.LosesDataInPowerCut(t.Context()); got != want {
-				t.Errorf("Kubo at %s: %v, want %v", host, got, want)
+			if got, err := c.Risks(t.Context()); err != nil || got.LosesDataInPowerCut != want {
+				t.Errorf("Kubo at %s: %+v, %v, want %v", host, got, err, want)
 			}
 		}
 
 		sync, c.baseURL = true, "http://kubo/api/v0/"
-		if c.LosesDataInPowerCut(t.Context()) {
+		if got, err := c.Risks(t.Context()); err != nil || got.LosesDataInPowerCut {
 			t.Error("Kubo syncs its disk")
 		}
 	})
@@ -487,7 +487,8 @@ func TestKuboDatastoreConfig(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, _ := served(t, Config{}, kubo(says(200, "application/json", `{"RepoSize":1,"Datastore":`+tc.store+`}`)))
 			stat, err := c.RepoStat(t.Context())
-			if damaged := c.ReturnsDamagedData(t.Context()); err != nil || damaged != tc.damaged || stat.Exact != tc.exact {
+			risks, _ := c.Risks(t.Context())
+			if damaged := risks.ReturnsDamagedData; err != nil || damaged != tc.damaged || stat.Exact != tc.exact {
 				t.Errorf("%s: returns damaged data %v, exact size %v, %v", tc.store, damaged, stat.Exact, err)
 			}
 		})

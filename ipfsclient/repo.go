@@ -228,19 +228,30 @@ func (c *Client) Sync(context.Context) error {
 	return nil
 }
 
-// LosesDataInPowerCut reports whether a power cut can destroy new blocks, because neither
-// Kubo nor Sync writes them to disk.
-func (c *Client) LosesDataInPowerCut(ctx context.Context) bool {
+// Risks are the settings of a Kubo that endanger data.
+type Risks struct {
+	LosesDataInPowerCut bool // a power cut can destroy new blocks, because neither Kubo nor this client syncs them
+	ReturnsDamagedData  bool // Kubo does not check the blocks that it reads
+}
+
+// Risks reads the settings of Kubo.
+func (c *Client) Risks(ctx context.Context) (Risks, error) {
+	store, err := c.datastore(ctx)
+	if err != nil {
+		return Risks{}, err
+	}
+	isUnsynced := bytes.Contains(store.Spec, []byte(`"sync":false`))
+	return Risks{LosesDataInPowerCut: isUnsynced && !c.syncsKubosDisk(), ReturnsDamagedData: !store.HashOnRead}, nil
+}
+
+// syncsKubosDisk reports whether Kubo runs on this computer, and this system can sync its files.
+func (c *Client) syncsKubosDisk() bool {
 	u, err := url.Parse(c.baseURL)
 	if err != nil {
 		return false
 	}
 	isLocal := slices.Contains([]string{"unix", "localhost"}, u.Hostname()) || net.ParseIP(u.Hostname()).IsLoopback()
-	if isLocal && runtime.GOOS == "linux" {
-		return false
-	}
-	store, err := c.datastore(ctx)
-	return err == nil && bytes.Contains(store.Spec, []byte(`"sync":false`))
+	return isLocal && runtime.GOOS == "linux"
 }
 
 // IsIPFSCluster reports whether the server is the IPFS proxy of an ipfs-cluster.
@@ -248,12 +259,6 @@ func (c *Client) IsIPFSCluster(ctx context.Context) bool {
 	q := request{command: "repo/stat", args: args("size-only", "true"), idle: c.cfg.IdleTimeout}
 	_ = c.call(ctx, q, &struct{}{}) // ignore the error, because the headers of the response are enough
 	return c.ipfsCluster.Load()
-}
-
-// ReturnsDamagedData reports whether Kubo does not check the blocks that it reads.
-func (c *Client) ReturnsDamagedData(ctx context.Context) bool {
-	store, err := c.datastore(ctx)
-	return err == nil && !store.HashOnRead
 }
 
 type datastoreConfig struct {

@@ -65,6 +65,7 @@ type Status interface {
 type Members interface {
 	IsMember(id peer.ID) bool
 	CheckWriter() error
+	MayReplace(successor pinset.Summary) bool
 }
 
 // Service answers the requests below Path. It is safe for concurrent use.

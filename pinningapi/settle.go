@@ -116,15 +116,15 @@ func (s *Service) work(ctx context.Context, kind pinset.RecordKind[task], id str
 	return err
 }
 
-// finishReplacement removes a replaced request once its successor is pinned or gone. A successor goes
-// only if its client deletes it, or if its own successor is pinned.
+// finishReplacement removes a replaced request once its successor is pinned on more than guests, or gone.
+// A successor goes only if its client deletes it, or if its own successor is pinned.
 func (s *Service) finishReplacement(ctx context.Context, old request) error {
 	next, found, err := s.record(ctx, old.Owner, old.ReplacedBy)
 	if err != nil {
 		return err
 	}
 	if found {
-		if at, err := s.progressOf(ctx, next, true); err != nil || at.status != pinned {
+		if at, err := s.progressOf(ctx, next, true); err != nil || at.status != pinned || !at.mayReplace {
 			return err
 		}
 	}

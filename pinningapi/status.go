@@ -40,6 +40,8 @@ type progress struct {
 	status  string
 	details string
 	holders []peer.ID // assigned members that are online
+
+	mayReplace bool // see Members.MayReplace
 }
 
 // pinDelay is how long a request may be without its pin, which reaches other members a moment later.
@@ -70,6 +72,7 @@ func (s *Service) progressOf(ctx context.Context, r request, ask bool) (progress
 	}
 
 	at := describe(status)
+	at.mayReplace = s.cfg.Members.MayReplace(status)
 	if at.status == failed && status.Split == nil && s.cfg.Pins.WillSplit(ctx, p) {
 		at.status, at.details = queued, "the data is about to be split into parts"
 	}

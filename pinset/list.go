@@ -43,6 +43,7 @@ const (
 	AddressPins                 // pins that have an Address, without derived ones
 	PathPins                    // targets and folder pins
 	RulePins                    // the pins of all rules
+	ReplacedPins                // pins that wait for their successor; see Notes.ReplacedBy
 )
 
 // Includes reports whether a pin is of this kind.
@@ -54,6 +55,8 @@ func (k PinKind) Includes(p *Pin) bool {
 		return p.IsSplit() || p.IsPart()
 	case RemnantPins:
 		return p.IsRemnant()
+	case ReplacedPins:
+		return p.ReplacedBy() != ""
 	case RulePins:
 		return RoleOf(p.Owner) == RoleRule
 	case PathPins:

@@ -238,7 +238,8 @@ type Peer struct {
 	Steward bool `json:"steward,omitempty"` // whether the member is the admin who appoints and removes the other admins
 	Guest   bool `json:"guest,omitempty"`   // whether no admin has confirmed the member yet
 
-	DiskAway bool `json:"disk_away,omitempty"` // whether the member reports that its IPFS node or its disk does not work
+	DiskAway    bool   `json:"disk_away,omitempty"`    // whether the member reports that its IPFS node or its disk does not work
+	CannotWrite Reason `json:"cannot_write,omitempty"` // why the member can store nothing new, such as disk_full; its copies still count
 
 	UpdateTo string `json:"update_to,omitempty"` // newest released version of pinfold among the members, if this member has an older one
 

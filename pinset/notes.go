@@ -11,7 +11,7 @@ import (
 // writer can have stored them, so expect any value.
 type Notes struct {
 	From       string `cbor:"from,omitempty" json:"from,omitempty"`            // keyed hashes of the members and folders from which the item's versions were added, separated by spaces
-	ReplacedBy string `cbor:"replaced,omitempty" json:"replaced_by,omitempty"` // CID by which `pin update` has replaced a split pin, which stays until the new one has its copies
+	ReplacedBy string `cbor:"replaced,omitempty" json:"replaced_by,omitempty"` // CID by which `pin update` has replaced this pin, which stays until the new one is kept well enough
 	LinkName   string `cbor:"link,omitempty" json:"link_name,omitempty"`       // full name that a linked cluster has given to its pin, with the prefix by which it knows its pins
 
 	// Parts and remnants.

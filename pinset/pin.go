@@ -267,7 +267,8 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	}
 
 	p.Rescued = old.Rescued || p.Rescued && p.IsDerived() // other options do not make an upload a rescue, but versions share parts
-	p.Salt, p.extra = old.Salt, old.extra
+	p.Salt = old.Salt
+	p.extra = p.extraInPlaceOf(old)
 	return p.AddedBy(old.By)
 }
 

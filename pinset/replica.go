@@ -126,6 +126,8 @@ type PeerState struct {
 	Error        string        // error of the last connection attempt, or ""
 	Sync         *SyncProgress // progress of the running transfer of deltas, or nil if none is running
 
+	CannotWrite Reason // why the member can store nothing new, or NoReason
+
 	Stewards       []peer.ID // stewards that the member has accepted, beginning with the founder; nil if not known
 	StewardsSigned bool      // whether the member has shown that the last of them has signed this line
 }

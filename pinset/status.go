@@ -118,6 +118,11 @@ type Summary struct {
 	Remnant *Remnant `json:"remnant,omitempty"` // what the members keep of the data, if nobody has all of it
 
 	Path *PathStatus `json:"path,omitempty"` // how far the path is resolved, if the CID stands for an address with a path
+
+	// The judge's answer. The API has it for each pinned CID, unless only one peer was asked.
+	State   State     `json:"state"`
+	Until   time.Time `json:"until,omitzero"`    // when the last pin of the CID will go; zero if one stays
+	Omitted int       `json:"omitted,omitempty"` // number of entries that this version of a followed folder lacks
 }
 
 // PathStatus says where an address with a path leads. All fields are empty while the members search for its folders.

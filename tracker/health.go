@@ -10,15 +10,37 @@ import (
 	"github.com/pinfold/pinfold/tracker/internal/node"
 )
 
+func (t *Tracker) nodeStatus(s Stats) node.Status {
+	p := t.node.Status()
+	if s.Items[pinset.StatusPinError]+s.Items[pinset.StatusUnpinError] == 0 {
+		p.Storage.Set(nil) // no job has failed, so the node can write again
+	}
+	return p
+}
+
+// CannotWrite returns why the disks take nothing new, or pinset.NoReason. The lent space is no such reason.
+func (t *Tracker) CannotWrite() pinset.Reason {
+	storage := t.nodeStatus(t.Stats()).Storage
+	_, _, belowReserve := t.account.BelowReserve()
+	switch {
+	case errors.Is(storage.Err, pinset.ErrReadOnly):
+		return pinset.ReasonReadOnly
+	case belowReserve && t.account.Now().Inodes.Lack(1):
+		return pinset.ReasonInodes
+	case belowReserve, storage.Present():
+		return pinset.ReasonDiskFull
+	case t.account.Problems().Ledger.Present():
+		return pinset.ReasonReadOnly
+	}
+	return pinset.NoReason
+}
+
 // Health returns all current problems.
 func (t *Tracker) Health() (out []health.Finding) {
 	s := t.Stats()
 	use := s.Traffic
 	free, reserve, belowReserve := t.account.BelowReserve()
-	p := t.node.Status()
-	if s.Items[pinset.StatusPinError]+s.Items[pinset.StatusUnpinError] == 0 {
-		p.Storage.Set(nil) // no job has failed, so the node can write again
-	}
+	p := t.nodeStatus(s)
 
 	add := func(found bool, f health.Finding) {
 		if found {
@@ -54,7 +76,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 			f.Code, f.Title = "ipfs-read-only", "the IPFS node cannot write to its repository; nothing new is stored"
 		}
 		addProblem(p.Storage, f)
-		addProblem(t.account.Problems().Disk, health.Finding{Code: "disk-unknown", Severity: health.Warning, Title: "the IPFS node does not report its free disk space"})
+		addProblem(t.account.Problems().Disk, health.Finding{Code: "disk-unknown", Severity: health.Unknown, Title: "the IPFS node does not report its free disk space"})
 	}
 
 	space := pinset.FormatSize(free) + " are free"
@@ -76,9 +98,9 @@ func (t *Tracker) Health() (out []health.Finding) {
 	addProblem(t.account.Problems().Ledger, health.Finding{Code: "ledger", Severity: health.Error, Title: "pinfold cannot write its list of items; nothing new is stored",
 		Todo: pinset.Advise("check that the disk with pinfold's directory has free space and is writable: df, mount, dmesg; if the problem stays, restart pinfold")})
 	addProblem(t.planner.Problem(), health.Finding{Code: "pinset-unreadable", Severity: health.Error, Title: "the pinset cannot be read"})
-	addProblem(p.Check, health.Finding{Code: "item", Severity: health.Warning, Title: "an item could not be checked; pinfold tries again"})
+	addProblem(p.Check, health.Finding{Code: "item", Severity: health.Unknown, Title: "an item could not be checked; pinfold tries again"})
 	lost, refused := s.Items[pinset.StatusUnexpected], s.Items[pinset.StatusRefused]
-	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Warning,
+	add(lost > 0, health.Finding{Code: "unexpectedly-unpinned", Severity: health.Note,
 		Title: fmt.Sprintf("another program has removed pins from the IPFS node (%d); pinfold fetches them again", lost),
 		Todo:  pinset.Advise("list them: %s", pinset.DoStatus.With("--filter", "unexpectedly_unpinned"))})
 	if refused > 0 && t.scheduler.RefusesOnlyExcess() {

@@ -34,7 +34,7 @@ func (s *Server) add(r *http.Request, v *view) (string, error) {
 	}
 
 	for _, it := range page.Items {
-		if daysBetween(it.Added().Local(), v.Now.Local()) <= 0 || it.State != overview.ItemSafe && v.Now.Sub(it.Added()) < 7*24*time.Hour {
+		if daysBetween(it.Added().Local(), v.Now.Local()) <= 0 || it.State != pinset.StateSafe && v.Now.Sub(it.Added()) < 7*24*time.Hour {
 			d.Added = append(d.Added, newItemRow(&it, v.Members, v.Now))
 		}
 	}

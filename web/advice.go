@@ -8,7 +8,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -52,7 +51,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoPolicySetReplication: {url: "/", text: "Undo on the overview"},
 	pinset.DoQueueResume:          {url: "/web/computer", text: "Fetch again"},
 	pinset.DoRuleLs:               {url: "/web/rules", text: "Show the rules"},
-	pinset.DoStatusFilterShort:    {url: itemsURL(overview.Words()[1:]...), text: "Show items"},
+	pinset.DoStatusFilterShort:    {url: itemsURL(pinset.States()[pinset.StatePartlyFound:]...), text: "Show items"},
 	pinset.DoSteward:              {url: "/web/members", text: "Show the members"},
 	pinset.DoStewardClaim:         {url: "/web/members?steward=claim", text: "Become the steward"},
 	pinset.DoStewardGive:          {url: "/web/members", text: "Choose “Hand over to them” in the menu of that member"},
@@ -153,7 +152,7 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 		page := pageActions[a.Kind]
 		if a.Kind == pinset.DoStatus && len(a.Args) == 2 {
 			// With "refused", the command also lists items that have copies.
-			if w, ok := overview.ParseWord(a.Args[1]); ok && w != overview.Refused {
+			if w, err := pinset.ParseState(a.Args[1]); err == nil && w != pinset.StateRefused {
 				page.url, page.text = itemsURL(w), "Show items"
 			}
 		}

@@ -5,14 +5,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// concluded returns the overview that the peer would give for one item in the state o.State.
+func concluded(o overview.Overview) *overview.Overview {
+	o.Items, o.Counts = 1, map[pinset.State]int{o.State: 1}
+	p := judge.Proofs{Counted: judge.Proof{Holds: true}, Heard: judge.Proof{Holds: !o.CutOff}, Reported: judge.Proof{Holds: true}}
+	if o.Counting {
+		p.Counted = judge.Lapsed(time.Minute)
+	}
+	o.Conclude(p)
+	return &o
+}
+
 func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
-	safe, short := overview.SafetySafe, overview.SafetyShort
-	noDisk := []overview.Obstacle{{MissingCopy: overview.MissingCopy{Cause: overview.CauseDiskAway, Reason: pinset.ReasonNodeDown, Name: "fay"}}}
+	safe, short := pinset.StateSafe, pinset.StateShortOfCopies
+	noDisk := []overview.Obstacle{{MissingCopy: judge.MissingCopy{Cause: judge.CauseDiskAway, Reason: pinset.ReasonNodeDown, Name: "fay"}}}
 	for want, o := range map[string]overview.Overview{
 		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":     {State: safe, Fewest: 3, FewestOnline: 3},
 		"It survives the loss of 2 members.":                                       {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
@@ -22,13 +34,12 @@ func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 		"Nothing is lost. The least safe item survives the loss of 1 more member.": {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
 		"It depends on a single member.":                                           {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
 		"does not work. To do there: start the IPFS node.":                         {State: short, Fewest: 1, FewestOnline: 1, Obstacles: noDisk},
-		"does not work.":                                {State: overview.SafetyLost, Obstacles: noDisk},
-		"This page updates itself.":                     {State: overview.SafetyUnknown, Counting: true},
-		"Either they are offline, or this computer is.": {State: overview.SafetyUnknown},
+		"does not work.":                                {State: pinset.StateNoCopyOnline, Obstacles: noDisk},
+		"This page updates itself.":                     {State: pinset.StateUnknown, Counting: true},
+		"Either they are offline, or this computer is.": {State: pinset.StateUnknown, CutOff: true},
 		"Some data has no confirmed copy at all.":       {State: short},
 	} {
-		o.Items = 1
-		if got := answerTo(&o, time.Now(), false).Text; !strings.Contains(got, want) {
+		if got := answerTo(concluded(o), time.Now(), false).Text; !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -36,7 +47,7 @@ func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 
 func TestShardsAreNotCalledCopies(t *testing.T) {
 	for copies, want := range map[int]string{3: "Coded 4+2", 2: "4+2, incomplete"} {
-		it := overview.Item{Copies: copies, Want: 3, Split: &pinset.SplitStatus{Raid: pinset.UsualRaid}}
+		it := overview.Item{Answer: judge.Answer{Copies: copies, Want: 3, Split: &pinset.SplitStatus{Raid: pinset.UsualRaid}}}
 		if got := newCopiesBar(&it).Text; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -54,29 +65,32 @@ func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
 }
 
 func TestStoppedBackupIsNotGreen(t *testing.T) {
-	safe := answerTo(&overview.Overview{State: overview.SafetySafe, Items: 1, Fewest: 2, FewestOnline: 2}, time.Now(), false)
+	answerWith := func(f health.Finding) (tone, string) {
+		o := concluded(overview.Overview{State: pinset.StateSafe, Fewest: 2, FewestOnline: 2, Findings: []health.Finding{f}})
+		return tones[o.Verdict], answerTo(o, time.Now(), false).withSources(o, nil, time.Now()).Title
+	}
+
 	for _, code := range []string{"source-stopped", "source-inactive", "source-failed", "source-overdue", "source-held", "source-incomplete"} {
-		f := health.Finding{Code: code, Title: `source "Photos" is no longer saved`}
-		if a := safe.withSources([]health.Finding{f}, nil, time.Now()); a.State == overview.SafetySafe || a.Title != `Source "Photos" is no longer saved` {
-			t.Errorf("%s: %+v", code, a)
+		f := health.Finding{Code: code, Severity: health.Warning, Title: `source "Photos" is no longer saved`}
+		if tone, title := answerWith(f); tone != toneShort || title != `Source "Photos" is no longer saved` {
+			t.Errorf("%s: %s, %q", code, tone, title)
 		}
-		f.Peer = "bob"
-		if a := safe.withSources([]health.Finding{f}, nil, time.Now()); a.State != overview.SafetySafe {
-			t.Errorf("%s at another member: %+v", code, a)
+		f.Peer, f.Severity = "bob", health.Note
+		if tone, title := answerWith(f); tone != toneSafe || title != "Your item is safe" {
+			t.Errorf("%s at another member: %s, %q", code, tone, title)
 		}
 	}
 }
 
 func TestAloneInANewArchiveIsNeitherAnAlarmNorSafe(t *testing.T) {
-	o := overview.Overview{State: overview.SafetyShort, New: true, Items: 1,
-		Counts: map[overview.ItemState]int{overview.ItemShort: 1}, Words: map[overview.Word]int{overview.ShortOfCopies: 1}}
-	if a := answerTo(&o, time.Now(), false); a.State != overview.SafetyBusy || a.Actions[0] != inviteSomeone {
+	o := concluded(overview.Overview{State: pinset.StateShortOfCopies, New: true})
+	if a := answerTo(o, time.Now(), false); a.Tone != toneBusy || a.Actions[0] != inviteSomeone {
 		t.Errorf("%+v", a)
 	}
 }
 
 func TestReasonCallsTheClusterAnArchive(t *testing.T) {
-	got := reasonAndCure(overview.MissingCopy{Reason: pinset.ReasonTooFewMembers})
+	got := reasonAndCure(judge.MissingCopy{Reason: pinset.ReasonTooFewMembers})
 	if want := "The archive has too few members. Invite a friend."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -78,7 +78,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return f.Severity == health.Info || f.Peer != "" })
+	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return !f.Severity.AtLeast(health.Unknown) || f.Peer != "" })
 	if err := s.addQueue(r, d, v.Now); err != nil {
 		return "", err
 	}
@@ -221,7 +221,7 @@ func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *ove
 
 	d.Lent, d.Most = number(float64(self.Lent)/unit), number(float64(all)/unit)
 	d.Bar.Lent, d.Bar.Used = percent(self.Lent, all), percent(self.Used, all)
-	if o.State == overview.SafetyShort && o.NeedHere() > 0 {
+	if o.IsAboutAlarm() && o.NeedHere() > 0 {
 		if d.Need = o.NeedHere(); self.Lent+d.Need <= most {
 			d.More = self.Lent + d.Need
 		}

@@ -12,9 +12,9 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/features/follow"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // getter logs in without a browser, and returns a function that gets a path of the page.
@@ -140,15 +140,15 @@ func TestNewComputerIsOfferedTheFilesOfItsNamesake(t *testing.T) {
 
 func TestHeadlineAfterADeadLaptop(t *testing.T) {
 	for name, row := range map[string]struct {
-		state   overview.ItemState
+		state   pinset.State
 		online  int
 		title   string
 		offered bool
 	}{
-		"safe":   {overview.ItemSafe, 3, "The files of “Photos” are safe", true},
-		"copied": {overview.ItemFetching, 1, "The files of “Photos” are not lost, but have too few copies", true},
-		"short":  {overview.ItemShort, 1, "1 item is short of copies", true},
-		"lost":   {overview.ItemLost, 0, "1 item has no copy online", false},
+		"safe":   {pinset.StateSafe, 3, "The files of “Photos” are safe", true},
+		"copied": {pinset.StateFetching, 1, "The files of “Photos” are not lost, but have too few copies", true},
+		"short":  {pinset.StateShortOfCopies, 1, "1 item is short of copies", true},
+		"lost":   {pinset.StateNoCopyOnline, 0, "1 item has no copy online", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := afterDeadLaptop()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/lists/listfolder"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -186,7 +187,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 // isOnline reports whether a member that is online has all data of an item.
 func isOnline(it *overview.Item) bool {
 	return slices.ContainsFunc(it.Holders, func(id peer.ID) bool {
-		return !slices.ContainsFunc(it.Missing, func(m overview.MissingCopy) bool { return m.Peer == id })
+		return !slices.ContainsFunc(it.Missing, func(m judge.MissingCopy) bool { return m.Peer == id })
 	})
 }
 

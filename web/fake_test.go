@@ -25,6 +25,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/features/events"
@@ -153,7 +154,8 @@ func harbourStreet() *archive {
 
 // add adds an item with three copies.
 func (a *archive) add(name string, size uint64, created time.Time) *overview.Item {
-	it := overview.Item{Pin: pinset.Pin{CID: testCID(name), Name: name, Created: created}, State: overview.ItemSafe, Size: size, Copies: 3, Online: 3, Want: 3}
+	it := overview.Item{Pin: pinset.Pin{CID: testCID(name), Name: name, Created: created}}
+	it.Answer = judge.Answer{State: pinset.StateSafe, Size: size, Copies: 3, Online: 3, Want: 3}
 	for i := range 3 {
 		it.Holders = append(it.Holders, a.members[(len(a.items)+i)%len(a.members)].ID)
 	}
@@ -191,8 +193,8 @@ func (a *archive) goOffline(name string, since time.Time) {
 		it := &a.items[i]
 		if at := slices.Index(it.Holders, id); at >= 0 {
 			it.Holders = slices.Delete(it.Holders, at, at+1)
-			it.State, it.Copies = overview.ItemShort, it.Copies-1
-			it.Missing = append(it.Missing, overview.MissingCopy{Cause: overview.CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: since})
+			it.State, it.Copies = pinset.StateShortOfCopies, it.Copies-1
+			it.Missing = append(it.Missing, judge.MissingCopy{Cause: judge.CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: since})
 		}
 	}
 }
@@ -200,28 +202,26 @@ func (a *archive) goOffline(name string, since time.Time) {
 // state returns the overview that follows from the items.
 func (a *archive) state() overview.Overview {
 	o := a.overview
-	o.Items, o.Copies, o.Fewest, o.Counts, o.At = len(a.items), 3, 3, map[overview.ItemState]int{}, time.Now()
+	o.Items, o.Copies, o.Fewest, o.Counts, o.At = len(a.items), 3, 3, map[pinset.State]int{}, time.Now()
 	o.FewestOnline = 3
-	o.Words = map[overview.Word]int{}
 	obstacles := map[string]*overview.Obstacle{}
 	for _, it := range a.items {
-		if it.Older && it.State == overview.ItemSafe { // the daemon does not count it either
+		if it.Older && it.State == pinset.StateSafe { // the daemon does not count it either
 			o.Items--
 			continue
 		}
 		o.Counts[it.State]++
-		o.Words[it.Word()]++
 		o.Fewest = min(o.Fewest, it.Copies)
 		o.FewestOnline = o.Fewest
 		if slices.Contains(it.Holders, a.members[0].ID) {
 			o.Here++
 		}
-		if it.State == overview.ItemFetching {
+		if it.State == pinset.StateFetching {
 			o.Fetching = append(o.Fetching, it)
 		}
 
 		for _, m := range it.Missing {
-			if m.Cause == overview.CauseFetching {
+			if m.Cause == judge.CauseFetching {
 				o.Left, o.Missing = max(o.Left, m.Left), o.Missing+it.Size-m.Progress.Bytes
 				continue
 			}
@@ -240,24 +240,16 @@ func (a *archive) state() overview.Overview {
 		o.Obstacles = append(o.Obstacles, *b)
 	}
 	slices.SortFunc(o.Obstacles, func(a, b overview.Obstacle) int { return cmp.Or(b.Items-a.Items, strings.Compare(a.Name, b.Name)) })
-	if o.State == "" {
-		o.State = overview.SafetySafe
-		for _, s := range []struct {
-			item overview.ItemState
-			all  overview.Safety
-		}{{overview.ItemFetching, overview.SafetyBusy}, {overview.ItemWaiting, overview.SafetyBusy}, {overview.ItemShort, overview.SafetyShort}, {overview.ItemFailed, overview.SafetyLost}, {overview.ItemLost, overview.SafetyLost}} {
-			if o.Counts[s.item] > 0 {
-				o.State = s.all
-			}
-		}
-	}
+
+	o.Findings = a.findings
+	o.Conclude(judge.Proofs{Counted: judge.Proof{Holds: !o.Counting && !o.Reading}, Heard: judge.Proof{Holds: !o.CutOff}, Reported: judge.Proof{Holds: true}})
 	return o
 }
 
 // page returns the items that a request for GET /items selects.
 func (a *archive) page(r *http.Request) overview.ItemPage {
 	q := r.URL.Query()
-	page := overview.ItemPage{Words: map[overview.Word]int{}, Counts: map[overview.ItemState]int{}}
+	page := overview.ItemPage{Counts: map[pinset.State]int{}}
 	before, _ := time.Parse(time.RFC3339, q.Get("before"))
 	for _, it := range a.items {
 		if !before.IsZero() && !it.Pin.Created.Before(before) {
@@ -275,16 +267,12 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		here := slices.Contains(it.Holders, a.members[0].ID)
 		page.All++
 		page.Counts[it.State]++
-		page.Words[it.Word()]++
 		if here {
 			page.Here++
 		}
 
-		waits := slices.ContainsFunc(it.Missing, func(m overview.MissingCopy) bool { return m.Peer.String() == q.Get("peer") })
-		if s := q.Get("state"); s != "" && !strings.Contains(s, string(it.State)) || q.Get("here") == "true" && !here || q.Get("peer") != "" && !waits {
-			continue
-		}
-		if words := strings.Join(q["word"], ","); words != "" && !strings.Contains(words, string(it.Word())) {
+		waits := slices.ContainsFunc(it.Missing, func(m judge.MissingCopy) bool { return m.Peer.String() == q.Get("peer") })
+		if s := q.Get("state"); s != "" && !strings.Contains(s, it.State.String()) || q.Get("here") == "true" && !here || q.Get("peer") != "" && !waits {
 			continue
 		}
 		page.Items = append(page.Items, it)
@@ -384,7 +372,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "GET /peers":
 		for _, m := range a.members {
 			for _, it := range a.items {
-				if slices.Contains(it.Holders, m.ID) || slices.ContainsFunc(it.Missing, func(c overview.MissingCopy) bool { return c.Peer == m.ID && c.Cause == overview.CauseOffline }) {
+				if slices.Contains(it.Holders, m.ID) || slices.ContainsFunc(it.Missing, func(c judge.MissingCopy) bool { return c.Peer == m.ID && c.Cause == judge.CauseOffline }) {
 					m.Held++
 				}
 			}
@@ -711,7 +699,7 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 	}
 
 	it := a.add(name, uint64(bytes), time.Now())
-	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
+	it.State, it.Copies, it.Missing = pinset.StateFetching, 1, []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
 	added := api.Added{Name: name}
 	if r.URL.Query().Has("version-of") {
 		added.Warning = `the new version lacks "bob.jpg"`
@@ -741,7 +729,7 @@ func (a *archive) samples() (out []events.Sample) {
 		case 21, 20, 19:
 			s.Safe -= []int{3, 9, 5}[21-day]
 		case 0:
-			s.Safe = now.Counts[overview.ItemSafe]
+			s.Safe = now.Counts[pinset.StateSafe]
 		}
 
 		if day > 22 && len(a.members) > 1 {

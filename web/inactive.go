@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // inactiveFolder is a followed folder that no computer saves any more, as after a laptop has died.
@@ -47,32 +48,28 @@ func (s *Server) inactiveFolder(ctx context.Context, findings []health.Finding, 
 }
 
 func isInactiveSource(f health.Finding) bool {
-	return follow.IsAlarm(f) && f.Code == "source-"+string(follow.StateInactive)
+	return f.IsSourceAlarm() && f.Code == "source-"+string(follow.StateInactive)
 }
 
 // withInactive says whether the files of a folder are safe, and offers to bring them back. An answer
 // that is more urgent, or that cannot tell, keeps its title.
-func (a answer) withInactive(f *inactiveFolder, now time.Time) answer {
-	if f == nil || !isReadable(&f.item) {
-		return a
-	}
-
+func (a answer) withInactive(o *overview.Overview, f *inactiveFolder, now time.Time) answer {
 	name := "“" + isolate(f.name) + "”"
 	download := action{"Bring the files back", "/web/download?cid=" + refOf(&f.item.Pin)}
-	if !a.isReassuring() {
+	if isUrgent(o) {
 		a.Text = strings.TrimSpace(a.Text + " The archive still has the files of " + name + ", but no computer saves new ones.")
 		a.Actions = slices.Concat(a.Actions[:min(len(a.Actions), 1)], []action{download})
 		return a
 	}
 
 	title := "The files of " + name + " are safe"
-	if f.item.State != overview.ItemSafe || f.item.Copies == 1 {
+	if f.item.State != pinset.StateSafe || f.item.Copies == 1 {
 		title = "The files of " + name + " are not lost, but have too few copies"
 	}
 
 	saved := date(f.item.Pin.Created, now, "today at 15:04", "on Monday at 15:04", "on 2 Jan 2006")
 	return answer{
-		State: overview.SafetyShort, Icon: "triangle-alert", Title: title, Short: "Check a source",
+		Icon: "triangle-alert", Title: title, Short: "Check a source",
 		Text: "The archive has them as they were " + saved + ". New files are not saved, because no computer follows the folder now. " +
 			"Download the files, unpack them, and follow the folder again under the same name.",
 		Actions: []action{download, {"Follow a folder", followPath}, {"Show sources", "/web/sources"}},

@@ -69,14 +69,12 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	d := &itemData{itemRow: newItemRow(&it, v.Members, v.Now), State: itemReason{"circle-check", "safe", "Safe"}, Ready: len(it.Holders) > 0,
+	d := &itemData{itemRow: newItemRow(&it, v.Members, v.Now), Ready: len(it.Holders) > 0,
 		Want: copiesChoices(it.Pin.Replication, v.Overview.Copies, len(v.Members))}
 	if it.IsCoded() {
 		d.Want = nil
 	}
-	if d.Reason != nil {
-		d.State = *d.Reason
-	}
+	d.State = stateLine(&it, d.Reason, v.Now)
 
 	for _, p := range status.Pins {
 		if p.Owner == it.Pin.Owner && p.Type().Role == pinset.RoleSource {

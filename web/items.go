@@ -63,12 +63,12 @@ type removedRow struct {
 }
 
 // usualFilters are shown even if they select nothing.
-var usualFilters = []overview.Word{overview.Safe, overview.Fetching, overview.ShortOfCopies, overview.NoCopyOnline}
+var usualFilters = []pinset.State{pinset.StateSafe, pinset.StateFetching, pinset.StateShortOfCopies, pinset.StateNoCopyOnline}
 
-// itemsURL returns the address of the list of items with some words.
-func itemsURL(words ...overview.Word) string {
+// itemsURL returns the address of the list of items in some states.
+func itemsURL(states ...pinset.State) string {
 	var slugs []string
-	for _, w := range words {
+	for _, w := range states {
 		slugs = append(slugs, w.Slug())
 	}
 	return "/web/items?state=" + strings.Join(slugs, ",")
@@ -151,19 +151,14 @@ func itemQuery(r *http.Request, d *itemsData) (ask overview.ItemQuery, err error
 		ask.Here = true
 	case "removed":
 		ask.Limit = 0
+	case "":
 	default:
-		for state := range strings.SplitSeq(d.State, ",") {
-			ask.States = append(ask.States, overview.ItemState(state))
-			if w, ok := overview.ParseWord(state); ok {
-				ask.Words = append(ask.Words, w)
+		for name := range strings.SplitSeq(d.State, ",") {
+			state, err := pinset.ParseState(name)
+			if err != nil {
+				return ask, err
 			}
-		}
-
-		// An address has either words or the states of the API.
-		if len(ask.Words) == len(ask.States) {
-			ask.States = nil
-		} else {
-			ask.Words = nil
+			ask.States = append(ask.States, state)
 		}
 	}
 	return ask, nil
@@ -196,9 +191,9 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 		d.Filters = append(d.Filters, filter{Text: text, URL: d.link("state", state), Count: count, Current: state == d.State})
 	}
 	add("All", "", count(page.All))
-	for _, w := range overview.Words() {
-		if page.Words[w] > 0 || w.Slug() == d.State || slices.Contains(usualFilters, w) {
-			add(strings.TrimSuffix(sentence(string(w)), "."), w.Slug(), count(page.Words[w]))
+	for _, w := range pinset.States() {
+		if page.Counts[w] > 0 || w.Slug() == d.State || slices.Contains(usualFilters, w) {
+			add(strings.TrimSuffix(sentence(w.Words()), "."), w.Slug(), count(page.Counts[w]))
 		}
 	}
 
@@ -301,6 +296,9 @@ func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 	}
 	if it.Conflict {
 		row.Note += ", changed by two members at once"
+	}
+	if !it.Until.IsZero() {
+		row.Note = strings.TrimPrefix(row.Note+", "+pinset.FormatUntil(it.Until, now), ", ")
 	}
 	return row
 }

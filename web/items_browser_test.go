@@ -10,8 +10,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/follow"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,7 +30,7 @@ func troubled() *archive {
 		a.members[i].Used = a.members[i].Lent
 	}
 
-	missing := func(i int, state overview.ItemState, copies int, m ...overview.MissingCopy) {
+	missing := func(i int, state pinset.State, copies int, m ...judge.MissingCopy) {
 		it := &a.items[i]
 		it.State, it.Copies, it.Holders, it.Missing = state, copies, it.Holders[:copies], m
 		it.Online = copies
@@ -40,13 +40,13 @@ func troubled() *archive {
 	}
 
 	progress := pinset.Progress{Bytes: 2.1 * gb}
-	missing(0, overview.ItemFetching, 1, overview.MissingCopy{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "yuki 雪", Progress: progress, Left: 12 * time.Minute},
-		overview.MissingCopy{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"})
-	missing(6, overview.ItemShort, 2, overview.MissingCopy{Cause: overview.CauseFull, Reason: pinset.ReasonDiskFull, Name: "City Library, Harbour Street branch, reading room"})
-	missing(7, overview.ItemWaiting, 2, overview.MissingCopy{Cause: overview.CausePaused, Reason: pinset.ReasonPaused, Name: "bilal-nas", Retry: time.Date(2026, 12, 24, 22, 0, 0, 0, time.Local)})
+	missing(0, pinset.StateFetching, 1, judge.MissingCopy{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "yuki 雪", Progress: progress, Left: 12 * time.Minute},
+		judge.MissingCopy{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"})
+	missing(6, pinset.StateShortOfCopies, 2, judge.MissingCopy{Cause: judge.CauseFull, Reason: pinset.ReasonDiskFull, Name: "City Library, Harbour Street branch, reading room"})
+	missing(7, pinset.StateWaiting, 2, judge.MissingCopy{Cause: judge.CausePaused, Reason: pinset.ReasonPaused, Name: "bilal-nas", Retry: time.Date(2026, 12, 24, 22, 0, 0, 0, time.Local)})
 	a.items[10].Size = 0
-	missing(10, overview.ItemFailed, 0, overview.MissingCopy{Cause: overview.CauseNoProvider, Reason: pinset.ReasonNotFound, Name: "bilal-nas"})
-	missing(11, overview.ItemLost, 0, overview.MissingCopy{Cause: overview.CauseOffline, Reason: pinset.ReasonOffline, Name: "attic", Since: time.Now().Add(-50 * time.Hour)})
+	missing(10, pinset.StateLost, 0, judge.MissingCopy{Cause: judge.CauseNoProvider, Reason: pinset.ReasonNotFound, Name: "bilal-nas"})
+	missing(11, pinset.StateNoCopyOnline, 0, judge.MissingCopy{Cause: judge.CauseOffline, Reason: pinset.ReasonOffline, Name: "attic", Since: time.Now().Add(-50 * time.Hour)})
 	return a
 }
 

@@ -39,31 +39,22 @@ func newListRow(it *overview.Item, added string) itemRow {
 		row.Size = size(it.Size)
 	}
 
-	switch {
-	case it.Word() == overview.Lost:
-		row.Reason = &itemReason{"circle-x", "lost", addresses(l.Lost, "is", "are") + " lost."}
-	case l.Lost > 0:
-		row.Reason = &itemReason{"circle-x", "lost", addresses(l.Lost, "has", "have") + " no copy online."}
-	case it.State == overview.ItemShort:
-		row.Reason = &itemReason{"triangle-alert", "short", addresses(l.Short, "is", "are") + " not safe."}
-	case l.Short > 0:
-		row.Reason = &itemReason{"circle-arrow-down", "busy", addresses(l.Short, "is", "are") + " being copied."}
-	case l.Safe < l.Total:
-		row.Reason = &itemReason{"clock", "busy", addresses(l.Total-l.Safe, "has", "have") + " not arrived, or only in part."}
+	switch n := l.Counts[it.State]; it.State {
+	case pinset.StateSafe:
+	case pinset.StateUnknown:
+		row.Reason = &itemReason{"circle-question-mark", "unknown", "Not known yet."}
+	case pinset.StateNoCopyOnline:
+		row.Reason = &itemReason{"circle-x", "lost", addresses(n, "has", "have") + " no copy online."}
+	case pinset.StateLost:
+		row.Reason = &itemReason{"circle-x", "lost", addresses(n, "is", "are") + " lost."}
+	case pinset.StateShortOfCopies, pinset.StateRefused:
+		row.Reason = &itemReason{"triangle-alert", "short", addresses(n, "is", "are") + " " + it.State.Words() + "."}
+	case pinset.StateFetching, pinset.StateWaiting:
+		row.Reason = &itemReason{"circle-arrow-down", "busy", addresses(n, "is", "are") + " waiting for copies."}
+	default:
+		row.Reason = &itemReason{"clock", "busy", addresses(l.Total-l.Counts[pinset.StateSafe], "has", "have") + " not arrived, or only in part."}
 	}
 	return row
-}
-
-// allFoundIsSafe is the answer if no copy is missing, but lists are incomplete.
-func allFoundIsSafe(title string, o *overview.Overview) answer {
-	a := answer{State: o.State, Icon: "circle-check", Title: title, Actions: []action{{"Show lists", "/web/lists"}}}
-	a.Text = "The members keep searching for the rest of " + plural(o.Counts[overview.ItemIncomplete], "list") + "."
-	if o.Fewest == 0 {
-		a.State, a.Icon = overview.SafetyUnknown, "clock"
-	} else if o.FewestOnline < o.Fewest {
-		a.Text += " " + howSafe(o.Items, o)
-	}
-	return a
 }
 
 func (s *Server) listNamed(ctx context.Context, list lists.ByName) (lists.List, error) {
@@ -134,7 +125,7 @@ func (d *listItemData) addRow(row lists.Row, l api.Link) {
 	if icon := fileview.FileIcon(l.Name); icon != "folder" {
 		e.Icon = icon
 	}
-	if row.State != lists.Saved {
+	if row.State != pinset.StateSafe {
 		e.Size = row.State.Words()
 	}
 

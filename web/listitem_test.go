@@ -8,14 +8,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/lists"
 	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestListIsAnItemThatOpensLikeAFolder(t *testing.T) {
 	a := harbourStreet()
-	list := &overview.ListItem{Name: "art", Created: time.Now(), Total: 10, Safe: 9}
-	a.items = append(a.items[:3], overview.Item{List: list, State: overview.ItemIncomplete, Size: gb, Copies: 3})
+	list := &overview.ListItem{Name: "art", Created: time.Now(), Total: 10, Counts: map[pinset.State]int{pinset.StateSafe: 9, pinset.StateNotFound: 1}}
+	a.items = append(a.items[:3], overview.Item{List: list, Answer: judge.Answer{State: pinset.StatePartlyFound, Size: gb, Copies: 3}})
 	a.files = map[string]string{}
 	for i := range 9 {
 		name, content := fmt.Sprintf("Dunes %d/image", i), landscape(i)
@@ -24,7 +26,7 @@ func TestListIsAnItemThatOpensLikeAFolder(t *testing.T) {
 		}
 		id := testCID(name).String()
 		a.files[id] = content
-		a.rows = append(a.rows, lists.Row{Address: id, CID: id, Name: name, State: lists.Saved, Copies: 3, Readable: true})
+		a.rows = append(a.rows, lists.Row{Address: id, CID: id, Name: name, State: pinset.StateSafe, Copies: 3, Readable: true})
 	}
 
 	b := open(t, a, "/", desktop)

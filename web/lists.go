@@ -30,9 +30,9 @@ const (
 
 type listsData struct {
 	Lists  []lists.List
-	States []lists.State
+	States []pinset.State
 	Open   string // name of the list whose rows are shown, or ""
-	State  lists.State
+	State  string // selects the rows, as in lists.ShowQuery
 	Rows   []lists.Row
 	More   bool // whether there are further rows
 }
@@ -49,13 +49,13 @@ func isInList(p *pinset.Pin) bool { return p.Type().Role == pinset.RoleList }
 
 func (s *Server) listPage(r *http.Request, v *view) (_ string, err error) {
 	query := r.URL.Query()
-	d := &listsData{States: lists.States(), Open: query.Get("open"), State: lists.State(query.Get("state"))}
+	d := &listsData{States: pinset.States(), Open: query.Get("open"), State: query.Get("state")}
 	v.Title, v.Data = "Lists", d
 	if d.Lists, err = client.Get(r.Context(), s.API, lists.All); err != nil || d.Open == "" {
 		return "lists", err
 	}
 
-	for row, err := range client.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: lists.ByName{Name: d.Open}, State: string(d.State)}) {
+	for row, err := range client.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: lists.ByName{Name: d.Open}, State: d.State}) {
 		if pinset.KindOf(err) == pinset.KindNotFound { // somebody has just removed the list
 			break
 		}

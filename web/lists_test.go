@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/features/lists"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const listedCID = "bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi"
@@ -20,9 +21,9 @@ func answerLists(w http.ResponseWriter, r *http.Request) bool {
 	var answer any
 	switch r.Method + " " + r.URL.Path {
 	case "GET /lists":
-		answer = []lists.List{{Name: "art", Total: 10, Counts: map[lists.State]int{lists.Saved: 9, lists.NotFound: 1}, Bytes: gb, Replication: "2"}}
+		answer = []lists.List{{Name: "art", Total: 10, Counts: map[pinset.State]int{pinset.StateSafe: 9, pinset.StateNotFound: 1}, Bytes: gb, Replication: "2"}}
 	case "GET /lists/art":
-		answer = lists.Row{Address: listedCID, CID: listedCID, Name: "Sunrise", State: lists.NotFound}
+		answer = lists.Row{Address: listedCID, CID: listedCID, Name: "Sunrise", State: pinset.StateNotFound}
 	case "GET /lists/art/links":
 		answer = lists.Entry{Address: listedCID}
 	case "POST /lists/art":
@@ -51,8 +52,8 @@ func TestListPage(t *testing.T) {
 			}
 		}
 	}
-	expect("/web/lists?open=art&state=not-found", "9 of 10 saved, 1 not found", `max="10" value="9"`, "Sunrise", "Show not found", "Copies: 2.")
-	expect("/web/lists/report?list=art", listedCID+",Sunrise,not-found,0,0,,\n")
+	expect("/web/lists?open=art&state=not-found", "9 of 10 safe, 1 not found", `max="10" value="9"`, "Sunrise", "Show not found", "Copies: 2.")
+	expect("/web/lists/report?list=art", listedCID+",Sunrise,not_found,0,0,,\n")
 
 	path := "/web/lists"
 	post := func(kind, body string) (status int, answer string) {
@@ -81,7 +82,7 @@ func TestListPage(t *testing.T) {
 	}
 
 	path = "/web/lists/report?list=art"
-	if _, answer := post(form.FormDataContentType(), body.String()); !strings.Contains(answer, "1,,"+listedCID+",not-found,0,") {
+	if _, answer := post(form.FormDataContentType(), body.String()); !strings.Contains(answer, "1,,"+listedCID+",not_found,0,") {
 		t.Errorf("the report on a file:\n%s", answer)
 	}
 

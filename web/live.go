@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -74,22 +73,16 @@ func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 	for o, err := range client.Stream(r.Context(), s.API, overview.Follow, overview.Query{Follow: true}) {
 		var a answer
 		if err == nil {
-			a, err = s.answer(r, &o, time.Now(), false)
-		}
-
-		var findings []health.Finding
-		if err == nil {
-			_, findings, err = s.API.Health(r.Context())
+			a, err = s.answer(r, &view{Overview: o, Findings: o.Findings, Now: time.Now()})
 		}
 		if err != nil {
 			http.Error(w, err.Error(), pinset.KindOf(err).Info().HTTP)
 			return
 		}
 
-		a = a.withSources(findings, s.inactiveFolder(r.Context(), findings, nil), time.Now()).withRemoval(&view{Findings: findings})
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		_ = json.NewEncoder(w).Encode(map[string]string{"title": a.Title, "state": string(a.State)})
+		_ = json.NewEncoder(w).Encode(map[string]string{"title": a.Title, "state": string(a.Tone)})
 		return
 	}
 }

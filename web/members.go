@@ -12,9 +12,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/features/link"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -101,7 +101,7 @@ func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 
 	m.Problem = stateOf(&p, offline, v.Now)
 	for _, b := range v.Overview.Obstacles {
-		if b.Peer != p.ID || b.Cause == overview.CauseNoProvider {
+		if b.Peer != p.ID || b.Cause == judge.CauseNoProvider {
 			continue
 		}
 		m.Waiting += b.Items
@@ -122,6 +122,8 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 		return &memberState{"wifi-off", "short", "Offline " + since(p.LastSeen, now)}
 	case p.DiskAway:
 		return &memberState{"hard-drive", "short", "The IPFS node or the disk does not work"}
+	case p.CannotWrite != pinset.NoReason:
+		return &memberState{"hard-drive", "short", strings.TrimSuffix(sentence(p.CannotWrite.Words()), ".")}
 	case p.State == "draining":
 		return &memberState{"circle-arrow-down", "busy", "Leaving: others copy the items"}
 	case p.State == "joining":
@@ -139,14 +141,14 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 // obstacleState returns the icon and the text for an online member that refuses copies or is
 // paused, or whose IPFS node reports an error. For all other causes of a missing copy, it
 // returns nil.
-func obstacleState(m overview.MissingCopy) *memberState {
+func obstacleState(m judge.MissingCopy) *memberState {
 	text := strings.TrimSuffix(sentence(m.Reason.Words()), ".")
 	switch m.Cause {
-	case overview.CauseFull:
+	case judge.CauseFull:
 		return &memberState{"hard-drive", "short", text}
-	case overview.CauseError:
+	case judge.CauseError:
 		return &memberState{"triangle-alert", "short", text}
-	case overview.CausePaused:
+	case judge.CausePaused:
 		return &memberState{"pause", "unknown", text}
 	}
 	return nil

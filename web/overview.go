@@ -10,8 +10,10 @@ import (
 	"unicode"
 
 	"github.com/pinfold/pinfold/cluster"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/features/unlisted"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -64,7 +66,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		}
 	}
 
-	d.MoreFetches = max(0, o.Counts[overview.ItemFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
+	d.MoreFetches = max(0, o.Counts[pinset.StateFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
 	if !o.Reading {
 		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxNewest})
 		if err != nil {
@@ -82,7 +84,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 
 	d.Request = trashRequest(v.Findings)
 	d.Unlisted = v.unlistedData()
-	d.addProblems(v.Findings)
+	d.addProblems(o)
 	if d.Plots, err = s.plots(r, o, v.Now); err != nil {
 		return "", err
 	}
@@ -94,14 +96,17 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	return "overview", s.addMembers(r, &d, v)
 }
 
-func (d *overviewData) addProblems(findings []health.Finding) {
-	for _, f := range findings {
+// ownSections are the codes of findings that the overview shows in another way.
+var ownSections = []string{history.MassRemovalCode, pinset.TrashRequestCode, unlisted.Code, "members-offline", "same-name"}
+
+func (d *overviewData) addProblems(o *overview.Overview) {
+	for _, f := range o.Findings {
 		switch {
-		case f.Code == overview.CodeOneHousehold:
-			d.Notes = append(d.Notes, f)
-		case f.Severity != health.Error:
+		case f.Severity == health.Info || o.Repeats(f) || slices.Contains(ownSections, f.Code):
 		case f.Peer != "":
 			d.Elsewhere = append(d.Elsewhere, f)
+		case f.Severity == health.Note:
+			d.Notes = append(d.Notes, f)
 		default:
 			d.Problems = append(d.Problems, f)
 		}
@@ -109,11 +114,11 @@ func (d *overviewData) addProblems(findings []health.Finding) {
 }
 
 func reasons(o *overview.Overview, now time.Time) (out []reason) {
-	if o.State != overview.SafetyShort && o.State != overview.SafetyLost {
+	if !o.IsAboutAlarm() {
 		return nil
 	}
 	for _, b := range o.Obstacles {
-		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: itemsURL(overview.ShortOfCopies, overview.Refused, overview.Waiting)}
+		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: itemsURL(pinset.StateShortOfCopies, pinset.StateRefused, pinset.StateWaiting)}
 		if b.Rows == b.Items {
 			r.Title = addresses(b.Rows, "waits", "wait")
 		} else if b.Rows > 0 {
@@ -121,12 +126,12 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 		}
 
 		switch b.Cause {
-		case overview.CauseTooFew:
+		case judge.CauseTooFew:
 			r.Title += " for another member"
 			r.Text = reasonAndCure(b.MissingCopy)
-		case overview.CauseNoProvider:
+		case judge.CauseNoProvider:
 			r.Title += " for a computer that has the data"
-			r.Text, r.URL = "The members keep trying.", itemsURL(overview.Lost, overview.NotFound)
+			r.Text, r.URL = "The members keep trying.", itemsURL(pinset.StateLost, pinset.StateNotFound)
 		default:
 			if b.Name != "" {
 				r.Title += " for " + b.Name
@@ -220,7 +225,7 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 	switch {
 	case len(away) == 0 || 2*online <= len(all): // the others take over the copies only if more than half of the members are online
 		return ""
-	case o.State == overview.SafetyLost: // the members that are offline may have the only copies
+	case o.Verdict == pinset.VerdictDanger: // the members that are offline may have the only copies
 		return ""
 	case online < o.MembersNeeded:
 		return "Too few members are online to copy everything from " + names(away) + ". If that lasts for days, invite someone."

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -108,7 +109,7 @@ func TestScreenshots(t *testing.T) {
 func TestNoLinkToMoreFetchesIfAllAreShown(t *testing.T) {
 	a := harbourStreet()
 	it := &a.items[0]
-	it.State, it.Missing = overview.ItemShort, []overview.MissingCopy{{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"}}
+	it.State, it.Missing = pinset.StateShortOfCopies, []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"}}
 	a.overview.Fetching = []overview.Item{*it}
 	b := open(t, a, "/", desktop)
 	b.sees("bilal-nas fetches it")
@@ -120,7 +121,7 @@ func TestNoLinkToMoreFetchesIfAllAreShown(t *testing.T) {
 // Disk space does not help if, for example, the cluster has too few members.
 func TestNoOfferToLendIfNoSpaceIsNeeded(t *testing.T) {
 	a := harbourStreet()
-	a.items[0].State = overview.ItemShort
+	a.items[0].State = pinset.StateShortOfCopies
 	b := open(t, a, "/web/computer", desktop)
 	b.sees("You lend")
 	if text := b.text("main"); strings.Contains(text, "They fit if you lend") {

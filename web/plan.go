@@ -90,25 +90,25 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	name := nameOfMember(d.Who, d.Members)
 	lacking := lackingSpace(p)
 	risk, short := int(p.AtRisk), int(p.Short.After)
-	a := answer{State: overview.SafetySafe, Icon: "circle-check", Title: "All items would stay safe", Text: d.room(p, &v.Overview)}
+	a := answer{Tone: toneSafe, Icon: "circle-check", Title: "All items would stay safe", Text: d.room(p, &v.Overview)}
 	switch {
 	case p.Lost > 0:
-		a.State, a.Icon, a.Title = overview.SafetyLost, "octagon-x", items(int(p.Lost), "would be lost", "would be lost")
+		a.Tone, a.Icon, a.Title = toneLost, "octagon-x", items(int(p.Lost), "would be lost", "would be lost")
 		a.Text = "No other member has them. Let " + name + " hand over their copies before they leave."
 	case d.hasTooFewMembers(p):
-		a.State, a.Icon, a.Title = overview.SafetyShort, "triangle-alert", "There are too few members for "+d.Copies+" copies"
+		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", "There are too few members for "+d.Copies+" copies"
 		a.Text = "Each copy needs a member of its own. Invite someone, or keep fewer copies."
 	case short > int(p.Short.Before):
-		a.State, a.Icon, a.Title = overview.SafetyShort, "triangle-alert", items(short, "would", "would")+" have too few copies"
+		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", items(short, "would", "would")+" have too few copies"
 		a.Text = "Nothing would be lost, but the archive needs more members for this number of copies."
 	case lacking > 0:
-		a.State, a.Icon, a.Title = overview.SafetyShort, "triangle-alert", "The members would need "+size(lacking)+" more disk space"
+		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", "The members would need "+size(lacking)+" more disk space"
 		a.Text = fmt.Sprintf("Nothing would be lost. The members have room for %s of the %s that they would have to copy.", size(p.Moved.Bytes-min(p.Moved.Bytes, lacking)), size(p.Moved.Bytes))
 	case risk > 0:
-		a.State, a.Icon, a.Title = overview.SafetyBusy, "circle-arrow-down", items(risk, "would", "would")+" get a new copy"
+		a.Tone, a.Icon, a.Title = toneBusy, "circle-arrow-down", items(risk, "would", "would")+" get a new copy"
 		a.Text = "Nothing would be lost, and the other members have room for all copies. " + a.Text
-	case v.Answer.State != overview.SafetySafe:
-		a.State, a.Title, a.Text = overview.SafetyUnknown, "Nothing would get worse", v.Answer.Title+" now. "+a.Text
+	case v.Answer.Tone != toneSafe:
+		a.Tone, a.Title, a.Text = toneUnknown, "Nothing would get worse", v.Answer.Title+" now. "+a.Text
 	}
 
 	if p.Older > 0 {

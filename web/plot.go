@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/features/events"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const plotHeight = 100 // height of a plot in its own units; the width is 300
@@ -105,6 +106,6 @@ func (s *Server) plots(r *http.Request, o *overview.Overview, now time.Time) ([]
 	return []plot{
 		{"Disk in use", part(last.Used, last.Lent), from, svg(area("lent", lent, disk) + area("used", used, disk)),
 			[]string{size(uint64(disk)), size(uint64(disk / 2)), "0"}},
-		{"Items that are not safe", count(o.Items - o.Words[overview.Safe]), from, svg(bars("short", short, items)), []string{count(int(items)), count(int(items / 2)), "0"}},
+		{"Items that are not safe", count(o.Items - o.Counts[pinset.StateSafe]), from, svg(bars("short", short, items)), []string{count(int(items)), count(int(items / 2)), "0"}},
 	}, nil
 }

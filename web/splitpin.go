@@ -8,10 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/split"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // coverage says how safe the parts of a split pin are.
@@ -49,7 +51,7 @@ func (s *Server) coverageOf(r *http.Request, it *overview.Item) *coverage {
 			c.Levels = append(c.Levels, coverageLevel{copiesText(n) + " or more", a.Percent(n)})
 		}
 	}
-	if !a.Complete || it.State == overview.ItemSafe {
+	if !a.Complete || it.State == pinset.StateSafe {
 		return c
 	}
 
@@ -88,7 +90,7 @@ func (d *itemData) addShares(it *overview.Item, members []memberBar, now time.Ti
 			notes[0] = "A whole copy"
 		}
 
-		i := slices.IndexFunc(it.Missing, func(c overview.MissingCopy) bool { return c.Peer == m.Peer.ID })
+		i := slices.IndexFunc(it.Missing, func(c judge.MissingCopy) bool { return c.Peer == m.Peer.ID })
 		switch {
 		case i >= 0:
 			row.Icon, row.Class = causeIcon(it.Missing[i].Cause), string(it.State)

@@ -5,7 +5,7 @@ package web_test
 import (
 	"testing"
 
-	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,7 +17,7 @@ func TestItemThatIsKeptInParts(t *testing.T) {
 		it.Split.Members = append(it.Split.Members, pinset.SplitShare{Peer: id, Held: 71 * gb, Missing: 25 * gb})
 	}
 
-	it.State, it.Copies, it.Missing = overview.ItemFetching, 1, []overview.MissingCopy{{Cause: overview.CauseFetching, Reason: pinset.ReasonFetching, Peer: slow.ID, Name: slow.Name}}
+	it.State, it.Copies, it.Missing = pinset.StateFetching, 1, []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Peer: slow.ID, Name: slow.Name}}
 	b := open(t, a, "/web/items/"+it.Pin.CID.String(), desktop)
 	b.sees("in 1432 parts")
 	b.sees("2 copies or more")

@@ -6,7 +6,6 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/features/unlisted"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/health"
@@ -14,7 +13,7 @@ import (
 
 // onlyUnlisted is the answer if the list of items is empty, but the disk is not.
 var onlyUnlisted = answer{
-	State: overview.SafetyShort, Icon: "triangle-alert", Title: "This computer has files that the archive does not list", Short: "Files found",
+	Icon: "triangle-alert", Title: "This computer has files that the archive does not list", Short: "Files found",
 	Text: "They may have no other copy. pinfold keeps them until you decide.",
 }
 

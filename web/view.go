@@ -89,7 +89,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 
 var functions = template.FuncMap{
 	"static": func(name string) string { return "/web/static/" + name + "?" + staticVersion },
-	"size":   size, "plural": plural, "left": left, "when": when, "since": since, "percent": percent, "name": func(p pinset.Pin) string { return nameOf(&p) },
+	"size":   size, "plural": plural, "left": left, "when": when, "since": since, "until": pinset.FormatUntil, "percent": percent, "name": func(p pinset.Pin) string { return nameOf(&p) },
 	"join": strings.Join, "dict": dict, "items": items, "sentence": sentence, "pageWords": pageWords, "upper": strings.ToUpper, "qr": qrCode,
 }
 
@@ -181,9 +181,6 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 func (s *Server) load(r *http.Request, v *view) error {
 	self, err := s.API.Self(r.Context())
 	if err == nil {
-		_, v.Findings, err = s.API.Health(r.Context())
-	}
-	if err == nil {
 		v.Overview, err = client.Get(r.Context(), s.API, overview.Get)
 	}
 	if err != nil {
@@ -191,17 +188,13 @@ func (s *Server) load(r *http.Request, v *view) error {
 	}
 
 	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
+	v.Findings = slices.Clone(v.Overview.Findings)
 	s.addClusters(v)
 	if v.Members, err = s.members(r, v); err != nil {
 		return err
 	}
-	if v.Answer, err = s.answer(r, &v.Overview, v.Now, v.DiskIsFull()); err != nil {
+	if v.Answer, err = s.answer(r, v); err != nil {
 		return err
-	}
-
-	v.Answer = v.Answer.withSources(v.Findings, s.inactiveFolder(r.Context(), v.Findings, v.replaced()), v.Now).withRemoval(v)
-	if v.Overview.Items == 0 && v.unlistedData() != nil {
-		v.Answer = onlyUnlisted
 	}
 	if v.MayInvite, err = s.mayInvite(r, v); err != nil {
 		return err

@@ -6,42 +6,45 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func causeIcon(c overview.Cause) string {
+func causeIcon(c judge.Cause) string {
 	switch c {
-	case overview.CauseFetching:
+	case judge.CauseFetching:
 		return "circle-arrow-down"
-	case overview.CauseUnconfirmed, overview.CauseQueued, overview.CausePaused:
+	case judge.CauseUnconfirmed, judge.CauseQueued, judge.CausePaused:
 		return "clock"
-	case overview.CauseOffline, overview.CauseNoNetwork:
+	case judge.CauseOffline, judge.CauseNoNetwork:
 		return "wifi-off"
-	case overview.CauseFull, overview.CauseDiskAway:
+	case judge.CauseFull, judge.CauseDiskAway:
 		return "hard-drive"
-	case overview.CauseTooFew:
+	case judge.CauseTooFew:
 		return "users"
 	}
 	return "circle-x"
 }
 
 // why says what keeps a member from making a copy, as in "is offline since Monday 18:40".
-func why(m overview.MissingCopy, now time.Time) string {
+func why(m judge.MissingCopy, now time.Time) string {
 	words := m.Reason.Words()
 	switch {
 	case m.Reason == pinset.ReasonOffline:
 		return "is " + offline(m, now)
 	case m.Reason == pinset.ReasonNodeError && m.Error != "":
 		return words + ": " + pageWords(m.Error)
-	case m.Cause == overview.CausePaused && !m.Retry.IsZero() && m.Retry.Sub(now) < 24*time.Hour:
+	case m.Cause == judge.CausePaused && !m.Retry.IsZero() && m.Retry.Sub(now) < 24*time.Hour:
 		return words + ", and goes on at " + m.Retry.Local().Format("15:04")
 	}
 	return words
 }
 
 // reasonText returns the reason of a missing copy as a sentence.
-func reasonText(m overview.MissingCopy) string {
+func reasonText(m judge.MissingCopy) string {
 	if m.Name == "" {
 		return message(m.Reason.Text(""))
 	}
@@ -49,7 +52,7 @@ func reasonText(m overview.MissingCopy) string {
 }
 
 // reasonAndCure is like reasonText, and adds the cure without its command.
-func reasonAndCure(m overview.MissingCopy) string {
+func reasonAndCure(m judge.MissingCopy) string {
 	cure := strings.TrimSuffix(m.Reason.Cure("").Split()[0], ": ")
 	switch {
 	case cure == "":
@@ -65,50 +68,76 @@ type itemReason struct{ Icon, Class, Text string }
 // whyUnsafe returns a text and an icon that explain why an item is not safe. It returns
 // nil if the item is safe.
 func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReason {
-	if it.State == overview.ItemPartial {
+	switch {
+	case it.State == pinset.StateSafe:
+		return nil
+	case it.State == pinset.StateUnknown:
+		return &itemReason{"circle-question-mark", "unknown", "Not known, because no other member answers."}
+	case it.State == pinset.StatePartlyFound && it.Remnant == nil:
+		return &itemReason{"clock", "busy", "Partly found: " + english.Plural(it.Omitted, "entry", "entries") + " of the folder could not be read properly."}
+	case it.State == pinset.StatePartlyFound:
 		return &itemReason{"clock", "busy", "Partly found: " + it.Remnant.Amount() + ". The members keep searching for the rest."}
 	}
+
 	r := whyCopiesLack(it, members, now)
-	if r != nil && it.Remnant != nil {
-		r.Text = "Partly found: " + it.Remnant.Amount() + ". " + r.Text
+	if it.Remnant != nil {
+		r.Text += " What exists: " + it.Remnant.Amount() + "."
 	}
+	r.Text = strings.TrimSpace(sentence(it.State.Words()) + " " + r.Text)
 	return r
 }
 
-func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemReason {
-	if it.State == overview.ItemSafe || len(it.Missing) == 0 {
-		return nil
+// stateLine returns the state of an item for its own page, with the date on which it will go.
+func stateLine(it *overview.Item, why *itemReason, now time.Time) itemReason {
+	switch {
+	case why == nil && it.Until.IsZero():
+		return itemReason{"circle-check", "safe", "Safe"}
+	case why == nil:
+		return itemReason{"circle-check", "safe", "Safe " + pinset.FormatUntil(it.Until, now)}
+	case it.Until.IsZero():
+		return *why
 	}
+	return itemReason{why.Icon, why.Class, why.Text + " It is kept " + pinset.FormatUntil(it.Until, now) + "."}
+}
+
+func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemReason {
+	if len(it.Missing) == 0 { // the members are looking up its path
+		return &itemReason{"clock", "busy", ""}
+	}
+
 	m := it.Missing[0]
 	m.Name = isolate(m.Name)
 	r := &itemReason{"clock", "busy", m.Name + " " + strings.TrimSuffix(why(m, now), ".") + "."}
 	switch {
 	case it.Pin.IsPlaceholder():
 		r.Text = "It is still being added. If that has stopped, add it again to continue."
-	case m.Cause == overview.CauseUnfinished:
+	case m.Cause == judge.CauseUnfinished:
 		r.Text = "It is being split into parts, so that the members can share it."
 	}
 
-	switch it.State {
-	case overview.ItemFetching:
+	switch {
+	case it.State == pinset.StateFetching:
 		r.Icon, r.Text = "circle-arrow-down", progressOf(it)
-	case overview.ItemShort:
+	case it.State == pinset.StateShortOfCopies, it.State == pinset.StateRefused, it.IsStalled:
 		r.Icon, r.Class = "triangle-alert", "short"
 		switch m.Cause {
-		case overview.CauseOffline:
+		case judge.CauseOffline:
 			r.Text = "Waits for " + m.Name + ", " + offline(m, now) + "." + whyNoOther(it, members)
-		case overview.CauseDiskAway, overview.CauseFull:
+		case judge.CauseDiskAway, judge.CauseFull:
 			r.Text = "Waits for " + m.Name + ", who " + why(m, now) + "."
-		case overview.CauseTooFew:
+		case judge.CauseTooFew:
 			r.Text = fmt.Sprintf("It needs %d copies, but %s.", it.Want, pageWords(m.Reason.Words()))
 			if it.IsCoded() {
 				r.Text = fmt.Sprintf("It has the code %s, but %s.", it.Split.Raid, pageWords(m.Reason.Words()))
 			}
 		}
-	case overview.ItemFailed:
+	case it.State == pinset.StateLost, it.State == pinset.StateNotFound:
 		r.Icon, r.Class, r.Text = "circle-x", "lost", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
-		if it.IsNotFound() && (isInList(&it.Pin) || it.Pin.IsRow()) {
-			r.Text = "Not found. The members keep searching."
+		if it.State == pinset.StateNotFound {
+			r.Icon, r.Class = "clock", "busy"
+			if isInList(&it.Pin) || it.Pin.IsRow() {
+				r.Text = "The members keep searching."
+			}
 		}
 		if it.Path != nil && it.Path.Wrong != "" {
 			r.Text = "The address is wrong: " + it.Path.Wrong + "."
@@ -116,18 +145,18 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		if !m.Retry.IsZero() {
 			r.Text += " Next try at " + m.Retry.Local().Format("15:04") + "."
 		}
-	case overview.ItemLost:
+	case it.State == pinset.StateNoCopyOnline:
 		r.Icon, r.Class = "circle-x", "lost"
 		r.Text = whyItemIsLost(it, m, now)
 	}
 	return r
 }
 
-func whyItemIsLost(it *overview.Item, m overview.MissingCopy, now time.Time) string {
+func whyItemIsLost(it *overview.Item, m judge.MissingCopy, now time.Time) string {
 	switch {
-	case m.Cause == overview.CauseDiskAway && it.Split != nil:
+	case m.Cause == judge.CauseDiskAway && it.Split != nil:
 		return "Some of it cannot be read. " + m.Reason.Text(m.Name) + "."
-	case m.Cause == overview.CauseDiskAway:
+	case m.Cause == judge.CauseDiskAway:
 		return "No copy can be read. " + m.Reason.Text(m.Name) + "."
 	case it.Split != nil:
 		return "Some of it is only on members that are offline. " + m.Name + " is " + offline(m, now) + "."
@@ -135,7 +164,7 @@ func whyItemIsLost(it *overview.Item, m overview.MissingCopy, now time.Time) str
 	return "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
 }
 
-func offline(m overview.MissingCopy, now time.Time) string {
+func offline(m judge.MissingCopy, now time.Time) string {
 	return strings.TrimSpace("offline " + since(m.Since, now))
 }
 
@@ -182,7 +211,7 @@ func progressOf(it *overview.Item) string {
 // and how long the slowest one still needs.
 func fetchers(it *overview.Item) (who []string, bytes uint64, longest time.Duration) {
 	for _, m := range it.Missing {
-		if m.Cause == overview.CauseFetching {
+		if m.Cause == judge.CauseFetching {
 			who, bytes, longest = append(who, isolate(m.Name)), max(bytes, m.Progress.Bytes), max(longest, m.Left)
 		}
 	}
@@ -193,14 +222,17 @@ func fetchers(it *overview.Item) (who []string, bytes uint64, longest time.Durat
 type copiesBar struct {
 	Boxes []string // "full", "coming" or "missing"
 	Text  string
-	State overview.ItemState
+	State pinset.State
 }
 
 const maxBoxes = 5
 
 func newCopiesBar(it *overview.Item) copiesBar {
 	if r := it.Remnant; r != nil {
-		return newCopiesBar(&overview.Item{State: it.State, Copies: r.Copies, Want: r.Copies + r.Short, Missing: it.Missing})
+		kept := *it
+		kept.Remnant, kept.Split = nil, nil
+		kept.Copies, kept.Want = r.Copies, r.Copies+r.Short
+		return newCopiesBar(&kept)
 	}
 
 	b := copiesBar{Text: fmt.Sprintf("%d of %d", it.Copies, it.Want), State: it.State}

@@ -161,12 +161,16 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	p.Fetcher = fetch.New(p.Members, fetch.Config{State: state, Node: p.Node, Network: net})
 	p.Reporter = status.New(p.Members, status.Config{State: state, Feed: subscribe(), Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.block})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
-		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Exchange: func() *pinset.Exchange { return nil },
+		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Status: p.Reporter.Status,
+		Exchange: func() *pinset.Exchange { return nil },
 	})
-	p.Surveyor = overview.New(p.Members, overview.Config{State: state, Feed: subscribe(), Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher})
+	p.Surveyor = overview.New(p.Members, overview.Config{
+		State: state, Feed: subscribe(), Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher,
+		Checks: p.checks, Probe: func(context.Context) []health.Finding { return nil },
+	})
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
 		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
-		Findings: func() []health.Finding { return p.findings(p.Surveyor.Health()) },
+		Findings: p.Surveyor.Health,
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
 	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
@@ -194,10 +198,13 @@ func runAll(ctx context.Context, tasks ...func(context.Context) error) error {
 }
 
 // Health returns the problems of all parts, most severe first.
-func (p *Peer) Health(ctx context.Context) []health.Finding { return p.findings(p.LatestHealth(ctx)) }
+func (p *Peer) Health(ctx context.Context) []health.Finding {
+	o, _ := p.Overview(ctx) // it fails only if ctx ends
+	return o.Findings
+}
 
-func (p *Peer) findings(copies []health.Finding) []health.Finding {
-	return p.Present(slices.Concat(p.Findings, p.Members.Health(), p.Fetcher.Health(), p.Reporter.Health(), p.History.Health(), copies))
+func (p *Peer) checks() []health.Finding {
+	return slices.Concat(p.Findings, p.Members.Health(), p.Fetcher.Health(), p.Reporter.Health(), p.History.Health())
 }
 
 // Holds makes the peer hold all that is assigned to it except missing.

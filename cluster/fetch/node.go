@@ -127,3 +127,18 @@ func (ft *Fetcher) Health() (out []health.Finding) {
 	}
 	return out
 }
+
+// CheckNode asks this peer's IPFS node, and returns a finding if it does not answer. The tracker notices
+// that only when it next needs the node.
+func (ft *Fetcher) CheckNode(ctx context.Context) []health.Finding {
+	_, err := ft.identifyNode(ctx)
+	if err == nil {
+		return nil
+	}
+
+	f := health.Finding{Code: "ipfs-no-answer", Severity: health.Unknown, Title: "the IPFS node has not answered", Detail: pinset.Message(err)}
+	if errors.Is(err, context.DeadlineExceeded) { // a busy node can be slow for a moment
+		f.Severity = health.Note
+	}
+	return []health.Finding{f}
+}

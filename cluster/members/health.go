@@ -25,10 +25,16 @@ func (ms *Members) Health() []health.Finding {
 // Present prepares findings for users. It sorts them, most severe first, and replaces the IDs
 // of members by their names, because some parts of the program know only the IDs. It also
 // puts the errors of libraries into plain words.
+//
+// Trouble on another member's computer is an alarm there and for the admins, and a note elsewhere.
 func (ms *Members) Present(findings []health.Finding) []health.Finding {
 	a := ms.state.Authority()
 	for i := range findings {
 		f := &findings[i]
+		if f.IsAlarm() && f.Peer != "" && !a.IsAdmin(ms.self) {
+			f.Severity = health.Note
+		}
+
 		f.Title, f.Detail = pinset.Plain(f.Title), pinset.Plain(f.Detail)
 		for _, m := range a.Members() {
 			if id := m.Peer.String(); strings.Contains(f.Title+f.Detail, id) {
@@ -38,10 +44,7 @@ func (ms *Members) Present(findings []health.Finding) []health.Finding {
 		}
 	}
 
-	rank := health.Severities()
-	slices.SortStableFunc(findings, func(a, b health.Finding) int {
-		return slices.Index(rank, b.Severity) - slices.Index(rank, a.Severity)
-	})
+	health.Sort(findings)
 	return findings
 }
 
@@ -82,20 +85,20 @@ func (ms *Members) checkOffline() []health.Finding {
 	switch {
 	case a.Online == 1 && len(a.Offline) > 1:
 		return []health.Finding{{
-			Code: "alone", Severity: health.Warning, Since: last,
+			Code: "alone", Severity: health.Note, Since: last,
 			Title: "this peer cannot find any other member",
 			Todo:  advice,
 		}}
 	case len(a.Offline) == 1:
 		return []health.Finding{{
-			Code: "members-offline", Severity: health.Info, Since: last,
+			Code: "members-offline", Severity: health.Note, Since: last,
 			Title: names + " is offline",
 			Todo:  advice,
 		}}
 	}
 
 	return []health.Finding{{
-		Code: "members-offline", Severity: health.Info,
+		Code: "members-offline", Severity: health.Note,
 		Title:  fmt.Sprintf("%d of %d members are offline", len(a.Offline), a.Members),
 		Detail: "offline: " + names,
 		Todo:   pinset.Advise("no action is needed if they will be back. To see all members: %s", pinset.DoPeers),
@@ -125,14 +128,14 @@ func (ms *Members) ranOnThisComputer(ids []peer.ID) bool {
 
 // silenceFinding describes a peer that hears no member, and gets no answer from the Internet.
 func silenceFinding(n pinset.Connectivity, missesMembers bool, since time.Time) health.Finding {
-	f := health.Finding{Code: "no-public-network", Severity: health.Warning, Since: since, Title: noPublicNode, Todo: silenceAdvice(n)}
+	f := health.Finding{Code: "no-public-network", Severity: health.Info, Since: since, Title: noPublicNode, Todo: silenceAdvice(n)}
 	if n.NoRoute {
 		f.Code, f.Title = "no-internet", "pinfold cannot reach the Internet from this computer"
 	}
 
-	// The only member must act only if its invites would fail although it has a connection.
-	if !missesMembers && (n.NoRoute || n.Reachable) {
-		f.Severity = health.Info
+	// Whether silence is an alarm depends on what this peer holds, so the judge decides that.
+	if missesMembers {
+		f.Severity = health.Note
 	}
 	return f
 }
@@ -152,7 +155,7 @@ func (ms *Members) checkNamesakes() (out []health.Finding) {
 				advice = pinset.Advise("%s; then %s", pinset.DoPeersReplace.With(membership.Ref(a, old), membership.Ref(a, by.Peer)), advice)
 			}
 			out = append(out, health.Finding{
-				Code: "same-name", Severity: health.Warning, Since: ms.LastSeen(old),
+				Code: "same-name", Severity: health.Warning, Peer: old, Since: ms.LastSeen(old),
 				Title: fmt.Sprintf("there are two members called %s, and one of them is offline", m.Name),
 				Todo:  pinset.Advise("if the online member has replaced the offline one, run this as an admin: %s", advice),
 			})
@@ -165,7 +168,7 @@ func (ms *Members) checkDivergence() []health.Finding {
 	var differ []peer.ID
 	var since time.Time
 	for _, id := range ms.Count().Behind {
-		at := ms.presence.of(id).differs
+		at := ms.presence.of(id).behind
 		if at.IsZero() || ms.Now().Sub(at) <= 2*time.Minute { // a change takes a while to reach every member
 			continue
 		}
@@ -220,7 +223,7 @@ func (ms *Members) checkMembership() []health.Finding {
 		}}
 	case !ok:
 		return []health.Finding{{
-			Code: "not-a-member", Severity: health.Warning,
+			Code: "not-a-member", Severity: health.Unknown,
 			Title:  "this peer is not a member of the cluster yet",
 			Detail: "it can read the pinset, but not change it",
 			Todo:   pinset.Advise("wait until the first sync is complete"),
@@ -262,10 +265,22 @@ func (ms *Members) checkAbsence() (out []health.Finding) {
 			continue
 		}
 		out = append(out, health.Finding{
-			Code: "member-absent", Severity: health.Warning,
+			Code: "member-absent", Severity: health.Warning, Peer: m.Peer,
 			Title:  fmt.Sprintf("%s has been offline for a long time", m.Name),
 			Detail: fmt.Sprintf("%d of %d members have voted to remove them; if more than half do, the member is removed, and others replace their copies", votes, active),
 			Todo:   pinset.Advise("start pinfold on this member's computer if they should stay a member"),
+		})
+	}
+
+	for _, m := range a.Absentees() {
+		if m.Peer == ms.self {
+			continue
+		}
+		out = append(out, health.Finding{
+			Code: "member-removed", Severity: health.Note, Peer: m.Peer, Since: ms.LastSeen(m.Peer),
+			Title:  m.Name + " was removed, because they were offline for too long",
+			Detail: "their copies no longer count",
+			Todo:   pinset.Advise("they return when they start pinfold. If they will not be back, an admin can run: %s", pinset.DoPeersEvict.With(ms.LastNameOf(m.Peer))),
 		})
 	}
 	return out
@@ -280,4 +295,12 @@ func (ms *Members) checkDraining() []health.Finding {
 		Title: "this peer is draining: it takes no new items",
 		Todo:  pinset.Advise("%q works as soon as other members have its data. To stop draining: %s", pinset.DoLeave, pinset.DoDrainStop),
 	}}
+}
+
+// forAdmins returns the severity of a problem that only an admin can solve.
+func (ms *Members) forAdmins() health.Severity {
+	if ms.state.Authority().IsAdmin(ms.self) {
+		return health.Warning
+	}
+	return health.Note
 }

@@ -193,7 +193,7 @@ func (ms *Members) checkInvites() (out []health.Finding) {
 		}
 		id := identity.InviteID(s.Key)
 		out = append(out, health.Finding{
-			Code: "invite-overused", Severity: health.Warning,
+			Code: "invite-overused", Severity: ms.forAdmins(),
 			Title:  fmt.Sprintf("%d members have joined with an invite for %d: %s", len(joined), s.Uses, membership.Names(a, joined)),
 			Detail: fmt.Sprintf("%s made invite %s, and members who could not reach each other have accepted it", lastName(a, s.Maker), id),
 			Todo:   pinset.Advise("if one of them should not be a member: %s. If all are welcome: %s", pinset.DoPeersEvict.With("NAME"), pinset.DoInviteRm.With(id)),

@@ -47,6 +47,9 @@ type Config struct {
 	// PublicNodes returns nodes of the public IPFS network for an invite that names the given
 	// members. It may be nil.
 	PublicNodes func(members []peer.AddrInfo) []ma.Multiaddr
+
+	// CannotWrite returns why this peer can store nothing new, or pinset.NoReason. It may be nil.
+	CannotWrite func() pinset.Reason
 }
 
 // Members is this peer's view of the members of its cluster. It is safe for concurrent use.
@@ -67,6 +70,9 @@ type Members struct {
 	timeouts   sync.Map // maps each member to the time at which a request to it last timed out
 	total      atomic.Pointer[Totals]
 	wasEvicted atomic.Bool // whether this peer was evicted when followEvictions last ran; also stored on disk
+
+	awaited     awaitedReports
+	cannotWrite atomic.Pointer[map[peer.ID]pinset.Reason] // as of the last call of Monitor
 
 	left  context.Context // cancelled when this peer has left the cluster
 	leave context.CancelFunc

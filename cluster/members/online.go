@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"maps"
 	"slices"
 	"time"
 
@@ -148,7 +149,7 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 		i := slices.IndexFunc(others, func(g pinset.AgreeingGroup) bool { return g.Digest == digest })
 		if i < 0 {
 			i = len(others)
-			others = append(others, pinset.AgreeingGroup{Online: true, Since: ms.presence.of(id).differs, Count: s.Count, Digest: digest})
+			others = append(others, pinset.AgreeingGroup{Online: true, Since: ms.presence.of(id).behind, Count: s.Count, Digest: digest})
 			for _, head := range s.Heads {
 				known, err := ms.state.Known(ctx, head)
 				if err != nil {
@@ -178,7 +179,7 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 // than this peer.
 func (ms *Members) SyncLag() (longest time.Duration) {
 	for _, id := range ms.Count().Behind {
-		if since := ms.presence.of(id).differs; !since.IsZero() {
+		if since := ms.presence.of(id).behind; !since.IsZero() {
 			longest = max(longest, ms.Now().Sub(since))
 		}
 	}
@@ -265,3 +266,28 @@ func lowerMedian(offsets []time.Duration) time.Duration {
 // is ahead. Use it only to decide whether a deadline has passed. Set deadlines with Now, or a
 // member with a slow clock could shorten them.
 func (ms *Members) CorrectedNow() time.Time { return ms.Now().Add(-max(0, ms.clockAhead())) }
+
+// AwakeSince returns when this peer has started, or its computer has last woken up.
+func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince() }
+
+// CannotWrite returns the members that can store nothing new, according to their last heartbeats, each
+// with the reason. It includes this peer. Do not modify the map.
+func (ms *Members) CannotWrite() map[peer.ID]pinset.Reason {
+	if known := ms.cannotWrite.Load(); known != nil {
+		return *known
+	}
+	return nil
+}
+
+func (ms *Members) noteWhoCannotWrite(states map[peer.ID]pinset.PeerState) {
+	all := map[peer.ID]pinset.Reason{}
+	if ms.cfg.CannotWrite != nil {
+		all[ms.self] = ms.cfg.CannotWrite()
+	}
+	for id, s := range states {
+		all[id] = s.CannotWrite
+	}
+
+	maps.DeleteFunc(all, func(_ peer.ID, why pinset.Reason) bool { return why == pinset.NoReason })
+	ms.cannotWrite.Store(&all)
+}

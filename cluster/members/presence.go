@@ -50,6 +50,7 @@ type memberPresence struct {
 	offline  time.Duration // how long the member has been offline while this peer was online
 	unlinked time.Time     // time at which this peer noticed that it is not connected to the member, zero if it is connected
 	differs  time.Time     // time since which the member has been offline or has had a different pinset than this peer, or zero
+	behind   time.Time     // like differs, but without the time for which one of the two was offline
 	returned time.Time     // last time at which the member got back in sync, after it had been offline or out of sync for longer than settleTime
 	unable   time.Time     // time since which the member reports that it cannot serve its copies, or zero
 
@@ -180,6 +181,11 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		save = save || wasOffline != (m.offline > 0) || hasNewLine
 		m.noteStewards(now, s, authority.Line())
 		m.noteSync(now, isOffline || slices.Contains(a.Behind, id))
+		if !slices.Contains(a.Behind, id) {
+			m.behind = time.Time{}
+		} else if m.behind.Before(p.awake) {
+			m.behind = now
+		}
 		members[id] = m
 		if !authority.IsMember(id) {
 			continue
@@ -353,6 +359,7 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 		}
 	}
 
+	ms.noteWhoCannotWrite(states)
 	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
 	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
 	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), states, a); err != nil {

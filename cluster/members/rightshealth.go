@@ -144,7 +144,7 @@ func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 
 const (
 	voidTime     = 7 * 24 * time.Hour // how long a change that does not count is reported
-	voidNewTime  = time.Hour          // how long it is a warning if its author is evicted
+	voidNewTime  = time.Hour          // how long it is a warning
 	maxVoidShown = 10
 )
 
@@ -168,8 +168,8 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 			Detail: "they came too late, or were undone. A thief may have made them with the member's key",
 			Todo:   pinset.Advise("no action is needed"),
 		}
-		if a.IsEvicted(author) && !hasNew[author] {
-			f.Severity = health.Info
+		if !hasNew[author] { // everybody has been notified, and no command ends it
+			f.Severity = health.Note
 		}
 
 		all := commands[author]

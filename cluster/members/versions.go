@@ -56,7 +56,7 @@ func (ms *Members) checkVersions() (out []health.Finding) {
 
 	if tooOld = slices.DeleteFunc(tooOld, func(id peer.ID) bool { return id == ms.self }); len(tooOld) > 0 { // the state reports this peer
 		out = append(out, health.Finding{
-			Code: "member-too-old", Severity: health.Warning,
+			Code: "member-too-old", Severity: health.Warning, Peer: tooOld[0],
 			Title:  "pinfold is too old for this cluster on " + membership.Names(a, tooOld),
 			Detail: "these members keep their data, but get no new items",
 			Todo:   pinset.Advise("ask their owners to update pinfold"),

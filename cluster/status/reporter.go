@@ -1,6 +1,6 @@
 // Package status tells which members have a copy of a CID. It asks the connected members,
 // and reads the signed status reports of the others. It also publishes this peer's reports,
-// and wakes clients that wait for copies.
+// wakes clients that wait for copies, and gathers the facts for package judge.
 //
 // A pin is shown as pinned only if the member that holds it has reported this.
 package status
@@ -70,6 +70,7 @@ type Reporter struct {
 	manifests manifests
 	blocking  blockingFolders
 	fresh     freshReports
+	fetches   fetches
 
 	publishing sync.Mutex // held by Publish, so that an older state never gets a higher sequence number
 	onRequest  sync.Mutex // held while publishOnRequest publishes
@@ -97,6 +98,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	ask.HandleStream(ms.Mux(), changesRequest, rp.sendChanges)
 	ask.HandleStream(ms.Mux(), exceptionsRequest, rp.sendExceptions)
 	ask.Handle(ms.Mux(), reportRequest, rp.answerReport)
+	ask.Handle(ms.Mux(), fetchesRequest, rp.answerFetches)
 	ask.Handle(ms.Mux(), recoverRequest, rp.answerRecover)
 	ask.Handle(ms.Mux(), fetch.KeptRequest, func(ctx context.Context, _ peer.ID, items ask.Items) (ask.Statuses, error) {
 		return cfg.Tracker.Kept(ctx, items.CIDs)
@@ -137,6 +139,8 @@ type State interface {
 	Sync(ctx context.Context) error
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
+	// SigningPaused returns an error while this peer may lack some of its own changes.
+	SigningPaused() error
 }
 
 // Tracker pins content on this peer's IPFS node.
@@ -144,6 +148,8 @@ type Tracker interface {
 	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
 	// All yields the status of this peer's CIDs, in the order of the pinset.
 	All(ctx context.Context) iter.Seq2[pinset.Local, error]
+	// Fetches returns the running fetches and then the next ones, up to the given number.
+	Fetches(ctx context.Context, most int) ([]pinset.Local, error)
 	Recover(ctx context.Context, c cid.Cid) error
 	RecoverAll(ctx context.Context) error
 	Report() pinset.HoldingReport

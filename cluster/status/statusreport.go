@@ -134,20 +134,33 @@ func exceptionsOf(r pinset.HoldingReport) copies.Exceptions {
 	return copies.NewExceptions(entries...)
 }
 
-// Health reports the members that cannot serve their copies, and if this peer cannot publish its status reports.
-func (rp *Reporter) Health() []health.Finding { return append(rp.disksAway(), rp.reportHealth()...) }
+// Health reports the members that cannot serve their copies or cannot write, and if this peer cannot
+// publish its status reports.
+func (rp *Reporter) Health() []health.Finding {
+	return append(rp.brokenMembers(), rp.reportHealth()...)
+}
 
-func (rp *Reporter) disksAway() (out []health.Finding) {
+func (rp *Reporter) brokenMembers() (out []health.Finding) {
+	cannotWrite := rp.members.CannotWrite()
 	for _, m := range rp.state.Authority().Members() {
-		if m.Peer == rp.self || !rp.members.DiskAway(m.Peer) {
+		if m.Peer == rp.self {
 			continue
 		}
-		name := rp.members.NameOf(m.Peer)
-		out = append(out, health.Finding{
-			Code: "member-disk-away", Severity: health.Error, Peer: m.Peer,
-			Title: "the IPFS node or the disk of " + name + " does not work; their copies do not count",
-			Todo:  pinset.Advise("ask the owner of %s to start the IPFS node, or to mount or replace the disk", name),
-		})
+
+		if rp.members.DiskAway(m.Peer) {
+			name := rp.members.NameOf(m.Peer)
+			out = append(out, health.Finding{
+				Code: "member-disk-away", Severity: health.Error, Peer: m.Peer,
+				Title: "the IPFS node or the disk of " + name + " does not work; their copies do not count",
+				Todo:  pinset.Advise("ask the owner of %s to start the IPFS node, or to mount or replace the disk", name),
+			})
+		} else if why := cannotWrite[m.Peer]; why != pinset.NoReason {
+			name := rp.members.NameOf(m.Peer)
+			out = append(out, health.Finding{
+				Code: "member-cannot-write", Severity: health.Warning, Peer: m.Peer,
+				Title: why.Text(name) + ", and stores nothing new", Detail: "their old copies still count", Todo: why.Cure(name),
+			})
+		}
 	}
 	return out
 }

@@ -4,26 +4,33 @@ groups:
   - name: pinfold
     rules:
       - alert: PinfoldItemsLost
-        expr: sum by (instance) (pinfold_cluster_items{state=~"lost|failed"}) > 0
-        for: 1h
+        expr: pinfold_cluster_items{state="lost"} > 0
+        for: 10m
         labels: {severity: critical}
         annotations:
-          summary: 'Items without a copy on any member that is online: {{ $value }}'
-          description: 'To see which: pinfold web. Start pinfold on the members that have the data, or add the files again.'
-      - alert: PinfoldItemsShort
-        expr: pinfold_cluster_items{state="short"} > 0
+          summary: 'Items that are lost: {{ $value }}'
+          description: 'To see which: pinfold status --filter lost. If you have the files, add them again.'
+      - alert: PinfoldNoCopyOnline
+        expr: pinfold_cluster_items{state="no_copy_online"} > 0
+        for: 1d
+        labels: {severity: critical}
+        annotations:
+          summary: 'Items that have no copy online: {{ $value }}'
+          description: 'To see which: pinfold status --filter no-copy-online. Start pinfold on the members that have the data.'
+      - alert: PinfoldNeedsAttention
+        expr: pinfold_verdict{verdict="attention"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'pinfold on {{ $labels.instance }} has a problem that somebody must solve'
+          description: 'To see what to do: pinfold health'
+      - alert: PinfoldUnknown
+        expr: pinfold_verdict{verdict="unknown"} == 1
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: 'Items that need another copy: {{ $value }}'
-          description: 'To see why: pinfold status --filter short. Often a member is offline or has no disk space left.'
-      - alert: PinfoldItemsUnknown
-        expr: pinfold_cluster_items{state="unknown"} > 0
-        for: 15m
-        labels: {severity: critical}
-        annotations:
-          summary: 'pinfold on {{ $labels.instance }} hears no other member, and cannot tell whether the items are safe'
-          description: 'Either that computer or all others are offline. To see what to do: pinfold health'
+          summary: 'pinfold on {{ $labels.instance }} cannot tell whether everything is all right'
+          description: 'To see why: pinfold health'
       - alert: PinfoldMemberOffline
         expr: pinfold_member_online == 0
         for: 1d
@@ -38,13 +45,6 @@ groups:
         annotations:
           summary: 'A member has had a different list of pins for {{ humanizeDuration $value }}'
           description: 'To see which member: pinfold status'
-      - alert: PinfoldProblem
-        expr: pinfold_health{severity="error"} > 0
-        for: 10m
-        labels: {severity: critical}
-        annotations:
-          summary: 'pinfold on {{ $labels.instance }} has a problem that somebody must solve'
-          description: 'To see what to do: pinfold health'
       - alert: PinfoldDiskAlmostFull
         expr: pinfold_used_bytes > 0.95 * pinfold_lent_bytes
         for: 1h
@@ -56,7 +56,7 @@ groups:
         expr: >-
           increase(pinfold_fetches_total{result="failed"}[1h]) > 10
           unless on (instance) increase(pinfold_fetches_total{result="pinned"}[1h]) > 0
-          unless on (instance) pinfold_cluster_items{state=~"failed|not_found|incomplete"} > 0
+          unless on (instance) pinfold_cluster_items{state=~"lost|not_found|partly_found|no_copy_online"} > 0
         for: 1h
         labels: {severity: warning}
         annotations:

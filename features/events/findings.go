@@ -39,10 +39,10 @@ func (fs findings) lacksUrgent(f health.Finding) bool {
 	})
 }
 
-// hasPendingProblem reports whether a problem has begun, but has not lasted long enough for an event.
+// hasPendingProblem reports whether a problem has begun, and soon becomes an event.
 func (l *lastState) hasPendingProblem() bool {
 	for _, p := range l.Problems {
-		if p.Title == "" {
+		if p.Title == "" && p.delay <= lasting {
 			return true
 		}
 	}

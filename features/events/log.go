@@ -51,7 +51,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 	s.Rights = rightsOf(ev.members)
 	s.Repairs = ev.repairsOfMembers(ctx)
 	for _, f := range ev.currentFindings() {
-		if f.Severity != health.Info {
+		if f.Severity.AtLeast(health.Unknown) && !ev.members.Now().Before(f.QuietUntil) {
 			s.Findings = append(s.Findings, f)
 		}
 	}
@@ -169,8 +169,8 @@ func (ev *Log) sample() (s Sample, ok bool) {
 type Sample struct {
 	Time  time.Time `json:"time"`
 	Items int       `json:"items"` // number of pinned CIDs
-	Safe  int       `json:"safe"`  // number of items in the state ItemSafe
-	Lost  int       `json:"lost"`  // number of items in the states ItemLost and ItemFailed, which have no copy online
+	Safe  int       `json:"safe"`  // number of items that are safe
+	Lost  int       `json:"lost"`  // number of items that are lost, or have no copy online
 	Bytes uint64    `json:"bytes"` // total size of the items in bytes, without items of unknown size
 	Used  uint64    `json:"used"`  // disk space in bytes that all members use
 	Lent  uint64    `json:"lent"`  // disk space in bytes that all members lend

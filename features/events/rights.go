@@ -98,5 +98,8 @@ func problemKey(f health.Finding) (key string, delay time.Duration) {
 	case "steward-not-accepted":
 		return f.Code, urgent
 	}
+	if f.Severity == health.Unknown {
+		return f.Code, unproven
+	}
 	return f.Code, lasting
 }

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	lasting = time.Minute      // a problem becomes an event when it has lasted for this long
-	solved  = 10 * time.Minute // a problem counts as solved when it has not occurred for this long
+	lasting  = time.Minute      // a problem becomes an event when it has lasted for this long
+	unproven = time.Hour        // the same for a missing proof
+	solved   = 10 * time.Minute // a problem counts as solved when it has not occurred for this long
 )
 
 // lastState is the state of the cluster at the last check. It is stored as JSON.
@@ -32,6 +33,7 @@ type problem struct {
 	Title string `json:"title"` // title of the health finding; "" until the problem has lasted long enough for an event
 
 	began, seen time.Time
+	delay       time.Duration // how long it must last
 }
 
 func (l *lastState) updateMembers(members []Member) (out []health.Event) {
@@ -87,10 +89,10 @@ func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out [
 			p = &problem{began: now}
 			l.Problems[key] = p
 		}
-		p.seen = now
+		p.seen, p.delay = now, delay
 		if p.Title == "" && now.Sub(p.began) >= delay {
 			p.Title = f.Title
-			out = append(out, health.Event{Code: health.EventProblem, Severity: f.Severity, Text: f.Title, Detail: f.Detail, Todo: f.Todo, Problem: f.Code})
+			out = append(out, health.Event{Code: health.EventProblem, Severity: eventSeverity(f), Text: f.Title, Detail: f.Detail, Todo: f.Todo, Problem: f.Code})
 		}
 	}
 
@@ -105,4 +107,12 @@ func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out [
 		}
 	}
 	return out
+}
+
+// eventSeverity returns the severity of the event about a problem. A proof that stays missing needs a person.
+func eventSeverity(f health.Finding) health.Severity {
+	if f.Severity == health.Unknown {
+		return health.Warning
+	}
+	return f.Severity
 }

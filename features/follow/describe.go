@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/httpapi/api"
@@ -112,14 +112,18 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateOverdue, s.members.NameOf(s.def.Peer) + " has not saved it for days; the list of problems on that computer says why", nil
 	}
 
-	switch c, err := s.copiesOf(ctx, pins[len(pins)-1]); {
+	switch newest, err := s.cfg.Answer(ctx, pins[len(pins)-1].CID, false); {
 	case err != nil:
 		return "", "", err
-	case c.safe:
+	case newest.State == pinset.StateSafe:
 		return StateSafe, "", nil
-	case c.reached:
+	case newest.State == pinset.StateUnknown:
+		return StateUnknown, "this peer hears no other member", nil
+	case newest.State == pinset.StateShortOfCopies && newest.Shortage != pinset.NoReason:
 		return StateShort, "the cluster has too few members for all copies", nil
-	case c.exist, s.def.Peer != "": // the member that has read the source has the data before it reports its copy
+	case newest.State.IsAlarm():
+		return StateShort, "the state of the newest version is: " + newest.State.Words(), nil
+	case newest.Copies > 0, s.def.Peer != "": // the member that has read the source has the data before it reports its copy
 		return StateCopying, "the newest version has not reached all its holders", nil
 	}
 	return StateCopying, "no member has the newest version yet", nil
@@ -167,7 +171,7 @@ func (s source) takeOverAdvice() pinset.Todo {
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) (out []problem) {
 	add := func(state SourceState, severity health.Severity, title, detail string, advice pinset.Todo, since time.Time) {
-		f := health.Finding{Code: CodePrefix + string(state), Severity: severity,
+		f := health.Finding{Code: health.SourceCode + string(state), Severity: severity,
 			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Todo: advice, Since: since}
 		if s.isOthers() {
 			f.Peer = s.def.Peer
@@ -179,7 +183,7 @@ func (s source) problems(ctx context.Context) (out []problem) {
 	seen := s.observed()
 	why := s.abandoned()
 	if s.def.StoppedBy != "" && s.isOthers() {
-		add(StateStopped, health.Info, "is no longer saved", why, pinset.Todo{}, time.Time{})
+		add(StateStopped, health.Note, "is no longer saved", why, pinset.Todo{}, time.Time{})
 	} else if s.def.StoppedBy != "" {
 		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
 	} else if why != "" {
@@ -198,10 +202,31 @@ func (s source) problems(ctx context.Context) (out []problem) {
 		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
 	}
 
-	if faults := slices.DeleteFunc(s.omitted(), func(o folder.Omission) bool { return !o.IsFault() }); len(faults) > 0 {
-		add(StateIncomplete, health.Warning, "is not saved completely", faults[0].Text, faults[0].Todo, time.Time{})
+	if detail, advice := s.describeOmitted(ctx); detail != "" {
+		add(StateIncomplete, health.Warning, "is not saved completely", detail, advice, time.Time{})
 	}
 	return out
+}
+
+// describeOmitted says what the newest version lacks, and what to do. The texts are empty if it lacks
+// nothing. All members know the number of entries, but only the pass knows their names.
+func (s source) describeOmitted(ctx context.Context) (detail string, advice pinset.Todo) {
+	if s.def.kind() != KindFolder {
+		return "", advice
+	}
+	if i := slices.IndexFunc(s.omitted(), folder.Omission.IsFault); i >= 0 {
+		return s.omitted()[i].Text, s.omitted()[i].Todo
+	}
+
+	versions, _ := s.pins(ctx) // other checks report a state that cannot be read
+	if len(versions) == 0 || versions[len(versions)-1].Omitted() == 0 {
+		return "", advice
+	}
+
+	sync := pinset.DoFollowSync.With(pinset.Quote(s.name))
+	sync.Remote = s.isOthers()
+	detail = english.Plural(versions[len(versions)-1].Omitted(), "entry", "entries") + " of the folder could not be read properly"
+	return detail, pinset.Advise("to see which, and to try again, run on %s: %s", s.members.NameOf(s.def.Peer), sync)
 }
 
 // describeLoss says what a source has lost, and what to do. held contains the pins that were held
@@ -247,12 +272,12 @@ func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pi
 	return detail, advice
 }
 
-// omitted returns what the last good pass has left out, if this peer watches the source.
+// omitted returns what the last good pass has left out, if this peer has made it since its start.
 func (s source) omitted() []folder.Omission {
 	if s.def.kind() != KindFolder || !s.isWatchedHere() {
 		return nil
 	}
-	return s.local.omitted.get(s.name)
+	return slices.Clone(s.observed().omitted)
 }
 
 // leftOut returns a note for each kind of entry that a folder's rules leave out, unless the user
@@ -275,16 +300,6 @@ func (s source) wasRemoved(ctx context.Context, version cid.Cid) bool {
 	_, err := s.cfg.State.Pin(ctx, version, s.owner())
 	return err != nil && pinset.KindOf(err) == pinset.KindNotFound
 }
-
-// IsAlarm reports whether a finding says that a source is not saved or has lost much, and the
-// source is not that of another member. The archive must not be called safe then.
-func IsAlarm(f health.Finding) bool {
-	state, isOfSource := strings.CutPrefix(f.Code, CodePrefix)
-	return isOfSource && f.Peer == "" && slices.Contains(problemStates, SourceState(state))
-}
-
-// CodePrefix and a state form the code of a finding.
-const CodePrefix = "source-"
 
 var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateIncomplete}
 

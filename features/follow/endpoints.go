@@ -72,7 +72,7 @@ type Source struct {
 	Keeps string    `json:"keeps,omitempty"` // which versions stay, or how much of a list, for people
 	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late
 
-	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it
+	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it, and not after a restart
 
 	OnRequest bool   `json:"on_request,omitempty"` // whether only requests start a pass
 	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
@@ -102,8 +102,9 @@ type SourceState string
 
 const (
 	StateSafe     SourceState = "safe"     // the newest version has enough copies
+	StateUnknown  SourceState = "unknown"  // this peer cannot tell whether it has
 	StateCopying  SourceState = "copying"  // the newest version has not reached its holders
-	StateShort    SourceState = "short"    // the cluster has too few members for its copies
+	StateShort    SourceState = "short"    // the newest version lacks copies, and somebody has to act
 	StateFollowed SourceState = "followed" // the cluster has the pins of a node, or its share of a list
 	StateHeld     SourceState = "held"     // the source has lost much at once
 	StateOffline  SourceState = "offline"  // the member that watches the source is offline

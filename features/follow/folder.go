@@ -102,10 +102,19 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 		p.finishMending(ctx)
 	}
 
-	if err := s.local.omitted.set(s.name, p.report()); err != nil {
-		s.members.Log().Warn("cannot save which entries of a folder were left out, so a restart forgets them until the next pass", "source", s.name, "err", err)
+	omitted := p.report()
+	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
+	return content{root: next.Root, omitted: countFaults(omitted)}, nil
+}
+
+// countFaults returns the number of entries that the user has to expect in a version, and that it may lack.
+func countFaults(omitted []folder.Omission) (n int) {
+	for _, o := range omitted {
+		if o.IsFault() {
+			n += o.Count
+		}
 	}
-	return content{root: next.Root}, nil
+	return n
 }
 
 const mountHint = "if the folder is on another disk, mount that disk"

@@ -136,7 +136,7 @@ func TestSourceStaysIncompleteAfterARestart(t *testing.T) {
 	s := m.add(dir)
 
 	restart()
-	if got := memberstest.Value(m.Sources(m.ctx))[0]; got.State != StateIncomplete || got.Detail != s.Detail || got.Todo.Advice != s.Todo.Advice {
+	if got := memberstest.Value(m.Sources(m.ctx))[0]; got.State != StateIncomplete || got.Detail != "1 entry of the folder could not be read properly" {
 		t.Errorf("after a restart, the source is %+v", got)
 	}
 

@@ -30,6 +30,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -48,6 +49,8 @@ type Config struct {
 
 	// Status asks the members for their copies of a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// Answer is like Status, with the state that people see. Nothing that lets a version go may use it.
+	Answer func(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	// Recover makes the members try again to fetch a CID; see package status.
 	Recover func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 	// PlanSplit decides whether data is kept in parts; see cluster.Splitter.
@@ -136,6 +139,8 @@ type observation struct {
 	saved   time.Time   // when a pass has last succeeded
 	savedAs cid.Cid     // the newest version after that pass
 	old     oldVersions // zero unless space is short
+
+	omitted []folder.Omission // see Source.Omitted
 
 	readsAll string // see Source.ReadsAll
 }

@@ -269,6 +269,9 @@ func newMember(t *testing.T, p *clustertest.Peer) member {
 		Status: func(context.Context, cid.Cid, bool) (pinset.Summary, error) {
 			return pinset.Summary{Want: pinset.Replication{Min: 1, Max: 1}, Copies: 1}, nil
 		},
+		Answer: func(context.Context, cid.Cid, bool) (pinset.Summary, error) {
+			return pinset.Summary{State: pinset.StateSafe, Copies: 1}, nil
+		},
 	}))
 	return member{f, t, api.WithCaller(t.Context(), api.Caller{Local: true}), p}
 }

@@ -48,8 +48,7 @@ func (l location) definition(self peer.ID) Definition {
 
 // localFile stores the locations of this peer's sources.
 type localFile struct {
-	dir     string
-	omitted *omissions
+	dir string
 
 	mu        sync.Mutex
 	locations map[string]location // by the name of the source
@@ -60,7 +59,7 @@ type localFile struct {
 }
 
 func openLocal(dir string) (*localFile, error) {
-	l := &localFile{dir: dir, omitted: newOmissions(dir), starting: map[string]location{}}
+	l := &localFile{dir: dir, starting: map[string]location{}}
 	raw, err := os.ReadFile(l.path())
 	if err == nil {
 		err = json.Unmarshal(raw, &l.locations)
@@ -133,7 +132,6 @@ func (l *localFile) forget(name string) error {
 	}
 	delete(l.locations, name)
 	_ = os.Remove(l.indexPath(name)) // only folders have one
-	_ = l.omitted.set(name, nil)     // the first pass of the next folder with this name replaces it
 	return l.save(l.locations)
 }
 

@@ -91,7 +91,7 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 				pinset.DoFollowRm.With(pinset.Quote(name)), pinset.DoFollowAdd.With("SOURCE", "--name", "NAME"))
 		}
 
-		out = append(out, health.Finding{Code: CodePrefix + string(StateStopped), Severity: health.Warning,
+		out = append(out, health.Finding{Code: health.SourceCode + string(StateStopped), Severity: health.Warning,
 			Title: fmt.Sprintf("source %q is no longer saved", name), Detail: why, Todo: advice})
 	}
 	return out

@@ -17,6 +17,8 @@ type content struct {
 	root   cid.Cid
 	record *ipfsclient.NameRecord // the IPNS record that has led to root, or nil
 
+	omitted int // see pinset.Pin.Omitted
+
 	// unordered is true for a DNSLink. Members can see its old and its new value at the same time,
 	// so an old value does not become the newest version again.
 	unordered bool
@@ -145,7 +147,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 		p = versions[i]
 	}
 
-	p = p.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
+	p = p.WithOmitted(found.omitted).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
 	if i >= 0 && i < len(versions)-1 {
 		isTied := p.Number == versions[len(versions)-1].Number // neither is known to be older

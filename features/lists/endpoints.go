@@ -23,23 +23,6 @@ var (
 		Doc: "Remove all pins of a list. They can be restored like any others."}
 )
 
-// State is the state of an address in a list.
-type State string
-
-const (
-	Saved    State = "saved"     // it has its minimum of copies
-	Partly   State = "partly"    // only a part of it or of its links was found, and that part has its minimum of copies
-	NotFound State = "not-found" // no member has ever had it, and they have searched in vain
-	Waiting  State = "waiting"   // it lacks copies for any other reason
-	Refused  State = "refused"   // it lacks copies, because members refuse it
-	Short    State = "short"     // it is on a disk, but has too few copies
-	Lost     State = "lost"      // it is not found, although a member has had it
-	Wrong    State = "wrong"     // its folder lacks the name in its path
-)
-
-// States returns all states, from the best to the worst.
-func States() []State { return []State{Saved, Partly, Short, Waiting, Refused, NotFound, Wrong, Lost} }
-
 // ByName names a list.
 type ByName struct {
 	Name string `path:"name"` // name of the list
@@ -124,10 +107,11 @@ type Link struct {
 
 // List is the summary of a list.
 type List struct {
-	Name   string        `json:"name"`
-	Total  int           `json:"total"`  // number of addresses
-	Counts map[State]int `json:"counts"` // number of addresses in each state
-	Bytes  uint64        `json:"bytes"`  // total size of what is on the disks, also with too few copies or in part
+	Name   string               `json:"name"`
+	State  pinset.State         `json:"state"`  // that of its worst address; but addresses that nobody has ever had make it at worst partly_found
+	Total  int                  `json:"total"`  // number of addresses
+	Counts map[pinset.State]int `json:"counts"` // number of addresses in each state
+	Bytes  uint64               `json:"bytes"`  // total size of what is on the disks, also with too few copies or in part
 
 	Replication string `json:"replication,omitempty"` // number of copies, as in 3, 2..3 or all; empty for that of the cluster
 	Gateway     string `json:"gateway,omitempty"`     // address of an HTTPS gateway that has the data
@@ -139,18 +123,21 @@ type List struct {
 // ShowQuery contains the parameters of Show.
 type ShowQuery struct {
 	ByName
-	State string `query:"state"` // only addresses in this state: saved, partly, short, waiting, refused, not-found, wrong or lost
+	State string `query:"state"` // only addresses in this state, such as safe or not_found; or wrong, for those whose path leads nowhere
 }
 
 // Row is one line of the report about a list.
 type Row struct {
-	Address string `json:"address"`
-	CID     string `json:"cid"` // CID to which the address leads; empty if its path is not resolved yet
-	Name    string `json:"name"`
-	State   State  `json:"state"`
-	Copies  int    `json:"copies"`
-	Bytes   uint64 `json:"bytes"`          // size, or 0 if it is not known
-	Note    string `json:"note,omitempty"` // why the path is wrong or the fetch fails, or which links are not saved
+	Address string       `json:"address"`
+	CID     string       `json:"cid"` // CID to which the address leads; empty if its path is not resolved yet
+	Name    string       `json:"name"`
+	State   pinset.State `json:"state"`
+	Copies  int          `json:"copies"`
+	Bytes   uint64       `json:"bytes"`          // size, or 0 if it is not known
+	Note    string       `json:"note,omitempty"` // why the path is wrong or the fetch fails, or which links are not safe
+
+	Reason pinset.Reason `json:"reason,omitempty"` // wrong_path if its folder lacks the name in its path
+	Until  time.Time     `json:"until,omitzero"`   // when the data will go; zero if it stays
 
 	Direct   bool `json:"direct,omitempty"`   // whether only the root block is kept
 	Readable bool `json:"readable,omitempty"` // whether the members can send the data now, or a part of it

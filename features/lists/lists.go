@@ -22,6 +22,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
@@ -35,6 +36,8 @@ type Config struct {
 	Survey  Survey
 	// Copies counts the copies of a CID from the status reports; see package status.
 	Copies func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
+	// FetchErrors returns why members fail to fetch some CIDs; see package status.
+	FetchErrors func(ctx context.Context) map[cid.Cid]string
 	// Reader reads a DAG from the members and the IPFS node; see package fetch.
 	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
 }
@@ -55,9 +58,8 @@ type Records interface {
 
 // Survey knows the states of all pins; see package overview.
 type Survey interface {
-	FetchErrors(ctx context.Context) map[cid.Cid]string
-	Standings() overview.Standings
-	LatestStandings(ctx context.Context) (overview.Standings, error)
+	Answers() overview.Answers
+	LatestAnswers(ctx context.Context) (overview.Answers, error)
 }
 
 // Keeper changes lists, and reports on them. It is safe for concurrent use.
@@ -123,34 +125,14 @@ func (k *Keeper) keys(ctx context.Context, list ByName) (pins []pinset.Pin, err 
 	return pins, nil
 }
 
-func stateOf(s overview.Standing) State {
-	switch {
-	case s.Wrong:
-		return Wrong
-	case s.Lost:
-		return Lost
-	case s.State == overview.ItemSafe:
-		return Saved
-	case s.State == overview.ItemPartial:
-		return Partly
-	case s.State == overview.ItemFailed:
-		return NotFound
-	case s.Refused:
-		return Refused
-	case s.State == overview.ItemShort && s.OnDisk:
-		return Short
-	}
-	return Waiting
-}
-
 // Lists returns the summary of each list, sorted by name.
 func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
-	standings, err := k.cfg.Survey.LatestStandings(ctx)
+	answers, err := k.cfg.Survey.LatestAnswers(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	all, err := k.summarise(ctx, standings)
+	all, err := k.summarise(ctx, answers)
 	if err != nil {
 		return nil, err
 	}
@@ -173,58 +155,40 @@ func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
 	return slices.DeleteFunc(all, func(l List) bool { return l.Total == 0 }), nil
 }
 
-func (k *Keeper) summarise(ctx context.Context, standings overview.Standings) ([]List, error) {
-	byName := map[string]List{}
-	for p := range standings.InLists() {
-		name, _ := pinset.RoleList.NameOf(p.Owner)
-		l, exists := byName[name]
-		if !exists {
-			l = List{Name: name, Counts: map[State]int{}}
-		}
-
-		state := stateOf(p.Standing)
-		l.Total++
-		l.Counts[state]++
-		if state == Saved || p.OnDisk {
-			l.Bytes += cmp.Or(p.Part, p.Size)
-		}
-		if p.NoNetwork {
+func (k *Keeper) summarise(ctx context.Context, answers overview.Answers) ([]List, error) {
+	all := []List{}
+	for _, it := range answers.Lists() {
+		l := List{Name: it.List.Name, State: it.State, Total: it.List.Total, Counts: it.List.Counts, Bytes: it.List.OnDisk}
+		if it.List.NoNetwork {
 			l.Waits = "the members cannot reach the public IPFS network; check their connection to the Internet"
 		}
-		byName[name] = l
-	}
 
-	all := []List{}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		linked, err := k.linkedRows(ctx, standings, ByName{Name: name})
+		linked, err := k.linkedRows(ctx, answers, ByName{Name: l.Name})
 		if err != nil {
 			return nil, err
 		}
-
-		l := byName[name]
 		for row, r := range linked {
-			if own := stateOf(standings.Of(row)); l.Counts[own] > 0 {
+			if own := answers.StateOf(row); l.Counts[own] > 0 {
 				l.Counts[own]--
 				l.Counts[r.state]++
 			}
 		}
-		maps.DeleteFunc(l.Counts, func(_ State, n int) bool { return n == 0 })
+		maps.DeleteFunc(l.Counts, func(_ pinset.State, n int) bool { return n == 0 })
 		all = append(all, l)
 	}
+
+	slices.SortFunc(all, func(a, b List) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }
 
-// Words returns the state as part of a sentence.
-func (s State) Words() string { return strings.ReplaceAll(string(s), "-", " ") }
-
 // Saved returns the number of addresses that have their copies.
-func (l List) Saved() int { return l.Counts[Saved] }
+func (l List) Saved() int { return l.Counts[pinset.StateSafe] }
 
-// Progress returns a text such as "90 of 100 saved, 10 not found".
+// Progress returns a text such as "90 of 100 safe, 10 not found".
 func (l List) Progress() string {
-	text := fmt.Sprintf("%s of %s saved", humanize.Comma(int64(l.Counts[Saved])), humanize.Comma(int64(l.Total)))
-	for _, s := range States() {
-		if s != Saved && l.Counts[s] > 0 {
+	text := fmt.Sprintf("%s of %s safe", humanize.Comma(int64(l.Counts[pinset.StateSafe])), humanize.Comma(int64(l.Total)))
+	for _, s := range pinset.States() {
+		if s != pinset.StateSafe && l.Counts[s] > 0 {
 			text += fmt.Sprintf(", %s %s", humanize.Comma(int64(l.Counts[s])), s.Words())
 		}
 	}
@@ -234,7 +198,7 @@ func (l List) Progress() string {
 // Health returns one line for each list. They are no warnings, because package overview warns
 // about missing copies.
 func (k *Keeper) Health() (findings []health.Finding) {
-	all, _ := k.summarise(context.Background(), k.cfg.Survey.Standings()) // other checks report a state that cannot be read
+	all, _ := k.summarise(context.Background(), k.cfg.Survey.Answers()) // other checks report a state that cannot be read
 	for _, l := range all {
 		findings = append(findings, health.Finding{Code: "list", Severity: health.Info, Title: fmt.Sprintf("list %s: %s", l.Name, l.Progress())})
 	}
@@ -244,49 +208,76 @@ func (k *Keeper) Health() (findings []health.Finding) {
 // Show yields the report about a list, sorted by name.
 func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
-		standings, err := k.cfg.Survey.LatestStandings(ctx)
-		if q.State != "" && !slices.Contains(States(), State(q.State)) {
-			err = pinset.Invalid("state %q: want one of %v", q.State, States())
-		}
+		answers, err := k.cfg.Survey.LatestAnswers(ctx)
+		wanted, filterErr := parseFilter(q.State)
+		err = cmp.Or(filterErr, err)
 		var linked map[cid.Cid]linkedRow
 		if err == nil {
-			linked, err = k.linkedRows(ctx, standings, q.ByName)
+			linked, err = k.linkedRows(ctx, answers, q.ByName)
 		}
 		if err != nil {
 			yield(Row{}, err)
 			return
 		}
 
-		fetchErrors := sync.OnceValue(func() map[cid.Cid]string { return k.cfg.Survey.FetchErrors(ctx) })
-		isWanted := func(s State) bool { return q.State == "" || s == State(q.State) }
+		fetchErrors := sync.OnceValue(func() map[cid.Cid]string { return k.cfg.FetchErrors(ctx) })
 		for p, err := range k.pins(ctx, q.ByName, pinset.ByName) {
 			if err != nil {
 				yield(Row{}, err)
 				return
 			}
-			links := linked[pinset.V1(p.CID)]
-			state := cmp.Or(links.state, stateOf(standings.Of(p.CID)))
-			if !isWanted(state) {
+			state := answers.StateOf(p.CID)
+			links, hasLinks := linked[pinset.V1(p.CID)]
+			if hasLinks {
+				state = links.state
+			}
+			if !wanted.mayHave(state) {
 				continue
 			}
 
 			s, err := k.cfg.Copies(ctx, p.CID)
-			if state == Saved && s.Short > 0 { // the survey is older than a loss, or than new options
-				state = Waiting
-			}
 			row := rowOf(p, s)
-			row.State = state
+			row.State = judge.Proven(state, s.Short == 0) // the survey can be older than a loss, or than new options
+			row.Until = answers.Until(p.CID)
 			row.Direct = p.Mode == pinset.Direct
 			row.Readable = k.isReadable(s)
 			row.Note = cmp.Or(row.Note, joinNotes(links.notes))
-			if data, err := cid.Decode(row.CID); err == nil && state == Waiting {
+			if data, err := cid.Decode(row.CID); err == nil && state == pinset.StateWaiting {
 				row.Note = cmp.Or(row.Note, fetchErrors()[pinset.V1(data)])
 			}
-			if (err != nil || isWanted(state)) && !yield(row, err) {
+			if (err != nil || wanted.has(row)) && !yield(row, err) {
 				return
 			}
 		}
 	}
+}
+
+// filter selects rows. The zero value selects all.
+type filter struct {
+	state     *pinset.State
+	onlyWrong bool // only those whose path leads nowhere
+}
+
+// wrongFilter is the value of ShowQuery.State that is a reason, and no state.
+const wrongFilter = "wrong"
+
+func parseFilter(text string) (filter, error) {
+	if text == "" || text == wrongFilter {
+		return filter{onlyWrong: text == wrongFilter}, nil
+	}
+	state, err := pinset.ParseState(text)
+	return filter{state: &state}, err
+}
+
+func (f filter) mayHave(s pinset.State) bool {
+	if f.onlyWrong {
+		return s == pinset.StateNotFound
+	}
+	return f.state == nil || s == *f.state
+}
+
+func (f filter) has(r Row) bool {
+	return f.mayHave(r.State) && (!f.onlyWrong || r.Reason == pinset.ReasonWrongPath)
 }
 
 // rowOf returns the row of a pin, without its state.
@@ -298,6 +289,9 @@ func rowOf(p pinset.Pin, s pinset.Summary) Row {
 		row.CID = s.Path.Target
 		row.Bytes = s.Path.Size
 		row.Note = s.Path.Wrong
+		if s.Path.Wrong != "" {
+			row.Reason = pinset.ReasonWrongPath
+		}
 	}
 
 	if r := s.Remnant; r != nil {

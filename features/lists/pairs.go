@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -76,41 +77,41 @@ func (k *Keeper) pairs(ctx context.Context, list ByName) (map[string]pair, error
 	return pairs, err
 }
 
-// linkedRow is a row with links that are not saved.
+// linkedRow is a row with links that are not safe.
 type linkedRow struct {
-	state State // with these links
+	state pinset.State // with these links
 	notes []string
 }
 
 // linkCache keeps the linked rows of each list until the next survey.
 type linkCache struct {
-	mu        sync.Mutex
-	standings overview.Standings
-	rows      map[ByName]map[cid.Cid]linkedRow
+	mu      sync.Mutex
+	answers overview.Answers
+	rows    map[ByName]map[cid.Cid]linkedRow
 }
 
-func (c *linkCache) get(standings overview.Standings, list ByName) map[cid.Cid]linkedRow {
+func (c *linkCache) get(answers overview.Answers, list ByName) map[cid.Cid]linkedRow {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.standings != standings {
+	if c.answers != answers {
 		return nil
 	}
 	return c.rows[list]
 }
 
-func (c *linkCache) set(standings overview.Standings, list ByName, rows map[cid.Cid]linkedRow) {
+func (c *linkCache) set(answers overview.Answers, list ByName, rows map[cid.Cid]linkedRow) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.rows == nil || c.standings != standings {
-		c.standings = standings
+	if c.rows == nil || c.answers != answers {
+		c.answers = answers
 		c.rows = map[ByName]map[cid.Cid]linkedRow{}
 	}
 	c.rows[list] = rows
 }
 
-// linkedRows returns the rows of a list whose links are not all saved. The caller must not change the result.
-func (k *Keeper) linkedRows(ctx context.Context, standings overview.Standings, list ByName) (map[cid.Cid]linkedRow, error) {
-	if rows := k.links.get(standings, list); rows != nil {
+// linkedRows returns the rows of a list whose links are not all safe. The caller must not change the result.
+func (k *Keeper) linkedRows(ctx context.Context, answers overview.Answers, list ByName) (map[cid.Cid]linkedRow, error) {
+	if rows := k.links.get(answers, list); rows != nil {
 		return rows, nil
 	}
 	pairs, err := k.pairs(ctx, list)
@@ -125,26 +126,31 @@ func (k *Keeper) linkedRows(ctx context.Context, standings overview.Standings, l
 		}
 		return readErr == nil
 	}
-	rows := followPairs(pairs, isRow, func(row cid.Cid) State { return stateOf(standings.Of(row)) })
+	rows := followPairs(pairs, isRow, answers.StateOf)
 	if err == nil {
-		k.links.set(standings, list, rows)
+		k.links.set(answers, list, rows)
 	}
 	return rows, err
 }
 
 // followPairs passes the state of each link on to its rows, and from these to theirs.
-func followPairs(pairs map[string]pair, isRow func(cid.Cid) bool, own func(cid.Cid) State) map[cid.Cid]linkedRow {
+func followPairs(pairs map[string]pair, isRow func(cid.Cid) bool, own func(cid.Cid) pinset.State) map[cid.Cid]linkedRow {
 	byLink := map[cid.Cid][]pair{}
 	var queue []cid.Cid
 	for _, p := range pairs {
-		if byLink[p.link] == nil && own(p.link) != Saved && isRow(p.link) {
+		if byLink[p.link] == nil && own(p.link) != pinset.StateSafe && isRow(p.link) {
 			queue = append(queue, p.link)
 		}
 		byLink[p.link] = append(byLink[p.link], p)
 	}
 
 	rows := map[cid.Cid]linkedRow{}
-	state := func(row cid.Cid) State { return cmp.Or(rows[row].state, own(row)) }
+	state := func(row cid.Cid) pinset.State {
+		if r, isLinked := rows[row]; isLinked {
+			return r.state
+		}
+		return own(row)
+	}
 	followed := map[pair]bool{}
 	for ; len(queue) > 0; queue = queue[1:] {
 		for _, p := range byLink[queue[0]] {
@@ -154,7 +160,7 @@ func followPairs(pairs map[string]pair, isRow func(cid.Cid) bool, own func(cid.C
 
 			followed[p] = true
 			before := state(p.row)
-			rows[p.row] = linkedRow{state: worse(before, state(p.link).ofLinker())}
+			rows[p.row] = linkedRow{state: judge.Linking(before, state(p.link))}
 			if state(p.row) != before {
 				queue = append(queue, p.row)
 			}
@@ -170,12 +176,4 @@ func followPairs(pairs map[string]pair, isRow func(cid.Cid) bool, own func(cid.C
 		slices.Sort(r.notes)
 	}
 	return rows
-}
-
-// ofLinker returns the best state of a row that links to one in this state.
-func (s State) ofLinker() State {
-	if s == NotFound || s == Wrong || s == Lost {
-		return Partly
-	}
-	return s
 }

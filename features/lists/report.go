@@ -12,23 +12,15 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Only the entries of a file can have these states.
+// In a report against a file, these take the place of a state.
 const (
-	leftOutState  = "left-out"  // it has no address that can be added, or a damaged one
-	notAddedState = "not-added" // the list lacks one of its addresses
+	leftOutState  = "left_out"  // it has no address that can be added, or a damaged one
+	notAddedState = "not_added" // the list lacks one of its addresses
 )
-
-var entryStates = append(States(), notAddedState, leftOutState)
-
-func worse(a, b State) State {
-	if slices.Index(entryStates, b) > slices.Index(entryStates, a) {
-		return b
-	}
-	return a
-}
 
 // WriteCSV writes a report that spreadsheets and Read understand.
 func WriteCSV(w io.Writer, rows iter.Seq2[Row, error]) error {
@@ -36,7 +28,7 @@ func WriteCSV(w io.Writer, rows iter.Seq2[Row, error]) error {
 	_ = writeCells(out, "address", "name", "state", "copies", "bytes", "kept", "note") // this only fills a buffer
 	for r, err := range rows {
 		if err == nil {
-			err = writeCells(out, r.Address, r.Name, string(r.State), fmt.Sprint(r.Copies), fmt.Sprint(r.Bytes), r.kept(), r.Note)
+			err = writeCells(out, r.Address, r.Name, r.State.String(), fmt.Sprint(r.Copies), fmt.Sprint(r.Bytes), r.kept(), r.Note)
 		}
 		if err != nil {
 			return err
@@ -84,23 +76,31 @@ type Line struct {
 	Line      int      `json:"line"`
 	Name      string   `json:"name"`
 	Addresses []string `json:"addresses"`
-	State     State    `json:"state"`  // the worst of its addresses; also not-added or left-out
+	State     string   `json:"state"`  // the worst of its addresses, or not_added or left_out
 	Copies    int      `json:"copies"` // the fewest of its addresses
 	Note      string   `json:"note,omitempty"`
 }
+
+// Words returns the state as people read it.
+func (l Line) Words() string { return strings.ReplaceAll(l.State, "_", " ") }
 
 // Report compares a file with a list. It can be read once.
 type Report struct {
 	records iter.Seq2[Record, error]
 	rows    map[cid.Cid]Row
-	filter  State
+	filter  string // a value of Line.State, wrongFilter, or ""
 }
 
 // Against returns the report on the records of a file, given all rows of a list. Unless filter is "",
 // it has only the entries in that state.
-func Against(records iter.Seq2[Record, error], rows iter.Seq2[Row, error], filter State) (*Report, error) {
-	if filter != "" && !slices.Contains(entryStates, filter) {
-		return nil, pinset.Invalid("state %q: want one of %v", filter, entryStates)
+func Against(records iter.Seq2[Record, error], rows iter.Seq2[Row, error], filter string) (*Report, error) {
+	filter = strings.ReplaceAll(filter, "-", "_")
+	if !slices.Contains([]string{"", wrongFilter, notAddedState, leftOutState}, filter) {
+		state, err := pinset.ParseState(filter)
+		if err != nil {
+			return nil, pinset.Invalid("%w, %s or %s", err, notAddedState, leftOutState)
+		}
+		filter = state.String()
 	}
 
 	r := &Report{records: records, rows: map[cid.Cid]Row{}, filter: filter}
@@ -108,7 +108,7 @@ func Against(records iter.Seq2[Record, error], rows iter.Seq2[Row, error], filte
 		if err != nil {
 			return nil, err
 		}
-		r.rows[RowCID(row.Address)] = Row{State: row.State, Copies: row.Copies, Note: cmp.Or(row.Note, row.kept())}
+		r.rows[RowCID(row.Address)] = Row{State: row.State, Reason: row.Reason, Copies: row.Copies, Note: cmp.Or(row.Note, row.kept())}
 	}
 	return r, nil
 }
@@ -127,20 +127,34 @@ func (r *Report) Lines() iter.Seq2[Line, error] {
 func (r *Report) line(rec Record) (l Line, isWanted bool) {
 	l = Line{Line: rec.Line, Name: rec.Name, Addresses: []string{}}
 	var notes []string
+	var worst pinset.State
+	areAdded, isWrong := true, false
 	for i, e := range rec.Entries {
-		row := r.rows[RowCID(e.Address)]
-		row.State = cmp.Or(row.State, notAddedState)
+		row, isAdded := r.rows[RowCID(e.Address)]
 		l.Addresses = append(l.Addresses, e.Address)
-		l.State = worse(l.State, row.State)
-		if i == 0 || row.Copies < l.Copies {
-			l.Copies = row.Copies
+		if i == 0 {
+			worst, l.Copies = row.State, row.Copies
 		}
+		worst = judge.Worse(worst, row.State)
+		l.Copies = min(l.Copies, row.Copies)
+		areAdded = areAdded && isAdded
+		isWrong = isWrong || row.Reason == pinset.ReasonWrongPath
 
-		if len(rec.Entries) > 1 && row.State != Saved {
-			notes = append(notes, cmp.Or(e.Field, e.Address)+": "+cmp.Or(row.Note, row.State.Words()))
+		words := row.State.Words()
+		if !isAdded {
+			words = "not added"
+		}
+		if len(rec.Entries) > 1 && row.State != pinset.StateSafe {
+			notes = append(notes, cmp.Or(e.Field, e.Address)+": "+cmp.Or(row.Note, words))
 		} else if row.Note != "" {
 			notes = append(notes, row.Note)
 		}
+	}
+
+	if !areAdded {
+		l.State = notAddedState
+	} else if len(rec.Entries) > 0 {
+		l.State = worst.String()
 	}
 
 	for _, p := range rec.LeftOut {
@@ -152,7 +166,8 @@ func (r *Report) line(rec Record) (l Line, isWanted bool) {
 	}
 
 	l.Note = joinNotes(notes)
-	return l, rec.separator == 0 && (r.filter == "" || l.State == r.filter)
+	isSelected := r.filter == "" || r.filter == l.State || r.filter == wrongFilter && isWrong
+	return l, rec.separator == 0 && isSelected
 }
 
 // WriteCSV appends state, copies and note to the columns of the file. A file without columns gets line, name and address.
@@ -185,7 +200,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 			copy(cells, rec.cells)
 		}
 
-		cells = slices.Insert(cells, cmp.Or(width, len(cells)), string(l.State), fmt.Sprint(l.Copies), l.Note)
+		cells = slices.Insert(cells, cmp.Or(width, len(cells)), l.State, fmt.Sprint(l.Copies), l.Note)
 		if err := writeCells(out, cells...); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/features/lists"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func rowsOf(rows ...lists.Row) iter.Seq2[lists.Row, error] {
@@ -31,21 +32,21 @@ func TestReportHasNoFormulas(t *testing.T) {
 }
 
 func TestReportAgainstAFile(t *testing.T) {
-	rows := rowsOf(lists.Row{Address: cidA, State: lists.Saved, Copies: 3}, lists.Row{Address: "ipfs://" + cidB + "/1", State: lists.NotFound})
+	rows := rowsOf(lists.Row{Address: cidA, State: pinset.StateSafe, Copies: 3}, lists.Row{Address: "ipfs://" + cidB + "/1", State: pinset.StateNotFound})
 	for _, tc := range []struct {
 		name, input string
-		filter      lists.State
+		filter      string
 		want        string
 	}{
 		{"columns", "name;metadata;image\n=one;$A\ntwo;$A;$B/1\none;$A;\nthree;$B;\n", "", `name;metadata;image;state;copies;note
-'=one;$A;;saved;3;
-two;$A;$B/1;not-found;0;image: not found
-one;$A;;saved;3;
-three;$B;;not-added;0;
+'=one;$A;;safe;3;
+two;$A;$B/1;not_found;0;image: not found
+one;$A;;safe;3;
+three;$B;;not_added;0;
 `},
-		{"no titles", "one,$A", "", ",,state,copies,note\none,$A,saved,3,\n"},
-		{"JSON with a filter", "{\"one\":\"$B\",\n\"two\":\"$A\"}", lists.Saved, "line,name,address,state,copies,note\n2,two,$A,saved,3,\n"},
-		{"no address", "oops", "", "line,name,address,state,copies,note\n" + `1,oops,,left-out,0,"""oops"" has no address on IPFS"` + "\n"},
+		{"no titles", "one,$A", "", ",,state,copies,note\none,$A,safe,3,\n"},
+		{"JSON with a filter", "{\"one\":\"$B\",\n\"two\":\"$A\"}", "safe", "line,name,address,state,copies,note\n2,two,$A,safe,3,\n"},
+		{"no address", "oops", "", "line,name,address,state,copies,note\n" + `1,oops,,left_out,0,"""oops"" has no address on IPFS"` + "\n"},
 	} {
 		var out strings.Builder
 		report, err := lists.Against(read(tc.input, lists.Choice{}), rows, tc.filter)

@@ -8,7 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/cluster/catalog"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -28,7 +31,10 @@ func (sv *Surveyor) Run(ctx context.Context) error {
 	loop := wait.Loop{Failed: func(err error) { sv.log.Warn("cannot count the copies, will retry", "err", err) }}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
-		_, err := sv.await(ctx)
+		s, err := sv.await(ctx)
+		if err == nil && s.short > 0 { // only the members know whether they are fetching, or fail
+			sv.withFetches(ctx, s, time.Minute)
+		}
 		return min(max(minPause, 100*time.Since(began)), maxPause), err
 	})
 }
@@ -47,10 +53,15 @@ func (sv *Surveyor) latest(ctx context.Context, fetchesAge time.Duration) (s *sn
 		return nil, false, err
 	}
 
-	if s = sv.snapshot.Load(); s == nil {
-		s = newSnapshot(sv.self, new(catalog.Snapshot[entry]), newVersions())
+	return sv.last(), true, nil
+}
+
+// last returns the last snapshot, or an empty one.
+func (sv *Surveyor) last() *snapshot {
+	if s := sv.snapshot.Load(); s != nil {
+		return s
 	}
-	return s, true, nil
+	return newSnapshot(sv.self, new(catalog.Snapshot[entry]), newVersions(), time.Time{}, time.Time{})
 }
 
 // withFetches returns a snapshot that includes what the members are fetching, or s if that takes too
@@ -62,8 +73,8 @@ func (sv *Surveyor) withFetches(ctx context.Context, s *snapshot, maxAge time.Du
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 
-	before := sv.fetches.known()
-	if reflect.DeepEqual(before, sv.currentFetches(ctx, maxAge)) {
+	before := sv.status.KnownFetches()
+	if reflect.DeepEqual(before, sv.status.Fetches(ctx, maxAge)) {
 		return s
 	}
 	if next, err := sv.await(ctx); err == nil {
@@ -141,8 +152,8 @@ type counter struct {
 	versions *versions
 
 	// These are from the last update.
-	at        time.Time
-	fetches   memberFetches
+	members   judge.Circumstances
+	fetches   judge.Fetches
 	manifests uint64
 	wasAlone  bool
 }
@@ -151,7 +162,7 @@ type counter struct {
 func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	now, last := sv.members.Now(), sv.snapshot.Load()
 	isAlone := len(sv.state.Authority().Members()) == 1
-	c.noteEvents(now, sv.fetches.known(), sv.status.LateManifests())
+	c.noteEvents(sv.status.CircumstancesNow(), sv.status.KnownFetches(), sv.status.LateManifests())
 
 	sv.readFeed()
 	changed, all, batch := sv.changed.list()
@@ -160,11 +171,10 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 		c.versions = newVersions()
 	}
 
-	l := &lookups{sv: sv, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[MissingCopy]{}}
+	l := &lookups{sv: sv, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
 	rows, err := c.catalog.Update(ctx, changes, func(ctx context.Context, pins []pinset.Pin, old *entry) (entry, catalog.Found, error) {
 		if l.scan == nil { // it must not be older than the events
-			l.scan = sv.newScan(ctx, c.watcher.Offline())
-			l.scan.now.busy = c.fetches.busy()
+			l.scan = sv.newScan(ctx, sv.circumstancesOfCatalog(c))
 		}
 		if changes.Rescan || old == nil || changed[pinset.V1(pins[0].CID)] > 0 {
 			c.versions.note(pins)
@@ -178,8 +188,9 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 		return err
 	}
 
-	if last == nil || rows != last.rows {
-		sv.snapshot.Store(newSnapshot(sv.self, rows, c.versions))
+	awake := sv.members.AwakeSince()
+	if last == nil || rows != last.rows || last.stalls.isOutdated(now, awake) {
+		sv.snapshot.Store(newSnapshot(sv.self, rows, c.versions, now, awake))
 		sv.snapshots.Add(1)
 	}
 	c.wasAlone = isAlone
@@ -188,18 +199,33 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	return nil
 }
 
+// circumstancesOfCatalog describes the members as far as the catalog has heard of their changes. Whether
+// this peer is cut off concerns all rows alike, so readers of a snapshot apply that.
+func (sv *Surveyor) circumstancesOfCatalog(c *counter) judge.Circumstances {
+	now := sv.status.CircumstancesNow()
+	now.Offline, now.CutOff = c.watcher.Offline(), false
+	now.Silent, now.CannotWrite = c.members.Silent, c.members.CannotWrite
+	return now
+}
+
 // noteEvents tells the catalog about the events that it cannot see by itself.
-func (c *counter) noteEvents(now time.Time, fetches memberFetches, manifests uint64) {
-	graceHasEnded := func(since time.Time) bool { return (now.Sub(since) < gracePeriod) != (c.at.Sub(since) < gracePeriod) }
+func (c *counter) noteEvents(now judge.Circumstances, fetches judge.Fetches, manifests uint64) {
+	before := c.members
+	hasPassed := func(limit time.Duration, since time.Time) bool {
+		return (now.Now.Sub(since) < limit) != (before.Now.Sub(since) < limit)
+	}
 	for id, lastSeen := range c.watcher.Offline() {
-		if graceHasEnded(lastSeen) {
+		if hasPassed(judge.MaxOffline, lastSeen) {
 			c.catalog.TouchMember(id)
 		}
+	}
+	for _, id := range slices.Concat(differingKeys(before.Silent, now.Silent), differingKeys(before.CannotWrite, now.CannotWrite)) {
+		c.catalog.TouchMember(id)
 	}
 
 	for k, members := range fetches {
 		for id, l := range members {
-			if graceHasEnded(l.Since) || !reflect.DeepEqual(l, c.fetches[k][id]) {
+			if hasPassed(judge.MaxFailing, l.Since) || !reflect.DeepEqual(l, c.fetches[k][id]) {
 				c.catalog.Touch(k)
 			}
 		}
@@ -213,7 +239,19 @@ func (c *counter) noteEvents(now time.Time, fetches memberFetches, manifests uin
 	if manifests != c.manifests {
 		c.catalog.TouchParents()
 	}
-	c.at = now
+	c.members = now
 	c.fetches = fetches
 	c.manifests = manifests
+}
+
+// differingKeys returns the keys whose values differ in two maps. A key can appear twice.
+func differingKeys[V comparable](a, b map[peer.ID]V) (ids []peer.ID) {
+	for _, m := range []map[peer.ID]V{a, b} {
+		for id := range m {
+			if a[id] != b[id] {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
 }

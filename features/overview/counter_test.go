@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -49,7 +48,7 @@ func TestEventsReadOnlyTheirPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		me, other := safePins(t, 50)
 		me.SlowDown(time.Minute)
-		check := func(want overview.Safety) {
+		check := func(want pinset.State) {
 			t.Helper()
 			if o := memberstest.Value(me.Overview(t.Context())); o.Counting || o.State != want {
 				t.Errorf("got %+v, want %s", o, want)
@@ -57,12 +56,12 @@ func TestEventsReadOnlyTheirPins(t *testing.T) {
 		}
 
 		me.MustPin(pinset.Pin{CID: memberstest.CID(50)})
-		check(overview.SafetyBusy)
+		check(pinset.StateWaiting)
 		me.Says()
 		other.Says()
-		check(overview.SafetySafe)
+		check(pinset.StateSafe)
 		other.Says(memberstest.CID(1))
-		check(overview.SafetyBusy)
+		check(pinset.StateWaiting)
 	})
 }
 
@@ -75,17 +74,15 @@ func TestNothingIsSafeWhileCounting(t *testing.T) {
 
 		began := time.Now()
 		o := memberstest.Value(me.Overview(t.Context()))
-		if took := time.Since(began); took != 2*time.Second || !o.Counting || o.State != overview.SafetyUnknown || o.Items != 10 || o.Age != 62*time.Second {
+		if took := time.Since(began); took != 2*time.Second || !o.Counting || o.State != pinset.StateUnknown || o.Items != 10 || o.Age != 62*time.Second {
 			t.Errorf("after %s: %+v", took, o)
 		}
-		states := map[string]uint64{}
-		me.Surveyor.Metrics()[0].Read(func(n uint64, labels ...string) { states[labels[0]] = n })
-		if states["safe"] != 0 || states["unknown"] != 10 {
+		if states := itemsInMetrics(me); states["safe"] != 0 || states["unknown"] != 10 {
 			t.Errorf("the metrics are %v", states)
 		}
 
 		time.Sleep(10 * time.Second)
-		if o := memberstest.Value(me.Overview(t.Context())); o.Counting || o.State != overview.SafetySafe || o.Age != 0 {
+		if o := memberstest.Value(me.Overview(t.Context())); o.Counting || o.State != pinset.StateSafe || o.Age != 0 {
 			t.Errorf("after the count: %+v", o)
 		}
 	})
@@ -115,7 +112,7 @@ func TestSizeOfAllItemsLeavesOutOlderVersions(t *testing.T) {
 	first := p.MustPin(pinset.Pin{CID: memberstest.CID(1), Size: 1000})
 	p.MustPin(pinset.Pin{CID: memberstest.CID(2), Size: 1100}.After([]pinset.Pin{first}, "", time.Now()))
 	memberstest.Must(t, 0, p.ScanCopies(t.Context()))
-	if all, _ := p.Collection(); all.Bytes != 1100 {
+	if all, _ := p.Totals(); all.Bytes != 1100 {
 		t.Errorf("the item has %d bytes", all.Bytes)
 	}
 }

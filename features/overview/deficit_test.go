@@ -19,8 +19,7 @@ import (
 )
 
 // A copy at an offline member counts until the others may evict that member. The status of
-// the pin, the list of pins with too few copies and the health findings agree on that. No
-// member is asked for this.
+// the pin and the list of pins with too few copies agree on that. No member is asked for the list.
 func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 4)
@@ -37,6 +36,7 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 
 		check := func(when string, short int) {
 			t.Helper()
+			synctest.Wait() // for the requests of the background loops
 			asked := asker.Net.Questions()
 			d := clustertest.DeficitOf(t, asker)
 			if s := d[memberstest.CID(1)]; len(d) != short || s.Short != short || short > 0 && (clustertest.HoldingOf(s, r, h).Status != pinset.StatusClusterError || s.Since.IsZero()) {
@@ -48,7 +48,7 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 			if s := memberstest.Value(asker.Status(t.Context(), memberstest.CID(1), false)); s.Short != short {
 				t.Errorf("%s: the status is %+v", when, s)
 			}
-			if clustertest.HasProblem(asker, "copies-missing") != (short > 0) {
+			if clustertest.HasProblem(asker, "no-copy-online") != (len(asker.Offline()) > 0) {
 				t.Errorf("%s: health says %v", when, clustertest.Problems(asker))
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -17,15 +16,13 @@ import (
 // The endpoints of this package.
 var (
 	Follow = api.Stream[Query, Overview]{Method: "GET", Path: "/overview", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Tell whether all items (pinned CIDs) have their copies, and what is missing if they do not."}
+		Doc: "Give the verdict: whether everything is all right, and what is missing if it is not."}
 	ListItems = api.Endpoint[ItemQuery, ItemPage]{Method: "GET", Path: "/items", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return one page of the list of items. A list of addresses is one item. Its rows appear only in a search, and in a query about a member."}
 	GetItem = api.Endpoint[OneItem, Item]{Method: "GET", Path: "/items/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the state of an item."}
 	ListDeficit = api.Stream[api.None, api.Status]{Method: "GET", Path: "/deficit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the CIDs that have too few copies, according to the latest status reports of the members."}
-	ListUnsafe = api.Stream[UnsafeQuery, Unsafe]{Method: "GET", Path: "/unsafe", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "List the CIDs that were not safe at the last count, each with the word that people read."}
 )
 
 // Get is Follow for a client that wants only the current overview.
@@ -50,7 +47,6 @@ type service interface {
 	Item(ctx context.Context, c cid.Cid) (Item, error)
 	ItemOf(ctx context.Context, c cid.Cid, owner string) (Item, error)
 	Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error]
-	Unsafe(ctx context.Context, q UnsafeQuery) iter.Seq2[Unsafe, error]
 	FetchReports(ctx context.Context)
 	Revision(ctx context.Context) string
 }
@@ -60,7 +56,7 @@ func Routes(s service) []api.Route {
 	h := handlers{s}
 	return []api.Route{
 		api.HandleStream(Follow, h.follow), api.Handle(ListItems, h.items), api.Handle(GetItem, h.item),
-		api.HandleStream(ListDeficit, h.deficit), api.HandleStream(ListUnsafe, h.unsafe),
+		api.HandleStream(ListDeficit, h.deficit),
 	}
 }
 
@@ -88,7 +84,7 @@ func (h handlers) follow(ctx context.Context, q Query) iter.Seq2[Overview, error
 		for more := yield(last, err); more && err == nil && q.Follow && wait.Sleep(ctx, overviewInterval) == nil; {
 			var o Overview
 			o, err = h.overview(ctx, q)
-			last.At = o.At
+			last.At, last.Findings = o.At, o.Findings // the counts and the revision change with the findings
 			if err != nil || !reflect.DeepEqual(o, last) {
 				last, more = o, yield(o, err)
 			}
@@ -97,17 +93,6 @@ func (h handlers) follow(ctx context.Context, q Query) iter.Seq2[Overview, error
 }
 
 func (h handlers) items(ctx context.Context, q ItemQuery) (ItemPage, error) {
-	for _, name := range q.States {
-		if _, err := ParseItemState(string(name)); err != nil {
-			return ItemPage{}, pinset.Wrap(pinset.KindInvalid, err, "query parameter state")
-		}
-	}
-	for _, w := range q.Words {
-		if !slices.Contains(Words(), w) {
-			return ItemPage{}, pinset.Invalid("query parameter word: %q is not one of %q", w, Words())
-		}
-	}
-
 	q.Owner, q.Owned = api.CallerOf(ctx).Bound()
 	return h.Items(ctx, q)
 }
@@ -131,10 +116,4 @@ func (h handlers) deficit(ctx context.Context, _ api.None) iter.Seq2[api.Status,
 			}
 		}
 	}
-}
-
-func (h handlers) unsafe(ctx context.Context, q UnsafeQuery) iter.Seq2[Unsafe, error] {
-	h.FetchReports(ctx)
-	q.Owner, q.Owned = api.CallerOf(ctx).Bound()
-	return h.Unsafe(ctx, q)
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/catalog"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -18,7 +20,7 @@ type entry struct {
 	size    uint64
 	created int64 // in Unix seconds
 	*class
-	details *details // nil if the CID has all its copies, in more than one household
+	details *details // nil if the CID has all its copies, and no remarks
 }
 
 // class is what many CIDs have in common. They share one value, which is never modified.
@@ -32,16 +34,15 @@ type class struct {
 	worst         worst
 	lacksCopy     bool // whether a holder lacks it, or no copy can be reached; it can be safe all the same
 
-	// These follow from the reports alone.
-	standing                                                    Standing
-	isShort, isNotFound, isSought, isOnlyOffline, isPlaceholder bool
-
-	// These also include what the members have said about their fetches.
-	state, asRow ItemState
-	word         Word
-	want         int
-	had          bool
-	firstOwner   string // see firstItem
+	state         pinset.State
+	hasMinimum    bool // see judge.Answer.HasMinimum
+	isSought      bool // see judge.Answer.IsSought
+	isStalled     bool // see judge.Answer.IsStalled
+	isShort       bool // whether it has too few copies, although it was added completely, and more can be had
+	isPlaceholder bool
+	want          int
+	had           bool
+	firstOwner    string // see firstItem
 }
 
 const ownerEnd = "\x00"
@@ -66,12 +67,65 @@ func (c *class) isOnlyInLists() bool { return c.inLists && c.items == 0 }
 
 // details says what a CID lacks.
 type details struct {
-	since   time.Time // since when it is short; for a placeholder, when it last grew
-	size    uint64    // see Item.Size
+	since   int64  // since when it is short, in Unix nanoseconds; for a placeholder, when it last grew
+	moved   int64  // when it last made progress, or else like since
+	size    uint64 // see Item.Size
 	holders []peer.ID
-	missing []*MissingCopy // shared like a class
-	whole   *Item          // set if the fields above are not enough for the overview
-	risk    *householdRisk
+	missing []*judge.MissingCopy // shared like a class
+	whole   *Item                // set if the fields above are not enough for the overview
+	remarks *remarks             // can be nil
+}
+
+// remarks is what can be said about a CID even if it has all its copies.
+type remarks struct {
+	risk      *householdRisk
+	until     time.Time // see judge.Answer
+	omitted   int
+	isDropped bool // whether only sources have pinned it, and no longer have it
+}
+
+// remarksOf returns nil for most CIDs.
+func remarksOf(view *allocation.View, pins []pinset.Pin, it *Item) *remarks {
+	r := remarks{risk: riskOf(view, pins, it), until: it.Until, omitted: it.Omitted}
+	if r == (remarks{}) {
+		return nil
+	}
+
+	isOtherItem := func(p pinset.Pin) bool { return p.Type().Listed() && p.Type().Role != pinset.RoleSource }
+	r.isDropped = !r.until.IsZero() && !slices.ContainsFunc(pins, isOtherItem)
+	return new(r)
+}
+
+func (e *entry) remarks() remarks {
+	if e.details == nil || e.details.remarks == nil {
+		return remarks{}
+	}
+	return *e.details.remarks
+}
+
+// since returns details.since, or zero.
+func (e *entry) since() time.Time {
+	if e.details == nil || e.details.since == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, e.details.since)
+}
+
+// sizeOnDisk returns the size of what the members have of a CID, in bytes.
+func (e *entry) sizeOnDisk() uint64 {
+	if e.worst.count.Copies > 0 {
+		return e.size
+	}
+	if e.lacksCopy && e.details.whole != nil {
+		if r := e.details.whole.Remnant; r != nil && r.Copies > 0 {
+			return r.Size
+		}
+	}
+	return 0
+}
+
+func (e *entry) lacksFor(cause judge.Cause) bool {
+	return e.lacksCopy && slices.ContainsFunc(e.details.missing, func(m *judge.MissingCopy) bool { return m.Cause == cause })
 }
 
 // item returns what the sums need of a CID that lacks a copy. Its pin may have only a CID and an owner.
@@ -81,10 +135,11 @@ func (e *entry) item(k cid.Cid) Item {
 		return *d.whole
 	}
 
-	it := Item{
-		Pin: pinset.Pin{CID: k, Owner: e.firstOwner}, State: e.state, Size: d.size, Holders: d.holders, Had: e.had,
+	it := Item{Pin: pinset.Pin{CID: k, Owner: e.firstOwner}}
+	it.Answer = judge.Answer{
+		State: e.state, IsStalled: e.isStalled, Omitted: e.remarks().omitted, Size: d.size, Holders: d.holders, Had: e.had,
 		Copies: e.worst.count.Copies, Online: e.worst.count.Online, Want: e.want, MembersNeeded: e.worst.members,
-		Missing: make([]MissingCopy, len(d.missing)),
+		Missing: make([]judge.MissingCopy, len(d.missing)),
 	}
 	for i, m := range d.missing {
 		it.Missing[i] = *m
@@ -94,7 +149,7 @@ func (e *entry) item(k cid.Cid) Item {
 
 // waitsFor reports whether a CID is not safe, and lacks a member's copy. e can be nil.
 func (e *entry) waitsFor(id peer.ID) bool {
-	return e != nil && e.state != ItemSafe && slices.ContainsFunc(e.details.missing, func(m *MissingCopy) bool { return m.Peer == id })
+	return e != nil && e.lacksCopy && !e.hasMinimum && slices.ContainsFunc(e.details.missing, func(m *judge.MissingCopy) bool { return m.Peer == id })
 }
 
 // shared gives equal values the same address.
@@ -113,11 +168,11 @@ func (s shared[T]) of(value T) *T {
 type lookups struct {
 	sv       *Surveyor
 	scan     *scan
-	fetches  memberFetches
+	fetches  judge.Fetches
 	wasAlone bool // whether this peer was the only member at the last update, so that no item could have enough copies
 
 	classes shared[class]
-	missing shared[MissingCopy]
+	missing shared[judge.MissingCopy]
 }
 
 // entryOf is a catalog.Lookup.
@@ -132,7 +187,7 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 	if len(pins) == 1 && pins[0].IsRow() {
 		c.worst = l.sv.rowCopies(ctx, l.scan, pins[0])
 	}
-	var it *incomplete
+	var it *judge.Facts
 	if !c.worst.exists {
 		if it, err = l.inspect(ctx, pins); err != nil {
 			return e, found, err
@@ -149,24 +204,26 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 		local, err = l.sv.tracker.Local(ctx, pins[0].CID)
 		c.isDerivedHere = local.Status == pinset.StatusPinned
 	case it == nil:
-		e.details = riskOf(l.scan.view, pins, &Item{Holders: found.Have}).details()
+		complete := Item{Answer: judge.Complete(pins)}
+		complete.Holders = found.Have
+		e.details = l.withAllCopies(&c, pins, &complete)
 	default:
-		e.details = l.judge(&c, it, old)
+		e.details = l.judged(&c, it, old)
 	}
 	e.class = l.classes.of(c)
 	return e, found, err
 }
 
-func (l *lookups) inspect(ctx context.Context, pins []pinset.Pin) (*incomplete, error) {
+func (l *lookups) inspect(ctx context.Context, pins []pinset.Pin) (*judge.Facts, error) {
 	if it := l.sv.inspectQuickly(ctx, l.scan, pins); it != nil {
 		return it, nil
 	}
-	return l.sv.inspect(ctx, pins[0].CID, l.scan.offline)
+	return l.sv.inspect(ctx, pins[0].CID, l.scan.now.Offline)
 }
 
-// classOf returns the class of a CID that has all its copies.
+// classOf returns the class of a CID, without its state.
 func classOf(pins []pinset.Pin) class {
-	c := class{items: rowsOf(pins, nil), isPlain: true, state: ItemSafe, asRow: ItemSafe, word: Safe, standing: Standing{State: ItemSafe}}
+	c := class{items: rowsOf(pins, nil), isPlain: true}
 	for _, p := range pins {
 		if p.Type().Listed() {
 			c.pins++
@@ -180,59 +237,69 @@ func classOf(pins []pinset.Pin) class {
 	return c
 }
 
-// judge writes the state of a CID into its class, and returns the details.
-func (l *lookups) judge(c *class, it *incomplete, old *entry) *details {
-	reported := it.item(l.scan.now, nil)
-	risk := riskOf(l.scan.view, it.Pins, &reported)
-	c.worst = worstOf(&reported)
-	if reported.State == ItemSafe && len(reported.Missing) == 0 {
-		return risk.details()
+// withAllCopies writes the state of a CID that lacks no copy into its class, and returns the details.
+func (l *lookups) withAllCopies(c *class, pins []pinset.Pin, it *Item) *details {
+	c.state, c.hasMinimum, c.isSought = it.State, true, it.IsSought()
+	if r := remarksOf(l.scan.view, pins, it); r != nil {
+		return &details{remarks: r}
+	}
+	return nil
+}
+
+// judged writes the judge's answer for a CID into its class, and returns the details.
+func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
+	it := itemOf(f.Pins, judge.Item(f, l.scan.now, l.fetches))
+	c.worst = worstOf(&it, l.sv.self)
+	if it.HasMinimum() && len(it.Missing) == 0 {
+		return l.withAllCopies(c, f.Pins, &it)
 	}
 
-	it.state = reported.State
-	it.isSought = it.isSoughtRow(reported)
 	c.lacksCopy = true
-	c.standing = it.standing(it.state)
-	c.isShort = it.isShort()
-	c.isSought = it.isSought
-	c.isNotFound = reported.IsNotFound()
-	c.isOnlyOffline = isOnlyOffline(reported)
-	c.isPlaceholder = it.IsPlaceholder()
+	c.state, c.hasMinimum = it.State, it.HasMinimum()
+	c.isSought, c.isStalled = it.IsSought(), it.IsStalled
+	c.isPlaceholder = f.IsPlaceholder()
+	lacksData := it.State == pinset.StatePartlyFound || c.isSought && c.isOnlyInLists()
+	c.isShort = f.Short > 0 && !c.isPlaceholder && !lacksData
+	c.want = it.Want
+	c.had = it.Had
+	c.firstOwner = it.Pin.Owner
 
-	shown := reported
-	hasPieces := it.Split != nil || it.Remnant != nil
-	if hasPieces || it.Path != nil || l.fetches[pinset.V1(it.CID)] != nil {
-		shown = it.item(l.scan.now, l.fetches)
-	}
-	c.state, c.asRow = shown.State, it.asRow(shown)
-	c.word = shown.Word()
-	c.want = shown.Want
-	c.had = shown.Had
-	c.firstOwner = shown.Pin.Owner
-
-	d := &details{size: shown.Size, holders: shown.Holders, risk: risk, since: l.since(c, shown.Size, old)}
+	d := &details{size: it.Size, holders: it.Holders, remarks: remarksOf(l.scan.view, f.Pins, &it)}
+	l.setTimes(d, c, old)
 	isFetching := false
-	for _, m := range shown.Missing {
+	for _, m := range it.Missing {
 		d.missing = append(d.missing, l.missing.of(m))
-		isFetching = isFetching || m.Cause == CauseFetching
+		isFetching = isFetching || m.Cause == judge.CauseFetching
 	}
-	if hasPieces || isFetching {
-		d.whole = new(shown)
+	if it.Split != nil || it.Remnant != nil || isFetching {
+		d.whole = new(it)
 	}
-	if a := shown.Split; a != nil { // these would take memory for each part of each version
+	if a := it.Split; a != nil { // these would take memory for each part of each version
 		a.Each, a.Thin = nil, nil
 	}
 	return d
 }
 
-// since returns the value of details.since.
-func (l *lookups) since(c *class, size uint64, old *entry) time.Time {
-	switch {
-	case !c.isShort && !c.isPlaceholder:
-		return time.Time{}
-	case old == nil:
-	case c.isPlaceholder && old.isPlaceholder && old.details.size == size, c.isShort && old.isShort && !l.wasAlone:
-		return old.details.since
+// setTimes sets details.since and details.moved.
+func (l *lookups) setTimes(d *details, c *class, old *entry) {
+	if !c.isShort && !c.isPlaceholder {
+		return
 	}
-	return l.scan.now.now
+
+	now := l.scan.now.Now.UnixNano()
+	d.since, d.moved = now, now
+	if old == nil {
+		return
+	}
+
+	hasNotGrown := c.isPlaceholder && old.isPlaceholder && old.details.size == d.size
+	isStillShort := c.isShort && old.isShort && !l.wasAlone
+	if hasNotGrown || isStillShort {
+		d.since = old.details.since
+	}
+
+	wasWaiting := old.state == pinset.StateWaiting && !old.lacksFor(judge.CauseQueued)
+	if isStillShort && wasWaiting && c.worst.count.Copies <= old.worst.count.Copies {
+		d.moved = old.details.moved
+	}
 }

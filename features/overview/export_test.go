@@ -46,8 +46,8 @@ func (s *slowState) SizedPins(ctx context.Context, after string) iter.Seq2[pinse
 
 type Snapshot = snapshot
 
-func (s *Snapshot) Short() int                { return s.short }
-func (s *Snapshot) Counts() map[ItemState]int { return s.sum.Counts }
+func (s *Snapshot) Short() int                   { return s.short }
+func (s *Snapshot) Counts() map[pinset.State]int { return s.sum.Counts }
 
 // Newest returns the newest items with the times of their creation.
 func (s *Snapshot) Newest() (cids []cid.Cid, created []int64) {
@@ -75,7 +75,7 @@ func (sv *Surveyor) FirstPage(q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, bo
 }
 
 func (sv *Surveyor) FindItems(ctx context.Context, q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, error) {
-	page, keys, err := sv.findItems(ctx, q, s)
+	page, keys, err := sv.findItems(ctx, q, s, true)
 	return page, cidsOf(keys), err
 }
 

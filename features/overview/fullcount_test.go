@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/internal/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -14,14 +15,14 @@ import (
 // Figures is what the catalog must have in common with a full count.
 type Figures struct {
 	CIDs                      map[string]string
-	Counts                    map[ItemState]int
+	Counts                    map[pinset.State]int
 	Obstacles                 map[string]int
-	Short, NotFound           int
+	Short                     int
 	Bytes, Missing, NeedSpace uint64
 }
 
 func (f *Figures) addSums(t *tally) {
-	f.Counts, f.NotFound = t.Counts, t.NotFound
+	f.Counts = t.Counts
 	f.Missing, f.NeedSpace = t.Missing, t.NeedSpace
 	f.Obstacles = map[string]int{}
 	for _, o := range t.Obstacles {
@@ -29,8 +30,8 @@ func (f *Figures) addSums(t *tally) {
 	}
 }
 
-func (f *Figures) addLacking(k cid.Cid, it Item, s Standing) {
-	f.CIDs[pinset.V1(k).String()] = fmt.Sprint(s, it.Copies, it.Online, it.Want, it.Size, it.Holders, it.Missing)
+func (f *Figures) addLacking(k cid.Cid, it Item) {
+	f.CIDs[pinset.V1(k).String()] = fmt.Sprint(it.State, it.Copies, it.Online, it.Want, it.Size, it.Holders, it.Missing)
 }
 
 // CatalogCount returns the figures of the latest snapshot.
@@ -43,7 +44,7 @@ func (sv *Surveyor) CatalogCount(ctx context.Context) (Figures, error) {
 	f := Figures{CIDs: map[string]string{}, Short: s.short, Bytes: s.bytes}
 	for k, e := range s.rows.All {
 		if e.lacksCopy {
-			f.addLacking(k, e.item(k), e.standing)
+			f.addLacking(k, e.item(k))
 		}
 	}
 	f.addSums(s.sum)
@@ -62,7 +63,7 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 	}
 
 	t, lists := newTally(sv.self), listItems{}
-	offline, _ := sv.members.OfflineSince()
+	now := sv.status.CircumstancesNow()
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return f, err
@@ -70,18 +71,18 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 		if areParts(pins) {
 			continue
 		}
-		it, err := sv.inspect(ctx, pins[0].CID, offline)
+		facts, err := sv.inspect(ctx, pins[0].CID, now.Offline)
 		if err != nil {
 			return f, err
 		}
 
-		own := it.item(sv.circumstances(offline), nil)
-		it.state = own.State
-		it.isSought = it.isSoughtRow(own)
-		if own.State != ItemSafe || len(own.Missing) > 0 {
-			f.addLacking(it.CID, own, it.standing(own.State))
+		it := itemOf(facts.Pins, judge.Item(facts, now, nil))
+		isSought := it.IsSought() && AreRows(pins)
+		if !it.HasMinimum() || len(it.Missing) > 0 {
+			f.addLacking(facts.CID, it)
 		}
-		if it.isShort() {
+		lacksData := isSought || it.State == pinset.StatePartlyFound || it.State == pinset.StateNotFound
+		if facts.Short > 0 && !facts.IsPlaceholder() && !lacksData {
 			f.Short++
 		}
 		if rowsOf(pins, newest) > 0 || !slices.ContainsFunc(pins, newest.Replaces) {
@@ -89,26 +90,26 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 		}
 
 		if items := pinset.GroupItems(pins); len(items) == 1 && len(items[0].Versions) == 1 {
-			t.sizes.items[pinset.V1(it.CID)] = items[0].Key
+			t.sizes.items[pinset.V1(facts.CID)] = items[0].Key
 		}
-		t.addFetches(own)
-		if !it.isSought {
-			t.addCopies(own)
+		t.addFetches(it)
+		if !isSought {
+			t.addCopies(it)
 		}
-		if own.State == ItemSafe {
-			t.count(ItemSafe, Safe, rowsOf(pins, newest))
+		if it.HasMinimum() {
+			t.count(it.State, rowsOf(pins, newest))
 		} else {
-			t.countRows(own, rowsOf(pins, nil))
+			t.count(it.State, rowsOf(pins, nil))
 		}
 		for _, p := range pins {
 			if isRow(p) {
-				lists.add(p.Owner, it.asRow(own), own.Word(), p.Size)
+				lists.add(p.Owner, &entry{size: p.Size, class: &class{state: it.State, isSought: it.IsSought()}})
 			}
 		}
 	}
 
 	for _, list := range lists {
-		t.count(list.State, list.Word(), 1)
+		t.count(list.State, 1)
 	}
 	f.addSums(t)
 	return f, nil

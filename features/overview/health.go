@@ -2,168 +2,186 @@ package overview
 
 import (
 	"cmp"
-	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Health reports items with too few copies or with conflicts, according to the last snapshot. It does not wait.
-func (sv *Surveyor) Health() []health.Finding { return sv.check(sv.snapshot.Load(), false) }
+// Health returns all findings according to the last snapshot. Unlike Overview, it waits for nothing.
+func (sv *Surveyor) Health() []health.Finding {
+	s := sv.last()
+	count := countResult{isRunning: sv.isJoining() || sv.snapshot.Load() == nil || sv.age() > judge.MaxLate}
+	return sv.finishOverview(sv.tally(s), count, append(sv.checkItems(s), sv.checks()...)).Findings
+}
 
-// LatestHealth is like Health, but first updates the snapshot. It is for people who ask, so it has
-// a warning whenever the overview is SafetyShort or SafetyLost. Health leaves out what is no news.
-func (sv *Surveyor) LatestHealth(ctx context.Context) []health.Finding {
-	s := sv.snapshot.Load()
-	if s != nil { // do not wait for the first snapshot, which runs in the background
-		limited, cancel := context.WithTimeout(ctx, maxWait)
-		defer cancel()
-		if latest, err := sv.await(limited); err == nil {
-			s = latest
-		}
+// Codes of the findings that only repeat the counts.
+const (
+	codeLost          = "lost"
+	codeNoCopyOnline  = "no-copy-online"
+	codeCopiesMissing = "copies-missing"
+	codeNotFound      = "not-found"
+	codePartial       = "partial"
+	codeOneCopy       = "one-copy"
+)
+
+// Repeats reports whether the title, the counts or the obstacles already say what a finding says.
+func (o *Overview) Repeats(f health.Finding) bool {
+	switch f.Code {
+	case codeLost, codeNoCopyOnline, codeCopiesMissing, judge.CodeOnlyMember:
+		return !o.Reading && !o.CutOff
+	case codeNotFound, codePartial:
+		return true
+	case codeNotCounted:
+		return o.Reading
+	case codeCutOff:
+		return true
 	}
-	return sv.check(s, true)
+	return false
 }
 
-func (sv *Surveyor) check(s *snapshot, asked bool) []health.Finding {
-	return slices.Concat(sv.checkCopies(s, asked), checkNotFound(s), checkPartial(s), sv.checkOnline(s), sv.checkUnfinished(s), checkConflicts(s), checkHouseholds(s))
+// checkItems puts the counts into findings, for `pinfold health` and for notifications.
+func (sv *Surveyor) checkItems(s *snapshot) []health.Finding {
+	found := slices.Concat(sv.checkNotes(s), sv.checkUnfinished(s), checkConflicts(s), s.oneHousehold)
+	if !sv.members.IsMember(sv.self) || sv.members.IsEvicted() { // it no longer gets reports
+		return found
+	}
+	return slices.Concat(checkLost(s), checkOnline(s), sv.checkCopies(s), found)
 }
 
-// checkNotFound counts the items that no member has ever had. Nothing was lost, so this is no warning.
-func checkNotFound(s *snapshot) []health.Finding {
-	if s == nil || s.notFound == 0 {
+func checkLost(s *snapshot) []health.Finding {
+	lost := s.unsafe[pinset.StateLost]
+	if lost.Items == 0 {
 		return nil
 	}
 
 	return []health.Finding{{
-		Code: "not-found", Severity: health.Info, Title: NotFound.Of(s.notFound),
-		Detail: "no member has ever had the data; the members keep searching",
-		Todo:   pinset.Advise("to see which: %s", NotFound.show()),
+		Code: codeLost, Severity: health.Error, Title: describe(pinset.StateLost, lost),
+		Detail: "a member has had the data, and now nobody finds it; the members keep searching",
+		Todo:   pinset.Advise("to see which: %s\nIf you have the files, add them again. To give one up: %s", show(pinset.StateLost), pinset.DoPinRm.With("NAME")),
 	}}
 }
 
-// checkOnline reports items that only members who are offline have. It goes on when their copies
+// checkOnline reports items that only members who are away have. It goes on when their copies
 // stop counting, because the problem would otherwise be announced as solved.
-func (sv *Surveyor) checkOnline(s *snapshot) []health.Finding {
-	if s == nil || s.onlyOffline.Items == 0 || sv.members.IsEvicted() {
+func checkOnline(s *snapshot) []health.Finding {
+	first := s.firstOffline
+	if first.entry == nil {
 		return nil
 	}
 
-	return []health.Finding{{
-		Code: "no-copy-online", Severity: health.Warning, Title: NoCopyOnline.of(s.onlyOffline),
+	f := health.Finding{
+		Code: codeNoCopyOnline, Severity: health.Error, Title: describe(pinset.StateNoCopyOnline, s.unsafe[pinset.StateNoCopyOnline]),
+		Since: first.began, QuietUntil: first.began.Add(judge.MaxOffline),
 		Todo: pinset.Advise("ask the owners of the members that are offline to switch them on. To see who that is: %s", pinset.DoPeers),
-	}}
+	}
+	if it := first.item(first.cid); it.Missing[0].Cause != judge.CauseOffline {
+		f.Detail, f.Todo = reasonFor(it), pinset.Advise("to see which and why: %s", show(pinset.StateNoCopyOnline))
+	}
+	return []health.Finding{f}
 }
 
-// isOnlyOffline reports whether only members who are offline have an item.
-func isOnlyOffline(it Item) bool {
-	return it.State == ItemLost && slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseOffline })
-}
+// newPinTime is how long a new pin may lack copies before anybody is told.
+const newPinTime = 30 * time.Second
 
-// checkUnfinished reports the add that has not grown for the longest time.
-func (sv *Surveyor) checkUnfinished(s *snapshot) []health.Finding {
-	if s == nil {
-		return nil
-	}
-	oldest := s.longestUnfinished
-	if oldest.entry == nil || sv.members.Now().Sub(oldest.details.since) < longShort {
-		return nil
-	}
-
-	it := oldest.item(oldest.cid)
-	return []health.Finding{{
-		Code: "unfinished-add", Severity: health.Warning, Since: oldest.details.since,
-		Title: fmt.Sprintf("adding %q has stopped after %s", cmp.Or(it.Pin.Name, oldest.cid.String()), pinset.FormatSize(it.Size)),
-		Todo:  pinset.Advise("to continue, add it again on the same member. To give up: %s", pinset.DoPinRm.With(oldest.cid)),
-	}}
-}
-
-// longShort is how long an item may have too few copies before this is a warning.
-const longShort = time.Hour
-
-func (sv *Surveyor) checkCopies(d *snapshot, asked bool) []health.Finding {
-	if d == nil || d.short == d.notFound || !sv.members.IsMember(sv.self) || sv.members.IsEvicted() {
-		return nil
-	}
-	if sv.isVolunteer() {
-		return sv.checkWithoutCopy(d)
-	}
-	if len(sv.state.Authority().Members()) == 1 {
-		severity := health.Info
-		if asked {
-			severity = health.Warning
-		}
-		return append(sv.checkWithoutCopy(d), health.Finding{
-			Code: "only-member", Severity: severity,
-			Title: "you are the only member, so your items have a single copy",
-			Todo:  pinset.Advise("invite a friend: %s", pinset.DoInvite),
-		})
+// checkCopies reports the items that have too few copies. That is an alarm if the members do not make
+// them by themselves.
+func (sv *Surveyor) checkCopies(s *snapshot) (out []health.Finding) {
+	unsafe := maps.Clone(s.unsafe)
+	delete(unsafe, pinset.StateLost)
+	delete(unsafe, pinset.StateNoCopyOnline)
+	if len(sv.state.Authority().Members()) == 1 && unsafe[pinset.StateShortOfCopies].Items > 0 {
+		out = append(out, sv.onlyMember())
+		delete(unsafe, pinset.StateShortOfCopies)
 	}
 
-	age := sv.members.Now().Sub(d.longestShort.details.since)
-	isNew := age < 30*time.Second // a new pin has too few copies until the members have fetched it
-	if isNew && !asked {
-		return nil
+	example, severity := s.longestShort, health.Info
+	if unsafe[pinset.StateShortOfCopies].Items+unsafe[pinset.StateRefused].Items+s.stalls.count.Items > 0 {
+		example, severity = s.longestAlarm, health.Warning
+	}
+	if len(unsafe) == 0 || severity == health.Info && sv.members.Now().Sub(example.began) < newPinTime {
+		return out
 	}
 
-	d = sv.withFetches(sv.tasks.Context(), d, time.Minute)
-	oldest, severity := d.longestShort, health.Info
-	if oldest.entry == nil { // the copies have just arrived
-		return nil
-	}
-	if d.sum.Counts[ItemShort]+d.sum.Lost() > 0 || age >= longShort {
-		severity = health.Warning
-	}
-
-	if isNew && severity == health.Info {
-		return nil
-	}
-
-	it := oldest.item(oldest.cid)
-	title, reason := d.describeUnsafe(), reasonFor(it)
+	it := example.item(example.cid)
+	reason := reasonFor(it)
 	if it.Split != nil {
 		reason = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), reason)
 	}
-	if d.short-d.notFound > 1 && reason != "" { // the reason explains only the item that has lacked copies longest
+	if s.short > 1 && reason != "" { // the reason explains only the item that has lacked copies longest
 		reason = "for example, " + reason
 	}
 
-	return []health.Finding{{
-		Code: "copies-missing", Severity: severity, Since: oldest.details.since,
-		Title:  title,
+	var clauses []string
+	for _, state := range slices.Backward(slices.Sorted(maps.Keys(unsafe))) {
+		clauses = append(clauses, describe(state, unsafe[state]))
+	}
+	return append(out, health.Finding{
+		Code: codeCopiesMissing, Severity: severity, Since: example.began,
+		Title:  strings.Join(clauses, ", "),
 		Detail: reason,
 		Todo:   pinset.Advise("to see which and why: %s", pinset.DoStatusFilterShort),
-	}}
+	})
 }
 
-// describeUnsafe counts the CIDs with too few copies by their words, the worst first.
-func (s *snapshot) describeUnsafe() string {
-	var clauses []string
-	for _, w := range slices.Backward(Words()) {
-		switch a := s.unsafe[w]; {
-		case a.Items == 0:
-		case w == NoCopyOnline: // checkOnline also counts those that have their minimum
-			clauses = append(clauses, w.of(a)+" to make more from")
-		default:
-			clauses = append(clauses, w.of(a))
-		}
+func (sv *Surveyor) onlyMember() health.Finding {
+	f := health.Finding{
+		Code: judge.CodeOnlyMember, Severity: health.Warning,
+		Title: "you are the only member, so your items have a single copy",
+		Todo:  pinset.Advise("invite a friend: %s", pinset.DoInvite),
 	}
-	return strings.Join(clauses, ", ")
+	if len(sv.state.Authority().EverMembers()) == 1 { // that is no news to a founder
+		f.QuietUntil = sv.members.Now().AddDate(1, 0, 0)
+	}
+	return f
 }
 
-// checkWithoutCopy reports the pins that the only member does not have, and cannot get.
-func (sv *Surveyor) checkWithoutCopy(d *snapshot) []health.Finding {
-	o := &sv.withFetches(sv.tasks.Context(), d, time.Minute).sum.Overview
-	if o.Lost() == 0 {
+// checkNotes reports what is worth knowing about the items, although nothing was lost.
+func (sv *Surveyor) checkNotes(s *snapshot) (out []health.Finding) {
+	note := func(code, title, detail string, todo pinset.Todo) {
+		out = append(out, health.Finding{Code: code, Severity: health.Note, Title: title, Detail: detail, Todo: todo})
+	}
+
+	if n := s.sum.Counts[pinset.StateNotFound]; n > 0 {
+		note(codeNotFound, Describe(pinset.StateNotFound, n), "no member has ever had the data; the members keep searching",
+			pinset.Advise("to see which: %s", show(pinset.StateNotFound)))
+	}
+	if n := s.sum.Counts[pinset.StatePartlyFound]; n > 0 {
+		note(codePartial, Describe(pinset.StatePartlyFound, n), "what exists has its copies; the rest is added when it turns up",
+			pinset.Advise("to see which: %s", show(pinset.StatePartlyFound)))
+	}
+	if d := s.dropped; d.Items > 0 {
+		note("dropped", "sources no longer have "+countItems(d.Items), d.Text(sv.members.Now()),
+			pinset.Advise("to see the dates: %s\nTo keep one for good: %s", pinset.DoPinLs, pinset.DoPinAdd.With("CID")))
+	}
+	if s.rest.count.Copies == 1 && !sv.isVolunteer() { // the archive of a volunteer has the other copies
+		note(codeOneCopy, "some items are set to one copy, so each depends on a single member", "",
+			pinset.Advise("to keep more copies: %s", pinset.DoPinAdd.With("--replication", 2, "CID")))
+	}
+	return out
+}
+
+// longUnfinished is how long an add may stand still before this is a warning.
+const longUnfinished = time.Hour
+
+// checkUnfinished reports the add that has not grown for the longest time.
+func (sv *Surveyor) checkUnfinished(s *snapshot) []health.Finding {
+	oldest := s.longestUnfinished
+	if oldest.entry == nil || sv.members.Now().Sub(oldest.began) < longUnfinished {
 		return nil
 	}
 
-	title := o.verdictOn(VerdictLost, NoCopyOnline, Lost).Title
-	return []health.Finding{{Code: "copies-missing", Severity: health.Warning, Title: title, Todo: pinset.Advise("to see which and why: %s", pinset.DoStatusFilterShort)}}
+	it := oldest.item(oldest.cid)
+	return []health.Finding{{
+		Code: "unfinished-add", Severity: health.Warning, Since: oldest.began,
+		Title: fmt.Sprintf("adding %q has stopped after %s", cmp.Or(it.Pin.Name, oldest.cid.String()), pinset.FormatSize(it.Size)),
+		Todo:  pinset.Advise("to continue, add it again on the same member. To give up: %s", pinset.DoPinRm.With(oldest.cid)),
+	}}
 }
 
 func reasonFor(it Item) string {
@@ -171,7 +189,7 @@ func reasonFor(it Item) string {
 		return ""
 	}
 	m := it.Missing[0]
-	if it.State == ItemFailed { // that is no single member's fault
+	if it.State == pinset.StateLost { // that is no single member's fault
 		m.Name = ""
 	}
 	if m.Reason == pinset.ReasonNodeError && m.Error != "" {

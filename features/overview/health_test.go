@@ -10,8 +10,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
-	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -69,12 +69,12 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 		}
 
 		time.Sleep(2 * time.Minute)
-		if items, _ := r.Peers[0].Collection(); items.Counts[overview.ItemFailed] != 1 {
+		if items := itemsInMetrics(r.Peers[0]); items["lost"] != 1 {
 			t.Errorf("the metrics say %v", items)
 		}
 
-		found := slices.DeleteFunc(r.Peers[0].Health(t.Context()), func(h health.Finding) bool { return h.Code != "copies-missing" })
-		if len(found) != 1 || found[0].Severity != health.Warning || found[0].Detail != "nobody who is online has the data" {
+		found := slices.DeleteFunc(r.Peers[0].Health(t.Context()), func(h health.Finding) bool { return h.Code != "lost" })
+		if len(found) != 1 || found[0].Severity != health.Error || found[0].Title != "1 item is lost" {
 			t.Errorf("health says %+v", found)
 		}
 	})
@@ -85,7 +85,7 @@ func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
 		r := clustertest.New(t, 3)
 		p := r.Peers[0]
 		dead, added := pinset.Pin{CID: memberstest.CID(1)}, pinset.Pin{CID: memberstest.CID(2), Size: 100}
-		check := func(want overview.Safety, warns bool, missing ...cid.Cid) {
+		check := func(want pinset.State, warns bool, missing ...cid.Cid) {
 			t.Helper()
 			for _, o := range r.Peers {
 				o.Holds(missing...)
@@ -96,7 +96,7 @@ func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			o := memberstest.Value(p.Overview(t.Context()))
-			if o.State != want || o.NotFound != 1 || o.Counts[overview.ItemSafe] > 0 {
+			if o.State != want || o.Counts[pinset.StateNotFound] != 1 || o.Counts[pinset.StateSafe] > 0 {
 				t.Errorf("the overview says %+v, want %s", o, want)
 			}
 			if short := memberstest.Value(p.ShortItems(t.Context())); short != len(missing)-1 || o.Short != short {
@@ -108,9 +108,9 @@ func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
 		}
 
 		p.MustPin(dead)
-		check(overview.SafetyNotFound, false, dead.CID)
+		check(pinset.StateNotFound, false, dead.CID)
 		p.MustPin(added)
-		check(overview.SafetyLost, true, dead.CID, added.CID)
+		check(pinset.StateLost, true, dead.CID, added.CID)
 	})
 }
 
@@ -143,7 +143,11 @@ func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
 
 func itemsInMetrics(p *clustertest.Peer) map[string]uint64 {
 	counts := map[string]uint64{}
-	p.Surveyor.Metrics()[0].Read(func(n uint64, labels ...string) { counts[labels[0]] = n })
+	for _, m := range p.Surveyor.Metrics() {
+		if m.Name == "cluster_items" {
+			m.Read(func(n uint64, labels ...string) { counts[labels[0]] = n })
+		}
+	}
 	return counts
 }
 
@@ -160,24 +164,23 @@ func TestNothingIsSafeWithTwoOfThreeMembersDown(t *testing.T) {
 			o.Says()
 		}
 
-		check := func(when string, state overview.Safety, warns bool) {
+		check := func(when string, state pinset.State, verdict pinset.Verdict) {
 			t.Helper()
-			if o := memberstest.Value(p.Overview(t.Context())); o.State != state {
-				t.Errorf("%s: the overview says %s, want %s", when, o.State, state)
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != state || o.Verdict != verdict {
+				t.Errorf("%s: the overview says %s and %s, want %s and %s", when, o.State, o.Verdict, state, verdict)
 			}
-			if m := itemsInMetrics(p); m[string(state)] != 1 || m["safe"]+m["unknown"] != 1 {
+			if m := itemsInMetrics(p); m[state.String()] != 1 || m["safe"]+m["unknown"] != 1 {
 				t.Errorf("%s: the metrics say %v, want one item that is %s", when, m, state)
-			}
-			if hasWarning(t, p) != warns {
-				t.Errorf("%s: health says %v", when, clustertest.Problems(p))
 			}
 		}
 
-		check("all are online", overview.SafetySafe, false)
+		check("all are online", pinset.StateSafe, pinset.VerdictOK)
 		r.Split(0)
-		check("just after the start", overview.SafetyUnknown, false)
+		check("just after the start", pinset.StateUnknown, pinset.VerdictBusy)
 		time.Sleep(time.Minute)
-		check("later", overview.SafetyUnknown, true)
+		check("later", pinset.StateUnknown, pinset.VerdictBusy) // it has the item itself
+		time.Sleep(judge.MaxOffline)
+		check("after a day", pinset.StateUnknown, pinset.VerdictUnknown)
 	})
 }
 
@@ -190,7 +193,7 @@ func TestHealthWarnsAsSoonAsTheOverviewDoes(t *testing.T) {
 			for _, o := range r.Peers {
 				o.Says()
 			}
-			if o := memberstest.Value(p.Overview(t.Context())); o.State != overview.SafetyShort || !hasWarning(t, p) {
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != pinset.StateShortOfCopies || !hasWarning(t, p) {
 				t.Errorf("%d members: the overview says %s, and health %+v", members, o.State, p.Health(t.Context()))
 			}
 		})
@@ -203,22 +206,22 @@ func TestIncompleteStateIsNeverSafe(t *testing.T) {
 		r := clustertest.New(t, 2)
 		p := r.Peers[0]
 		r.Pin0(pinset.Replication{Min: 2, Max: 2})
-		check := func(when string, state overview.Safety, kind overview.VerdictKind) {
+		check := func(when string, state pinset.State, title string) {
 			t.Helper()
-			if o := memberstest.Value(p.Overview(t.Context())); o.State != state || o.Verdict().Kind != kind {
-				t.Errorf("%s: %s, %q", when, o.State, o.Verdict().Title)
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != state || o.Title != title || o.Verdict.Passes() != (state == pinset.StateSafe) {
+				t.Errorf("%s: %s, %q", when, o.State, o.Title)
 			}
 		}
 
 		p.Says()
 		r.Peers[1].Says()
-		check("with the whole state", overview.SafetySafe, overview.VerdictSafe)
+		check("with the whole state", pinset.StateSafe, "Your item is safe")
 
 		p.State.Paused = errors.New("restored from a backup")
-		check("while the changes arrive", overview.SafetyUnknown, overview.VerdictReading)
+		check("while the changes arrive", pinset.StateUnknown, "Reading the cluster")
 
 		r.Split(1)
 		time.Sleep(5 * time.Minute)
-		check("while the other member is off", overview.SafetyUnknown, overview.VerdictCutOff)
+		check("while the other member is off", pinset.StateUnknown, "No other member answers")
 	})
 }

@@ -46,14 +46,6 @@ func riskOf(view *allocation.View, pins []pinset.Pin, it *Item) *householdRisk {
 	return r
 }
 
-// details returns the details of a CID that has all its copies. r can be nil.
-func (r *householdRisk) details() *details {
-	if r == nil {
-		return nil
-	}
-	return &details{risk: r}
-}
-
 // householdCount adds up the risks.
 type householdCount struct {
 	items     map[pinset.ItemKey]bool
@@ -90,15 +82,8 @@ func (c *householdCount) findings() []health.Finding {
 	}
 
 	return []health.Finding{{
-		Code: CodeOneHousehold, Severity: health.Info, Title: title,
+		Code: CodeOneHousehold, Severity: health.Note, Title: title,
 		Detail: "a fire or a burglary there could destroy them; a member elsewhere gets a further copy if it is online and has space",
 		Todo:   pinset.Advise("ask a member elsewhere to lend more, or invite somebody: %s", pinset.DoInvite),
 	}}
-}
-
-func checkHouseholds(s *snapshot) []health.Finding {
-	if s == nil {
-		return nil
-	}
-	return s.oneHousehold
 }

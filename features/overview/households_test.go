@@ -34,11 +34,11 @@ func TestItemsInOneHouseholdAreNamedAndSafe(t *testing.T) {
 	small.Tracker.Holding.Reasons = map[cid.Cid]pinset.Reason{memberstest.CID(0): pinset.ReasonDiskFull, memberstest.CID(1): pinset.ReasonDiskFull}
 	memberstest.Must(t, 0, small.Publish(t.Context()))
 
-	if got := memberstest.Value(p.Overview(t.Context())).State; got != overview.SafetySafe {
+	if got := memberstest.Value(p.Overview(t.Context())).State; got != pinset.StateSafe {
 		t.Errorf("the items are %s", got)
 	}
-	found := p.LatestHealth(t.Context())
-	if want := `2 items have all copies in one household: "peer2" has no disk space left`; len(found) != 1 || found[0].Title != want || found[0].Severity != health.Info {
+	found := p.Health(t.Context())
+	if want := `2 items have all copies in one household: "peer2" has no disk space left`; len(found) != 1 || found[0].Title != want || found[0].Severity != health.Note {
 		t.Errorf("got %+v, want %s", found, want)
 	}
 

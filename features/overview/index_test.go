@@ -47,7 +47,7 @@ func TestItemsEqualAllPins(t *testing.T) {
 			Order: []overview.ItemOrder{"", overview.ItemsOldest, overview.ItemsByName, overview.ItemsLargest}[rnd.Intn(4)],
 		}
 		if rnd.Intn(2) == 0 {
-			q.States = []overview.ItemState{overview.ItemSafe}
+			q.States = []pinset.State{pinset.StateSafe}
 		}
 
 		var want []pinset.Pin

@@ -10,36 +10,25 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// incomplete is all that the reports say about a CID.
-type incomplete struct {
-	pinset.Summary
-	size          uint64
-	state         ItemState     // according to the reports alone
-	isSought      bool          // see isSoughtRow
-	spares        int           // number of members that make temporary copies of the item
-	absentHolders []peer.ID     // members that have the item, but have been offline for so long that their copies no longer count
-	remnants      []*incomplete // only if nobody has the item
-	path          []*incomplete // only for a row; see pinset.PathStatus.Pins
-}
 
 // scan quickly finds the items that certainly have all their copies.
 type scan struct {
 	view    *allocation.View
 	reports *copies.Snapshot
-	offline map[peer.ID]time.Time
+	self    peer.ID
 	except  map[peer.ID]bool // members whose copies only inspect can count
-	now     circumstances
+	now     judge.Circumstances
 	holders []copies.Holder // reused for each item
 
 	parents map[cid.Cid]bool  // see hasRemnants
 	folders map[cid.Cid]worst // see rowCopies
 }
 
-func (sv *Surveyor) newScan(ctx context.Context, offline map[peer.ID]time.Time) *scan {
+func (sv *Surveyor) newScan(ctx context.Context, now judge.Circumstances) *scan {
 	_, absent, _ := sv.members.Away()
 	except := map[peer.ID]bool{}
 	maps.Copy(except, absent)
@@ -48,10 +37,7 @@ func (sv *Surveyor) newScan(ctx context.Context, offline map[peer.ID]time.Time) 
 			except[id] = true
 		}
 	}
-	s := &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except), except: except, folders: map[cid.Cid]worst{}}
-	s.offline = offline
-	s.now = sv.circumstances(s.offline)
-	return s
+	return &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except), self: sv.self, except: except, now: now, folders: map[cid.Cid]worst{}}
 }
 
 // copies counts the copies of a CID, and returns its holders. It returns the zero value if only the slower inspect can
@@ -67,26 +53,26 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) (worst, []peer.ID)
 	}
 	s.holders = s.holders[:0]
 	for _, id := range holders {
-		_, isOffline := s.offline[id]
+		_, isOffline := s.now.Offline[id]
 		s.holders = append(s.holders, copies.Holder{Member: id, Offline: isOffline})
 	}
 
 	n := copies.CountWhole(s.holders)
-	return worst{exists: n.Online > 0, count: n, members: placed.Required}, holders
+	return worst{exists: n.Online > 0, count: n, members: placed.Required, elsewhere: !slices.Contains(holders, s.self)}, holders
 }
 
 // inspect returns the copies and the size of a CID, or nil if the CID is not pinned.
-func (sv *Surveyor) inspect(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*incomplete, error) {
+func (sv *Surveyor) inspect(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error) {
 	s, err := sv.status.ReportedCopies(ctx, k)
 	if err != nil || len(s.Pins) == 0 {
 		return nil, err
 	}
-	return sv.withCircumstances(ctx, s, offline)
+	return sv.status.Facts(ctx, s, offline)
 }
 
 // inspectQuickly is like inspect, but does not read the state again. It returns nil for the
 // items that only inspect can count.
-func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.Pin) *incomplete {
+func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.Pin) *judge.Facts {
 	p := &pins[0]
 	isPlain := len(pins) == 1 && !p.Split && !p.IsPlaceholder() && p.Size < pinset.LargeDAG
 	if !isPlain || p.Address != "" || len(sv.reports.Declined(p.CID)) > 0 || len(sv.reports.Temporary(p.CID)) > 0 {
@@ -109,12 +95,12 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 			l.Error = copies.ErrorOf(l.Reason)
 		}
 		holdings = append(holdings, pinset.Holding{
-			Peer: id, Name: s.now.name(id), Assigned: true, Required: slices.Contains(a.Required, id),
+			Peer: id, Name: s.now.Name(id), Assigned: true, Required: slices.Contains(a.Required, id),
 			Local: l,
 		})
 	}
 
-	it := &incomplete{Summary: a.Summary(p.CID, holdings), size: p.Size}
+	it := &judge.Facts{Summary: a.Summary(p.CID, holdings), Size: p.Size}
 	if it.Copies == 0 {
 		had, err := pinset.EverHad(ctx, sv.state, p.CID, pins...)
 		if err != nil || sv.hasRemnants(ctx, s, p.CID) {
@@ -122,8 +108,55 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 		}
 		it.Had = had
 	}
-	if it.Short > 0 && len(s.offline) > 0 {
-		it.spares = sv.spares(it.Summary, it.size, s.offline)
+	if it.Short > 0 && len(s.now.Offline) > 0 {
+		it.Spares = sv.status.Spares(it.Summary, it.Size, s.now.Offline)
 	}
 	return it
+}
+
+// hasRemnants reports whether the pinset may have a remnant of a CID. Only the first call of a scan reads it.
+func (sv *Surveyor) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool {
+	if s.parents == nil {
+		s.parents = map[cid.Cid]bool{}
+		for p, err := range sv.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
+			if err != nil {
+				s.parents = nil
+				return true
+			}
+			if p.IsRemnant() {
+				s.parents[p.ParentCID()] = true
+			}
+		}
+	}
+	return s.parents[pinset.V1(k)]
+}
+
+// rowCopies is scan.copies for a row.
+func (sv *Surveyor) rowCopies(ctx context.Context, s *scan, row pinset.Pin) (all worst) {
+	r, err := pinset.ResolutionOf(ctx, sv.state, row.CID)
+	if err != nil || r.Target == "" || s.view.HasSharedHousehold() {
+		return worst{}
+	}
+	count := func(k cid.Cid) worst {
+		pins, err := sv.state.PinsOf(ctx, k)
+		if err != nil || len(pins) != 1 || pins[0].Replication != row.Replication || row.Size >= pinset.LargeDAG {
+			return worst{}
+		}
+		w, _ := s.copies(ctx, pins)
+		return w
+	}
+
+	all = count(r.TargetCID())
+	for _, linked := range r.FolderCIDs() {
+		folder, known := s.folders[linked]
+		if !known {
+			folder = count(pinset.BlockCID(linked))
+			s.folders[linked] = folder
+		}
+		if !all.exists || !folder.exists {
+			return worst{}
+		}
+		all.add(folder)
+	}
+	return all
 }

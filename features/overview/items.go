@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"weak"
 
@@ -14,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/internal/stream"
@@ -23,37 +22,36 @@ import (
 
 // Items returns one page of the list of items, and counts the items that match the query.
 func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
-	s, isCounting, err := sv.latest(ctx, fetchesAge)
+	s, isCounting, err := sv.latest(ctx, judge.MaxFetchesAge)
 	if err != nil {
 		return ItemPage{}, err
 	}
 
+	now := sv.status.CircumstancesNow()
+	isCurrent := !isCounting && !now.CutOff
 	page, keys, ok := sv.firstPage(q, s)
+	page.Counts = proven(page.Counts, isCurrent)
 	if ok { // people often search after they have seen the first page, so prepare the index
 		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
 			sv.index.mu.Lock()
 			defer sv.index.mu.Unlock()
 			_, _ = sv.pinRows(ctx) // after an error, the search tries again
 		})
-	} else if page, keys, err = sv.findItems(ctx, q, s); err != nil {
+	} else if page, keys, err = sv.findItems(ctx, q, s, isCurrent); err != nil {
 		return page, err
 	}
 
-	offline, _ := sv.members.OfflineSince()
-	now, fetches := sv.circumstances(offline), sv.fetches.known()
-	now.busy = fetches.busy()
+	fetches := sv.status.KnownFetches()
 	page.Counting = isCounting
 	for _, key := range keys {
 		if key.list != nil {
-			if isCounting && key.list.State == ItemSafe {
-				key.list.State, key.list.List.Word = ItemWaiting, Waiting
-			}
+			key.list.prove(isCurrent)
 			page.Items = append(page.Items, *key.list)
 			continue
 		}
 
 		k := key.cid
-		found, err := sv.inspect(ctx, k, offline)
+		found, err := sv.inspect(ctx, k, now.Offline)
 		if err != nil {
 			return page, err
 		}
@@ -61,10 +59,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 			continue // the pin was removed in the meantime
 		}
 
-		it := found.item(now, nil)
-		if it.State != ItemSafe || len(it.Missing) > 0 {
-			it = found.item(now, fetches)
-		}
+		it := itemOf(found.Pins, judge.Item(found, now, fetches))
 		if owner := cmp.Or(key.further, q.Owner); (q.Owned || key.further != "") && it.Pin.Owner != owner {
 			if it.Pin, err = sv.state.Pin(ctx, k, owner); err != nil {
 				continue
@@ -93,7 +88,8 @@ type itemKey struct {
 }
 
 // findItems returns the items on one page, and counts all items that match the query.
-func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (page ItemPage, keys []itemKey, err error) {
+// For isCurrent, see judge.Proven.
+func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isCurrent bool) (page ItemPage, keys []itemKey, err error) {
 	var held map[uint64]bool
 	if q.Only && q.Holder != "" {
 		held, err = sv.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...))
@@ -111,13 +107,12 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (pa
 		return page, nil, err
 	}
 
-	anyState, before, matches := len(q.States) == 0 || slices.Contains(q.States, ""), q.Before.Add(time.Second-1).Unix(), search(q.Search)
+	anyState, before, matches := len(q.States) == 0, q.Before.Add(time.Second-1).Unix(), search(q.Search)
 	compare := func(a, b *pinRow) int { return a.compare(b, q.Order) }
 	var found []*pinRow // matching rows; complete up to the end of the requested page
 	var last *pinRow    // rows that sort after this one are on later pages
 	end := q.Offset + max(q.Limit, 1)
-	page.Counts, page.versions = map[ItemState]int{}, countVersions(rows, &q)
-	page.Words = map[Word]int{}
+	page.Counts, page.versions = map[pinset.State]int{}, countVersions(rows, &q)
 	hasCID := cidPrefix(q.Search)
 	lists := s.lists.clone()
 	for r := range lists.group(rows, &q) {
@@ -130,15 +125,17 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (pa
 			continue
 		}
 
-		state, word := ItemWaiting, Waiting // if the pin is newer than the snapshot
+		var state pinset.State // unknown if the pin is newer than the snapshot
+		hasMinimum := false
 		if r.isList() {
-			state, word = lists[r.owner].State, lists[r.owner].Word()
+			state = lists[r.owner].State
 		} else if e != nil && e.pins > 0 {
-			state, word = e.state, e.word
+			state, hasMinimum = e.state, e.hasMinimum
 		}
+		state = judge.Proven(state, isCurrent)
 
 		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
-		if n, ok := page.versions[r.versionKey()]; ok && n == 0 && state == ItemSafe && q.Holder == "" && !hasCID(r.cid) {
+		if n, ok := page.versions[r.versionKey()]; ok && n == 0 && hasMinimum && q.Holder == "" && !hasCID(r.cid) {
 			continue
 		}
 		if !q.Before.IsZero() && r.created >= before {
@@ -148,14 +145,10 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot) (pa
 
 		page.All++
 		page.Counts[state]++
-		page.Words[word]++
 		if r.here {
 			page.Here++
 		}
 		if !anyState && !slices.Contains(q.States, state) || q.Here && !r.here {
-			continue
-		}
-		if len(q.Words) > 0 && !slices.Contains(q.Words, word) {
 			continue
 		}
 
@@ -202,8 +195,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (m
 		}
 	}
 
-	offline, _ := sv.members.OfflineSince()
-	scan := sv.newScan(ctx, offline)
+	scan := sv.newScan(ctx, sv.status.CircumstancesNow())
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
@@ -212,11 +204,11 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (m
 			continue
 		}
 		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split || p.IsRow() }) {
-			found, err := sv.inspect(ctx, pins[0].CID, scan.offline)
+			found, err := sv.inspect(ctx, pins[0].CID, scan.now.Offline)
 			if err != nil {
 				return nil, err
 			}
-			if found != nil && slices.Contains(found.item(sv.circumstances(scan.offline), nil).Holders, id) {
+			if found != nil && slices.Contains(judge.Item(found, scan.now, nil).Holders, id) {
 				out[hashOf(pins[0].CID)] = true
 			}
 			continue
@@ -295,111 +287,5 @@ func (sv *Surveyor) firstPage(q ItemQuery, s *snapshot) (page ItemPage, keys []i
 	for _, k := range s.newest.items[:n] {
 		keys = append(keys, itemKey{cid: k.cid})
 	}
-	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Words: t.Words, Here: sv.itemsHere(s)}, keys, true
-}
-
-const (
-	fetchesAge  = 2 * time.Second        // maximum age of the members' answers while a person looks at items
-	fetchesWait = 150 * time.Millisecond // maximum time that a caller waits for the members' answers
-)
-
-// fetches is what the members are fetching now, and what they will fetch next.
-type fetches struct {
-	mu     sync.Mutex
-	asked  time.Time
-	done   chan struct{} // closed when all members have answered
-	latest memberFetches
-}
-
-// memberFetches maps CIDs of version 1 to the status at each member that fetches them.
-type memberFetches map[cid.Cid]map[peer.ID]pinset.Local
-
-func (f memberFetches) busy() map[peer.ID]bool {
-	out := map[peer.ID]bool{}
-	for _, members := range f {
-		for id, l := range members {
-			if l.Status == pinset.StatusPinning {
-				out[id] = true
-			}
-		}
-	}
-	return out
-}
-
-// currentFetches returns what the members are fetching. It asks them if their last answers
-// are older than maxAge. The caller must not change the result.
-func (sv *Surveyor) currentFetches(ctx context.Context, maxAge time.Duration) memberFetches {
-	f := &sv.fetches
-	f.mu.Lock()
-	maxAge = max(maxAge, maxAge/40*time.Duration(len(sv.members.IDs()))) // with many members, ask them less often what they are fetching
-	if now := sv.members.Now(); now.Sub(f.asked) >= maxAge {
-		done := make(chan struct{})
-		f.asked, f.done = now, done
-		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
-			defer close(done)
-			latest := sv.askFetches(ctx)
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			f.latest = latest
-		})
-	}
-
-	done := f.done
-	f.mu.Unlock()
-	select {
-	case <-done:
-	case <-time.After(fetchesWait):
-	case <-ctx.Done():
-	}
-
-	return f.known()
-}
-
-// known returns the last answers of the members.
-func (f *fetches) known() memberFetches {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.latest
-}
-
-// FetchErrors returns why members fail to fetch some CIDs, which are in version 1. Status reports do
-// not say that, so it asks the members.
-func (sv *Surveyor) FetchErrors(ctx context.Context) map[cid.Cid]string {
-	all := map[cid.Cid]string{}
-	for k, fetches := range sv.currentFetches(ctx, fetchesAge) {
-		for _, l := range fetches {
-			if l.Status == pinset.StatusPinError {
-				all[k] = max(all[k], l.Error)
-			}
-		}
-	}
-	return all
-}
-
-// fetchesRequest returns the member's status of the CIDs that it is fetching now or will fetch
-// next, at most ask.BatchStatuses.
-const fetchesRequest ask.Kind[ask.None, ask.Statuses] = "fetches"
-
-func (sv *Surveyor) answerFetches(ctx context.Context, _ peer.ID, _ ask.None) (ask.Statuses, error) {
-	return sv.tracker.Fetches(ctx, ask.BatchStatuses)
-}
-
-func (sv *Surveyor) askFetches(ctx context.Context) memberFetches {
-	own, err := sv.tracker.Fetches(ctx, ask.BatchStatuses)
-	answers := members.AskAnswering(ctx, sv.members, fetchesRequest, ask.None{}) // if a member does not answer, callers use its status report
-	if err == nil {
-		answers[sv.self] = own
-	}
-
-	out := memberFetches{}
-	for id, statuses := range answers {
-		for _, l := range statuses {
-			k := pinset.V1(l.CID)
-			if out[k] == nil {
-				out[k] = map[peer.ID]pinset.Local{}
-			}
-			out[k][id] = l
-		}
-	}
-	return out
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere(s)}, keys, true
 }

@@ -129,7 +129,7 @@ func BenchmarkManyItems(b *testing.B) {
 			b.StopTimer()
 			c.DropIndex() // after the last page has made it in the background
 			b.StartTimer()
-			if page := items(b, overview.ItemQuery{}); page.All != *manyPins || page.Counts[overview.ItemSafe] != *manyPins {
+			if page := items(b, overview.ItemQuery{}); page.All != *manyPins || page.Counts[pinset.StateSafe] != *manyPins {
 				b.Fatalf("%+v", page)
 			}
 		}
@@ -169,7 +169,7 @@ func BenchmarkManyItems(b *testing.B) {
 			_, _ = c.Overview(b.Context())
 		}
 		for b.Loop() {
-			if o, err := c.Overview(b.Context()); err != nil || o.Items != *manyPins || o.State != overview.SafetySafe {
+			if o, err := c.Overview(b.Context()); err != nil || o.Items != *manyPins || o.State != pinset.StateSafe {
 				b.Fatalf("%+v, %v", o, err)
 			}
 		}
@@ -215,7 +215,7 @@ func BenchmarkHalfMissing(b *testing.B) {
 	b.ReportMetric((liveBytes()-before)/1e6, "MB-kept")
 
 	counts := c.Stored().Counts()
-	if counts[overview.ItemSafe] != *manyPins/2 || counts[overview.ItemFailed] != *manyPins/2 {
+	if counts[pinset.StateSafe] != *manyPins/2 || counts[pinset.StateLost] != *manyPins/2 {
 		b.Errorf("the counts are %v", counts)
 	}
 }
@@ -282,7 +282,7 @@ func BenchmarkManyVersions(b *testing.B) {
 	})
 	b.Run("overview", func(b *testing.B) {
 		for b.Loop() {
-			if o := memberstest.Value(c.Overview(b.Context())); o.State != overview.SafetySafe || o.Items != 1 {
+			if o := memberstest.Value(c.Overview(b.Context())); o.State != pinset.StateSafe || o.Items != 1 {
 				b.Fatalf("%+v", o)
 			}
 		}

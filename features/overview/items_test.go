@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/identity"
@@ -26,7 +27,7 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 		}
 		defer r.Run(t, 0)()
 
-		check := func(when string, want overview.Safety, states ...overview.ItemState) {
+		check := func(when string, want pinset.State, states ...pinset.State) {
 			t.Helper()
 			time.Sleep(time.Minute)
 			o, err := r.Peers[0].Overview(t.Context())
@@ -46,7 +47,7 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 				}
 			}
 
-			if short := len(clustertest.DeficitOf(t, r.Peers[0])); (short > 0) != (want == overview.SafetyBusy || want == overview.SafetyShort) {
+			if short := len(clustertest.DeficitOf(t, r.Peers[0])); (short > 0) != (want != pinset.StateSafe) {
 				t.Errorf("%s: %d pins lack copies", when, short)
 			}
 		}
@@ -54,7 +55,7 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 		for _, peer := range r.Peers {
 			peer.Says(memberstest.CID(1), memberstest.CID(2))
 		}
-		check("nobody has the data yet", overview.SafetyBusy, overview.ItemWaiting, overview.ItemWaiting)
+		check("nobody has the data yet", pinset.StateWaiting, pinset.StateWaiting, pinset.StateWaiting)
 		for _, peer := range r.Peers {
 			peer.Says()
 			for _, pin := range pins {
@@ -64,8 +65,8 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 			}
 		}
 
-		check("all have the data", overview.SafetySafe, overview.ItemSafe, overview.ItemSafe)
-		if o, err := r.Peers[0].OverviewOf(t.Context(), "alice"); err != nil || o.Items != 1 || o.State != overview.SafetySafe {
+		check("all have the data", pinset.StateSafe, pinset.StateSafe, pinset.StateSafe)
+		if o, err := r.Peers[0].OverviewOf(t.Context(), "alice"); err != nil || o.Items != 1 || o.State != pinset.StateSafe {
 			t.Errorf("one owner's items: %+v, %v", o, err)
 		}
 	})
@@ -81,12 +82,12 @@ func TestOverviewShowsProgressOfOthers(t *testing.T) {
 
 	r.Peers[2].Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning, Size: 100, Progress: pinset.Progress{Bytes: 40}, Rate: 20})
 	o, err := r.Peers[0].Overview(t.Context())
-	if err != nil || o.State != overview.SafetyBusy || len(o.Fetching) != 1 {
+	if err != nil || o.State != pinset.StateFetching || len(o.Fetching) != 1 {
 		t.Fatalf("%+v, %v", o, err)
 	}
 
 	m := o.Fetching[0].Missing[0]
-	if m.Cause != overview.CauseFetching || m.Peer != r.IDs.ID(2) || m.Progress.Bytes != 40 || m.Left != 3*time.Second || o.Left != m.Left || o.Missing != 260 {
+	if m.Cause != judge.CauseFetching || m.Peer != r.IDs.ID(2) || m.Progress.Bytes != 40 || m.Left != 3*time.Second || o.Left != m.Left || o.Missing != 260 {
 		t.Errorf("%+v in %+v", m, o)
 	}
 }
@@ -102,7 +103,7 @@ func TestNewItemIsNotSafe(t *testing.T) {
 	}
 
 	memberstest.Must(t, 0, c.ScanCopies(t.Context()))
-	check := func(when string, want overview.Safety, counts map[overview.ItemState]int) {
+	check := func(when string, want pinset.State, counts map[pinset.State]int) {
 		t.Helper()
 		o := memberstest.Value(c.Overview(t.Context()))
 		page := memberstest.Value(c.Items(t.Context(), overview.ItemQuery{}))
@@ -111,17 +112,17 @@ func TestNewItemIsNotSafe(t *testing.T) {
 		}
 	}
 
-	one, two := map[overview.ItemState]int{overview.ItemSafe: 1}, map[overview.ItemState]int{overview.ItemSafe: 1, overview.ItemWaiting: 1}
-	check("before", overview.SafetySafe, one)
+	one, two := map[pinset.State]int{pinset.StateSafe: 1}, map[pinset.State]int{pinset.StateSafe: 1, pinset.StateWaiting: 1}
+	check("before", pinset.StateSafe, one)
 	c.MustPin(pinset.Pin{CID: memberstest.CID(2)})
-	check("added", overview.SafetyBusy, two)
+	check("added", pinset.StateWaiting, two)
 	_, _, err := c.Unpin(t.Context(), pinset.Removal{CID: memberstest.CID(2)})
 	memberstest.Must(t, 0, err)
-	check("removed", overview.SafetySafe, one)
+	check("removed", pinset.StateSafe, one)
 	c.MustPin(pinset.Pin{CID: memberstest.CID(2)})
-	check("restored", overview.SafetyBusy, two)
+	check("restored", pinset.StateWaiting, two)
 	c.Rescan() // too many changes to look at each item
-	if o := memberstest.Value(c.Overview(t.Context())); o.State != overview.SafetyBusy || !cmp.Equal(o.Counts, two) {
+	if o := memberstest.Value(c.Overview(t.Context())); o.State != pinset.StateWaiting || !cmp.Equal(o.Counts, two) {
 		t.Errorf("after many changes: %s with %v", o.State, o.Counts)
 	}
 }

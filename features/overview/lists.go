@@ -2,25 +2,26 @@ package overview
 
 import (
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A list of addresses is one item, with the worst state of its rows. Most lists have rows that
-// nobody will ever find. These make the list incomplete, which is no alarm.
-
-// ListItem describes an item that is a list.
+// ListItem describes an item that is a list of addresses.
 type ListItem struct {
 	Name    string    `json:"name"`
-	Created time.Time `json:"created"`        // when its first row was added
-	Word    Word      `json:"word,omitempty"` // what people read about its state
+	Created time.Time `json:"created"` // when its first row was added
 
-	Total int `json:"total"` // number of rows
-	Safe  int `json:"safe"`  // number of rows that have their copies
-	Short int `json:"short"` // number of rows that have too few copies, or that members refuse
-	Lost  int `json:"lost"`  // number of rows that have had a copy, and have none online
+	Total  int                  `json:"total"`   // number of rows
+	Counts map[pinset.State]int `json:"counts"`  // number of rows in each state
+	OnDisk uint64               `json:"on_disk"` // total size in bytes of what the members have, also with too few copies or in part
+
+	NoNetwork bool `json:"no_network,omitempty"` // whether rows wait, because their holders cannot reach the public IPFS network
+
+	rows judge.List
 }
 
 // Added returns when an item was added.
@@ -38,26 +39,6 @@ func AreRows(pins []pinset.Pin) bool {
 	return slices.ContainsFunc(pins, isRow) && rowsOf(pins, nil) == 0
 }
 
-// asRow returns the state that a CID gives to its lists.
-func (it *incomplete) asRow(own Item) ItemState {
-	isWrong := it.Path != nil && it.Path.Wrong != ""
-	if isWrong || own.State == ItemPartial || own.IsNotFound() {
-		return ItemIncomplete
-	}
-
-	wasFound := it.hasHadData() || len(own.Holders) > 0
-	isAwaited := slices.Contains([]ItemState{ItemFetching, ItemWaiting, ItemShort}, own.State)
-	if isAwaited && !wasFound && !it.standing(own.State).Refused {
-		return ItemIncomplete
-	}
-	return own.State
-}
-
-// isSoughtRow reports whether a CID only makes lists incomplete.
-func (it *incomplete) isSoughtRow(own Item) bool {
-	return AreRows(it.Pins) && it.asRow(own) == ItemIncomplete
-}
-
 // listItems maps the owner of each list to its item.
 type listItems map[string]*Item
 
@@ -66,6 +47,7 @@ func (all listItems) clone() listItems {
 	for owner, it := range all {
 		out[owner] = new(*it)
 		out[owner].List = new(*it.List)
+		out[owner].List.Counts = maps.Clone(it.List.Counts)
 	}
 	return out
 }
@@ -74,49 +56,43 @@ func (all listItems) clone() listItems {
 func (all listItems) addRows(e *entry) {
 	for owner := range e.allOwners {
 		if pinset.RoleOf(owner) == pinset.RoleList {
-			all.add(owner, e.asRow, e.word, e.size)
+			all.add(owner, e)
 		}
 	}
 }
 
-func (all listItems) add(owner string, row ItemState, word Word, size uint64) {
+func (all listItems) add(owner string, row *entry) {
 	it := all[owner]
 	if it == nil {
 		name, _ := pinset.RoleList.NameOf(owner)
-		it = &Item{State: row, List: &ListItem{Name: name, Word: word}}
+		it = &Item{List: &ListItem{Name: name, Counts: map[pinset.State]int{}}}
 		all[owner] = it
 	}
 
-	it.List.Word = it.wordWith(row, word)
-	if slices.Index(ItemStates(), row) > slices.Index(ItemStates(), it.State) {
-		it.State = row
-	}
+	l := it.List
+	l.rows.Add(row.state, row.isSought)
+	it.State = l.rows.State()
+	it.Size += row.size
 
-	it.Size += size
-	it.List.Total++
-	switch row {
-	case ItemSafe:
-		it.List.Safe++
-	case ItemFetching, ItemWaiting, ItemShort:
-		it.List.Short++
-	case ItemFailed, ItemLost:
-		it.List.Lost++
-	}
+	l.Total++
+	l.Counts[row.state]++
+	l.OnDisk += row.sizeOnDisk()
+	l.NoNetwork = l.NoNetwork || row.state == pinset.StateWaiting && row.lacksFor(judge.CauseNoNetwork)
 }
 
-// wordWith returns the word of a list with one more row. That is the word of its worst row, but an
-// incomplete list of which something has arrived is partly found.
-func (it *Item) wordWith(row ItemState, word Word) Word {
-	own := it.List.Word
-	ownRank, rowRank := slices.Index(ItemStates(), it.State), slices.Index(ItemStates(), row)
-	hasArrived := func(w Word) bool { return w == Safe || w == PartlyFound }
-	switch {
-	case ItemStates()[max(ownRank, rowRank)] == ItemIncomplete && (hasArrived(own) || hasArrived(word)):
-		return PartlyFound
-	case rowRank > ownRank, rowRank == ownRank && slices.Index(Words(), word) > slices.Index(Words(), own):
-		return word
+// prove applies judge.Proven to a list and its rows.
+func (it *Item) prove(isCurrent bool) {
+	it.State = judge.Proven(it.State, isCurrent)
+	it.List.Counts = proven(it.List.Counts, isCurrent)
+}
+
+// proven returns some counts after judge.Proven.
+func proven(counts map[pinset.State]int, isCurrent bool) map[pinset.State]int {
+	out := map[pinset.State]int{}
+	for s, n := range counts {
+		out[judge.Proven(s, isCurrent)] += n
 	}
-	return own
+	return out
 }
 
 // isList reports whether a row of the index stands for a whole list.
@@ -150,7 +126,7 @@ func (all listItems) group(index []pinRow, q *ItemQuery) iter.Seq[*pinRow] {
 
 		for owner, l := range lists {
 			for all[owner] == nil || all[owner].List.Total < pins[owner] { // these pins are newer than the snapshot
-				all.add(owner, ItemIncomplete, Waiting, 0)
+				all.add(owner, &entry{class: new(class)})
 			}
 
 			it := all[owner]

@@ -6,14 +6,14 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/internal/stream"
 )
 
 // itemsOnlyOn returns the hashes of the items that would be lost without some members.
 func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
-	offline, _ := sv.members.OfflineSince()
-	out, now := map[uint64]bool{}, sv.circumstances(offline)
-	wouldGo := func(it *incomplete) bool { return isOnlyOn(it.item(now, nil), ids) }
+	out, now := map[uint64]bool{}, sv.status.CircumstancesNow()
+	wouldGo := func(it *judge.Facts) bool { return isOnlyOn(Item{Answer: judge.Item(it, now, nil)}, ids) }
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
@@ -22,14 +22,14 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]
 			continue
 		}
 
-		found, err := sv.inspect(ctx, pins[0].CID, offline)
+		found, err := sv.inspect(ctx, pins[0].CID, now.Offline)
 		if err == nil && found != nil && len(ids) > 1 {
 			err = sv.status.AddEachPart(ctx, found.Summary)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if found != nil && slices.ContainsFunc(append(found.path, found), wouldGo) {
+		if found != nil && slices.ContainsFunc(append(found.PathPins, found), wouldGo) {
 			out[hashOf(pins[0].CID)] = true
 		}
 	}
@@ -48,8 +48,8 @@ func isOnlyOn(it Item, ids []peer.ID) bool {
 	if len(it.Holders) > 0 {
 		return areAmong(it.Holders, ids)
 	}
-	return slices.ContainsFunc(it.Missing, func(m MissingCopy) bool {
-		return slices.Contains(ids, m.Peer) && slices.Contains([]Cause{CauseOffline, CauseDiskAway, CauseUnconfirmed}, m.Cause)
+	return slices.ContainsFunc(it.Missing, func(m judge.MissingCopy) bool {
+		return slices.Contains(ids, m.Peer) && slices.Contains([]judge.Cause{judge.CauseOffline, judge.CauseDiskAway, judge.CauseUnconfirmed}, m.Cause)
 	})
 }
 

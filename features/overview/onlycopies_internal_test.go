@@ -5,24 +5,26 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestItemIsLostWithSeveralMembers(t *testing.T) {
+	whole := func(holders ...peer.ID) Item { return Item{Answer: judge.Answer{Holders: holders}} }
 	split := func(copies int, holders ...[]peer.ID) Item {
 		a := &pinset.SplitStatus{Copies: copies, Members: []pinset.SplitShare{{Peer: "a", Held: 1}, {Peer: "b", Held: 1}, {Peer: "c", Held: 1}}}
 		for _, h := range holders {
 			a.Each = append(a.Each, pinset.PartCopies{Holders: h, Copies: copies})
 		}
-		return Item{Split: a}
+		return Item{Answer: judge.Answer{Split: a}}
 	}
 
 	for name, tc := range map[string]struct {
 		item Item
 		lost bool
 	}{
-		"both have it":               {Item{Holders: []peer.ID{"a", "b"}}, true},
-		"another member has it":      {Item{Holders: []peer.ID{"a", "c"}}, false},
+		"both have it":               {whole("a", "b"), true},
+		"another member has it":      {whole("a", "c"), false},
 		"both have a part":           {split(2, []peer.ID{"a", "c"}, []peer.ID{"a", "b"}), true},
 		"another has each part":      {split(2, []peer.ID{"a", "c"}, []peer.ID{"b", "c"}), false},
 		"the code survives one loss": {split(2, []peer.ID{"a"}, []peer.ID{"b"}, []peer.ID{"c"}), true},

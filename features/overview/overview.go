@@ -9,6 +9,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/judge"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,25 +19,44 @@ const maxFetching = 10
 // fewPins is a number of pins that this peer can read and compare without a noticeable delay.
 var fewPins = 20_000
 
-// Overview returns whether all items have their copies, according to the latest reports.
+// Overview returns the verdict, and whether all items have their copies according to the latest reports.
+// It fails only if ctx ends.
 func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
-	if joining := !sv.members.IsMember(sv.self) && !sv.members.IsEvicted(); joining {
-		t := newTally(sv.self)
-		t.Reading, t.Items = true, int(sv.state.Summary().Count)
-		return sv.finishOverview(t), nil
-	}
+	return sv.overview(ctx, judge.MaxFetchesAge)
+}
 
-	s, isCounting, err := sv.latest(ctx, fetchesAge)
+// overview is Overview with a maximum age of what the members say about their fetches.
+func (sv *Surveyor) overview(ctx context.Context, fetchesAge time.Duration) (Overview, error) {
+	s, count, err := sv.count(ctx, fetchesAge)
 	if err != nil {
 		return Overview{}, err
 	}
 
 	t := sv.tally(s)
 	t.Here = sv.itemsHere(s)
-	t.Short = s.short - s.notFound
-	t.Counting = isCounting
-	return sv.finishOverview(t), nil
+	return sv.finishOverview(t, count, slices.Concat(sv.checkItems(s), sv.checks(), sv.probe(ctx))), nil
 }
+
+// countResult says why a snapshot is not current. It is zero if the snapshot is.
+type countResult struct {
+	isRunning bool
+	err       error
+}
+
+// count is like latest, but a count that fails is a result, too.
+func (sv *Surveyor) count(ctx context.Context, fetchesAge time.Duration) (*snapshot, countResult, error) {
+	if sv.isJoining() {
+		return sv.last(), countResult{isRunning: true}, nil
+	}
+
+	s, isCounting, err := sv.latest(ctx, fetchesAge)
+	if err != nil {
+		return sv.last(), countResult{err: err}, ctx.Err()
+	}
+	return s, countResult{isRunning: isCounting}, nil
+}
+
+func (sv *Surveyor) isJoining() bool { return !sv.members.IsMember(sv.self) && !sv.members.IsEvicted() }
 
 func (sv *Surveyor) itemsHere(s *snapshot) int {
 	if r := sv.reports.Latest(sv.self); r != nil {
@@ -44,39 +65,23 @@ func (sv *Surveyor) itemsHere(s *snapshot) int {
 	return 0
 }
 
-// tally returns the sums of a snapshot. Pins that are newer count as waiting.
+// tally returns the sums of a snapshot. The state of newer pins is unknown.
 func (sv *Surveyor) tally(s *snapshot) *tally {
 	t := s.sum.clone()
 	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 {
-		t.count(ItemWaiting, Waiting, added)
+		t.count(pinset.StateUnknown, added)
 	}
 	return t
 }
 
-// Collection is the size and the state of all items.
-type Collection struct {
-	Items  int
-	Counts map[ItemState]int // number of items in each state
-	Bytes  uint64            // total size of the items, without those of unknown size
-
-	NotFound int // see Overview.NotFound
-}
-
-// Collection counts the items. While that takes too long, it returns the last figures, if any, and false.
-func (sv *Surveyor) Collection() (Collection, bool) {
+// Totals sums up the items for other features. It returns false while counting them takes too long.
+func (sv *Surveyor) Totals() (pinset.Totals, bool) {
 	s, isCounting, err := sv.latest(sv.tasks.Context(), time.Minute)
-	if err != nil || sv.snapshot.Load() == nil {
-		return Collection{}, false
+	if err != nil {
+		return pinset.Totals{}, false
 	}
 	t := sv.tally(s)
-	return Collection{t.Items, t.Counts, s.bytes, t.NotFound}, !isCounting
-}
-
-// Totals sums up Collection for other features.
-func (sv *Surveyor) Totals() (pinset.Totals, bool) {
-	all, counted := sv.Collection()
-	lost := all.Counts[ItemLost] + all.Counts[ItemFailed] - all.NotFound
-	return pinset.Totals{Items: all.Items, Safe: all.Counts[ItemSafe], Lost: lost, Bytes: all.Bytes}, counted
+	return pinset.Totals{Items: t.Items, Safe: t.Counts[pinset.StateSafe], Lost: t.Lost(), Bytes: s.bytes}, !isCounting
 }
 
 // ShortItems returns the number of items that have too few copies, without those that no member has ever had.
@@ -85,25 +90,36 @@ func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return s.short - s.notFound, nil
+	return s.short, nil
 }
 
 // OverviewOf is like Overview, but only looks at the pins of one owner.
 func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, error) {
 	t := newTally(sv.self)
-	s, isCounting, err := sv.latest(ctx, fetchesAge)
+	s, count, err := sv.count(ctx, judge.MaxFetchesAge)
 	if err != nil {
 		return t.Overview, err
 	}
 
 	t.sizes.items = s.sum.sizes.items
+	stalled := s.stalls
 	for k, e := range s.rows.All {
-		if !e.lacksCopy || !e.hasOwner(owner) {
+		if e.details == nil || !e.hasOwner(owner) {
 			continue
 		}
+		if until := e.remarks().until; !until.IsZero() {
+			t.Ending.add(1, until)
+		}
+		if !e.lacksCopy {
+			continue
+		}
+
 		it := e.item(k)
 		it.Pin = pinset.Pin{CID: k, Owner: owner}
 		t.add(it)
+		if e.isShort && stalled.add(it, e) {
+			t.Stalled++
+		}
 	}
 	for i := range t.Fetching {
 		it := &t.Fetching[i]
@@ -112,7 +128,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 		}
 	}
 
-	page, _, err := sv.findItems(ctx, ItemQuery{Owner: owner, Owned: true}, s)
+	page, _, err := sv.findItems(ctx, ItemQuery{Owner: owner, Owned: true}, s, true)
 	if err != nil {
 		return t.Overview, err
 	}
@@ -121,36 +137,50 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	}
 
 	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
-	t.Words = page.Words
-	t.Counting = isCounting
-	return sv.finishOverview(t), nil
+	return sv.finishOverview(t, count, append(sv.checks(), sv.probe(ctx)...)), nil
 }
 
-func (sv *Surveyor) finishOverview(t *tally) Overview {
+// finishOverview adds the proofs and the verdict.
+func (sv *Surveyor) finishOverview(t *tally, count countResult, findings []health.Finding) Overview {
+	t.finish()
 	t.Volunteer = sv.isVolunteer()
 	t.New = len(sv.state.Authority().EverMembers()) == 1
-	offline, isolated := sv.members.OfflineSince()
-	if sv.isIncomplete() && len(offline) == len(sv.members.IDs())-1 { // nobody can send what is missing
-		isolated = true
-	}
 	t.At, t.Copies = sv.members.Now().UTC(), sv.reports.View().Replication().Min
-	if isolated {
-		t.At = sv.lastContact()
-	}
-	if !isolated && sv.isCutOff() && !sv.members.IsEvicted() { // the peer has just started, and may still find the others
-		t.Reading = true
-	}
+
+	p := sv.proofs(count)
+	t.Counts = proven(t.Counts, p.AreCurrent())
+	t.Counting = !p.Counted.Holds
 	if t.Counting {
 		t.Age = sv.age()
-		t.Reading = t.Reading || sv.snapshot.Load() == nil
 	}
-	t.finish(sv.isCutOff())
+	t.Reading = count.isRunning && p.Counted.Age == 0 || !p.Heard.Holds && sv.mayStillFindOthers()
+	t.CutOff = !p.Heard.Holds && !t.Reading
+	if t.CutOff {
+		t.At = sv.lastContact()
+	}
+
+	t.AllHere = !t.Counting && !t.worst.elsewhere
+	t.Findings = sv.members.Present(append(findings, sv.checkProofs(p, t.counts(), count.err)...))
+	t.Conclude(p.Proofs)
 	return t.Overview
 }
 
-// isCutOff reports whether this peer lacks news from the others, so that it must call nothing safe.
-func (sv *Surveyor) isCutOff() bool {
-	return sv.members.IsAlone() || sv.members.IsEvicted() || sv.isIncomplete()
+// Conclude asks the judge for State and Verdict, and puts them into words. It reads the counts and the findings.
+func (o *Overview) Conclude(p judge.Proofs) {
+	o.State = judge.Worst(o.counts(), p)
+	o.Verdict = judge.Cluster(o.counts(), o.Findings, p)
+	o.setTitle()
+}
+
+func (o *Overview) counts() judge.Counts {
+	return judge.Counts{States: o.Counts, Stalled: o.Stalled, AllHere: o.AllHere, NeverShared: o.New}
+}
+
+// mayStillFindOthers reports whether this peer hears nobody only because it has just started.
+func (sv *Surveyor) mayStillFindOthers() bool {
+	offline, isolated := sv.members.OfflineSince()
+	lacksSender := sv.isIncomplete() && len(offline) == len(sv.members.IDs())-1 // nobody can send what is missing
+	return !isolated && !lacksSender && !sv.members.IsEvicted()
 }
 
 // isIncomplete reports whether items can be missing from the state, as after a restore from a backup.
@@ -175,44 +205,29 @@ type tally struct {
 
 func newTally(self peer.ID) *tally {
 	return &tally{self: self, sizes: newSharedSizes(), Overview: Overview{
-		Counts: map[ItemState]int{}, Words: map[Word]int{}, Reasons: map[pinset.Reason]Affected{}, Obstacles: []Obstacle{}, Fetching: []Item{},
+		Counts: map[pinset.State]int{}, Reasons: map[pinset.Reason]Affected{}, Obstacles: []Obstacle{}, Fetching: []Item{},
 	}}
 }
 
 func (t *tally) clone() *tally {
 	c := *t
 	c.Counts = maps.Clone(t.Counts)
-	c.Words = maps.Clone(t.Words)
 	c.Obstacles = slices.Clone(t.Obstacles)
 	c.Fetching = slices.Clone(t.Fetching)
 	c.NeedAt = slices.Clone(t.NeedAt)
 	return &c
 }
 
-// count adds n items in a state. n can be negative.
-func (t *tally) count(state ItemState, word Word, n int) {
-	t.Items += n
-	t.Counts[state] += n
-	if t.Counts[state] == 0 {
-		delete(t.Counts, state)
-	}
-
-	t.Words[word] += n
-	if t.Words[word] == 0 {
-		delete(t.Words, word)
-	}
-}
-
-// countRows counts an item n times.
-func (t *tally) countRows(it Item, n int) {
-	t.count(it.State, it.Word(), n)
-	if it.IsNotFound() {
-		t.NotFound += n
+// count adds n items in a state.
+func (t *tally) count(state pinset.State, n int) {
+	if n > 0 {
+		t.Items += n
+		t.Counts[state] += n
 	}
 }
 
 func (t *tally) add(it Item) {
-	t.countRows(it, 1)
+	t.count(it.State, 1)
 	t.addFetches(it)
 	t.addHoles(it)
 	t.addCopies(it)
@@ -220,49 +235,50 @@ func (t *tally) add(it Item) {
 
 func (t *tally) addHoles(it Item) {
 	isPartlyFound := it.Remnant != nil && it.Copies == 0
-	t.Holes = t.Holes || isPartlyFound || it.IsNotFound()
+	t.Holes = t.Holes || isPartlyFound || it.State == pinset.StateNotFound
 }
 
 func (t *tally) addFetches(it Item) {
 	isFetching := false
 	for _, m := range it.Missing {
 		switch m.Cause {
-		case CauseFetching, CauseUnconfirmed, CauseQueued:
+		case judge.CauseFetching, judge.CauseUnconfirmed, judge.CauseQueued:
 			t.Missing += t.sizes.growth(sumKey{field: "Missing", member: m.Peer}, it.Pin.CID, it.toFetch(m))
-			isFetching = isFetching || m.Cause == CauseFetching
+			isFetching = isFetching || m.Cause == judge.CauseFetching
 			t.Left = max(t.Left, m.Left)
 		}
 	}
 
-	if isFetching && it.Missing[0].Cause != CauseUnfinished {
+	if isFetching && it.Missing[0].Cause != judge.CauseUnfinished {
 		t.Fetching = append(t.Fetching, it)
 	}
 }
 
 func (t *tally) addCopies(it Item) {
-	t.worst.add(worstOf(&it))
-	if it.State != ItemSafe && it.State != ItemPartial {
+	t.worst.add(worstOf(&it, t.self))
+	if it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound {
 		t.addObstacles(it)
 	}
 }
 
 func (t *tally) addObstacles(it Item) {
-	if it.State == ItemShort && mayNeedSpace(it.Missing[0]) {
+	needsHelp := it.State == pinset.StateShortOfCopies || it.State == pinset.StateRefused || it.IsStalled
+	if needsHelp && mayNeedSpace(it.Missing[0]) {
 		t.NeedSpace += t.sizes.growth(sumKey{field: "NeedSpace"}, it.Pin.CID, it.lacking())
 		t.addNeeds(it)
 	}
 
 	missing := it.Missing
-	if it.State == ItemFailed || it.State == ItemLost { // no member can make a copy, and missing[0] contains the reason
+	if it.State == pinset.StateNotFound || it.State.IsOutOfReach() { // no member can make a copy, and missing[0] contains the reason
 		missing = missing[:1]
 	}
 
 	var counted []pinset.Reason
 	for _, m := range missing {
 		switch m.Cause {
-		case CauseFetching, CauseUnconfirmed, CauseQueued, CauseUnfinished:
+		case judge.CauseFetching, judge.CauseUnconfirmed, judge.CauseQueued, judge.CauseUnfinished:
 			continue
-		case CauseNoProvider: // nobody has the data, so list this once and not for each member
+		case judge.CauseNoProvider: // nobody has the data, so list this once and not for each member
 			m.Peer, m.Name = "", ""
 			if m.Reason == pinset.ReasonSearching || m.Reason == pinset.ReasonNoNetwork {
 				m.Reason = pinset.ReasonNotFound
@@ -296,22 +312,22 @@ func (t *tally) addObstacles(it Item) {
 }
 
 // mayNeedSpace reports whether more lent space can make up for a missing copy.
-func mayNeedSpace(m MissingCopy) bool {
-	return m.Cause != CauseTooFew && m.Cause != CauseDiskAway && !m.refusesAnyway()
+func mayNeedSpace(m judge.MissingCopy) bool {
+	return m.Cause != judge.CauseTooFew && m.Cause != judge.CauseDiskAway && !m.RefusesAnyway()
 }
 
 // addNeeds counts an item for the members that would make a copy of it if they had space. These
 // are the ones that refuse it. If none does, this peer can help, unless it has a copy already.
 func (t *tally) addNeeds(it Item) {
-	var helpers []MissingCopy
+	var helpers []judge.MissingCopy
 	for _, m := range it.Missing {
-		if m.Cause == CauseFull && !m.refusesAnyway() {
+		if m.Cause == judge.CauseFull && !m.RefusesAnyway() {
 			helpers = append(helpers, m)
 		}
 	}
 
 	if len(helpers) == 0 && !slices.Contains(it.Holders, t.self) {
-		helpers = []MissingCopy{{Peer: t.self}}
+		helpers = []judge.MissingCopy{{Peer: t.self}}
 	}
 	for _, m := range helpers {
 		i := slices.IndexFunc(t.NeedAt, func(n SpaceNeed) bool { return n.Peer == m.Peer })
@@ -324,7 +340,7 @@ func (t *tally) addNeeds(it Item) {
 	}
 }
 
-func (t *tally) finish(isolated bool) {
+func (t *tally) finish() {
 	t.Fewest, t.FewestOnline = t.worst.count.Copies, t.worst.count.Online
 	t.Coded, t.MembersNeeded = t.worst.coded, t.worst.members
 	slices.SortFunc(t.NeedAt, func(a, b SpaceNeed) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Peer, b.Peer)) })
@@ -335,20 +351,4 @@ func (t *tally) finish(isolated bool) {
 		return cmp.Or(a.Missing[0].Since.Compare(b.Missing[0].Since), pinset.CompareCIDs(a.Pin.CID, b.Pin.CID))
 	})
 	t.Fetching = t.Fetching[:min(len(t.Fetching), maxFetching)]
-	switch {
-	case isolated || t.Reading:
-		t.State = SafetyUnknown
-	case t.Lost() > 0:
-		t.State = SafetyLost
-	case t.Counts[ItemShort] > 0:
-		t.State = SafetyShort
-	case t.Counts[ItemFetching]+t.Counts[ItemWaiting] > 0:
-		t.State = SafetyBusy
-	case t.Counting:
-		t.State = SafetyUnknown
-	case t.NotFound+t.Partial() > 0:
-		t.State = SafetyNotFound
-	default:
-		t.State = SafetySafe
-	}
 }

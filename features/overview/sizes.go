@@ -4,6 +4,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,7 +18,7 @@ type sharedSizes struct {
 // sumKey names one sum of an Overview.
 type sumKey struct {
 	field  string
-	cause  Cause
+	cause  judge.Cause
 	reason pinset.Reason
 	member peer.ID
 }

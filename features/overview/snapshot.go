@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -26,13 +27,15 @@ type snapshot struct {
 
 	// Numbers of CIDs.
 	lacking     int // see class.lacksCopy
-	short       int // those with fewer copies than their minimum
-	notFound    int // those of the short ones that no member has ever had
-	partial     int
-	onlyOffline Affected
+	short       int // those with fewer copies than their minimum, unless they were not found
 	derivedHere int
 
-	unsafe map[Word]Affected // the short CIDs, without those that were not found
+	unsafe  map[pinset.State]Affected // the short CIDs, and all that have no copy online
+	stalls  stalls
+	dropped Ending // the items that their sources have dropped
+
+	firstOffline oldest // the CID without a copy online whose last holder has gone first
+	longestAlarm oldest // the CID in a state of alarm, or stalled, that has been short for the longest time
 
 	longestShort      oldest // without those that were not found
 	longestUnfinished oldest
@@ -44,19 +47,51 @@ type snapshot struct {
 type oldest struct {
 	cid cid.Cid
 	*entry
+	began time.Time
 }
 
-func (o *oldest) add(k cid.Cid, e *entry) {
-	if o.entry == nil || e.details.since.Before(o.details.since) {
-		*o = oldest{k, e}
+func (o *oldest) add(k cid.Cid, e *entry, began time.Time) {
+	if o.entry == nil || began.Before(o.began) {
+		*o = oldest{k, e, began}
 	}
 }
 
+// stalls counts the CIDs for which waiting has become an alarm.
+type stalls struct {
+	now   time.Time
+	awake time.Time // see members.AwakeSince; this peer has seen no progress before that
+	count Affected
+	next  time.Time // when the count rises if nothing changes, or zero
+}
+
+// add reports whether a short CID has stalled.
+func (s *stalls) add(it Item, e *entry) bool {
+	moved := time.Unix(0, max(e.details.moved, s.awake.UnixNano()))
+	at, ok := it.StallsAt(moved)
+	switch {
+	case !ok:
+		return false
+	case !at.After(s.now):
+		s.count = s.count.with(it)
+		return true
+	case s.next.IsZero() || at.Before(s.next):
+		s.next = at
+	}
+	return false
+}
+
+// isOutdated reports whether time alone has changed the count.
+func (s *stalls) isOutdated(now, awake time.Time) bool {
+	hasSlept := s.count.Items > 0 && !awake.Equal(s.awake)
+	return hasSlept || !s.next.IsZero() && !now.Before(s.next)
+}
+
 // newSnapshot adds up the catalog. It reads nothing from the state.
-func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions) *snapshot {
-	s := &snapshot{rows: rows, sum: newTally(self), lists: listItems{}, unsafe: map[Word]Affected{}, conflicts: v.conflicts()}
+func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions, now, awake time.Time) *snapshot {
+	s := &snapshot{rows: rows, sum: newTally(self), lists: listItems{}, unsafe: map[pinset.State]Affected{}, conflicts: v.conflicts()}
+	s.stalls = stalls{now: now, awake: awake}
 	households := newHouseholdCount()
-	safe := 0
+	kept := make([]int, len(pinset.States())) // items that have their minimum, by state
 	for k, e := range rows.All {
 		if e.isDerivedHere {
 			s.derivedHere++
@@ -71,12 +106,13 @@ func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions) *snap
 		if e.inLists {
 			s.lists.addRows(e)
 		}
-		if e.details != nil {
-			households.add(e.details.risk)
+		if e.details != nil && e.details.remarks != nil {
+			households.add(e.details.remarks.risk)
+			s.addEnding(e.details.remarks, v.currentItems(k, e))
 		}
 
-		if e.state == ItemSafe {
-			safe += e.items
+		if e.hasMinimum {
+			kept[e.state] += e.items
 		}
 		if e.lacksCopy {
 			if keys := v.keys[k]; len(keys) == 1 && e.pins == 1 {
@@ -97,18 +133,30 @@ func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions) *snap
 		if items == 0 {
 			s.bytes -= e.size
 		}
-		if e.state == ItemSafe {
-			safe -= max(0, e.items-items)
+		if e.hasMinimum {
+			kept[e.state] -= e.items - v.currentItems(k, e)
 		}
 	}
 
-	s.sum.count(ItemSafe, Safe, safe)
+	for _, state := range pinset.States() {
+		s.sum.count(state, kept[state])
+	}
 	s.sum.worst.add(s.rest)
 	for _, list := range s.lists {
-		s.sum.count(list.State, list.Word(), 1)
+		s.sum.count(list.State, 1)
 	}
+	s.sum.Short, s.sum.Stalled = s.short, s.stalls.count.Items
 	s.oneHousehold = households.findings()
 	return s
+}
+
+func (s *snapshot) addEnding(r *remarks, items int) {
+	if !r.until.IsZero() {
+		s.sum.Ending.add(items, r.until)
+	}
+	if r.isDropped {
+		s.dropped.add(items, r.until)
+	}
 }
 
 func (s *snapshot) addLacking(k cid.Cid, e *entry) {
@@ -116,31 +164,29 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 	s.lacking++
 	s.sum.addFetches(it)
 	s.sum.addHoles(it)
-	if !e.isOnlyInLists() || e.asRow != ItemIncomplete {
+	if !e.isOnlyInLists() || !e.isSought {
 		s.sum.addCopies(it)
 	}
-	if e.state != ItemSafe {
-		s.sum.countRows(it, e.items)
+	if !e.hasMinimum {
+		s.sum.count(e.state, e.items)
 	}
 
-	if e.isShort && !e.isNotFound {
-		s.unsafe[e.word] = s.unsafe[e.word].with(it)
+	isShort := e.isShort && e.state != pinset.StateNotFound
+	if isShort || e.state.IsOutOfReach() {
+		s.unsafe[e.state] = s.unsafe[e.state].with(it)
+	}
+	if isShort {
+		s.short++
+		s.longestShort.add(k, e, e.since())
 	}
 
 	switch {
-	case e.isShort && e.isNotFound:
-		s.short++
-		s.notFound++
-	case e.isShort:
-		s.short++
-		s.longestShort.add(k, e)
 	case e.isPlaceholder:
-		s.longestUnfinished.add(k, e)
-	case e.standing.State == ItemPartial && !e.isSought:
-		s.partial++
-	}
-	if e.isOnlyOffline {
-		s.onlyOffline = s.onlyOffline.with(it)
+		s.longestUnfinished.add(k, e, e.since())
+	case e.state == pinset.StateNoCopyOnline:
+		s.firstOffline.add(k, e, it.Missing[0].Since)
+	case e.state == pinset.StateShortOfCopies, e.state == pinset.StateRefused, isShort && s.stalls.add(it, e):
+		s.longestAlarm.add(k, e, e.since())
 	}
 }
 
@@ -156,7 +202,7 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 
 		var cids []cid.Cid
 		for k, e := range last.rows.All {
-			if e.standing.State != ItemSafe {
+			if e.lacksCopy && !e.hasMinimum {
 				cids = append(cids, k)
 			}
 		}
@@ -173,7 +219,9 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 				continue
 			}
 
-			s.Since = last.rows.Get(k).details.since
+			e := last.rows.Get(k)
+			s.State, s.Since = e.state, e.since()
+			s.Until, s.Omitted = e.remarks().until, e.remarks().omitted
 			sv.status.ExplainCopies(&s, offline)
 			if !yield(s, nil) {
 				return

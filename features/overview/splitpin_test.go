@@ -11,20 +11,21 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestSplitPinIsOneItem(t *testing.T) {
-	for copies, afterLoss := range map[int]overview.ItemState{1: overview.ItemLost, 2: overview.ItemSafe} {
+	for copies, afterLoss := range map[int]pinset.State{1: pinset.StateNoCopyOnline, 2: pinset.StateSafe} {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 4)
 			me, other := r.Peers[0], r.IDs.ID(1)
 			parent, parts := r.PinSplit(pinset.Pin{CID: memberstest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
 			defer r.Run(t, 0)()
 
-			check := func(when string, want overview.ItemState) {
+			check := func(when string, want pinset.State) {
 				t.Helper()
 				time.Sleep(5 * time.Minute)
 				o, page := memberstest.Value(me.Overview(t.Context())), memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Limit: 99}))
@@ -36,7 +37,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 			for _, p := range r.Peers {
 				p.Says(parts[0])
 			}
-			check("one part has no copy", overview.ItemWaiting)
+			check("one part has no copy", pinset.StateWaiting)
 			if text := fmt.Sprint(me.Health(t.Context())); !strings.Contains(text, "copies-missing") || !strings.Contains(text, "films") {
 				t.Errorf("health: %s", text)
 			}
@@ -44,7 +45,7 @@ func TestSplitPinIsOneItem(t *testing.T) {
 			for _, p := range r.Peers {
 				p.Says()
 			}
-			check("all parts have arrived", overview.ItemSafe)
+			check("all parts have arrived", pinset.StateSafe)
 			if own, all, _ := me.Owned(t.Context(), ""); own.Copies != 1 || all != parent.Size {
 				t.Errorf("owned: %v of %d bytes", own, all)
 			}
@@ -72,7 +73,7 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 		for n := range 3 {
 			r.PinSplit(pinset.Pin{CID: pinset.PlaceholderCID("films"), Name: "films"}, n+1)
 			time.Sleep(40 * time.Minute)
-			if o := memberstest.Value(me.Overview(t.Context())); o.State != overview.SafetyBusy || clustertest.HasProblem(me, "copies-missing") || clustertest.HasProblem(me, "unfinished-add") {
+			if o := memberstest.Value(me.Overview(t.Context())); o.State != pinset.StateWaiting || clustertest.HasProblem(me, "copies-missing") || clustertest.HasProblem(me, "unfinished-add") {
 				t.Errorf("while it grows: %s, %v", o.State, clustertest.Problems(me))
 			}
 		}
@@ -178,7 +179,7 @@ func TestOverviewCountsTheLeastSafeItem(t *testing.T) {
 			p.Says()
 		}
 		o := memberstest.Value(r.Peers[0].Overview(t.Context()))
-		if o.Fewest != 1 || o.FewestOnline != 1 || o.Counts[overview.ItemShort] != 2 {
+		if o.Fewest != 1 || o.FewestOnline != 1 || o.Counts[pinset.StateShortOfCopies] != 2 {
 			t.Errorf("three members have one to three copies, and two items want four: %+v", o)
 		}
 	})
@@ -188,13 +189,13 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 	one, three := pinset.Replication{Min: 1, Max: 1}, pinset.Replication{Min: 3, Max: 3}
 	for name, c := range map[string]struct {
 		pin  pinset.Pin
-		want overview.ItemState
+		want pinset.State
 	}{
-		"whole":           {pinset.Pin{Replication: three}, overview.ItemShort},
-		"split":           {pinset.Pin{Replication: three, Split: true}, overview.ItemShort},
-		"coded":           {pinset.Pin{Raid: 2<<8 | 1, Split: true}, overview.ItemShort},
-		"whole, one copy": {pinset.Pin{Replication: one}, overview.ItemLost},
-		"split, one copy": {pinset.Pin{Replication: one, Split: true}, overview.ItemLost},
+		"whole":           {pinset.Pin{Replication: three}, pinset.StateShortOfCopies},
+		"split":           {pinset.Pin{Replication: three, Split: true}, pinset.StateShortOfCopies},
+		"coded":           {pinset.Pin{Raid: 2<<8 | 1, Split: true}, pinset.StateShortOfCopies},
+		"whole, one copy": {pinset.Pin{Replication: one}, pinset.StateNoCopyOnline},
+		"split, one copy": {pinset.Pin{Replication: one, Split: true}, pinset.StateNoCopyOnline},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 3)
@@ -215,12 +216,12 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 			if o.Counts[c.want] != 1 || o.Missing != 0 || o.NeedSpace != 0 {
 				t.Errorf("%s: want an item that is %s and nothing to fetch, got %+v", name, c.want, o)
 			}
-			if len(o.Obstacles) != 1 || o.Obstacles[0].Cause != overview.CauseDiskAway || o.Obstacles[0].Peer != other {
+			if len(o.Obstacles) != 1 || o.Obstacles[0].Cause != judge.CauseDiskAway || o.Obstacles[0].Peer != other {
 				t.Errorf("%s: the obstacles are %+v", name, o.Obstacles)
 			}
 
 			only := memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Holder: other, Only: true}))
-			if (only.Total == 1) != (c.want == overview.ItemLost) {
+			if (only.Total == 1) != (c.want == pinset.StateNoCopyOnline) {
 				t.Errorf("%s: %d items would be lost without the member", name, only.Total)
 			}
 		})

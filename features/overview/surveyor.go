@@ -1,4 +1,4 @@
-// Package overview tells whether the collection is safe. It keeps the state of each
+// Package overview tells whether everything is all right. It keeps the judge's answer for each
 // pin in a catalog (see package catalog), of which requests read snapshots. Its index
 // lets people search and sort the items.
 //
@@ -6,7 +6,6 @@
 package overview
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"log/slog"
@@ -17,10 +16,11 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/ask"
 	"github.com/pinfold/pinfold/cluster/catalog"
+	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
@@ -33,6 +33,11 @@ type Config struct {
 	Tracker Tracker
 	Status  Status
 	Sizes   Sizes
+
+	// Checks returns the findings of all other parts of the peer. Probe returns those for which it has
+	// to ask somebody, so only a request for the overview calls it.
+	Checks func() []health.Finding
+	Probe  func(context.Context) []health.Finding
 
 	// Observe returns a text that changes with everything else that people see, such as the
 	// members. Revision calls it. It may be nil.
@@ -54,6 +59,8 @@ type Surveyor struct {
 	tracker      Tracker
 	status       Status
 	sizes        Sizes
+	checks       func() []health.Finding
+	probe        func(context.Context) []health.Finding
 	observe      func(context.Context) string
 	tasks        *wait.Tasks
 
@@ -64,7 +71,6 @@ type Surveyor struct {
 	snapshot  atomic.Pointer[snapshot]  // nil until the first count
 	confirmed atomic.Pointer[time.Time] // when the snapshot was last found to be current
 	snapshots atomic.Uint64             // number of snapshots so far
-	fetches   fetches
 	index     index
 	held      atomic.Pointer[heldItems]
 }
@@ -73,50 +79,59 @@ type Surveyor struct {
 func New(ms *members.Members, cfg Config) *Surveyor {
 	sv := &Surveyor{
 		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
-		observe: cfg.Observe, tasks: wait.NewTasks(),
+		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
 	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
 	sv.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher)}
 
 	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.index.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
-	ask.Handle(ms.Mux(), fetchesRequest, sv.answerFetches)
 	return sv
 }
 
-// Metrics returns the metrics about the collection.
+// Metrics returns the verdict, and the metrics about the collection.
 func (sv *Surveyor) Metrics() []metrics.Metric {
+	current := func() Overview {
+		o, _ := sv.overview(sv.tasks.Context(), time.Minute) // if the peer is stopping, the verdict is unknown
+		return o
+	}
+
 	return []metrics.Metric{
-		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. Items that are short, failed or lost need attention now. Those that are fetching or waiting also have too few copies, and need attention if that lasts for an hour. " +
+		{Name: "verdict", Help: "1 for the current verdict, and 0 for the others. Nobody has to act if it is ok, noted or busy.", Labels: []string{"verdict"},
+			Read: func(add metrics.Add) {
+				counts := map[pinset.Verdict]uint64{current().Verdict: 1}
+				for _, v := range pinset.Verdicts() {
+					add(counts[v], v.String())
+				}
+			}},
+		{Name: "health", Help: "Health findings by severity.", Labels: []string{"severity"},
+			Read: func(add metrics.Add) {
+				counts := map[health.Severity]uint64{}
+				for _, f := range current().Findings {
+					counts[f.Severity]++
+				}
+				for _, s := range health.Severities() {
+					add(counts[s], string(s))
+				}
+			}},
+		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. " +
 			"Items are unknown, and not safe, while this peer hears no other member or is counting them.", Labels: []string{"state"},
-			Read: sv.readItemStates},
+			Read: func(add metrics.Add) {
+				counts := current().Counts
+				for _, s := range pinset.States() {
+					add(uint64(counts[s]), s.String())
+				}
+			}},
+		{Name: "cluster_items_next_expiry_timestamp_seconds", Help: "When the next item will go, in Unix seconds. Older versions do not count. Missing if no item has a date.",
+			Read: func(add metrics.Add) {
+				if e := sv.last().sum.Ending; e.Items > 0 {
+					add(uint64(max(e.First.Unix(), 0)))
+				}
+			}},
 		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It grows beyond two seconds only while this peer is counting.",
 			Read: func(add metrics.Add) { add(uint64(sv.age().Seconds())) }},
 		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
-			Read: func(add metrics.Add) {
-				add(cmp.Or(sv.snapshot.Load(), &snapshot{}).bytes)
-			}},
+			Read: func(add metrics.Add) { add(sv.last().bytes) }},
 	}
-}
-
-func (sv *Surveyor) readItemStates(add metrics.Add) {
-	all, counted := sv.Collection()
-	unknown := 0
-	switch {
-	case all.Counts == nil:
-		unknown = int(sv.state.Summary().Count)
-	case !counted || sv.isCutOff():
-		unknown = all.Counts[ItemSafe]
-		all.Counts[ItemSafe] = 0
-	}
-
-	if all.NotFound > 0 { // these are no alarm
-		all.Counts[ItemFailed] -= all.NotFound
-		add(uint64(all.NotFound), string(SafetyNotFound))
-	}
-	for _, s := range ItemStates() {
-		add(uint64(all.Counts[s]), string(s))
-	}
-	add(uint64(unknown), string(SafetyUnknown))
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
@@ -150,8 +165,6 @@ type Tracker interface {
 	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
 	// All yields the status of this peer's CIDs, in the order of the pinset.
 	All(ctx context.Context) iter.Seq2[pinset.Local, error]
-	// Fetches returns the running fetches and then the next ones, up to the given number.
-	Fetches(ctx context.Context, most int) ([]pinset.Local, error)
 	// Subscribe calls a function whenever the status or the measured size of a CID changes.
 	Subscribe(changed func(cid.Cid))
 }
@@ -161,11 +174,19 @@ type Status interface {
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	AddEachPart(ctx context.Context, s pinset.Summary) error
-	RemnantsOf(ctx context.Context, pins []pinset.Pin) ([]pinset.Summary, error)
 	ExplainCopies(s *pinset.Summary, offline []peer.ID)
 	FetchReports(ctx context.Context)
 	NodeOf(id peer.ID) peer.ID
 	LateManifests() uint64
+
+	// What the judge needs
+	IsCutOff() bool
+	CircumstancesNow() judge.Circumstances
+	Facts(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (*judge.Facts, error)
+	Spares(s pinset.Summary, size uint64, offline map[peer.ID]time.Time) int
+	Fetches(ctx context.Context, maxAge time.Duration) judge.Fetches
+	KnownFetches() judge.Fetches
+	Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error)
 }
 
 // Sizes knows the sizes that this peer has measured; see package fetch.

@@ -130,7 +130,7 @@ func (v *versions) conflicts() []pinset.Item {
 
 // checkConflicts reports the items whose newest version lacks the changes of another one.
 func checkConflicts(s *snapshot) []health.Finding {
-	if s == nil || len(s.conflicts) == 0 {
+	if len(s.conflicts) == 0 {
 		return nil
 	}
 	first := s.conflicts[0]
@@ -155,4 +155,12 @@ func ConflictAdvice(item pinset.Item, i int) pinset.Todo {
 		return pinset.Advise("save version %d with %q, and copy what you need to the source. Then: %s", i+1, save, remove)
 	}
 	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give it up: %s", pinset.DoPinMerge.With(item.Newest().CID), i+1, save, remove)
+}
+
+// currentItems returns how many items have a CID as their newest version.
+func (v *versions) currentItems(k cid.Cid, e *entry) int {
+	if items, isOlder := v.older[k]; isOlder {
+		return min(items, e.items)
+	}
+	return e.items
 }

@@ -1,69 +1,43 @@
 package overview
 
 import (
-	"context"
-	"iter"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
-	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Word is what people read about the state of an item, in the terminal and on the page. Programs
-// read ItemState, which says whether somebody has to act.
-type Word string
+// Describe returns a sentence such as "2 items were not found", without a period.
+func Describe(s pinset.State, items int) string { return describe(s, Affected{Items: items}) }
 
-const (
-	Safe          Word = "safe"            // it has its minimum of copies
-	PartlyFound   Word = "partly found"    // all that was found has its copies
-	NotFound      Word = "not found"       // no member has ever had it
-	Fetching      Word = "fetching"        // copies are on their way
-	Waiting       Word = "waiting"         // no member is fetching it now
-	ShortOfCopies Word = "short of copies" // it has a copy, and gets no more without help
-	Refused       Word = "refused"         // it has no copy, and the members do not take it
-	Lost          Word = "lost"            // a member has had it, and nobody finds it now
-	NoCopyOnline  Word = "no copy online"  // only absent members have it
-)
-
-// Words returns all values of Word, the best first.
-func Words() []Word {
-	return []Word{Safe, PartlyFound, NotFound, Fetching, Waiting, ShortOfCopies, Refused, Lost, NoCopyOnline}
-}
-
-// ParseWord reads a word, with spaces or with hyphens.
-func ParseWord(text string) (Word, bool) {
-	w := Word(strings.ReplaceAll(strings.ToLower(text), "-", " "))
-	return w, slices.Contains(Words(), w)
-}
-
-// Slug returns the word with hyphens, for commands and addresses.
-func (w Word) Slug() string { return strings.ReplaceAll(string(w), " ", "-") }
-
-// Of returns a sentence such as "2 items were not found", without a period.
-func (w Word) Of(items int) string { return w.of(Affected{Items: items}) }
-
-func (w Word) of(a Affected) string {
+func describe(s pinset.State, a Affected) string {
 	one, many := "is", "are"
-	switch w {
-	case Fetching:
+	switch s {
+	case pinset.StateFetching:
 		return "members are fetching " + a.String()
-	case PartlyFound, NotFound:
+	case pinset.StatePartlyFound, pinset.StateNotFound:
 		one, many = "was", "were"
-	case NoCopyOnline:
+	case pinset.StateNoCopyOnline:
 		one, many = "has", "have"
 	}
 
 	if a.Items == 1 {
-		return a.String() + " " + one + " " + string(w)
+		return a.String() + " " + one + " " + s.Words()
 	}
-	return a.String() + " " + many + " " + string(w)
+	return a.String() + " " + many + " " + s.Words()
 }
 
-// show is the action that lists the items with this word.
-func (w Word) show() pinset.Action { return pinset.DoStatus.With("--filter", w.Slug()) }
+// show is the action that lists the items in some states.
+func show(states ...pinset.State) pinset.Action {
+	var slugs []string
+	for _, s := range states {
+		slugs = append(slugs, s.Slug())
+	}
+	return pinset.DoStatus.With("--filter", strings.Join(slugs, ","))
+}
 
 func countItems(n int) string {
 	if n == 1 {
@@ -72,117 +46,87 @@ func countItems(n int) string {
 	return humanize.Comma(int64(n)) + " items"
 }
 
-// Word returns what people read about the item's state.
-func (it *Item) Word() Word {
-	if it.List != nil && it.List.Word != "" {
-		return it.List.Word
-	}
-
-	switch it.State {
-	case ItemSafe:
-		return Safe
-	case ItemPartial, ItemIncomplete:
-		return PartlyFound
-	case ItemFetching:
-		return Fetching
-	case ItemLost:
-		return NoCopyOnline
-	case ItemFailed:
-		if it.Had {
-			return Lost
-		}
-		return NotFound
-	case ItemShort:
-		if it.Copies+len(it.Holders) > 0 || it.Remnant != nil {
-			return ShortOfCopies
-		}
-		if slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseFull }) {
-			return Refused
-		}
-	}
-	return Waiting
-}
-
-// WordFor returns the word for a CID's status. counted is its word in the snapshot, or "". The
-// status can be newer than the snapshot, so it decides whether the copies have arrived.
-func WordFor(s *pinset.Summary, counted Word) Word {
+// setTitle puts the verdict into words.
+func (o *Overview) setTitle() {
+	o.Title, o.About = o.aboutItems()
+	isAboutSomethingElse := o.Verdict == pinset.VerdictAttention && !o.IsAboutAlarm()
 	switch {
-	case hasNoCopyOnline(s):
-		return NoCopyOnline
-	case s.Short == 0 && counted != NoCopyOnline && !s.IsPlaceholder():
-		return Safe
-	case counted == "" || counted == Safe:
-		return Waiting
+	case isAboutSomethingElse && slices.ContainsFunc(o.Findings, health.Finding.IsSourceAlarm): // the items may be safe, but out of date
+		o.Title = "A source needs your attention"
+	case o.Reading || o.CutOff:
+	case isAboutSomethingElse:
+		o.Title += ", but something needs your attention"
+	case o.Verdict == pinset.VerdictUnknown:
+		o.Title, o.About = "It is not known whether everything is all right", nil
 	}
-	return counted
 }
 
-// hasNoCopyOnline reports whether a CID has copies, but only on members that do not answer.
-func hasNoCopyOnline(s *pinset.Summary) bool {
-	if s.Split != nil {
-		return s.Copies > 0 && s.Split.Online == 0 && len(s.Split.Whole) == 0
-	}
-	isOnline := func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned && !h.Offline }
-	return s.Copies > 0 && !slices.ContainsFunc(s.Holdings, isOnline)
-}
-
-// WordFilter returns a function that reports whether a word describes a CID, or nil if text is no word.
-func (sv *Surveyor) WordFilter(ctx context.Context, text string) (func(*pinset.Summary) bool, error) {
-	want, ok := ParseWord(text)
-	if !ok {
-		return nil, nil
-	}
-
-	last, err := sv.await(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return func(s *pinset.Summary) bool {
-		e := last.rows.Get(pinset.V1(s.CID))
-		return e != nil && e.pins > 0 && WordFor(s, e.word) == want
-	}, nil
-}
-
-// Unsafe is a CID that is not safe.
-type Unsafe struct {
-	CID  string `json:"cid"` // in version 1
-	Word Word   `json:"word"`
-}
-
-// UnsafeQuery contains the parameters of ListUnsafe.
-type UnsafeQuery struct {
-	CID string `query:"cid"` // only this CID
-
-	Owner string // as in ItemQuery
-	Owned bool
-}
-
-// Unsafe yields the CIDs that are not safe according to the snapshot, in no particular order.
-func (sv *Surveyor) Unsafe(ctx context.Context, q UnsafeQuery) iter.Seq2[Unsafe, error] {
-	return func(yield func(Unsafe, error) bool) {
-		s, _, err := sv.latest(ctx, fetchesAge)
-		if err != nil {
-			yield(Unsafe{}, err)
-			return
+// aboutItems returns what matters most about the items, and the states that this counts.
+func (o *Overview) aboutItems() (title string, about []pinset.State) {
+	if o.Verdict == pinset.VerdictAlone {
+		title = "You have the only copy of " + countItems(o.Counts[pinset.StateShortOfCopies])
+		if o.Holes {
+			title += ", and some data was not found"
 		}
-
-		visit := func(k cid.Cid, e *entry) bool {
-			if e == nil || e.word == Safe {
-				return true
-			}
-			isHidden := q.Owned && !e.hasOwner(q.Owner)
-			return isHidden || yield(Unsafe{pinset.V1(k).String(), e.word}, nil)
-		}
-		if q.CID == "" {
-			s.rows.All(visit)
-			return
-		}
-
-		k, err := cid.Decode(q.CID)
-		if err != nil {
-			yield(Unsafe{}, pinset.Invalid("%q is not a CID", q.CID))
-			return
-		}
-		visit(k, s.rows.Get(pinset.V1(k)))
+		return title, nil
 	}
+
+	if title, about = o.counting(pinset.StateNoCopyOnline, pinset.StateLost); title != "" {
+		return title, about
+	}
+	switch {
+	case o.Reading:
+		return "Reading the cluster", nil
+	case o.CutOff:
+		return "No other member answers", nil
+	}
+
+	for _, states := range [][]pinset.State{{pinset.StateShortOfCopies, pinset.StateRefused}, {pinset.StateFetching, pinset.StateWaiting}} {
+		if title, about = o.counting(states...); title != "" {
+			return title, about
+		}
+	}
+	if o.State == pinset.StateUnknown || o.Counts[pinset.StateUnknown] > 0 {
+		return "Counting the copies", nil
+	}
+	if title, about = o.counting(pinset.StatePartlyFound, pinset.StateNotFound); title != "" {
+		return title, about
+	}
+	return o.allSafe(), nil
+}
+
+// allSafe returns the title if every item has its minimum of copies.
+func (o *Overview) allSafe() string {
+	switch {
+	case o.Items == 0:
+		return "The cluster is empty"
+	case o.Volunteer:
+		return "Your share has arrived"
+	case o.Fewest == 1 && o.Items == 1:
+		return "Your item has only one copy"
+	case o.Fewest == 1:
+		return "Some items have only one copy"
+	case o.Items == 1:
+		return "Your item is safe"
+	case o.Items == 2:
+		return "Both items are safe"
+	}
+	return "All " + Describe(pinset.StateSafe, o.Items)
+}
+
+// counting returns a title that counts the items in some states, and those of the states that items
+// have. The title is "" if there are none.
+func (o *Overview) counting(states ...pinset.State) (title string, about []pinset.State) {
+	var clauses []string
+	for _, s := range states {
+		if n := o.Counts[s]; n > 0 {
+			about = append(about, s)
+			clauses = append(clauses, Describe(s, n))
+		}
+	}
+
+	if title = strings.Join(clauses, ", and "); title != "" {
+		title = strings.ToUpper(title[:1]) + title[1:]
+	}
+	return title, about
 }

@@ -124,7 +124,7 @@ func (k *Keeper) problems() (out []health.Finding) {
 	name := k.remembered().Name
 	seen := k.observed()
 	add := func(state follow.SourceState, severity health.Severity, title string, f health.Finding) {
-		f.Code = follow.CodePrefix + string(state)
+		f.Code = health.SourceCode + string(state)
 		f.Severity = severity
 		f.Title = fmt.Sprintf("source %q %s", name, title)
 		out = append(out, f)

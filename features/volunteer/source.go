@@ -111,7 +111,7 @@ func (k *Keeper) Counts() (out []follow.Count) {
 }
 
 func stateOf(problem health.Finding) follow.SourceState {
-	return follow.SourceState(strings.TrimPrefix(problem.Code, follow.CodePrefix))
+	return follow.SourceState(strings.TrimPrefix(problem.Code, health.SourceCode))
 }
 
 func (k *Keeper) syncSource(ctx context.Context, force bool) (follow.Source, error) {

@@ -192,7 +192,7 @@ func TestGolden(t *testing.T) {
 	pin := api.Pin{Pin: pinset.Pin{CID: testCID(0, "file"), Name: "holiday", Owner: "alice", Tags: []string{"eu"}, Size: 1234, Replication: pinset.Replication{Min: 2, Max: 3},
 		Include: []peer.ID{id}, Origins: []string{"/ip4/1.2.3.4/tcp/4001/p2p/" + id.String()}, Metadata: map[string]string{"k": "v"}, Created: at, ExpireAt: at.AddDate(1, 0, 0)},
 		Allocations: []peer.ID{id, other}, Change: api.NewChange(pinset.ChangeID{Author: id, Seq: 7, Head: testCID(1, "head")})}
-	status := pinset.Summary{CID: pin.CID, Pins: []pinset.Pin{pin.Pin}, Allocation: pin.Allocations, Want: pin.Replication, Copies: 1, Short: 1, Reason: "1 of 2 members have the tags", Holdings: []pinset.Holding{
+	status := pinset.Summary{CID: pin.CID, State: pinset.StateShortOfCopies, Pins: []pinset.Pin{pin.Pin}, Allocation: pin.Allocations, Want: pin.Replication, Copies: 1, Short: 1, Reason: "1 of 2 members have the tags", Holdings: []pinset.Holding{
 		{Local: pinset.Local{Status: pinset.StatusPinned, Since: at, Size: 1234}, Peer: id, Name: "home", IPFS: testPeer("ipfs"), Assigned: true, Required: true},
 		{Local: pinset.Local{Status: pinset.StatusPinError, Since: at, Attempts: 2, Retry: at, Error: "no provider"}, Peer: other, Name: "bob", Age: time.Minute}}}
 	member := pinset.Peer{ID: id, Name: "home", Self: true, Connected: true, Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}, IPFS: pinset.NodeID{Peer: testPeer("ipfs"), Agent: "kubo/0.42.0"},
@@ -212,7 +212,7 @@ func TestGolden(t *testing.T) {
 		"merge":   history.Merge{Began: at, Ended: at, From: []history.MergeSource{{Author: other, Deltas: 3, Pinned: 2, Removed: 1}}, Contested: []history.ContestedPin{{CID: pin.CID.String(), Owner: "alice", Kept: true, Winner: id, Others: []peer.ID{other}}}, More: 1},
 		"invite":  pinset.Invite{Text: "pinfold-1-…", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}},
 		"problem": api.NewProblem(pinset.NotFound("pin %s: not in the pinset", pin.CID).WithHint("pinfold pin ls"), 0),
-		"health":  api.Health{OK: true, Entries: []health.Finding{{Code: "ipfs-offline", Severity: health.Warning, Title: "the IPFS node does not answer", Todo: pinset.Todo{Advice: "start it"}, Since: at}}},
+		"health":  api.Health{Ready: true, Verdict: pinset.VerdictAttention, Entries: []health.Finding{{Code: "ipfs-offline", Severity: health.Warning, Title: "the IPFS node does not answer", Todo: pinset.Todo{Advice: "start it"}, Since: at}}},
 		"alert":   api.Alert{Metric: api.Metric{Name: "ipfs-offline", Peer: id.String()}, Triggered: at, Severity: "warning", Title: "t"},
 		"version": api.Version{Version: "0.1.0", Software: "pinfold"},
 		"graph":   api.Graph{Self: id.String(), Names: map[string]string{id.String(): "home"}, IPFSLinks: map[string][]string{}, Links: map[string][]string{id.String(): {other.String()}}, TrustLinks: map[string]bool{other.String(): true}, ToIPFS: map[string]string{}},

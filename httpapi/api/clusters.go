@@ -50,7 +50,8 @@ type Cluster struct {
 	Default     bool   `json:"default"` // commands use it without --cluster
 	Current     bool   `json:"current"` // its peer has answered this request
 	Running     bool   `json:"running"`
-	State       string `json:"state"`           // "stopped", "starting", "failed", or the state in GET /overview
+	State       string `json:"state"`           // "stopped", "starting", "failed", or the verdict in GET /overview
+	Title       string `json:"title,omitempty"` // the verdict for people
 	Error       string `json:"error,omitempty"` // why it has failed
 	pinset.Todo        // what to do about the error
 	Members     int    `json:"members"`

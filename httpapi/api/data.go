@@ -180,14 +180,18 @@ type (
 // The values of Severity.
 const (
 	SeverityInfo    = health.Info
+	SeverityNote    = health.Note
+	SeverityUnknown = health.Unknown
 	SeverityWarning = health.Warning
 	SeverityError   = health.Error
 )
 
 // Health is the response of GET /health.
 type Health struct {
-	OK      bool      `json:"ok"` // true if there are no problems, or only warnings
-	Entries []Finding `json:"entries"`
+	OK      bool           `json:"ok"`      // whether the verdict is ok, noted or busy
+	Ready   bool           `json:"ready"`   // whether this peer itself can work
+	Verdict pinset.Verdict `json:"verdict"` // danger, alone, attention, unknown, busy, noted or ok
+	Entries []Finding      `json:"entries"`
 }
 
 // Setting is one key of the daemon's configuration, without the value of a secret.

@@ -98,11 +98,22 @@ func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
 	if s.Reason != "" {
 		b = appendText(append(b, `,"short_reason":`...), s.Reason)
 	}
+	if s.Shortage != pinset.NoReason {
+		b = appendText(append(b, `,"reason":`...), s.Shortage.String())
+	}
 	if s.Had {
 		b = append(b, `,"had":true`...)
 	}
 	if !s.Since.IsZero() {
 		b = appendTime(append(b, `,"short_since":`...), s.Since)
+	}
+
+	b = appendText(append(b, `,"state":`...), s.State.String())
+	if !s.Until.IsZero() {
+		b = appendTime(append(b, `,"until":`...), s.Until)
+	}
+	if s.Omitted > 0 {
+		b = strconv.AppendInt(append(b, `,"omitted":`...), int64(s.Omitted), 10)
 	}
 	return append(b, '}')
 }

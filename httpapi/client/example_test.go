@@ -91,23 +91,23 @@ func ExampleClient_PinOf() {
 	// Output: not pinned
 }
 
-// This example prints the problems that somebody has to solve.
-func ExampleClient_Health() {
+// This example prints the errors that somebody has to solve, and whether the peer works.
+func ExampleClient_Verdict() {
 	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))
 	defer c.Close()
 
-	ok, findings, err := c.Health(context.Background())
+	h, err := c.Verdict(context.Background())
 	if err != nil {
 		log.Fatal(err)
 	}
 
-	for _, f := range findings {
+	for _, f := range h.Entries {
 		if f.Severity == api.SeverityError {
 			fmt.Println(f.Code, f.Title, f.Advice)
 		}
 	}
-	fmt.Println("healthy:", ok)
-	// Output: healthy: true
+	fmt.Println("ready:", h.Ready)
+	// Output: ready: true
 }
 
 // Each feature declares its endpoints in its own package.

@@ -59,10 +59,15 @@ func (c *Client) RemovePeer(ctx context.Context, id peer.ID) error {
 	return c.delete(ctx, "/peers/"+id.String())
 }
 
-// Health lists all current problems. ok is false if one of them is an error.
+// Health lists all current problems. ok is false if `pinfold health` fails.
 func (c *Client) Health(ctx context.Context) (ok bool, entries []api.Finding, err error) {
-	h, err := get[api.Health](ctx, c, "/health", nil)
+	h, err := c.Verdict(ctx)
 	return h.OK, h.Entries, err
+}
+
+// Verdict is like Health, but also returns the verdict, and whether the peer itself can work.
+func (c *Client) Verdict(ctx context.Context) (api.Health, error) {
+	return get[api.Health](ctx, c, "/health", nil)
 }
 
 // Join makes the daemon join a cluster, and saves the given settings.

@@ -3,6 +3,7 @@ package health
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -14,9 +15,11 @@ import (
 type Severity string
 
 const (
-	Info    Severity = "info"
-	Warning Severity = "warning" // a problem that is small or solves itself
-	Error   Severity = "error"   // a problem that the user must solve
+	Info    Severity = "info"    // a tip, which does not change the verdict
+	Note    Severity = "note"    // nobody has to act, but not everything is all right
+	Unknown Severity = "unknown" // a check cannot run, or another proof is missing
+	Warning Severity = "warning" // somebody has to act, and the advice ends the problem
+	Error   Severity = "error"   // like Warning, but urgent
 )
 
 // Finding is a current problem. `pinfold health` shows it until it is solved.
@@ -28,7 +31,19 @@ type Finding struct {
 	pinset.Todo           // what the user can do about the problem
 	Since       time.Time `json:"since,omitzero"`
 	Peer        peer.ID   `json:"peer,omitempty"` // set if the problem is on the computer of this other member
+
+	QuietUntil time.Time `json:"-"` // nobody is notified before this time
 }
+
+// IsAlarm reports whether somebody has to act.
+func (f Finding) IsAlarm() bool { return f.Severity.AtLeast(Warning) }
+
+// SourceCode begins the code of each finding about a followed source.
+const SourceCode = "source-"
+
+// IsSourceAlarm reports whether a source is not saved or has lost much, and this peer's user has to act.
+// Its items can have all their copies, and still be out of date.
+func (f Finding) IsSourceAlarm() bool { return f.IsAlarm() && strings.HasPrefix(f.Code, SourceCode) }
 
 // Event is something that has happened. `pinfold events` shows the latest ones.
 type Event struct {
@@ -70,10 +85,18 @@ const (
 )
 
 // Severities lists all severities, the least urgent first.
-func Severities() []Severity { return []Severity{Info, Warning, Error} }
+func Severities() []Severity { return []Severity{Info, Note, Unknown, Warning, Error} }
 
 // AtLeast reports whether s is at least as urgent as another severity. The severity "" is
 // the least urgent one.
 func (s Severity) AtLeast(other Severity) bool {
 	return slices.Index(Severities(), s) >= slices.Index(Severities(), other)
+}
+
+// Sort puts the most severe findings first, and otherwise keeps their order.
+func Sort(findings []Finding) {
+	rank := Severities()
+	slices.SortStableFunc(findings, func(a, b Finding) int {
+		return slices.Index(rank, b.Severity) - slices.Index(rank, a.Severity)
+	})
 }

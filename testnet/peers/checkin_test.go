@@ -24,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // claimTheOnlyUnit checks in as a new stranger, as docs/protocol.md describes it.
@@ -77,7 +78,7 @@ func TestReportedCopiesAreShownButDoNotCount(t *testing.T) {
 	if s := daemontest.Must(admin.Status(ctx, item, false)); s.Copies > 2 || s.Short == 0 {
 		t.Errorf("the item has %d copies, and lacks %d", s.Copies, s.Short)
 	}
-	if daemontest.Must(client.Get(ctx, admin, overview.Get)).State == overview.SafetySafe {
+	if daemontest.Must(client.Get(ctx, admin, overview.Get)).State == pinset.StateSafe {
 		t.Error("volunteers have made the archive safe")
 	}
 

@@ -323,7 +323,7 @@ func TestBlockThatAllHaveLostMakesTheSplitPinLost(t *testing.T) {
 				time.Sleep(time.Minute)
 				for range 100 {
 					time.Sleep(3 * time.Second)
-					if o, err := client.Get(t.Context(), c.Peers[0].Client, overview.Get); err != nil || o.State != overview.SafetyLost {
+					if o, err := client.Get(t.Context(), c.Peers[0].Client, overview.Get); err != nil || o.State != pinset.StateLost {
 						t.Fatalf("%+v, %v", o, err)
 					}
 				}

@@ -42,16 +42,16 @@ func TestOnlyWhatAMemberHasHadIsLost(t *testing.T) {
 		first := newRig(t, alive).Peers[0]
 		importLines(t, first, lines)
 		time.Sleep(2 * time.Minute)
-		if o := overviewOf(t, first); o.Lost() != 0 || o.NotFound != 3 {
-			t.Errorf("%d lost and %d not found, want 0 and 3", o.Lost(), o.NotFound)
+		if o := overviewOf(t, first); o.Lost() != 0 || o.Counts[pinset.StateNotFound] != 3 {
+			t.Errorf("%d lost and %d not found, want 0 and 3", o.Lost(), o.Counts[pinset.StateNotFound])
 		}
 
 		export, _ := first.ExportState(t)
 		second := newRig(t, nil).Peers[0]
 		importLines(t, second, string(export))
 		time.Sleep(2 * time.Minute)
-		if o := overviewOf(t, second); o.Lost() != 3 || o.NotFound != 3 {
-			t.Errorf("after an export, %d lost and %d not found, want 3 of each", o.Lost(), o.NotFound)
+		if o := overviewOf(t, second); o.Lost() != 3 || o.Counts[pinset.StateNotFound] != 3 {
+			t.Errorf("after an export, %d lost and %d not found, want 3 of each", o.Lost(), o.Counts[pinset.StateNotFound])
 		}
 	})
 }

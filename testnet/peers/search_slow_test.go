@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/features/lists"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Four members make 256 searches a minute. So they need four minutes if no CID is searched for twice.
@@ -35,7 +36,7 @@ func TestHoldersShareTheFirstSearchesOfAMemberThatHasGone(t *testing.T) {
 
 		for notFound := 0; notFound < dead && time.Since(began) < 15*time.Minute; {
 			time.Sleep(15 * time.Second)
-			notFound = daemontest.Must(client.Get(t.Context(), p, lists.All))[0].Counts[lists.NotFound]
+			notFound = daemontest.Must(client.Get(t.Context(), p, lists.All))[0].Counts[pinset.StateNotFound]
 		}
 		took := time.Since(began)
 		t.Logf("the report is exact after %s", took)

@@ -44,11 +44,11 @@ func TestOnlyRowsThatNobodyHadWaitForTheNetwork(t *testing.T) {
 			t.Helper()
 			time.Sleep(after)
 			l := daemontest.Must(client.Get(t.Context(), p, lists.All))[0]
-			if l.Counts[lists.Waiting] != waiting || l.Counts[lists.NotFound] != notFound || (l.Waits != "") != (waiting > 0) {
+			if l.Counts[pinset.StateWaiting] != waiting || l.Counts[pinset.StateNotFound] != notFound || (l.Waits != "") != (waiting > 0) {
 				t.Errorf("got %+v, want %d waiting and %d not found", l, waiting, notFound)
 			}
-			if o := overviewOf(t, p); o.Lost() != 1 || o.NotFound != 0 { // rows that are not found are no items
-				t.Errorf("the overview has %d lost and %d not found", o.Lost(), o.NotFound)
+			if o := overviewOf(t, p); o.Lost() != 1 || o.Counts[pinset.StateNotFound] != 0 { // rows that are not found are no items
+				t.Errorf("the overview has %d lost and %d not found", o.Lost(), o.Counts[pinset.StateNotFound])
 			}
 		}
 

@@ -251,12 +251,12 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 		page.Items = append(page.Items, rows.Items...)
 	}
 	for _, it := range page.Items {
-		said := verdict{state: string(it.State), copies: it.Copies, safe: it.State == overview.ItemSafe, partial: it.State == overview.ItemPartial}
+		said := verdict{state: string(it.State), copies: it.Copies, safe: it.State == pinset.StateSafe, partial: it.State == pinset.StatePartlyFound}
 		if it.Remnant != nil {
 			said.copiesOfRest = it.Remnant.Copies
 		}
 		if x.isLost { // what exists must have its copies all the same
-			said.partial = it.State == overview.ItemFailed && it.Had && it.Remnant != nil && it.Remnant.Short == 0
+			said.partial = it.State == pinset.StateNotFound && it.Had && it.Remnant != nil && it.Remnant.Short == 0
 		}
 		judge("item", dataOf(it.Pin.CID, it.Path), said)
 	}
@@ -265,7 +265,7 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 		for row, err := range client.Stream(ctx, c.api, lists.Show, lists.ShowQuery{ByName: lists.ByName{Name: x.data.Name}}) {
 			k, _ := cid.Decode(row.CID)
 			if err == nil { // a peer can lack the list for a while
-				judge("list", k, verdict{state: string(row.State), copiesOfRest: row.Copies, safe: row.State == lists.Saved, partial: row.State == lists.Partly})
+				judge("list", k, verdict{state: string(row.State), copiesOfRest: row.Copies, safe: row.State == pinset.StateSafe, partial: row.State == pinset.StatePartlyFound})
 			}
 		}
 	}

@@ -190,9 +190,9 @@ func (w *world) awaitNoComplaint(complaint func() string) {
 // awaitKept waits until every peer says that so many files have their copies, in one remnant or in the item itself.
 func (w *world) awaitKept(h *holeyItem, files int) {
 	w.t.Helper()
-	want, safety := overview.ItemPartial, overview.SafetyNotFound
+	want, safety := pinset.StatePartlyFound, pinset.StateNotFound
 	if files == len(h.leaves) {
-		want, safety = overview.ItemSafe, overview.SafetySafe
+		want, safety = pinset.StateSafe, pinset.StateSafe
 	}
 
 	w.awaitNoComplaint(func() string {
@@ -206,10 +206,10 @@ func (w *world) awaitKept(h *holeyItem, files int) {
 			}
 
 			kept := pinset.Kept{Have: uint64(files), Total: uint64(len(h.leaves))}
-			if r := page.Items[0].Remnant; want == overview.ItemPartial && r.Kept != kept {
+			if r := page.Items[0].Remnant; want == pinset.StatePartlyFound && r.Kept != kept {
 				return fmt.Sprintf("%s says %s, want %s", c, r.Kept, kept)
 			}
-			if n := c.remnantPins(); n > 1 || n == 1 && want == overview.ItemSafe {
+			if n := c.remnantPins(); n > 1 || n == 1 && want == pinset.StateSafe {
 				return fmt.Sprintf("%s has %d pins of remnants", c, n)
 			}
 		}
@@ -422,7 +422,7 @@ func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 		if n := a.remnantPins(); n != 2 {
 			w.t.Errorf("%d remnants are pinned, want one of each keeper", n)
 		}
-		if o, err := client.Get(w.t.Context(), a.api, overview.Get); err != nil || o.State != overview.SafetyLost {
+		if o, err := client.Get(w.t.Context(), a.api, overview.Get); err != nil || o.State != pinset.StateNoCopyOnline {
 			w.t.Errorf("a remnant is only on an offline member, but the cluster is %s: %v", o.State, err)
 		}
 

@@ -145,13 +145,13 @@ func (c *computer) claims() (all []claim, o overview.Overview) {
 	page, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
 	c.w.must(err)
 	for _, it := range page.Items {
-		all = append(all, claim{"list", it.Pin, max(it.Copies, it.Online), it.State == overview.ItemSafe})
+		all = append(all, claim{"list", it.Pin, max(it.Copies, it.Online), it.State == pinset.StateSafe})
 	}
 
 	o, err = client.Get(ctx, c.api, overview.Get)
 	c.w.must(err)
 	for _, it := range page.Items {
-		all = append(all, claim{"overview", it.Pin, max(o.Fewest, o.FewestOnline), o.State == overview.SafetySafe})
+		all = append(all, claim{"overview", it.Pin, max(o.Fewest, o.FewestOnline), o.State == pinset.StateSafe})
 	}
 	return all, o
 }

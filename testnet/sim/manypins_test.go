@@ -92,7 +92,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 
 		live := w.strangersFiles(old + half)
 		w.computers[0].importPins(live[:old])
-		w.awaitCounts(live, 0, map[overview.ItemState]int{overview.ItemSafe: old})
+		w.awaitCounts(live, 0, map[pinset.State]int{pinset.StateSafe: old})
 
 		added := live[old:len(live):len(live)]
 		for n := range uint64(half) {
@@ -102,7 +102,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 			c.endFirstSearches(added[half:])
 		}
 		w.computers[0].importPins(added)
-		want := map[overview.ItemState]int{overview.ItemSafe: old + half, overview.ItemFailed: half}
+		want := map[pinset.State]int{pinset.StateSafe: old + half, pinset.StateLost: half}
 		w.awaitCounts(live, old, want)
 
 		for _, c := range w.computers {
@@ -119,15 +119,15 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 		}
 		w.computers[0].start()
 		time.Sleep(20 * time.Second)
-		if o, err := client.Get(t.Context(), w.computers[0].api, overview.Get); err != nil || o.Short != 0 || o.NotFound != half {
-			t.Errorf("after a restart, %d pins are short and %d not found, want 0 and %d: %v", o.Short, o.NotFound, half, err)
+		if o, err := client.Get(t.Context(), w.computers[0].api, overview.Get); err != nil || o.Short != 0 || o.Counts[pinset.StateNotFound] != half {
+			t.Errorf("after a restart, %d pins are short and %d not found, want 0 and %d: %v", o.Short, o.Counts[pinset.StateNotFound], half, err)
 		}
 	})
 }
 
 // awaitCounts waits until all members show the given counts. Meanwhile, they must never count more
 // safe items than the nodes can serve, or fewer than least.
-func (w *world) awaitCounts(live []cid.Cid, least int, want map[overview.ItemState]int) {
+func (w *world) awaitCounts(live []cid.Cid, least int, want map[pinset.State]int) {
 	w.t.Helper()
 	for deadline := time.Now().Add(6 * time.Hour); ; {
 		time.Sleep(3 * time.Minute)
@@ -140,7 +140,7 @@ func (w *world) awaitCounts(live []cid.Cid, least int, want map[overview.ItemSta
 			for _, n := range o.Counts {
 				sum += n
 			}
-			safe, most := o.Counts[overview.ItemSafe], w.withTwoCopies(live)
+			safe, most := o.Counts[pinset.StateSafe], w.withTwoCopies(live)
 			if safe < least || safe > most || sum != o.Items {
 				w.t.Fatalf("%s counts %v of %d items, but between %d and %d are safe", c, o.Counts, o.Items, least, most)
 			}

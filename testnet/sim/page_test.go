@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/features/overview"
 	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // openPage does what an open web page does: it reads the API only when the stream tells it to.
@@ -27,7 +28,7 @@ type openPage struct {
 }
 
 type pageContent struct {
-	state         overview.Safety
+	state         pinset.State
 	online, items int
 	newest        string // name of the newest item
 }
@@ -89,7 +90,7 @@ func TestOpenPagesAreCurrent(t *testing.T) {
 		pages := []*openPage{a.openPage(ctx), w.computers[1].openPage(ctx)}
 
 		var f *file
-		want := pageContent{state: overview.SafetySafe, online: 3}
+		want := pageContent{state: pinset.StateSafe, online: 3}
 		for range 4 {
 			f = a.add(1000, 3, 3)
 			want.items, want.newest = want.items+1, f.name
@@ -97,7 +98,7 @@ func TestOpenPagesAreCurrent(t *testing.T) {
 		}
 
 		for _, p := range pages {
-			if i := slices.IndexFunc(p.history(), func(c pageContent) bool { return c.state == overview.SafetyShort || c.state == overview.SafetyLost }); i >= 0 {
+			if i := slices.IndexFunc(p.history(), func(c pageContent) bool { return c.state.IsAlarm() }); i >= 0 {
 				t.Errorf("the page of %s has raised an alarm: %+v", p.c, p.history()[i])
 			}
 		}

@@ -99,6 +99,7 @@ type Heartbeat struct {
 	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted
 	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
 	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the line, if the sender has its charter
+	CannotWrite      uint64    `cbor:"cw,omitempty"` // why the sender can store nothing new, as a pinset.Reason
 }
 
 // Message is a pubsub message on the cluster's topic.
@@ -181,6 +182,7 @@ type JoinResponse struct {
 	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted; only with Excluded
 	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
 	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the line, if the sender has its charter
+	CannotWrite      uint64    `cbor:"cw,omitempty"` // why the sender can store nothing new, as a pinset.Reason
 
 	Namesake     []byte `cbor:"n,omitempty"` // ID of an offline member with the same name as the receiver
 	NamesakeSeen uint64 `cbor:"t,omitempty"` // how many seconds ago this offline member was last seen; 0 if unknown

@@ -1,0 +1,113 @@
+package judge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Answer says whether a CID is safe, and what it lacks.
+type Answer struct {
+	State   pinset.State `json:"state"`
+	Until   time.Time    `json:"until,omitzero"`    // when the item will go; zero if it stays
+	Omitted int          `json:"omitted,omitempty"` // number of entries that this version of a followed folder lacks, because they could not be read
+
+	Size    uint64        `json:"size"` // size in bytes, 0 if not known
+	Copies  int           `json:"copies"`
+	Online  int           `json:"copies_online"`     // like Copies, but only on the members that are online
+	Want    int           `json:"want"`              // number of copies that the item needs to be safe, but never less than Copies
+	Holders []peer.ID     `json:"holders,omitempty"` // members that have the item
+	Missing []MissingCopy `json:"missing,omitempty"` // copies that do not exist yet, the most important one first
+
+	Temporary []TemporaryCopy `json:"temporary,omitempty"` // only for a single item: copies on members to which it is not assigned
+
+	Had bool `json:"had,omitempty"` // only set if there is no copy: whether a member has ever had the item, or what exists of it
+
+	Split *pinset.SplitStatus `json:"split,omitempty"` // copies of the parts, if the item is split; each holder then has only a share
+
+	Path *pinset.PathStatus `json:"path,omitempty"` // where the path leads, if the item is an address with one
+
+	// Remnant is what the members keep if nobody has all of the item. Unless a member once had it, State,
+	// Size and Missing are then about the remnant.
+	Remnant *pinset.Remnant `json:"remnant,omitempty"`
+	Keepers []peer.ID       `json:"keepers,omitempty"` // members that have the remnant
+
+	MembersNeeded int `json:"members_needed"` // number of members that the item needs for its minimum of copies, or for its shards
+
+	IsStalled bool `json:"stalled,omitempty"` // whether it waits, and no copy is expected
+}
+
+// IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole
+// copies would survive the same losses.
+func (a *Answer) IsCoded() bool { return a.Split != nil && a.Split.Raid != 0 }
+
+// HasMinimum reports whether all data of the CID has its minimum of copies. The version of a folder can
+// still lack files.
+func (a *Answer) HasMinimum() bool {
+	isOnlyOmitted := a.State == pinset.StatePartlyFound && a.Omitted > 0 && a.Remnant == nil
+	return a.State == pinset.StateSafe || isOnlyOmitted
+}
+
+// StallsAt returns when waiting becomes an alarm for an item that has made no progress since the given
+// time. ok is false if the item does not wait, or only for its turn.
+func (a *Answer) StallsAt(since time.Time) (at time.Time, ok bool) {
+	switch {
+	case a.State != pinset.StateWaiting || a.lacksFor(CauseQueued):
+		return time.Time{}, false
+	case a.IsStalled:
+		return since, true
+	}
+	return since.Add(MaxWaiting), true
+}
+
+// hasData reports whether a member has some of the data.
+func (a *Answer) hasData() bool { return a.Copies+len(a.Holders) > 0 || a.Remnant != nil }
+
+func (a *Answer) lacksFor(cause Cause) bool {
+	return slices.ContainsFunc(a.Missing, func(m MissingCopy) bool { return m.Cause == cause })
+}
+
+// Cause is the class of a missing copy, from which the state of its item follows. People read its pinset.Reason.
+type Cause string
+
+const (
+	CauseFetching    Cause = "fetching"    // the member is fetching it
+	CauseUnconfirmed Cause = "unconfirmed" // the member has not reported yet whether it has the item, for example because the pin has just changed
+	CauseQueued      Cause = "queued"      // the member fetches other items first
+	CausePaused      Cause = "paused"      // fetching is paused, or allowed only at certain hours
+	CauseOffline     Cause = "offline"     // the member is offline
+	CauseDiskAway    Cause = "disk_away"   // the member's IPFS node or its disk does not work
+	CauseFull        Cause = "full"        // the member refuses the copy, or cannot write
+	CauseNoProvider  Cause = "no_provider" // no IPFS node that is online has the data
+	CauseNoNetwork   Cause = "no_network"  // no member has ever had the data, and this one cannot reach the public IPFS network to search for it
+	CauseError       Cause = "error"       // the member's IPFS node reports an error, or the member has stopped reporting
+	CauseTooFew      Cause = "too_few"     // the cluster has too few members for this number of copies
+	CauseUnfinished  Cause = "unfinished"  // a user is still adding the item, or a member is still splitting it
+)
+
+// MissingCopy describes a copy that a member should have but does not have.
+type MissingCopy struct {
+	Cause    Cause           `json:"cause"`
+	Reason   pinset.Reason   `json:"reason,omitempty"` // the exact reason, as the member or the allocation has given it
+	Peer     peer.ID         `json:"peer,omitempty"`   // member that should make the copy, or that has one but is offline; "" for CauseTooFew
+	Name     string          `json:"peername,omitempty"`
+	Since    time.Time       `json:"since,omitzero"` // when the member went offline, or when the problem began
+	Retry    time.Time       `json:"retry_at,omitzero"`
+	Error    string          `json:"error,omitempty"` // the message of the member's IPFS node
+	Progress pinset.Progress `json:"progress,omitzero"`
+	Left     time.Duration   `json:"left,omitempty"` // estimated time until the copy is complete in nanoseconds, 0 if not known
+}
+
+// RefusesAnyway reports whether the member would also refuse the copy if it lent more.
+func (m MissingCopy) RefusesAnyway() bool {
+	return m.Cause == CauseFull && m.Reason.IsTrouble() && !m.Reason.NeedsLentSpace()
+}
+
+// TemporaryCopy says why a member still has an item.
+type TemporaryCopy struct {
+	Peer   peer.ID       `json:"peer"`
+	Reason pinset.Reason `json:"reason"`
+}
