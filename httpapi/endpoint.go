@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"net/url"
 	"reflect"
@@ -107,6 +108,14 @@ func (c *call) readQuery(p api.Parameter, field reflect.Value) {
 				q.bad(name, "peer IDs, separated by commas")
 			}
 			*v = append(*v, id)
+		}
+	case *[]pinset.State:
+		for _, word := range q.words(name) {
+			state, err := pinset.ParseState(word)
+			if err != nil {
+				q.bad(name, fmt.Sprint("some of ", pinset.States(), ", separated by commas"))
+			}
+			*v = append(*v, state)
 		}
 	default:
 		readText(q, p, field)

@@ -22,6 +22,7 @@ func TestOverviewAndItems(t *testing.T) {
 	defer alice.Close()
 
 	fill(t, reflect.ValueOf(&s.overview).Elem())
+	s.overview.Findings[0].QuietUntil = time.Time{} // only for the peer itself
 	it := &s.overview.Fetching[0]
 	it.Pin.CID = testCID("x")
 	got, err := client.Get(t.Context(), c, overview.Get)
@@ -47,7 +48,7 @@ func TestOverviewAndItems(t *testing.T) {
 	if diff := cmp.Diff(q, s.itemQuery); diff != "" {
 		t.Errorf("query: %s", diff)
 	}
-	if status, _, body := ask(t, http.DefaultClient, "GET", "http://"+s.tcp+"/items?state=gone", "Authorization", "Bearer alice"); status != http.StatusBadRequest {
+	if status, _, body := ask(t, http.DefaultClient, "GET", s.tcp+"/items?state=gone", "Authorization: Bearer alice"); status != http.StatusBadRequest {
 		t.Errorf("unknown state: %d, %+v", status, body)
 	}
 

@@ -321,11 +321,13 @@ func TestHealthAnswers(t *testing.T) {
 		code    int
 		says    string
 	}{
-		{"well", nil, "GET", "", nil, 200, `{"ok":true,"entries":[]}`},
+		{"well", nil, "GET", "", nil, 200, `{"ok":true,"ready":true,"verdict":"ok","entries":[]}`},
 		{"well, ready", nil, "GET", "?ready=true", nil, 200, `{"ok":true`},
-		{"ill, to a stranger", []health.Finding{secret}, "GET", "", nil, 200, `{"ok":false,"entries":[{"code":"ipfs-offline","severity":"error","title":""}]}`},
+		{"ill, to a stranger", []health.Finding{secret}, "GET", "", nil, 200, `{"ok":false,"ready":false,"verdict":"attention","entries":[{"code":"ipfs-offline","severity":"error","title":""}]}`},
 		{"ill, to a friend", []health.Finding{secret}, "GET", "", []string{"Authorization: Bearer reader"}, 200, "secret"},
 		{"ill, not ready", []health.Finding{secret}, "GET", "?ready=true", nil, 503, "ipfs-offline"},
+		{"warned, but ready", []health.Finding{{Code: "clock", Severity: health.Warning}}, "GET", "?ready=true", nil, 200, `"attention"`},
+		{"warned, strictly", []health.Finding{{Code: "clock", Severity: health.Warning}}, "GET", "?strict=true", nil, 503, "clock"},
 		{"to ipfs-cluster's client", nil, "GET", "", []string{"Accept: "}, 204, ""},
 		{"watched", nil, "HEAD", "", nil, 200, ""},
 	} {
