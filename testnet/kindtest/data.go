@@ -36,6 +36,7 @@ type Data struct {
 	Root cid.Cid // the folder; of several versions, the first
 
 	// These fields are complete after HandIn.
+	Items  []cid.Cid      // the data of each item, version and row
 	Living []blocks.Block // what the members must keep
 	Dead   []blocks.Block // what they must also keep if it turns up
 	Files  []File
@@ -46,7 +47,8 @@ type Data struct {
 	blockSize int
 	random    io.Reader
 	contents  map[string][]byte // of the first version, by path
-	outer     cid.Cid           // a folder that contains Root as "item" and as "same"
+	parent    string            // CID/dir, the address of a folder that contains Root as "item" and as "same"
+	single    cid.Cid           // the second row of a list
 	token     string
 }
 
@@ -79,6 +81,9 @@ func New(t testing.TB, k Kind, blockSize int) *Data {
 	if k.Way.HasPath {
 		d.wrap()
 	}
+	if k.Way.Name == "list" {
+		d.addSingle()
+	}
 	return d
 }
 
@@ -104,6 +109,7 @@ func (d *Data) addVersion(contents map[string][]byte) cid.Cid {
 	root, err := im.Import(d.t.Context(), d.dag, d.Name, folderOf(contents))
 	d.must(err)
 
+	d.Items = append(d.Items, root.CID)
 	d.sort(root.CID, "", false)
 	for _, path := range slices.Sorted(maps.Keys(contents)) {
 		isDead := d.Holes && (path == "a/3" || path == "film" || strings.HasPrefix(path, "c/"))
@@ -132,22 +138,43 @@ func (d *Data) sort(k cid.Cid, path string, isDead bool) {
 	}
 }
 
-// wrap puts the folder into another one, whose third entry nobody has. Users then read through it.
+// wrap puts the folder two levels below another one. Users then read through both.
 func (d *Data) wrap() {
 	item, err := d.dag.Get(d.t.Context(), d.Root)
 	d.must(err)
-	outer := ft.EmptyDirNode()
-	d.must(outer.SetCidBuilder(merkledag.V1CidPrefix()))
-	d.must(outer.AddNodeLink("item", item))
-	d.must(outer.AddNodeLink("other", merkledag.NewRawNode(d.noise(100))))
-	d.must(outer.AddNodeLink("same", item))
+	dir := d.addParent(item, "item", "same")
+	d.parent = d.addParent(dir, "dir").Cid().String() + "/dir"
 
-	d.outer = outer.Cid()
-	d.Living = append(d.Living, outer)
 	for i, f := range d.Files {
-		d.Files[i].Address = strings.Replace(f.Address, d.Root.String(), d.outer.String()+"/item", 1)
+		d.Files[i].Address = strings.Replace(f.Address, d.Root.String(), d.parent+"/item", 1)
 	}
 }
+
+// addParent adds a folder to what the members must keep. It contains the child under each of the
+// names, and a further entry that nobody has.
+func (d *Data) addParent(child ipld.Node, names ...string) ipld.Node {
+	parent := ft.EmptyDirNode()
+	d.must(parent.SetCidBuilder(merkledag.V1CidPrefix()))
+	d.must(parent.AddNodeLink("other", merkledag.NewRawNode(d.noise(100))))
+	for _, name := range names {
+		d.must(parent.AddNodeLink(name, child))
+	}
+
+	d.Living = append(d.Living, parent)
+	return parent
+}
+
+// addSingle adds a file that is in no folder, so that only its own pin keeps it.
+func (d *Data) addSingle() {
+	file := merkledag.NewRawNode(d.noise(100))
+	d.single = file.Cid()
+	d.Items = append(d.Items, d.single)
+	d.Living = append(d.Living, file)
+	d.Files = append(d.Files, File{Address: d.single.String(), Content: file.RawData()})
+}
+
+// WrongAddress returns an address whose last name is not in its folder. The way must have a path.
+func (d *Data) WrongAddress() string { return d.parent + "/mistyped" }
 
 // folderOf returns the input of an import.
 func folderOf(contents map[string][]byte) files.Directory {

@@ -115,7 +115,7 @@ func (d *Data) pinAddresses(ctx context.Context, a Author, options url.Values) e
 	d.Files = append(d.Files, first)
 
 	for _, entry := range []string{"/item", "/same"} {
-		if _, err := a.API.PinWith(ctx, d.outer.String()+entry, options); err != nil {
+		if _, err := a.API.PinWith(ctx, d.parent+entry, options); err != nil {
 			return err
 		}
 	}
@@ -124,14 +124,7 @@ func (d *Data) pinAddresses(ctx context.Context, a Author, options url.Values) e
 
 // addList adds a list with a path, and with the CID of a single file.
 func (d *Data) addList(ctx context.Context, a Author) error {
-	content := d.contents["b/0"]
-	single, err := cid.Prefix{Version: 1, Codec: cid.Raw, MhType: d.Root.Prefix().MhType, MhLength: -1}.Sum(content)
-	if err != nil {
-		return err
-	}
-	d.Files = append(d.Files, File{Address: single.String(), Content: content})
-
-	entries := lists.Entries{{Address: d.outer.String() + "/item", Name: d.Name}, {Address: single.String(), Name: "single"}}
+	entries := lists.Entries{{Address: d.parent + "/item", Name: d.Name}, {Address: d.single.String(), Name: "single"}}
 	for tally, err := range client.Stream(ctx, a.API, lists.Add, lists.AddRequest{ByName: lists.ByName{Name: d.Name}, Entries: entries}) {
 		if err != nil || tally.Failed > 0 {
 			return fmt.Errorf("add the list: %v %v", err, tally.Problems)
@@ -141,9 +134,12 @@ func (d *Data) addList(ctx context.Context, a Author) error {
 	return nil
 }
 
+// RuleCopies is the number of copies that a rule gives to a CAR file.
+const RuleCopies = 3
+
 // importCAR is `pin add` of a CAR file, for which a rule asks for a third copy.
 func (d *Data) importCAR(ctx context.Context, a Author) error {
-	rule := rules.Change{ByID: rules.ByID{ID: strings.ToLower(d.Name)}, Rule: rules.Rule{Name: d.Name, Min: 3, Max: 3}}
+	rule := rules.Change{ByID: rules.ByID{ID: strings.ToLower(d.Name)}, Rule: rules.Rule{Name: d.Name, Min: RuleCopies, Max: RuleCopies}}
 	if _, err := client.Call(ctx, a.Admin, rules.Set, rule); err != nil {
 		return err
 	}
@@ -151,6 +147,17 @@ func (d *Data) importCAR(ctx context.Context, a Author) error {
 	q := d.options(d.Name)
 	maps.Copy(q, url.Values{"format": {"car"}, "merge": {"true"}})
 	return Errors(a.API.Add(ctx, files.NewMapDirectory(map[string]files.Node{"old.car": files.NewReaderFile(CAR(d.Living))}), q))
+}
+
+// FollowRequest returns the request to follow a folder with the sample's form.
+func (d *Data) FollowRequest(dir, name string) follow.SourceRequest {
+	r := follow.SourceRequest{Source: dir, Name: name, Options: map[string]string{}}
+	r.Folder = follow.FolderOptions{NoMtime: true, NoMode: true, CIDVersion: new(1), Chunker: d.chunker()}
+	for key, values := range d.options(name) {
+		r.Options[key] = values[0]
+	}
+	delete(r.Options, "name")
+	return r
 }
 
 // follow saves two versions of a followed folder, and publishes the list of pins.
@@ -161,13 +168,7 @@ func (d *Data) follow(ctx context.Context, a Author) error {
 		d.must(os.WriteFile(filepath.Join(dir, path), data, 0o600))
 	}
 
-	r := follow.SourceRequest{Source: dir, Name: d.Name, Options: map[string]string{}}
-	r.Folder = follow.FolderOptions{NoMtime: true, NoMode: true, CIDVersion: new(1), Chunker: d.chunker()}
-	for key, values := range d.options(d.Name) {
-		r.Options[key] = values[0]
-	}
-	delete(r.Options, "name")
-	if _, err := client.Call(ctx, a.API, follow.Add, api.BodyOf(r)); err != nil {
+	if _, err := client.Call(ctx, a.API, follow.Add, api.BodyOf(d.FollowRequest(dir, d.Name))); err != nil {
 		return err
 	}
 
