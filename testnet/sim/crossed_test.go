@@ -16,7 +16,8 @@ import (
 )
 
 // The crossed test takes each kind of data (package kindtest) through each event (crossedevents_test.go),
-// and judges all these cells with one oracle (crossedoracle_test.go).
+// and judges all these cells with one oracle. It checks the disks (crossedoracle_test.go), derives from
+// them what the members must say (crossedtruth_test.go), and asks every view (crossedviews_test.go).
 
 var allCells = flag.Bool("crossed.all", false, "run all cells of TestEveryKindSurvivesEveryEvent; -run can select among them")
 
@@ -32,6 +33,10 @@ func (c cell) String() string {
 		name += "," + e.name
 	}
 	return name
+}
+
+func (c cell) hasEvent(when moment) bool {
+	return slices.ContainsFunc(c.events, func(e *event) bool { return e.when == when })
 }
 
 // cells returns each kind with each event that can happen to it.
@@ -151,9 +156,11 @@ func (c cell) run(t *testing.T) []pinset.Pin {
 				continue
 			}
 			x.note("== %s", e.name)
+			x.isAlarming = x.isAlarming || e.isAlarming
 			e.happen(x)
-			if when == settled {
+			if when >= settled && x.wanted != nil {
 				x.expectKept()
+				x.expectViews()
 			}
 		}
 	}
@@ -164,15 +171,19 @@ func (c cell) run(t *testing.T) []pinset.Pin {
 	x.expectKept()
 	x.expectForm()
 	x.endSource()
+	if !c.hasEvent(settled) && !c.hasEvent(last) {
+		x.expectViews()
+	}
 	happen(settled)
 	x.notePins()
 
-	// What the members have only in their trash must not pass for a copy.
-	x.passWeek()
+	x.endSpareCopies()
 	x.collectEverywhere()
 	x.expectKept()
+	x.expectViews()
 	x.notePins() // the pin of a rule comes after a random delay
 	x.expectReadable()
+	happen(last)
 	x.expectQuota()
 
 	x.removeAll()

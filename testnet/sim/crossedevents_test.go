@@ -27,12 +27,15 @@ import (
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
-// event is something that happens to data. No event destroys more than the copies, or a volunteer, can make up for.
+// event is something that happens to data. Only one that comes last can destroy more than the copies,
+// or a volunteer, can make up for.
 type event struct {
 	name   string
 	when   moment
 	happen func(*crossing)
 	needs  func(kindtest.Kind) bool // nil if it can happen to all kinds
+
+	isAlarming bool // it may cause notifications, but no alarm may be left when the data has its copies again
 }
 
 type moment int
@@ -41,26 +44,44 @@ const (
 	before   moment = iota // the data is handed in afterwards
 	arriving               // the peer has just acknowledged the data
 	settled                // the data has its copies, and its source is gone
+	last                   // a week later, when no trash and no spare copy is left
 )
 
+// events has a row for each event. Those that come last are in crossedtrouble_test.go.
 var events = []event{
 	{name: "gc", when: settled, happen: (*crossing).collectEverywhere},
 	{name: "restart", when: arriving, happen: (*crossing).killAll},
-	{name: "restore", when: settled, happen: (*crossing).removeAndRestore},
-	{name: "dies", when: settled, happen: (*crossing).loseHolder},
-	{name: "evicted", when: settled, happen: (*crossing).evictHolder},
+	{name: "restore", when: settled, happen: (*crossing).removeAndRestore, isAlarming: true},
+	{name: "dies", when: settled, happen: (*crossing).loseHolder, isAlarming: true},
+	{name: "evicted", when: settled, happen: (*crossing).evictHolder, isAlarming: true},
 	{name: "drains", when: settled, happen: (*crossing).drainHolder},
-	{name: "full", when: before, happen: (*crossing).fillHolder},
-	{name: "small-member", when: settled, happen: (*crossing).joinSmallMembers},
+	{name: "full", when: before, happen: (*crossing).fillHolder, isAlarming: true},
+	{name: "small-member", when: settled, happen: (*crossing).joinSmallMembers, isAlarming: true},
 	{name: "mirror", when: settled, happen: (*crossing).joinMirror},
-	{name: "partition", when: settled, happen: (*crossing).changeOnBothSides},
+	{name: "partition", when: settled, happen: (*crossing).changeOnBothSides, isAlarming: true},
 	{name: "compaction", when: settled, happen: (*crossing).compact},
 	{name: "weeks", when: settled, happen: (*crossing).passWeeks},
 	{name: "export", when: settled, happen: (*crossing).moveToNewCluster},
-	{name: "volunteer-refills", when: settled, happen: (*crossing).refillFromVolunteer},
-	{name: "volunteer-rebuilds", when: settled, happen: (*crossing).rebuildFromVolunteer},
+	{name: "volunteer-refills", when: settled, happen: (*crossing).refillFromVolunteer, isAlarming: true},
+	{name: "volunteer-rebuilds", when: settled, happen: (*crossing).rebuildFromVolunteer, isAlarming: true},
 	{name: "source-goes", when: arriving, happen: (*crossing).loseSourceEarly, needs: func(k kindtest.Kind) bool { return k.Way.Fetched }},
 	{name: "turns-up", when: settled, happen: (*crossing).fillHoles, needs: func(k kindtest.Kind) bool { return k.Holes }},
+
+	{name: "holders-sleep", when: last, happen: (*crossing).letHoldersSleep},
+	{name: "holders-die", when: last, happen: (*crossing).letHoldersDie},
+	{name: "alone", when: last, happen: (*crossing).leaveHolderAlone, needs: only("added-whole-complete")},
+	{name: "night", when: last, happen: (*crossing).passNight, needs: only("added-split-complete", "list-whole-complete")},
+	{name: "cannot-write", when: last, happen: (*crossing).fillDisk, needs: only("added-coded-complete", "list-whole-holes")},
+	{name: "date", when: last, happen: (*crossing).setDate, needs: only("added-coded-complete", "row-split-complete", "list-whole-holes")},
+	{name: "dropped", when: last, happen: (*crossing).dropFromNode, needs: only("added-whole-complete")},
+	{name: "unreadable", when: last, happen: (*crossing).followHalfUnreadable, needs: only("added-whole-complete", "added-coded-complete")},
+	{name: "old-version", when: last, happen: (*crossing).expireOldVersion, needs: only("added-whole-complete")},
+	{name: "wrong-row", when: last, happen: (*crossing).addWrongRow, needs: only("list-whole-complete")},
+}
+
+// only selects some kinds, for an event that depends little on the kind.
+func only(kinds ...string) func(kindtest.Kind) bool {
+	return func(k kindtest.Kind) bool { return slices.Contains(kinds, k.String()) }
 }
 
 func (e *event) suits(k kindtest.Kind) bool { return e.needs == nil || e.needs(k) }
@@ -79,9 +100,18 @@ type crossing struct {
 	mirror  *computer
 	areFull bool // no member has space left
 
-	wanted []blocks.Block // the blocks that must have their copies
+	wanted []blocks.Block // the blocks that must have their copies; nil once the data is gone
 	lacks  bool           // some blocks of the data are not among them
 	isLost bool           // the members once had those blocks
+	copies int            // how many copies they need in the end
+
+	// The following fields decide, with the disks, what the views must say.
+	trouble
+	until        time.Time           // when the data expires
+	further      map[cid.Cid]*sample // the items that events have added
+	wrongAddress string
+	calmSince    time.Time // when the last trouble ended
+	isAlarming   bool      // there may be notifications since then
 }
 
 const (
@@ -91,6 +121,8 @@ const (
 
 func newCrossing(t *testing.T, k kindtest.Kind) *crossing {
 	x := &crossing{world: newWorld(t, 0), data: kindtest.New(t, k, kindtest.LargeBlocks), lacks: k.Holes}
+	x.further = map[cid.Cid]*sample{}
+	x.diskSize = 1 << 40
 	x.skipsFetchChecks = true
 	x.anyPinMayHaveHoles = k.Holes
 	x.settings = map[string]string{"tracker.keep": "1m", "tracker.outage": "2m", "network.heartbeat": "30s"}
@@ -109,6 +141,7 @@ func newCrossing(t *testing.T, k kindtest.Kind) *crossing {
 func (x *crossing) found() {
 	x.living = []*computer{x.joinBy("", false, x.lent)}
 	x.mirror = nil
+	x.copies = crossedCopies // a new cluster has no rules
 	x.setPolicy("replication", fmt.Sprint(crossedCopies))
 	x.fillSeats()
 }
@@ -166,6 +199,9 @@ func (x *crossing) handIn() {
 	defer cancel()
 	x.must(x.data.HandIn(ctx, x.asAuthor()))
 	x.wanted = x.data.Living
+	if x.data.Way.Name == "CAR" && x.data.Form != kindtest.Coded {
+		x.copies = kindtest.RuleCopies
+	}
 	x.note("%s has acknowledged the data", x.author)
 }
 
@@ -213,8 +249,9 @@ func (x *crossing) killAll() {
 
 // remove removes the data as a user would, at the steward.
 func (x *crossing) remove() {
+	x.guard(nil)
 	ctx, admin := x.t.Context(), x.steward().api
-	if x.data.Way.Name == "list" {
+	if x.data.Way.Name == "list" && x.wanted != nil {
 		_, err := client.Call(ctx, admin, lists.Remove, lists.RemoveQuery{ByName: lists.ByName{Name: x.data.Name}, Force: true})
 		x.must(err)
 	}
@@ -414,13 +451,15 @@ func (x *crossing) compact() {
 	x.invite(x.lent)
 }
 
-// passWeek lets more time pass than the trash keeps anything. Peers that run cost real time, so they
-// run only at the end, for longer than tracker.keep.
-func (x *crossing) passWeek() {
+// passWeek lets more time pass than the trash keeps anything.
+func (x *crossing) passWeek() { x.pause(8 * day) }
+
+// pause lets time pass. Peers that run cost real time, so they run only at the end, for longer than tracker.keep.
+func (x *crossing) pause(d time.Duration) {
 	for _, c := range x.living {
 		c.shutDown()
 	}
-	time.Sleep(8 * 24 * time.Hour)
+	time.Sleep(d)
 	for _, c := range x.living {
 		c.start()
 	}

@@ -13,10 +13,6 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/features/lists"
-	"github.com/pinfold/pinfold/features/overview"
-	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
@@ -135,9 +131,33 @@ func (x *crossing) expectKept() {
 		} else if time.Since(lastTrue) > reportTime {
 			x.t.Fatal(tooHigh, "\n", x.describe())
 		}
-		return cmp.Or(x.missingCopies(), tooHigh, tooLow)
+		return cmp.Or(x.missingCopies(crossedCopies), tooHigh, tooLow)
 	})
+	x.guard(x.wanted)
 	x.note("all is kept")
+}
+
+// guard names the blocks whose second copy no peer may delete, not even for a moment. A look at the
+// disks would miss that, because the members soon make a new copy.
+func (w *world) guard(all []blocks.Block) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.guarded = all
+}
+
+// guardedHaveCopies reports whether the guarded blocks survive the loss of any one node. w.mu must be held.
+func (w *world) guardedHaveCopies() bool {
+	if len(w.guarded) == 0 {
+		return false
+	}
+
+	p := placementOn(w.computers)
+	for i := range p.members {
+		if slices.ContainsFunc(w.guarded, func(b blocks.Block) bool { return !p.survives(string(b.Cid().Hash()), 1<<i) }) {
+			return false
+		}
+	}
+	return true
 }
 
 func (x *crossing) overLimit() string {
@@ -149,10 +169,10 @@ func (x *crossing) overLimit() string {
 	return ""
 }
 
-func (x *crossing) missingCopies() string {
+func (x *crossing) missingCopies(minimum int) string {
 	staying := slices.DeleteFunc(slices.Clone(x.living), func(c *computer) bool { return c == x.leaving })
 	p := placementOn(staying)
-	if p.copies(x.wanted) < crossedCopies {
+	if p.copies(x.wanted) < minimum {
 		has := map[int]int{}
 		for _, b := range x.wanted {
 			has[p.copies([]blocks.Block{b})]++
@@ -188,7 +208,7 @@ func (x *crossing) wrongCounts() (tooHigh, tooLow string) {
 	truth := placementOn(slices.Concat(x.living, x.dead))
 	for _, c := range x.living {
 		sawRoot := false
-		judge := func(where string, k cid.Cid, said verdict) {
+		judge := func(where string, k cid.Cid, said answer) {
 			existing := x.blocksOf(k)
 			if existing == nil {
 				return
@@ -214,8 +234,8 @@ func (x *crossing) wrongCounts() (tooHigh, tooLow string) {
 	return tooHigh, tooLow
 }
 
-// verdict is what one view says about an item.
-type verdict struct {
+// answer is what one view says about an item.
+type answer struct {
 	state        string
 	copies       int
 	copiesOfRest int  // of what exists of an item with holes
@@ -223,52 +243,79 @@ type verdict struct {
 	partial      bool // what exists has its copies
 }
 
-// dataOf returns the target of a row, or else the CID itself.
-func dataOf(k cid.Cid, path *pinset.PathStatus) cid.Cid {
-	if path != nil && path.Target != "" {
-		return cid.MustParse(path.Target)
-	}
-	return k
-}
-
 // askAbout calls judge with all that the views of a peer say about its items.
-func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, said verdict)) {
+func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, said answer)) {
 	ctx := x.t.Context()
 	for s, err := range c.api.StatusAll(ctx, nil, nil) {
 		x.must(err)
-		said := verdict{copies: s.Copies, safe: s.Short == 0}
+		said := answer{copies: s.Copies, safe: s.Short == 0}
 		if r := s.Remnant; r != nil {
 			said.copiesOfRest, said.partial = r.Copies, r.Short == 0
 		}
-		judge("status", dataOf(s.CID, s.Path), said)
+		judge("status", dataOf(s.CID.String(), s.Path), said)
 	}
 
-	page, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
-	x.must(err)
-	if slices.ContainsFunc(page.Items, func(it overview.Item) bool { return it.List != nil }) { // only a search shows rows
-		rows, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Search: x.data.Root.String(), Limit: 1000})
-		x.must(err)
-		page.Items = append(page.Items, rows.Items...)
+	items := c.items("")
+	if x.data.Way.Name == "list" {
+		items = append(items, c.items(x.data.Root.String())...)
 	}
-	for _, it := range page.Items {
-		said := verdict{state: string(it.State), copies: it.Copies, safe: it.State == pinset.StateSafe, partial: it.State == pinset.StatePartlyFound}
+	for _, it := range items {
+		said := answer{state: it.State, copies: it.Copies, safe: it.State == "safe", partial: it.State == "partly_found"}
 		if it.Remnant != nil {
 			said.copiesOfRest = it.Remnant.Copies
 		}
 		if x.isLost { // what exists must have its copies all the same
-			said.partial = it.State == pinset.StateNotFound && it.Had && it.Remnant != nil && it.Remnant.Short == 0
+			said.partial = it.State == "lost" && it.Remnant != nil && it.Remnant.Short == 0
 		}
 		judge("item", dataOf(it.Pin.CID, it.Path), said)
 	}
 
 	if x.data.Way.Name == "list" {
-		for row, err := range client.Stream(ctx, c.api, lists.Show, lists.ShowQuery{ByName: lists.ByName{Name: x.data.Name}}) {
-			k, _ := cid.Decode(row.CID)
-			if err == nil { // a peer can lack the list for a while
-				judge("list", k, verdict{state: string(row.State), copiesOfRest: row.Copies, safe: row.State == pinset.StateSafe, partial: row.State == pinset.StatePartlyFound})
-			}
+		for _, row := range viewLines[shownRow](c, "/lists/"+x.data.Name) {
+			said := answer{state: row.State, copiesOfRest: row.Copies, safe: row.State == "safe", partial: row.State == "partly_found"}
+			judge("list", dataOf(row.CID, nil), said)
 		}
 	}
+}
+
+// endSpareCopies lets time pass until the nodes keep only what the cluster wants from them. Trash
+// and temporary copies would otherwise hide that a pin or a holder is missing.
+func (x *crossing) endSpareCopies() {
+	x.t.Helper()
+	var spare string
+	for range 3 { // as in expectFree
+		x.passWeek()
+		if spare = x.spareCopy(); spare == "" {
+			break
+		}
+		x.note("%s", spare)
+		time.Sleep(10 * time.Minute)
+	}
+	if spare != "" {
+		x.t.Fatal(spare, "\n", x.describe())
+	}
+
+	x.await(settleTime, func() string { return x.missingCopies(x.copies) })
+}
+
+// spareCopy describes a pin of a node that only the trash keeps, or a copy that is one too many.
+func (x *crossing) spareCopy() string {
+	holders := map[cid.Cid]int{}
+	for _, c := range x.living {
+		for _, k := range readDisk(c).pins {
+			holders[k]++
+		}
+	}
+
+	for _, s := range x.nodePins() {
+		if len(s.Pins) == 0 {
+			return fmt.Sprintf("spare: %d nodes keep %s, which has no pin", holders[s.CID], s.CID)
+		}
+		if holders[s.CID] > len(s.Allocation) {
+			return fmt.Sprintf("spare: %d nodes keep %s, but it is assigned to %d", holders[s.CID], s.CID, len(s.Allocation))
+		}
+	}
+	return ""
 }
 
 // expectForm checks that the cell tests the form that it names.
@@ -312,7 +359,7 @@ func (x *crossing) expectReadable() {
 // expectQuota checks that the token is told the truth, and gets no more than its quota.
 func (x *crossing) expectQuota() {
 	x.t.Helper()
-	if !x.data.Way.Token || !slices.Contains(x.living, x.author) { // a token works only at its own peer
+	if !x.data.Way.Token || x.wanted == nil || !slices.Contains(x.living, x.author) { // a token works only at its own peer
 		return
 	}
 	hasStatus := func(k cid.Cid, want func(string) bool) func() string {

@@ -67,6 +67,15 @@ func (x *crossing) expectNoMembersAt(stranger *computer) {
 	}
 }
 
+// emptyNode deletes all that the node of a stopped peer has.
+func (x *crossing) emptyNode(c *computer) {
+	c.node.Start()
+	for _, k := range readDisk(c).pins {
+		c.node.Forget(k)
+	}
+	x.collect(c.node)
+}
+
 // refillFromVolunteer empties the nodes of all members at once.
 func (x *crossing) refillFromVolunteer() {
 	volunteer, _ := x.findVolunteer()
@@ -74,11 +83,7 @@ func (x *crossing) refillFromVolunteer() {
 		c.shutDown()
 	}
 	for _, c := range x.living {
-		c.node.Start()
-		for _, k := range readDisk(c).pins {
-			c.node.Forget(k)
-		}
-		x.collect(c.node)
+		x.emptyNode(c)
 	}
 	for _, c := range x.living {
 		c.start()

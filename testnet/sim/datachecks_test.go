@@ -55,8 +55,12 @@ func (n watchedNode) Unpin(ctx context.Context, k cid.Cid, mode pinset.Mode) err
 		n.c.shortAt = time.Now()
 	}
 	kept := n.c.keptBlocks()
+	hadCopies := w.guardedHaveCopies()
 	err := n.Fake.Unpin(ctx, k, mode)
 	n.c.checkRemnants(kept)
+	if hadCopies && !w.guardedHaveCopies() {
+		w.fail("deletion: %s unpins %s, which leaves wanted blocks with one copy", n.c, k)
+	}
 	if f := w.files[k]; err == nil && held && f != nil {
 		w.noteLocked("%s deletes %s", n.c, f.name)
 		f.gaveWay = f.gaveWay || notPinned != nil && time.Since(n.c.shortAt) < time.Minute // several copies give way at once

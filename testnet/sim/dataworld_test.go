@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
@@ -48,6 +49,7 @@ type world struct {
 	names   sync.Map // IPNS records, by their names
 
 	settings map[string]string // of members that join, besides the usual ones
+	diskSize uint64            // of each node, in bytes; 0 if it has no limit
 
 	skipsFetchChecks   bool // for scenarios with many pins, because each check reads all that a node stores
 	anyPinMayHaveHoles bool // see withProgress
@@ -59,6 +61,7 @@ type world struct {
 	order     []*file // whole files, split pins and parts
 	added     []*file // the same without the parts; only the test itself uses it
 	holey     []*holeyItem
+	guarded   []blocks.Block // see guard
 	story     []string
 }
 
@@ -96,6 +99,8 @@ type computer struct {
 	twin bool
 
 	nodeFault nodeFault // "" while the node works
+
+	session string // the cookie of a browser; "" until the test opens the web page
 
 	apart bool // on the smaller side of a network split
 
@@ -166,7 +171,8 @@ func (w *world) must(err error) {
 }
 
 func (w *world) newComputer(m *member) *computer {
-	c := &computer{member: m, w: w, dir: filepath.Join(w.t.TempDir(), "p"), host: w.network.HostConfig(w.hosts), node: w.ipfs.Node()}
+	c := &computer{member: m, w: w, dir: filepath.Join(w.t.TempDir(), "p"), host: w.network.HostConfig(w.hosts)}
+	c.node = w.ipfs.NodeWith(ipfsclienttest.Config{Disk: w.diskSize})
 	c.as, c.fetched, c.unknown = c.node, map[cid.Cid]time.Time{}, map[cid.Cid]bool{}
 	w.hosts++
 	w.mu.Lock()

@@ -1,0 +1,315 @@
+package sim_test
+
+import (
+	"fmt"
+	"math/bits"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/features/lists"
+	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/folder"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/testnet/kindtest"
+)
+
+// The events in this file end badly, or look as if they did. Each asks the views while its trouble
+// lasts, and then applies the cure.
+
+const day = 24 * time.Hour
+
+// endTrouble records that the cure was applied. The views must follow, and nobody may be notified again.
+func (x *crossing) endTrouble() {
+	x.trouble = trouble{}
+	x.isAlarming = true
+	x.expectViews()
+	x.calmSince, x.isAlarming = time.Now().Add(time.Second).Truncate(time.Second), false
+}
+
+func (x *crossing) putToSleep(sleepers ...*computer) {
+	for _, c := range sleepers {
+		x.stop(c)
+	}
+	x.asleep = sleepers
+}
+
+// wakeAll starts the sleepers, and restores the order of the members.
+func (x *crossing) wakeAll() {
+	for _, c := range x.asleep {
+		c.start()
+	}
+	x.living, x.asleep = append(x.living, x.asleep...), nil
+	slices.SortFunc(x.living, func(a, b *computer) int { return slices.Index(x.computers, a) - slices.Index(x.computers, b) })
+}
+
+// vitalHolders returns the fewest members without whom no item of the data is complete. It invites
+// members who lend nothing until two others are left, so that these still hear each other.
+func (x *crossing) vitalHolders() (holders []*computer) {
+	p, samples := placementOn(x.living), x.samples()
+	breaksAll := func(lost uint) bool {
+		for _, s := range samples {
+			if !slices.ContainsFunc(s.blocks, func(b blocks.Block) bool { return !p.survives(string(b.Cid().Hash()), lost) }) {
+				return false
+			}
+		}
+		return true
+	}
+
+	fewest := uint(1)<<p.members - 1
+	for lost := range fewest {
+		if bits.OnesCount(lost) < bits.OnesCount(fewest) && breaksAll(lost) {
+			fewest = lost
+		}
+	}
+	for i, c := range x.living {
+		if fewest&(1<<i) != 0 {
+			holders = append(holders, c)
+		}
+	}
+
+	for len(x.living)-len(holders) < 2 {
+		x.invite(0)
+	}
+	time.Sleep(reportTime)
+	return holders
+}
+
+// letHoldersSleep switches off all members that the data depends on, for some minutes.
+func (x *crossing) letHoldersSleep() {
+	x.putToSleep(x.vitalHolders()...)
+	x.expectViews()
+	x.wakeAll()
+}
+
+// letHoldersDie loses the data for good, and then removes its pins.
+func (x *crossing) letHoldersDie() {
+	x.collectEverywhere() // reading has left blocks on other nodes
+	holders := x.vitalHolders()
+	steward := x.steward()
+	for _, c := range holders {
+		if c != steward {
+			x.stop(c)
+		}
+	}
+	if slices.Contains(holders, steward) { // somebody must evict the others, so only its disk dies
+		steward.shutDown()
+		x.emptyNode(steward)
+		steward.start()
+		time.Sleep(reportTime)
+	}
+
+	x.mirror = nil
+	for _, c := range holders {
+		if c != steward {
+			x.must(steward.api.RemovePeer(x.t.Context(), c.id))
+		}
+	}
+	x.isAlarming = true
+	x.expectViews()
+
+	x.removeAll()
+	x.wanted = nil
+	x.endTrouble()
+}
+
+// leaveHolderAlone switches off all members but one, which has all of the data.
+func (x *crossing) leaveHolderAlone() {
+	holder := x.fullestHolder()
+	x.putToSleep(slices.DeleteFunc(slices.Clone(x.living), func(c *computer) bool { return c == holder })...)
+	x.expectViews()
+	x.wakeAll()
+}
+
+// passNight switches one holder off, and adds an item that needs a copy there.
+func (x *crossing) passNight() {
+	x.putToSleep(x.fullestHolder())
+	time.Sleep(reportTime)
+	x.expectViews()
+
+	x.pinOnAllMembers()
+	time.Sleep(70 * time.Minute) // some alarms wait for an hour
+	x.expectViews()
+	x.pause(8 * time.Hour)
+	x.expectViews()
+	x.wakeAll()
+}
+
+// fillDisk lets another program take all space on a holder's disk, and adds an item that needs a copy there.
+func (x *crossing) fillDisk() {
+	c := x.fullestHolder()
+	c.node.Occupy(x.diskSize)
+	x.cannotSave, x.diskIsFull = c, true
+	x.expectViews()
+
+	x.pinOnAllMembers()
+	x.expectViews()
+
+	c.node.Occupy(0)
+	x.endTrouble()
+}
+
+// pinOnAllMembers pins a small file, whose minimum is the number of members.
+func (x *crossing) pinOnAllMembers() {
+	b := merkledag.NewRawNode([]byte("for everybody"))
+	x.offer([]blocks.Block{b})
+
+	n := len(x.living) + len(x.asleep)
+	q := url.Values{"name": {"leaflet"}, "replication-min": {fmt.Sprint(n)}, "replication-max": {fmt.Sprint(n)}}
+	_, err := x.steward().api.PinWith(x.t.Context(), b.Cid().String(), q)
+	x.must(err)
+	x.further[b.Cid()] = &sample{name: "the new item", blocks: []blocks.Block{b}, minimum: n}
+}
+
+// setDate lets all pins of the data expire in five days. It must stay until then, and no longer.
+func (x *crossing) setDate() {
+	x.until = time.Now().Add(5 * day)
+	for _, p := range x.pins(x.steward()) {
+		q := url.Values{"merge": {"true"}, "owner": {p.Owner}, "expire-in": {"120h"}}
+		_, err := x.steward().api.PinWith(x.t.Context(), p.CID.String(), q)
+		x.must(err)
+	}
+	x.expectViews()
+
+	x.pause(5*day - time.Hour)
+	x.collectEverywhere()
+	x.expectKept()
+	x.expectViews()
+
+	x.guard(nil)
+	x.pause(2 * time.Hour)
+	x.wanted = nil
+	x.expectViews()
+}
+
+// dropFromNode follows the author's node, whose owner then removes one of its pins.
+func (x *crossing) dropFromNode() {
+	ctx, node := x.t.Context(), x.author.node
+	var pinned []cid.Cid
+	for _, name := range []string{"the dropped item", "the node's other item"} {
+		b := merkledag.NewRawNode([]byte(name))
+		x.offer([]blocks.Block{b})
+		x.must(node.Pin(ctx, b.Cid(), pinset.PinOptions{Name: name}))
+		x.further[b.Cid()] = &sample{name: name, blocks: []blocks.Block{b}, minimum: crossedCopies}
+		pinned = append(pinned, b.Cid())
+	}
+	x.endSource()
+
+	_, err := client.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	x.must(err)
+	x.expectViews()
+
+	node.Forget(pinned[0])
+	_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+	x.must(err)
+	dropped := x.further[pinned[0]]
+	dropped.until, dropped.isDropped = time.Now().Add(7*day), true
+	x.expectViews()
+
+	x.passWeek()
+	delete(x.further, pinned[0])
+	x.expectViews()
+
+	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	node.Forget(pinned[1])
+	delete(x.further, pinned[1])
+}
+
+// album is a small folder that the author follows, in the form of the cell's data.
+type album struct {
+	x      *crossing
+	dir    string
+	files  []blocks.Block
+	newest cid.Cid
+}
+
+const albumName = "album"
+
+// write adds a file, and returns its block.
+func (a *album) write(path string) blocks.Block {
+	content := []byte("the photo " + path)
+	a.x.must(os.MkdirAll(filepath.Join(a.dir, filepath.Dir(path)), 0o700))
+	a.x.must(os.WriteFile(filepath.Join(a.dir, path), content, 0o600))
+	return merkledag.NewRawNode(content)
+}
+
+// follow saves the first version. Only the newest one is kept for good.
+func (a *album) follow() {
+	r := a.x.data.FollowRequest(a.dir, albumName)
+	r.Keep = 1
+	a.noteVersion(client.Call(a.x.t.Context(), a.x.author.api, follow.Add, api.BodyOf(r)))
+}
+
+func (a *album) sync() {
+	a.noteVersion(client.Call(a.x.t.Context(), a.x.author.api, follow.Sync, follow.SyncQuery{Name: albumName}))
+}
+
+func (a *album) noteVersion(s follow.Source, err error) {
+	a.x.must(err)
+	if older := a.x.further[a.newest]; older != nil {
+		older.name, older.isOlder = "the older album", true
+	}
+	a.newest = s.Versions[0].CID
+	a.x.further[a.newest] = &sample{name: "the album", blocks: slices.Clone(a.files), minimum: crossedCopies}
+}
+
+// followHalfUnreadable follows a folder with two entries, of which the author cannot read one.
+func (x *crossing) followHalfUnreadable() {
+	a := &album{x: x, dir: x.t.TempDir()}
+	a.files = []blocks.Block{a.write("spring/1")}
+	unreadable := a.write("summer/1")
+
+	// Permissions do not stop root. But no peer reads a folder whose rules it cannot read.
+	obstacle := filepath.Join(a.dir, "summer", folder.IgnoreFile)
+	x.must(os.Mkdir(obstacle, 0o700))
+	a.follow()
+	x.further[a.newest].omitted = 1
+	x.cannotSave = x.author
+	x.expectViews()
+
+	x.pause(time.Minute) // what is missing must be known after a restart, too
+	x.expectViews()
+
+	x.must(os.Remove(obstacle))
+	a.files = append(a.files, unreadable)
+	a.sync()
+	x.endTrouble()
+}
+
+// expireOldVersion lets a version of a followed folder expire, which is no news.
+func (x *crossing) expireOldVersion() {
+	a := &album{x: x, dir: x.t.TempDir()}
+	a.files = []blocks.Block{a.write("1")}
+	a.follow()
+	older := a.newest
+	x.expectViews()
+
+	a.files = append(a.files, a.write("2"))
+	a.sync()
+	x.expectViews()
+
+	delete(x.further, older)
+	x.passWeek()
+	x.await(settleTime, func() string {
+		if slices.ContainsFunc(x.pins(x.steward()), func(p pinset.Pin) bool { return p.CID == older }) {
+			return "the older version does not expire"
+		}
+		return ""
+	})
+}
+
+// addWrongRow adds an address to the list whose last name does not exist.
+func (x *crossing) addWrongRow() {
+	x.wrongAddress = x.data.WrongAddress()
+	r := lists.AddRequest{ByName: lists.ByName{Name: x.data.Name}, Entries: lists.Entries{{Address: x.wrongAddress}}}
+	x.must(kindtest.Errors(client.Stream(x.t.Context(), x.author.api, lists.Add, r)))
+	x.further[cid.Undef] = &sample{name: "the wrong row", isRow: true}
+}
