@@ -404,13 +404,27 @@ func (x *crossing) evictHolder() {
 // drainHolder removes a member once the others have all copies without it.
 func (x *crossing) drainHolder() {
 	c := x.fullestHolder()
+
+	// The new copies take longer than tracker.keep, so only their confirmation protects the old ones.
+	x.breakNodes(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(slowFetch), ipfsclienttest.OpPin)})
 	x.must(client.Do(x.t.Context(), x.steward().api, members.Drain, members.ByID{ID: c.id}))
+	time.Sleep(slowFetch)
+	x.breakNodes(ipfsclienttest.Faults{})
+
 	x.leaving = c
 	x.expectKept()
 
 	x.leaving = nil
 	x.stop(c)
 	x.must(x.steward().api.RemovePeer(x.t.Context(), c.id))
+}
+
+const slowFetch = 2 * time.Minute
+
+func (x *crossing) breakNodes(faults ipfsclienttest.Faults) {
+	for _, c := range x.living {
+		c.node.Break(faults)
+	}
 }
 
 // joinSmallMembers adds two members without room for all of the data. For a while, one of them must

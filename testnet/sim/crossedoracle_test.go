@@ -13,6 +13,8 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/features/follow"
+	"github.com/pinfold/pinfold/httpapi/client"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
@@ -282,6 +284,12 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 // and temporary copies would otherwise hide that a pin or a holder is missing.
 func (x *crossing) endSpareCopies() {
 	x.t.Helper()
+	if x.data.Way.Name == "followed" && slices.Contains(x.living, x.author) {
+		// Only a pass decides which versions expire.
+		_, err := client.Call(x.t.Context(), x.author.api, follow.Sync, follow.SyncQuery{Name: x.data.Name})
+		x.must(err)
+	}
+
 	var spare string
 	for range 3 { // as in expectFree
 		x.passWeek()
@@ -298,8 +306,14 @@ func (x *crossing) endSpareCopies() {
 	x.await(settleTime, func() string { return x.missingCopies(x.copies) })
 }
 
-// spareCopy describes a pin of a node that only the trash keeps, or a copy that is one too many.
+// spareCopy describes a copy that will go: it is in the trash, has a date, or is one too many.
 func (x *crossing) spareCopy() string {
+	for _, p := range x.pins(x.steward()) {
+		if !p.ExpireAt.IsZero() {
+			return fmt.Sprintf("spare: %s has a date, although nobody has asked for one", p.CID)
+		}
+	}
+
 	holders := map[cid.Cid]int{}
 	for _, c := range x.living {
 		for _, k := range readDisk(c).pins {
