@@ -325,7 +325,8 @@ func (x *crossing) spareCopy() string {
 		if len(s.Pins) == 0 {
 			return fmt.Sprintf("spare: %d nodes keep %s, which has no pin", holders[s.CID], s.CID)
 		}
-		if holders[s.CID] > len(s.Allocation) {
+		isRemnant := s.Pins[0].IsRemnant() // each member that searches for the rest keeps what it has found
+		if holders[s.CID] > len(s.Allocation) && !isRemnant {
 			return fmt.Sprintf("spare: %d nodes keep %s, but it is assigned to %d", holders[s.CID], s.CID, len(s.Allocation))
 		}
 	}
