@@ -317,7 +317,9 @@ func (x *crossing) spareCopy() string {
 	holders := map[cid.Cid]int{}
 	for _, c := range x.living {
 		for _, k := range readDisk(c).pins {
-			holders[k]++
+			if c != x.mirror { // it also keeps shards that are not assigned to it
+				holders[k]++
+			}
 		}
 	}
 
