@@ -58,6 +58,7 @@ func (pb *Publisher) checkPublishers() []health.Finding {
 		f.Detail = "Only the steward's list tells volunteers reliably who the admins are."
 		f.Todo = pinset.Advise("on %s: %s", steward, pinset.DoStatePublish.Elsewhere())
 	case len(publishers) == 1:
+		f.Severity = health.Note
 		f.Title = "only " + steward + " publishes the list"
 		f.Detail = "If that computer is lost, volunteers get no new items."
 		f.Todo = pinset.Advise("have a second admin, and on that computer: %s", pinset.DoStatePublish.Elsewhere())

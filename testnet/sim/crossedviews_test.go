@@ -85,9 +85,6 @@ type shownHealth struct {
 
 type shownFinding struct{ Code, Severity, Title string }
 
-// onlyPublisher is a warning that the test causes by publishing the list at one member.
-const onlyPublisher = "publishers-missing"
-
 type shownEvent struct {
 	Time                          time.Time
 	Code, Problem, Severity, Text string
@@ -267,10 +264,6 @@ func (in *inspection) checkAll() {
 
 	o := view[shownOverview](in.c, "/overview")
 	h := view[shownHealth](in.c, "/health")
-	isWarned := func(e shownFinding) bool { return e.Code == onlyPublisher && isAlarm(e.Severity) }
-	if slices.ContainsFunc(h.Entries, isWarned) && in.truth.verdicts[0] != "danger" {
-		in.truth.verdicts = []string{"attention"}
-	}
 
 	in.checkOverview(o, listed)
 	in.checkMetrics(o)
@@ -503,7 +496,7 @@ func (in *inspection) checkPage(o shownOverview) {
 func (in *inspection) checkNotifications() {
 	var sent []string
 	for _, e := range viewLines[shownEvent](in.c, "/events") {
-		isAskedFor := e.Code == "policy-changed" || e.Problem == onlyPublisher
+		isAskedFor := e.Code == "policy-changed"
 		if isAlarm(e.Severity) && !isAskedFor && !e.Time.Before(in.truth.since) {
 			sent = append(sent, e.Text)
 		}

@@ -190,9 +190,9 @@ func (w *world) awaitNoComplaint(complaint func() string) {
 // awaitKept waits until every peer says that so many files have their copies, in one remnant or in the item itself.
 func (w *world) awaitKept(h *holeyItem, files int) {
 	w.t.Helper()
-	want, safety := pinset.StatePartlyFound, pinset.StateNotFound
+	want := pinset.StatePartlyFound
 	if files == len(h.leaves) {
-		want, safety = pinset.StateSafe, pinset.StateSafe
+		want = pinset.StateSafe
 	}
 
 	w.awaitNoComplaint(func() string {
@@ -201,7 +201,7 @@ func (w *world) awaitKept(h *holeyItem, files int) {
 			w.must(err)
 			o, err := client.Get(w.t.Context(), c.api, overview.Get)
 			w.must(err)
-			if len(page.Items) != 1 || page.Items[0].State != want || o.State != safety {
+			if len(page.Items) != 1 || page.Items[0].State != want || o.State != want {
 				return fmt.Sprintf("%s is %s, and counts %v: %v", c, o.State, page.Counts, o.Obstacles)
 			}
 
