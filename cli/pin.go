@@ -511,11 +511,19 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 		return printJSON(c, p)
 	case keep:
 		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n", cids[1], cids[0])
+	case isStillPinned(c, running, replaced):
+		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n%s\n", cids[1], cids[0],
+			wrap("It goes by itself when the new data has its copies. Those of guests count only after an admin has confirmed them.", 0))
 	default:
 		_, err = fmt.Fprintf(c.App.Writer, "replaced %s\nby %s\n", cids[0], cids[1])
 		mentionTrash(c, cids[0].String())
 	}
 	return err
+}
+
+func isStillPinned(c *cli.Context, running *client.Client, p pinset.Pin) bool {
+	s, _ := running.Status(c.Context, p.CID, true) // the error usually says that it is gone
+	return slices.ContainsFunc(s.Pins, func(other pinset.Pin) bool { return other.Owner == p.Owner })
 }
 
 // pinWatched shows the progress on the terminal while the API waits for copies.

@@ -43,8 +43,8 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		}
 	}
 	if r.ReplacedBy.Defined() {
-		if _, exists := c.successor(ctx, p, r.ReplacedBy); !exists {
-			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy)
+		if _, exists, err := c.successor(ctx, p, r.ReplacedBy); !exists {
+			return pinset.Pin{}, pinset.ChangeID{}, cmp.Or(err, keptError(r, "%s was unpinned in the meantime", r.ReplacedBy))
 		}
 	}
 	if r.ReplacedBy.Defined() && (p.IsSplit() || !c.mayReplace(ctx, r.ReplacedBy)) {

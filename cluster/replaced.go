@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 
@@ -23,22 +24,25 @@ func (c *Cluster) finishReplacements(ctx context.Context) error {
 		return nil
 	}
 
-	var waiting []pinset.Pin
+	var waiting []replacement
 	for p, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.ReplacedPins}) {
 		if err != nil {
 			return err
 		}
 		if !p.IsSplit() {
-			waiting = append(waiting, p)
+			waiting = append(waiting, replacement{old: p})
+		}
+	}
+	for i := range waiting {
+		if err := c.findSuccessors(ctx, &waiting[i]); err != nil {
+			return err
 		}
 	}
 
-	for _, p := range waiting {
-		if next := c.lastSuccessor(ctx, p); !next.Defined() || !c.mayReplace(ctx, next) {
-			continue
-		}
-
-		_, _, err := c.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true, IfReplaced: true})
+	// The first pin of a chain goes first, because it finds the last one only through the others.
+	slices.SortStableFunc(waiting, func(a, b replacement) int { return b.steps - a.steps })
+	for _, r := range waiting {
+		err := c.finishReplacement(ctx, r)
 		if kind := pinset.KindOf(err); err != nil && kind != pinset.KindConflict && kind != pinset.KindNotFound { // others can have been faster
 			return err
 		}
@@ -46,31 +50,57 @@ func (c *Cluster) finishReplacements(ctx context.Context) error {
 	return nil
 }
 
-// lastSuccessor returns the CID at the end of the replacements that begin with p. It is undefined if one
-// of them was removed, or if they form a circle, as they can after a network partition.
-func (c *Cluster) lastSuccessor(ctx context.Context, p pinset.Pin) cid.Cid {
-	seen := cid.NewSet()
-	for p.ReplacedBy() != "" {
-		next, err := cid.Decode(p.ReplacedBy())
-		if err != nil || !seen.Visit(next) {
-			return cid.Undef
+// replacement is a pin that waits for its successors.
+type replacement struct {
+	old   pinset.Pin
+	last  cid.Cid // the end of the chain; undefined if that has none
+	steps int     // number of successors that are pinned
+}
+
+// findSuccessors follows a chain of replacements. It has no end if one of its pins was removed, or if
+// they form a circle, as they can after a network partition.
+func (c *Cluster) findSuccessors(ctx context.Context, r *replacement) error {
+	p, seen := r.old, cid.NewSet()
+	for ; p.ReplacedBy() != ""; r.steps++ {
+		next, invalid := cid.Decode(p.ReplacedBy())
+		if invalid != nil || !seen.Visit(next) {
+			return nil
 		}
 
 		var exists bool
-		if p, exists = c.successor(ctx, p, next); !exists {
-			return cid.Undef
+		var err error
+		if p, exists, err = c.successor(ctx, p, next); !exists {
+			return err
 		}
 	}
-	return p.CID
+	r.last = p.CID
+	return nil
+}
+
+// finishReplacement removes the old pin if it may go. Without a successor, it becomes an ordinary pin again,
+// so that no later pin of that CID can take its place.
+func (c *Cluster) finishReplacement(ctx context.Context, r replacement) (err error) {
+	switch {
+	case r.steps == 0:
+		_, _, err = c.ChangePin(ctx, r.old.CID, r.old.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
+			if !exists || p.ReplacedBy() != r.old.ReplacedBy() {
+				return p, pinset.NotFound("%s has changed", r.old.CID)
+			}
+			return p.WithNotes(func(n *pinset.Notes) { n.ReplacedBy = "" }), nil
+		})
+	case r.last.Defined() && c.mayReplace(ctx, r.last):
+		_, _, err = c.Unpin(ctx, pinset.Removal{CID: r.old.CID, Owner: r.old.Owner, Force: true, IfReplaced: true})
+	}
+	return err
 }
 
 // successor returns the pin of a CID that takes the place of p.
-func (c *Cluster) successor(ctx context.Context, p pinset.Pin, next cid.Cid) (pinset.Pin, bool) {
-	pins, _ := c.state.PinsOf(ctx, next) // after an error, p stays
+func (c *Cluster) successor(ctx context.Context, p pinset.Pin, next cid.Cid) (_ pinset.Pin, exists bool, err error) {
+	pins, err := c.state.PinsOf(ctx, next)
 	for _, o := range pins {
 		if o.Owner == p.Owner || o.ItemKey() == p.ItemKey() {
-			return o, true
+			return o, true, nil
 		}
 	}
-	return pinset.Pin{}, false
+	return pinset.Pin{}, false, err
 }
