@@ -328,7 +328,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	}
 
 	d.overview = overview.New(ms, overview.Config{
-		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher,
+		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Store: d.store,
 		Checks: d.findings, Probe: d.probeNode, Observe: d.observe, IsVolunteer: d.keeper.IsVolunteer,
 	})
 	log, err := events.New(ctx, ms, events.Config{

@@ -14,7 +14,7 @@ type Facts struct {
 	pinset.Summary
 	Size          uint64    // in bytes, 0 if not known
 	Spares        int       // number of temporary copies that members still have to make
-	AbsentHolders []peer.ID // members that have the data, but have been offline for so long that their copies no longer count
+	AbsentHolders []peer.ID // offline members that have the data, although their copies no longer count
 	Remnants      []*Facts  // only if nobody has all of the data
 	PathPins      []*Facts  // only for a row; see pinset.PathStatus.Pins
 }

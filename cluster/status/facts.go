@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/judge"
-	"github.com/pinfold/pinfold/internal/copies"
 	"github.com/pinfold/pinfold/internal/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -65,7 +64,7 @@ func (rp *Reporter) Facts(ctx context.Context, s pinset.Summary, offline map[pee
 		f.Spares = rp.Spares(s, f.Size, offline)
 	}
 	if s.Copies == 0 {
-		f.AbsentHolders = rp.absentHolders(ctx, s, size)
+		f.AbsentHolders = rp.absentHolders(ctx, s, offline)
 	}
 	return f, rp.addRemnantFacts(ctx, f, offline)
 }
@@ -96,12 +95,13 @@ func (rp *Reporter) Spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 	return most
 }
 
-// absentHolders returns the members that have the item, but have been offline for so long
-// that their copies no longer count.
-func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, size uint64) (out []peer.ID) {
-	_, absent, _ := rp.members.Away()
+// absentHolders returns the offline members that have had the item, although their copies no longer count.
+// They have been away for too long, or the policy has changed since their last report.
+func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (out []peer.ID) {
 	for _, h := range s.Holdings {
-		if h.Assigned && absent[h.Peer] && rp.reports.CoversAll(ctx, copies.Assignment{Pins: s.Pins, Size: size}, h.Peer) {
+		_, isOffline := offline[h.Peer]
+		hasHad := func(p pinset.Pin) bool { return rp.reports.CoveredEarlier(ctx, p, h.Peer) }
+		if h.Assigned && isOffline && slices.ContainsFunc(s.Pins, hasHad) {
 			out = append(out, h.Peer)
 		}
 	}

@@ -33,7 +33,7 @@ func (ev *Log) recordEvents(ctx context.Context) error {
 }
 
 func (ev *Log) eventState(ctx context.Context) State {
-	var s State
+	s := State{Awake: ev.members.AwakeSince()}
 	offline, isolated := ev.members.OfflineSince()
 	away, _, _ := ev.members.Away()
 

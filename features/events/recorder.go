@@ -34,6 +34,7 @@ type State struct {
 	Rights   *Rights  // nil until this peer has the state of the cluster
 	Findings []health.Finding
 	Repairs  []Repairs
+	Awake    time.Time // see members.AwakeSince
 }
 
 // Member describes another member of the cluster.
@@ -215,7 +216,7 @@ func expiredText(list string, c Change) string {
 func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	isFirst := r.last.Members == nil && s.Members != nil
 	hasNewRights := s.Rights != nil && !sameAdmins(r.last.Rights, s.Rights)
-	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), r.last.updateProblems(now, s.Findings))
+	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), r.last.updateProblems(now, s.Awake, s.Findings))
 	var errs error
 	for _, e := range found {
 		errs = errors.Join(errs, r.add(ctx, now, e))

@@ -77,8 +77,8 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 }
 
 // updateProblems returns events about problems that have begun or ended. It ignores short
-// interruptions.
-func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out []health.Event) {
+// interruptions. A problem has lasted only for the time since this peer is awake.
+func (l *lastState) updateProblems(now, awake time.Time, found []health.Finding) (out []health.Event) {
 	if l.Problems == nil {
 		l.Problems = map[string]*problem{}
 	}
@@ -90,7 +90,7 @@ func (l *lastState) updateProblems(now time.Time, found []health.Finding) (out [
 			l.Problems[key] = p
 		}
 		p.seen, p.delay = now, delay
-		if p.Title == "" && now.Sub(p.began) >= delay {
+		if p.Title == "" && min(now.Sub(p.began), now.Sub(awake)) >= delay {
 			p.Title = f.Title
 			out = append(out, health.Event{Code: health.EventProblem, Severity: eventSeverity(f), Text: f.Title, Detail: f.Detail, Todo: f.Todo, Problem: f.Code})
 		}

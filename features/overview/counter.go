@@ -150,6 +150,7 @@ type counter struct {
 	watcher  *catalog.Watcher
 	catalog  *catalog.Catalog[entry]
 	versions *versions
+	waiting  waitRecord
 
 	// These are from the last update.
 	members   judge.Circumstances
@@ -171,7 +172,11 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 		c.versions = newVersions()
 	}
 
-	l := &lookups{sv: sv, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
+	if last == nil {
+		c.waiting.load(ctx)
+	}
+
+	l := &lookups{sv: sv, waited: c.waiting.saved, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
 	rows, err := c.catalog.Update(ctx, changes, func(ctx context.Context, pins []pinset.Pin, old *entry) (entry, catalog.Found, error) {
 		if l.scan == nil { // it must not be older than the events
 			l.scan = sv.newScan(ctx, sv.circumstancesOfCatalog(c))
@@ -192,6 +197,9 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	if last == nil || rows != last.rows || last.stalls.isOutdated(now, awake) {
 		sv.snapshot.Store(newSnapshot(sv.self, rows, c.versions, now, awake))
 		sv.snapshots.Add(1)
+	}
+	if now.Sub(awake) > judge.MaxLate { // before that, reports can be missing
+		c.waiting.save(ctx, &sv.snapshot.Load().stalls, now)
 	}
 	c.wasAlone = isAlone
 	sv.changed.forget(batch)

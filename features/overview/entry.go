@@ -169,7 +169,8 @@ type lookups struct {
 	sv       *Surveyor
 	scan     *scan
 	fetches  judge.Fetches
-	wasAlone bool // whether this peer was the only member at the last update, so that no item could have enough copies
+	waited   longestWait // as stored, perhaps before a restart
+	wasAlone bool        // whether this peer was the only member at the last update, so that no item could have enough copies
 
 	classes shared[class]
 	missing shared[judge.MissingCopy]
@@ -266,6 +267,9 @@ func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
 
 	d := &details{size: it.Size, holders: it.Holders, remarks: remarksOf(l.scan.view, f.Pins, &it)}
 	l.setTimes(d, c, old)
+	if old == nil && c.isShort && l.waited.CID == pinset.V1(f.CID) {
+		d.since, d.moved = l.waited.Since.UnixNano(), l.waited.Since.UnixNano()
+	}
 	isFetching := false
 	for _, m := range it.Missing {
 		d.missing = append(d.missing, l.missing.of(m))

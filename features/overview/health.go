@@ -152,7 +152,7 @@ func (sv *Surveyor) checkNotes(s *snapshot) (out []health.Finding) {
 			pinset.Advise("to see which: %s", show(pinset.StateNotFound)))
 	}
 	if n := s.sum.Counts[pinset.StatePartlyFound]; n > 0 {
-		note(codePartial, Describe(pinset.StatePartlyFound, n), "what exists has its copies; the rest is added when it turns up",
+		note(codePartial, Describe(pinset.StatePartlyFound, n), "what exists has its copies; the rest is added when it turns up, or can be read",
 			pinset.Advise("to see which: %s", show(pinset.StatePartlyFound)))
 	}
 	if d := s.dropped; d.Items > 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/clustertest"
 	"github.com/pinfold/pinfold/cluster/judge"
@@ -223,5 +224,45 @@ func TestIncompleteStateIsNeverSafe(t *testing.T) {
 		r.Split(1)
 		time.Sleep(5 * time.Minute)
 		check("while the other member is off", pinset.StateUnknown, "No other member answers")
+	})
+}
+
+func TestWaitingBecomesAnAlarmAlsoWithRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		pin := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
+		r.Peers[1].Says(pin.CID)
+
+		for hours, isAlarm := range []bool{false, false, true} {
+			p := r.Open(0, r.Peers[0].Store)
+			p.Says()
+			memberstest.Value(p.Overview(t.Context()))
+			for range 2 {
+				time.Sleep(5 * time.Hour)
+				memberstest.Value(p.Overview(t.Context()))
+				r.Peers[1].Says(pin.CID)
+			}
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != pinset.StateWaiting || o.Stalled > 0 != isAlarm {
+				t.Errorf("after %d hours: %+v", 10*(hours+1), o)
+			}
+		}
+	})
+}
+
+func TestNewPolicyDoesNotHideThatNoCopyIsOnline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		p := r.Peers[0]
+		p.MustPin(pinset.Pin{CID: memberstest.CID(1), Size: 100, Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(2)}})
+		for _, o := range r.Peers {
+			o.Says()
+		}
+		r.Split(2)
+		time.Sleep(time.Minute)
+
+		memberstest.Must(t, 0, p.SetPolicy(t.Context(), map[string]string{"trash": "200h"}))
+		if o := memberstest.Value(p.Overview(t.Context())); o.State != pinset.StateNoCopyOnline {
+			t.Errorf("%+v", o)
+		}
 	})
 }

@@ -56,36 +56,6 @@ func (o *oldest) add(k cid.Cid, e *entry, began time.Time) {
 	}
 }
 
-// stalls counts the CIDs for which waiting has become an alarm.
-type stalls struct {
-	now   time.Time
-	awake time.Time // see members.AwakeSince; this peer has seen no progress before that
-	count Affected
-	next  time.Time // when the count rises if nothing changes, or zero
-}
-
-// add reports whether a short CID has stalled.
-func (s *stalls) add(it Item, e *entry) bool {
-	moved := time.Unix(0, max(e.details.moved, s.awake.UnixNano()))
-	at, ok := it.StallsAt(moved)
-	switch {
-	case !ok:
-		return false
-	case !at.After(s.now):
-		s.count = s.count.with(it)
-		return true
-	case s.next.IsZero() || at.Before(s.next):
-		s.next = at
-	}
-	return false
-}
-
-// isOutdated reports whether time alone has changed the count.
-func (s *stalls) isOutdated(now, awake time.Time) bool {
-	hasSlept := s.count.Items > 0 && !awake.Equal(s.awake)
-	return hasSlept || !s.next.IsZero() && !now.Before(s.next)
-}
-
 // newSnapshot adds up the catalog. It reads nothing from the state.
 func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions, now, awake time.Time) *snapshot {
 	s := &snapshot{rows: rows, sum: newTally(self), lists: listItems{}, unsafe: map[pinset.State]Affected{}, conflicts: v.conflicts()}

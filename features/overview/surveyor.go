@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/catalog"
@@ -33,6 +34,7 @@ type Config struct {
 	Tracker Tracker
 	Status  Status
 	Sizes   Sizes
+	Store   ds.Datastore // for the longest wait
 
 	// Checks returns the findings of all other parts of the peer. Probe returns those for which it has
 	// to ask somebody, so only a request for the overview calls it.
@@ -82,7 +84,7 @@ func New(ms *members.Members, cfg Config) *Surveyor {
 		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
 	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
-	sv.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher)}
+	sv.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher), waiting: newWaitRecord(cfg.Store)}
 
 	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.index.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
 	return sv

@@ -54,6 +54,8 @@ func (o *Overview) setTitle() {
 	case isAboutSomethingElse && slices.ContainsFunc(o.Findings, health.Finding.IsSourceAlarm): // the items may be safe, but out of date
 		o.Title = "A source needs your attention"
 	case o.Reading || o.CutOff:
+	case isAboutSomethingElse && len(o.About) > 0:
+		o.Title += ", and something needs your attention"
 	case isAboutSomethingElse:
 		o.Title += ", but something needs your attention"
 	case o.Verdict == pinset.VerdictUnknown:
