@@ -95,6 +95,7 @@ func (s source) step(ctx context.Context) time.Duration {
 
 	ctx, end := s.beginWork(ctx)
 	defer end()
+	s.adoptOmittedFile(ctx)
 	if s.isPassDue(ctx) {
 		_ = s.pass(ctx, false) // health shows the error
 	} else if !s.settleAt.IsZero() && !s.members.Now().Before(s.settleAt) {
