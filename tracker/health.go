@@ -109,7 +109,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		refused = 0
 	}
 
-	add(refused > 0, health.Finding{Code: "refused", Severity: health.Warning,
+	add(refused > 0, health.Finding{Code: "refused", Severity: health.Note, // if items lack copies because of it, they raise the alarm
 		Title: fmt.Sprintf("this peer cannot hold %d of its items now", refused), Todo: pinset.Advise("see the reasons: %s", pinset.DoStatus.With("--filter", "refused"))})
 	if s.Used > s.Lent+s.Lent/100 {
 		out = append(out, t.quotaExceeded(s))
