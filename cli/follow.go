@@ -308,44 +308,45 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		}
 
 		t.Row(s.Name, source, versions, changed, saved, string(s.State))
-		notes = append(notes, sourceNotes(s)...)
+		notes = append(notes, sourceNotes(c.App, s)...)
 	}
 
 	t.Flush()
 	for _, note := range notes {
-		fmt.Fprintln(c.App.Writer, wrap(inCluster(c.App, note), 2))
+		fmt.Fprintln(c.App.Writer, wrap(note, 2))
 	}
 }
 
-func sourceNotes(s follow.Source) (notes []string) {
+func sourceNotes(app *cli.App, s follow.Source) (notes []string) {
+	add := func(text string) { notes = append(notes, inCluster(app, s.Name+": "+text)) }
 	if s.Kind == volunteer.Kind && s.Keeps != "" {
-		notes = append(notes, s.Name+": keeping "+s.Keeps)
+		add("keeping " + s.Keeps)
 	}
 	if s.Detail != "" {
-		notes = append(notes, s.Name+": "+s.Detail)
+		add(s.Detail)
 	}
 	if s.Advice != "" {
-		notes = append(notes, "what to do: "+s.Advice)
+		notes = append(notes, "what to do: "+adviceInCluster(app, s.Todo))
 	}
 	if s.OnRequest {
-		notes = append(notes, s.Name+": it is looked at only on request")
+		add("it is looked at only on request")
 	}
 	if s.ReadsAll != "" {
-		notes = append(notes, s.Name+": "+s.ReadsAll)
+		add(s.ReadsAll)
 	}
 
 	for _, o := range s.Omitted {
 		if o.Text != s.Detail {
-			notes = append(notes, s.Name+": "+o.Text)
+			add(o.Text)
 		}
 	}
 
 	if !s.RecordEnds.IsZero() {
-		note := s.Name + ": its IPNS record is valid until " + s.RecordEnds.Local().Format("2 Jan 2006 15:04")
+		note := "its IPNS record is valid until " + s.RecordEnds.Local().Format("2 Jan 2006 15:04")
 		if time.Until(s.RecordEnds) < 30*24*time.Hour {
 			note += ". Only its owner can extend that: ipfs name publish --lifetime 8760h"
 		}
-		notes = append(notes, note)
+		add(note)
 	}
 	return notes
 }

@@ -124,7 +124,7 @@ func (s *screen) verdict() string {
 		return wrap(text+" It is not known yet whether your items are safe.", 0) + "\n"
 	case o.Verdict == pinset.VerdictNoted && o.Holes:
 		text += " The members keep searching."
-	case o.Verdict == pinset.VerdictBusy && len(o.About) > 0 && len(o.Obstacles) == 0:
+	case o.Verdict == pinset.VerdictBusy && len(o.About) > 0 && len(o.Obstacles) == 0 && !o.Counting:
 		text += " You need to do nothing."
 	case o.Verdict == pinset.VerdictOK && o.Items > 0 && len(s.findings) == len(o.Findings): // no other cluster has anything to say
 		text += " Everything is all right."
@@ -133,9 +133,6 @@ func (s *screen) verdict() string {
 	lines := []string{text}
 	if o.Items > 0 && !s.titleHasCounts() {
 		lines = append(lines, s.counts())
-	}
-	if o.Ending.Items > 0 {
-		lines = append(lines, o.Ending.Text(s.now)+". To see the dates: pinfold pin ls")
 	}
 
 	var slugs []string
@@ -152,6 +149,9 @@ func (s *screen) verdict() string {
 		lines = append(lines, "Next, invite a friend who keeps another copy: pinfold invite")
 	case len(slugs) > 0:
 		lines = append(lines, "To see which: pinfold status --filter "+strings.Join(slugs, ","))
+	}
+	if o.Ending.Items > 0 {
+		lines = append(lines, o.Ending.Text(s.now)+". To see the dates: pinfold pin ls")
 	}
 	return wrap(inCluster(s.app, strings.Join(lines, "\n")), 0) + "\n"
 }

@@ -168,6 +168,9 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	case o.Items == 0:
 		a.Icon, a.Short = "folder-open", "Empty"
 		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}
+	case counted > 0 && !o.Holes:
+		a.Icon = "clock"
+		a.Text, a.Actions = "Some files of a followed folder could not be read. The others have their copies.", show
 	case counted > 0:
 		a.Icon = "clock"
 		a.Text, a.Actions = "What exists has its copies. The rest is added when it turns up.", show
@@ -272,7 +275,7 @@ func whyLost(o *overview.Overview, now time.Time) string {
 		case judge.CauseDiskAway:
 			return reasonAndCure(b.MissingCopy)
 		case judge.CauseNoProvider:
-			return "Nobody who is online has the data. Ask the person who shared it to switch on their computer."
+			return "Nobody who is online has the data. If you have the files, add them again. The members keep searching."
 		}
 	}
 	return "The members keep trying to find the data."

@@ -242,6 +242,12 @@ func (a *archive) state() overview.Overview {
 	slices.SortFunc(o.Obstacles, func(a, b overview.Obstacle) int { return cmp.Or(b.Items-a.Items, strings.Compare(a.Name, b.Name)) })
 
 	o.Findings = a.findings
+	switch {
+	case len(a.removed) >= massRemoval:
+		o.Findings = []health.Finding{{Code: history.MassRemovalCode, Severity: health.Warning, Title: "many pins were removed"}}
+	case a.free == 0:
+		o.Findings = []health.Finding{{Code: "disk-reserve", Severity: health.Error, Title: "the disk is full"}}
+	}
 	o.Conclude(judge.Proofs{Counted: judge.Proof{Holds: !o.Counting && !o.Reading}, Heard: judge.Proof{Holds: !o.CutOff}, Reported: judge.Proof{Holds: true}})
 	return o
 }

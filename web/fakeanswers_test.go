@@ -19,11 +19,9 @@ import (
 
 	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/features/plan"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -52,14 +50,6 @@ func (a *archive) computer(r *http.Request) any {
 		return api.SettingsChanged{}
 	case "GET /network":
 		return pinset.Connectivity{Online: true, PublicNetwork: true, Reachable: true, PortMapping: true, Members: a.members}
-	case "GET /health":
-		if len(a.removed) >= massRemoval {
-			return api.Health{OK: true, Entries: []health.Finding{{Code: history.MassRemovalCode, Severity: health.Warning, Title: "many pins were removed"}}}
-		}
-		if a.free == 0 {
-			return api.Health{Entries: []health.Finding{{Code: "disk-reserve", Severity: health.Error, Title: "the disk is full"}}}
-		}
-		return api.Health{OK: true, Entries: a.findings}
 	case "GET /node":
 		self := a.members[0].ID
 		return gateway.NodeInfo{ID: self, Public: true, Addresses: []string{"/dns4/home.example.org/tcp/4012/p2p/" + self.String()}}

@@ -45,7 +45,7 @@ func troubled() *archive {
 	missing(6, pinset.StateShortOfCopies, 2, judge.MissingCopy{Cause: judge.CauseFull, Reason: pinset.ReasonDiskFull, Name: "City Library, Harbour Street branch, reading room"})
 	missing(7, pinset.StateWaiting, 2, judge.MissingCopy{Cause: judge.CausePaused, Reason: pinset.ReasonPaused, Name: "bilal-nas", Retry: time.Date(2026, 12, 24, 22, 0, 0, 0, time.Local)})
 	a.items[10].Size = 0
-	missing(10, pinset.StateLost, 0, judge.MissingCopy{Cause: judge.CauseNoProvider, Reason: pinset.ReasonNotFound, Name: "bilal-nas"})
+	missing(10, pinset.StateNotFound, 0, judge.MissingCopy{Cause: judge.CauseNoProvider, Reason: pinset.ReasonNotFound, Name: "bilal-nas"})
 	missing(11, pinset.StateNoCopyOnline, 0, judge.MissingCopy{Cause: judge.CauseOffline, Reason: pinset.ReasonOffline, Name: "attic", Since: time.Now().Add(-50 * time.Hour)})
 	return a
 }

@@ -30,7 +30,7 @@ func TestListIsAnItemThatOpensLikeAFolder(t *testing.T) {
 	}
 
 	b := open(t, a, "/", desktop)
-	b.sees("All that has arrived is safe")
+	b.sees("1 item was partly found")
 	b.picture("overview-with-list")
 	b.press("Items")
 	b.sees("10 addresses in a list")

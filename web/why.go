@@ -83,7 +83,9 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 	if it.Remnant != nil {
 		r.Text += " What exists: " + it.Remnant.Amount() + "."
 	}
-	r.Text = strings.TrimSpace(sentence(it.State.Words()) + " " + r.Text)
+	if !strings.Contains(r.Text, it.State.Words()) {
+		r.Text = strings.TrimSpace(sentence(it.State.Words()) + " " + r.Text)
+	}
 	return r
 }
 
@@ -132,9 +134,9 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 			}
 		}
 	case it.State == pinset.StateLost, it.State == pinset.StateNotFound:
-		r.Icon, r.Class, r.Text = "circle-x", "lost", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
+		r.Icon, r.Class, r.Text = "circle-x", "lost", "A member has had it, and nobody finds it now. If you have the files, add them again."
 		if it.State == pinset.StateNotFound {
-			r.Icon, r.Class = "clock", "busy"
+			r.Icon, r.Class, r.Text = "clock", "busy", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
 			if isInList(&it.Pin) || it.Pin.IsRow() {
 				r.Text = "The members keep searching."
 			}

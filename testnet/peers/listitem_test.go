@@ -45,16 +45,16 @@ func TestListIsOneItem(t *testing.T) {
 		items := func(q overview.ItemQuery) overview.ItemPage {
 			return daemontest.Must(client.Call(t.Context(), p, overview.ListItems, q))
 		}
-		expect := func(when string, headline pinset.State, state pinset.State) {
+		expect := func(when string, state pinset.State) {
 			t.Helper()
 			o, page := daemontest.Must(client.Get(t.Context(), p, overview.Get)), items(overview.ItemQuery{Order: overview.ItemsByName, Limit: 10})
-			if o.State != headline || o.Items != 2 || !maps.Equal(o.Counts, page.Counts) {
+			if o.State != state || o.Items != 2 || !maps.Equal(o.Counts, page.Counts) {
 				t.Fatalf("%s: the overview is %+v, and the items are %v", when, o, page.Counts)
 			}
 			if it := page.Items[0]; it.List == nil || it.State != state || page.Items[1].Pin.Name != "own" {
 				t.Errorf("%s: the items are %+v", when, page.Items)
 			}
-			if warns := p.WarnsOf(t, "copies-missing"); warns != (headline != pinset.StateSafe) {
+			if warns := p.WarnsOf(t, "copies-missing"); warns != state.IsAlarm() {
 				t.Errorf("%s: health warns: %t", when, warns)
 			}
 		}
@@ -62,24 +62,24 @@ func TestListIsOneItem(t *testing.T) {
 		daemontest.Must(p.PinWith(t.Context(), one.String(), url.Values{"owner": {"zoe"}, "name": {"own"}}))
 		addRows(t, p, "2", lists.Entry{Address: one.String()}, lists.Entry{Address: two.String(), Name: "Dunes"})
 		time.Sleep(5 * time.Minute)
-		expect("all saved", pinset.StateSafe, pinset.StateSafe)
+		expect("all saved", pinset.StateSafe)
 		if found := items(overview.ItemQuery{Search: "dunes", Limit: 10}).Items; len(found) != 1 || found[0].Pin.CID != two {
 			t.Errorf("a search for a row finds %+v", found)
 		}
 
 		addRows(t, p, "", lists.Entry{Address: dead.String()}, lists.Entry{Address: deadCID + "/1.png"})
-		expect("rows wait", pinset.StateSafe, pinset.StatePartlyFound)
+		expect("rows wait", pinset.StatePartlyFound)
 		time.Sleep(20 * time.Minute)
-		expect("rows are not found", pinset.StateSafe, pinset.StatePartlyFound)
+		expect("rows are not found", pinset.StatePartlyFound)
 
 		addRows(t, p, "3")
 		time.Sleep(5 * time.Minute)
-		expect("rows are short", pinset.StateShortOfCopies, pinset.StateShortOfCopies)
+		expect("rows are short", pinset.StateShortOfCopies)
 
 		addRows(t, p, "2")
 		addRows(t, p, "", lists.Entry{Address: huge.String()})
 		time.Sleep(5 * time.Minute)
-		expect("a row is refused", pinset.StateShortOfCopies, pinset.StateShortOfCopies)
+		expect("a row is refused", pinset.StateRefused)
 	})
 }
 

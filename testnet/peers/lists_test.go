@@ -87,7 +87,7 @@ func TestListFromAddToRestore(t *testing.T) {
 		}
 		r.AwaitPins(3)
 		add(t, b, "", two.String())
-		const progress = "2 of 4 saved, 1 refused, 1 not found"
+		const progress = "2 of 4 safe, 1 not found, 1 refused"
 		awaitProgress(t, a, progress)
 		if f := daemontest.Finding(t, a, "list"); f == nil || f.Title != "list art: "+progress {
 			t.Errorf("health has %+v", f)
@@ -180,7 +180,7 @@ func TestPathsAndLinks(t *testing.T) {
 		if total.Added != 203 || total.Failed != 0 || time.Since(began) > time.Second {
 			t.Fatalf("%s after %s", total.Summary(), time.Since(began))
 		}
-		awaitProgress(t, p, "1 of 203 saved, 201 not found, 1 wrong")
+		awaitProgress(t, p, "1 of 203 safe, 202 not found")
 		if total := add(t, p, "", "/ipfs/"+root+"/1.json"); total.Existed != 1 {
 			t.Errorf("again: %+v", total)
 		}
@@ -197,7 +197,7 @@ func TestPathsAndLinks(t *testing.T) {
 
 		daemontest.Must(client.Call(t.Context(), p, lists.Remove, lists.RemoveQuery{ByName: art}))
 		add(t, p, "", root+"\n"+deadCID)
-		awaitProgress(t, p, "1 of 2 saved, 1 not found")
+		awaitProgress(t, p, "1 of 2 safe, 1 not found")
 		expectLinks(image, otherDeadCID)
 	})
 }
@@ -221,7 +221,7 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 
 		root := addFolder(url.Values{"only-hash": {"true"}})
 		add(t, a, "", fmt.Sprintf("%s/1.png\n%[1]s/same.png\n%[1]s/2.png\n%[1]s/none.png\n", root))
-		awaitProgress(t, b, "0 of 4 saved, 4 not found")
+		awaitProgress(t, b, "0 of 4 safe, 4 not found")
 		time.Sleep(2 * time.Minute)
 		for _, code := range []string{"copies-missing", "unfinished-add"} {
 			if a.WarnsOf(t, code) {
@@ -230,7 +230,7 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 		}
 
 		addFolder(url.Values{})
-		const progress = "3 of 4 saved, 1 wrong"
+		const progress = "3 of 4 safe, 1 not found"
 		awaitProgress(t, a, progress)
 		cids := map[string]string{}
 		for _, row := range collect(t, client.Stream(t.Context(), a, lists.Show, lists.ShowQuery{ByName: art})) {
@@ -256,6 +256,6 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 
 		// The other address of the same file stays.
 		daemontest.Must(a.Unpin(t.Context(), pinset.Removal{CID: lists.RowCID(root + "/1.png"), Owner: removed.Owner}))
-		awaitProgress(t, a, "2 of 3 saved, 1 wrong")
+		awaitProgress(t, a, "2 of 3 safe, 1 not found")
 	})
 }

@@ -53,20 +53,20 @@ func TestTokensWithADeadPictureArePartlySaved(t *testing.T) {
 		harbour := addToken(t, a, cid.Raw, `{"image": "ipfs://`+deadCID+`"}`)
 		index := addToken(t, a, cid.Raw, "# see "+dunes.String())
 		add(t, a, "", fmt.Sprintf("%s Dunes\n%s Harbour\n%s Index", dunes, harbour, index))
-		awaitProgress(t, a, "3 of 3 saved")
+		awaitProgress(t, a, "3 of 3 safe")
 
 		pairs := client.Stream(t.Context(), a, lists.Links, lists.LinksQuery{ByName: art, Pairs: true})
 		daemontest.Must(lists.AddAll(art, lists.Options{}, lists.RecordsOf(pairs), func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
 			return client.Stream(t.Context(), a, lists.Add, r)
 		}))
-		const progress = "0 of 4 saved, 3 partly, 1 not found"
+		const progress = "0 of 4 safe, 3 partly found, 1 not found"
 		awaitProgress(t, b, progress)
 
 		var got []string
 		for _, row := range collect(t, client.Stream(t.Context(), b, lists.Show, lists.ShowQuery{ByName: art})) {
 			got = append(got, row.Name+" "+row.Note)
 		}
-		if want := []string{"Dunes image: not found", "Harbour image: not found", "Harbour/image ", "Index link: partly"}; !slices.Equal(got, want) {
+		if want := []string{"Dunes image: not found", "Harbour image: not found", "Harbour/image ", "Index link: partly found"}; !slices.Equal(got, want) {
 			t.Errorf("the report has %q", got)
 		}
 
@@ -76,7 +76,7 @@ func TestTokensWithADeadPictureArePartlySaved(t *testing.T) {
 		awaitProgress(t, b, progress)
 
 		daemontest.Must(a.Unpin(t.Context(), pinset.Removal{CID: cid.MustParse(deadCID), Owner: removed.Owner}))
-		awaitProgress(t, b, "3 of 3 saved")
+		awaitProgress(t, b, "3 of 3 safe")
 	})
 }
 
@@ -86,7 +86,7 @@ func TestRowWithTooFewCopiesIsShortAndHasASize(t *testing.T) {
 		one := daemontest.SimulatedCID(1)
 		p := newRig(t, map[cid.Cid]uint64{one: 1024}).Peers[0]
 		add(t, p, "3", one.String()+"\n"+deadCID)
-		awaitProgress(t, p, "0 of 2 saved, 1 short, 1 not found")
+		awaitProgress(t, p, "0 of 2 safe, 1 not found, 1 short of copies")
 		if l := daemontest.Must(client.Get(t.Context(), p, lists.All))[0]; l.Bytes != 1024 {
 			t.Errorf("the list is %+v", l)
 		}

@@ -62,7 +62,7 @@ func TestNewPathBelowALostFolderIsNotFound(t *testing.T) {
 		p := newRig(t, nil).Peers[0]
 		importLines(t, p, fmt.Sprintf(`{"cid":%q,"had":true}`, pinset.BlockCID(cid.MustParse(deadCID))))
 		add(t, p, "", deadCID+"/1.png")
-		awaitProgress(t, p, "0 of 1 saved, 1 not found")
+		awaitProgress(t, p, "0 of 1 safe, 1 not found")
 	})
 }
 
@@ -73,12 +73,12 @@ func TestPathStaysLostAfterAnExport(t *testing.T) {
 		folder := files.NewMapDirectory(map[string]files.Node{"1.png": files.NewBytesFile([]byte("picture"))})
 		added := collect(t, first.Add(t.Context(), folder, url.Values{"wrap-with-directory": {"true"}}))
 		add(t, first, "", *added[len(added)-1].CID+"/1.png")
-		awaitProgress(t, first, "1 of 1 saved")
+		awaitProgress(t, first, "1 of 1 safe")
 		time.Sleep(2 * time.Minute)
 
 		export, _ := first.ExportState(t)
 		second := newRig(t, nil).Peers[0]
 		importLines(t, second, string(export))
-		awaitProgress(t, second, "0 of 1 saved, 1 lost")
+		awaitProgress(t, second, "0 of 1 safe, 1 lost")
 	})
 }

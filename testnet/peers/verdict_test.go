@@ -64,7 +64,7 @@ func TestHealthyClusterRaisesNoAlarm(t *testing.T) {
 
 			time.Sleep(time.Until(began.Add(time.Duration(h.day+1) * 23 * time.Hour)))
 			for i := range h.Peers { // in another order on each day
-				h.Start(h.Peers[(h.day+i)%3])
+				h.Run(h.Peers[(h.day+i)%3])
 				time.Sleep(20 * time.Second)
 			}
 			h.live(time.Minute)
@@ -147,7 +147,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 	tiertest.Second(t, "three peers run for some virtual minutes")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 2, nil)
+		r := daemontest.New(t, 2, map[string]string{"give": "1MB"})
 		admin, writer := r.Peers[0], r.Peers[1]
 		time.Sleep(time.Minute)
 		guest := r.Prepare(nil)
@@ -157,17 +157,17 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 		r.Peers = append(r.Peers, guest)
 		time.Sleep(time.Minute)
 
-		// Each member wants one copy, and only the guest gets new ones.
+		// The guest lends a million times more than the others, so it gets the only copy of new pins.
 		r.SetPolicy("replication", "1")
 		r.PinAt(admin, 1, admin.ID(t))
 		request := call(t, admin, "POST /pins", fmt.Sprintf(`{"cid":%q}`, daemontest.SimulatedCID(2)))
 		time.Sleep(time.Minute)
-		for _, p := range []*daemontest.Peer{admin, writer} {
-			p.Node.(*ipfsclienttest.Fake).Occupy(1 << 50)
-		}
 
-		update := url.Values{"pin-update": {daemontest.SimulatedCID(1).String()}, "unpin": {"true"}, "user-allocations": {guest.ID(t).String()}}
-		daemontest.Must(admin.PinWith(t.Context(), daemontest.SimulatedCID(3).String(), update))
+		replace := func(old, next int) {
+			update := url.Values{"pin-update": {daemontest.SimulatedCID(old).String()}, "unpin": {"true"}, "user-allocations": {guest.ID(t).String()}}
+			daemontest.Must(admin.PinWith(t.Context(), daemontest.SimulatedCID(next).String(), update))
+		}
+		replace(1, 3)
 		call(t, admin, "POST /pins/"+request.RequestID, fmt.Sprintf(`{"cid":%q}`, daemontest.SimulatedCID(4)))
 		time.Sleep(15 * time.Minute)
 		r.Holders(3, guest.ID(t))
@@ -176,7 +176,16 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 			t.Fatalf("%d pins are left", n)
 		}
 
+		// A chain of replacements ends as a whole. One that was undone does not return with its CID.
+		replace(3, 5)
+		r.PinAt(admin, 6, admin.ID(t))
+		replace(6, 7)
+		daemontest.Must(admin.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(7)}))
+		time.Sleep(5 * time.Minute)
+		r.PinAt(admin, 7, admin.ID(t))
+
 		daemontest.Must(client.Call(t.Context(), admin, members.ChangeRights, api.BodyOf(members.Change{Action: members.Confirm, Member: guest.ID(t)})))
-		r.AwaitPins(2)
+		time.Sleep(10 * time.Minute)
+		r.AwaitPins(4)
 	})
 }

@@ -54,6 +54,8 @@ type truth struct {
 	isAlone  bool     // the member hears no other one
 	canWork  bool
 
+	lacksSource bool // the computer with the followed folder is no member any more
+
 	since                 time.Time // older notifications do not count
 	mayNotify, mustNotify bool
 }
@@ -110,10 +112,11 @@ func (x *crossing) truthFor(c *computer) truth {
 	}
 
 	mustAct := x.cannotSave != nil && (c == x.cannotSave || c == x.steward())
+	t.lacksSource = x.data.Way.Name == "followed" && x.wanted != nil && !slices.Contains(slices.Concat(x.living, x.asleep), x.author)
 	hasNote := isDropped || x.cannotSave != nil || len(x.asleep) > 0
-	t.verdicts = verdictsFor(states, mustAct, hasNote)
+	t.verdicts = verdictsFor(states, mustAct || t.lacksSource, hasNote)
 	t.mustNotify = mustAct || states["lost"] > 0
-	t.mayNotify = t.mustNotify || states["short_of_copies"] > 0 || x.isAlarming
+	t.mayNotify = t.mustNotify || states["short_of_copies"] > 0 || x.isAlarming || t.lacksSource
 	return t
 }
 

@@ -475,7 +475,9 @@ func isAlarm(severity string) bool { return severity == "warning" || severity ==
 
 func (in *inspection) checkPage(o shownOverview) {
 	p := in.c.page()
-	if p.verdict != o.Verdict || o.Title == "" || !strings.Contains(p.heading, o.Title) {
+	isEmptied := o.Title == "The cluster is empty" && p.heading == "All items were removed" // the page offers to undo that
+	namesSource := o.Title == "A source needs your attention"                               // the page says which
+	if p.verdict != o.Verdict || o.Title == "" || !strings.Contains(p.heading, o.Title) && !isEmptied && !namesSource {
 		in.complain("the page", "says %q with the verdict %q, but /overview says %q with %q", p.heading, p.verdict, o.Title, o.Verdict)
 	}
 
