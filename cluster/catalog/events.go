@@ -125,7 +125,8 @@ type member struct {
 
 // condition is what matters for all copies of a member.
 type condition struct {
-	view                            *allocation.View // that of its report; nil if the report can show no copy
+	view                            *allocation.View     // that of its report; nil if the report can show no copy
+	outdated                        *copies.StatusReport // such a report of an offline member still says what it had
 	node                            peer.ID
 	lastSeen                        int64 // in Unix seconds, if it is offline
 	offline, away, absent, diskAway bool
@@ -239,6 +240,9 @@ func (w *Watcher) look(ctx context.Context) {
 			m.except = r.Except
 			if m.counted.policy && r.Except.IsKnown() {
 				m.view = w.reports.ByDigest(r.View)
+			}
+			if m.view == nil && isOffline {
+				m.outdated = r
 			}
 		}
 

@@ -38,7 +38,6 @@ func TestEventsOfCluster(t *testing.T) {
 		one := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "photos", Replication: pinset.Replication{Min: 1, Max: 1}})
 		h := r.HolderOf(one)
 		asker := r.Peers[(h+1)%4]
-		memberstest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "25h"}))
 		for _, p := range r.Peers {
 			p.Says()
 		}
@@ -50,16 +49,20 @@ func TestEventsOfCluster(t *testing.T) {
 		want := []string{name(0) + " added “photos”"}
 		r.Split(h)
 		time.Sleep(15 * time.Minute)
-		want = append(want, "1 item has no copy online", name(h)+" is offline")
+		want = append(want, name(h)+" is offline") // to sleep is no news, even for the only holder
 		if diff := cmp.Diff(want, happened(t, asker, events.Query{})); diff != "" {
 			t.Fatalf("(-want +got)\n%s", diff)
 		}
 
-		time.Sleep(15 * time.Minute)
-		memberstest.Must(t, 0, asker.Monitor(t.Context(), 23*time.Hour)) // the test would take long otherwise
-		time.Sleep(3 * time.Hour)
-		want = append(want, "1 item has no copy online to make more from: "+name(h)+" is offline",
-			name(h)+" has been offline for a long time: 1 of 4 members have voted to remove them; if more than half do, the member is removed, and others replace their copies")
+		for range 25 * 6 {
+			time.Sleep(10 * time.Minute)
+			for _, p := range r.Peers {
+				if p.Index != h {
+					p.Says()
+				}
+			}
+		}
+		want = append(want, "1 item has no copy online")
 		if got := happened(t, asker, events.Query{}); len(got) != len(want) {
 			t.Errorf("nothing is solved yet, but the events are %q", got)
 		}
@@ -68,14 +71,14 @@ func TestEventsOfCluster(t *testing.T) {
 		clear(r.Cut)
 		r.Mu.Unlock()
 		time.Sleep(20 * time.Minute)
-		want = append(want, name(h)+" is online again", "solved: 1 item has no copy online to make more from", "solved: 1 item has no copy online")
+		want = append(want, name(h)+" is online again", "solved: 1 item has no copy online")
 		got := happened(t, asker, events.Query{})
 		slices.Sort(got[3:]) // some events happen within seconds
 		slices.Sort(want[3:])
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
-		if got := happened(t, asker, events.Query{Severity: health.Warning, Last: 1}); len(got) != 1 || !slices.Contains(want[3:], got[0]) {
+		if got := happened(t, asker, events.Query{Severity: health.Warning, Last: 1}); !slices.Equal(got, want[2:3]) {
 			t.Errorf("the last warning is %q", got)
 		}
 
@@ -86,7 +89,7 @@ func TestEventsOfCluster(t *testing.T) {
 			safe, lost = append(safe, s.Safe), append(lost, s.Lost)
 		}
 
-		if !slices.Equal(safe, []int{1, 0, 0, 0, 1}) || !slices.Equal(lost, []int{0, 1, 1, 1, 0}) {
+		if len(samples) != 27 || !slices.Equal(slices.Compact(safe), []int{1, 0, 1}) || !slices.Equal(slices.Compact(lost), []int{0, 1, 0}) {
 			t.Errorf("the samples are %+v", samples)
 		}
 	})

@@ -64,6 +64,7 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 
 	t, lists := newTally(sv.self), listItems{}
 	now := sv.status.CircumstancesNow()
+	now.CutOff = false // applies when an answer is read
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return f, err

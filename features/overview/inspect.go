@@ -102,8 +102,12 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 
 	it := &judge.Facts{Summary: a.Summary(p.CID, holdings), Size: p.Size}
 	if it.Copies == 0 {
+		isAbsentHolder := func(id peer.ID) bool {
+			_, isOffline := s.now.Offline[id]
+			return isOffline && sv.reports.CoveredEarlier(ctx, *p, id)
+		}
 		had, err := pinset.EverHad(ctx, sv.state, p.CID, pins...)
-		if err != nil || had && len(s.now.Offline) > 0 || sv.hasRemnants(ctx, s, p.CID) {
+		if err != nil || had && len(s.now.Offline) > 0 || slices.ContainsFunc(a.Holders, isAbsentHolder) || sv.hasRemnants(ctx, s, p.CID) {
 			return nil
 		}
 		it.Had = had

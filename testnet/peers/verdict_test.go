@@ -147,7 +147,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 	tiertest.Second(t, "three peers run for some virtual minutes")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 2, map[string]string{"give": "1MB"})
+		r := daemontest.New(t, 2, map[string]string{"give": "2MB"})
 		admin, writer := r.Peers[0], r.Peers[1]
 		time.Sleep(time.Minute)
 		guest := r.Prepare(nil)
