@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -164,6 +165,10 @@ func (b formTab) expectResult(form string, use formUse) {
 	b.flushConsole()
 	if use.Status != 0 {
 		b.expectError(fmt.Sprint(use.Status))
+	}
+	if use.Status == http.StatusUnprocessableEntity { // an update of the page must not hide why
+		eval[bool](b.tab, "refresh(), true")
+		b.await("!loading && document.querySelectorAll('.problem').length === 1")
 	}
 }
 

@@ -17,8 +17,8 @@ try {
 	}
 } catch {} // the user has turned localStorage off
 
-// replace changes the page to the given HTML document.
-function replace(html) {
+// replace changes the page to the given HTML document. quiet says that the user has not asked for that.
+function replace(html, quiet) {
 	const next = new DOMParser().parseFromString(html, 'text/html')
 	document.title = next.title
 	const icon = next.querySelector('link[rel=icon]')
@@ -35,7 +35,7 @@ function replace(html) {
 			// Leave forms alone in which the user has typed something, and everything that
 			// other scripts manage.
 			beforeNodeMorphed: (old) => !(old.nodeType === 1 && (old.dataset.dirty || old.hasAttribute('data-keep'))),
-			beforeNodeRemoved: (old) => !(old.nodeType === 1 && (old.id === 'notice' || old.hasAttribute('data-keep'))),
+			beforeNodeRemoved: (old) => !(old.nodeType === 1 && (old.id === 'notice' || old.hasAttribute('data-keep') || quiet && old.matches('[id^=refusal-]'))),
 			beforeAttributeUpdated: (name, node) => !(name === 'open' || name === 'hidden' && node.matches('.line') || name === 'class' && node === document.body ||
 				name === 'checked' && node.form?.dataset.dirty),
 		},
@@ -78,7 +78,9 @@ async function load(url, options = {}) {
 			document.querySelectorAll('[data-dirty]').forEach((f) => delete f.dataset.dirty)
 			document.getElementById('notice')?.remove()
 		}
-		replace(html)
+		replace(html, options.quiet)
+		// Only this response says why a form was refused, so updates must leave that on the page.
+		if (options.method && !response.ok) document.querySelectorAll('.problem, [data-form$=-force]').forEach((e, i) => { e.id ||= 'refusal-' + i })
 		if (response.ok && response.url !== location.href) history[options.replaceURL ? 'replaceState' : 'pushState'](null, '', response.url)
 		return response
 	} catch (error) {
