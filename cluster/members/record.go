@@ -104,6 +104,9 @@ func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Reco
 	a := rc.cfg.State.Authority()
 	id := rc.cfg.Key.ID()
 	have, member := a.Member(id)
+	if a.MayReturn(id) { // an absence ends nothing that the user has asked for
+		have, _ = a.LastRecord(id)
+	}
 	r := rc.cfg.Peer.WithSettings(have)
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
