@@ -141,6 +141,8 @@ func (s *sets) Unable() map[peer.ID]bool {
 	return s.unable
 }
 
+func (s *sets) Asleep() map[peer.ID]time.Time { return nil }
+
 func (s *sets) setUnable(unable map[peer.ID]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -38,8 +38,9 @@ type presence struct {
 
 	away    map[peer.ID]bool
 	absent  map[peer.ID]bool
+	asleep  map[peer.ID]time.Time
 	unable  map[peer.ID]bool
-	changed chan struct{} // closed when away, absent or unable changes, or when a member starts or stops refusing a pin
+	changed chan struct{} // closed when one of these maps changes, or when a member starts or stops refusing a pin
 
 	notifiedVersion uint64    // value of Store.RefusalVersion when the tracker was last notified
 	settled         time.Time // last time at which the tracker knew which pins each member refuses
@@ -163,7 +164,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	}
 
 	members, away, absent := map[peer.ID]memberPresence{}, map[peer.ID]bool{}, map[peer.ID]bool{}
-	unable := map[peer.ID]bool{}
+	asleep, unable := map[peer.ID]time.Time{}, map[peer.ID]bool{}
 	save := now.Sub(p.saved) >= savePresence
 	for id, s := range states {
 		m, isOffline := p.members[id], slices.Contains(a.Offline, id) || !authority.IsMember(id)
@@ -208,11 +209,16 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 				absent[id] = true
 			}
 		}
+
+		hasMissed := m.lastSeen.After(p.awake) || now.Sub(p.awake) > startTime
+		if isOffline && !away[id] && hasMissed && a.Online >= 2 && now.Sub(m.lastSeen) <= p.outage+sleepGap {
+			asleep[id] = m.lastSeen
+		}
 	}
 
 	p.members = members
-	if !maps.Equal(away, p.away) || !maps.Equal(absent, p.absent) || !maps.Equal(unable, p.unable) {
-		p.away, p.absent, p.unable = away, absent, unable
+	if !maps.Equal(away, p.away) || !maps.Equal(absent, p.absent) || !maps.Equal(unable, p.unable) || !maps.Equal(asleep, p.asleep) {
+		p.away, p.absent, p.unable, p.asleep = away, absent, unable, asleep
 		p.notify()
 	}
 	if !save {
@@ -315,6 +321,14 @@ func (ms *Members) Unable() map[peer.ID]bool {
 	ms.presence.mu.Lock()
 	defer ms.presence.mu.Unlock()
 	return ms.presence.unable
+}
+
+// Asleep returns the members that are offline, but not for long enough for Away, each with the time of its
+// last message. It is empty while this peer hears nobody. Do not modify the map.
+func (ms *Members) Asleep() map[peer.ID]time.Time {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.asleep
 }
 
 const monitorInterval = 10 * time.Second

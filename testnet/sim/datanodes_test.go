@@ -142,3 +142,33 @@ func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 		}
 	})
 }
+
+func TestNewDataDoesNotWaitForASleeper(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 4), func(w *world) {
+		a, sleeper := w.computers[0], w.computers[3]
+		for range 12 {
+			a.add(1000, 2, 2)
+		}
+		time.Sleep(time.Hour)
+
+		fetched := w.fetchCount()
+		sleeper.shutDown()
+		time.Sleep(2 * time.Minute)
+		if n := w.fetchCount() - fetched; n > 0 {
+			t.Errorf("%d copies of old data have moved", n)
+		}
+
+		var added []*file
+		for range 12 {
+			added = append(added, a.add(1000, 2, 2))
+		}
+		time.Sleep(30 * time.Second)
+		for _, f := range added {
+			if n := countFunc(w.computers[:3], func(c *computer) bool { return c.node.Holds(f.cid) }); n < 2 {
+				t.Errorf("%s has %d copies", f.name, n)
+			}
+		}
+		sleeper.start()
+	})
+}

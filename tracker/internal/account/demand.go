@@ -11,12 +11,13 @@ const demandTime = 10 * time.Minute
 // Demand is the space that more important data waits for. Excess replicas must leave it free. The zero
 // value is ready to use, and safe for concurrent use.
 type Demand struct {
-	mu       sync.Mutex
-	fetches  uint64 // bytes that refused fetches need, as far as excess replicas can provide them
-	upload   uint64 // bytes that the last upload has asked for
-	uploadAt time.Time
-	isNew    bool   // TakeUpload has not returned upload yet
-	retry    uint64 // bytes that a refused upload has asked for, until the next upload begins
+	mu        sync.Mutex
+	fetches   uint64 // bytes that refused fetches need, as far as excess replicas can provide them
+	upload    uint64 // bytes that the last upload has asked for
+	uploadAt  time.Time
+	hasFailed bool   // whether that upload has ended without a pin
+	isNew     bool   // TakeUpload has not returned upload yet
+	retry     uint64 // bytes that a refused upload has asked for, until the next upload begins
 }
 
 // Bytes returns the whole demand.
@@ -26,10 +27,14 @@ func (d *Demand) Bytes() uint64 {
 	return d.fetches + d.recentUpload()
 }
 
-// UploadBytes returns the part of the demand that is for an upload.
+// UploadBytes returns the part of the demand that is for an upload, unless that has failed. Even required
+// copies give way to it.
 func (d *Demand) UploadBytes() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.hasFailed {
+		return 0
+	}
 	return d.recentUpload()
 }
 
@@ -52,7 +57,14 @@ func (d *Demand) ForUpload(bytes uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.upload, d.uploadAt = bytes, time.Now()
-	d.isNew = true
+	d.isNew, d.hasFailed = true, false
+}
+
+// UploadFailed ends UploadBytes.
+func (d *Demand) UploadFailed() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.hasFailed = true
 }
 
 // TakeUpload returns these bytes, and whether they were set since the last call.

@@ -2,6 +2,7 @@ package holders
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -123,6 +124,7 @@ func (h *Holders) ableHolders(ctx context.Context, p pinset.Pin, holders []peer.
 // members are offline or refuse to hold the pin.
 func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it allocation.Item, p pinset.Pin) bool {
 	away, long, _ := h.cfg.Absence.Away()
+	away = h.withSleepers(away, p)
 	full := h.cfg.Coverage.Declined(p.CID) // members that refuse to hold the pin; usually there are none
 	if len(away)+len(full) == 0 || away[h.cfg.Self] {
 		return false
@@ -161,11 +163,33 @@ func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it al
 	return slices.Contains(view.TemporaryHolders(it, missing), h.cfg.Self)
 }
 
-// hasUnableHolder reports whether a member that should hold the CID cannot serve its copies.
+// newPinTime is how long before a member's last message a pin can have been made, and still be new to it.
+const newPinTime = 10 * time.Minute
+
+// withSleepers adds the members that have only just gone offline, if a pin is new. Old data waits for them.
+func (h *Holders) withSleepers(away map[peer.ID]bool, p pinset.Pin) map[peer.ID]bool {
+	all := away
+	for id, lastSeen := range h.cfg.Absence.Asleep() {
+		if lastSeen.Sub(p.Created) > newPinTime {
+			continue
+		}
+		if len(all) == len(away) { // away must not change
+			all = map[peer.ID]bool{}
+			maps.Copy(all, away)
+		}
+		all[id] = true
+	}
+	return all
+}
+
+// hasUnableHolder reports whether a member that should hold the CID is offline, or cannot serve its copies.
 func (h *Holders) hasUnableHolder(view *allocation.View, it allocation.Item) bool {
-	for id := range h.cfg.Absence.Unable() {
-		if view.Holds(id, it) {
-			return true
+	away, _, _ := h.cfg.Absence.Away()
+	for _, members := range []iter.Seq[peer.ID]{maps.Keys(h.cfg.Absence.Unable()), maps.Keys(h.cfg.Absence.Asleep()), maps.Keys(away)} {
+		for id := range members {
+			if view.Holds(id, it) {
+				return true
+			}
 		}
 	}
 	return false

@@ -79,6 +79,9 @@ type Absence interface {
 	// Unable returns the members that report that they cannot serve their copies. The caller must not
 	// modify the map. The channel of Away closes when it changes.
 	Unable() map[peer.ID]bool
+	// Asleep is like Unable for the members that are offline, but not yet away. It has the times of
+	// their last messages.
+	Asleep() map[peer.ID]time.Time
 }
 
 // Config is what Holders needs. tracker.Config and tracker.Deps describe the fields.

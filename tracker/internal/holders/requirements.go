@@ -28,7 +28,14 @@ type Requirement struct {
 	Among []peer.ID // the members whose copies count, without this peer and guests
 	Need  int       // how many of them must hold the pin
 
-	isWitness bool // see witnessFor and outsideEachHousehold; members with handoff replicas cannot stand in
+	isWitness     bool // see witnessFor and outsideEachHousehold; members with handoff replicas cannot stand in
+	isLastOutside bool // see IsLastOutside
+}
+
+// IsLastOutside reports whether meeting some requirements can leave all copies in one household, because
+// no other holder outside it is able to keep one.
+func IsLastOutside(required []Requirement) bool {
+	return slices.ContainsFunc(required, func(r Requirement) bool { return r.isLastOutside })
 }
 
 // LacksTrustedHolders reports whether too few holders remain without guests and newcomers.
@@ -92,7 +99,9 @@ func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pin
 		out = append(append(out, r), h.witnessFor(r, newcomers)...)
 
 		for _, elsewhere := range outsideEachHousehold(view, h.cfg.Self, others, r.Need) {
-			if len(h.ableHolders(ctx, p, elsewhere)) > 0 {
+			if len(h.ableHolders(ctx, p, elsewhere)) == 0 {
+				out[len(out)-1].isLastOutside = true
+			} else {
 				out = append(out, h.withoutGuests(Requirement{Pin: p, Among: elsewhere, Need: 1, isWitness: true}))
 			}
 		}

@@ -98,6 +98,8 @@ func (c *Cluster) Away() (away, absent map[peer.ID]bool, changed <-chan struct{}
 
 func (c *Cluster) Unable() map[peer.ID]bool { return nil }
 
+func (c *Cluster) Asleep() map[peer.ID]time.Time { return nil }
+
 // No member sends data, so the node fetches everything itself.
 
 func (c *Cluster) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}

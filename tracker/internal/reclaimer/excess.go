@@ -21,6 +21,7 @@ import (
 type Candidate struct {
 	reconciler.Excess
 	cid      cid.Cid
+	kind     kind
 	bytes    uint64
 	required []holders.Requirement
 }
@@ -57,12 +58,34 @@ func kindOf(w holders.Assignment) kind {
 // FindExcess returns copies that enough other members confirm, until they have the given total
 // size. Those that are not assigned to this peer come first.
 func (r *Reclaimer) FindExcess(ctx context.Context, bytes uint64) (found []Candidate, soon bool, err error) {
-	return r.findCopies(ctx, bytes, extra)
+	return r.findCopies(ctx, bytes, forFetches)
 }
 
-// findCopies is like FindExcess for all kinds up to the given one.
-func (r *Reclaimer) findCopies(ctx context.Context, bytes uint64, last kind) (found []Candidate, soon bool, err error) {
-	for k := range last + 1 {
+// purpose says what needs the space.
+type purpose uint8
+
+const (
+	forFetches purpose = iota
+	forUpload
+	forRetry // of an upload that was refused, and that may never come
+)
+
+// takes reports whether a copy may give way.
+func (p purpose) takes(c *Candidate) bool {
+	return p == forFetches || !holders.IsLastOutside(c.required)
+}
+
+// lastKind returns the last kind of copy that gives way. An upload must pass through this peer.
+func (p purpose) lastKind() kind {
+	if p == forUpload {
+		return replaceable
+	}
+	return extra
+}
+
+// findCopies is like FindExcess for any purpose.
+func (r *Reclaimer) findCopies(ctx context.Context, bytes uint64, why purpose) (found []Candidate, soon bool, err error) {
+	for k := range why.lastKind() + 1 {
 		assigned := k != unassigned
 		for batch, err := range ledger.InBatches(r.account.All(ctx), holders.MaxBatch) {
 			if err != nil {
@@ -77,7 +100,7 @@ func (r *Reclaimer) findCopies(ctx context.Context, bytes uint64, last kind) (fo
 				}
 				if c, err := r.asExcess(ctx, it, k); err != nil {
 					return nil, false, err
-				} else if c != nil {
+				} else if c != nil && why.takes(c) {
 					candidates = append(candidates, *c)
 				} else if !soon {
 					soon = r.isBriefHandoff(ctx, it.CID)
@@ -112,7 +135,7 @@ func (r *Reclaimer) asExcess(ctx context.Context, it ledger.Replica, k kind) (*C
 	}
 	r.holders.AddHandoffs(it.CID, required)
 
-	c := &Candidate{cid: it.CID, bytes: it.Entry.Size, required: required}
+	c := &Candidate{cid: it.CID, kind: k, bytes: it.Entry.Size, required: required}
 	c.Excess = reconciler.Excess{View: view, Pins: pins, Assigned: w, Holders: holders.CountSplit(view, pins)}
 	r.trash.NotePins(&it.Entry, view, pins)
 	periods := r.trash.Periods()

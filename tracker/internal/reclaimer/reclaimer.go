@@ -5,13 +5,15 @@
 // reclaimed (freshtrash.go). If that is not enough, excess replicas follow (excess.go): first those that are not
 // assigned to this peer, without their grace period, and then those for which it is ranked after the required
 // holders. An add must pass through this peer, so for it, other copies follow as well, if later holders can take their
-// place. In all cases, enough other members must confirm their copies at that moment.
+// place. But an add never takes the last copy outside a household, and after a refused one, the required copies
+// come back. In all cases, enough other members must confirm their copies at that moment.
 package reclaimer
 
 import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -63,6 +65,8 @@ type Reclaimer struct {
 
 	turn  chan struct{} // contains a value while a search for space runs
 	waits waits
+
+	tookRequired atomic.Bool // whether required copies have made room for the running uploads
 }
 
 // New returns a Reclaimer.
@@ -118,7 +122,7 @@ func (r *Reclaimer) Run(ctx context.Context) error {
 		began := time.Now()
 		freed, err := r.reclaimForFetches(ctx)
 		if due && err == nil {
-			_, _, err = r.reclaim(ctx, []uint64{upload}, true)
+			_, _, err = r.reclaim(ctx, []uint64{upload}, r.purposeOfDemand())
 		}
 		if err != nil && ctx.Err() == nil {
 			r.cfg.Log.Debug("cannot give up extra copies, will retry", "err", err)
@@ -133,6 +137,13 @@ func (r *Reclaimer) Run(ctx context.Context) error {
 		earliest = time.Now().Add(min(10*time.Since(began), maxBackoff))
 	}
 	return ctx.Err()
+}
+
+func (r *Reclaimer) purposeOfDemand() purpose {
+	if r.account.Demand.UploadBytes() == 0 {
+		return forRetry
+	}
+	return forUpload
 }
 
 // shortage changes whenever a refused copy may have got a chance.
@@ -182,7 +193,7 @@ func (r *Reclaimer) reclaimForFetches(ctx context.Context) (freed uint64, err er
 		}
 	}
 
-	freed, _, err = r.reclaim(ctx, needs, false)
+	freed, _, err = r.reclaim(ctx, needs, forFetches)
 	if r.account.Collectable() > 0 {
 		return freed, err // a running fetch would put off the collection, which retries them anyway
 	}
@@ -207,7 +218,7 @@ func (r *Reclaimer) reclaimUntil(ctx context.Context, bytes uint64, left func() 
 	defer r.announceWait(ctx, timeout)()
 
 	for delay := 50 * time.Millisecond; left() < bytes; delay = min(2*delay, time.Second) {
-		freed, soon, err := r.reclaim(ctx, []uint64{bytes}, true)
+		freed, soon, err := r.reclaim(ctx, []uint64{bytes}, forUpload)
 		collecting := left() < r.account.LeftAfterCollection()
 		if err != nil || freed == 0 && !soon && !collecting || left() < bytes && wait.Sleep(ctx, delay) != nil {
 			break
@@ -219,12 +230,13 @@ func (r *Reclaimer) reclaimUntil(ctx context.Context, bytes uint64, left func() 
 // reclaim deletes fresh trash and excess replicas so that DAGs of the given sizes fit, as many as
 // possible. It deletes nothing for a DAG that would still not fit, except for an upload, whose size
 // is only a guess. soon is true if further copies will probably become excess replicas in a moment.
-func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (freed uint64, soon bool, err error) {
+func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, why purpose) (freed uint64, soon bool, err error) {
 	if err := r.begin(ctx); err != nil {
 		return 0, false, err
 	}
 	defer r.end()
 
+	upload := why != forFetches
 	space := r.account.AfterCollection()
 	target := fitting(needs, space.Lent)
 	forTrash := target
@@ -242,11 +254,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 	after := space.Without(usedBy(fresh))
 	var excess []Candidate
 	if target > 0 && after.Over(target) && r.holders.IsMember() {
-		last := extra
-		if upload {
-			last = replaceable
-		}
-		if excess, soon, err = r.findCopies(ctx, after.Used+target-after.Lent, last); err != nil {
+		if excess, soon, err = r.findCopies(ctx, after.Used+target-after.Lent, why); err != nil {
 			return 0, false, err
 		}
 	}
@@ -255,7 +263,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 		forTrash = fitting(needs, after.Without(totalBytes(excess)).Room())
 		reachable := after.Lent + totalBytes(excess)
 		target = fitting(needs, reachable-min(reachable, after.Used))
-		if why, _ := after.Refusal(target); !r.account.Now().Over(target) && why != pinset.NoReason {
+		if reason, _ := after.Refusal(target); !r.account.Now().Over(target) && reason != pinset.NoReason {
 			target = 0 // the disk is full, and not the quota
 		}
 		r.account.Demand.ForFetches(target)
@@ -268,6 +276,9 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, upload bool) (f
 	n := 0
 	for ; n < len(excess) && target > 0 && after.Over(target); n++ {
 		after = after.Without(excess[n].bytes)
+		if excess[n].kind == replaceable {
+			r.tookRequired.Store(true)
+		}
 	}
 	freed += r.reclaimExcess(ctx, excess[:n])
 	if len(needs) > 0 { // garbage counts as free above, also that which was there before

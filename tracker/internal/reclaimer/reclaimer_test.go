@@ -60,7 +60,7 @@ func TestFreshTrashGoesFirstAndThenConfirmedExcess(t *testing.T) {
 					p.Cluster.Reported[k], p.Cluster.Confirmed[k] = true, k != unconfirmed
 				}
 
-				_, _, err := r.reclaim(t.Context(), []uint64{tc.need}, false)
+				_, _, err := r.reclaim(t.Context(), []uint64{tc.need}, forFetches)
 				partstest.Check(t, err)
 				if gone := slices.DeleteFunc(slices.Clone(all), p.IPFS.Holds); !slices.Equal(gone, tc.gone) {
 					t.Errorf("%v are gone, want %v", gone, tc.gone)

@@ -183,6 +183,11 @@ func (u *Upload) Done(pinned bool) {
 	u.read = 0
 	if !pinned {
 		u.r.account.NoteUnpinned(bytes)
+		u.r.account.Demand.UploadFailed()
+	}
+	if u.r.tookRequired.Swap(false) && !pinned { // those copies come back
+		u.r.requestCollection()
+		u.r.scheduler.RetryRefused(context.WithoutCancel(u.ctx))
 	}
 }
 
