@@ -68,6 +68,7 @@ func get(c *cli.Context) error {
 	if !c.Bool("all") {
 		return download(c, func(running *client.Client, path string) error {
 			result, err := saveOrBag(c, running, path, to, func(to string, o save.Options) (save.Result, error) {
+				o.IsForeign = isForeign(c, running, path)
 				return save.One(c.Context, sourceToSave(c, running), path, to, o)
 			})
 			return printSaved(c, from, cmp.Or(result.Path, to), result, err)
@@ -88,6 +89,16 @@ func get(c *cli.Context) error {
 		return save.All(c.Context, sourceToSave(c, running), pins, to, o)
 	})
 	return printSaved(c, "", to, result, err)
+}
+
+// isForeign reports whether an IPFS path leads into data that no member has added itself.
+func isForeign(c *cli.Context, running *client.Client, path string) bool {
+	at, err := parseAddress(path)
+	if err != nil {
+		return true
+	}
+	s, _ := running.Status(c.Context, at.Root, true) // after an error, the data counts as foreign
+	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return !p.Rescued })
 }
 
 func sourceToSave(c *cli.Context, running *client.Client) save.Source {

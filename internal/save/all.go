@@ -113,7 +113,7 @@ func nameItems(dir *targetDir, source Source, pins iter.Seq2[pinset.Pin, error])
 		}
 
 		if !listed[id] {
-			listed[id], entries = true, append(entries, entry{from: from, dir: dir, name: names[id]})
+			listed[id], entries = true, append(entries, entry{from: from, dir: dir, name: names[id], mask: maskFor(p.Rescued)})
 		}
 	}
 

@@ -10,6 +10,7 @@
 //     content is right, and is replaced only on request.
 //   - What cannot be saved is listed in the Result, and does not stop the rest. The same call
 //     continues where an earlier one has stopped.
+//   - What cannot fit on the disk is not begun; see room.go.
 //   - A name that the disk refuses is replaced by another one, which is the same in each run.
 //
 // It prints nothing, and leaves flags and messages to package cli.

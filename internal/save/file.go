@@ -111,6 +111,15 @@ func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error)
 		}
 	}
 
+	if err := e.repeats.admit(e); err != nil {
+		return "", err
+	}
+	release, err := s.room.reserve(e.dir, e.lackingBytes())
+	if err != nil {
+		return "", err
+	}
+	defer release()
+
 	part := e.partName()
 	f, err := e.openPart()
 	if err != nil {
@@ -132,6 +141,17 @@ func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error)
 		return name, e.dir.Rename(part, name)
 	}
 	return e.dir.create(e.name, func(name string) error { return e.dir.Rename(part, name) })
+}
+
+// lackingBytes returns the size of a file, without what an earlier run has written.
+func (e entry) lackingBytes() uint64 {
+	if e.Size <= 1<<20 { // not worth a look
+		return e.Size
+	}
+	if old, err := e.dir.Lstat(e.partName()); err == nil {
+		return e.Size - min(e.Size, uint64(old.Size()))
+	}
+	return e.Size
 }
 
 // openPart opens the incomplete file of an earlier run, or a new one. Anybody can compute its name,

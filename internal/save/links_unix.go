@@ -5,6 +5,7 @@ package save
 import (
 	"io/fs"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 
@@ -30,3 +31,10 @@ func hasOtherNames(info fs.FileInfo) bool {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	return ok && st.Nlink > 1
 }
+
+// umask returns the permissions that new files do not get. It can only be read by setting it.
+var umask = sync.OnceValue(func() fs.FileMode {
+	mask := syscall.Umask(0o077)
+	syscall.Umask(mask)
+	return fs.FileMode(mask)
+})

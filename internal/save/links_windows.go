@@ -10,3 +10,5 @@ import (
 func setLinkTime(*os.Root, string, time.Time) error { return errors.ErrUnsupported }
 
 func hasOtherNames(fs.FileInfo) bool { return false }
+
+func umask() fs.FileMode { return 0 }

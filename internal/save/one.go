@@ -53,7 +53,7 @@ func One(ctx context.Context, source Source, from, to string, o Options) (Result
 	}
 	defer parent.Close()
 
-	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(place), isCAR: isCAR}
+	e := entry{Link: top, from: from, dir: parent, name: filepath.Base(place), isCAR: isCAR, mask: maskFor(o.IsForeign)}
 	s := newSaver(ctx, source, o)
 	s.showProgress(top.Size)
 	if top.Dir {

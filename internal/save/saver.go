@@ -59,6 +59,7 @@ type Options struct {
 	IntoExisting bool   // whether the target may exist
 	Overwrite    bool   // whether files with other content are replaced
 	AsCAR        bool   // whether files and directories are saved as CAR files, too
+	IsForeign    bool   // whether strangers have made the data, so that the umask limits its permissions; All asks the pins
 	IsNamed      bool   // whether the user has chosen the name of the target
 
 	bag *bag // nil unless the files are the payload of a bag
@@ -99,6 +100,9 @@ type entry struct {
 	dir  *targetDir
 	name string // name in dir
 
+	repeats *repeats    // of the topmost directory that has a CID; nil above that
+	mask    fs.FileMode // permissions that it does not get
+
 	only      []entry // if not nil, only these entries of the directory are saved
 	isSkipped bool
 	isCAR     bool // whether it is saved as a CAR file; Link is then empty
@@ -120,6 +124,7 @@ type saver struct {
 	slots    chan struct{} // limits the number of files that are read at the same time
 	dirSlots chan struct{} // limits the number of goroutines for directories
 	bar      Bar
+	room     room
 
 	ownsTarget bool // whether the directory is that of this download, so that an old report in it may be replaced
 
@@ -237,7 +242,17 @@ func (s *saver) save(e entry) {
 }
 
 // perm returns the permissions of an entry. It leaves out other bits, such as set-user-ID.
-func (e entry) perm(usual fs.FileMode) fs.FileMode { return cmp.Or(fs.FileMode(e.Mode).Perm(), usual) }
+func (e entry) perm(usual fs.FileMode) fs.FileMode {
+	return cmp.Or(fs.FileMode(e.Mode).Perm()&^e.mask, usual)
+}
+
+// maskFor returns the permissions that data does not get. The members' own data gets exactly what was stored.
+func maskFor(isForeign bool) fs.FileMode {
+	if isForeign {
+		return umask()
+	}
+	return 0
+}
 
 // restoreAttributes gives a file or directory its stored permissions and time. Many disks cannot
 // hold them, and some do not even return an error, so it looks at the result.
@@ -330,7 +345,9 @@ func (s *saver) openDir(e *entry) (*targetDir, error) {
 	var err error
 	switch {
 	case st == nil:
-		name, err = e.dir.create(e.name, func(name string) error { return e.dir.Mkdir(name, e.perm(0o755)|0o700) })
+		if err = e.repeats.admit(*e); err == nil {
+			name, err = e.dir.create(e.name, func(name string) error { return e.dir.Mkdir(name, e.perm(0o755)|0o700) })
+		}
 	case !st.IsDir():
 		err = errOtherKind
 	case e.only != nil: // the directory stays as it is
@@ -386,13 +403,17 @@ func exactName(l api.Link) string { return cmp.Or(string(l.RawName), l.Name) }
 // saveEntries saves the entries of e in dir. Small files come with the list, and are saved at once.
 // The others wait for its end, because the peer does not wait long for a reader.
 func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
+	if e.repeats == nil && e.CID != "" {
+		e.repeats = s.newRepeats(e)
+	}
+
 	var files, dirs []entry
 	seen := map[string]bool{}
 	for child, listErr := range s.entriesOf(e) {
 		if err = listErr; err != nil {
 			break
 		}
-		child.dir = dir
+		child.dir, child.repeats, child.mask = dir, e.repeats, e.mask
 		switch {
 		case !isFileName(child.name):
 			s.fail(child, errors.New("this is not a valid file name"))

@@ -33,7 +33,7 @@ func Files(ctx context.Context, source Source, files []File, to string, o Option
 
 	s := newSaver(ctx, source, o)
 	s.showProgress(total)
-	_ = s.saveEntries(entry{only: entries}, dir) // only a list from the source can fail
+	_ = s.saveEntries(entry{only: entries, mask: maskFor(o.IsForeign)}, dir) // only a list from the source can fail
 	return s.result(to)
 }
 
