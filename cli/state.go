@@ -410,6 +410,9 @@ func printImported(out io.Writer, i pinset.Import) {
 	}
 
 	fmt.Fprintln(out, wrap(source, 0))
+	if !i.At.IsZero() {
+		fmt.Fprintln(out, "written on", i.At.Local().Format("2 January 2006 at 15:04"))
+	}
 	would := ""
 	if i.DryRun {
 		would = "would be "

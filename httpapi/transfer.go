@@ -43,6 +43,7 @@ func (s *Server) importPins(c *call) error {
 	out.Source, out.Signed = "ipfs-cluster", r.signed
 	if r.fromPinfold {
 		out.Source, out.By, out.Member = "pinfold", r.export.By.String(), c.daemon.IsMember(r.export.By)
+		out.At = r.export.At
 	}
 	return c.json(out, nil)
 }

@@ -137,6 +137,7 @@ type Import struct {
 	Source   string    `json:"source"`       // program that wrote the imported file, either pinfold or ipfs-cluster
 	Signed   bool      `json:"signed"`       // whether the signatures and the digest of the imported file are valid
 	By       string    `json:"by,omitempty"` // peer that signed the file, according to its first line
+	At       time.Time `json:"at,omitzero"`  // when the file was written, according to its first line
 	Member   bool      `json:"member"`       // whether the peer that signed the file is a member of the cluster
 }
 

@@ -28,7 +28,7 @@ func Shown() []string {
 		"which rows of a list link to others",
 		"the sources' names, kinds, IPNS names and schedules, and the rules",
 		"the cluster's name and ID, and the IDs of its steward and admins",
-		"the volunteers' nicknames, and how much they report",
+		"how many volunteers there are, and how much they report",
 		"this computer's public IP addresses, its relays, and some public IPFS nodes",
 	}
 }

@@ -317,12 +317,15 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 		return api.Failed[json.RawMessage](pinset.Isolated("look up a name"))
 	}
 
-	resolver := listname.Resolver{Names: pb.cfg.Names, Now: pb.members.Now, Get: func(ctx context.Context, root cid.Cid) ([]byte, error) {
-		return pb.getter(ctx, root)(root)
-	}}
+	resolver := listname.Resolver{
+		Names: pb.cfg.Names, Now: pb.members.Now,
+		Get:   func(ctx context.Context, root cid.Cid) ([]byte, error) { return pb.getter(ctx, root)(root) },
+		Fetch: func(ctx context.Context, root cid.Cid) error { return exportdag.Fetch(pb.getter(ctx, root), root) },
+	}
 	found, err := resolver.Resolve(ctx, listname.Saved{Address: path})
-	if pinset.KindOf(err) == pinset.KindNotFound {
-		err = pinset.NotFound("%w", err).WithHint("a name ends two days after the last member and volunteer have stopped. Use the CID of the \"%s\" in %q", pinName, pinset.DoOtherProgram.With("ipfs pin ls --names"))
+	if kind := pinset.KindOf(err); err != nil && kind != pinset.KindInvalid && kind != pinset.KindConflict {
+		err = pinset.Errorf(kind, "%w", err).WithHint("ask a volunteer or a former member to go online. A name ends two days after the last of them has stopped. "+
+			"You can also import a list by its CID: a volunteer finds that with %s, and a member in %q, as \"%s\"", pinset.DoPinLs.Elsewhere(), pinset.DoOtherProgram.With("ipfs pin ls --names"), pinName)
 	}
 	if err != nil {
 		return api.Failed[json.RawMessage](err)

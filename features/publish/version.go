@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/exportdag"
+	"github.com/pinfold/pinfold/internal/listname"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -127,7 +128,7 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 
 	next.Item = pinset.ItemIDFor(next.Owner)
 	next.Number = max(last.Number+1, uint64(next.Created.Unix())) // the time keeps the numbers rising after the state was lost
-	record, err := ipns.NewRecord(pb.cfg.Key.Private(), path.FromCid(next.CID), next.Number, next.Created.Add(recordLife), ipns.DefaultRecordTTL)
+	record, err := ipns.NewRecord(pb.cfg.Key.Private(), path.FromCid(next.CID), next.Number, next.Created.Add(recordLife), ipns.DefaultRecordTTL, listname.WithEarlier(last.Noted().Record))
 	if err != nil {
 		return next, err
 	}

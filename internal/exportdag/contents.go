@@ -3,6 +3,7 @@ package exportdag
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -24,7 +25,7 @@ type Contents struct {
 }
 
 // Entry is a DAG that members keep: a whole pin, a remnant, a target, a folder block or a part.
-// A CID has one entry for each item that needs it.
+// A CID has one entry for each item that needs it, but see maxSharers.
 type Entry struct {
 	CID      cid.Cid
 	Mode     pinset.Mode
@@ -74,9 +75,10 @@ func (l Line) hasManifest() bool { return l.form == pinset.FormSplit && l.entry.
 // grouping sorts the entries of a list by their places.
 type grouping struct {
 	byPlace map[pinset.Place][]Entry
-	index   map[entryKey]int // positions in the values of byPlace
-	split   []Entry          // the split pins that have a manifest
-	unread  map[string]bool  // by manifest
+	added   map[entryKey]bool
+	split   []Entry                    // the split pins that have a manifest
+	unread  map[string]bool            // by manifest
+	sharers map[string][]pinset.ItemID // the items that have entries for a manifest or one of its pages, by its CID
 }
 
 type entryKey struct {
@@ -87,7 +89,7 @@ type entryKey struct {
 
 // group returns the entries of some lines. manifests has the pages of those that could be read.
 func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
-	g := &grouping{byPlace: map[pinset.Place][]Entry{}, index: map[entryKey]int{}, unread: map[string]bool{}}
+	g := &grouping{byPlace: map[pinset.Place][]Entry{}, added: map[entryKey]bool{}, unread: map[string]bool{}, sharers: map[string][]pinset.ItemID{}}
 	collections := map[string]string{} // by family
 	for _, l := range lines {
 		if l.entry.Collection != "" {
@@ -97,7 +99,7 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 
 	sizes := wholeSizes(lines)
 	cut := map[pinset.Place][]Entry{} // split pins keep their earlier remnants for a while
-	for _, l := range lines {
+	for _, l := range slices.SortedStableFunc(slices.Values(lines), longestFirst) {
 		if pinset.IsDerivedOwner(l.owner) {
 			l.entry.Collection = collections[pinset.FamilyOf(l.owner)]
 		}
@@ -111,7 +113,7 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 		case l.form == pinset.FormSplit: // its holders keep it whole until it is cut
 			g.add(l.place, l.entry)
 		}
-		if len(g.index) > MaxPins {
+		if len(g.added) > MaxPins {
 			return nil, errTooLong()
 		}
 	}
@@ -145,27 +147,52 @@ func errTooLong() error {
 	return pinset.Invalid("the published list has more than %d pins and parts", MaxPins)
 }
 
-// add adds an entry. Of the versions that share a part, the one that stays longest counts.
-func (g *grouping) add(place pinset.Place, e Entry) {
-	key := entryKey{place, e.CID, e.Item}
-	i, exists := g.index[key]
-	if !exists {
-		g.index[key] = len(g.byPlace[place])
-		g.byPlace[place] = append(g.byPlace[place], e)
-		return
+// longestFirst sorts lines by how long they stay.
+func longestFirst(a, b Line) int {
+	const never = math.MaxInt64
+	end := func(l Line) int64 {
+		if l.entry.ExpireAt.IsZero() {
+			return never
+		}
+		return l.entry.ExpireAt.Unix()
 	}
+	return cmp.Compare(end(b), end(a))
+}
 
-	old := &g.byPlace[place][i]
-	if !old.ExpireAt.IsZero() && (e.ExpireAt.IsZero() || e.ExpireAt.After(old.ExpireAt)) {
-		*old = e
+// add adds an entry. Of the versions that share a part, the first one counts, because it stays longest.
+func (g *grouping) add(place pinset.Place, e Entry) {
+	if key := (entryKey{place, e.CID, e.Item}); !g.added[key] {
+		g.added[key] = true
+		g.byPlace[place] = append(g.byPlace[place], e)
 	}
+}
+
+// maxSharers is the number of items for which the same parts have entries. A stranger could otherwise
+// multiply many short lines with one long manifest. The parts are kept all the same.
+const maxSharers = 4
+
+// share reports whether an item still needs entries for the parts in a manifest, or in one of its pages.
+func (g *grouping) share(block string, item pinset.ItemID) bool {
+	items := g.sharers[block]
+	if len(items) == maxSharers || slices.Contains(items, item) {
+		return false
+	}
+	g.sharers[block] = append(items, item)
+	return true
 }
 
 // addParts leaves out parity shards, because members can compute them again.
 func (g *grouping) addParts(parent Line, m manifest) {
 	g.split = append(g.split, parent.entry)
 	g.unread[parent.entry.Manifest] = m.pages == nil
+	if !g.share(parent.entry.Manifest, parent.entry.Item) {
+		return
+	}
+
 	for i, page := range m.pages {
+		if i < len(m.cids) && !g.share(m.cids[i].KeyString(), parent.entry.Item) {
+			continue
+		}
 		for _, l := range page {
 			if int(l.Shard) > parent.raid.Data() || !pinset.NamesData(l.CID) {
 				continue

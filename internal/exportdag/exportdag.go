@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -235,6 +236,17 @@ func Index(get Getter, k cid.Cid) (root Root, chunks []cid.Cid, err error) {
 	}
 	err = get.value(root.Pinset, &chunks)
 	return root, chunks, err
+}
+
+// Fetch gets all blocks that Read needs.
+func Fetch(get Getter, k cid.Cid) error {
+	root, chunks, err := Index(get, k)
+	for _, c := range slices.Concat(root.Records, chunks) {
+		if err == nil {
+			_, err = get(c)
+		}
+	}
+	return err
 }
 
 // Read yields the JSON lines of an export. It does not check the signatures.

@@ -149,6 +149,9 @@ func readChunk(get Getter, k cid.Cid, hasPins bool) (chunk, error) {
 		err := json.Unmarshal(text, &p) // ignores unknown fields, because the archive may have a newer version of pinfold
 		p.Normalise()
 		if err == nil && p.Validate() == nil && p.CID.Type() != cid.Libp2pKey {
+			if k, err := cid.Decode(p.Manifest); err == nil { // each spelling would be read again
+				p.Manifest = k.String()
+			}
 			c.lines = append(c.lines, LineOf(p))
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -200,5 +202,31 @@ func TestUnsortedTableIsRefused(t *testing.T) {
 	root := Root{Units: w.storeUnits([]Unit{{Place: 256}, {Place: 256}})}
 	if units, err := Units(func(k cid.Cid) ([]byte, error) { return a.blocks[k], nil }, root); err == nil {
 		t.Errorf("got %v", units)
+	}
+}
+
+func TestManyPinsOfOneManifestCostLittle(t *testing.T) {
+	const n = 200
+	a := newArchive(t)
+	var listed []parts.Listing
+	for i := range n {
+		listed = append(listed, parts.Listing{CID: named(i), Place: pinset.Place(i + 1), Size: 1})
+	}
+
+	split := a.split(pinset.Pin{CID: named("split"), ExpireAt: time.Unix(2e9, 0)}, listed...)
+	pins := slices.Repeat([]pinset.Pin{split}, n)
+	for i := range pins {
+		pins[i].Item = pinset.ItemID(i + 1)
+	}
+	pins[n-1].ExpireAt = time.Time{}
+
+	list := a.read(a.reader(), a.publish(pins...))
+	if len(list.Units) < n {
+		t.Fatalf("the list has %d units", len(list.Units))
+	}
+	for _, entries := range list.Entries {
+		if len(entries) != maxSharers || !entries[0].ExpireAt.IsZero() {
+			t.Fatalf("a part has %d entries, and the first ends at %s", len(entries), entries[0].ExpireAt)
+		}
 	}
 }

@@ -67,6 +67,10 @@ type Resolver struct {
 	Names ipfsclient.Namer
 	Get   func(ctx context.Context, k cid.Cid) ([]byte, error) // returns a checked block; called concurrently
 	Now   func() time.Time
+
+	// Fetch gets all blocks of a list. If it is set, a name stands for the newest of its lists for which
+	// that succeeds. Do not save such a result, because the next call would not look for a newer one.
+	Fetch func(ctx context.Context, root cid.Cid) error
 }
 
 // Of returns the address /ipns/KEY under which a peer publishes.
@@ -226,7 +230,12 @@ func (s *search) newest(ctx context.Context, id peer.ID, known List) (List, erro
 		return List{}, err
 	}
 
-	l, err := s.read(ctx, record.Value)
+	var l List
+	if s.Fetch != nil {
+		l, err = s.survivor(ctx, rootsIn(record.Data))
+	} else {
+		l, err = s.read(ctx, record.Value)
+	}
 	l.Publisher = id
 	l.Record = record.Data
 	return l, err

@@ -82,7 +82,8 @@ func (w *world) publish(name rune, l list) cid.Cid {
 	}))
 
 	w.seq++
-	record := must(ipns.NewRecord(w.keys[name-'a'], path.FromCid(root), w.seq, w.now.Add(day), 0))
+	previous, _ := w.NameRecord(w.t.Context(), ipns.NameFromPeer(w.id(name))) // nil for the first list
+	record := must(ipns.NewRecord(w.keys[name-'a'], path.FromCid(root), w.seq, w.now.Add(day), 0, WithEarlier(previous)))
 	w.records.Store(w.id(name), must(ipns.MarshalRecord(record)))
 	return root
 }
@@ -227,4 +228,27 @@ func TestAdminStandsInForAListThatNobodyHas(t *testing.T) {
 	w.now = w.now.Add(4 * day)
 	w.publish('b', list{admins: "ab"})
 	w.follows(reader, 'b')
+}
+
+func TestNameLeadsToTheNewestListThatSurvives(t *testing.T) {
+	w := newWorld(t, nil)
+	var roots []cid.Cid
+	for age := 40; age > 0; age-- {
+		roots = append(roots, w.publish('a', list{admins: "a", days: age}))
+	}
+	slices.Reverse(roots)
+
+	r := w.resolver()
+	r.Fetch = func(_ context.Context, root cid.Cid) error {
+		if root == roots[2] {
+			return pinset.NotFound("only its root block is left")
+		}
+		return nil
+	}
+	for lost, want := range []int{0, 1, 3, 3, 4} {
+		if found, err := r.Resolve(t.Context(), *w.reader('a')); err != nil || found.Root != roots[want] {
+			t.Errorf("without %d lists: the one of %s, %v", lost, found.At, err)
+		}
+		delete(w.blocks, roots[lost])
+	}
 }

@@ -83,7 +83,11 @@ func ReadManifestWith(ctx context.Context, dag ipld.NodeGetter, parent pinset.Pi
 		return nil, err
 	}
 
+	pages := cid.NewSet()
 	for _, l := range nd.Links() {
+		if !pages.Visit(l.Cid) { // a few bytes must not stand for millions of parts
+			return nil, invalid
+		}
 		page, err := readPage(l.Cid)
 		if err != nil {
 			return nil, err

@@ -48,7 +48,7 @@ func TestExportAndImport(t *testing.T) {
 		}
 		lines, digest := old.ExportState(t)
 		fresh := daemontest.New(t, 1, nil).Peers[0]
-		want := pinset.Import{DryRun: true, Lines: pins, Added: pins, BadLines: []pinset.BadLine{}, Source: "pinfold", Signed: true}
+		want := pinset.Import{DryRun: true, Lines: pins, Added: pins, BadLines: []pinset.BadLine{}, Source: "pinfold", Signed: true, At: time.Now().UTC().Truncate(time.Second)}
 		if diff := cmp.Diff(want, fresh.ImportState(t, lines, pinset.ImportOptions{DryRun: true})); diff != "" {
 			t.Errorf("dry (-want +got)\n%s", diff)
 		}
