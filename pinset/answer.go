@@ -104,11 +104,11 @@ func valueNamed[T ~uint8](what string, names []string, name string) (T, error) {
 	return T(i), nil
 }
 
-// Until returns when the pin will go, or zero if it stays. The version of a source goes in the first
+// Until returns when the pin will go, or zero if it stays. The pin of a source goes in the first
 // good pass after that time.
 func (p Pin) Until() time.Time {
 	end := unix(p.ExpireAt)
-	if end == 0 && p.Notes != nil {
+	if end == 0 && p.Notes != nil && p.Notes.Held == "" {
 		end = p.Notes.Ends
 	}
 
@@ -121,6 +121,8 @@ func (p Pin) Until() time.Time {
 func FormatUntil(end, now time.Time) string {
 	layout := "2 January"
 	switch left := end.Sub(now); {
+	case left < -time.Hour: // only the pin of a source outlasts its end
+		return "until its source is read again"
 	case left < 48*time.Hour:
 		layout += " 15:04"
 	case left > 300*24*time.Hour:

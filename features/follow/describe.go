@@ -241,7 +241,7 @@ func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string
 			continue
 		}
 		if !s.def.hasVersions() {
-			return p.Noted().Held + "; the cluster keeps them", pinset.Advise("if that was intended, %s", accept)
+			return p.Noted().Held + "; the cluster keeps what was lost", pinset.Advise("this ends when the source has it again. If the loss was intended, %s", accept)
 		}
 
 		versions, _ := s.pins(ctx) // after an error, p stands for the held versions

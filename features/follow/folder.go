@@ -161,7 +161,7 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 }
 
 func (p *folderPass) emptyError() error {
-	text := "the folder " + p.at.Path + " is empty"
+	text := ""
 	hint := pinset.Advise(mountHint)
 	for _, o := range p.report() {
 		text += "; " + o.Text
@@ -169,7 +169,7 @@ func (p *folderPass) emptyError() error {
 			hint = pinset.Advise("%s, or %s", hint, o.Todo)
 		}
 	}
-	return pinset.NotFound("%s", text).WithHint("%s", hint)
+	return pinset.NotFound("the folder %s %w%s", p.at.Path, errEmpty, text).WithHint("%s", hint)
 }
 
 func (p *folderPass) report() []folder.Omission {

@@ -8,8 +8,9 @@
 // The package guarantees:
 //
 //   - A pass never removes a pin. It only sets the time at which the pin expires.
-//   - Versions expire only after a good pass, so they stay while a source is stopped or its computer is off.
-//   - A source that is missing, empty or unreadable changes nothing.
+//   - Pins expire only after a good pass, so they stay while a source is stopped or its computer is off.
+//   - A source that is missing or unreadable changes nothing.
+//   - What a mass loss took stays until a person accepts it, or it returns; see departures.go.
 //   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
 //   - Paths and addresses of APIs never come from the replicated state; see local.go.
 package follow

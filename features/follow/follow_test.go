@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -25,27 +24,12 @@ func TestUnfetchedVersionPushesNothingOut(t *testing.T) {
 	versions := []pinset.Pin{old, {CID: memberstest.CID(2)}}
 	for _, reached := range []bool{false, true} {
 		got, waits := planExpiry(versions, expiryRules{
-			retention: retention{last: 1}, now: time.Now(), corrected: time.Now(), current: func(pinset.Pin) bool { return false },
+			retention: retention{last: 1}, Pass: Pass{Now: time.Now(), Corrected: time.Now()}, current: func(pinset.Pin) bool { return false },
 			copies: func(i int) copies { return copies{exist: true, reached: reached || i == 0} },
 		})
 		if endOf(got[0]).IsZero() == reached || waits == reached || !endOf(got[1]).IsZero() {
 			t.Errorf("reached=%v: %+v", reached, got)
 		}
-	}
-}
-
-func TestNodeThatLosesManyPinsKeepsThemUntilForced(t *testing.T) {
-	listed := map[string]pinset.NodePin{}
-	for i := range 30 {
-		listed[pinset.Key(memberstest.CID(i), "")] = pinset.NodePin{CID: memberstest.CID(i), Name: fmt.Sprint(i)}
-	}
-	pins := planNode(nil, listed, pinset.Pin{}, 25, false, time.Now())
-	held := planNode(pins, nil, pinset.Pin{}, 25, false, time.Now())
-	if len(held) != 30 || !isHeld(held[0]) || !held[0].ExpireAt.IsZero() || len(planNode(held, nil, pinset.Pin{}, 25, false, time.Now())) > 0 {
-		t.Errorf("after the loss: %+v", held)
-	}
-	if forced := planNode(held, nil, pinset.Pin{}, 25, true, time.Now()); len(forced) != 30 || forced[0].ExpireAt.IsZero() {
-		t.Errorf("with force: %+v", forced)
 	}
 }
 

@@ -6,17 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// lookBack is the time within which small losses add up.
-const lookBack = 7 * 24 * time.Hour
-
 // awaitsComparison reports whether a version may still turn out to be the last good one. That holds
 // until it has expired, because its holders can have been offline or cut off so far.
-func awaitsComparison(v pinset.Pin) bool { return !isHeld(v) && !v.Noted().Compared }
+func awaitsComparison(v pinset.Pin) bool {
+	return !v.Noted().Compared && (!isHeld(v) || v.Noted().Held == foundEmpty)
+}
 
 // compareVersions compares each version once with the next one that a member has. It returns a
 // copy of the versions, in which those before a large loss are held, until all their files are back.
@@ -34,6 +32,9 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copi
 		if next == len(versions) {
 			break
 		}
+		if isHeld(versions[i]) && s.hasReturned(ctx, versions[i], versions[next].CID) {
+			versions[i] = withHold(versions[i], "")
+		}
 		older := slices.DeleteFunc(baselines(versions, i), func(b int) bool { return !copiesOf(b).exist })
 		if err := s.holdBeforeLoss(ctx, versions, append([]int{i}, older...), next, copiesOf); err != nil {
 			return versions, err
@@ -41,7 +42,7 @@ func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copi
 
 		versions[i] = versions[i].WithNotes(func(n *pinset.Notes) { n.Compared = true })
 		for held, v := range versions[:i] {
-			if isHeld(v) && copiesOf(held).exist && s.hasAllFiles(ctx, v.CID, versions[next].CID) {
+			if isHeld(v) && copiesOf(held).exist && s.hasReturned(ctx, v, versions[next].CID) {
 				versions[held] = withHold(v, "")
 			}
 		}

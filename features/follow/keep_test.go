@@ -110,15 +110,15 @@ func TestAdviceRepeatsTheSchedule(t *testing.T) {
 func TestSlowClockOfAnotherMemberOnlyDelaysTheEnd(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	rules := expiryRules{
-		retention: retention{last: 1, zone: time.UTC}, hold: time.Hour, now: now, corrected: now.Add(-2 * time.Hour),
+		retention: retention{last: 1, zone: time.UTC}, Pass: Pass{Hold: time.Hour, Now: now, Corrected: now.Add(-2 * time.Hour)},
 		current: func(pinset.Pin) bool { return false }, copies: func(int) copies { return copies{reached: true} },
 	}
-	versions, _ := planExpiry([]pinset.Pin{{}, {Created: rules.corrected}}, rules)
+	versions, _ := planExpiry([]pinset.Pin{{}, {Created: rules.Corrected}}, rules)
 	if end := endOf(versions[0]); !end.Equal(now.Add(time.Hour)) {
 		t.Fatalf("the hold ends at %s", end)
 	}
 
-	rules.now, rules.corrected = now.Add(2*time.Hour), now
+	rules.Now, rules.Corrected = now.Add(2*time.Hour), now
 	if versions, _ = planExpiry(versions, rules); !versions[0].ExpireAt.IsZero() {
 		t.Error("the version expires before the slower clock has reached its end")
 	}
@@ -127,7 +127,7 @@ func TestSlowClockOfAnotherMemberOnlyDelaysTheEnd(t *testing.T) {
 func TestRestoredVersionGetsItsTimeAgain(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	rules := expiryRules{
-		retention: retention{last: 1, zone: time.UTC}, hold: time.Hour, now: now, corrected: now,
+		retention: retention{last: 1, zone: time.UTC}, Pass: Pass{Hold: time.Hour, Now: now, Corrected: now},
 		current: func(pinset.Pin) bool { return false }, copies: func(int) copies { return copies{reached: true} },
 	}
 	versions, _ := planExpiry([]pinset.Pin{{Notes: &pinset.Notes{Ends: now.Unix()}}, {Created: now}}, rules)

@@ -15,11 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const (
-	compareTimeout = time.Hour
-	fewBytes       = 1 << 20 // a source may always lose this many bytes
-	fewOfAll       = 5       // from this number of files on, it is a large loss to lose nearly all
-)
+const compareTimeout = time.Hour
 
 // isEmpty reports whether a CID stands for an empty directory or an empty file.
 func isEmpty(k cid.Cid) bool {
@@ -76,17 +72,29 @@ func (s source) exactLoss(ctx context.Context, old, next cid.Cid) (loss, error) 
 	return judge(ctx, d, s.members.Authority().Policy().MassRemoval)
 }
 
-// hasAllFiles reports whether a later version has each file of an old one, unchanged and at the same
-// path. After an error it returns false, so that the old version stays.
-func (s source) hasAllFiles(ctx context.Context, old, next cid.Cid) bool {
+// hasReturned reports whether a later version has each file of a held one, unchanged and at the same path.
+// If the source was only found empty, as a disk that was not mounted, up to half of the files may have
+// changed or been replaced. After an error it returns false, so that the old version stays.
+func (s source) hasReturned(ctx context.Context, held pinset.Pin, next cid.Cid) bool {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	d, err := s.differenceOf(ctx, old, next)
+	d, err := s.differenceOf(ctx, held.CID, next)
 	if err != nil {
 		return false
 	}
 	lost, err := d.Total(ctx)
-	return err == nil && lost.Files == 0
+	if err != nil || lost.Files == 0 || held.Noted().Held != foundEmpty {
+		return err == nil && lost.Files == 0
+	}
+
+	if files, err := d.CountFiles(ctx, 2*lost.Files); err != nil || files < 2*lost.Files {
+		return false
+	}
+	if d, err = s.differenceOf(ctx, next, held.CID); err != nil {
+		return false
+	}
+	gained, err := d.Total(ctx)
+	return err == nil && gained.Files >= lost.Files
 }
 
 func (s source) differenceOf(ctx context.Context, old, next cid.Cid) (*dagwalk.Losses, error) {
@@ -107,11 +115,10 @@ func judge(ctx context.Context, d *dagwalk.Losses, percent uint64) (loss, error)
 	}
 
 	files, err := d.CountFiles(ctx, enough)
-	nearlyAll := l.Files >= fewOfAll && l.Files*100 > files*max(percent, 90)
-	nearlyAllBytes := l.Large >= fewOfAll && min(l.Bytes, d.Size())*100 > d.Size()*max(percent, 90) // one database can change in each pass
+	nearlyAllBytes := isNearlyAll(l.Large, min(l.Bytes, d.Size()), d.Size(), percent) // one database can change in each pass
 	switch {
 	case err != nil:
-	case isMassLoss(l.Files, files, percent) || nearlyAll:
+	case isMassLoss(l.Files, files, percent):
 		l.text = fmt.Sprintf("%d of %d files were removed or changed", l.Files, files)
 	case l.Gone > fewBytes && min(l.Gone, d.Size())*100 > d.Size()*percent:
 		l.text = fmt.Sprintf("%s of %s are gone, in %s", pinset.FormatSize(l.Gone), pinset.FormatSize(d.Size()), counted(int(l.Files), "file"))

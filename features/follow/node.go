@@ -76,8 +76,11 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		return err
 	}
 
-	percent := s.members.Authority().Policy().MassRemoval
-	changed := planNode(existing, listed, template, percent, force, s.members.Now().Add(s.def.hold()+time.Second))
+	if len(listed)+len(existing) == 0 {
+		return pinset.NotFound("the IPFS node has no pins, except those of pinfold").WithHint("pin something there: ipfs pin add CID")
+	}
+
+	changed := planNode(existing, listed, template, s.goodPass(force))
 	if err := s.commit(ctx, existing, changed); err != nil || len(changed) == 0 {
 		return err
 	}
@@ -116,10 +119,6 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 		if other, ok := listed[key]; !ok || cmp.Or(cmp.Compare(p.Mode, other.Mode), cmp.Compare(p.CID.Version(), other.CID.Version())) < 0 {
 			listed[key] = p
 		}
-	}
-
-	if len(listed) == 0 {
-		return nil, template, pinset.NotFound("the IPFS node has no pins, except those of pinfold").WithHint("pin something there: ipfs pin add CID")
 	}
 	return listed, template, nil
 }
@@ -174,44 +173,41 @@ func originsOf(id pinset.NodeID) (origins []string) {
 }
 
 // planNode returns the pins that must change, so that the cluster has the listed pins of a node.
-// Pins that the node has lost expire at the given time. If they are more than the given
-// percentage, they are held instead, until a pass with force.
-func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template pinset.Pin, percent uint64, force bool, expiry time.Time) (changed []pinset.Pin) {
-	listed = maps.Clone(listed)
-	var lost []pinset.Pin
-	var total uint64
-	for _, old := range existing {
-		active := old.ExpireAt.IsZero() && (force || !isHeld(old))
-		if active {
-			total++
-		}
-
-		key := old.Key()
-		if found, ok := listed[key]; ok {
-			delete(listed, key)
-			p := withHold(old, "")
-			p.Name, p.Mode, p.ExpireAt = shorten(found.Name, pinset.MaxName), min(found.Mode, old.Mode), time.Time{} // a recursive pin cannot become direct
-			if !isSame(p, old) {
-				changed = append(changed, p)
-			}
-		} else if active {
-			lost = append(lost, old)
+func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template pinset.Pin, pass Pass) (changed []pinset.Pin) {
+	if len(listed) == 0 && !pass.Accepts {
+		if held := pass.holdAll(existing); len(held) > 0 {
+			return held
 		}
 	}
 
-	for _, p := range lost {
-		if !force && isMassLoss(uint64(len(lost)), total, percent) {
-			p = withHold(p, fmt.Sprintf("%d of %d pins were removed", len(lost), total))
-		} else {
-			p = withHold(p, "")
-			p.ExpireAt = expiry
+	added := maps.Clone(listed)
+	next := slices.Clone(existing)
+	var kept []Amount
+	var left []Departure
+	for i, p := range existing {
+		amount := Amount{Since: p.Created, Items: 1}
+		found, isListed := listed[p.Key()]
+		delete(added, p.Key())
+		if isListed {
+			p = p.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends, n.Compared = "", 0, false })
+			p.Name = cmp.Or(shorten(found.Name, pinset.MaxName), p.Name)
+			p.Mode, p.ExpireAt = min(found.Mode, p.Mode), time.Time{} // a recursive pin cannot become direct
+			next[i], kept = p, append(kept, amount)
+		} else if !isExpiring(p) {
+			next[i], left = pass.WithEnd(p), append(left, Departure{Pin: &next[i], Amount: amount})
 		}
-		changed = append(changed, p)
 	}
 
-	for _, key := range slices.Sorted(maps.Keys(listed)) {
-		p, found := template, listed[key]
+	pass.Settle(kept, Amount{Items: uint64(len(added))}, left)
+	for i, p := range next {
+		if !isSame(p, existing[i]) {
+			changed = append(changed, p)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(added)) {
+		p, found := template, added[key]
 		p.CID, p.Name, p.Mode = found.CID, shorten(found.Name, pinset.MaxName), found.Mode
+		p.Created = pass.Now
 		changed = append(changed, p)
 	}
 	return changed

@@ -201,37 +201,26 @@ func endOf(v pinset.Pin) time.Time { return notedTime(v.Noted().Ends) }
 // expiryRules contains the inputs of planExpiry besides the versions.
 type expiryRules struct {
 	retention
-	hold      time.Duration
-	now       time.Time             // by this peer's clock, which sets the ends
-	corrected time.Time             // says whether an end has passed; see members.CorrectedNow
-	current   func(pinset.Pin) bool // reports whether the source has this version now, or a conflict needs it
-	copies    func(version int) copies
+	Pass
+	current func(pinset.Pin) bool // reports whether the source has this version now, or a conflict needs it
+	copies  func(version int) copies
 }
 
 // planExpiry returns a copy of the versions with the right ends, and whether one of them waits for
 // the copies of others.
-//
-// A version that is no longer kept first gets only a note of its end. Every member would act on an
-// expiry time, also while the source is stopped or its computer is off. So the pin gets one only in
-// a pass after that end.
 func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits bool) {
 	next = slices.Clone(versions)
-	kept := r.keeps(versions, r.corrected)
+	kept := r.keeps(versions, r.Corrected)
 	for i, v := range versions {
-		end := endOf(v)
 		switch {
 		case kept[i] || isHeld(v) || r.current(v):
 			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 			next[i].ExpireAt = time.Time{}
-		case !v.ExpireAt.IsZero() || r.corrected.Before(end):
+		case !v.ExpireAt.IsZero() || r.Corrected.Before(endOf(v)):
 		case !r.isReplaced(versions, kept, i):
 			waits = true
-		case end.IsZero():
-			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = r.now.Add(r.hold).Unix() })
 		default:
-			// If somebody restores the version, its time begins again.
-			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
-			next[i].ExpireAt = r.now.Add(min(r.hold, time.Minute) + time.Second).Truncate(time.Second) // pins store whole seconds, and must not have expired when they are stored
+			next[i] = r.letGo(v)
 		}
 	}
 	return next, waits
@@ -254,5 +243,5 @@ func (r expiryRules) isReplaced(versions []pinset.Pin, kept []bool, candidate in
 			stored = append(stored, v)
 		}
 	}
-	return !r.keeps(stored, r.corrected)[position]
+	return !r.keeps(stored, r.Corrected)[position]
 }

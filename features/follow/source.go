@@ -167,6 +167,11 @@ func (s source) passByKind(ctx context.Context, force bool) (err error) {
 	return err
 }
 
+// goodPass returns the rules for a pass that has just read the source.
+func (s source) goodPass(accepts bool) Pass {
+	return NewPass(s.members, s.def.hold(), accepts)
+}
+
 // noteResult records how a pass has ended. After a failure, it plans an earlier one.
 func (s source) noteResult(ctx context.Context, err error) {
 	now := s.members.Now()
@@ -258,12 +263,4 @@ func isHeld(p pinset.Pin) bool { return p.Noted().Held != "" }
 // withHold returns a copy of a pin that is held for a reason. "" ends the hold.
 func withHold(p pinset.Pin, reason string) pinset.Pin {
 	return p.WithNotes(func(n *pinset.Notes) { n.Held = reason })
-}
-
-// fewFiles is the number of files or pins up to which a source may lose all of them at once.
-const fewFiles = 20
-
-// isMassLoss reports whether a source has lost more than the given percentage at once.
-func isMassLoss(lost, total, percent uint64) bool {
-	return total > fewFiles && lost*100 > total*percent
 }

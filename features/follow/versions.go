@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -24,6 +25,8 @@ type content struct {
 	unordered bool
 }
 
+var errEmpty = errors.New("is empty")
+
 // passVersions makes a pass of a source with versions. The function read receives the versions.
 func (s source) passVersions(ctx context.Context, read func(context.Context, []pinset.Pin) (content, error)) error {
 	s.current = cid.Undef
@@ -33,11 +36,14 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	}
 
 	found, err := read(ctx, versions)
+	if err == nil && isEmpty(found.root) {
+		err = pinset.NotFound("the source %w", errEmpty)
+	}
+	if errors.Is(err, errEmpty) && len(versions) > 0 && !isHeld(versions[len(versions)-1]) {
+		return cmp.Or(s.commit(ctx, versions, []pinset.Pin{withHold(versions[len(versions)-1], foundEmpty)}), err)
+	}
 	if err != nil {
 		return err
-	}
-	if isEmpty(found.root) {
-		return pinset.NotFound("the source is empty")
 	}
 	if versions, err = s.pins(ctx); err != nil { // reading can take long, and can adopt a version
 		return err
@@ -149,6 +155,9 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 
 	p = p.WithOmitted(found.omitted).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
+	if p.Noted().Held == foundEmpty { // it has returned
+		p = withHold(p, "")
+	}
 	if i >= 0 && i < len(versions)-1 {
 		isTied := p.Number == versions[len(versions)-1].Number // neither is known to be older
 		if !found.unordered || isTied {
@@ -233,7 +242,7 @@ func (s source) settle(ctx context.Context) error {
 
 	next, compareErr := s.compareVersions(ctx, versions, copiesOf)
 	next, waits := planExpiry(next, expiryRules{
-		retention: s.def.retention(), hold: s.def.hold(), now: s.members.Now(), corrected: s.members.CorrectedNow(), copies: copiesOf,
+		retention: s.def.retention(), Pass: s.goodPass(false), copies: copiesOf,
 		current: func(v pinset.Pin) bool { return isRoot(v, s.current) || item.IsInConflict(v) },
 	})
 	if statusErr != nil {

@@ -87,12 +87,17 @@ type remarks struct {
 // remarksOf returns nil for most CIDs.
 func remarksOf(view *allocation.View, pins []pinset.Pin, it *Item) *remarks {
 	r := remarks{risk: riskOf(view, pins, it), until: it.Until, omitted: it.Omitted}
-	if r == (remarks{}) {
+	if pins[0].Notes != nil && pins[0].Notes.List { // an archive's list only goes when a newer one has come
+		r.until = time.Time{}
+	}
+
+	isHeld := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Notes != nil && p.Notes.Held != "" })
+	if r == (remarks{}) && !isHeld {
 		return nil
 	}
 
 	isOtherItem := func(p pinset.Pin) bool { return p.Type().Listed() && p.Type().Role != pinset.RoleSource }
-	r.isDropped = !r.until.IsZero() && !slices.ContainsFunc(pins, isOtherItem)
+	r.isDropped = (isHeld || !r.until.IsZero()) && !slices.ContainsFunc(pins, isOtherItem)
 	return new(r)
 }
 

@@ -159,6 +159,10 @@ func (sv *Surveyor) checkNotes(s *snapshot) (out []health.Finding) {
 		note("dropped", "sources no longer have "+countItems(d.Items), d.Text(sv.members.Now()),
 			pinset.Advise("to see the dates: %s\nTo keep one for good: %s", pinset.DoPinLs, pinset.DoPinAdd.With("CID")))
 	}
+	if s.held > 0 {
+		note("held", "sources have lost "+countItems(s.held), "the cluster keeps what they have lost, until somebody accepts that",
+			pinset.Advise("to see the sources: %s\nFor one that is not listed, accept the loss by adding it with --once --force", pinset.DoFollowLs))
+	}
 	if s.rest.count.Copies == 1 && !sv.isVolunteer() { // the archive of a volunteer has the other copies
 		note(codeOneCopy, "some items are set to one copy, so each depends on a single member", "",
 			pinset.Advise("to keep more copies: %s", pinset.DoPinAdd.With("--replication", 2, "CID")))

@@ -32,7 +32,8 @@ type snapshot struct {
 
 	unsafe  map[pinset.State]Affected // the short CIDs, and all that have no copy online
 	stalls  stalls
-	dropped Ending // the items that their sources have dropped
+	dropped Ending // the items that their sources have dropped, and that will go
+	held    int    // those that stay, because the loss was large
 
 	firstOffline oldest // the CID without a copy online whose last holder has gone first
 	longestAlarm oldest // the CID in a state of alarm, or stalled, that has been short for the longest time
@@ -124,7 +125,9 @@ func (s *snapshot) addEnding(r *remarks, items int) {
 	if !r.until.IsZero() {
 		s.sum.Ending.add(items, r.until)
 	}
-	if r.isDropped {
+	if r.isDropped && r.until.IsZero() {
+		s.held += items
+	} else if r.isDropped {
 		s.dropped.add(items, r.until)
 	}
 }

@@ -9,7 +9,7 @@
 //
 // The package guarantees:
 //
-//   - A list that is missing, empty or unreadable changes nothing at a volunteer.
-//   - If the list loses much at once, the volunteer holds that data until a person accepts the loss.
+//   - A list that is missing or unreadable changes nothing at a volunteer.
+//   - What leaves the share follows the rule for all sources; see follow.Pass.
 //   - What volunteers report never counts as a copy.
 package volunteer

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/internal/dagwalk"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/internal/remnant"
@@ -56,7 +57,12 @@ type formerPin struct {
 	item  pinset.ItemID
 	unit  int  // position of its unit, or -1 if that has gone, too
 	waits bool // whether it is too early to tell what the list has lost of it
+
+	lost follow.Amount // what has gone with it; judgeLosses sets it
 }
+
+// mayGiveWay reports whether the pin goes before its end if its space is needed.
+func (f formerPin) mayGiveWay() bool { return !f.waits && !isHeld(f.Pin) }
 
 // usage is what a pin adds to the newer ones of its unit.
 type usage struct {
@@ -71,7 +77,8 @@ func isDropped(p pinset.Pin) bool { return !p.ExpireAt.IsZero() && p.Noted().End
 
 // takeInventory measures what the volunteer has of each unit. It updates the refusals and sizes in m.
 // The error is KindNotFound if the list has nothing for this volunteer.
-func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pinset.Pin, m *memory, sizes *meter, now time.Time) (*inventory, error) {
+func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pinset.Pin, m *memory, sizes *meter, pass follow.Pass) (*inventory, error) {
+	now := pass.Now
 	inv := &inventory{list: list, pins: pins, units: make([]ownUnit, len(list.Units))}
 	refused := m.Refusals.update(pins)
 	listed, err := inv.selectEntries(m, refused, now)
@@ -86,12 +93,14 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 	former := map[pinset.Place][]formerPin{}
 	for key, p := range pins {
 		item := m.Refusals.Kept[key].Item
-		if listed[key] || p.Noted().List {
+
+		// If the user has not changed the selection, the archive has moved the item out of it.
+		isSelected, isListed := listed[key]
+		if isSelected || isListed && m.IsReselected || p.Noted().List {
 			continue
 		}
 		if !isDropped(p) && !refused[item] {
-			p = p.WithNotes(func(n *pinset.Notes) { n.Ends = cmp.Or(n.Ends, now.Add(m.hold()).Unix()) })
-			former[p.Place] = append(former[p.Place], formerPin{Pin: p, item: item, unit: -1, waits: unread[item]})
+			former[p.Place] = append(former[p.Place], formerPin{Pin: pass.WithEnd(p), item: item, unit: -1, waits: unread[item]})
 		}
 	}
 
@@ -122,11 +131,12 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 
 		if !hasSuccessor && versions.last.CID.Defined() { // an earlier version stands for the unit
 			u.pinned, u.arrived = true, true
+			u.bytes = cmp.Or(u.bytes, row.Size)
 		}
 		u.hasBase = u.hasBase || versions.last.CID.Defined()
 		u.allowed = len(u.entries) > 0 || u.pinned
 	}
-	m.Extra = extra
+	m.Extra, m.IsReselected = extra, false
 
 	for _, gone := range former {
 		if err := inv.addFormer(ctx, gone, &chain{meter: sizes}); err != nil {
@@ -137,7 +147,8 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 	return inv, nil
 }
 
-// selectEntries gives each unit its entries, the newest first. It returns the keys of all CIDs in the list.
+// selectEntries gives each unit its entries, the newest first. It returns the keys of all CIDs in the list,
+// each with whether the settings select it.
 func (inv *inventory) selectEntries(m *memory, refused map[pinset.ItemID]bool, now time.Time) (map[string]bool, error) {
 	listed := map[string]bool{}
 	selectsAny := false
@@ -148,8 +159,9 @@ func (inv *inventory) selectEntries(m *memory, refused map[pinset.ItemID]bool, n
 				continue
 			}
 			key := keyOf(e.CID)
-			listed[key] = true
-			if !m.selects(e) {
+			isSelected := m.selects(e)
+			listed[key] = listed[key] || isSelected
+			if !isSelected {
 				continue
 			}
 			selectsAny = true

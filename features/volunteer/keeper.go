@@ -104,6 +104,7 @@ type lastPass struct {
 	space     uint64
 	pins      int
 	isSettled bool      // whether the same list, space and pins need no other plan
+	nextEnd   time.Time // see plan.nextEnd
 	bases     []cid.Cid // see plan.bases
 	added     map[[2]cid.Cid]uint64
 }
@@ -353,6 +354,7 @@ func (k *Keeper) apply(m *memory, s Settings) error {
 		m.Names = listname.Saved{}
 	}
 	m.Name = cmp.Or(m.Name, name)
+	m.IsReselected = m.IsReselected || !slices.Equal(s.Only, m.Only)
 	m.Settings = s
 	m.Stopped = false
 	return nil

@@ -17,27 +17,23 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// These limits keep the page within one block.
-const (
-	maxPageBars      = 50
-	maxPageNicknames = 200
-)
+// maxPageBars keeps the page within one block.
+const maxPageBars = 50
 
 //go:embed page.html
 var pageHTML string
 
-// publicPage is the data of the page that asks for volunteers.
+// publicPage is the data of the page that asks for volunteers. An admin signs that, so it contains no
+// text of a stranger.
 type publicPage struct {
 	Archive   string
 	Address   string // the public name
 	Bootstrap string // living nodes of the public network, separated by commas
 	At        time.Time
 
-	Sums      pinset.VolunteerSums
-	Bars      []collectionBar // the least covered first
-	MoreBars  int
-	Nicknames []string
-	Others    int // volunteers whom Nicknames does not name
+	Sums     pinset.VolunteerSums
+	Bars     []collectionBar // the least covered first
+	MoreBars int
 }
 
 // collectionBar contains the sums of one collection.
@@ -58,7 +54,7 @@ func (r *Registry) Summarise(ctx context.Context, archive, address string, conte
 		return page.Sums, nil, err
 	}
 	page.addUnits(r.tally, contents)
-	page.addVolunteers(r.tally)
+	page.Sums.Count = uint64(len(r.tally.volunteers))
 
 	var out bytes.Buffer
 	t, err := template.New("").Funcs(template.FuncMap{"size": pinset.FormatSize, "percent": percentOf, "describe": describeUnbroken}).Parse(pageHTML)
@@ -120,21 +116,6 @@ func addUnit(s *pinset.VolunteerSums, size uint64, copies int) {
 	if copies >= 2 {
 		s.Twice += size
 	}
-}
-
-func (p *publicPage) addVolunteers(t *tally) {
-	var names []string
-	for _, v := range t.volunteers {
-		if v.Nickname != "" {
-			names = append(names, v.Nickname)
-		}
-	}
-	slices.Sort(names)
-	names = slices.Compact(names)
-
-	p.Sums.Count = uint64(len(t.volunteers))
-	p.Nicknames = names[:min(len(names), maxPageNicknames)]
-	p.Others = len(t.volunteers) - len(p.Nicknames)
 }
 
 // Example returns the least covered collection that can be typed without quotes, or "".

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/listname"
 	"github.com/pinfold/pinfold/pinset"
@@ -128,7 +129,8 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 		return err
 	}
 	isUnchanged := k.last.isSettled && space == k.last.space && len(pins) == k.last.pins
-	if isUnchanged && !k.last.checkIn.isDue(now) {
+	hasEnded := !k.last.nextEnd.IsZero() && !now.Before(k.last.nextEnd)
+	if isUnchanged && !hasEnded && !k.last.checkIn.isDue(now) {
 		return nil
 	}
 
@@ -138,7 +140,11 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 		return err
 	}
 	sizes := &meter{node: k.cfg.Node, local: k.cfg.Local, earlier: k.last.added, added: map[[2]cid.Cid]uint64{}}
-	inv, err := takeInventory(ctx, k.last.list, pins, &m, sizes, now)
+	pass := follow.NewPass(k.members, m.hold(), force)
+	inv, err := takeInventory(ctx, k.last.list, pins, &m, sizes, pass)
+	if err != nil && pinset.KindOf(err) == pinset.KindNotFound && !m.IsReselected {
+		return cmp.Or(k.holdShare(ctx, pins, pass), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -146,7 +152,7 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 
 	p := newPlan(inv, template, space, now)
 	p.keepList(k.last.root, found.Saved.Way)
-	p.judgeLosses(k.members.Authority().Policy().MassRemoval, m.hold(), force)
+	p.judgeLosses(pass, m.GaveWay)
 	o := p.offer(k.members.ID())
 
 	// Only the publisher knows which units can go without leaving a gap.
@@ -167,6 +173,7 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 	}
 
 	p.keepUnits(chosen)
+	m.GaveWay = p.gaveWay()
 	k.fetchRoots(ctx, p.updates, space/100)
 	k.last.isSettled = false
 	if err := k.commit(ctx, p, m); err != nil {
@@ -175,10 +182,23 @@ func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wan
 
 	k.last.space = space
 	k.last.bases = p.bases
+	k.last.nextEnd = p.nextEnd()
 	k.last.pins = len(pins)
 	k.last.isSettled = p.isSettled()
 	k.observe(func(o *outcome) { o.later = len(p.bases) })
 	_, err = k.pins(ctx) // for Health
+	return err
+}
+
+// holdShare holds all pins but those of the list, because that has nothing for this volunteer any more.
+func (k *Keeper) holdShare(ctx context.Context, pins map[string]pinset.Pin, pass follow.Pass) error {
+	share := slices.DeleteFunc(slices.Collect(maps.Values(pins)), func(p pinset.Pin) bool { return p.Noted().List })
+	changed := pass.SettleEmpty(share)
+	k.last.isSettled = false
+	if err := k.cfg.Pins.ChangePins(ctx, changed, func(i int, _ pinset.Pin, exists bool) (pinset.Pin, bool) { return changed[i], exists }); err != nil {
+		return err
+	}
+	_, err := k.pins(ctx) // for Health
 	return err
 }
 

@@ -11,15 +11,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/ask"
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/internal/listname"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const (
-	dropDelay = time.Minute // time after which a pin expires that makes room
-	fewPins   = 20          // number of pins up to which the list may lose all at once
-)
+// dropDelay is the time after which a pin expires that makes room.
+const dropDelay = time.Minute
 
 // plan decides which pins a volunteer has after a pass. It hands out the space in this order:
 //
@@ -46,6 +45,8 @@ type plan struct {
 	bases []cid.Cid
 
 	updates []cid.Cid // new versions in units that have a base
+
+	early []earlyLoss // those of earlier passes that still count
 }
 
 func newPlan(inv *inventory, template pinset.Pin, space uint64, now time.Time) *plan {
@@ -84,6 +85,9 @@ func (p *plan) keepList(root cid.Cid, way []listname.List) {
 		pin.Item = pinset.ItemIDFor(pin.Owner)
 		pin.Place = pinset.Place(pin.Item)
 		pin.Notes = &notes
+		if k == root { // the current list is the newest version
+			pin.Number = uint64(max(0, p.list.Export.At.Unix()))
+		}
 		p.next[keyOf(k)] = pin
 		p.free = less(p.free, pin.Size+pinOverhead)
 		p.tenth = less(p.tenth, pin.Size+pinOverhead)
@@ -102,51 +106,80 @@ func (p *plan) keepList(root cid.Cid, way []listname.List) {
 	}
 }
 
-// judgeLosses lets former pins expire, or holds them if the list has lost more than a percentage at
-// once. Pins that left the list together are judged together, whenever their successors arrive.
-func (p *plan) judgeLosses(percent uint64, hold time.Duration, force bool) {
-	type amount struct{ bytes, items uint64 }
-	all := amount{items: uint64(len(p.pins))}
-	for _, u := range p.units {
-		all.bytes += u.bytes
+// judgeLosses applies the rule for all sources to the former pins. Those that left the list together are
+// judged together, whenever their successors arrive.
+func (p *plan) judgeLosses(pass follow.Pass, early []earlyLoss) {
+	since := map[pinset.Place]time.Time{} // an item is as old as its oldest version
+	for _, pin := range p.pins {
+		if first, isKnown := since[pin.Place]; !isKnown || pin.Created.Before(first) {
+			since[pin.Place] = pin.Created
+		}
 	}
 
-	lost := map[int64]amount{}
-	isOpen := map[int64]bool{}
-	for _, f := range p.former {
-		if !f.waits || f.unit < 0 || p.units[f.unit].bytes == 0 {
-			all.bytes += f.bytes
+	var kept []follow.Amount
+	var coming follow.Amount // without items, because the volunteer may have no room for them
+	for _, u := range p.units {
+		if u.pinned {
+			kept = append(kept, follow.Amount{Since: since[u.place], Items: 1, Bytes: u.bytes})
+		} else if u.allowed {
+			coming.Bytes += u.size
 		}
-		if f.waits {
+	}
+
+	var left []follow.Departure
+	for _, e := range early {
+		if !pass.Accepts && pass.Now.Unix() < e.Ends {
+			standIn := &pinset.Pin{Notes: &pinset.Notes{Ends: e.Ends}}
+			left = append(left, follow.Departure{Pin: standIn, Amount: follow.Amount{Since: e.Since, Items: e.Items, Bytes: e.Bytes}})
+			p.early = append(p.early, e)
+		}
+	}
+	for i := range p.former {
+		f := &p.former[i]
+		d := follow.Departure{Pin: &f.Pin, Amount: follow.Amount{Since: since[f.Place], Bytes: f.bytes}}
+		switch {
+		case f.waits && !isHeld(f.Pin):
+			f.ExpireAt = time.Time{}
+			continue
+		case f.unit >= 0: // of what a later version has replaced, only the difference in size is gone
+			d.Bytes = min(f.bytes, less(f.Size, p.list.Units[f.unit].Size))
+			d.Changed = f.bytes - d.Bytes
+		case f.Noted().Manifest == "":
+			d.Items = 1
+		}
+		left, f.lost = append(left, d), d.Amount
+	}
+
+	pass.Settle(kept, coming, left)
+	p.former = slices.DeleteFunc(p.former, func(f formerPin) bool { return isDropped(f.Pin) })
+}
+
+// gaveWay returns the next value of memory.GaveWay. Call it after keepUnits.
+func (p *plan) gaveWay() []earlyLoss {
+	all := slices.Clone(p.early)
+	for _, f := range p.former {
+		if _, stays := p.next[keyOf(f.CID)]; stays || f.Noted().Compared || f.lost.Items+f.lost.Bytes == 0 {
 			continue
 		}
 
-		ends := f.Noted().Ends
-		sum := lost[ends]
-		sum.bytes += f.bytes
-		if f.unit < 0 && f.Noted().Manifest == "" {
-			sum.items++
+		i := slices.IndexFunc(all, func(e earlyLoss) bool { return e.Ends == f.Noted().Ends })
+		if i < 0 {
+			i, all = len(all), append(all, earlyLoss{Ends: f.Noted().Ends, Since: f.lost.Since})
 		}
-		lost[ends] = sum
-		isOpen[ends] = isOpen[ends] || f.ExpireAt.IsZero()
+		all[i].Items += f.lost.Items
+		all[i].Bytes += f.lost.Bytes
 	}
+	return all
+}
 
-	for i := range p.former {
-		f := &p.former[i]
-		ends := f.Noted().Ends
-		isMuch := lost[ends].bytes*100 > all.bytes*percent || lost[ends].items*100 > all.items*percent
-		isMassLoss := isOpen[ends] && isMuch && len(p.pins) > fewPins
-
-		switch {
-		case f.waits && !isHeld(f.Pin):
-		case !force && (isMassLoss || isHeld(f.Pin)):
-			f.Pin = f.WithNotes(func(n *pinset.Notes) { n.Held = "the published list has lost much at once" })
-			f.ExpireAt = time.Time{}
-		case f.ExpireAt.IsZero():
-			f.Pin = f.WithNotes(func(n *pinset.Notes) { n.Held = "" })
-			f.ExpireAt = p.now.Add(hold + time.Second)
+// nextEnd returns when the first former pin may go, or zero.
+func (p *plan) nextEnd() (first time.Time) {
+	for _, f := range p.former {
+		if end := f.Until(); !end.IsZero() && (first.IsZero() || end.Before(first)) {
+			first = end
 		}
 	}
+	return first
 }
 
 // offer sets aside the space that no answer of the publisher can take, and returns the rest with
@@ -154,7 +187,7 @@ func (p *plan) judgeLosses(percent uint64, hold time.Duration, force bool) {
 func (p *plan) offer(self peer.ID) offer {
 	var expiring uint64
 	for _, f := range p.former {
-		if !f.ExpireAt.IsZero() {
+		if f.mayGiveWay() {
 			expiring += f.cost
 			continue
 		}
@@ -222,7 +255,7 @@ func (p *plan) keepUnits(chosen bitset) {
 	// A pin's cost holds only as long as the newer ones of its unit stay.
 	isCut := map[pinset.Place]bool{}
 	for _, f := range p.former {
-		if f.ExpireAt.IsZero() {
+		if !f.mayGiveWay() {
 			continue
 		}
 		isDisplaced := f.unit >= 0 && !chosen.has(f.unit)
@@ -303,7 +336,7 @@ func (p *plan) changes() (changed []pinset.Pin) {
 	for key, pin := range p.pins {
 		if _, stays := p.next[key]; !stays && !isDropped(pin) {
 			pin.ExpireAt = p.now.Add(dropDelay)
-			changed = append(changed, pin.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends = "", 0 }))
+			changed = append(changed, pin.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends, n.Compared = "", 0, false }))
 		}
 	}
 	for key, pin := range p.next {

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/history"
 	"github.com/pinfold/pinfold/internal/exportdag"
 	"github.com/pinfold/pinfold/internal/remnant"
@@ -76,18 +77,19 @@ func (h *helper) list(from, to int, versions ...int) *exportdag.List {
 	return l
 }
 
-type pinCount struct{ listed, waiting, expiring, held int }
+type pinCount struct{ listed, ending, held int }
 
 // pass makes a pass in which the publisher calls all other units gaps, and checks the pins an hour later.
 func (h *helper) pass(list *exportdag.List, force bool, want pinCount) {
 	h.t.Helper()
-	inv, err := takeInventory(h.t.Context(), list, h.pins, &h.memory, &meter{node: h, local: h.local, added: map[[2]cid.Cid]uint64{}}, h.now)
+	pass := follow.Pass{Now: h.now, Corrected: h.now, Hold: h.memory.hold(), Percent: 20, Accepts: force}
+	inv, err := takeInventory(h.t.Context(), list, h.pins, &h.memory, &meter{node: h, local: h.local, added: map[[2]cid.Cid]uint64{}}, pass)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 
-	p := newPlan(inv, pinset.Pin{}, h.space, h.now)
-	p.judgeLosses(20, h.memory.hold(), force)
+	p := newPlan(inv, pinset.Pin{Created: h.now}, h.space, h.now)
+	p.judgeLosses(pass, h.memory.GaveWay)
 	o := p.offer("volunteer")
 	answer := needs{first: newBitset(len(o.units)), gaps: newBitset(len(o.units))}
 	for i, c := range o.units {
@@ -98,7 +100,7 @@ func (h *helper) pass(list *exportdag.List, force bool, want pinCount) {
 	}
 	p.keepUnits(choose(o, answer))
 
-	h.memory.Refusals.Kept = p.kept()
+	h.memory.Refusals.Kept, h.memory.GaveWay = p.kept(), p.gaveWay()
 	for _, pin := range p.changes() {
 		h.pins[keyOf(pin.CID)] = pin
 	}
@@ -115,10 +117,8 @@ func (h *helper) count() (c pinCount) {
 		switch {
 		case isHeld(p):
 			c.held++
-		case !p.ExpireAt.IsZero():
-			c.expiring++
 		case p.Noted().Ends != 0:
-			c.waiting++
+			c.ending++
 		default:
 			c.listed++
 		}
@@ -134,10 +134,10 @@ func TestFullVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
 		want   pinCount
 	}{
 		"nothing":                    {want: pinCount{listed: 30}},
-		"a few items":                {first: 5, want: pinCount{listed: 25, expiring: 5}},
+		"a few items":                {first: 5, want: pinCount{listed: 25, ending: 5}},
 		"everything":                 {first: 30, want: pinCount{held: 30}},
-		"everything, with force":     {first: 30, force: true, want: pinCount{expiring: 30}},
-		"manifests that nobody sent": {first: 30, unread: true, want: pinCount{waiting: 30}},
+		"everything, with force":     {first: 30, force: true, want: pinCount{ending: 30}},
+		"manifests that nobody sent": {first: 30, unread: true, want: pinCount{ending: 30}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHelper(t, 30)
@@ -155,11 +155,66 @@ func TestFullVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
 	}
 }
 
+func TestSmallLossesOfAnArchiveAddUp(t *testing.T) {
+	h := newHelper(t, 60)
+	h.pass(h.list(0, 60, 0), false, pinCount{listed: 60})
+	h.pass(h.list(10, 60, 0), false, pinCount{listed: 50, ending: 10})
+	for _, lost := range []int{20, 30, 40, 50, 59} {
+		h.pass(h.list(lost, 60, 0), false, pinCount{listed: 60 - lost, held: lost})
+	}
+
+	h.now = h.now.AddDate(0, 1, 0)
+	h.pass(h.list(59, 60, 0), false, pinCount{listed: 1, held: 59})
+	h.pass(h.list(59, 60, 0), true, pinCount{listed: 1, ending: 59})
+	h.now = h.now.AddDate(0, 0, 7)
+	h.pass(h.list(59, 60, 0), false, pinCount{listed: 1})
+}
+
+func TestLossesAddUpAlsoIfTheyHaveMadeRoom(t *testing.T) {
+	h := newHelper(t, 61)
+	h.pass(h.list(0, 60, 0), false, pinCount{listed: 60})
+	h.space -= 10 * 10 * blockSize
+	h.pass(h.list(10, 60, 0), false, pinCount{listed: 50, ending: 1})
+	h.pass(h.list(18, 60, 0), false, pinCount{listed: 42, held: 9})
+}
+
+func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
+	for name, tc := range map[string]struct {
+		to   int
+		want pinCount
+	}{
+		"the large item is removed":  {2, pinCount{listed: 1, held: 1}},
+		"the large item is replaced": {3, pinCount{listed: 2, ending: 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHelper(t, 10)
+			list := func(from, to int) *exportdag.List { // item 1 is tiny
+				l := h.list(from, to, 0)
+				l.Units[1-from].Size, l.Entries[1-from][0].Size = 60, 60
+				return l
+			}
+			h.pass(list(0, 2), false, pinCount{listed: 2})
+			h.pass(list(1, tc.to), false, tc.want)
+		})
+	}
+}
+
+// Each night, a new version replaces a tenth of every item.
+func TestChangingArchiveRaisesNoAlarm(t *testing.T) {
+	h := newHelper(t, 200)
+	h.pass(h.list(0, 30, 0), false, pinCount{listed: 30})
+	for night := 1; night <= 10; night++ {
+		h.now = h.now.Add(22 * time.Hour)
+		h.pass(h.list(0, 30, night), false, pinCount{listed: 30, ending: 30 * min(night, 7)})
+		h.pass(h.list(0, 30, night), false, pinCount{listed: 30, ending: 30 * min(night, 7)})
+	}
+}
+
 func TestReplacedVersionsAreNoLossAndDisplaceNoUnit(t *testing.T) {
 	h := newHelper(t, 30)
 	h.pass(h.list(0, 30, 0), false, pinCount{listed: 30})
-	h.pass(h.list(0, 60, 1), false, pinCount{listed: 30, waiting: 30})
-	h.pass(h.list(0, 60, 1), false, pinCount{listed: 30, expiring: 6})
+	h.pass(h.list(0, 60, 1), false, pinCount{listed: 30, ending: 30})
+	h.pass(h.list(0, 60, 1), false, pinCount{listed: 30, ending: 6})
 }
 
 func TestOverwrittenItemsAreHeldAlsoIfTheyArriveOneByOne(t *testing.T) {
@@ -169,13 +224,13 @@ func TestOverwrittenItemsAreHeldAlsoIfTheyArriveOneByOne(t *testing.T) {
 	for _, entries := range overwritten.Entries {
 		h.late[entries[0].CID] = true
 	}
-	h.pass(overwritten, false, pinCount{listed: 30, waiting: 30})
+	h.pass(overwritten, false, pinCount{listed: 30, ending: 30})
 
 	for i, entries := range overwritten.Entries {
 		delete(h.late, entries[0].CID)
-		want := pinCount{listed: 30, waiting: 29 - i, expiring: i + 1}
+		want := pinCount{listed: 30, ending: 30}
 		if i >= 7 {
-			want.expiring, want.held = 0, i+1
+			want.ending, want.held = 29-i, i+1
 		}
 		h.pass(overwritten, false, want)
 	}
@@ -222,11 +277,14 @@ func TestOnlySelectsNamesAndCollections(t *testing.T) {
 	list.Entries[5][0].Collection = "list:art"
 	h.pass(list, false, pinCount{listed: 30})
 
-	h.memory.Only = []string{"maps/2*", "list:art"}
+	h.memory.Only, h.memory.IsReselected = []string{"maps/2*", "list:art"}, true
 	h.pass(list, false, pinCount{listed: 12})
 
+	list.Entries[5][0].Collection = "list:renamed" // the user has not asked for that
+	h.pass(list, false, pinCount{listed: 11, ending: 1})
+
 	h.memory.Only = []string{"mpas/*"}
-	if _, err := takeInventory(t.Context(), list, h.pins, &h.memory, nil, h.now); err == nil {
+	if _, err := takeInventory(t.Context(), list, h.pins, &h.memory, nil, follow.Pass{Now: h.now}); err == nil {
 		t.Error("a typing error would drop all items")
 	}
 }

@@ -301,14 +301,14 @@ func TestPageShowsSumsCollectionsAndTheCommand(t *testing.T) {
 	_, page := r.summarise()
 	for _, want := range []string{
 		"3 volunteers report copies of 66 % (8 GB of 12 GB), and two copies of 25 %",
-		"list:art</bdi> <span>25&nbsp;%", "1 GB of 4 GB", "--only list:art", "&lt;script&gt;", "Ann</bdi> and 1 more",
+		"list:art</bdi> <span>25&nbsp;%", "1 GB of 4 GB", "--only list:art",
 		"pinfold volunteer /ipns/archive.example.org", "network.bootstrap=/ip4/1.2.3.5/tcp/4001<",
 	} {
 		if !strings.Contains(strings.ReplaceAll(page, "\u00a0", " "), want) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
-	for _, unwanted := range []string{"<script", "enough", " safe", "reboot"} {
+	for _, unwanted := range []string{"<script", "alert(", "Ann", "enough", " safe", "reboot"} {
 		if strings.Contains(page, unwanted) {
 			t.Errorf("the page has %q", unwanted)
 		}

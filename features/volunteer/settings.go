@@ -24,7 +24,7 @@ import (
 type Settings struct {
 	Address  string   `json:"address"`            // /ipns/NAME of the published list
 	Only     []string `json:"only,omitempty"`     // keep only these items: patterns of names such as maps/*, or collections such as list:art
-	Nickname string   `json:"nickname,omitempty"` // name that the archive shows to everyone
+	Nickname string   `json:"nickname,omitempty"` // name that the members of the archive see
 }
 
 // Check validates the settings, and returns a short name for the archive.
@@ -79,6 +79,8 @@ type memory struct {
 	Source  sourceOptions `json:"source,omitzero"`
 	Stopped bool          `json:"stopped,omitempty"`
 
+	IsReselected bool `json:"reselected,omitempty"` // whether the user has changed Only since the last pass
+
 	Names    listname.Saved `json:"names,omitzero"`
 	Standing standing       `json:"standing,omitzero"`
 	Refusals refusals       `json:"refusals,omitzero"`
@@ -86,6 +88,16 @@ type memory struct {
 	// Extra says how many bytes units have taken beyond their size in the list. Without it, a
 	// volunteer would fetch a unit again after it has turned out too large.
 	Extra map[pinset.Place]uint64 `json:"extra,omitempty"`
+
+	GaveWay []earlyLoss `json:"gave_way,omitempty"`
+}
+
+// earlyLoss stands for former pins that have made room before their end. Until then, later losses add to them.
+type earlyLoss struct {
+	Ends  int64     `json:"ends"` // the note of these pins
+	Since time.Time `json:"since"`
+	Items uint64    `json:"items"`
+	Bytes uint64    `json:"bytes"`
 }
 
 // sourceOptions are the fields of follow.Definition that apply to a list.

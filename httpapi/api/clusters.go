@@ -31,7 +31,7 @@ type NewCluster struct {
 	Isolated  bool              `json:"isolated,omitempty"`  // keep CIDs and data among the members
 	Volunteer string            `json:"volunteer,omitempty"` // /ipns/NAME of a published list, of which the cluster keeps a part
 	Only      []string          `json:"only,omitempty"`      // for a volunteer: keep only these items, such as maps/* or list:art
-	Nickname  string            `json:"nickname,omitempty"`  // for a volunteer: name that the archive shows to everyone
+	Nickname  string            `json:"nickname,omitempty"`  // for a volunteer: name that the members of the archive see
 	Settings  map[string]string `json:"settings,omitempty"`  // settings of the peer, such as "name" and "give"
 }
 

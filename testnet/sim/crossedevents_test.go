@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/url"
 	"slices"
@@ -11,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/boxo/ipld/merkledag"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/cluster"
 	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/features/history"
@@ -54,6 +57,8 @@ var events = []event{
 	{name: "restore", when: settled, happen: (*crossing).removeAndRestore, isAlarming: true},
 	{name: "dies", when: settled, happen: (*crossing).loseHolder, isAlarming: true},
 	{name: "evicted", when: settled, happen: (*crossing).evictHolder, isAlarming: true},
+	{name: "returns", when: settled, happen: (*crossing).returnAsMirror, isAlarming: true},
+	{name: "full-adds", when: settled, happen: (*crossing).addAtFullMember, isAlarming: true},
 	{name: "drains", when: settled, happen: (*crossing).drainHolder},
 	{name: "full", when: before, happen: (*crossing).fillHolder, isAlarming: true},
 	{name: "small-member", when: settled, happen: (*crossing).joinSmallMembers, isAlarming: true},
@@ -74,6 +79,7 @@ var events = []event{
 	{name: "cannot-write", when: last, happen: (*crossing).fillDisk, needs: only("added-coded-complete", "list-whole-holes")},
 	{name: "date", when: last, happen: (*crossing).setDate, needs: only("added-coded-complete", "row-split-complete", "list-whole-holes")},
 	{name: "dropped", when: last, happen: (*crossing).dropFromNode, needs: only("added-whole-complete")},
+	{name: "shrinks", when: last, happen: (*crossing).shrinkNodeSlowly, needs: only("added-whole-complete")},
 	{name: "unreadable", when: last, happen: (*crossing).followHalfUnreadable, needs: only("added-whole-complete", "added-coded-complete")},
 	{name: "old-version", when: last, happen: (*crossing).expireOldVersion, needs: only("added-whole-complete")},
 	{name: "wrong-row", when: last, happen: (*crossing).addWrongRow, needs: only("list-whole-complete")},
@@ -376,8 +382,9 @@ func (x *crossing) stop(c *computer) {
 }
 
 // loseHolder ends a member without telling the others, who wait for less than the usual three days.
-func (x *crossing) loseHolder() {
-	c := x.fullestHolder()
+func (x *crossing) loseHolder() { x.awaitRemoval(x.fullestHolder()) }
+
+func (x *crossing) awaitRemoval(c *computer) {
 	x.setPolicy("absent", "5m")
 	x.stop(c)
 	x.dead = append(x.dead, c)
@@ -393,6 +400,49 @@ func (x *crossing) loseHolder() {
 	})
 	x.dead = nil
 	x.setPolicy("absent", "72h")
+}
+
+// returnAsMirror lets a mirror stay away until the others remove it. It must come back as a mirror.
+func (x *crossing) returnAsMirror() {
+	if x.mirror == nil {
+		x.joinMirror()
+		x.expectKept()
+	}
+
+	c := x.mirror
+	x.mirror = nil
+	x.awaitRemoval(c)
+	c.start()
+	x.living, x.mirror = append(x.living, c), c
+	x.await(settleTime, func() string {
+		if mirrors, err := client.Get(x.t.Context(), x.steward().api, cluster.ListMirrors); len(mirrors) != 1 {
+			return fmt.Sprintf("%s has not returned as a mirror: %v", c, err)
+		}
+		return ""
+	})
+}
+
+// addAtFullMember lets a holder without space try to add more than it lends. Its copies must be there
+// soon afterwards.
+func (x *crossing) addAtFullMember() {
+	c := x.fullestHolder()
+	before := readDisk(c)
+	x.pinBallast(c, c.member.lent-before.bytes()-mb/2)
+	time.Sleep(time.Minute)
+
+	stream := io.LimitReader(rand.NewChaCha8([32]byte{1}), int64(c.member.lent+2*mb))
+	dir := files.NewMapDirectory(map[string]files.Node{"stream": files.NewReaderFile(stream)})
+	if err := kindtest.Errors(c.api.Add(x.t.Context(), dir, nil)); pinset.KindOf(err) != pinset.KindRefused {
+		x.t.Fatalf("the add is not refused: %v", err)
+	}
+
+	x.await(2*time.Minute, func() string {
+		if n, had := countFunc(x.wanted, readDisk(c).has), countFunc(x.wanted, before.has); n < had {
+			return fmt.Sprintf("%s has %d of its %d blocks", c, n, had)
+		}
+		return ""
+	})
+	x.dropBallast()
 }
 
 func (x *crossing) evictHolder() {

@@ -223,6 +223,47 @@ func (x *crossing) dropFromNode() {
 	delete(x.further, pinned[1])
 }
 
+// shrinkNodeSlowly follows the author's node, which then loses a few pins in each hour. Weeks later, the
+// members must still have them all.
+func (x *crossing) shrinkNodeSlowly() {
+	ctx, node := x.t.Context(), x.author.node
+	var all []blocks.Block
+	for i := range 24 {
+		b := merkledag.NewRawNode(fmt.Append(nil, "map ", i))
+		x.offer([]blocks.Block{b})
+		x.must(node.Pin(ctx, b.Cid(), pinset.PinOptions{Name: fmt.Sprint("map ", i)}))
+		all = append(all, b)
+	}
+	x.endSource()
+	_, err := client.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	x.must(err)
+	time.Sleep(time.Minute)
+
+	x.isAlarming = true
+	for some := range slices.Chunk(all[:20], 4) {
+		for _, b := range some {
+			node.Forget(b.Cid())
+		}
+		_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+		x.must(err)
+		x.pause(time.Hour)
+	}
+
+	x.passWeek()
+	x.passWeek()
+	x.collectEverywhere()
+	if n := placementOn(x.living).copies(all); n < crossedCopies {
+		x.t.Errorf("what the node has lost has %d copies", n)
+	}
+	x.author.awaitFinding("source-held")
+
+	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	for _, b := range all {
+		node.Forget(b.Cid())
+	}
+	x.endTrouble()
+}
+
 // album is a small folder that the author follows, in the form of the cell's data.
 type album struct {
 	x      *crossing

@@ -22,8 +22,17 @@ func (n watchedNode) NameRecord(_ context.Context, name ipns.Name) ([]byte, erro
 }
 
 func (n watchedNode) PutNameRecord(_ context.Context, name ipns.Name, record []byte) error {
-	n.c.w.names.Store(name, record)
+	if known, exists := n.c.w.names.Load(name); !exists || sequenceOf(known.([]byte)) <= sequenceOf(record) {
+		n.c.w.names.Store(name, record)
+	}
 	return nil
+}
+
+func sequenceOf(data []byte) (seq uint64) {
+	if record, err := ipns.UnmarshalRecord(data); err == nil {
+		seq, _ = record.Sequence()
+	}
+	return seq
 }
 
 // findVolunteer publishes the list, and waits until a stranger with enough space keeps all data.
@@ -93,12 +102,18 @@ func (x *crossing) refillFromVolunteer() {
 	volunteer.shutDown()
 }
 
-// rebuildFromVolunteer ends all members. A new cluster then imports the published name.
+// rebuildFromVolunteer ends all members, just after they have published a list that the volunteer does
+// not get. A new cluster then imports the published name.
 func (x *crossing) rebuildFromVolunteer() {
 	volunteer, name := x.findVolunteer()
+	volunteer.shutDown()
+	x.pinBallast(x.steward(), mb/2)
+	_, err := client.Get(x.t.Context(), x.steward().api, publish.Start)
+	x.must(err)
 	for _, c := range x.living {
 		c.shutDown()
 	}
+	volunteer.start()
 
 	x.found()
 	list := new(bytes.Buffer)
