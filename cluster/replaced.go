@@ -82,12 +82,7 @@ func (c *Cluster) findSuccessors(ctx context.Context, r *replacement) error {
 func (c *Cluster) finishReplacement(ctx context.Context, r replacement) (err error) {
 	switch {
 	case r.steps == 0:
-		_, _, err = c.ChangePin(ctx, r.old.CID, r.old.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
-			if !exists || p.ReplacedBy() != r.old.ReplacedBy() {
-				return p, pinset.NotFound("%s has changed", r.old.CID)
-			}
-			return p.WithNotes(func(n *pinset.Notes) { n.ReplacedBy = "" }), nil
-		})
+		err = c.ChangePins(ctx, []pinset.Pin{r.old}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) { return p.NotReplaced(), exists })
 	case r.last.Defined() && c.mayReplace(ctx, r.last):
 		_, _, err = c.Unpin(ctx, pinset.Removal{CID: r.old.CID, Owner: r.old.Owner, Force: true, IfReplaced: true})
 	}

@@ -172,9 +172,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 		time.Sleep(15 * time.Minute)
 		r.Holders(3, guest.ID(t))
 		r.Holders(4, guest.ID(t))
-		if n := overviewOf(t, admin).Items; n != 4 {
-			t.Fatalf("%d pins are left", n)
-		}
+		r.AwaitPins(4)
 
 		// A chain of replacements ends as a whole. One that was undone does not return with its CID.
 		replace(3, 5)
@@ -183,6 +181,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 		daemontest.Must(admin.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(7)}))
 		time.Sleep(5 * time.Minute)
 		r.PinAt(admin, 7, admin.ID(t))
+		r.AwaitPins(7)
 
 		daemontest.Must(client.Call(t.Context(), admin, members.ChangeRights, api.BodyOf(members.Change{Action: members.Confirm, Member: guest.ID(t)})))
 		time.Sleep(10 * time.Minute)
