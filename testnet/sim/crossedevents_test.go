@@ -459,6 +459,10 @@ func (x *crossing) drainHolder() {
 	x.breakNodes(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(slowFetch), ipfsclienttest.OpPin)})
 	x.must(client.Do(x.t.Context(), x.steward().api, members.Drain, members.ByID{ID: c.id}))
 	time.Sleep(slowFetch)
+
+	// No report shows the shards that their former holders still keep. So while all searches for them
+	// time out, as they do here, the members take a coded item for lost.
+	x.isAlarming = x.isAlarming || x.data.Form == kindtest.Coded
 	x.breakNodes(ipfsclienttest.Faults{})
 
 	x.leaving = c

@@ -42,7 +42,7 @@ type shown struct {
 // shownItem is an element of /items.
 type shownItem struct {
 	shown
-	Pin     struct{ CID string }
+	Pin     struct{ CID, Name string }
 	List    *struct{ Name string }
 	Path    *pinset.PathStatus
 	Copies  int
@@ -437,6 +437,11 @@ func (in *inspection) checkOverview(o shownOverview, listed []shownItem) {
 	}
 
 	first := in.truth.firstDate()
+	for _, it := range listed { // the truth does not know the published list, which ends soon after publishing has stopped
+		if it.Pin.Name == "published state" && !it.Until.IsZero() && (first.IsZero() || it.Until.Before(first)) {
+			first = it.Until
+		}
+	}
 	if o.Ending.First.Sub(first).Abs() > time.Minute || (o.Ending.Items == 0) != first.IsZero() {
 		in.complain("/overview", "lets %d items end, the first at %s, but the first date is %s", o.Ending.Items, dateOf(o.Ending.First), dateOf(first))
 	}
