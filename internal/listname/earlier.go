@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/ipns"
-
-	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // A name can outlive its newest list, if all members die before a volunteer has looked. So its record
@@ -52,26 +50,38 @@ func (s *search) survivor(ctx context.Context, roots []string) (List, error) {
 	defer cancel()
 
 	// Each search for a block that nobody has takes long, so they run side by side.
-	results := make([]func() (List, error), len(roots))
+	type result struct {
+		List
+		err error
+	}
+	headStart, endHeadStart := context.WithTimeout(ctx, earlierDelay)
+	defer endHeadStart()
+	results := make([]chan result, len(roots))
 	for i, root := range roots {
-		results[i] = sync.OnceValues(func() (List, error) { return s.read(ctx, root) })
+		results[i] = make(chan result, 1)
 		searches.Go(func() {
-			if wait.Sleep(ctx, earlierDelay) == nil {
-				_, _ = results[i]() // the loop below looks at the result
+			if i > 0 {
+				<-headStart.Done()
 			}
+			r := result{err: ctx.Err()}
+			if r.err == nil {
+				r.List, r.err = s.read(ctx, root)
+			}
+			results[i] <- r
 		})
 	}
 
 	var first error
-	for _, result := range results {
-		l, err := result()
-		if err == nil {
-			err = s.Fetch(ctx, l.Root)
+	for _, next := range results {
+		r := <-next
+		if r.err == nil {
+			r.err = s.Fetch(ctx, r.Root)
 		}
-		if err == nil {
-			return l, nil
+		if r.err == nil {
+			return r.List, nil
 		}
-		first = cmp.Or(first, err)
+		first = cmp.Or(first, r.err)
+		endHeadStart()
 	}
 	return List{}, first
 }
