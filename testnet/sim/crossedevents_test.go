@@ -118,6 +118,8 @@ type crossing struct {
 	wrongAddress string
 	calmSince    time.Time // when the last trouble ended
 	isAlarming   bool      // there may be notifications since then
+
+	isSpaceShort bool // whether an event has left some member without room
 }
 
 const (
@@ -351,6 +353,7 @@ func (x *crossing) dropBallast() {
 
 // fillHolder fills a member that would otherwise get a share.
 func (x *crossing) fillHolder() {
+	x.isSpaceShort = true
 	c := x.living[2]
 	x.pinBallast(c, c.member.lent)
 	x.await(settleTime, func() string {
@@ -425,6 +428,7 @@ func (x *crossing) returnAsMirror() {
 // addAtFullMember lets a holder without space try to add more than it lends. Its copies must be there
 // soon afterwards.
 func (x *crossing) addAtFullMember() {
+	x.isSpaceShort = true
 	c := x.fullestHolder()
 	before := readDisk(c)
 	x.pinBallast(c, c.member.lent-before.bytes()-mb/2)
@@ -484,6 +488,7 @@ func (x *crossing) breakNodes(faults ipfsclienttest.Faults) {
 // joinSmallMembers adds two members without room for all of the data. For a while, one of them must
 // hold a copy, so whole data is split.
 func (x *crossing) joinSmallMembers() {
+	x.isSpaceShort = true
 	x.invite(4 * mb)
 	x.invite(4 * mb)
 	x.setPolicy("replication", fmt.Sprint(len(x.living)-1))

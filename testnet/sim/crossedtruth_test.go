@@ -58,6 +58,8 @@ type truth struct {
 
 	since                 time.Time // older notifications do not count
 	mayNotify, mustNotify bool
+
+	isSpaceShort bool // whether an event has left some member without room
 }
 
 // firstDate returns when the first item will go, without the older versions.
@@ -115,6 +117,7 @@ func (x *crossing) truthFor(c *computer) truth {
 	t.lacksSource = x.data.Way.Name == "followed" && x.wanted != nil && !slices.Contains(slices.Concat(x.living, x.asleep), x.author)
 	hasNote := isDropped || x.cannotSave != nil || len(x.asleep) > 0
 	t.verdicts = verdictsFor(states, mustAct || t.lacksSource, hasNote)
+	t.isSpaceShort = x.isSpaceShort
 	t.mustNotify = mustAct || states["lost"] > 0
 	t.mayNotify = t.mustNotify || states["short_of_copies"] > 0 || x.isAlarming || t.lacksSource
 	return t

@@ -83,6 +83,12 @@ type shownHealth struct {
 	Entries   []shownFinding
 }
 
+// onlyOffersSpace reports whether there are warnings, and all say how a full member can free some space.
+func (h shownHealth) onlyOffersSpace() bool {
+	alarms := slices.DeleteFunc(slices.Clone(h.Entries), func(f shownFinding) bool { return !isAlarm(f.Severity) })
+	return len(alarms) > 0 && !slices.ContainsFunc(alarms, func(f shownFinding) bool { return f.Code != "trash" && f.Code != "old-versions" })
+}
+
 type shownFinding struct{ Code, Severity, Title string }
 
 type shownEvent struct {
@@ -264,6 +270,9 @@ func (in *inspection) checkAll() {
 
 	o := view[shownOverview](in.c, "/overview")
 	h := view[shownHealth](in.c, "/health")
+	if in.truth.isSpaceShort && slices.Contains(in.truth.verdicts, "noted") && h.onlyOffersSpace() {
+		in.truth.verdicts = []string{"attention"}
+	}
 
 	in.checkOverview(o, listed)
 	in.checkMetrics(o)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ipfs/boxo/ipns"
@@ -88,6 +89,15 @@ func (x *crossing) emptyNode(c *computer) {
 // refillFromVolunteer empties the nodes of all members at once.
 func (x *crossing) refillFromVolunteer() {
 	volunteer, _ := x.findVolunteer()
+
+	// The volunteer keeps only the current list, so the members would rightly report earlier ones as lost.
+	for p, err := range x.steward().api.Pins(x.t.Context()) {
+		x.must(err)
+		if p.Type().Role == pinset.RoleState && !slices.ContainsFunc(readDisk(volunteer).pins, p.CID.Equals) {
+			x.unpin(x.steward(), []pinset.Pin{p})
+		}
+	}
+
 	for _, c := range x.living {
 		c.shutDown()
 	}
