@@ -21,7 +21,8 @@ type ListItem struct {
 
 	NoNetwork bool `json:"no_network,omitempty"` // whether rows wait, because their holders cannot reach the public IPFS network
 
-	rows judge.List
+	rows   judge.List
+	ending Ending // of its rows
 }
 
 // Added returns when an item was added.
@@ -73,6 +74,10 @@ func (all listItems) add(owner string, row *entry) {
 	l.rows.Add(row.state, row.isSought)
 	it.State = l.rows.State()
 	it.Size += row.size
+
+	if until := row.remarks().until; !until.IsZero() {
+		l.ending.add(1, until)
+	}
 
 	l.Total++
 	l.Counts[row.state]++

@@ -115,6 +115,7 @@ func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions, now, 
 	s.sum.worst.add(s.rest)
 	for _, list := range s.lists {
 		s.sum.count(list.State, 1)
+		s.sum.Ending.add(min(list.List.ending.Items, 1), list.List.ending.First)
 	}
 	s.sum.Short, s.sum.Stalled = s.short, s.stalls.count.Items
 	s.oneHousehold = households.findings()
