@@ -403,7 +403,7 @@ func TestHoleWithoutRoomRefusesNothing(t *testing.T) {
 // The only writer holds nothing, and the two keepers each have other files.
 func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
-	simulate(t, 0, []uint64{mb}, func(w *world) {
+	simulate(t, 0, []uint64{0}, func(w *world) { // with space, it would stand in for the keeper that is off
 		a, h := w.computers[0], w.newHoleyItem(7, 10_000)
 		invite := members.DefaultInvite()
 		invite.Role = "keeper"
