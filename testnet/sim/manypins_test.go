@@ -102,7 +102,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 			c.endFirstSearches(added[half:])
 		}
 		w.computers[0].importPins(added)
-		want := map[pinset.State]int{pinset.StateSafe: old + half, pinset.StateLost: half}
+		want := map[pinset.State]int{pinset.StateSafe: old + half, pinset.StateNotFound: half}
 		w.awaitCounts(live, old, want)
 
 		for _, c := range w.computers {
