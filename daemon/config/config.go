@@ -44,6 +44,8 @@ type Config struct {
 	Secret string   `key:"secret" options:"secret" doc:"shared secret with which this peer joins or founds its cluster, and lets others join; 'openssl rand -hex 32' makes one"`
 	Peers  []string `key:"peers" doc:"hosts that have the same secret, each as HOST or HOST:PORT; the first one founds the cluster"`
 
+	KeySeed string `key:"key_seed" options:"secret" doc:"second secret, from which a peer without a key derives its key and so stays the same member on an empty disk; needs 'name'; hosts with the same seed can act as each other"`
+
 	IPFS struct {
 		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise"`
 		API       string   `key:"ipfs.api" default:"Kubo's default" doc:"address of Kubo's RPC API (multiaddress, URL or unix socket)"`

@@ -67,7 +67,7 @@ func ReadFile(path string) (map[string]string, error) {
 		if os.IsNotExist(err) {
 			return nil, nil
 		}
-		if bad, ok := errors.AsType[toml.ParseError](err); ok && bad.LastKey == "secret" { // the error would quote it
+		if bad, ok := errors.AsType[toml.ParseError](err); ok && isSecret(bad.LastKey) { // the error would quote it
 			return nil, pinset.Invalid("read %s: line %d: want the secret in quotes", path, bad.Position.Line)
 		}
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "read %s", path)

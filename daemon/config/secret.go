@@ -32,6 +32,13 @@ func (c Config) validateSecret() error {
 	if _, err := identity.ParseSecret(c.Secret); err != nil && c.Secret != "" {
 		return pinset.Invalid("secret: %w", err).WithHint("make one with: openssl rand -hex 32")
 	}
+	if _, err := identity.ParseSecret(c.KeySeed); err != nil && c.KeySeed != "" {
+		return pinset.Invalid("key_seed: %w", err).WithHint("make one with: openssl rand -hex 32")
+	}
+	if c.KeySeed != "" && strings.EqualFold(strings.TrimSpace(c.KeySeed), strings.TrimSpace(c.Secret)) {
+		return pinset.Invalid("key_seed is the same as secret, so everybody who may join could act as this peer").
+			WithHint("make another one with: openssl rand -hex 32")
+	}
 
 	for i, hostPort := range c.Hosts() {
 		host, portText, _ := net.SplitHostPort(hostPort) // after an error, both are empty

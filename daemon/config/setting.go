@@ -26,6 +26,11 @@ func (s Setting) Has(option string) bool {
 	return slices.Contains(strings.Split(s.options, ","), option)
 }
 
+// isSecret reports whether key names a setting whose value is never shown.
+func isSecret(key string) bool {
+	return slices.ContainsFunc(settings, func(s Setting) bool { return s.Key == key && s.Has("secret") })
+}
+
 // Settings returns all settings, in the order of the fields of Config.
 func Settings() []Setting { return slices.Clone(settings) }
 
