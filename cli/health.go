@@ -41,7 +41,7 @@ func healthCommand() *cli.Command {
 			if h.Entries, err = withOtherClusters(c, h.Entries); err != nil {
 				return err
 			}
-			return cmp.Or(show(c, h, printHealth), failure)
+			return cmp.Or(showHealth(c, h), failure)
 		}),
 	}
 }
@@ -79,7 +79,20 @@ func healthError(h api.Health) error {
 	return pinset.Errorf(pinset.KindUnavailable, "%s", text)
 }
 
-func printHealth(c *cli.Context, h api.Health) { printFindings(c, h.Entries) }
+// showHealth prints the findings. In JSON, each has a line, and the last line has the verdict.
+func showHealth(c *cli.Context, h api.Health) error {
+	if !c.Bool("json") {
+		printFindings(c, h.Entries)
+		return nil
+	}
+
+	for _, f := range h.Entries {
+		if err := printResult(c, f, ""); err != nil {
+			return err
+		}
+	}
+	return printResult(c, map[string]any{"verdict": h.Verdict, "ok": h.OK, "ready": h.Ready}, "")
+}
 
 func eventsCommand() *cli.Command {
 	return &cli.Command{
