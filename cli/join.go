@@ -110,7 +110,7 @@ func join(c *cli.Context, invite string) error {
 		text = alreadyMember(c, options, dir, joined.Name)
 	}
 	if joined.Replaced != "" {
-		text += "\nthis peer replaces the old one, which an admin can now remove: pinfold peers evict " + joined.Replaced
+		text += "\nthis peer replaces the old one, and `pinfold health` tells an admin how to remove that"
 	}
 	return printResult(c, joined, text+"\n"+next)
 }

@@ -288,7 +288,8 @@ func replaceCommand() *cli.Command {
 			"The other members keep what they have if NEW lends as much disk space as OLD.\n" +
 			"NEW becomes a confirmed member. If both have the same name, NEW also gets the\n" +
 			"role of OLD, and its place if NEW has set none. Only the steward can pass on\n" +
-			"the role admin. If OLD is already gone, use its peer ID instead of its name.\n\n" +
+			"the role admin. If OLD is already gone, use its peer ID instead of its name.\n" +
+			"An offline OLD with the same name is removed at once, but its key can return.\n\n" +
 			"Example: pinfold peers replace old-nas new-nas",
 		Action: onMember(replace),
 	}
@@ -307,7 +308,7 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 	evict := inCluster(c.App, "pinfold peers evict")
 	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: %[3]s %[4]s", newName, oldName, evict, pinset.Quote(oldName))
 	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
-		text = fmt.Sprintf("%s has taken the place of the former member. To ban the old key:\n  %s %s", newName, evict, old)
+		text = fmt.Sprintf("%s has taken the place of the old member, which is removed.\nThe old key can return. If others may have its disk, ban the key,\nwhich also closes a shared secret:\n  %s %s", newName, evict, old)
 	}
 
 	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails

@@ -217,7 +217,7 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	}
 
 	d.settings = &liveSettings{dir: o.Dir, cfg: d.cfg}
-	if d.key, err = o.Dir.LoadKey(); err != nil {
+	if d.key, err = o.loadKey(d.cfg); err != nil {
 		return nil, err
 	}
 

@@ -207,7 +207,7 @@ func (o Options) createCluster(ctx context.Context, name string, cfg config.Conf
 		policy.Public, policy.Min, policy.Max, policy.Trash = true, 1, 1, 0
 	}
 
-	key, err := o.Dir.LoadKey()
+	key, err := o.loadKey(cfg)
 	if err != nil {
 		return datadir.Cluster{}, err
 	}

@@ -102,7 +102,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		return joined, err
 	}
 
-	key, err := o.joinKey()
+	key, err := o.joinKey(cfg)
 	if err != nil {
 		return joined, err
 	}
@@ -184,9 +184,8 @@ func (o Options) askReplace(name string, w *gossip.Welcome, self peer.ID) bool {
 	if o.Ask != nil {
 		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
 	}
-	old := idEnd(w.Namesake)
-	o.Logger().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold peers replace %s %s; pinfold peers evict %s",
-		text, old, idEnd(self), old))
+	o.Logger().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold peers replace %s %s",
+		text, idEnd(w.Namesake), idEnd(self)))
 	return false
 }
 

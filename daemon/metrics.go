@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pinfold/pinfold/cluster/members"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
@@ -73,7 +74,8 @@ func (d *Daemon) openMetrics(context.Context) error {
 // timedState measures how long each commit takes, and can refuse commits.
 type timedState struct {
 	*crdtstate.State
-	measure func(time.Duration) // called with the duration of each commit; set before the daemon runs
+	returning *members.Return
+	measure   func(time.Duration) // called with the duration of each commit; set before the daemon runs
 
 	mu      sync.RWMutex // each commit holds a read lock, so that refuseCommits waits for running commits
 	refused error        // if set, every commit fails with this error
@@ -93,6 +95,10 @@ func (t *timedState) Commit(ctx context.Context, ops ...pinset.Op) (pinset.Chang
 	if t.refused != nil {
 		return pinset.ChangeID{}, t.refused
 	}
+	if err := t.returning.Check(ops); err != nil {
+		return pinset.ChangeID{}, err
+	}
+
 	start := time.Now()
 	receipt, err := t.State.Commit(ctx, ops...)
 	if err == nil && t.measure != nil {

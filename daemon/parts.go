@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/cluster"
@@ -93,9 +94,11 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	if d.network, err = gossip.New(cfg, gossip.Deps{
 		Blocks: d.state, Summary: d.state.Summary, Authority: d.state.Authority, Commit: d.timed.Commit,
 		StatusReports: reports, Answerer: mux, Epochs: d.state, NodeAddrs: d.node.addrs,
-		Refused:      isSendersFault,
-		CannotWrite:  d.cannotWrite,
-		SecretInvite: func(own []ma.Multiaddr) (identity.SecretState, string, error) { return d.members.SecretInvite(own) },
+		Refused:     isSendersFault,
+		CannotWrite: d.cannotWrite,
+		SecretInvite: func(asker peer.ID, own []ma.Multiaddr) (identity.SecretState, string, error) {
+			return d.members.SecretInvite(asker, own)
+		},
 	}); err != nil {
 		return err
 	}
@@ -176,6 +179,8 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "blocks for strangers", run: func(ctx context.Context) error { return d.pinned.Run(ctx, d.tracker) }, health: d.checkAnnouncements},
 		{name: "settings", health: d.settings.Health},
 		{name: "key", health: d.checkSteward},
+		{name: "key seed", health: d.checkKeySeed},
+		{name: "return", run: func(ctx context.Context) error { return d.timed.returning.Run(ctx, d.network.Peers) }, health: d.timed.returning.Health},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
 		{name: "rights", run: func(ctx context.Context) error { return ms.RunDuties(ctx, rights) }},

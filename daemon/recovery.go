@@ -53,11 +53,11 @@ func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
 }
 
 // joinKey returns the key with which the peer joins a cluster.
-func (o Options) joinKey() (identity.Key, error) {
+func (o Options) joinKey(cfg config.Config) (identity.Key, error) {
 	if o.savedKey != nil {
 		return identity.ParseKey(o.savedKey)
 	}
-	return o.Dir.LoadKey()
+	return o.loadKey(cfg)
 }
 
 // downloadKey returns the contents of the key file, and notes that the user has a copy.
@@ -77,7 +77,7 @@ func (d *Daemon) checkSteward() (found []health.Finding) {
 		return nil
 	}
 
-	if !disk.Exists(d.dir.KeySavedFile()) {
+	if !d.opts.keyOutlivesDisk(d.settings.config(), d.key) {
 		found = append(found, health.Finding{
 			Code: "key-not-saved", Severity: health.Info,
 			Title:  "only you can appoint admins, and your key has no copy",

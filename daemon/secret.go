@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/httpserver"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -24,6 +26,9 @@ import (
 // foundedBySecretFile is in the directory of a cluster that this peer has founded as the first host.
 // It is written together with the founding record, so the secret is also opened after a crash.
 const foundedBySecretFile = "founded-by-secret"
+
+// returningFile is in the directory of a peer during its members.Return.
+const returningFile = "returning"
 
 // joinPause is the time between two attempts to join with the invite of a secret.
 const joinPause = 2 * time.Second
@@ -71,7 +76,7 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 }
 
 func (o Options) joinOrFound(ctx context.Context, cfg config.Config, waiting *waitingPeer) error {
-	key, err := o.Dir.LoadKey()
+	key, err := o.futureKey(cfg)
 	if err != nil {
 		return err
 	}
@@ -86,6 +91,12 @@ func (o Options) joinOrFound(ctx context.Context, cfg config.Config, waiting *wa
 		if invite == "" {
 			_, err := o.createCluster(ctx, o.ClusterName, cfg, map[string][]byte{foundedBySecretFile: nil})
 			return err
+		}
+
+		if o.keyOutlivesDisk(cfg, key) { // so it may have been here before
+			if err := disk.WriteFile(o.Dir.Path(returningFile), nil); err != nil {
+				return err
+			}
 		}
 
 		_, err = o.joinAs(ctx, invite, nil, nil)
@@ -148,13 +159,15 @@ func writeJSON(rw http.ResponseWriter, status int, value any) {
 	_ = json.NewEncoder(rw).Encode(value) // fails only if the client has gone
 }
 
-func (w *waitingPeer) forHosts(reasons []string) {
-	if len(reasons) == 0 {
-		w.tell("waiting for a member with the same secret; a secret alone founds no cluster",
-			pinset.Advise("name the hosts in PINFOLD_PEERS. If there is no cluster yet, one of you starts once with PINFOLD_PEERS=localhost"))
-		return
+func (w *waitingPeer) forHosts(obstacles []gossip.Obstacle) {
+	var reasons, advice []string
+	for _, o := range obstacles {
+		reasons = append(reasons, o.Host+": "+o.Reason)
+		if !slices.Contains(advice, o.Advice) {
+			advice = append(advice, o.Advice)
+		}
 	}
-	w.tell("waiting for "+strings.Join(reasons, "; and for "), pinset.Advise("start all hosts with the same PINFOLD_SECRET and PINFOLD_PEERS"))
+	w.tell("waiting for "+strings.Join(reasons, "; and for "), pinset.Advise("%s", strings.Join(advice, "; ")))
 }
 
 // tell logs a reason, unless it is the same as before.

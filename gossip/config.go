@@ -160,8 +160,8 @@ type Deps struct {
 	// Commit writes the admission of a newcomer to the replicated state.
 	Commit func(context.Context, ...pinset.Op) (pinset.ChangeID, error)
 
-	// SecretInvite returns the state of Config.Secret, and its invite if it is open.
-	SecretInvite func(own []ma.Multiaddr) (identity.SecretState, string, error)
+	// SecretInvite returns the state of Config.Secret for a peer, and its invite if it is open.
+	SecretInvite func(asker peer.ID, own []ma.Multiaddr) (identity.SecretState, string, error)
 
 	// Refused reports whether an error of Blocks.Receive means that a delta is invalid.
 	// Health then names the member that has sent it.

@@ -1,12 +1,12 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -235,14 +235,21 @@ func (n *Network) closeDead(ctx context.Context, working network.Conn) {
 
 // isSilent reports whether nothing comes back over a connection. A refusal counts as an answer.
 func isSilent(ctx context.Context, c network.Conn) bool {
+	return errors.Is(probe(ctx, c, ping.ID), context.DeadlineExceeded)
+}
+
+// probe returns nil if the peer at the end of a connection offers a protocol, and
+// context.DeadlineExceeded if it does not answer in time.
+func probe(ctx context.Context, c network.Conn, offered protocol.ID) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if s, err := c.NewStream(ctx); err == nil {
+	s, err := c.NewStream(ctx)
+	if err == nil {
 		defer func() { _ = s.Reset() }()
 		defer context.AfterFunc(ctx, func() { _ = s.Reset() })()
-		_ = multistream.SelectProtoOrFail(protocol.ID(ping.ID), s)
+		err = multistream.SelectProtoOrFail(offered, s)
 	}
-	return errors.Is(ctx.Err(), context.DeadlineExceeded)
+	return cmp.Or(ctx.Err(), err)
 }
 
 // disconnectStrangers closes connections to unknown peers that have been open for too
@@ -388,22 +395,29 @@ func (n *Network) Heal() {
 	n.peers.retryWithin(0)
 }
 
-// startMDNS looks for members on the local network. The name of the mDNS service is a
-// hash, so that it does not reveal the cluster ID.
-func (n *Network) startMDNS(ctx context.Context) (io.Closer, error) {
-	if !n.cfg.MDNS {
-		return io.NopCloser(nil), nil
+// mdnsService returns the name of an mDNS service. It is a hash, so that it does not reveal the subject.
+func mdnsService(subject string) string {
+	sum := sha256.Sum256([]byte("pinfold/mdns/1\x00" + subject))
+	return "_pf-" + hex.EncodeToString(sum[:5]) + "._udp"
+}
+
+// runMDNS announces a host on the local network, and reports the others of the same service, until ctx ends.
+func runMDNS(ctx context.Context, cfg Config, h host.Host, service string, found func(peer.AddrInfo)) {
+	if !cfg.MDNS {
+		return
 	}
-	sum := sha256.Sum256([]byte("pinfold/mdns/1\x00" + string(n.cfg.Founding.ID())))
-	s := mdns.NewMdnsService(n.host, "_pf-"+hex.EncodeToString(sum[:5])+"._udp", peerFoundFunc(func(p peer.AddrInfo) {
+
+	s := mdns.NewMdnsService(h, service, peerFoundFunc(func(p peer.AddrInfo) {
 		if ctx.Err() == nil {
-			n.foundAt(p)
+			found(p)
 		}
 	}))
 	if err := s.Start(); err != nil {
-		return nil, fmt.Errorf("start mdns: %w", err)
+		cfg.Log.Warn("cannot look for members on the local network", "err", err)
+		return
 	}
-	return s, nil
+	defer s.Close()
+	<-ctx.Done()
 }
 
 // foundAt makes this peer dial a member soon, also at the given addresses. It ignores strangers.

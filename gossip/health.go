@@ -31,12 +31,13 @@ func (n *Network) blame(p peer.ID, err error) {
 }
 
 // Health returns a finding for each member that has recently sent invalid data, or a snapshot that
-// this peer does not take. A peer whose invite has ended before it became a member reports only that.
+// this peer does not take, and for each listed host that is no member.
+// A peer whose invite has ended before it became a member reports only that.
 func (n *Network) Health() []health.Finding {
 	if f := n.inviteEnded.Load(); f != nil && !n.deps.Authority().EverMember(n.ID()) {
 		return []health.Finding{*f}
 	}
-	return append(n.snapshotFindings(), n.offenderFindings()...)
+	return slices.Concat(n.snapshotFindings(), n.offenderFindings(), n.outsiders.findings(n.deps.Authority()))
 }
 
 func (n *Network) offenderFindings() []health.Finding {

@@ -30,6 +30,7 @@ import (
 // use.
 type Network struct {
 	refusedSnapshots refusedSnapshots
+	outsiders        outsiders
 
 	cfg  Config
 	deps Deps
@@ -201,19 +202,16 @@ func (n *Network) Run(ctx context.Context) (err error) {
 	}
 	defer leave()
 
-	mdns, err := n.startMDNS(ctx)
-	if err != nil {
-		n.log.Warn("cannot look for members on the local network", "err", err)
-	} else {
-		defer mdns.Close()
-	}
-
 	var loops sync.WaitGroup
+	loops.Go(func() { runMDNS(ctx, n.cfg, n.host, mdnsService(string(n.cfg.Founding.ID())), n.foundAt) })
+	if n.cfg.Secret != nil {
+		loops.Go(func() { runMDNS(ctx, n.cfg, n.host, secretService(n.cfg.Secret), n.foundAt) })
+	}
 	loops.Go(func() { n.publish(ctx, topic) })
 	loops.Go(func() { n.restoreSubscriptions(ctx, topic) })
 	loops.Go(func() { n.awaitSubscriptions(ctx, topic) })
 	loops.Go(func() { n.watchConnections(ctx, events) })
-	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.findAtHosts, n.publishForSecret, n.reserveAtMembers} {
+	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.watchHosts, n.publishForSecret, n.reserveAtMembers} {
 		loops.Go(func() { loop(ctx) })
 	}
 

@@ -6,19 +6,13 @@ import (
 	"crypto/hmac"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
-	"github.com/libp2p/go-libp2p/core/sec"
-	"github.com/libp2p/go-libp2p/p2p/security/noise"
-	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
-	"github.com/multiformats/go-multistream"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
@@ -33,22 +27,19 @@ const secretProtocol protocol.ID = "/pinfold/secret/1"
 const (
 	maxSecretRequest  = 1 << 10  // in bytes
 	maxSecretResponse = 64 << 10 // in bytes
-
-	hostTimeout      = 5 * time.Second // for each step of a request to a host
-	minHostsInterval = 2 * time.Second // between two searches for a missing member at the hosts
-	maxHostsInterval = time.Minute
 )
 
-// Answers of a peer that has no cluster. A member answers with the state of the secret.
+// Answers besides the state of the secret.
 const (
 	noCluster  identity.SecretState = "no cluster"
 	otherFirst identity.SecretState = "other first" // it expects another peer than the asker to found the cluster
+	keyInUse   identity.SecretState = "key in use"  // a running member has the asker's key
 )
 
 var errOtherSecret = errors.New("it has another secret, or none")
 
 // answerSecret answers a SecretRequest. It tells nothing to a peer that does not know the secret.
-func answerSecret(s wire.TimedStream, secret *identity.Secret, answer func() (identity.SecretState, string, error)) error {
+func answerSecret(s wire.TimedStream, secret *identity.Secret, answer func(dialed string) (identity.SecretState, string, error)) error {
 	req, err := wire.ReadMessage[wire.SecretRequest](bufio.NewReader(s), maxSecretRequest)
 	if err != nil {
 		return fmt.Errorf("read the proof of the secret: %w", err)
@@ -59,7 +50,7 @@ func answerSecret(s wire.TimedStream, secret *identity.Secret, answer func() (id
 		return wire.WriteMessage(s, wire.SecretResponse{})
 	}
 
-	state, invite, err := answer()
+	state, invite, err := answer(req.Addr)
 	if err != nil {
 		return err
 	}
@@ -67,15 +58,15 @@ func answerSecret(s wire.TimedStream, secret *identity.Secret, answer func() (id
 }
 
 // askSecret sends a SecretRequest to a connected peer. The error is errOtherSecret if the answer
-// does not prove that the peer knows the secret.
-func askSecret(ctx context.Context, h host.Host, p peer.ID, secret *identity.Secret) (state identity.SecretState, invite string, err error) {
+// does not prove that the peer knows the secret. dialed is the IP:PORT of the peer, or "".
+func askSecret(ctx context.Context, h host.Host, p peer.ID, dialed string, secret *identity.Secret) (state identity.SecretState, invite string, err error) {
 	s, end, err := openStream(network.WithAllowLimitedConn(ctx, "secret"), h, p, secretProtocol)
 	if err != nil {
 		return "", "", err
 	}
 	defer end()
 
-	if err := wire.WriteMessage(s, wire.SecretRequest{Proof: secret.Proof("ask", h.ID(), p)}); err != nil {
+	if err := wire.WriteMessage(s, wire.SecretRequest{Proof: secret.Proof("ask", h.ID(), p), Addr: dialed}); err != nil {
 		return "", "", err
 	}
 	resp, err := wire.ReadMessage[wire.SecretResponse](bufio.NewReader(s), maxSecretResponse)
@@ -89,65 +80,33 @@ func askSecret(ctx context.Context, h host.Host, p peer.ID, secret *identity.Sec
 	return identity.SecretState(resp.State), resp.Invite, nil
 }
 
-// identifyHost returns the peer that listens at HOST:PORT. libp2p dials only peers whose ID it
-// knows. So this begins a Noise handshake with a wrong ID, and reads the right one from the error.
-func identifyHost(ctx context.Context, hostPort string) (peer.AddrInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
-	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", hostPort)
-	if err != nil {
-		return peer.AddrInfo{}, errors.New(plainDialCause(err))
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-
-	nobody, err := identity.NewKey()
-	if err != nil {
-		return peer.AddrInfo{}, err
-	}
-	security, err := noise.New(noise.ID, nobody.Private(), nil)
-	if err != nil {
-		return peer.AddrInfo{}, err
-	}
-
-	if err = multistream.SelectProtoOrFail(protocol.ID(noise.ID), conn); err == nil {
-		_, err = security.SecureOutbound(ctx, conn, nobody.ID())
-	}
-	mismatch, ok := errors.AsType[sec.ErrPeerIDMismatch](err)
-	if !ok {
-		return peer.AddrInfo{}, errNoPinfold
-	}
-
-	addr, err := manet.FromNetAddr(conn.RemoteAddr())
-	return peer.AddrInfo{ID: mismatch.Actual, Addrs: []ma.Multiaddr{addr}}, err
-}
-
-var errNoPinfold = errors.New("the port is open, but no peer of pinfold answers there")
-
-func (n *Network) serveSecret(_ context.Context, s wire.TimedStream) error {
-	return answerSecret(s, n.cfg.Secret, func() (identity.SecretState, string, error) { return n.deps.SecretInvite(n.Addrs()) })
-}
-
-// findAtHosts looks for missing members at the hosts, because containers change their addresses.
-func (n *Network) findAtHosts(ctx context.Context) {
-	for pause := minHostsInterval; len(n.cfg.Hosts) > 0 && wait.Sleep(ctx, jitter(pause)) == nil; {
-		if !n.hasLostMember() {
-			pause = minHostsInterval
-			continue
+func (n *Network) serveSecret(ctx context.Context, s wire.TimedStream) error {
+	return answerSecret(s, n.cfg.Secret, func(string) (identity.SecretState, string, error) {
+		if n.hasTwin(ctx, s.Conn()) {
+			return keyInUse, "", nil
 		}
-
-		var searches sync.WaitGroup
-		for _, hostPort := range n.cfg.Hosts {
-			searches.Go(func() {
-				if p, err := identifyHost(ctx, hostPort); err == nil {
-					n.foundAt(p)
-				}
-			})
-		}
-		searches.Wait()
-		pause = min(2*pause, maxHostsInterval)
-	}
+		return n.deps.SecretInvite(s.Conn().RemotePeer(), n.Addrs())
+	})
 }
+
+// hasTwin reports whether a running member answers under the asker's key, over another connection.
+func (n *Network) hasTwin(ctx context.Context, asker network.Conn) bool {
+	var found atomic.Bool
+	var probes sync.WaitGroup
+	for _, c := range n.host.Network().ConnsToPeer(asker.RemotePeer()) {
+		probes.Go(func() {
+			if c.ID() != asker.ID() && probe(ctx, c, secretProtocol) == nil {
+				found.Store(true)
+			}
+		})
+	}
+
+	probes.Wait()
+	return found.Load()
+}
+
+// secretService returns the name under which the peers with a secret appear on the local network.
+func secretService(s *identity.Secret) string { return mdnsService(string(s.RendezvousKey().Hash())) }
 
 // publishForSecret publishes this peer's addresses under the name of the secret, while that is open.
 func (n *Network) publishForSecret(ctx context.Context) {

@@ -279,7 +279,7 @@ func (a *Authority) AbsenceVote(id, signer peer.ID) (Element, error) {
 }
 
 // LastingAbsence returns the change with which an admin confirms that a majority has removed a
-// member. The absent peer then no longer counts among the voters.
+// member, or removes one that was replaced. The absent peer then no longer counts among the voters.
 func (a *Authority) LastingAbsence(id, admin peer.ID) (Element, error) {
 	return a.removal(id, admin, CauseMajority)
 }

@@ -72,6 +72,15 @@ func IsControl(key string) bool {
 	return p == 'm' || p == 'c' || p == 'x' || p == 'i' || p == 'j' || p == 'o'
 }
 
+// ChangesRights reports whether a change is an admin's entry, an invite or an admission.
+func (e Element) ChangesRights() bool {
+	if prefix(e.Key) == 'x' {
+		cause, _ := decodeCause(e.Value) // Check refuses an unknown one
+		return cause != CauseSelf && cause != CauseAbsent
+	}
+	return IsControl(e.Key) && prefix(e.Key) != 'm'
+}
+
 // Entry is a member record, a setting or a removal in the replicated state.
 type Entry struct {
 	Author   peer.ID `cbor:"-"`

@@ -51,6 +51,20 @@ func (s Secret) RendezvousKey() RendezvousKey {
 	return RendezvousKey(s.key.derive("pinfold/secret/1/rendezvous"))
 }
 
+// HostKey returns the key of the host with the given name. s must be a key seed, and never the
+// shared secret, or everybody who may join could act as the steward.
+func (s Secret) HostKey(name string) Key {
+	key, _ := keyFromSeed(s.key.derive("pinfold/key-seed/1/" + name)) // the seed has the right length
+	return key
+}
+
+// WaitingKey returns the key under which a peer listens while it has no cluster. k can be a
+// member's, and the members must not take a peer that waits for one that works.
+func (k Key) WaitingKey() Key {
+	key, _ := keyFromSeed(RendezvousKey(k.seed()).derive("pinfold/waiting/1")) // the seed has the right length
+	return key
+}
+
 // Proof shows that the sender of a message knows the secret. The purpose is "ask" or "answer".
 // It covers both peer IDs, so nobody can pass it on or send it back.
 func (s Secret) Proof(purpose string, asker, host peer.ID, message ...string) []byte {

@@ -33,6 +33,7 @@ const (
 	DoInviteRm             ActionKind = "invite rm"
 	DoJoin                 ActionKind = "join"
 	DoJoinAgain            ActionKind = "join --again"
+	DoKeyRestore           ActionKind = "key restore"
 	DoKeySave              ActionKind = "key save"
 	DoLeave                ActionKind = "leave"
 	DoLeaveForce           ActionKind = "leave --force"

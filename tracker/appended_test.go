@@ -57,6 +57,14 @@ func TestLastCopyOutsideAHouseholdWaitsForItsSuccessor(t *testing.T) {
 					t.Errorf("%d copies could make room, %v", len(spare), err)
 				}
 
+				// Anybody can take a sleeper's name.
+				r.sets.onlyDoubts.Store(true)
+				r.sets.setOffline(map[peer.ID]bool{elsewhere: true})
+				settle(2 * time.Hour)
+				r.wantStatus(c, pinset.StatusPinned)
+				r.sets.setOffline(nil)
+				r.sets.onlyDoubts.Store(false)
+
 				release(r)
 				settle(2 * time.Hour)
 				r.wantPinned(c, "")

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,6 +48,8 @@ func TestMain(m *testing.M) {
 
 // sets is a fake pinset with its feed, the members and their status reports, for one tracker.
 type sets struct {
+	onlyDoubts atomic.Bool // whether the members whose copies do not count are in doubt, and not absent
+
 	mu               sync.Mutex
 	pins             map[string]pinset.Pin
 	seq              uint64
@@ -142,6 +145,14 @@ func (s *sets) Unable() map[peer.ID]bool {
 }
 
 func (s *sets) Asleep() map[peer.ID]time.Time { return nil }
+
+func (s *sets) Absent() map[peer.ID]bool {
+	if s.onlyDoubts.Load() {
+		return nil
+	}
+	_, absent, _ := s.Away()
+	return absent
+}
 
 func (s *sets) setUnable(unable map[peer.ID]bool) {
 	s.mu.Lock()

@@ -43,7 +43,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })
 	}
 	if has("same-name") || has("successor") {
-		if n.Successors, err = s.successors(r, v); err != nil {
+		if n.Successors, err = s.successors(r, v, has("successor")); err != nil {
 			return n, err
 		}
 	}

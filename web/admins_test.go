@@ -116,9 +116,10 @@ func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := harbourStreet()
 			a.findings = []health.Finding{{Code: "same-name", Severity: health.Warning}}
-			old, next := testPeer("dead"), "Remove attic from the archive?"
+			old := testPeer("dead")
+			a.former = []members.FormerMember{{ID: old, Name: "attic"}} // at the latest after the confirmation
 			if hasLeft {
-				a.former, next = []members.FormerMember{{ID: old, Name: "attic"}}, "Keep attic out of the archive?"
+				a.findings[0].Code = "successor"
 			} else {
 				a.members = append(a.members, pinset.Peer{ID: old, Name: "attic", Role: "writer"})
 				a.offline = append(a.offline, old)
@@ -128,10 +129,7 @@ func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
 			b.sees("A new computer has joined as attic")
 			b.views("successor")
 			b.press("Confirm")
-			b.sees(next)
-			if !hasLeft {
-				b.sees("This is the computer that is offline. The other member named attic stays.")
-			}
+			b.sees("Keep attic out of the archive?")
 
 			a.change(func() {
 				if want := "POST /peers/" + old.String() + "/replace?by=" + testPeer("attic").String(); !slices.Contains(a.requests, want) {

@@ -40,6 +40,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoInviteRm:             {url: "/web/members", text: "Close the invite"},
 	pinset.DoJoin:                 {url: "/web/clusters#join", text: "Join an archive"},
 	pinset.DoJoinAgain:            {url: "/web/members?steward=again", text: "Join again"},
+	pinset.DoKeyRestore:           inTerminal,
 	pinset.DoKeySave:              {url: "/web/computer#key", text: "Save my key"},
 	pinset.DoLeave:                {url: "/web/computer#leave", text: "Leave the archive, or stay"},
 	pinset.DoPeers:                {url: "/web/members", text: "Show the members"},

@@ -184,7 +184,7 @@ func withManyMembers(a *archive) {
 }
 
 func withFormerAttic(a *archive) {
-	withFinding("same-name")(a)
+	withFinding("successor")(a)
 	a.former = []members.FormerMember{{ID: testPeer("dead"), Name: "attic"}}
 }
 

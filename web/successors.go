@@ -17,7 +17,7 @@ type successor struct {
 	Old, New     peer.ID
 	OldHasLeft   bool
 	OldIsSteward bool
-	Then         string // the page that asks whether to remove the old key
+	Then         string // see pageAfter
 }
 
 // replaced returns the members of which this peer is a successor.
@@ -30,7 +30,8 @@ func (v *view) replaced() (old []peer.ID) {
 	return old
 }
 
-func (s *Server) successors(r *http.Request, v *view) (out []successor, err error) {
+// successors lists the successors of offline members, and with ofFormer also those of former ones.
+func (s *Server) successors(r *http.Request, v *view, ofFormer bool) (out []successor, err error) {
 	list, err := client.Get(r.Context(), s.API, members.ListInvites)
 	if err != nil {
 		return nil, err
@@ -42,26 +43,29 @@ func (s *Server) successors(r *http.Request, v *view) (out []successor, err erro
 		}
 		for _, old := range v.Members {
 			if old.Offline && old.Peer.Name == m.Peer.Name {
-				out = append(out, successor{Name: m.Name, Old: old.Peer.ID, New: m.Peer.ID, OldIsSteward: old.Peer.Steward, Then: removalPage(old)})
+				out = append(out, successor{Name: m.Name, Old: old.Peer.ID, New: m.Peer.ID, OldIsSteward: old.Peer.Steward, Then: pageAfter(old.Peer.ID, old.Peer.Steward, list)})
 			}
 		}
 
 		for _, old := range list.Former {
-			if old.Name == m.Peer.Name {
-				out = append(out, successor{Name: m.Name, Old: old.ID, New: m.Peer.ID, OldHasLeft: true, Then: "/web/members?former=" + old.ID.String()})
+			if ofFormer && old.Name == m.Peer.Name {
+				out = append(out, successor{Name: m.Name, Old: old.ID, New: m.Peer.ID, OldHasLeft: true, Then: pageAfter(old.ID, false, list)})
 			}
 		}
 	}
 	return out, nil
 }
 
-// removalPage returns the address of the dialog that removes a member. Nobody can remove the
-// steward, so somebody must take over from it.
-func removalPage(m memberBar) string {
-	if m.Peer.Steward {
+// pageAfter returns the address of the dialog that bans a replaced key. Nobody can ban the steward, so
+// somebody must take over from it. There is no dialog while a ban would close a shared secret.
+func pageAfter(old peer.ID, isSteward bool, list members.InviteList) string {
+	switch {
+	case isSteward:
 		return "/web/members?steward=claim"
+	case list.SecretOpen:
+		return "/web/members"
 	}
-	return "/web/members?do=remove&member=" + m.ID
+	return "/web/members?former=" + old.String()
 }
 
 // confirmSuccessor gives a new computer the place and the role of the old one.
@@ -75,7 +79,7 @@ func (s *Server) confirmSuccessor(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	text := "The new computer has the place of the old one. You can now remove the old one."
+	text := "The new computer has the place of the old one. The old one is removed, but can return unless you keep it out."
 	steward, _ := client.Get(r.Context(), s.API, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range s.API.KnownPeers(r.Context()) {
 		if err == nil && p.ID == by && steward.MustPromote(p) {

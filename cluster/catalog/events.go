@@ -125,11 +125,11 @@ type member struct {
 
 // condition is what matters for all copies of a member.
 type condition struct {
-	view                            *allocation.View     // that of its report; nil if the report can show no copy
-	outdated                        *copies.StatusReport // such a report of an offline member still says what it had
-	node                            peer.ID
-	lastSeen                        int64 // in Unix seconds, if it is offline
-	offline, away, absent, diskAway bool
+	view                               *allocation.View     // that of its report; nil if the report can show no copy
+	outdated                           *copies.StatusReport // such a report of an offline member still says what it had
+	node                               peer.ID
+	lastSeen                           int64 // in Unix seconds, if it is offline
+	offline, away, uncounted, diskAway bool
 }
 
 // knowledge says which changes the author of a report knew.
@@ -210,7 +210,7 @@ func (w *Watcher) look(ctx context.Context) {
 
 	now := look{version: w.reports.Version(), authority: w.members.Authority(), vector: w.vector(), disputes: w.reports.Disputes(), members: map[peer.ID]member{}}
 	now.offline, _ = w.members.OfflineSince()
-	away, absent, _ := w.members.Away()
+	away, uncounted, _ := w.members.Away()
 
 	if now.authority != w.last.authority {
 		w.pending.all = true
@@ -235,7 +235,7 @@ func (w *Watcher) look(ctx context.Context) {
 		m.refusing, m.temporary = w.reports.RefusedAndTemporary(id)
 
 		lastSeen, isOffline := now.offline[id]
-		m.condition = condition{node: w.nodeOf(id), lastSeen: lastSeen.Unix(), offline: isOffline, away: away[id], absent: absent[id], diskAway: w.members.DiskAway(id)}
+		m.condition = condition{node: w.nodeOf(id), lastSeen: lastSeen.Unix(), offline: isOffline, away: away[id], uncounted: uncounted[id], diskAway: w.members.DiskAway(id)}
 		if r := m.counted.report; r != nil {
 			m.except = r.Except
 			if m.counted.policy && r.Except.IsKnown() {

@@ -72,6 +72,12 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 		}
 	}
 
+	for _, id := range f.AbsentHolders {
+		if !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id }) {
+			unreachable = append(unreachable, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: c.Name(id), Since: c.Offline[id]})
+		}
+	}
+
 	arrives := slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseFetching && m.Progress.Bytes > 0 })
 	for i := range it.Missing {
 		m := &it.Missing[i]

@@ -78,6 +78,7 @@ func (ms *Members) Undrain(ctx context.Context, id peer.ID) error {
 
 // Replace makes one member take over the pins of another. The old member then drains, if
 // it has not left yet. The new member is confirmed, and gets the old role if both have the same name.
+// An offline namesake is removed as for its absence, so its key can return.
 func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	a := ms.state.Authority()
 	if err := ms.CheckAdmin(by); err != nil {
@@ -101,8 +102,11 @@ func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
 	if _, err := ms.Change(ctx, Change{Action: Confirm, Member: by}); err != nil {
 		return err
 	}
-	if err := ms.passOnRole(ctx, old, by); err != nil || !a.IsMember(old) || old != ms.self && !ms.Connected()[old] {
+	if err := ms.passOnRole(ctx, old, by); err != nil || !a.IsMember(old) {
 		return err
+	}
+	if old != ms.self && !ms.Connected()[old] {
+		return ms.removeNamesake(ctx, old, by)
 	}
 	if err := ms.Drain(ctx, old); err != nil {
 		return pinset.Errorf(pinset.KindOf(err), "%s now gets the items of %s, but the old member does not hand over their data yet: %w", ms.NameOf(by), ms.NameOf(old), err).

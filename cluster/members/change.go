@@ -198,7 +198,9 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 
 	after := p.now.After(self, p.elems...)
 	out.Changes = differences(p.now, after)
-	if !p.newKey {
+	if p.now.HasOpenSecret() && (p.newKey || !after.HasOpenSecret()) {
+		out.Notes = append(out.Notes, closedSecretNote)
+	} else {
 		out.Notes = append(out.Notes, openSecretNote(p.now, after)...)
 	}
 	if c.Action == ClaimSteward {

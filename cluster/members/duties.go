@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // RunDuties does what this peer's rights ask of it as soon as the members change, until ctx ends.
@@ -18,6 +19,9 @@ func (ms *Members) RunDuties(ctx context.Context, feed Feed) error {
 		}
 		if !ch.Authority && !ch.Rescan {
 			continue
+		}
+		if ms.mayDoubtMore() {
+			wait.Signal(ms.wake)
 		}
 		if err := ms.doDuties(ctx); err != nil && ctx.Err() == nil {
 			ms.cfg.Log.Debug("cannot confirm a member or change the admins, will retry", "err", err)

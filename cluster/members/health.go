@@ -140,30 +140,6 @@ func silenceFinding(n pinset.Connectivity, missesMembers bool, since time.Time) 
 	return f
 }
 
-// checkNamesakes reports offline members that have probably joined again under the same
-// name.
-func (ms *Members) checkNamesakes() (out []health.Finding) {
-	a, offline := ms.state.Authority(), ms.Count().Offline
-	for _, old := range offline {
-		m, _ := a.Member(old)
-		for _, by := range a.Members() {
-			if by.Peer == old || by.Name != m.Name || slices.Contains(offline, by.Peer) {
-				continue
-			}
-			advice := pinset.Advise("%s", pinset.DoPeersEvict.With(membership.Ref(a, old)))
-			if by.Replaces != old || lacksRole(a, old, by.Peer) {
-				advice = pinset.Advise("%s; then %s", pinset.DoPeersReplace.With(membership.Ref(a, old), membership.Ref(a, by.Peer)), advice)
-			}
-			out = append(out, health.Finding{
-				Code: "same-name", Severity: health.Warning, Peer: old, Since: ms.LastSeen(old),
-				Title: fmt.Sprintf("there are two members called %s, and one of them is offline", m.Name),
-				Todo:  pinset.Advise("if the online member has replaced the offline one, run this as an admin: %s", advice),
-			})
-		}
-	}
-	return out
-}
-
 func (ms *Members) checkDivergence() []health.Finding {
 	var differ []peer.ID
 	var since time.Time
@@ -273,7 +249,7 @@ func (ms *Members) checkAbsence() (out []health.Finding) {
 	}
 
 	for _, m := range a.Absentees() {
-		if m.Peer == ms.self {
+		if m.Peer == ms.self || isReplacedHost(a, m) {
 			continue
 		}
 		out = append(out, health.Finding{

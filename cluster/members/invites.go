@@ -82,6 +82,8 @@ type InviteList struct {
 	Invites []ListedInvite `json:"invites"` // oldest first
 	Roles   []string       `json:"roles"`   // roles with which this peer may invite, the default first; empty if it may not invite
 
+	SecretOpen bool `json:"secret_open,omitempty"` // whether peers can join with a shared secret, which an eviction would close
+
 	Former   []FormerMember `json:"former,omitempty"`   // those who need no invite to return, unless an admin evicts them
 	Excluded []FormerMember `json:"excluded,omitempty"` // those who were evicted, and guests who have lost their place
 }
@@ -111,6 +113,7 @@ var inviteStates = map[error]string{nil: "open", identity.ErrInviteUsedUp: "used
 // Invites returns all invites, including those that have ended.
 func (ms *Members) Invites(context.Context) (InviteList, error) {
 	a, out := ms.state.Authority(), InviteList{Invites: []ListedInvite{}, Roles: []string{}}
+	out.SecretOpen = a.HasOpenSecret()
 	member := a.IsMember(ms.self) && !ms.IsEvicted()
 	for _, s := range a.Invites() {
 		i := ListedInvite{

@@ -203,12 +203,12 @@ func (ms *Members) UnconfirmedChanges(id peer.ID) (n uint64) {
 
 // OfflineSince returns the offline members with the time of their last message. isolated
 // is true if probably only this peer is offline. While this peer is starting, the result leaves
-// out the members that it has not heard from yet.
+// out the members that it has not heard from yet, unless they are in doubt.
 func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool) {
 	a := ms.Count()
 	if len(a.Offline) > 0 && ms.Starting() {
-		awake := ms.presence.awakeSince()
-		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !ms.LastSeen(id).After(awake) })
+		awake, doubted := ms.presence.awakeSince(), ms.Doubted()
+		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !doubted[id] && !ms.LastSeen(id).After(awake) })
 	}
 	if len(a.Offline) == 0 {
 		return nil, false

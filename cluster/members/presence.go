@@ -19,11 +19,42 @@ import (
 )
 
 // Away returns the members that have been offline, or unable to serve their copies, for longer
-// than Config.Outage. The second map contains only members that have been offline for so long
-// that their copies no longer count. The channel is closed
+// than Config.Outage. The second map contains those whose copies no longer count, because they are
+// Absent or Doubted. They are in the first one, too. The channel is closed
 // when the caller should check its pins again. Do not modify the maps.
-func (ms *Members) Away() (away, absent map[peer.ID]bool, changed <-chan struct{}) {
-	return ms.presence.offlineMembers()
+func (ms *Members) Away() (away, uncounted map[peer.ID]bool, changed <-chan struct{}) {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.away, ms.presence.uncounted, ms.presence.changed
+}
+
+// Absent returns the members that have been offline for the policy's time `absent`. Do not modify the map.
+func (ms *Members) Absent() map[peer.ID]bool {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.absent
+}
+
+// Doubted returns the offline members whose name a later member has taken. Do not modify the map.
+func (ms *Members) Doubted() map[peer.ID]bool {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.doubted
+}
+
+// outages lists the members on whom the others cannot rely. The methods of Members with the same names describe the maps.
+type outages struct {
+	away, absent, doubted, unable map[peer.ID]bool
+	uncounted                     map[peer.ID]bool // absent or doubted
+	asleep                        map[peer.ID]time.Time
+}
+
+func (o outages) equal(p outages) bool {
+	return maps.Equal(o.away, p.away) &&
+		maps.Equal(o.absent, p.absent) &&
+		maps.Equal(o.doubted, p.doubted) &&
+		maps.Equal(o.unable, p.unable) &&
+		maps.Equal(o.asleep, p.asleep)
 }
 
 // presence records when members were last seen, and for how long they have been offline.
@@ -36,11 +67,8 @@ type presence struct {
 	awake   time.Time // time at which this peer started or its machine last woke up
 	saved   time.Time
 
-	away    map[peer.ID]bool
-	absent  map[peer.ID]bool
-	asleep  map[peer.ID]time.Time
-	unable  map[peer.ID]bool
-	changed chan struct{} // closed when one of these maps changes, or when a member starts or stops refusing a pin
+	outages
+	changed chan struct{} // closed when the outages change, or when a member starts or stops refusing a pin
 
 	notifiedVersion uint64    // value of Store.RefusalVersion when the tracker was last notified
 	settled         time.Time // last time at which the tracker knew which pins each member refuses
@@ -155,7 +183,7 @@ func (p *presence) noteUnable(now time.Time, id peer.ID, unable bool) {
 //
 // states also contains the former members that can return. Their offline times go on, because an
 // admin's peer confirms their absence, and because one of them can be the steward.
-func (p *presence) update(ctx context.Context, now time.Time, passed time.Duration, a pinset.Agreement, states map[peer.ID]pinset.PeerState, authority *identity.Authority) error {
+func (p *presence) update(ctx context.Context, now time.Time, passed time.Duration, a pinset.Agreement, doubted map[peer.ID]bool, states map[peer.ID]pinset.PeerState, authority *identity.Authority) error {
 	absentAfter := authority.Policy().Absent
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,7 +191,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		passed = 0 // if all other members seem to be offline, probably only this peer is offline
 	}
 
-	members, away, absent := map[peer.ID]memberPresence{}, map[peer.ID]bool{}, map[peer.ID]bool{}
+	members, away, absent := map[peer.ID]memberPresence{}, maps.Clone(doubted), map[peer.ID]bool{}
 	asleep, unable := map[peer.ID]time.Time{}, map[peer.ID]bool{}
 	save := now.Sub(p.saved) >= savePresence
 	for id, s := range states {
@@ -217,8 +245,10 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	}
 
 	p.members = members
-	if !maps.Equal(away, p.away) || !maps.Equal(absent, p.absent) || !maps.Equal(unable, p.unable) || !maps.Equal(asleep, p.asleep) {
-		p.away, p.absent, p.unable, p.asleep = away, absent, unable, asleep
+	found := outages{away: away, absent: absent, doubted: doubted, unable: unable, uncounted: maps.Clone(doubted), asleep: asleep}
+	maps.Copy(found.uncounted, absent)
+	if !found.equal(p.outages) {
+		p.outages = found
 		p.notify()
 	}
 	if !save {
@@ -310,12 +340,6 @@ func (p *presence) notify() {
 	p.changed = make(chan struct{})
 }
 
-func (p *presence) offlineMembers() (away, absent map[peer.ID]bool, changed <-chan struct{}) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.away, p.absent, p.changed
-}
-
 // Unable returns the other members that report that they cannot serve their copies. Do not modify the map.
 func (ms *Members) Unable() map[peer.ID]bool {
 	ms.presence.mu.Lock()
@@ -337,8 +361,10 @@ const monitorInterval = 10 * time.Second
 // date.
 func (ms *Members) Run(ctx context.Context) error {
 	defer ms.tasks.Stop()
-	loop := wait.Loop{Failed: func(err error) {
-		ms.cfg.Log.Warn("cannot record which members are offline, will retry", "err", err)
+	loop := wait.Loop{Wake: ms.wake, Failed: func(err error) {
+		if !errors.Is(err, errReturning) { // the health check reports that
+			ms.cfg.Log.Warn("cannot record which members are offline, will retry", "err", err)
+		}
 	}}
 	last := ms.Now()
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
@@ -354,6 +380,10 @@ func (ms *Members) Run(ctx context.Context) error {
 		interval := min(monitorInterval, ms.cfg.Outage/4)
 		if limit := ms.state.Authority().Policy().Absent; limit > 0 {
 			interval = min(interval, max(limit/10, time.Second))
+		}
+		if ms.mayDoubtMore() { // the connection to a lost host can stay open for a minute
+			ms.Probe(ctx)
+			interval = min(interval, pingInterval)
 		}
 		return interval, err
 	})
@@ -376,7 +406,8 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	ms.noteWhoCannotWrite(states)
 	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
 	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
-	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), states, a); err != nil {
+	count := ms.Count()
+	if err := ms.presence.update(ctx, ms.Now(), passed, count, ms.doubtsAbout(count.Offline), states, a); err != nil {
 		return err
 	}
 	if err := ms.followEvictions(ctx); err != nil {

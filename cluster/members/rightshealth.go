@@ -127,9 +127,20 @@ func (ms *Members) checkRefusals() (out []health.Finding) {
 }
 
 func (ms *Members) checkStewardAway(s Steward) []health.Finding {
-	if !s.Away || s.HasConfirmedClaim() {
+	isDoubted := ms.Doubted()[s.ID]
+	if !s.Away && !isDoubted || s.HasConfirmedClaim() {
 		return nil
 	}
+	if isDoubted {
+		return []health.Finding{{
+			Code: "steward-in-doubt", Severity: health.Warning, Since: s.LastSeen,
+			Title:  "the steward, " + s.Name + ", is offline, and a new member has taken that name",
+			Detail: "without the steward, newcomers stay guests, and the history is not compacted",
+			Todo: pinset.Advise("anybody can take a name, so check that the disk is really lost. If its key was saved, run this there in an empty directory: %s. Otherwise, on one member: %s",
+				pinset.DoKeyRestore.With("FILE").Elsewhere(), pinset.DoStewardClaim),
+		}}
+	}
+
 	f := health.Finding{
 		Code: "steward-away", Severity: health.Warning, Since: s.LastSeen,
 		Title:  s.Name + ", who appoints the admins, has not been seen for a long time",
@@ -237,6 +248,9 @@ func (ms *Members) checkLongGone() (out []health.Finding) {
 	}
 
 	for _, m := range a.FormerMembers() {
+		if isReplacedHost(a, m) {
+			continue
+		}
 		p := ms.presence.of(m.Peer)
 		if p.offline < longGone && (p.lastSeen.IsZero() || ms.Now().Sub(p.lastSeen) < longGone) {
 			continue

@@ -73,13 +73,15 @@ func (ms *Members) keepSecrets(ctx context.Context) error {
 }
 
 // SecretInvite returns the state of this peer's secret, which must be set. If it is open, it also
-// returns the text of its invite, with the given addresses for this peer.
-func (ms *Members) SecretInvite(own []ma.Multiaddr) (identity.SecretState, string, error) {
+// returns the text of its invite, with the given addresses for this peer. For an asker that the
+// cluster knows, its key decides, and not the secret.
+func (ms *Members) SecretInvite(asker peer.ID, own []ma.Multiaddr) (identity.SecretState, string, error) {
 	a := ms.state.Authority()
-	if ms.IsEvicted() {
-		return identity.SecretClosed, "", nil // the state may lack the eviction
+	if ms.IsEvicted() || a.IsEvicted(asker) { // the state may lack this peer's eviction
+		return identity.SecretClosed, "", nil
 	}
-	if state := a.StateOf(ms.cfg.Secret); state != identity.SecretOpen {
+	isMember := a.IsMember(asker) || a.MayReturn(asker)
+	if state := a.StateOf(ms.cfg.Secret); state != identity.SecretOpen && !isMember {
 		return state, "", nil
 	}
 
@@ -111,6 +113,8 @@ func (ms *Members) checkSecret() []health.Finding {
 	}
 	return []health.Finding{f}
 }
+
+var closedSecretNote = pinset.Advise("this closes the shared secret for good, so no new host can join with it. To open a new one, set it on all hosts, restart them, and run: %s", pinset.DoSecretRotate).Advice
 
 // openSecretNote warns if a change lowers a role that a new key would get back with the secret.
 func openSecretNote(before, after *identity.Authority) []string {

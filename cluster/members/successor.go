@@ -35,6 +35,22 @@ func (ms *Members) passOnRole(ctx context.Context, old, by peer.ID) error {
 	return nil
 }
 
+// removeNamesake removes an offline member if its successor has the same name. Unlike an eviction, that
+// bans no key, and leaves a shared secret open.
+func (ms *Members) removeNamesake(ctx context.Context, old, by peer.ID) error {
+	a := ms.state.Authority()
+	before, isMember := a.Member(old)
+	if now, _ := a.Member(by); !isMember || now.Name != before.Name {
+		return nil
+	}
+
+	e, err := a.LastingAbsence(old, ms.self)
+	if err != nil {
+		return pinset.Wrap(pinset.KindConflict, err, "remove the old member")
+	}
+	return ms.commit(ctx, e)
+}
+
 func lacksRole(a *identity.Authority, old, by peer.ID) bool {
 	return a.Role(by) != a.Role(old) && a.Role(by) != identity.RoleAdmin
 }

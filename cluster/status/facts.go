@@ -96,15 +96,19 @@ func (rp *Reporter) Spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 }
 
 // absentHolders returns the offline members that have had the item, although their copies no longer count.
-// They have been away for too long, or the policy has changed since their last report.
+// They have been away for too long, or the policy has changed since their last report. Or they are in doubt,
+// and their namesake may have taken the item from their share.
 func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (out []peer.ID) {
-	for _, h := range s.Holdings {
-		_, isOffline := offline[h.Peer]
-		hasHad := func(p pinset.Pin) bool { return rp.reports.CoveredEarlier(ctx, p, h.Peer) }
-		if h.Assigned && isOffline && slices.ContainsFunc(s.Pins, hasHad) {
-			out = append(out, h.Peer)
+	doubted := rp.members.Doubted()
+	for id := range offline {
+		isAssigned := slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id && h.Assigned })
+		hasHad := func(p pinset.Pin) bool { return rp.reports.CoveredEarlier(ctx, p, id) }
+		if (isAssigned || doubted[id]) && slices.ContainsFunc(s.Pins, hasHad) {
+			out = append(out, id)
 		}
 	}
+
+	slices.Sort(out)
 	return out
 }
 

@@ -160,8 +160,8 @@ func (rp *Reporter) NodeOf(id peer.ID) peer.ID { return rp.newHolding(copies.Ass
 func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy bool) pinset.Holding {
 	h := rp.newHolding(a, id)
 	h.CID, h.Mode = k, a.Mode
-	_, absent, _ := rp.members.Away()
-	if !absent[id] && hasCopy {
+	_, uncounted, _ := rp.members.Away()
+	if !uncounted[id] && hasCopy {
 		h.Status = pinset.StatusPinned
 		return h
 	}
@@ -170,7 +170,7 @@ func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy
 	switch {
 	case slices.Contains(rp.reports.Declined(k), id):
 		h.Status, h.Error = pinset.StatusRefused, copies.ErrorOf(h.Reason)
-	case !absent[id] && rp.reports.HasNotFound(k, id):
+	case !uncounted[id] && rp.reports.HasNotFound(k, id):
 		h.NoNetwork = rp.reports.LackedNetwork(k, id)
 		h.Status, h.Error = pinset.StatusWaiting, copies.ErrorOf(h.Reason)
 	}

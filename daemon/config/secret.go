@@ -17,6 +17,15 @@ func (c Config) SharedSecret() *identity.Secret {
 	return secret
 }
 
+// KeyFromSeed returns the key that follows from the settings key_seed and name. It returns false if there is no seed.
+func (c Config) KeyFromSeed() (identity.Key, bool) {
+	seed, err := identity.ParseSecret(c.KeySeed)
+	if err != nil {
+		return identity.Key{}, false
+	}
+	return seed.HostKey(c.Name), true
+}
+
 // Hosts returns the setting peers, with a port for each host.
 func (c Config) Hosts() (hosts []string) {
 	for _, host := range c.Peers {

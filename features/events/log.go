@@ -43,7 +43,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 		for _, m := range a.Members() {
 			if m.Peer != ev.self {
 				_, isOffline := offline[m.Peer]
-				s.Members = append(s.Members, Member{ID: m.Peer, Name: m.Name, Away: isOffline && away[m.Peer], Offline: isOffline})
+				s.Members = append(s.Members, Member{ID: m.Peer, Name: m.Name, Away: isOffline && away[m.Peer], Offline: isOffline, Doubted: ev.members.Doubted()[m.Peer]})
 			}
 		}
 	}

@@ -54,7 +54,9 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 			e.Code, e.Text = health.EventJoined, m.Name+" joined the cluster"
 		case m.Away && !was.Away:
 			e.Code, e.Text = health.EventOffline, m.Name+" is offline"
-			e.Todo = pinset.Advise("no action is needed if they will be back. Otherwise: %s", pinset.DoPeersEvict.With(m.Name))
+			if !m.Doubted { // otherwise a health check says what to do
+				e.Todo = pinset.Advise("no action is needed if they will be back. Otherwise: %s", pinset.DoPeersEvict.With(m.Name))
+			}
 		case was.Away && !m.Away:
 			e.Code, e.Text = health.EventOnline, m.Name+" is online again"
 		default:

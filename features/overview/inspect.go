@@ -29,9 +29,9 @@ type scan struct {
 }
 
 func (sv *Surveyor) newScan(ctx context.Context, now judge.Circumstances) *scan {
-	_, absent, _ := sv.members.Away()
+	_, uncounted, _ := sv.members.Away()
 	except := map[peer.ID]bool{}
-	maps.Copy(except, absent)
+	maps.Copy(except, uncounted)
 	for _, g := range sv.members.Totals().Shared.Groups { // members that share an IPFS node have only one copy, but the quick check would count several
 		for _, id := range g.Members {
 			except[id] = true

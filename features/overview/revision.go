@@ -20,8 +20,8 @@ func (sv *Surveyor) Revision(ctx context.Context) string {
 		h.WriteString(sv.observe(ctx))
 	}
 	sv.readFeed()
-	_, absent, _ := sv.members.Away()
-	fmt.Fprintln(&h, sv.state.Vector(), sv.reports.Seqs(), absent, sv.index.changed.batches(), sv.snapshots.Load())
+	_, uncounted, _ := sv.members.Away()
+	fmt.Fprintln(&h, sv.state.Vector(), sv.reports.Seqs(), uncounted, sv.index.changed.batches(), sv.snapshots.Load())
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 

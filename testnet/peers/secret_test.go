@@ -38,7 +38,7 @@ func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
 
 	daemontest.NoError(t, founder.RemovePeer(t.Context(), id))
 	kubotest.Eventually(t, daemontest.Timeout, "the evicted peer says that the secret is closed", func() error {
-		if state, _, err := friend.Daemon.Members().SecretInvite(nil); state != identity.SecretClosed {
+		if state, _, err := friend.Daemon.Members().SecretInvite("", nil); state != identity.SecretClosed {
 			return fmt.Errorf("it is %s: %v", state, err)
 		}
 		return nil

@@ -152,6 +152,7 @@ type Answer struct {
 // /pinfold/secret/1 stream.
 type SecretRequest struct {
 	Proof []byte `cbor:"p"`
+	Addr  string `cbor:"a,omitempty"` // IP:PORT that the sender has dialed
 }
 
 // SecretResponse answers a SecretRequest. It is empty if the request's proof was wrong.

@@ -106,24 +106,24 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 }
 
 // takesOver reports whether a pin needs this peer's copy for its minimum, although this peer is
-// ranked after the required holders. That is so if some of these refuse it, or are absent.
+// ranked after the required holders. That is so if some of these refuse it, or their copies do not count.
 func (h *Holders) takesOver(ctx context.Context, p pinset.Pin, at allocation.Placement, rank int) bool {
-	return len(h.ableHolders(ctx, p, at.Holders[:rank])) < at.Required
+	_, uncounted, _ := h.cfg.Absence.Away()
+	return len(h.ableHolders(ctx, p, at.Holders[:rank], uncounted)) < at.Required
 }
 
-// ableHolders returns those of some holders that neither refuse a pin nor are absent.
-func (h *Holders) ableHolders(ctx context.Context, p pinset.Pin, holders []peer.ID) []peer.ID {
-	_, absent, _ := h.cfg.Absence.Away()
+// ableHolders returns those of some holders that neither refuse a pin nor are gone.
+func (h *Holders) ableHolders(ctx context.Context, p pinset.Pin, holders []peer.ID, gone map[peer.ID]bool) []peer.ID {
 	refusing := h.cfg.Coverage.Declined(p.CID)
 	return slices.DeleteFunc(slices.Clone(holders), func(id peer.ID) bool {
-		return absent[id] || slices.Contains(refusing, id) && h.cfg.Coverage.Refuses(ctx, p, id)
+		return gone[id] || slices.Contains(refusing, id) && h.cfg.Coverage.Refuses(ctx, p, id)
 	})
 }
 
 // holdsHandoff reports whether this peer should hold a handoff replica, because other
 // members are offline or refuse to hold the pin.
 func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it allocation.Item, p pinset.Pin) bool {
-	away, long, _ := h.cfg.Absence.Away()
+	away, uncounted, _ := h.cfg.Absence.Away()
 	away = h.withSleepers(away, p)
 	full := h.cfg.Coverage.Declined(p.CID) // members that refuse to hold the pin; usually there are none
 	if len(away)+len(full) == 0 || away[h.cfg.Self] {
@@ -141,7 +141,7 @@ func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it al
 	missing := make(map[peer.ID]bool, len(away)+len(full))
 	maps.Copy(missing, away)
 	for _, id := range holders {
-		if away[id] && !long[id] && h.cfg.Coverage.CoveredEarlier(ctx, p, id) {
+		if away[id] && !uncounted[id] && h.cfg.Coverage.CoveredEarlier(ctx, p, id) {
 			delete(missing, id)
 		}
 	}

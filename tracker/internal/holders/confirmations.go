@@ -57,10 +57,10 @@ func (h *Holders) IsConfirmed(ctx context.Context, required []Requirement, got C
 }
 
 // Confirms reports whether a holder's confirmation counts. Its report must still cover the copy,
-// and it must not be absent, because it may then be gone for good.
+// and it must be neither absent nor in doubt, because it may then be gone for good.
 func (h *Holders) Confirms(ctx context.Context, r *Requirement, id peer.ID, got Confirmations) bool {
-	_, absent, _ := h.cfg.Absence.Away()
-	return !absent[id] && got.has(r.Pin, id, confirmValid) && h.cfg.Coverage.Covered(ctx, r.Pin, id)
+	_, uncounted, _ := h.cfg.Absence.Away()
+	return !uncounted[id] && got.has(r.Pin, id, confirmValid) && h.cfg.Coverage.Covered(ctx, r.Pin, id)
 }
 
 // ConfirmedNow asks the holders, and returns the CIDs whose requirements their answers meet. Earlier

@@ -72,10 +72,13 @@ type Members interface {
 
 // Absence reports which members are offline. Offline members keep their assignments.
 type Absence interface {
-	// Away returns the members that are offline, and those that have been offline for so long
-	// that their copies no longer count. The caller must not modify the maps. The channel
+	// Away returns the members that are offline, and those of them whose copies no longer count.
+	// The caller must not modify the maps. The channel
 	// closes when a map changes, or when a member starts or stops refusing a pin.
-	Away() (away, absent map[peer.ID]bool, changed <-chan struct{})
+	Away() (away, uncounted map[peer.ID]bool, changed <-chan struct{})
+	// Absent returns the uncounted members that have been offline for days. Only that may make a
+	// deletion easier, because anybody can cast doubt on a sleeper.
+	Absent() map[peer.ID]bool
 	// Unable returns the members that report that they cannot serve their copies. The caller must not
 	// modify the map. The channel of Away closes when it changes.
 	Unable() map[peer.ID]bool

@@ -99,7 +99,7 @@ func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pin
 		out = append(append(out, r), h.witnessFor(r, newcomers)...)
 
 		for _, elsewhere := range outsideEachHousehold(view, h.cfg.Self, others, r.Need) {
-			if len(h.ableHolders(ctx, p, elsewhere)) == 0 {
+			if len(h.ableHolders(ctx, p, elsewhere, h.cfg.Absence.Absent())) == 0 {
 				out[len(out)-1].isLastOutside = true
 			} else {
 				out = append(out, h.withoutGuests(Requirement{Pin: p, Among: elsewhere, Need: 1, isWitness: true}))

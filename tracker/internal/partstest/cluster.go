@@ -92,13 +92,18 @@ func (c *Cluster) MayAsk() bool                       { return true }
 func (c *Cluster) Unconfirmed(peer.ID) (string, bool) { return "", false }
 func (c *Cluster) Newcomers() []pinset.Newcomer       { return nil }
 
-func (c *Cluster) Away() (away, absent map[peer.ID]bool, changed <-chan struct{}) {
+func (c *Cluster) Away() (away, uncounted map[peer.ID]bool, changed <-chan struct{}) {
 	return nil, nil, nil
 }
 
 func (c *Cluster) Unable() map[peer.ID]bool { return nil }
 
 func (c *Cluster) Asleep() map[peer.ID]time.Time { return nil }
+
+func (c *Cluster) Absent() map[peer.ID]bool {
+	_, absent, _ := c.Away()
+	return absent
+}
 
 // No member sends data, so the node fetches everything itself.
 

@@ -1,0 +1,219 @@
+//go:build secondtier
+
+package peers_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/features/overview"
+	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+func joinAsNamesake(t *testing.T, r *daemontest.Rig, set map[string]string) *daemontest.Peer {
+	p := r.Prepare(set)
+	daemontest.Must(daemon.Join(t.Context(), p.Options(), r.Invite()))
+	r.Start(p)
+	return p
+}
+
+func TestNamesakeCastsDoubtUntilTheyHaveMet(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
+		r.SetPolicy("replication", "2")
+		admin, old := r.Peers[0], r.Peers[2]
+		daemontest.PinAll(t, admin, 1, 0, 20)
+		time.Sleep(time.Hour)
+
+		oldID := old.ID(t)
+		r.End(old)
+		next := joinAsNamesake(t, r, map[string]string{"name": "p3"})
+		time.Sleep(time.Minute)
+		for i := range 20 {
+			copies := 0
+			for _, p := range []*daemontest.Peer{admin, r.Peers[1], next} {
+				if p.Node.(*ipfsclienttest.Fake).Holds(daemontest.SimulatedCID(i)) {
+					copies++
+				}
+			}
+			if copies < 2 {
+				t.Errorf("pin %d has %d copies without the old disk", i, copies)
+			}
+		}
+		if !admin.WarnsOf(t, "same-name") {
+			t.Error("the admin is not warned")
+		}
+
+		r.Run(old)
+		time.Sleep(time.Minute)
+		r.End(old)
+		r.End(admin)
+		r.Run(admin)
+		time.Sleep(20 * time.Minute)
+		if doubted := admin.Daemon.Members().Doubted(); len(doubted) > 0 || admin.WarnsOf(t, "same-name") {
+			t.Errorf("the two have met, but these are in doubt: %v", doubted)
+		}
+
+		daemontest.NoError(t, client.Do(t.Context(), admin, members.Replace, members.Replacement{ID: oldID, By: next.ID(t)}))
+		daemontest.AwaitMembers(t, next, 3)
+		r.Run(old)
+		daemontest.AwaitMembers(t, next, 4)
+	})
+}
+
+func TestItemsOfADoubtedMemberAreNotLost(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
+		r.World.SimulatedDAG = nil
+		admin, old := r.Join(map[string]string{"give": "0"}), r.Join(nil)
+		r.SetPolicy("replication", "1")
+		for i := range 20 {
+			old.AddNamed(t, fmt.Sprint("file", i), fmt.Sprint("content", i))
+		}
+		time.Sleep(time.Hour)
+
+		r.End(old)
+		old.Node.(*ipfsclienttest.Fake).Stop()
+		next := joinAsNamesake(t, r, map[string]string{"name": "p2"})
+		for _, pause := range []time.Duration{20 * time.Second, time.Hour} {
+			time.Sleep(pause)
+			for _, p := range []*daemontest.Peer{admin, next} {
+				if o := daemontest.Must(client.Get(t.Context(), p, overview.Get)); o.Counts[pinset.StateNoCopyOnline] != 20 {
+					t.Errorf("after %v: %v", pause, o.Counts)
+				}
+			}
+		}
+	})
+}
+
+// hostRig runs hosts with a shared secret and a key seed, on real ports.
+type hostRig struct {
+	*daemontest.Rig
+	t     *testing.T
+	addrs []string
+	set   map[string]string
+}
+
+// newHostRig starts three hosts, and waits until all know that all are confirmed.
+func newHostRig(t *testing.T) (*hostRig, []*daemontest.Peer) {
+	tiertest.Second(t, "hosts ask each other in real time")
+	t.Parallel()
+	r := &hostRig{Rig: daemontest.NewOverTCP(t, 0, nil), t: t}
+	for range 4 {
+		r.addrs = append(r.addrs, "127.0.0.1:"+testnettest.FreePort(t))
+	}
+	r.set = map[string]string{"peers": r.addrs[0], "secret": testnettest.NewSecret(), "key_seed": testnettest.NewSecret()}
+
+	var hosts []*daemontest.Peer
+	for i := range 3 {
+		hosts = append(hosts, r.emptyHost(i, fmt.Sprint("host", i)))
+		r.Start(hosts[i])
+		r.set["peers"] = strings.Join(r.addrs[:3], ",")
+	}
+	for _, p := range hosts {
+		r.await("it may admit others", func() bool { return daemontest.Finding(t, p, "returning") == nil })
+		for _, other := range hosts {
+			r.await("all are confirmed", func() bool { return p.Daemon.State().Authority().IsConfirmed(other.ID(t)) })
+		}
+	}
+	return r, hosts
+}
+
+func (r *hostRig) emptyHost(i int, name string) *daemontest.Peer {
+	set := maps.Clone(r.set)
+	set["name"] = name
+	set["network.listen"] = "/ip4/" + strings.Replace(r.addrs[i], ":", "/tcp/", 1)
+	return r.Prepare(set)
+}
+
+func (r *hostRig) await(what string, holds func() bool) {
+	r.t.Helper()
+	kubotest.Eventually(r.t, time.Minute, what, func() error {
+		if !holds() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+}
+
+// staysOut starts an empty host, and stops it once it waits for the given reason.
+func (r *hostRig) staysOut(p *daemontest.Peer, reason string) {
+	r.t.Helper()
+	ctx, cancel := context.WithCancel(r.t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := daemon.New(ctx, p.Options())
+		ended <- err
+	}()
+
+	r.await("the host says: "+reason, func() bool {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, found, _ := p.Health(ctx)
+		return len(found) == 1 && strings.Contains(found[0].Title, reason)
+	})
+
+	cancel()
+	if err := <-ended; !errors.Is(err, daemon.ErrStoppedWaiting) || p.Dir.Has("identity.key") {
+		r.t.Errorf("the host has stopped waiting, or has saved its key: %v", err)
+	}
+}
+
+func TestTwinStaysOutWhileTheOtherRuns(t *testing.T) {
+	r, hosts := newHostRig(t)
+	r.set["peers"] = r.addrs[0]
+	twin, id := r.emptyHost(3, "host2"), hosts[2].ID(t)
+	r.staysOut(twin, "has the key of this one")
+
+	r.End(hosts[2])
+	r.Start(twin)
+	if twin.ID(t) != id {
+		t.Error("the host is another member than before")
+	}
+}
+
+func TestEvictedHostGainsNothingFromAnEmptySteward(t *testing.T) {
+	r, hosts := newHostRig(t)
+	honest, evicted := hosts[1], hosts[2]
+	evictedID := evicted.ID(t)
+	r.End(evicted) // she keeps the history from before
+	daemontest.NoError(t, hosts[0].RemovePeer(t.Context(), evictedID))
+	r.await("the eviction arrives", func() bool { return honest.Daemon.State().Authority().IsEvicted(evictedID) })
+	r.End(hosts[0])
+	r.End(honest)
+
+	r.Start(evicted)
+	steward, newKey := r.emptyHost(0, "host0"), r.emptyHost(3, "her new key")
+	r.Start(steward)
+	r.Start(newKey)
+	daemontest.AwaitMembers(t, steward, 4)
+
+	_, err := steward.Daemon.Members().Change(t.Context(), members.Change{Action: members.Confirm, Member: newKey.ID(t)})
+	if err == nil || daemontest.Finding(t, steward, "returning") == nil {
+		t.Fatalf("the steward confirms her new key, or does not say why not: %v", err)
+	}
+
+	r.Start(honest)
+	r.await("the steward has returned", func() bool { return daemontest.Finding(t, steward, "returning") == nil })
+	if a := steward.Daemon.State().Authority(); !a.IsEvicted(evictedID) || a.HasOpenSecret() || a.IsConfirmed(newKey.ID(t)) {
+		t.Error("the eviction is undone")
+	}
+}
