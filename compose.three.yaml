@@ -8,23 +8,25 @@ x-peer: &peer
   stop_grace_period: 1m
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  environment:
-    PINFOLD_SECRET: ${PINFOLD_SECRET:?write the output of openssl rand -hex 32 into the file .env, as PINFOLD_SECRET}
-    PINFOLD_PEERS: peer0,peer1,peer2
-    PINFOLD_GIVE: ${PINFOLD_GIVE:-10GB}
+
+x-settings: &settings
+  PINFOLD_SECRET: ${PINFOLD_SECRET:?write the output of openssl rand -hex 32 into the file .env, as PINFOLD_SECRET}
+  PINFOLD_KEY_SEED: ${PINFOLD_KEY_SEED:?write another output of openssl rand -hex 32 into the file .env, as PINFOLD_KEY_SEED}
+  PINFOLD_PEERS: peer0,peer1,peer2
+  PINFOLD_GIVE: ${PINFOLD_GIVE:-10GB}
 
 services:
   peer0:
     <<: *peer
-    hostname: peer0
+    environment: {<<: *settings, PINFOLD_NAME: peer0}
     volumes: ["peer0:/data"]
   peer1:
     <<: *peer
-    hostname: peer1
+    environment: {<<: *settings, PINFOLD_NAME: peer1}
     volumes: ["peer1:/data"]
   peer2:
     <<: *peer
-    hostname: peer2
+    environment: {<<: *settings, PINFOLD_NAME: peer2}
     volumes: ["peer2:/data"]
 
 volumes:

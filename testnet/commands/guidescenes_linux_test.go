@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 // scenes provide what a document takes for granted, such as a friend or a CID. The commands
@@ -33,9 +34,7 @@ var scenes = map[string]func(*reader){
 		stop()
 		r.bob.run("echo film," + r.bob.add("film.mkv") + " > tokens.csv")
 	},
-	"shared-secret": func(r *reader) {
-		r.at = r.withSecret()
-	},
+	"shared-secret": (*reader).replaceHosts,
 	"mirrors": func(r *reader) {
 		r.alice.up()
 		r.alice.add("holiday")
@@ -209,23 +208,83 @@ func (r *reader) withKubo() {
 	r.at.stopPeer()
 }
 
-// withSecret runs the commands for a shared secret on three new computers, and returns the first.
-func (r *reader) withSecret() *computer {
+// withSecret runs the commands for a shared secret on three new computers, and stays at the first.
+func (r *reader) withSecret() []*computer {
 	r.let("=SECRET", "="+r.through("openssl rand"))
-	r.let("peer0,peer1,peer2", "localhost:7000,localhost:7001,localhost:7002")
+	r.let("=SEED", "="+testnettest.NewSecret())
+	r.let("peer0,peer1", "localhost:7000,localhost:7001")
+	r.let(",peer2", ",localhost:7002")
+	r.let(",peer3", ",localhost:7003")
 
-	commands := r.left
+	commands, hosts := r.left, make([]*computer, 3)
 	for i := 2; i >= 0; i-- {
-		r.at = r.newComputer(filepath.Dir(r.alice.home), fmt.Sprint("peer", i))
-		r.at.env = append(r.at.env, fmt.Sprint("PINFOLD_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/", 7000+i), "PINFOLD_IPFS_NODE=embedded")
-		r.left = commands
+		hosts[i] = r.newHost(i)
+		r.at, r.left = hosts[i], commands
+		r.let("=HOST", fmt.Sprint("=peer", i))
 		r.before("pinfold up")
 		if i > 0 {
-			r.at.start(r.left[0], "waiting for")
+			r.at.stopPeer = r.at.start(r.left[0], "waiting for")
 		}
 	}
 
 	r.next()
 	r.at.await("pinfold peers | grep '3 members'")
-	return r.at
+	return hosts
+}
+
+func (r *reader) newHost(i int) *computer {
+	c := r.newComputer(filepath.Dir(r.alice.home), fmt.Sprint("peer", i))
+	c.env = append(c.env, fmt.Sprint("PINFOLD_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/", 7000+i), "PINFOLD_IPFS_NODE=embedded")
+	return c
+}
+
+// replaceHosts runs the recipes of the guide to shared secrets.
+func (r *reader) replaceHosts() {
+	hosts := r.withSecret()
+	steward := hosts[0]
+	settles := func(members int) {
+		steward.await(fmt.Sprintf("pinfold peers | grep '%d members' && pinfold status | grep 'Everything is all right'", members))
+	}
+	loseVolume := func(c *computer) {
+		c.stopPeer()
+		c.run("rm -r .pinfold")
+	}
+	steward.add("holiday")
+	steward.await(`pinfold --json status holiday | grep '"copies":3'`)
+
+	// A lost volume, with a seed and without one.
+	r.before("pinfold up")
+	loseVolume(steward)
+	r.through("pinfold status")
+	settles(3)
+
+	loseVolume(hosts[2])
+	hosts[2].run("export PINFOLD_KEY_SEED=")
+	hosts[2].up()
+	steward.await("pinfold --json health | grep 'peers replace'")
+	r.let("peers replace OLD NEW", r.find(`peers replace \w+ \w+`, steward.run("pinfold --json health || true")))
+	r.through("pinfold peers replace")
+	settles(3)
+
+	// More hosts, and fewer.
+	r.at = r.newHost(3)
+	r.at.env = slices.Concat(steward.env, r.at.env)
+	r.through("pinfold up")
+	settles(4)
+	r.before("pinfold leave")
+	r.at.await("pinfold status | grep 'can leave'")
+	r.next()
+	settles(3)
+
+	// A leaked secret.
+	r.at = steward
+	r.let("=NEXT", "="+testnettest.NewSecret())
+	r.find(`closes the shared\s+secret`, r.through("pinfold peers evict"))
+	commands := r.left
+	for _, c := range slices.Backward(hosts[:2]) {
+		r.at, r.left = c, commands
+		r.through("pinfold up")
+	}
+	r.find("secret is open", r.through("pinfold cluster secret rotate"))
+	steward.run("pinfold cat holiday/readme.txt")
 }
