@@ -5,11 +5,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"strconv"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -80,12 +78,15 @@ func (d Dir) JoinFailedFile() string { return d.Path("join-failed") }
 // IPFS returns the directory of the embedded IPFS node.
 func (d Dir) IPFS() string { return d.Path("ipfs") }
 
+// blocksOnOtherDisk is the name of the folder of blocks in ipfs.path.
+const blocksOnOtherDisk = "pinfold-blocks"
+
 // Blocks returns the directory in which the embedded IPFS node stores its blocks.
 func (d Dir) Blocks(cfg config.Config) string {
 	if cfg.IPFS.Path == "" {
 		return filepath.Join(d.IPFS(), "blocks")
 	}
-	return filepath.Join(cfg.IPFS.Path, "pinfold-blocks")
+	return filepath.Join(cfg.IPFS.Path, blocksOnOtherDisk)
 }
 
 // Program returns the beginning of a command that uses this directory, such as "pinfold
@@ -143,35 +144,6 @@ func (d Dir) Lock() (*flock.Flock, error) {
 		return nil, errors.Join(err, l.Unlock())
 	}
 	return l, nil
-}
-
-// CheckUser returns an error if root is about to write to the directory of another user, who
-// could then no longer open the files. For a new directory, the one that will contain it decides.
-func (d Dir) CheckUser() error {
-	path, err := filepath.Abs(string(d))
-	if err != nil || os.Geteuid() != 0 {
-		return nil
-	}
-
-	for !disk.Exists(path) && path != filepath.Dir(path) {
-		path = filepath.Dir(path)
-	}
-	if info, err := os.Stat(path); err == nil && info.Mode()&fs.ModeSticky != 0 { // a directory for temporary files is everybody's
-		return nil
-	}
-
-	uid, known := disk.Owner(path)
-	if !known || uid == 0 {
-		return nil
-	}
-
-	name := "#" + strconv.Itoa(uid)
-	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
-		name = u.Username
-	}
-
-	return pinset.Invalid("%s belongs to the user %s, who could not open the files that root writes there", path, name).
-		WithHint("run pinfold as that user, without sudo or with: sudo -u '%s' %s", name, pinset.DoWithDir.With(d, "…"))
 }
 
 // ErrRunning means that another process has locked the directory.

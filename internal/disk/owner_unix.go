@@ -13,5 +13,10 @@ func Owner(path string) (uid int, known bool) {
 	if err != nil {
 		return 0, false
 	}
+	return OwnerOf(info)
+}
+
+// OwnerOf is like Owner, for the result of os.Stat or os.Lstat.
+func OwnerOf(info os.FileInfo) (uid int, known bool) {
 	return int(info.Sys().(*syscall.Stat_t).Uid), true
 }
