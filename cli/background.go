@@ -168,9 +168,7 @@ func spawn(c *cli.Context, options daemon.Options, ended chan<- struct{}) error 
 
 	cmd := exec.Command(program, "--dir", home, "service", "run")
 	cmd.Dir, cmd.SysProcAttr = home, detached()
-	if secret := config.FromEnvironment()["secret"]; secret != "" { // this process is the peer itself
-		cmd.Env = append(cmd.Environ(), config.EnvName("secret")+"="+secret)
-	}
+	cmd.Env = config.EnvironWithSecrets()
 	if err := cmd.Start(); err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "start pinfold in the background")
 	}

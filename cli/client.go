@@ -52,7 +52,7 @@ func connect(c *cli.Context) (*client.Client, error) {
 		return running, nil
 	}
 
-	address, token := c.String("api"), c.String("token")
+	address, token := c.String("api"), secretOption(c, "token", "PINFOLD_TOKEN")
 	if address == "" {
 		dir, err := directory(c)
 		if err != nil {

@@ -2,24 +2,21 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/daemon"
+	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/internal/health"
 )
 
 // joinFromEnvironment joins the cluster of the invite in the environment, if there is one.
 func joinFromEnvironment(c *cli.Context, options daemon.Options) error {
-	invite := strings.TrimSpace(os.Getenv(daemon.InviteEnv))
+	invite := strings.TrimSpace(config.Getenv(daemon.InviteEnv))
 	if invite == "" {
 		return nil
-	}
-	if err := os.Unsetenv(daemon.InviteEnv); err != nil { // the program in notify.command does not need this secret
-		return err
 	}
 	options.Event = func(text string) { fmt.Fprintln(plain{W: c.App.ErrWriter}, text) }
 	return daemon.JoinOnce(c.Context, options, invite)

@@ -169,7 +169,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 		Folder: folderOptions(c), Once: c.Bool("once"), Force: c.Bool("force")}
 	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
 	case prefix == follow.KindNode:
-		r.Auth = c.String("auth")
+		r.Auth = secretOption(c, "auth", "PINFOLD_NODE_AUTH")
 	case strings.HasPrefix(r.Source, "/ipns/"), strings.HasPrefix(r.Source, "mfs:"), strings.HasPrefix(r.Source, "list:"), r.Source == "":
 	default:
 		if r.Source, err = filepath.Abs(r.Source); err != nil {

@@ -41,14 +41,17 @@ type Streams struct {
 
 // Main runs the command line of this process and returns its exit code.
 func Main() int {
-	config.TakeSecret()
+	s := Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+	if err := config.TakeSecrets(); err != nil {
+		return printError(app(s), os.Args, s, err)
+	}
 	if !slices.Contains(os.Args, "--verbose") {
 		silenceLibraries()
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return Run(ctx, os.Args, Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
+	return Run(ctx, os.Args, s)
 }
 
 // Run runs the command in args and returns its exit code.
@@ -72,7 +75,11 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	if errors.As(err, &library) {
 		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
 	}
+	return printError(a, args, s, err)
+}
 
+// printError prints the error of the command in args, and returns its exit code.
+func printError(a *cli.App, args []string, s Streams, err error) int {
 	text := strings.Replace(pinset.Message(err), "query parameter status:", "query parameter filter:", 1) // see pinFilter
 	if parameter, ok := strings.CutPrefix(text, "query parameter "); ok {
 		text = "--" + parameter // the error comes from the API, where each flag is a query parameter of the same name
@@ -90,6 +97,15 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		printProblem(s.Err, "hint", adviceInCluster(a, hint))
 	}
 	return pinset.KindOf(err).Info().Exit
+}
+
+// secretOption returns the value of a flag, or else that of its variable. The library cannot find
+// the variable, because Main has taken all secrets from the environment.
+func secretOption(c *cli.Context, flag, variable string) string {
+	if c.IsSet(flag) {
+		return c.String(flag)
+	}
+	return config.Getenv(variable)
 }
 
 // wantsJSON reports whether a command line has the flag --json. It also works for a line that cannot be parsed.

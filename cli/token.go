@@ -85,7 +85,7 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 		}
 	}
 
-	made, err := running.AddToken(c.Context, t, c.String("secret"))
+	made, err := running.AddToken(c.Context, t, secretOption(c, "secret", "PINFOLD_TOKEN_SECRET"))
 	if err != nil {
 		return err
 	}

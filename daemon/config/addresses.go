@@ -158,8 +158,9 @@ func ParseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]st
 			secret, addr = "", text
 		}
 		one, err := ParsePeers("network.relays", []string{addr})
-		if err != nil {
-			return nil, nil, err
+		if err != nil { // the error would quote the text, which can contain a secret
+			return nil, nil, pinset.Invalid("network.relays: entry %d: want SECRET@ADDRESS or ADDRESS, with commas between the entries", len(addrs)+1).
+				WithHint("an address must end in /p2p/ and a peer ID")
 		}
 		secrets[one[0].ID], addrs = secret, append(addrs, addr)
 	}

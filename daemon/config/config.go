@@ -29,8 +29,8 @@ import (
 //     the default value is not the same on every computer.
 //   - "options" can contain "live" (the setting can change while the daemon runs),
 //     "token" (the setting needs a restart, but a client with a token may change it),
-//     "secret" (the value is never shown) and "sorted" (the value is a list of words, and
-//     their order does not matter).
+//     "secret" (the value is never shown, and can come from a file; see TakeSecrets) and
+//     "sorted" (the value is a list of words, and their order does not matter).
 //
 // A client with an admin token can change settings with "live" or "token", so these must never
 // run a program, name a file, open a port or protect data.

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -17,33 +16,17 @@ func EnvName(key string) string {
 // FromEnvironment returns the settings in the environment variables of this process.
 func FromEnvironment() map[string]string {
 	out := map[string]string{}
-	if takenSecret != "" {
-		out["secret"] = takenSecret
-	}
 	for _, s := range Settings() {
-		if text, ok := os.LookupEnv(EnvName(s.Key)); ok {
+		if text, ok := lookupEnv(EnvName(s.Key)); ok {
 			out[s.Key] = text
 		}
 	}
 	return out
 }
 
-// takenSecret is the value that TakeSecret has removed from the environment.
-var takenSecret string
-
-// TakeSecret removes the shared secret from the environment, so that no child process inherits it.
-// FromEnvironment still returns it. Call it before the program starts goroutines.
-func TakeSecret() {
-	takenSecret = os.Getenv(EnvName("secret"))
-	_ = os.Unsetenv(EnvName("secret")) // the name is valid
-}
-
-// otherVariables are the variables of pinfold that are no settings. A name that ends in an
+// otherVariables are the variables of pinfold that are neither settings nor secrets. A name that ends in an
 // underscore stands for all that begin with it.
-var otherVariables = []string{
-	"PINFOLD_API", "PINFOLD_CLUSTER", "PINFOLD_INVITE", "PINFOLD_NODE_AUTH", "PINFOLD_PATH", "PINFOLD_TOKEN", "PINFOLD_TOKEN_SECRET",
-	"PINFOLD_EVENT_", "PINFOLD_TEST_", "PINFOLD_TESTNET_",
-}
+var otherVariables = []string{"PINFOLD_API", "PINFOLD_CLUSTER", "PINFOLD_PATH", "PINFOLD_EVENT_", "PINFOLD_TEST_", "PINFOLD_TESTNET_"}
 
 // IgnoredVariables returns a warning for each entry of os.Environ that seems to be meant for
 // pinfold, but has no effect. That is no error, because Kubernetes sets such variables by itself.
@@ -52,6 +35,10 @@ func IgnoredVariables(environ []string) (warnings []string) {
 	var known []string
 	for _, name := range otherVariables {
 		known = append(known, strings.TrimPrefix(name, prefix))
+	}
+	for _, name := range secretVariables() {
+		name = strings.TrimPrefix(name, prefix)
+		known = append(known, name, name+fileSuffix)
 	}
 	for _, s := range settings {
 		known = append(known, strings.TrimPrefix(EnvName(s.Key), prefix))

@@ -94,7 +94,7 @@ func flatten(path, prefix string, in map[string]any, out map[string]string) erro
 			for i, e := range v {
 				s, ok := e.(string)
 				if !ok {
-					return pinset.Invalid("%s: %s: %v: want a list of strings", path, key, v)
+					return pinset.Invalid("%s: %s: want a list of strings", path, key)
 				}
 				words[i] = s
 			}
