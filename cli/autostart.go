@@ -106,7 +106,7 @@ func (a *autostart) Enable(ctx context.Context) error {
 	if s.isThisProcess() {
 		return nil
 	}
-	if err := a.saveEnvironment(); err != nil {
+	if err := a.dir.SaveEnvironment(nil); err != nil {
 		return err
 	}
 	return s.start(ctx)
@@ -140,20 +140,6 @@ func (a *autostart) install(ctx context.Context) (installedService, error) {
 		return installed, nil
 	}
 	return nil, serviceError("find", service.ErrNotInstalled)
-}
-
-// saveEnvironment saves the settings in environment variables, which the service does not see.
-func (a *autostart) saveEnvironment() error {
-	settings := a.dir.Environment()
-	if len(settings) == 0 {
-		return nil
-	}
-
-	saved, err := a.dir.SavedConfig(settings)
-	if err != nil {
-		return err
-	}
-	return a.dir.SaveConfig(saved)
 }
 
 // service returns the unit that has started this process, which the user can have written, or

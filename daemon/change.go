@@ -3,21 +3,18 @@ package daemon
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // ChangeConfig changes the settings of a peer that does not run. It refuses values with which
 // the peer could not start, as far as it can tell without starting it.
 func ChangeConfig(ctx context.Context, o Options, change api.ConfigChange) error {
-	_, next, err := o.Dir.Changed(change)
+	next, err := o.Dir.Changed(change)
 	if err != nil {
 		return err
 	}
@@ -53,7 +50,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 		}
 	}
 
-	_, next, err := d.opts.Dir.Changed(change)
+	next, err := d.opts.Dir.Changed(change)
 	if err != nil {
 		return api.ConfigChanged{}, err
 	}
@@ -119,7 +116,7 @@ func (a apiDaemon) LastChange(context.Context) (api.ConfigChanged, error) {
 }
 
 // NewAfter is like New, but first saves a change of the settings, unless that is nil. If the peer
-// cannot start with the change, NewAfter puts the old file back and starts the peer with that.
+// cannot start with the change, NewAfter puts the old settings back and starts the peer with those.
 func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon, error) {
 	if change == nil {
 		return New(ctx, o)
@@ -127,8 +124,8 @@ func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 	o.Ask, o.AskText = nil, nil // the user is at another terminal
 	defer o.Dir.LockConfig(ctx)()
 
-	before, err := os.ReadFile(o.Dir.Config())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	restore, err := o.Dir.BackUpSettings()
+	if err != nil {
 		o.undone = err
 		return New(ctx, o)
 	}
@@ -143,7 +140,7 @@ func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 
 	o.undone = err
 	o.Logger().Warn("the peer cannot start with the new settings, so it uses the old ones", "err", err)
-	if err := disk.WriteFile(o.Dir.Config(), before); err != nil {
+	if err := restore(); err != nil {
 		return nil, errors.Join(o.undone, pinset.Wrap(pinset.KindUnavailable, err, "restore %s", o.Dir.Config()))
 	}
 	return New(ctx, o)

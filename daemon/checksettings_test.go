@@ -83,3 +83,32 @@ func TestGroupLosesItsRightsButOthersAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnChoicesLeaveTheFileAlone(t *testing.T) {
+	const mine = "ipfs.node = 'kubo'\nipfs.public = true\napi.anonymous = ['read']"
+	var log strings.Builder
+	o := Options{Dir: datadir.Dir(disktest.ShortDir(t)), Isolated: true, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	if err := os.WriteFile(o.Dir.Config(), []byte(mine), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	_, err := Init(t.Context(), o, "test")
+	if err := errors.Join(err, o.keepIsolatedData()); err != nil {
+		t.Fatal(err)
+	}
+	if text, _ := os.ReadFile(o.Dir.Config()); string(text) != mine {
+		t.Errorf("the file has changed:\n%s", text)
+	}
+
+	cfg, err := o.Dir.LoadConfig(nil)
+	if err != nil || !cfg.Give.IsSet {
+		t.Fatalf("lends %+v: %v", cfg.Give, err)
+	}
+	d := Daemon{opts: o, cfg: cfg, log: o.Log}
+	d.warnOfOverruled()
+	for _, key := range []string{"ipfs.node", "ipfs.public", "api.anonymous"} {
+		if !strings.Contains(log.String(), "ignores "+key+" in config.toml") {
+			t.Errorf("%s is not overruled:\n%s", key, &log)
+		}
+	}
+}

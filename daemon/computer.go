@@ -114,10 +114,7 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 func (o *liveSettings) setWebListen(addr string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	saved, err := o.dir.SavedConfig(map[string]string{"web.listen": addr})
-	if err == nil {
-		err = o.dir.SaveConfig(saved)
-	}
+	err := o.dir.SaveOptions(api.ConfigChange{Set: map[string]string{"web.listen": addr}})
 	if err == nil || addr == "" {
 		o.cfg.Web.Listen = addr
 	}

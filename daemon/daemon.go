@@ -227,6 +227,7 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 		}
 	}
 
+	d.warnOfOverruled()
 	d.opts.daemon = d
 	d.recordNode()
 	return d, nil

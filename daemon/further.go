@@ -139,7 +139,7 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 	if cfg, err = o.Dir.Inherit(cfg, flags); err != nil {
 		return o, err
 	}
-	return o, o.Dir.SaveConfig(cfg)
+	return o, o.Dir.SaveInherited(model, cfg)
 }
 
 // endCluster lets the last member leave a cluster without pins. The user cannot just remove

@@ -11,7 +11,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/cluster/status"
-	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/features/follow"
 	"github.com/pinfold/pinfold/gateway"
 	"github.com/pinfold/pinfold/identity"
@@ -94,25 +93,7 @@ func (d *Daemon) sharePortConfig() gateway.SharePortConfig {
 }
 
 // setShareListen saves share.listen, which is not a live setting because it opens a port.
-func (o *liveSettings) setShareListen(addr string) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if _, ok := o.dir.Environment()["share.listen"]; ok {
-		return pinset.Errorf(pinset.KindConflict, "the environment variable %s sets the port for share links at each start", config.EnvName("share.listen")).
-			WithHint("change or remove the variable")
-	}
-
-	saved, err := o.dir.SavedConfig(map[string]string{"share.listen": addr})
-	if err != nil {
-		return err
-	}
-	if err := o.dir.SaveConfig(saved); err != nil {
-		return err
-	}
-
-	o.cfg.Share.Listen = addr
-	return nil
-}
+func (o *liveSettings) setShareListen(addr string) error { return o.saveOption("share.listen", addr) }
 
 // newestVersion returns the newest version of a followed IPNS name or of the published list, or cid.Undef.
 func (d *Daemon) newestVersion(ctx context.Context, name string) (cid.Cid, error) {

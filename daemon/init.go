@@ -38,7 +38,7 @@ func (o Options) lockDir() (*flock.Flock, error) {
 }
 
 // configure returns the configuration, and saves the settings from the command line. The
-// first start also chooses the disk space to lend and the IPFS node, and saves both.
+// first start also chooses the disk space to lend and the IPFS node, and keeps these choices.
 func (o Options) configure(ctx context.Context) (config.Config, error) {
 	cfg, err := o.Dir.LoadConfig(o.Flags)
 	if err != nil {
@@ -49,18 +49,24 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if err := o.isolate(&cfg, &saved); err != nil {
+	isolated := saved
+	if err := o.isolate(&cfg, &isolated); err != nil {
 		return cfg, err
 	}
+
+	asked := map[string]string{}
+	maps.Copy(asked, o.Flags)
 	if name := o.askName(cfg); name != cfg.Name {
-		cfg.Name, saved.Name = name, name
+		cfg.Name, asked["name"] = name, name
 	}
+
+	chosen := saved
 	if cfg.IPFS.Node == "auto" && o.Node == nil {
 		o.chooseNode(ctx, &cfg)
 		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
 			return cfg, err
 		}
-		saved.IPFS.Node, saved.IPFS.API, saved.IPFS.Path = cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Path
+		chosen.IPFS.Node, chosen.IPFS.API, chosen.IPFS.Path = cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Path
 	}
 	if err := o.Dir.CheckOwnBlocks(cfg); err != nil {
 		return cfg, err
@@ -71,17 +77,25 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 			return cfg, err
 		}
 		cfg.Give = config.SizeOf(give)
-		saved.Give = cfg.Give
+		chosen.Give = cfg.Give
 	}
 	if err := ctx.Err(); err != nil && o.AskText != nil { // the user has pressed Ctrl-C instead of answering
 		return cfg, err
 	}
 
-	asked := api.ConfigChange{Set: o.Flags}
-	if err := o.checkChange(ctx, asked, cfg); err != nil {
+	if err := o.checkChange(ctx, api.ConfigChange{Set: o.Flags}, cfg); err != nil {
 		return cfg, err
 	}
-	return cfg, o.Dir.SaveAsked(saved, asked)
+	if err := o.Dir.SaveOptions(api.ConfigChange{Set: asked}); err != nil {
+		return cfg, err
+	}
+	if err := o.Dir.Protect(isolatedData, config.Diff(saved, isolated)); err != nil {
+		return cfg, err
+	}
+	if err := o.Dir.Choose(config.Diff(saved, chosen)); err != nil {
+		return cfg, err
+	}
+	return cfg, o.Dir.KeepName()
 }
 
 // askText asks until check accepts the answer. It returns the suggestion if it cannot ask.
@@ -241,11 +255,14 @@ func SaveSettings(ctx context.Context, o Options) error {
 		return err
 	}
 	defer lock.Unlock()
-	flags := o.Dir.Environment()
+
+	flags := o.Dir.PlainEnvironment() // as flags, the values get all checks
 	maps.Copy(flags, o.Flags)
 	o.Flags = flags
-	_, err = o.configure(ctx)
-	return err
+	if _, err := o.configure(ctx); err != nil {
+		return err
+	}
+	return o.Dir.SaveEnvironment(flags)
 }
 
 // Init creates a peer without starting it, or saves the settings of one that exists. A peer with a

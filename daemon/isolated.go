@@ -3,6 +3,7 @@ package daemon
 import (
 	"github.com/pinfold/pinfold/daemon/config"
 	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
 )
@@ -15,6 +16,9 @@ func (o Options) isIsolated() (bool, error) {
 	}
 	return datadir.AnyIsolated(have)
 }
+
+// isolatedData is what the settings of an isolated cluster protect, as the user is told.
+const isolatedData = "the files of an isolated cluster"
 
 // isolate chooses the embedded node for a peer of an isolated cluster, in all given
 // configurations. All other nodes would tell strangers the CIDs.
@@ -32,8 +36,6 @@ func (o Options) isolate(configs ...*config.Config) error {
 	return nil
 }
 
-const anonymousKey = "proxy.anonymous"
-
 // createClusterDir stores a cluster that this peer has founded or joined. An isolated cluster
 // does not take over a proxy.anonymous or api.anonymous that the user has chosen for another cluster.
 func (o Options) createClusterDir(f *identity.Founding, rendezvousKeys *identity.RendezvousKeys, files map[string][]byte) (datadir.Cluster, error) {
@@ -41,11 +43,28 @@ func (o Options) createClusterDir(f *identity.Founding, rendezvousKeys *identity
 	if err != nil || !f.Isolated() {
 		return c, err
 	}
-	cfg, err := o.Dir.SavedConfig(map[string]string{anonymousKey: o.Flags[anonymousKey], "api.anonymous": o.Flags["api.anonymous"]})
+
+	asked, closed := map[string]string{}, map[string]string{}
+	for _, key := range []string{"proxy.anonymous", "api.anonymous"} {
+		if value, ok := o.Flags[key]; ok {
+			asked[key] = value // saved again, because the default has just changed
+		} else {
+			closed[key] = ""
+		}
+	}
+
+	saved, err := o.Dir.SavedConfig()
 	if err != nil {
 		return c, err
 	}
-	return c, o.Dir.SaveConfig(cfg)
+	safe := saved
+	if err := safe.Apply(closed); err != nil {
+		return c, err
+	}
+	if err := o.Dir.Protect(isolatedData, config.Diff(saved, safe)); err != nil {
+		return c, err
+	}
+	return c, o.Dir.SaveOptions(api.ConfigChange{Set: asked})
 }
 
 // keepIsolatedData sets ipfs.public to false before another cluster replaces an isolated one. The
@@ -54,10 +73,13 @@ func (o Options) keepIsolatedData() error {
 	if isolated, err := o.isIsolated(); err != nil || !isolated {
 		return err
 	}
-	cfg, err := o.Dir.SavedConfig()
-	if err != nil {
-		return err
+	return o.Dir.KeepPrivate()
+}
+
+// warnOfOverruled names the settings in config.toml that do not apply.
+func (d *Daemon) warnOfOverruled() {
+	for key, data := range d.opts.Dir.Overruled(d.cfg) {
+		d.log.Warn("pinfold ignores "+key+" in config.toml, to protect "+data,
+			"do", "remove it there, or confirm it: "+d.opts.Dir.Program()+" config set "+key+" VALUE")
 	}
-	cfg.IPFS.Public = false
-	return o.Dir.SaveConfig(cfg)
 }

@@ -329,10 +329,5 @@ func (d *Daemon) keepPrivate() error {
 	if d.node.IgnoresPolicy || d.state.Authority().Policy().Public {
 		return nil
 	}
-	cfg, err := d.opts.Dir.SavedConfig()
-	if err != nil {
-		return err
-	}
-	cfg.IPFS.Public = false
-	return d.opts.Dir.SaveConfig(cfg)
+	return d.opts.Dir.KeepPrivate()
 }

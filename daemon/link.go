@@ -230,12 +230,7 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 	if _, err := o.configure(ctx); err != nil || o.Flags["give"] != "" {
 		return *used, err
 	}
-
-	saved, err := o.Dir.SavedConfig()
-	if err != nil {
-		return *used, err
-	}
-	return *used, o.Dir.SaveAsked(saved, api.ConfigChange{Unset: []string{"give"}})
+	return *used, o.Dir.SaveOptions(api.ConfigChange{Unset: []string{"give"}})
 }
 
 // tryLink connects to the cluster in the invite, and checks that this peer can use it as

@@ -62,9 +62,38 @@ func (o *liveSettings) list() ([]api.Setting, error) {
 	return o.dir.Settings(o.cfg)
 }
 
-// set is like change, for new values only.
-func (o *liveSettings) set(values map[string]string) error {
-	return o.change(api.ConfigChange{Set: values})
+// saveOption changes the one setting behind a command such as `pinfold queue pause`.
+func (o *liveSettings) saveOption(key, value string) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if fixed, ok := o.dir.Environment()[key]; ok && fixed != value {
+		return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", key, config.EnvName(key)).
+			WithHint("change the variable, and restart pinfold")
+	}
+
+	values := map[string]string{key: value}
+	if err := o.dir.SaveOptions(api.ConfigChange{Set: values}); err != nil {
+		return err
+	}
+	return o.cfg.Apply(values)
+}
+
+// choose saves values that pinfold has chosen, and applies those that the user does not override.
+func (o *liveSettings) choose(values map[string]string) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if _, err := o.dir.LoadConfig(values); err != nil { // an invalid choice would stop the next start
+		return err
+	}
+	if err := o.dir.Choose(values); err != nil {
+		return err
+	}
+
+	next, err := o.dir.LoadConfig(nil)
+	if err == nil {
+		o.cfg = next
+	}
+	return err
 }
 
 // change changes the configuration file and the running daemon, or nothing after an error.
@@ -102,7 +131,7 @@ func (a apiDaemon) Set(ctx context.Context, changes map[string]string) (warnings
 // warning if the peer lends less disk space than it already uses, or more than it can
 // fill within its traffic limit.
 func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warnings []string, err error) {
-	_, next, err := d.opts.Dir.Changed(change)
+	next, err := d.opts.Dir.Changed(change)
 	if err != nil {
 		return nil, err
 	}
@@ -148,11 +177,11 @@ func (a apiDaemon) Pause(_ context.Context, d time.Duration) error {
 	case d > 0:
 		until = time.Now().Add(d).UTC()
 	}
-	return a.d.settings.set(map[string]string{"traffic.paused_until": until.Format(time.RFC3339)})
+	return a.d.settings.saveOption("traffic.paused_until", until.Format(time.RFC3339))
 }
 
 func (a apiDaemon) Resume(context.Context) error {
-	return a.d.settings.set(map[string]string{"traffic.paused_until": ""})
+	return a.d.settings.saveOption("traffic.paused_until", "")
 }
 
 func (o *liveSettings) Health() []health.Finding {

@@ -27,11 +27,18 @@ type nodeSettings struct {
 	API  string `json:"api,omitempty"`
 	Auth string `json:"auth,omitempty"`
 	Path string `json:"path,omitempty"`
+
+	AuthFile string `json:"auth_file,omitempty"` // in place of Auth, because a secret from a file is never copied
 }
 
 func (d *Daemon) recordNode() {
 	c := d.cfg.IPFS
-	raw, _ := json.Marshal(nodeSettings{c.Node, c.API, c.Auth, c.Path}) // cannot fail for strings
+	now := nodeSettings{Node: c.Node, API: c.API, Path: c.Path, AuthFile: d.opts.Dir.SecretFile("ipfs.auth")}
+	if now.AuthFile == "" {
+		now.Auth = c.Auth
+	}
+
+	raw, _ := json.Marshal(now) // cannot fail for strings
 	if old, _ := os.ReadFile(d.opts.Dir.Path(nodeFile)); bytes.Equal(old, raw) {
 		return
 	}
@@ -46,6 +53,9 @@ func (o Options) withLastNode(cfg config.Config) config.Config {
 	if raw, err := os.ReadFile(o.Dir.Path(nodeFile)); err == nil && json.Unmarshal(raw, &last) == nil {
 		cfg.IPFS.Node, cfg.IPFS.Path = last.Node, last.Path
 		cfg.IPFS.API, cfg.IPFS.Auth = last.API, last.Auth
+		if last.AuthFile != "" {
+			cfg.IPFS.Auth, _ = config.ReadSecret(last.AuthFile) // without the login, that node counts as dead
+		}
 	}
 	return cfg
 }

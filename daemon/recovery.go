@@ -136,5 +136,5 @@ func (d *Daemon) fillSettings(old identity.Record) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return d.settings.set(changes)
+	return d.settings.choose(changes)
 }

@@ -1,13 +1,16 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/BurntSushi/toml"
 
@@ -74,7 +77,11 @@ func ReadFile(path string) (map[string]string, error) {
 	}
 	delete(raw, "version") // ignore this setting, which pinfold wrote in the past
 	out := map[string]string{}
-	return out, flatten(path, "", raw, out)
+	err := flatten(path, "", raw, out)
+	if out["ipfs.node"] == "auto" { // leaves the choice to pinfold, like a missing key
+		delete(out, "ipfs.node")
+	}
+	return out, err
 }
 
 func flatten(path, prefix string, in map[string]any, out map[string]string) error {
@@ -106,18 +113,30 @@ func flatten(path, prefix string, in map[string]any, out map[string]string) erro
 	return nil
 }
 
+// ErrReadOnly means that pinfold may not change the configuration file.
+var ErrReadOnly = errors.New("the file is read-only")
+
 // Save writes the settings in which cfg differs from the file and the defaults, and leaves the
-// rest of the file as it is. It also removes what the user has unset. A port that the user has set
-// is written even if it is the default, so that the first start does not replace it.
+// rest of the file as it is. It also removes what the user has unset. A name or port that the user has
+// set is written even if it is the default, so that pinfold does not choose another one.
 func Save(path string, defaults, cfg Config, asked api.ConfigChange) error {
+	text, err := Edit(path, defaults, cfg, asked)
+	if err != nil || text == nil {
+		return err
+	}
+	return WriteFile(path, text)
+}
+
+// Edit returns the text that Save would write, or nil if the file needs no change.
+func Edit(path string, defaults, cfg Config, asked api.ConfigChange) ([]byte, error) {
 	file, err := ReadFile(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	old := defaults
 	if err := old.Apply(file); err != nil {
-		return err
+		return nil, err
 	}
 
 	raw, err := os.ReadFile(path)
@@ -125,36 +144,69 @@ func Save(path string, defaults, cfg Config, asked api.ConfigChange) error {
 		raw, err = []byte("# pinfold's configuration. `pinfold config show` prints every key."), nil
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	lines := strings.Split(strings.TrimRight(string(raw), "\n"), "\n")
+	original := strings.Split(strings.TrimRight(string(raw), "\n"), "\n")
+	lines := slices.Clone(original)
 	for _, s := range Settings() {
-		if slices.Contains(asked.Unset, s.Key) {
+		_, saved := file[s.Key]
+		if saved && slices.Contains(asked.Unset, s.Key) {
 			lines = s.remove(lines)
 			continue
 		}
 		value, err := s.toml(&cfg)
 		if err != nil {
-			return fmt.Errorf("write setting %s: %w", s.Key, err)
+			return nil, fmt.Errorf("write setting %s: %w", s.Key, err)
 		}
 		before, err := s.toml(&old)
-		_, saved := file[s.Key]
 		_, isAsked := asked.Set[s.Key]
-		belongsInFile := s.Key == "name" || isAsked && IsListenSetting(s)
+		belongsInFile := isAsked && (s.Key == "name" || IsListenSetting(s))
 		if err != nil || before != value || belongsInFile && !saved {
 			lines = s.replace(lines, value)
 		}
 	}
+	if _, err := os.Lstat(path); err == nil && slices.Equal(lines, original) {
+		return nil, nil
+	}
 
+	if isReadOnly(path) {
+		return nil, readOnlyError(path)
+	}
 	text := strings.Join(lines, "\n") + "\n"
 	if _, err := toml.Decode(text, &map[string]any{}); err != nil { // for example, a section [ipfs] cannot be added if the file contains ipfs = 1
-		return pinset.Wrap(pinset.KindInvalid, err, "change %s", path)
+		return nil, pinset.Wrap(pinset.KindInvalid, err, "change %s", path)
 	}
-	if text == string(raw) {
-		return nil
+	return []byte(text), nil
+}
+
+// isReadOnly reports whether a file exists that is not meant to be written. WriteFile would not
+// notice that, because it needs only the right to change the directory.
+func isReadOnly(path string) bool {
+	if _, err := os.Lstat(path); err != nil {
+		return false
 	}
-	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(path, []byte(text)), "write %s", path)
+	if info, err := os.Stat(path); err != nil || info.Mode().Perm()&0o222 == 0 { // root could open it all the same
+		return true
+	}
+
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	return err != nil || f.Close() != nil
+}
+
+// WriteFile replaces the configuration file. If that is a symbolic link, it replaces the target.
+func WriteFile(path string, text []byte) error {
+	target, _ := filepath.EvalSymlinks(path) // a new file has none
+	err := disk.WriteFile(cmp.Or(target, path), text)
+	if errors.Is(err, syscall.EBUSY) { // the file is mounted by itself
+		return readOnlyError(path)
+	}
+	return pinset.Wrap(pinset.KindUnavailable, err, "write %s", path)
+}
+
+func readOnlyError(path string) error {
+	return pinset.Errorf(pinset.KindConflict, "cannot change %s: %w", path, ErrReadOnly).
+		WithHint("change the setting where this file comes from, and restart pinfold")
 }
 
 // tomlLine matches a line of TOML. The first group is the code, and the second the comment.

@@ -119,6 +119,23 @@ func (s Setting) Same(a, b *Config) bool {
 	return first == second
 }
 
+// Diff returns the values that Apply needs to turn one configuration into another. It cannot unset a size.
+func Diff(from, to Config) map[string]string {
+	values := map[string]string{}
+	for _, s := range settings {
+		if s.Same(&from, &to) {
+			continue
+		}
+		switch s.value(&to).Interface().(type) {
+		case uint64, OptionalSize:
+			values[s.Key], _ = s.toml(&to) // Text would round the size
+		default:
+			values[s.Key] = s.Text(&to)
+		}
+	}
+	return values
+}
+
 // toml returns the value as it is written in the file, or "" if it is not set.
 func (s Setting) toml(c *Config) (string, error) {
 	v := s.value(c).Interface()

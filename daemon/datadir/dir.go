@@ -21,7 +21,8 @@ import (
 // the directory (mode 0700). It contains:
 //
 //	format            the number of the directory's format
-//	config.toml       the configuration
+//	config.toml       the user's settings
+//	choices.json      the settings that pinfold has chosen
 //	config.lock       locked while the configuration changes and the peer does not run
 //	identity.key      this peer's private key
 //	admin.token       the administrator's token for the REST API on TCP

@@ -27,7 +27,7 @@ const firstMark = "1 r6"
 // upgrades contains the steps from each format to the next one, beginning with the step from 1
 // to 2. A step runs while the directory is locked, and before anything in it is opened. It must
 // sync what it writes, and must be able to run again after it was stopped at any point.
-var upgrades []func(Dir) error
+var upgrades = []func(Dir) error{addChoices}
 
 // LatestFormat is the format of the directories that this version writes.
 func LatestFormat() int { return len(upgrades) + 1 }
@@ -67,7 +67,7 @@ func (d Dir) readFormat(latest int) (dirFormat, error) {
 			WithHint("install the version of pinfold that has last used the directory, or a later one. Nothing in it was changed")
 	case err != nil || n < 1 || rest != "" && (rest != unfinished || n == 1):
 		return dirFormat{}, pinset.Invalid("%s is damaged: want the number of a format, not %.20q", d.Path(formatFile), raw).
-			WithHint("restore the file from a backup. If this version of pinfold was the last to use the directory, write %q into the file", markOf(latest))
+			WithHint("restore the file from a backup. If this version of pinfold was the last to use the directory, write %q into the file", strconv.Itoa(latest))
 	}
 	return dirFormat{n, rest == unfinished, true}, nil
 }
@@ -107,14 +107,6 @@ func (d Dir) olderError(why error) error {
 			pinset.DoStateExport.With(">", "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
 }
 
-// markOf returns the content of formatFile for a format.
-func markOf(format int) string {
-	if format == 1 {
-		return firstMark
-	}
-	return strconv.Itoa(format)
-}
-
 // RefuseNewer returns an error if a newer version has upgraded the directory of any peer of this
 // computer. The peers share disk space and ports, so each one must understand the others. It also
 // refuses a directory that is too old.
@@ -134,10 +126,6 @@ func (d Dir) upgrade(steps []func(Dir) error) error {
 	have, err := d.readFormat(latest)
 	if err != nil {
 		return err
-	}
-	if !have.marked && latest == 1 {
-		_ = d.markFormat(firstMark) // a peer must also start on a full disk, and no mark means the same
-		return nil
 	}
 	if !have.marked && !disk.Exists(d.KeyFile()) && !d.Has("clusters") { // the directory is new
 		return d.markFormat(strconv.Itoa(latest))

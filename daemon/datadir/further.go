@@ -78,6 +78,24 @@ func (d Dir) Inherit(first config.Config, flags map[string]string) (config.Confi
 	return cfg, cfg.PickPorts(d.takenPorts())
 }
 
+// SaveInherited saves the result of Inherit as choices. If the first peer has a secret from a
+// file, the further peer reads the same file.
+func (d Dir) SaveInherited(first Dir, cfg config.Config) error {
+	if err := d.SaveConfig(config.Defaults()); err != nil { // an empty file for the user
+		return err
+	}
+
+	return d.changeChoices(func(all choices) {
+		for key, value := range config.Diff(config.Defaults(), cfg) {
+			if path := first.SecretFile(key); path != "" {
+				all[key] = choice{File: path}
+			} else {
+				all[key] = choice{Value: value}
+			}
+		}
+	})
+}
+
 // CheckOwnBlocks returns an error if another peer of this computer has the same ipfs.path. Each
 // embedded node would delete the blocks of the other as garbage, and serve them to its own members.
 func (d Dir) CheckOwnBlocks(cfg config.Config) error {
@@ -148,10 +166,9 @@ func (d Dir) LoadForFurther() (config.Config, error) {
 // ForgetIdentity removes the name, place and tags that a further peer has taken from the first
 // one, so that recallSettings brings back its own.
 func (d Dir) ForgetIdentity() error {
-	cfg, err := d.SavedConfig()
-	if err != nil {
-		return err
-	}
-	cfg.Name, cfg.Region, cfg.Household, cfg.Tags = config.Defaults().Name, "", "", nil
-	return d.SaveConfig(cfg)
+	return d.changeChoices(func(all choices) {
+		for _, key := range []string{"name", "region", "household", "tags"} {
+			delete(all, key)
+		}
+	})
 }

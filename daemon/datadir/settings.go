@@ -3,6 +3,7 @@ package datadir
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"time"
 
@@ -14,47 +15,131 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Changed returns the configuration after a change, as it is saved and as it applies with the
-// environment. It writes nothing.
-func (d Dir) Changed(change api.ConfigChange) (saved, next config.Config, err error) {
-	if err := d.checkFormat(); err != nil {
-		return saved, next, err
+// A value comes from the defaults, a choice of pinfold, config.toml, a choice that protects private
+// data, the environment or a flag. The later one wins. config.toml changes only if the user asks for it.
+
+// readSettings returns the values in config.toml, and pinfold's choices.
+func (d Dir) readSettings() (file map[string]string, all choices, err error) {
+	if err := d.checkFormat(); err != nil { // the files of a newer version can have unknown keys
+		return nil, nil, err
 	}
-	file, err := config.ReadFile(d.Config())
+	if file, err = config.ReadFile(d.Config()); err != nil {
+		return nil, nil, err
+	}
+	all, err = d.readChoices()
+	return file, all, err
+}
+
+// pendingChange is a change by the user that is not saved yet.
+type pendingChange struct {
+	dir   Dir
+	asked api.ConfigChange
+
+	file   map[string]string // the values in config.toml before the change
+	inFile config.Config     // the defaults and config.toml after the change
+	saved  config.Config     // the same with the choices that remain
+}
+
+// prepare checks the keys and values of a change.
+func (d Dir) prepare(change api.ConfigChange) (p pendingChange, err error) {
+	file, all, err := d.readSettings()
 	if err != nil {
-		return saved, next, err
+		return p, err
 	}
+	p = pendingChange{dir: d, asked: change, file: file, inFile: d.defaults()}
 
 	values := map[string]string{}
 	maps.Copy(values, file)
 	for _, key := range change.Unset {
 		if err := config.CheckKey(key); err != nil {
-			return saved, next, err
+			return p, err
 		}
 		delete(values, key)
 	}
-
 	maps.Copy(values, change.Set)
-	saved = d.defaults()
-	if err := saved.Apply(values); err != nil {
-		return saved, next, err
-	}
-	if err := saved.Validate(); err != nil {
-		return saved, next, err
+	if err := p.inFile.Apply(values); err != nil {
+		return p, err
 	}
 
-	next = saved
-	if err := next.Apply(d.Environment()); err != nil {
-		return saved, next, err
+	p.endChoices(all)
+	chosen, err := all.inForce(values).values(d.Environment())
+	if err != nil {
+		return p, err
 	}
-	return saved, next, checkEffect(change, saved, next)
+	p.saved = p.inFile
+	if err := p.saved.Apply(chosen); err != nil {
+		return p, err
+	}
+	return p, p.saved.Validate()
+}
+
+func (p pendingChange) endChoices(all choices) {
+	for _, s := range config.Touched(p.asked) {
+		delete(all, s.Key)
+	}
+}
+
+// saveInFile ends the choices last, so that a failure lifts no protection.
+func (p pendingChange) saveInFile() error {
+	if err := config.Save(p.dir.Config(), p.dir.defaults(), p.inFile, p.asked); err != nil {
+		return err
+	}
+	return p.dir.changeChoices(p.endChoices)
+}
+
+// saveAsChoices returns an error if config.toml would override the change.
+func (p pendingChange) saveAsChoices() error {
+	overridden := p.inFile
+	if err := overridden.Apply(p.file); err != nil {
+		return err
+	}
+	for _, s := range config.Touched(p.asked) {
+		if !s.Same(&overridden, &p.inFile) {
+			return pinset.Errorf(pinset.KindConflict, "%s has another value in %s, and %w", s.Key, p.dir.Config(), config.ErrReadOnly).
+				WithHint("change or remove the setting where this file comes from")
+		}
+	}
+
+	return p.dir.changeChoices(func(all choices) {
+		p.endChoices(all)
+		for key, value := range p.asked.Set {
+			all[key] = choice{Value: value}
+		}
+	})
+}
+
+// applied returns the configuration with the environment, which must not override the change.
+func (p pendingChange) applied() (config.Config, error) {
+	next := p.saved
+	if err := next.Apply(p.dir.Environment()); err != nil {
+		return next, err
+	}
+	return next, cmp.Or(checkEffect(p.asked, p.saved, next), next.Validate())
+}
+
+// Changed returns what SaveChange would return, and writes nothing.
+func (d Dir) Changed(change api.ConfigChange) (next config.Config, err error) {
+	p, err := d.prepare(change)
+	if err != nil {
+		return next, err
+	}
+	if next, err = p.applied(); err != nil {
+		return next, err
+	}
+
+	_, err = config.Edit(d.Config(), d.defaults(), p.inFile, change)
+	return next, err
 }
 
 // checkEffect returns an error if the environment would override a change.
 func checkEffect(change api.ConfigChange, saved, next config.Config) error {
 	for _, s := range config.Touched(change) {
 		if !s.Same(&saved, &next) {
-			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.Key, config.EnvName(s.Key)).
+			variable := config.EnvName(s.Key)
+			if config.SecretFile(s.Key) != "" {
+				variable += "_FILE"
+			}
+			return pinset.Errorf(pinset.KindConflict, "%s is set by the environment variable %s", s.Key, variable).
 				WithHint("change the variable, and restart pinfold")
 		}
 	}
@@ -118,13 +203,60 @@ func (d Dir) LockConfig(ctx context.Context) (unlock func()) {
 	return func() { _ = l.Unlock() }
 }
 
-// SaveChange writes a change to the configuration file, and returns the configuration that then applies.
-func (d Dir) SaveChange(change api.ConfigChange) (config.Config, error) {
-	saved, next, err := d.Changed(change)
+// SaveChange writes a change to config.toml, and returns the configuration that then applies. If that
+// file cannot take the change, the error wraps config.ErrReadOnly.
+func (d Dir) SaveChange(change api.ConfigChange) (next config.Config, err error) {
+	p, err := d.prepare(change)
 	if err != nil {
 		return next, err
 	}
-	return next, config.Save(d.Config(), d.defaults(), saved, change)
+	if next, err = p.applied(); err != nil {
+		return next, err
+	}
+	return next, p.saveInFile()
+}
+
+// SaveOptions saves settings that come with another command than `pinfold config set`. If config.toml
+// is read-only, they become choices, so that the command still works.
+func (d Dir) SaveOptions(change api.ConfigChange) error {
+	p, err := d.prepare(change)
+	if err != nil {
+		return err
+	}
+	if err := p.saveInFile(); !errors.Is(err, config.ErrReadOnly) {
+		return err
+	}
+	return p.saveAsChoices()
+}
+
+// PlainEnvironment is Environment without the secrets from files, which must never be copied.
+func (d Dir) PlainEnvironment() map[string]string {
+	env := d.Environment()
+	maps.DeleteFunc(env, func(key, _ string) bool { return config.SecretFile(key) != "" })
+	return env
+}
+
+// SaveEnvironment saves the settings in variables for a service, which does not see them, unless a
+// flag overrides them. Of a secret in a file, it saves the path.
+func (d Dir) SaveEnvironment(flags map[string]string) error {
+	change := api.ConfigChange{Set: map[string]string{}}
+	files := choices{}
+	for key, value := range d.Environment() {
+		if _, isFlag := flags[key]; isFlag {
+			continue
+		}
+		if path := config.SecretFile(key); path != "" {
+			files[key] = choice{File: path}
+			change.Unset = append(change.Unset, key)
+		} else {
+			change.Set[key] = value
+		}
+	}
+
+	if err := d.SaveOptions(change); err != nil {
+		return err
+	}
+	return d.changeChoices(func(all choices) { maps.Copy(all, files) })
 }
 
 // defaults returns the default settings of the peer in d. In an isolated cluster, Kubo clients
@@ -147,60 +279,74 @@ func (d Dir) Environment() map[string]string {
 	return config.FromEnvironment()
 }
 
-// LoadConfig applies the configuration file, the environment and the flags to the defaults.
+// LoadConfig applies the saved settings, the environment and the flags to the defaults.
 func (d Dir) LoadConfig(flags map[string]string) (config.Config, error) {
 	return d.SavedConfig(d.Environment(), flags)
 }
 
-// SavedConfig is like LoadConfig without the environment, so that the result can be saved.
+// SavedConfig is like LoadConfig without the environment.
 func (d Dir) SavedConfig(changes ...map[string]string) (config.Config, error) {
 	return d.loadOver(d.defaults(), changes...)
 }
 
 func (d Dir) loadOver(cfg config.Config, changes ...map[string]string) (config.Config, error) {
-	if err := d.checkFormat(); err != nil { // the file of a newer version can have unknown keys
+	file, all, err := d.readSettings()
+	if err != nil {
 		return cfg, err
 	}
-	return config.Load(d.Config(), cfg, changes...)
+	chosen, err := all.inForce(file).values(d.Environment())
+	if err != nil {
+		return cfg, err
+	}
+	return config.Load(d.Config(), cfg, append([]map[string]string{chosen}, changes...)...)
 }
 
-// SaveConfig writes the settings that have changed to the configuration file, and leaves the
-// rest of the file as it is.
+// SaveConfig writes cfg to config.toml, as a user would with an editor. It is for programs that set up
+// peers, such as `pinfold testnet`.
 func (d Dir) SaveConfig(cfg config.Config) error {
-	return d.SaveAsked(cfg, api.ConfigChange{})
+	return config.Save(d.Config(), d.defaults(), cfg, api.ConfigChange{})
 }
 
-// SaveAsked is like SaveConfig, for a configuration that contains a change by the user.
-func (d Dir) SaveAsked(cfg config.Config, asked api.ConfigChange) error {
-	return config.Save(d.Config(), d.defaults(), cfg, asked)
-}
-
-// ReplaceBusyPorts moves listeners away from default ports that are in use, in cfg and in the file.
+// ReplaceBusyPorts moves listeners away from default ports that are in use, in cfg and for good.
 // The flags must be saved already.
 func (d Dir) ReplaceBusyPorts(cfg *config.Config) ([]config.MovedPort, error) {
-	file, err := config.ReadFile(d.Config())
+	file, all, err := d.readSettings()
 	if err != nil {
 		return nil, err
 	}
 	chosen := d.Environment()
 	maps.Copy(chosen, file)
+	for key, c := range all {
+		chosen[key] = c.Value
+	}
 
+	before := *cfg
 	taken := d.takenPorts()
 	maps.Copy(taken, d.ports())
 	moved, err := cfg.ReplaceBusyDefaults(chosen, taken)
 	if err != nil || len(moved) == 0 {
 		return nil, err
 	}
-
-	change := api.ConfigChange{Set: map[string]string{}}
-	for _, m := range moved {
-		change.Set[m.Key] = m.Text(cfg)
-	}
-	_, err = d.SaveChange(change)
-	return moved, err
+	return moved, d.Choose(config.Diff(before, *cfg))
 }
 
 // Settings lists all settings, and says where each value comes from.
 func (d Dir) Settings(cfg config.Config) ([]api.Setting, error) {
-	return config.Describe(d.Config(), d.Environment(), cfg)
+	file, all, err := d.readSettings()
+	if err != nil {
+		return nil, err
+	}
+
+	chosen := all.inForce(file)
+	settings, err := config.Describe(d.Config(), d.Environment(), cfg)
+	for i, s := range settings {
+		switch c, isChosen := chosen[s.Key]; {
+		case !isChosen || s.Source == "environment":
+		case c.Protects != "":
+			settings[i].Source = "protection"
+		default:
+			settings[i].Source = "state"
+		}
+	}
+	return settings, err
 }

@@ -198,7 +198,7 @@ type Health struct {
 type Setting struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
-	Source string `json:"source"` // source of the value: default, file or environment
+	Source string `json:"source"` // source of the value: default, state, file, protection or environment
 	Doc    string `json:"doc,omitempty"`
 	Env    string `json:"env"` // name of the environment variable that can set the value
 }
