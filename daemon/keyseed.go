@@ -1,7 +1,10 @@
 package daemon
 
 import (
+	"slices"
+
 	"github.com/pinfold/pinfold/daemon/config"
+	"github.com/pinfold/pinfold/httpapi/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/health"
@@ -37,9 +40,8 @@ func (o Options) futureKey(cfg config.Config) (identity.Key, error) {
 }
 
 func (o Options) hasChosenName(cfg config.Config) bool {
-	_, flag := o.Flags["name"]
-	_, env := o.Dir.Environment()["name"]
-	return flag || env || cfg.Name != config.Defaults().Name
+	settings, _ := o.Dir.Settings(cfg) // cfg was just read from the same files
+	return slices.ContainsFunc(settings, func(s api.Setting) bool { return s.Key == "name" && s.Source != "default" })
 }
 
 // keyOutlivesDisk reports whether the peer can get its key back after the loss of its directory.
