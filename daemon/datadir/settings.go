@@ -252,6 +252,9 @@ func (d Dir) SaveEnvironment(flags map[string]string) error {
 			change.Set[key] = value
 		}
 	}
+	if len(config.Touched(change)) == 0 {
+		return nil
+	}
 
 	if err := d.SaveOptions(change); err != nil {
 		return err
