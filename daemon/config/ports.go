@@ -5,11 +5,13 @@ import (
 	"io"
 	"maps"
 	"net"
+	"os"
 	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	ma "github.com/multiformats/go-multiaddr"
@@ -74,6 +76,7 @@ func Probe(addr string) error {
 	// A process that starts meanwhile would inherit the socket, and keep the port busy until it
 	// runs its program. On some other systems, package net takes this lock itself.
 	if runtime.GOOS == "linux" {
+		finishPidfdCheck()
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
 	}
@@ -84,6 +87,14 @@ func Probe(addr string) error {
 	}
 	return l.Close()
 }
+
+// finishPidfdCheck makes package os check now whether Linux supports pidfds. That check runs once,
+// usually when the first process starts, and it forks without taking syscall.ForkLock.
+var finishPidfdCheck = sync.OnceFunc(func() {
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Release()
+	}
+})
 
 // ReservePorts occupies the ports of all listeners except the members', until release is called. So
 // another peer on this computer does not choose them while this one waits for its cluster.
