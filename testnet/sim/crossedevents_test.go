@@ -528,6 +528,7 @@ func (x *crossing) compact() {
 func (x *crossing) passWeek() { x.pause(8 * day) }
 
 // pause lets time pass. Peers that run cost real time, so they run only at the end, for longer than tracker.keep.
+// Expired pins may still be listed afterwards, because the members remove them after a random delay. Use await.
 func (x *crossing) pause(d time.Duration) {
 	for _, c := range x.living {
 		c.shutDown()

@@ -257,16 +257,19 @@ func (x *crossing) shrinkNodeSlowly() {
 	}
 	x.author.awaitFinding("source-held")
 
+	before := len(x.pins(x.steward()))
 	_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas", Force: true})
 	x.must(err)
 	x.passWeek()
-	before := len(x.pins(x.steward()))
 	_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
 	x.must(err)
 	x.passWeek()
-	if after := len(x.pins(x.steward())); after != before-20 {
-		x.t.Errorf("%d of %d pins are left after the loss was accepted", after, before)
-	}
+	x.await(settleTime, func() string {
+		if after := len(x.pins(x.steward())); after != before-20 {
+			return fmt.Sprintf("%d of %d pins are left after the loss was accepted", after, before)
+		}
+		return ""
+	})
 
 	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
 	for _, b := range all {
