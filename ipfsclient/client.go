@@ -37,7 +37,7 @@ type Client struct {
 
 	failovers atomic.Int64 // how many times the client has switched to another member, if the server is another pinfold cluster
 
-	ipfsCluster atomic.Bool // true after a response has shown that the server is the IPFS proxy of an ipfs-cluster
+	ipfsCluster atomic.Bool // whether the server was last seen to be the IPFS proxy of an ipfs-cluster
 
 	counted blockCount
 
@@ -195,12 +195,18 @@ func (c *Client) send(ctx context.Context, q request) (*response, error) {
 	r.http, err = c.conns.Load().RoundTrip(req)
 	timer.stop()
 	if err != nil {
+		if ctx.Err() == nil {
+			c.versionOK.Store(false) // another version may come back
+		}
 		err = c.transportError(ctx, q.command, err)
 		cancel(nil)
 		return nil, err
 	}
-	if strings.HasPrefix(r.http.Header.Get("Server"), "ipfs-cluster/") {
-		c.ipfsCluster.Store(true)
+
+	// An ipfs-cluster names itself only in the responses that it makes itself, such as that to repo/stat.
+	isNamed := strings.HasPrefix(r.http.Header.Get("Server"), "ipfs-cluster/")
+	if isNamed || q.command == "repo/stat" && r.http.StatusCode == http.StatusOK {
+		c.ipfsCluster.Store(isNamed)
 	}
 	if r.http.StatusCode != http.StatusOK {
 		err := c.statusError(q.command, r.http)
@@ -454,7 +460,7 @@ func (b *timedBody) Read(p []byte) (n int, err error) {
 const minMinor = 40
 
 // checkVersion returns an error if the server is not a supported version of Kubo. After a
-// success, it does not ask the server again.
+// success, it asks again only when a connection has failed, and for Risks.
 func (c *Client) checkVersion(ctx context.Context) error {
 	if c.versionOK.Load() {
 		return nil

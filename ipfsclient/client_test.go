@@ -494,3 +494,37 @@ func TestKuboDatastoreConfig(t *testing.T) {
 		})
 	}
 }
+
+func TestReplacedNodeIsAskedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, version := "ipfs-cluster/ipfsproxy", "0.42.0"
+		c, _ := served(t, Config{}, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if version == "" {
+				panic(http.ErrAbortHandler)
+			}
+			w.Header().Set("Server", server)
+			fmt.Fprintf(w, `{"Version":%q}`, version)
+		}))
+		if !c.IsIPFSCluster(t.Context()) {
+			t.Error("the ipfs-cluster was not recognized")
+		}
+		server = "kubo"
+		if c.IsIPFSCluster(t.Context()) {
+			t.Error("the Kubo in its place counts as an ipfs-cluster")
+		}
+
+		version = ""
+		_ = doID(t.Context(), c)
+		version = "0.30.0"
+		if err := doID(t.Context(), c); !errors.Is(err, ErrTooOld) {
+			t.Errorf("an old Kubo after an outage: %v", err)
+		}
+
+		version = "0.42.0"
+		_ = doID(t.Context(), c)
+		version = "0.30.0"
+		if _, err := c.Risks(t.Context()); !errors.Is(err, ErrTooOld) {
+			t.Errorf("an old Kubo without an outage: %v", err)
+		}
+	})
+}

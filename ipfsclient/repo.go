@@ -234,8 +234,10 @@ type Risks struct {
 	ReturnsDamagedData  bool // Kubo does not check the blocks that it reads
 }
 
-// Risks reads the settings of Kubo.
+// Risks reads the settings of Kubo. It also checks the version again, because Kubo can be replaced
+// between two requests.
 func (c *Client) Risks(ctx context.Context) (Risks, error) {
+	c.versionOK.Store(false)
 	store, err := c.datastore(ctx)
 	if err != nil {
 		return Risks{}, err
