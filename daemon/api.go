@@ -34,7 +34,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	tokens := d.opts.Dir.Path("tokens")
 	if d.tokens, err = identity.OpenTokens(tokens); err != nil {
 		return pinset.Invalid("%w", err).
-			WithHint("restore the file from a backup, or move %s away and create new tokens: %s", tokens, pinset.DoTokenAdd)
+			WithOpenHint("restore the file from a backup, or move %s away and create new tokens: %s", tokens, pinset.DoTokenAdd)
 	}
 
 	admin := identity.Token{Note: "administrator", Scopes: []string{string(pinset.ScopeAdmin)}}

@@ -137,8 +137,8 @@ func checkHost(key, addr string) error {
 		return nil // perhaps by this peer
 	}
 
-	if config.Probe(addr) != nil {
-		return pinset.Invalid("%s: this computer cannot listen at %s", key, addr).
+	if err := config.Probe(addr); err != nil {
+		return pinset.Invalid("%s: this computer cannot listen at %s: %w", key, addr, err).
 			WithHint("use one of its addresses, such as 127.0.0.1, and a port from 1024 to 65535")
 	}
 	return nil

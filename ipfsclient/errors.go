@@ -23,7 +23,7 @@ import (
 // These errors say why a Kubo node cannot be used. Errors that wrap them have the kind
 // pinset.KindTimeout for ErrTimeout, and pinset.KindUnavailable for all others.
 var (
-	ErrNotRunning   = errors.New("no program is listening at this address")
+	ErrNotRunning   = errors.New("cannot connect to this address")
 	ErrNotIPFS      = errors.New("the program at this address does not offer Kubo's RPC API")
 	ErrUnauthorized = errors.New("access denied")
 	ErrTooOld       = errors.New("this version of Kubo is too old")

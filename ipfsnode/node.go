@@ -105,7 +105,7 @@ func New(cfg Config) (n *Node, err error) {
 		return n, fmt.Errorf("create directory of the IPFS node: %w", err)
 	}
 	if n.pins, err = openPins(cfg.Dir); err != nil {
-		return n, pinset.Wrap(pinset.KindUnavailable, err, "open the list of pins (is another process using %s?)", cfg.Dir)
+		return n, pinset.Errorf(pinset.KindUnavailable, "open the list of pins in %s: %w", cfg.Dir, err).WithOpenHint("check the disk")
 	}
 
 	key, err := loadKey(filepath.Join(cfg.Dir, "key"))

@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	bolt "go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/pinfold/pinfold/internal/blockdir"
 	"github.com/pinfold/pinfold/internal/dagwalk"
@@ -36,6 +37,9 @@ var (
 
 func openPins(dir string) (*pins, error) {
 	db, err := bolt.Open(filepath.Join(dir, "pins.db"), 0o600, &bolt.Options{Timeout: time.Second, FreelistType: bolt.FreelistMapType})
+	if errors.Is(err, bolterrors.ErrTimeout) {
+		return nil, pinset.Errorf(pinset.KindUnavailable, "another process has locked it").WithHint("stop that process")
+	}
 	if err != nil {
 		return nil, store.DiskError(dir, err)
 	}

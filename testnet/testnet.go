@@ -71,7 +71,11 @@ func Start(ctx context.Context, opts Options) (_ *Network, err error) {
 	}
 
 	n := &Network{opts: opts, lock: flock.New(opts.Dir + ".lock")}
-	if ok, err := n.lock.TryLock(); err != nil || !ok {
+	isLocked, err := n.lock.TryLock()
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "lock %s", opts.Dir)
+	}
+	if !isLocked {
 		return nil, pinset.Errorf(pinset.KindConflict, "a testnet is already running in %s", opts.Dir).
 			WithHint("stop it with Ctrl-C in its terminal, or use another directory: pinfold testnet --keep DIR")
 	}

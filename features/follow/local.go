@@ -66,7 +66,7 @@ func openLocal(dir string) (*localFile, error) {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, pinset.Invalid("read %s: %w", l.path(), err).
-			WithHint("move the file away. Then add the folders and nodes again: %s", pinset.DoFollowAdd)
+			WithOpenHint("move the file away. Then add the folders and nodes again: %s", pinset.DoFollowAdd)
 	}
 	return l, nil
 }

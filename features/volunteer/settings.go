@@ -118,7 +118,7 @@ func loadMemory(path string) (m memory, err error) {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return m, pinset.Invalid("read %s: %w", path, err).
-			WithHint("move the file away. Then name the archive again: %s", pinset.DoFollowAdd.With(Kind+":/ipns/NAME"))
+			WithOpenHint("move the file away. Then name the archive again: %s", pinset.DoFollowAdd.With(Kind+":/ipns/NAME"))
 	}
 	return m, nil
 }

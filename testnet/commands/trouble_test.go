@@ -40,7 +40,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 		auth    string
 		why, do string
 	}{
-		{"nobody", nil, "", "no program is listening at this address", "ipfs daemon"},
+		{"nobody", nil, "", "cannot connect to this address", "ipfs daemon"},
 		{"an old Kubo", answers(200, `{"Version":"0.30.0"}`), "", "version 0.30.0, want 0.40 or later", "update Kubo to 0.40 or later"},
 		{"a web server", answers(200, "<html>It works!</html>"), "", "does not offer Kubo's RPC API", "pinfold config set ipfs.api "},
 		{"no secret", answers(403, "403 - Forbidden"), "", "access denied: version: 403 - Forbidden (no secret is set)", "pinfold config set ipfs.auth "},

@@ -42,7 +42,7 @@ func (d Dir) Current() (uint64, error) {
 		return n, nil
 	case n > 0:
 		return 0, pinset.Errorf(pinset.KindUnavailable, "the current state in %s is missing: %v", d.epoch(n), formatErr).
-			WithHint("restore the directory, or move all of %s away and restart pinfold. This peer then downloads the state from the other members", d.Root)
+			WithOpenHint("restore the directory, or move all of %s away and restart pinfold. This peer then downloads the state from the other members", d.Root)
 	}
 
 	numbers, err := d.epochs()

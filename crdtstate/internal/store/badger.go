@@ -9,10 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	"github.com/dgraph-io/badger"
 	"github.com/dgraph-io/badger/options"
 	"github.com/dgraph-io/badger/table"
+	"github.com/dgraph-io/badger/y"
 	dsbadger "github.com/ipfs/go-ds-badger"
 	logging "github.com/ipfs/go-log/v2"
 
@@ -90,6 +92,9 @@ func (b *badgerDB) renewSnapshot() {
 func openBadger(dir string) (DB, error) {
 	_ = logging.SetLogLevel("badger", "fatal") // failed calls return their errors, so keep badger's own messages off the terminal
 
+	if lacksMmap(dir) {
+		return nil, fmt.Errorf("open badger: mmap: %w", syscall.ENODEV)
+	}
 	listed, err := listedTables(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open badger: %w", err)
@@ -106,6 +111,23 @@ func openBadger(dir string) (DB, error) {
 	b := &badgerDB{store: store, db: store.DB, dir: dir}
 	b.renewSnapshot()
 	return b, nil
+}
+
+// lacksMmap reports whether the file system of a directory refuses to map files. Badger would open a
+// new store there, and then try for ever to write its first table.
+func lacksMmap(dir string) bool {
+	f, err := os.CreateTemp(dir, "probe-*")
+	if err != nil {
+		return false // badger reports why it cannot write
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+
+	mapped, err := y.Mmap(f, false, 1)
+	if err == nil {
+		_ = y.Munmap(mapped)
+	}
+	return errors.Is(err, syscall.ENODEV)
 }
 
 // listedTables returns the tables in badger's manifest by their IDs. A new store has none.
