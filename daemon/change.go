@@ -94,10 +94,10 @@ func (d *Daemon) checkOptionalPorts(change api.ConfigChange, next config.Config)
 
 // needsRestart reports whether a change applies only when the peer starts.
 func (d *Daemon) needsRestart(change api.ConfigChange, next config.Config) bool {
-	if !next.Give.IsSet && !next.NodeKind().Remote { // the start chooses the size
-		return true
-	}
 	now := d.settings.config() // differs from d.cfg after `pinfold share open`, or if the user has edited the file
+	if now.Give.IsSet && !next.Give.IsSet && !next.NodeKind().Remote {
+		return true // the start chooses the size
+	}
 	return slices.ContainsFunc(config.Touched(change), func(s config.Setting) bool {
 		return !s.Has("live") && !(s.Same(&next, &d.cfg) && s.Same(&next, &now))
 	})

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -76,7 +75,7 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 		if err != nil {
 			return cfg, err
 		}
-		cfg.Give = config.SizeOf(give)
+		cfg.Give = give
 		chosen.Give = cfg.Give
 	}
 	if err := ctx.Err(); err != nil && o.AskText != nil { // the user has pressed Ctrl-C instead of answering
@@ -128,31 +127,19 @@ func (o Options) askName(cfg config.Config) string {
 	})
 }
 
-// chooseGive suggests half of the free space that is not lent to other clusters, plus the
-// blocks that are there, and asks the user.
-func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, error) {
-	free, err := disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir)))
+// chooseGive asks the user how much to lend. The result is not set if the user leaves that to a Kubo
+// which has not reported its space. kuboWatch then chooses later.
+func (o Options) chooseGive(ctx context.Context, cfg config.Config) (config.OptionalSize, error) {
+	give, err := o.defaultGive(ctx, cfg)
 	if err != nil {
-		return 0, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")
+		return give, err
 	}
 
-	var stored uint64 // a disk from another computer can have data already
-	if cfg.NodeKind().BuiltIn && o.Node == nil {
-		stored = sizeOfFiles(o.Dir.Blocks(cfg))
+	suggestion := "half of Kubo's free space"
+	if give.IsSet {
+		suggestion = sizeArgument(give.Bytes)
 	}
-	if free+stored == 0 {
-		return 0, pinset.Invalid("the disk of %s is full", o.Dir).
-			WithHint("free some space, or say how much you lend: %s", pinset.DoConfigSetGive.With("500GB"))
-	}
-	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {
-		if err := shared.check(config.MinGive); err != nil {
-			return 0, err
-		}
-		free = min(free, shared.left())
-	}
-
-	give := max(stored+free/2, config.MinGive)
-	o.askText("Disk space to lend", sizeArgument(give), func(text string) (err error) {
+	o.askText("Disk space to lend", suggestion, func(text string) (err error) {
 		if err = cfg.Apply(map[string]string{"give": text}); err == nil {
 			err = cfg.Validate()
 		}
@@ -160,7 +147,7 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (uint64, err
 			err = o.checkGive(ctx, 0, cfg)
 		}
 		if err == nil {
-			give = cfg.Give.Bytes
+			give = cfg.Give
 		}
 		return err
 	})

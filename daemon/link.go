@@ -92,7 +92,7 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the link")
 	}
 
-	d.settings.linkSpace, d.settings.measured = lent, lent
+	d.settings.setNodeSpace(lent)
 	l, err := d.opts.dialLink(d.cfg, invite, prefix, d.publicNodes)
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ type liveSettings struct {
 	mu  sync.Mutex
 	cfg config.Config
 
-	linkSpace uint64 // bytes that this peer can use in the other cluster that is its IPFS node
+	nodeSpace uint64 // bytes that this peer lends while give is not set, such as its space in a linked cluster
 	measured  uint64 // size from the last call of updateLinkSpace, rounded
 }
 
@@ -31,12 +31,18 @@ func (o *liveSettings) config() config.Config {
 	defer o.mu.Unlock()
 	cfg := o.cfg
 	if !cfg.Give.IsSet {
-		cfg.Give.Bytes = o.linkSpace
+		cfg.Give.Bytes = o.nodeSpace
 	}
 	return cfg
 }
 
 func (o *liveSettings) lent() uint64 { return o.config().Give.Bytes }
+
+func (o *liveSettings) setNodeSpace(bytes uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.nodeSpace, o.measured = bytes, bytes
+}
 
 // updateLinkSpace returns how much of the given space to lend. It ignores a new size
 // until two calls in a row agree on it.
@@ -45,10 +51,10 @@ func (o *liveSettings) updateLinkSpace(bytes uint64) (lent uint64) {
 	defer o.mu.Unlock()
 	now := roundSpace(bytes)
 	if now == o.measured {
-		o.linkSpace = now
+		o.nodeSpace = now
 	}
 	o.measured = now
-	return o.linkSpace
+	return o.nodeSpace
 }
 
 func (o *liveSettings) trafficLimits() tracker.TrafficLimits {

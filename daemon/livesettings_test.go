@@ -41,7 +41,7 @@ func TestLentSpaceMustExist(t *testing.T) {
 
 // The space of the cluster below changes all the time, but only lasting changes may move data.
 func TestLentSpaceFollowsClusterBelowInSteps(t *testing.T) {
-	s := liveSettings{linkSpace: 2e12, measured: 2e12}
+	s := liveSettings{nodeSpace: 2e12, measured: 2e12}
 	for i, m := range []struct{ measured, lent uint64 }{
 		{1.91e12, 2e12}, {2.9e12, 2e12},
 		{1.7e12, 2e12}, {2.1e12, 2e12}, // only for a short time

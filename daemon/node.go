@@ -29,6 +29,7 @@ type ipfsNode struct {
 	ipfsclient.Node
 	config.NodeKind
 	description string                      // name and address of the node, shown when the daemon has started
+	address     string                      // of Kubo's API; empty for other nodes
 	link        *linkedCluster              // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
 	run         func(context.Context) error // background work; can be nil
 	notes       []string                    // messages for the user, shown when the daemon has started
@@ -250,7 +251,7 @@ func openKubo(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode,
 	}
 
 	checks := &kuboChecks{client: client}
-	n := &ipfsNode{Node: client, NodeKind: config.NodeKinds["kubo"], description: "Kubo at " + at.API, run: checks.run, health: checks.health}
+	n := &ipfsNode{Node: client, NodeKind: config.NodeKinds["kubo"], address: at.API, description: "Kubo at " + at.API, run: checks.run, health: checks.health}
 	if n.noteUnavailable(ctx) {
 		return n, client, nil
 	}
@@ -283,7 +284,7 @@ func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
 		d.closers = append(d.closers, store.Close)
 	} else if pinset.HintOf(err) == "" {
 		err = pinset.Errorf(pinset.KindUnavailable, "open %s: %w", dir, err).
-			WithHint("check the disk. If the files are damaged, move %s away and start pinfold again. %s", dir, consequence)
+			WithOpenHint("check the disk. If the files are damaged, move %s away and start pinfold again. %s", dir, consequence)
 	}
 	return store, err
 }

@@ -380,6 +380,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
 	d.parts = append(d.parts, []part{
+		{name: "Kubo's defaults", run: kuboWatch{d}.run, health: kuboWatch{d}.health},
 		{name: "shared disk", run: d.disk.run, health: d.disk.health},
 		{name: "own pins", run: d.ownPins.run, health: d.ownPins.health},
 		{name: "other clusters", health: d.otherClusters},

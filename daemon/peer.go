@@ -70,6 +70,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 
 	d.closers = append(d.closers, d.state.Close)
 	d.timed = &timedState{State: d.state, returning: members.OpenReturn(d.opts.Dir.Path(returningFile), d.key.ID(), d.state)}
+	kuboWatch{d}.keepLent()
 	d.record = members.NewRecord(members.RecordConfig{Key: d.key, State: d.timed, Node: d.node, Peer: ownRecord{d}, Log: d.log})
 	if err := d.record.Sync(ctx, nil); err != nil && d.state.SigningPaused() == nil { // while signing is paused, Record.Run writes the record later
 		return err

@@ -117,6 +117,39 @@ func (o Options) measure(ctx context.Context, dir datadir.Dir, cfg config.Config
 	return string(dir), repo
 }
 
+// defaultGive returns half of the IPFS node's free space that is not lent to other clusters, plus the
+// blocks that an embedded node has already. The result is not set if Kubo does not report its space.
+func (o Options) defaultGive(ctx context.Context, cfg config.Config) (give config.OptionalSize, err error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+
+	var free, stored uint64
+	if cfg.IPFS.Node == "kubo" && o.Node == nil {
+		_, repo := o.measure(ctx, o.Dir, cfg)
+		free = cmp.Or(repo.Free, repo.Max-min(repo.Max, repo.Used)) // a restricted API shows only Datastore.StorageMax
+		if free == 0 {
+			return give, nil
+		}
+	} else if free, err = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir))); err != nil {
+		return give, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")
+	}
+
+	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {
+		if err := shared.check(config.MinGive); err != nil {
+			return give, err
+		}
+		free = min(free, shared.left())
+	}
+	if cfg.NodeKind().BuiltIn && o.Node == nil {
+		stored = sizeOfFiles(o.Dir.Blocks(cfg)) // a disk from another computer can have data already
+	}
+	if free+stored == 0 {
+		return give, pinset.Invalid("the disk of %s is full", cmp.Or(cfg.IPFS.Path, string(o.Dir))).
+			WithHint("free some space, or say how much you lend: %s", pinset.DoConfigSetGive.With("500GB"))
+	}
+	return config.SizeOf(max(stored+free/2, config.MinGive)), nil
+}
+
 // sizeOfFiles returns the total size of the readable files below a directory, in bytes.
 func sizeOfFiles(dir string) (size uint64) {
 	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
