@@ -52,12 +52,12 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	return done.print(c, text+closedInvites(before, after, name)+sharesAfterEviction(c, running, shares, name)+stillLetIn(c, running, after, id, name))
 }
 
-// closedInvites returns a line about the invites that an eviction has closed, or "".
+// closedInvites returns a line about the invites that an eviction has closed, or "". The secret has its own note.
 func closedInvites(before, after members.InviteList, name string) string {
 	var closed []string
 	for _, i := range before.Invites {
 		isSame := func(o members.ListedInvite) bool { return o.ID == i.ID && o.State != "closed" }
-		if i.State == "open" && !slices.ContainsFunc(after.Invites, isSame) {
+		if i.State == "open" && i.Note != members.SecretNote && !slices.ContainsFunc(after.Invites, isSame) {
 			closed = append(closed, i.ID)
 		}
 	}

@@ -349,5 +349,5 @@ To join with a new key: pinfold --dir OTHER join`))
 		fmt.Fprintln(out, "Your other clusters go on. `pinfold cluster ls` lists them.")
 		return
 	}
-	fmt.Fprintln(out, "Next: `pinfold join` joins a cluster, `pinfold up` starts a new one.")
+	fmt.Fprintln(out, "Next: `pinfold join` joins a cluster. Without a shared secret, `pinfold up`\nstarts a new one.")
 }

@@ -21,7 +21,7 @@ func keyCommand() *cli.Command {
 			{Name: "save", Usage: "copy the key to a file", ArgsUsage: "FILE", Action: keyAction(saveKey,
 				"Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s key restore FILE")},
 			{Name: "restore", Usage: "use a saved key on this computer", ArgsUsage: "FILE", Action: keyAction(restoreKey,
-				"Your key is restored. Never run the old computer's peer again.\nnext: ask a member for an invite, and run: %s join")},
+				"Your key is restored. Never run the old computer's peer again.\nnext: ask a member for an invite, and run: %s join\nA peer with a shared secret needs no invite: just start it.")},
 		},
 	}
 }

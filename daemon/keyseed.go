@@ -41,7 +41,8 @@ func (o Options) futureKey(cfg config.Config) (identity.Key, error) {
 
 func (o Options) hasChosenName(cfg config.Config) bool {
 	settings, _ := o.Dir.Settings(cfg) // cfg was just read from the same files
-	return slices.ContainsFunc(settings, func(s api.Setting) bool { return s.Key == "name" && s.Source != "default" })
+	isSet := func(s api.Setting) bool { return s.Key == "name" && (s.Source == "file" || s.Source == "environment") }
+	return o.Flags["name"] != "" || slices.ContainsFunc(settings, isSet)
 }
 
 // keyOutlivesDisk reports whether the peer can get its key back after the loss of its directory.
@@ -52,13 +53,13 @@ func (o Options) keyOutlivesDisk(cfg config.Config, key identity.Key) bool {
 
 // checkKeySeed reports a seed that would not bring this member back.
 func (d *Daemon) checkKeySeed() []health.Finding {
-	if seeded, hasSeed := d.settings.config().KeyFromSeed(); !hasSeed || seeded.ID() == d.key.ID() {
+	if cfg := d.settings.config(); cfg.KeySeed == "" || d.opts.keyOutlivesDisk(cfg, d.key) {
 		return nil
 	}
 	return []health.Finding{{
 		Code: "key-not-from-seed", Severity: health.Note,
 		Title:  "this peer's key does not follow from its key seed and its name",
 		Detail: "with an empty disk, this host would be a new member",
-		Todo:   pinset.Advise("if you have changed the name or the seed, change it back. If the key is older than the seed, save it: %s", pinset.DoKeySave.With("FILE")),
+		Todo:   pinset.Advise("if you have changed the name or the seed, change it back. If the key is older than the seed, save it on another disk: %s", pinset.DoKeySave.With("FILE")),
 	}}
 }

@@ -180,7 +180,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "settings", health: d.settings.Health},
 		{name: "key", health: d.checkSteward},
 		{name: "key seed", health: d.checkKeySeed},
-		{name: "return", run: func(ctx context.Context) error { return d.timed.returning.Run(ctx, d.network.Peers) }, health: d.timed.returning.Health},
+		{name: "return", run: func(ctx context.Context) error { return d.timed.returning.Run(ctx, d.network) }, health: d.timed.returning.Health},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
 		{name: "rights", run: func(ctx context.Context) error { return ms.RunDuties(ctx, rights) }},

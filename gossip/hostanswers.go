@@ -41,8 +41,8 @@ func agreedInvite(answers []hostAnswer) (*identity.Invite, []Obstacle) {
 	for _, a := range answers {
 		switch {
 		case a.state == identity.SecretClosed:
-			vetoes = append(vetoes, a.obstacle("the secret is closed there",
-				"ask an admin for a new secret. Remove evicted hosts from PINFOLD_PEERS. An evicted host can return only with another name"))
+			vetoes = append(vetoes, a.obstacle("the secret is closed there, or one of the two hosts was evicted",
+				"ask an admin for a new secret. Remove evicted hosts from PINFOLD_PEERS. An evicted host can return only with another name or key seed"))
 		case a.state == keyInUse:
 			vetoes = append(vetoes, a.obstacle("another running peer has the key of this one",
 				"give each host its own PINFOLD_NAME. If this host replaces the other one, stop that"))

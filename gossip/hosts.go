@@ -159,6 +159,16 @@ func identifyHost(ctx context.Context, hostPort string) (peer.AddrInfo, error) {
 
 var errNoPinfold = errors.New("the port is open, but no peer of pinfold answers there")
 
+// ListedPeers returns the different peers that listen at Config.Hosts now, and "" for each silent address.
+func (n *Network) ListedPeers(ctx context.Context) (ids []peer.ID) {
+	for _, s := range lookAtHosts(ctx, n.cfg.Hosts) {
+		if s.peer.ID == "" || !slices.Contains(ids, s.peer.ID) {
+			ids = append(ids, s.peer.ID)
+		}
+	}
+	return ids
+}
+
 // watchHosts looks at the hosts once a minute, and more often while something is wrong. That finds
 // members whose containers have new addresses, and hosts that are no members.
 func (n *Network) watchHosts(ctx context.Context) {
@@ -186,11 +196,14 @@ func (n *Network) noteHosts(seen []sighting) {
 	a := n.deps.Authority()
 	var outside []sighting
 	for _, s := range seen {
-		if s.err != nil {
+		if s.err != nil || s.peer.ID == n.ID() {
 			continue
 		}
 		n.foundAt(s.peer)
-		if a.IsMember(n.ID()) && !a.IsMember(s.peer.ID) {
+
+		// With a key seed, a host can have a member's key in another cluster.
+		takesPart := a.IsMember(s.peer.ID) && !n.peers.isSilent(s.peer.ID)
+		if !takesPart && a.IsMember(n.ID()) && n.Excluded() == "" {
 			outside = append(outside, s)
 		}
 	}
@@ -229,7 +242,7 @@ func (o *outsiders) findings(a *identity.Authority) (out []health.Finding) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, s := range o.seen {
-		if o.looked.Sub(o.since[s.addr]) < joinTime || a.IsMember(s.peer.ID) {
+		if o.looked.Sub(o.since[s.addr]) < joinTime {
 			continue
 		}
 

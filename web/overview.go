@@ -217,6 +217,8 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 	for _, m := range all {
 		if !m.Offline {
 			online++
+		} else if slices.ContainsFunc(all, func(other memberBar) bool { return !other.Offline && other.Peer.Name == m.Peer.Name }) {
+			continue // the page asks whether it was replaced
 		} else if !slices.ContainsFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Peer == m.Peer.ID }) {
 			away = append(away, isolate(m.Name))
 		}

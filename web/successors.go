@@ -79,7 +79,7 @@ func (s *Server) confirmSuccessor(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	text := "The new computer has the place of the old one. The old one is removed, but can return unless you keep it out."
+	text := "The new computer has the place of the old one. The old one is removed, but its key can return."
 	steward, _ := client.Get(r.Context(), s.API, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range s.API.KnownPeers(r.Context()) {
 		if err == nil && p.ID == by && steward.MustPromote(p) {

@@ -369,7 +369,7 @@ func differences(before, after *identity.Authority) []string {
 
 	for _, id := range after.EverMembers() {
 		if text := difference(before, after, id); text != "" {
-			out = append(out, lastName(after, id)+" "+text)
+			out = append(out, nameAmongAll(after, id)+" "+text)
 		}
 	}
 
@@ -388,6 +388,15 @@ func differences(before, after *identity.Authority) []string {
 		}
 	}
 	return out
+}
+
+// nameAmongAll adds the end of the peer ID to a name that another peer has or had.
+func nameAmongAll(a *identity.Authority, id peer.ID) string {
+	name := lastName(a, id)
+	if slices.ContainsFunc(a.EverMembers(), func(other peer.ID) bool { return other != id && lastName(a, other) == name }) {
+		return name + " (" + endOf(id) + ")"
+	}
+	return name
 }
 
 // difference returns what changes for one peer, or "".

@@ -65,7 +65,7 @@ func (ms *Members) checkOffline() []health.Finding {
 		}
 	}
 
-	areHere := ms.ranOnThisComputer(a.Offline)
+	areHere := ms.ranOnThisComputer(a.Offline) && len(ms.Doubted()) == 0 // this host can have the address of a lost one
 	if a.Online == 1 && !areHere {
 		if n := ms.network.Connectivity(); !n.Online {
 			return []health.Finding{silenceFinding(n, len(a.Offline) > 0, last)}

@@ -73,6 +73,9 @@ func (ms *Members) IsEvicted() bool {
 	return ms.wasEvicted.Load() && len(ms.Connected()) == 0 && ms.state.Authority().Steward() != ms.self
 }
 
+// IsOut reports whether this peer was evicted, according to other members or to its own state.
+func (ms *Members) IsOut() bool { return ms.IsEvicted() || ms.state.Authority().IsEvicted(ms.self) }
+
 // evictedKey exists in the store while this peer is evicted.
 var evictedKey = ds.NewKey("/evicted")
 

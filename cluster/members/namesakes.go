@@ -35,24 +35,36 @@ func namesakesIn(a *identity.Authority) (out []namesakes) {
 // own signed report would show that, to every member and without a clock.
 func (ms *Members) unmetNamesakes() []namesakes {
 	return slices.DeleteFunc(namesakesIn(ms.state.Authority()), func(n namesakes) bool {
-		report := ms.reports.Latest(n.old.Peer)
-		return n.old.Peer == ms.self || report != nil && report.Vector[n.by.Peer].Seq > 0
+		return n.old.Peer == ms.self || ms.hasHeardOf(n.old.Peer, n.by.Peer)
 	})
 }
 
-// doubtsAbout returns those of the offline members that are in doubt.
-func (ms *Members) doubtsAbout(offline []peer.ID) map[peer.ID]bool {
-	doubted := map[peer.ID]bool{}
-	for _, n := range ms.unmetNamesakes() {
+// doubts returns the members that are in doubt. Only a connection counts as a sign of life here,
+// because the last heartbeats of a dead member can still be on their way.
+func (ms *Members) doubts() map[peer.ID]bool {
+	doubted, unmet := map[peer.ID]bool{}, ms.unmetNamesakes()
+	if len(unmet) == 0 {
+		return doubted
+	}
+
+	answering := ms.Answering()
+	answering[ms.self] = true
+	for _, n := range unmet {
 		old, by := n.old.Peer, n.by.Peer
-		if doubted[old] || !slices.Contains(offline, old) {
+		if doubted[old] || answering[old] {
 			continue
 		}
-		if !slices.Contains(offline, by) || ms.LastSeen(by).After(ms.LastSeen(old)) {
+		if answering[by] || ms.hasHeardOf(by, old) {
 			doubted[old] = true
 		}
 	}
 	return doubted
+}
+
+// hasHeardOf reports whether a member's latest report covers a change of another one.
+func (ms *Members) hasHeardOf(member, other peer.ID) bool {
+	report := ms.reports.Latest(member)
+	return report != nil && report.Vector[other].Seq > 0
 }
 
 // mayDoubtMore reports whether a member that is not in doubt has a namesake that it has not met.
@@ -71,13 +83,19 @@ func (ms *Members) checkNamesakes() (out []health.Finding) {
 		}
 
 		f := health.Finding{
-			Code: "same-name", Severity: health.Info, Peer: old, Since: ms.LastSeen(old),
-			Title: fmt.Sprintf("there are two members called %s, and one of them is offline", n.old.Name),
-			Todo:  pinset.Advise("if the online member has replaced the offline one, run this as an admin: %s", n.advice(a)),
+			Code: "same-name", Severity: health.Note, Since: ms.LastSeen(old),
+			Title:  fmt.Sprintf("there are two members called %s, and one of them is offline", n.old.Name),
+			Detail: "its copies still count, because both have run at the same time. If both stay, rename one",
+			Todo:   pinset.Advise("if the online member has replaced the offline one, and should have the role %s, run this as an admin: %s", a.Role(old), n.advice(a)),
+		}
+		if doubted[old] || a.HasOpenSecret() { // hosts overlap when they are moved
+			f.Severity = ms.forAdmins()
 		}
 		if doubted[old] {
-			f.Severity = health.Warning
 			f.Detail = "its disk may be lost, so its copies do not count until it returns"
+		}
+		if doubted[old] && slices.Equal(a.AllAdmins(), []peer.ID{old}) {
+			f.Todo = pinset.Advise("it was the only admin, so first follow the advice about the steward")
 		}
 		out = append(out, f)
 	}
@@ -97,8 +115,9 @@ func (n namesakes) advice(a *identity.Authority) pinset.Todo {
 	return pinset.Advise("%s; then %s", replace, pinset.DoPeersEvict.With(old))
 }
 
-// isReplacedHost reports whether a former member has a namesake in a cluster with an open secret. That is
+// isReplacedHost reports whether a former member has a namesake in a cluster that uses a shared secret. That is
 // routine there, and nobody should be advised to evict it.
 func isReplacedHost(a *identity.Authority, former identity.Record) bool {
-	return a.HasOpenSecret() && slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == former.Name })
+	usesSecret := slices.ContainsFunc(a.Invites(), func(i identity.InviteState) bool { return i.IsSecret() })
+	return usesSecret && slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == former.Name })
 }

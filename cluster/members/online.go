@@ -96,7 +96,7 @@ func (ms *Members) LastSeen(id peer.ID) time.Time {
 // directly.
 func (ms *Members) isOnline(s pinset.PeerState, anyConnected bool) bool {
 	return !s.LastSeen.IsZero() && ms.Now().Sub(s.LastSeen) <= ms.cfg.OnlineTimeout &&
-		(s.Connected || anyConnected && s.LastSeen.After(ms.presence.of(s.ID).unlinked))
+		(s.Connected || anyConnected && s.LastSeen.After(ms.presence.of(s.ID).unlinked) && !ms.Doubted()[s.ID])
 }
 
 // Count returns which members are online and have the same pinset. It is faster than

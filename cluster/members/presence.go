@@ -406,8 +406,7 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	ms.noteWhoCannotWrite(states)
 	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
 	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
-	count := ms.Count()
-	if err := ms.presence.update(ctx, ms.Now(), passed, count, ms.doubtsAbout(count.Offline), states, a); err != nil {
+	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), ms.doubts(), states, a); err != nil {
 		return err
 	}
 	if err := ms.followEvictions(ctx); err != nil {

@@ -56,7 +56,7 @@ func (ms *Members) changeKey(ctx context.Context, opens *identity.Secret, elems 
 	}
 
 	if opens != nil {
-		terms := identity.Terms{Note: secretNote, Rendezvous: string(rendezvous.Hash())}
+		terms := identity.Terms{Note: SecretNote, Rendezvous: string(rendezvous.Hash())}
 		invite, err := terms.Element(opens.InviteKey(after.Founding().ID()).ID())
 		if err != nil {
 			return err

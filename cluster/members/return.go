@@ -20,7 +20,8 @@ import (
 
 // Return guards a peer that has joined by the shared secret, with an empty disk and a key that may have
 // rights. It has forgotten its evictions, and an evicted host can give it the history from before. So it
-// changes no rights until it has the heads of more than half of the other confirmed members.
+// changes no rights until it has the heads of more than half of the other confirmed members. The
+// evicted host can have several of their keys, so the same must hold for the listed hosts.
 // It is safe for concurrent use.
 type Return struct {
 	file   string
@@ -48,14 +49,25 @@ func (r *Return) Check(ops []pinset.Op) error {
 	return pinset.Errorf(pinset.KindUnavailable, "%w", errReturning).WithHint("%s", r.advice())
 }
 
-// Run ends the return once enough members were heard. They need not be online together.
-func (r *Return) Run(ctx context.Context, peers func() []pinset.PeerState) error {
+// ReturnNetwork is what a Return needs to know about the others.
+type ReturnNetwork interface {
+	Peers() []pinset.PeerState
+	ListedPeers(context.Context) []peer.ID // who listens at the listed hosts, with "" for each silent address
+}
+
+// Run ends the return once enough members were heard.
+func (r *Return) Run(ctx context.Context, network ReturnNetwork) error {
 	heard := map[peer.ID]bool{}
-	for !r.isOver.Load() && wait.Sleep(ctx, joinEvery) == nil {
-		for _, s := range peers() {
+	for !r.isOver.Load() && wait.Sleep(ctx, min(joinEvery+time.Since(r.began)/20, monitorInterval)) == nil {
+		for _, s := range network.Peers() {
 			heard[s.ID] = heard[s.ID] || r.hasHeads(ctx, s.Heads)
 		}
-		if r.state.SigningPaused() == nil && r.isMajority(heard) {
+		if r.state.SigningPaused() != nil {
+			continue
+		}
+
+		a := r.state.Authority()
+		if isMajority(heard, r.confirmed(a)) && isMajority(heard, slices.DeleteFunc(network.ListedPeers(ctx), a.IsEvicted)) {
 			_ = os.Remove(r.file) // after an error, the next start waits again
 			r.isOver.Store(true)
 		}
@@ -72,24 +84,31 @@ func (r *Return) hasHeads(ctx context.Context, heads []cid.Cid) bool {
 	return len(heads) > 0
 }
 
-// isMajority reports whether more than half of the other confirmed members were heard, or there are none.
-func (r *Return) isMajority(heard map[peer.ID]bool) bool {
-	a := r.state.Authority()
-	var others, have int
+// confirmed returns this peer and the other confirmed members.
+func (r *Return) confirmed(a *identity.Authority) []peer.ID {
+	ids := []peer.ID{r.self}
 	for _, m := range a.Members() {
-		if m.Peer == r.self || !a.IsConfirmed(m.Peer) {
-			continue
+		if m.Peer != r.self && a.IsConfirmed(m.Peer) {
+			ids = append(ids, m.Peer)
 		}
-		others++
-		if heard[m.Peer] {
+	}
+	return ids
+}
+
+// isMajority reports whether more than half of the others in a group were heard, or there are none.
+// One of the group is taken to be this peer, which may not reach its own address.
+func isMajority(heard map[peer.ID]bool, group []peer.ID) bool {
+	have, others := 0, len(group)-1
+	for _, id := range group {
+		if heard[id] {
 			have++
 		}
 	}
-	return others == 0 || 2*have > others
+	return others <= 0 || 2*have > others
 }
 
 func (r *Return) advice() pinset.Todo {
-	return pinset.Advise("start more than half of the other members. If they are gone for good, and %q lists nobody who was evicted, delete the file %s, and restart pinfold", pinset.DoPeers, r.file)
+	return pinset.Advise("start the other members, and remove hosts that are gone from PINFOLD_PEERS. If half of the members are gone for good, and %q lists nobody who was evicted, delete the file %s, and restart pinfold", pinset.DoPeers, r.file)
 }
 
 // Health reports a return that lasts.

@@ -136,7 +136,8 @@ func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 			Code: "steward-in-doubt", Severity: health.Warning, Since: s.LastSeen,
 			Title:  "the steward, " + s.Name + ", is offline, and a new member has taken that name",
 			Detail: "without the steward, newcomers stay guests, and the history is not compacted",
-			Todo: pinset.Advise("anybody can take a name, so check that the disk is really lost. If its key was saved, run this there in an empty directory: %s. Otherwise, on one member: %s",
+			Todo: pinset.Advise("anybody can take a name, so check that the disk is really lost. If its key was saved: stop that host once all items are safe, empty its data directory, run %q, and start it. "+
+				"Otherwise, run this on one member, which closes the shared secret: %s",
 				pinset.DoKeyRestore.With("FILE").Elsewhere(), pinset.DoStewardClaim),
 		}}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// secretNote is the note of the invite for which a shared secret stands.
-const secretNote = "the shared secret"
+// SecretNote is the note of the invite for which a shared secret stands.
+const SecretNote = "the shared secret"
 
 // Rotated is the result of RotateSecret.
 type Rotated struct {

@@ -406,7 +406,7 @@ func mustAcceptNote(after *identity.Authority) []string {
 		return nil
 	}
 	slices.Sort(names)
-	return []string{"somebody must accept you as the steward on each of these computers: " + strings.Join(names, ", ")}
+	return []string{"somebody must accept you as the steward on each of these computers: " + strings.Join(slices.Compact(names), ", ")}
 }
 
 // accept makes this peer obey a member who has claimed the role of steward.

@@ -18,7 +18,7 @@ import (
 // IsCutOff reports whether this peer lacks news from the others, so that it must call nothing safe.
 // That includes a state that can lack items, as after a restore from a backup.
 func (rp *Reporter) IsCutOff() bool {
-	return rp.members.IsAlone() || rp.members.IsEvicted() || rp.state.SigningPaused() != nil
+	return rp.members.IsAlone() || rp.members.IsOut() || rp.state.SigningPaused() != nil
 }
 
 // CircumstancesNow describes the members for the judge.

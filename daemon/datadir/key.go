@@ -32,7 +32,7 @@ func (d Dir) LoadKey() (identity.Key, error) {
 			away = d.KeyFile() + " and " + d.Path("clusters")
 		}
 		return key, pinset.Invalid("%w", err).
-			WithHint("restore the file from a backup. Without a backup, move %s away and join as a new member", away)
+			WithOpenHint("restore the file from a backup. Without a backup, move %s away and join as a new member", away)
 	}
 	if key, err = identity.NewKey(); err != nil {
 		return key, err

@@ -56,7 +56,9 @@ func (sv *Surveyor) count(ctx context.Context, fetchesAge time.Duration) (*snaps
 	return s, countResult{isRunning: isCounting}, nil
 }
 
-func (sv *Surveyor) isJoining() bool { return !sv.members.IsMember(sv.self) && !sv.members.IsEvicted() }
+func (sv *Surveyor) isJoining() bool {
+	return !sv.members.IsMember(sv.self) && !sv.members.IsOut()
+}
 
 func (sv *Surveyor) itemsHere(s *snapshot) int {
 	if r := sv.reports.Latest(sv.self); r != nil {
@@ -180,7 +182,7 @@ func (o *Overview) counts() judge.Counts {
 func (sv *Surveyor) mayStillFindOthers() bool {
 	offline, isolated := sv.members.OfflineSince()
 	lacksSender := sv.isIncomplete() && len(offline) == len(sv.members.IDs())-1 // nobody can send what is missing
-	return !isolated && !lacksSender && !sv.members.IsEvicted()
+	return !isolated && !lacksSender && !sv.members.IsOut()
 }
 
 // isIncomplete reports whether items can be missing from the state, as after a restore from a backup.

@@ -69,7 +69,7 @@ func (sv *Surveyor) checkProofs(p proofs, counts judge.Counts, countErr error) (
 		out = append(out, f)
 	}
 
-	if gaps.Heard == health.Unknown && !sv.members.IsEvicted() { // a finding of the members says why, and what helps
+	if gaps.Heard == health.Unknown && !sv.members.IsOut() { // a finding of the members says why, and what helps
 		f := health.Finding{Code: codeCutOff, Severity: gaps.Heard, Since: sv.lastContact(), Todo: pinset.Advise("to see the members: %s", pinset.DoPeers)}
 		f.Title = "this peer hears no other member, so it cannot tell whether your items are safe"
 		if sv.mayStillFindOthers() {

@@ -243,7 +243,7 @@ func (r *reader) replaceHosts() {
 	hosts := r.withSecret()
 	steward := hosts[0]
 	settles := func(members int) {
-		steward.await(fmt.Sprintf("pinfold peers | grep '%d members' && pinfold status | grep 'Everything is all right'", members))
+		steward.await(fmt.Sprintf("pinfold peers | grep '%d members' && pinfold health && pinfold status | grep 'Everything is all right'", members))
 	}
 	loseVolume := func(c *computer) {
 		c.stopPeer()

@@ -116,7 +116,7 @@ func newHostRig(t *testing.T) (*hostRig, []*daemontest.Peer) {
 	tiertest.Second(t, "hosts ask each other in real time")
 	t.Parallel()
 	r := &hostRig{Rig: daemontest.NewOverTCP(t, 0, nil), t: t}
-	for range 4 {
+	for range 5 {
 		r.addrs = append(r.addrs, "127.0.0.1:"+testnettest.FreePort(t))
 	}
 	r.set = map[string]string{"peers": r.addrs[0], "secret": testnettest.NewSecret(), "key_seed": testnettest.NewSecret()}
@@ -194,17 +194,27 @@ func TestEvictedHostGainsNothingFromAnEmptySteward(t *testing.T) {
 	r, hosts := newHostRig(t)
 	honest, evicted := hosts[1], hosts[2]
 	evictedID := evicted.ID(t)
-	r.End(evicted) // she keeps the history from before
+
+	// With a second key, she is the majority of the history that she keeps.
+	second := r.emptyHost(4, "her second key")
+	r.Start(second)
+	secondID := second.ID(t)
+	r.await("her second key is confirmed", func() bool { return evicted.Daemon.State().Authority().IsConfirmed(secondID) })
+	r.End(evicted)
+	r.End(second)
+	daemontest.NoError(t, hosts[0].RemovePeer(t.Context(), secondID))
 	daemontest.NoError(t, hosts[0].RemovePeer(t.Context(), evictedID))
 	r.await("the eviction arrives", func() bool { return honest.Daemon.State().Authority().IsEvicted(evictedID) })
 	r.End(hosts[0])
 	r.End(honest)
 
 	r.Start(evicted)
+	r.Start(second)
 	steward, newKey := r.emptyHost(0, "host0"), r.emptyHost(3, "her new key")
 	r.Start(steward)
 	r.Start(newKey)
-	daemontest.AwaitMembers(t, steward, 4)
+	daemontest.AwaitMembers(t, steward, 5)
+	r.await("the steward hears her three keys", func() bool { return steward.Daemon.Members().Count().Agree == 4 })
 
 	_, err := steward.Daemon.Members().Change(t.Context(), members.Change{Action: members.Confirm, Member: newKey.ID(t)})
 	if err == nil || daemontest.Finding(t, steward, "returning") == nil {
