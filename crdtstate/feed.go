@@ -62,6 +62,7 @@ type Feed struct {
 	rescan    bool
 	authority bool
 	records   bool
+	advanced  bool // a delta was merged, even if it has changed nothing
 	closed    bool
 }
 
@@ -141,7 +142,7 @@ func (f *Feed) next(ctx context.Context) (pinset.Changes, error) {
 func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 	f.feeds.mu.Lock()
 	defer f.feeds.mu.Unlock()
-	flagged := f.rescan || f.authority || f.records
+	flagged := f.rescan || f.authority || f.records || f.advanced
 	if !flagged && len(f.cids) == 0 {
 		return c, false, f.closed
 	}
@@ -157,6 +158,7 @@ func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 
 	f.cids = map[cid.Cid]bool{} // a cleared map keeps its size, so one large batch would slow down all later ones
 	f.rescan, f.authority, f.records = false, false, false
+	f.advanced = false
 	return c, true, f.closed
 }
 
@@ -190,7 +192,8 @@ func changesRecords(r epoch.Result) bool {
 func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authority, records bool) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	clear(fs.vector)
+	before := fs.vector
+	fs.vector = make(pinset.Vector, len(authors))
 	late := uint64(0)
 	for _, a := range authors {
 		fs.vector[a.ID] = pinset.DeltaSet{Seq: a.Seq, Sum: a.Sum}
@@ -200,7 +203,9 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 	// Other peers cannot use a vector that lacks a late delta, so wake the readers even if the
 	// delta has changed nothing.
 	authority, fs.late = authority || late > fs.late, late
+	advanced := !maps.Equal(before, fs.vector) // a status report is current only if it has the whole vector
 	for f := range fs.open {
+		f.advanced = f.advanced || advanced && !f.ignoresPins
 		f.add(changed, authority, records)
 	}
 }
@@ -221,7 +226,7 @@ func (f *Feed) add(changed []changedCID, authority, records bool) {
 		f.rescan = true
 		f.cids = map[cid.Cid]bool{}
 	}
-	if authority || records || len(changed) > 0 {
+	if authority || records || f.advanced || len(changed) > 0 {
 		wait.Signal(f.wake)
 	}
 }

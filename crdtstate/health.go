@@ -42,7 +42,7 @@ var kinds = []struct {
 	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", pinset.Advise("update pinfold")},
 	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", pinset.Advise("the changes have no effect; if the author is a member, ask them to check their peer, or ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
 	{codeSendsTooMuch, health.Note, time.Hour, "%s sends too many changes, so this peer accepts them slowly", pinset.Advise("if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
-	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask the member to check this, and to join again with a new key")},
+	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", pinset.Advise("the member was restored from an old backup or has lost its disk, and this ends within a day. Or two peers use the same key: ask the member to check that, and then to join again with a new key")},
 }
 
 // problems stores the current and recent problems of the state.

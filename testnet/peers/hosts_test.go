@@ -227,3 +227,22 @@ func TestEvictedHostGainsNothingFromAnEmptySteward(t *testing.T) {
 		t.Error("the eviction is undone")
 	}
 }
+
+// The others answer a departure with deltas that change nothing. Their reports must cover these, too.
+func TestAllIsRightAfterAMemberHasLeft(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, nil)
+		r.Peers[0].AddNamed(t, "letter", "Dear all")
+		time.Sleep(time.Minute)
+
+		daemontest.NoError(t, r.Peers[3].RemovePeer(t.Context(), r.Peers[3].ID(t)))
+		time.Sleep(5 * time.Minute)
+		for _, p := range r.Peers[:3] {
+			if o := daemontest.Must(client.Get(t.Context(), p, overview.Get)); o.Verdict != pinset.VerdictOK {
+				t.Errorf("the verdict is %v: %+v", o.Verdict, o.Findings)
+			}
+		}
+	})
+}
