@@ -56,7 +56,7 @@ func TestShardsAreNotCalledCopies(t *testing.T) {
 
 func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
 	all := make([]memberBar, 6)
-	all[0].Offline = true
+	all[0].Offline, all[0].Peer.Name = true, "attic"
 	for needed, want := range map[int]string{5: "You do not need to do anything", 6: "Too few members are online"} {
 		if got := ifOffline(all, &overview.Overview{MembersNeeded: needed}); !strings.HasPrefix(got, want) {
 			t.Errorf("an item needs %d members: got %q, want %q", needed, got, want)

@@ -30,7 +30,7 @@ func TestRefusalsAreAnnouncedRarely(t *testing.T) {
 		start, announced := time.Unix(1e9, 0), 0
 		p := &presence{outage: 10 * time.Minute, settled: start, members: map[peer.ID]memberPresence{}, changed: make(chan struct{})}
 		for at := time.Duration(0); at < time.Hour; at += time.Second {
-			_, _, changed := p.offlineMembers()
+			changed := p.changed
 			p.updateRefusals(start.Add(at), uint64(at/tc.every), tc.scan)
 			if isClosed(changed) {
 				announced++

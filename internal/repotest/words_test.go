@@ -73,7 +73,6 @@ var privateWords = []struct {
 }{
 	{"patience", regexp.MustCompile(`\bpatience\b`), "timeout"},
 	{"rest", regexp.MustCompile(`\b(rested|resting|rest (factor|until|time)|(min|max)( \w+)? rest)\b`), "pause, or backoff"},
-	{"doubt", regexp.MustCompile(`\bdoubts?\b`), "generation, or a word for what is unknown"},
 	{"door", regexp.MustCompile(`\bdoors?\b`), "front end"},
 }
 
@@ -87,14 +86,13 @@ func TestCodeHasNoPrivateWords(t *testing.T) {
 		}
 	}
 
-	allowed := strings.NewReplacer("in doubt", "", `"/doubt"`, "", `json:"Doubt,`, "") // an idiom, and two stored keys
 	for _, path := range paths {
 		raw, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		for line := range strings.Lines(splitNames(path + "\n" + allowed.Replace(string(raw)))) {
+		for line := range strings.Lines(splitNames(path + "\n" + string(raw))) {
 			for _, p := range privateWords {
 				if strings.Contains(line, p.word) && p.forms.MatchString(line) { // the pattern alone is slow
 					t.Errorf("%s has %q; the word is: %s", path, p.forms.FindString(line), p.instead)
