@@ -299,7 +299,10 @@ func reportImport(c *cli.Context, i pinset.Import, err error) error {
 			WithHint("export the items with `pinfold state export` or `ipfs-cluster-ctl --enc=json pin ls`")
 	}
 	if err == nil {
-		err = show(c, i, func(c *cli.Context, i pinset.Import) { printImported(c.App.Writer, i) })
+		err = show(c, i, func(c *cli.Context, i pinset.Import) {
+			printImported(c.App.Writer, i)
+			printUsualReplication(c, i)
+		})
 	}
 	if err != nil || i.Bad == 0 || c.Bool("partial") {
 		return err
@@ -397,6 +400,14 @@ func nextCompaction(c pinset.AutoCompaction) string {
 		return "automatic, once the history is much longer than the list of items"
 	}
 	return "due; this peer is starting it"
+}
+
+func printUsualReplication(c *cli.Context, i pinset.Import) {
+	if i.UsualReplication == "" {
+		return
+	}
+	text := fmt.Sprintf("The old items keep their number of copies, which is mostly %q. But new ones get %q. To keep the old behaviour, type:", i.UsualReplication, i.PolicyReplication)
+	fmt.Fprintf(c.App.Writer, "\n%s\n  %s\n", wrap(text, 0), inCluster(c.App, "pinfold policy set replication="+i.UsualReplication))
 }
 
 func printImported(out io.Writer, i pinset.Import) {

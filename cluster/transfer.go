@@ -151,6 +151,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	var group []pinset.ImportLine
 	var records map[string][]byte
 	seen := map[string]bool{}
+	var usual usualReplication
 	for l, err := range lines {
 		if err != nil {
 			return out, err
@@ -181,6 +182,13 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 
 		seen[key] = true
 		group = append(group, l)
+		if l.Foreign {
+			usual.add(l.Pin.Replication)
+		}
+	}
+
+	if policy := c.Replication(); usual.value.Or(policy) != policy {
+		out.UsualReplication, out.PolicyReplication = usual.value.String(), policy.String()
 	}
 
 	err := c.importGroup(ctx, group, o, &out)
@@ -188,6 +196,22 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 		err = importRecords(ctx, c.state, records, o, &out)
 	}
 	return out, err
+}
+
+// usualReplication finds the most frequent number of copies. An export of ipfs-cluster does not have its default.
+type usualReplication struct {
+	counts map[pinset.Replication]int
+	value  pinset.Replication
+}
+
+func (u *usualReplication) add(r pinset.Replication) {
+	if u.counts == nil {
+		u.counts = map[pinset.Replication]int{}
+	}
+	u.counts[r]++
+	if u.counts[r] > u.counts[u.value] {
+		u.value = r
+	}
 }
 
 // importRecords adds sources, rules and the links between rows.

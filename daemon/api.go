@@ -24,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/web"
 )
@@ -83,6 +84,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	d.closers = append(d.closers, d.api.Close)
+	d.parts = append(d.parts, part{name: "clients of ipfs-cluster", health: d.api.Health})
 	return nil
 }
 
@@ -101,6 +103,11 @@ func (a apiDaemon) Health(ctx context.Context) (api.Health, error) {
 	a.d.status.FetchReports(ctx)
 	o, err := a.d.overview.Overview(ctx)
 	return api.Health{OK: o.Verdict.Passes(), Ready: len(a.d.faults()) == 0, Verdict: o.Verdict, Entries: o.Findings}, err
+}
+
+func (a apiDaemon) ResolveName(ctx context.Context, path string) (string, error) {
+	resolved, err := ipfsclient.ResolveName(ctx, ipfsclient.NamerOf(a.d.node.Node), path)
+	return resolved.Path, err
 }
 
 func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }
@@ -181,6 +188,10 @@ func (d *Daemon) stopWith(cause error) {
 var errLeft = errors.New("this peer has left the cluster")
 
 func (d *Daemon) authorise(_ context.Context, text string) (httpserver.Grant, error) {
+	if d.password.matches(text) {
+		return passwordGrant, nil
+	}
+
 	t, err := d.tokens.Authorise(text, time.Now())
 	if err != nil {
 		return httpserver.Grant{}, pinset.Wrap(pinset.KindUnauthorised, err, "check token")

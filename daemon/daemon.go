@@ -167,12 +167,13 @@ type Daemon struct {
 	disk      *diskWatch
 	parts     []part
 
-	metrics *metrics.Metrics
-	tokens  *identity.TokenStore
-	api     *httpapi.Server
-	web     *web.Server
-	proxy   *httpproxy.Server // nil if the IPFS proxy is off
-	stop    context.CancelCauseFunc
+	metrics  *metrics.Metrics
+	password apiPassword
+	tokens   *identity.TokenStore
+	api      *httpapi.Server
+	web      *web.Server
+	proxy    *httpproxy.Server // nil if the IPFS proxy is off
+	stop     context.CancelCauseFunc
 
 	phone     sync.Mutex // held while web.listen changes
 	replacing sync.Mutex // held while another cluster replaces this one, and for good once it has, or once a restart is due
@@ -197,6 +198,9 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 		}
 	}()
 
+	if d.password, err = readPassword(o.Dir); err != nil {
+		return nil, err
+	}
 	lock, err := o.lock()
 	if err != nil {
 		return nil, err

@@ -237,6 +237,10 @@ func (o Options) volunteerSettings() volunteer.Settings {
 // SaveSettings saves the settings in the flags and the environment, for a peer that will
 // run as a service.
 func SaveSettings(ctx context.Context, o Options) error {
+	if config.Getenv(passwordVariable) != "" {
+		o.Logger().Warn(passwordVariable + " is never saved, so a service needs it in its own environment")
+	}
+
 	lock, err := o.lock()
 	if err != nil {
 		return err

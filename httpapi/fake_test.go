@@ -895,3 +895,7 @@ func (f *fake) MassRemovals(context.Context) ([]history.MassRemoval, error) { re
 func (f *fake) JoinAgain(context.Context, string) (api.Joined, error) {
 	return api.Joined{}, f.recordCall("join again", "")
 }
+
+func (f *fake) ResolveName(_ context.Context, path string) (string, error) {
+	return "/ipfs/" + testCID(path).String(), nil
+}

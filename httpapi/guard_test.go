@@ -110,7 +110,11 @@ func TestCSRFMatrix(t *testing.T) {
 						}
 
 						var header []string
-						for _, h := range []string{o.header, ref.header, ua.header, "Authorization: Bearer admin"} {
+						token := "Authorization: Bearer admin"
+						if o.good && ref.good { // a valid token lifts the check of the user agent
+							token = "Authorization: Bearer wrong"
+						}
+						for _, h := range []string{o.header, ref.header, ua.header, token} {
 							if h != "" {
 								header = append(header, h)
 							}

@@ -40,7 +40,7 @@ func (s *Server) healthOf(c *call) error {
 		}
 	}
 
-	wantsJSON := c.r.Header.Get("Accept") != ""
+	wantsJSON := c.r.Header.Get("Accept") != "" && !c.onlyStatus
 	if !wantsJSON && !strict { // a probe must not wait for the count
 		return c.done(nil)
 	}
@@ -202,6 +202,9 @@ func (s *Server) metricNames(c *call) error {
 
 func (s *Server) metricValues(c *call) error {
 	figure, ok := metricFuncs()[c.arg]
+	if !ok && c.isForeign {
+		return c.json([]api.Metric{}, nil)
+	}
 	if !ok {
 		names := slices.Sorted(maps.Keys(metricFuncs()))
 		return pinset.NotFound("metric %q does not exist, but these do: %s", c.arg, strings.Join(names, ", ")).Suggest(c.arg, names)
@@ -210,7 +213,8 @@ func (s *Server) metricValues(c *call) error {
 	all, err := c.members()
 	var out []api.Metric
 	for _, p := range all {
-		if p.LastSeen.IsZero() {
+		isGone := !p.Self && !p.Connected // scripts count the entries to learn how many peers run
+		if p.LastSeen.IsZero() || isGone && c.isForeign {
 			continue
 		}
 		value := figure(p)

@@ -210,6 +210,9 @@ func TestOpenAPI(t *testing.T) {
 			} else {
 				parameters = append(parameters, parameter(t, "query", name, key, nil))
 			}
+			if r.needsPrefix(name) {
+				parameters[len(parameters)-1]["name"] = ownPrefix + name
+			}
 		}
 
 		if parameters != nil {
@@ -234,7 +237,8 @@ func TestOpenAPI(t *testing.T) {
 	}
 	document := object{
 		"openapi": "3.1.0",
-		"info": object{"title": "pinfold", "version": "1", "description": "The REST API of a peer. It contains the API of ipfs-cluster. Errors are problem JSON. " +
+		"info": object{"title": "pinfold", "version": "1", "description": "The REST API of a peer. It contains the API of ipfs-cluster. On those paths, parameters that ipfs-cluster ignores have no effect unless they are listed here, " +
+			"so most options of pinfold have the prefix pinfold-. Requests through the socket, or with the User-Agent pinfold, can leave it out, and unknown parameters are errors there. Errors are problem JSON. " +
 			"In a response with several lines, an error is in the trailers X-Stream-Error and Pinfold-Problem. The field x-scope is the scope that a token needs."},
 		"servers":  []object{{"url": "http://127.0.0.1:9094"}},
 		"security": []object{{"bearer": []any{}}, {"basic": []any{}}},

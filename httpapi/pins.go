@@ -56,6 +56,8 @@ func (s *Server) pin(c *call) error {
 			if old, err = ch.template(c, id, owner); err != nil {
 				return p, err
 			}
+		} else if c.isForeign && exists { // the client does not know these options, so it does not mean to clear them
+			old = pinset.Pin{Tags: current.Tags, Priority: current.Priority, Gateway: current.Gateway}
 		}
 		if p, err = c.withOptions(old); err != nil {
 			return p, err
@@ -99,7 +101,7 @@ func (s *Server) pin(c *call) error {
 		}
 	}
 
-	reply := api.Pin{Pin: done, Allocations: c.daemon.Allocate(done), Change: api.NewChange(change)}
+	reply := api.Pin{Pin: c.shown(done), Allocations: c.daemon.Allocate(done), Change: api.NewChange(change)}
 	if found {
 		reply.Changed = api.ChangedOptions(old, done)
 	}
@@ -123,7 +125,7 @@ type change struct {
 
 // resolve returns the CID that a request pins, and its address if that has a path.
 func (ch change) resolve(c *call) (id cid.Cid, address string, err error) {
-	at, err := parseAddress(c.arg)
+	at, err := c.address()
 	at.Path = path.Clean("/" + at.Path)[1:]
 	switch {
 	case err != nil || at.Path == "":
@@ -319,7 +321,7 @@ func (s *Server) unpin(c *call) error {
 	removal.AllVersions = c.params.flag("all-versions")
 	var err error
 	removal.Owner = c.requestOwner()
-	if removal.CID, err = c.resolve(c.arg); err != nil {
+	if removal.CID, err = c.resolve(); err != nil {
 		return err
 	}
 	if c.grant.NamePrefix != "" {
@@ -330,12 +332,12 @@ func (s *Server) unpin(c *call) error {
 	}
 
 	p, change, err := c.daemon.Unpin(c.ctx(), removal)
-	return c.json(api.Pin{Pin: p, Change: api.NewChange(change)}, err)
+	return c.json(api.Pin{Pin: c.shown(p), Change: api.NewChange(change)}, err)
 }
 
-// resolve returns the CID that an address leads to.
-func (c *call) resolve(address string) (cid.Cid, error) {
-	at, err := parseAddress(address)
+// resolve returns the CID that the address in the request's path leads to.
+func (c *call) resolve() (cid.Cid, error) {
+	at, err := c.address()
 	if err != nil || at.Path == "" {
 		return at.Root, err
 	}
@@ -388,7 +390,7 @@ func (c *call) newestVersions(q pinFilter) (pinset.Newest, error) {
 func (c *call) pinLines(pins iter.Seq2[pinset.Pin, error], allocations bool) error {
 	var e api.Encoder
 	return lines(c, pins, func(b []byte, p pinset.Pin) []byte {
-		reply := api.Pin{Pin: p}
+		reply := api.Pin{Pin: c.shown(p)}
 		if allocations {
 			reply.Allocations = c.daemon.Allocate(p)
 		}
@@ -403,5 +405,5 @@ func (s *Server) allocation(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.json(api.Pin{Pin: p, Allocations: c.daemon.Allocate(p)}, nil)
+	return c.json(api.Pin{Pin: c.shown(p), Allocations: c.daemon.Allocate(p)}, nil)
 }

@@ -34,24 +34,17 @@ func catchInvalidRequest(err *error) {
 	}
 }
 
-func parseParams(raw string, known []string) (params, error) {
-	if raw == "" {
-		return params{}, nil
-	}
-	values, err := url.ParseQuery(raw)
-	if err != nil {
-		return params{}, pinset.Invalid("invalid query %q: %v", raw, err)
-	}
-
-	for name, given := range values {
+// check returns an error if a parameter is unknown or repeated.
+func (p params) check(known []string) error {
+	for name, given := range p.Values {
 		if !isKnown(name, known) {
-			return params{}, unknownParam(name, known)
+			return unknownParam(name, known)
 		}
 		if len(given) > 1 {
-			return params{}, pinset.Invalid("query parameter %s is given %d times, with the values %q: use it only once", name, len(given), given)
+			return pinset.Invalid("query parameter %s is given %d times, with the values %q: use it only once", name, len(given), given)
 		}
 	}
-	return params{values}, nil
+	return nil
 }
 
 func isKnown(name string, known []string) bool {

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -74,7 +75,7 @@ func TestMalformed(t *testing.T) {
 		{"POST", "/add?raw-leaves=2", []string{"raw-leaves", `"2"`}},
 		{"POST", "/add?name=" + strings.Repeat("x", 201), []string{"name", "201"}},
 	} {
-		code, _, p := ask(t, http.DefaultClient, row.method, s.tcp+row.path, "Authorization: Bearer admin")
+		code, _, p := ask(t, http.DefaultClient, row.method, s.tcp+row.path, "Authorization: Bearer admin", "User-Agent: pinfold")
 		if code != 400 || p.Type != "invalid" {
 			t.Errorf("%s %.80s: %d %s, want 400", row.method, row.path, code, p.Message)
 		}
@@ -160,12 +161,12 @@ func TestPinOptionsAreRead(t *testing.T) {
 // optionsOf returns a pin with the options in a query.
 func optionsOf(s *Server, raw string) (_ pinset.Pin, err error) {
 	defer catchInvalidRequest(&err)
-	p, err := parseParams(raw, pinQuery)
-	if err != nil {
+	c := &call{s: s, route: route{query: pinQuery}, r: &http.Request{URL: &url.URL{RawQuery: raw}}, daemon: s.deps.Daemon}
+	if err := c.readParams(); err != nil {
 		return pinset.Pin{}, err
 	}
-	p.waitGoal()
-	return (&call{s: s, params: p, r: &http.Request{}, daemon: s.deps.Daemon}).withOptions(pinset.Pin{})
+	c.params.waitGoal()
+	return c.withOptions(pinset.Pin{})
 }
 
 // FuzzPinQuery checks that every query results in a valid pin or in an error of

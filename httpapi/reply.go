@@ -33,6 +33,10 @@ func (c *call) fail(err error) {
 	}
 
 	p := api.NewProblem(c.explainShutdown(err), status)
+	if c.onlyStatus {
+		_ = c.raw(p.Status, nil)
+		return
+	}
 	if p.Status == http.StatusUnauthorized && c.r.Header.Get("Sec-Fetch-Site") == "" { // do not send this header to browsers, because they would ask for a user name and a password
 		c.w.Header()["Www-Authenticate"] = []string{`Bearer realm="pinfold"`, `Basic realm="pinfold", charset="UTF-8"`}
 	}

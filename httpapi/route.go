@@ -81,7 +81,7 @@ type router struct {
 func newRouter(routes []route) router {
 	out := router{http.NewServeMux(), map[string]route{}}
 	for _, r := range routes {
-		pattern := r.method + " " + r.path
+		pattern := r.String()
 		out.mux.Handle(pattern, http.NotFoundHandler()) // never called, because only the pattern matters
 		out.routes[pattern] = r
 	}
@@ -103,6 +103,20 @@ func (t router) find(r *http.Request) (found route, arg string, ok bool) {
 	before, rest, _ := strings.Cut(found.path, "{")
 	_, after, _ := strings.Cut(rest, "}")
 	return found, strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, before), after), ok
+}
+
+// withoutLastSlash lets the paths of ipfs-cluster end in a slash, as they can there.
+func (t router) withoutLastSlash(r *http.Request) *http.Request {
+	if !strings.HasSuffix(r.URL.Path, "/") {
+		return r
+	}
+
+	shorter := r.Clone(r.Context())
+	shorter.URL.Path, shorter.URL.RawPath = strings.TrimSuffix(r.URL.Path, "/"), strings.TrimSuffix(r.URL.RawPath, "/")
+	if found, _, ok := t.find(shorter); ok && found.isClusterPath() {
+		return shorter
+	}
+	return r
 }
 
 // methods returns the methods that have a route for the path of a request.
@@ -128,6 +142,9 @@ type call struct {
 	arg    string // value of the variable in the URL's path
 	params params
 	code   int // HTTP status of the response, 0 until the response has begun
+
+	isForeign  bool // whether a client of ipfs-cluster asks for one of its paths
+	onlyStatus bool // whether the response must have no body
 }
 
 func (c *call) ctx() context.Context { return c.r.Context() }
@@ -142,7 +159,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if web := h.server.deps.Web; web != nil {
 		r = web.StripPrefix(r)
 	}
-	c := &call{w: w, r: r, s: h.server, guard: h.guard}
+	c := &call{w: w, r: h.server.router.withoutLastSlash(r), s: h.server, guard: h.guard, daemon: h.server.deps.Daemon}
 	defer func() { h.server.observe(c, time.Since(start)) }()
 	if err := c.serve(); err != nil {
 		c.fail(err)
@@ -159,12 +176,20 @@ func (c *call) serve() (err error) {
 	header.Set("Server", "pinfold/"+c.s.cfg.Version)
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
+	if c.r.Header.Get("Authorization") != "" {
+		// A browser adds a remembered password to another site's image or script, and without TLS it need not name that site.
+		header.Set("Cross-Origin-Resource-Policy", "same-origin")
+		header.Set("X-Frame-Options", "SAMEORIGIN")
+	}
 	if c.s.deps.DAV != nil && strings.HasPrefix(c.r.URL.Path+"/", "/dav/") {
 		return c.serveDAV()
 	}
 
 	web := c.s.deps.Web != nil && (c.r.URL.Path == "/" || strings.HasPrefix(c.r.URL.Path, "/web/"))
-	if err := c.guard.Check(c.r); err != nil && !(web && c.guard.IsNavigation(c.r)) {
+	if err := c.guard.Check(c.r, c.s.deps.Authorise); err != nil && !(web && c.guard.IsNavigation(c.r)) {
+		if c.guard.IsProbe(c.r) {
+			return c.serveProbe()
+		}
 		return err
 	}
 	if web {
@@ -192,12 +217,20 @@ func (c *call) serve() (err error) {
 		}
 		return pinset.NotFound("%s %s does not exist", c.r.Method, c.r.URL.Path).WithHint("for a list of all paths, see %s", pinset.Document("openapi.json"))
 	}
-	if c.params, err = parseParams(c.r.URL.RawQuery, c.route.query); err != nil {
+	if err := c.readParams(); err != nil {
 		return err
 	}
-
-	c.daemon = c.s.deps.Daemon
 	return c.route.handle(c)
+}
+
+// serveProbe answers GET /health with nothing but its status.
+func (c *call) serveProbe() error {
+	c.onlyStatus = true
+	c.route, _, _ = c.s.router.find(c.r)
+	if err := c.readParams(); err != nil {
+		return err
+	}
+	return c.s.healthOf(c)
 }
 
 // serveDAV passes a request on to WebDAV. Some file managers call themselves Mozilla, so that name
@@ -205,7 +238,7 @@ func (c *call) serve() (err error) {
 func (c *call) serveDAV() error {
 	unnamed := c.r.Clone(c.ctx())
 	unnamed.Header.Del("User-Agent")
-	if err := c.guard.Check(unnamed); err != nil {
+	if err := c.guard.Check(unnamed, c.s.deps.Authorise); err != nil {
 		return err
 	}
 	c.code = c.s.deps.DAV(c.w, c.r)

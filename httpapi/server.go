@@ -61,17 +61,19 @@ type Deps struct {
 // Server serves the REST API. A caller that does not call Run must call Close.
 type Server struct {
 	httpserver.Listeners
-	cfg    Config
-	deps   Deps
-	router router
-	web    webListeners
-	side   sideListeners
-	now    func() time.Time
+	cfg     Config
+	deps    Deps
+	router  router
+	web     webListeners
+	side    sideListeners
+	ignored ignoredParams
+	now     func() time.Time
 }
 
 // New opens all listeners.
 func New(cfg Config, deps Deps) (*Server, error) {
 	s := &Server{cfg: cfg, deps: deps, now: time.Now}
+	s.ignored.last = map[string]time.Time{}
 	if cfg.Log == nil {
 		s.cfg.Log = slog.New(slog.DiscardHandler)
 	}

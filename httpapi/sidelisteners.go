@@ -33,7 +33,7 @@ func (l sideListeners) close() error { return errors.Join(l.metrics.Close(), l.p
 func (s *Server) metricsHandler(guard httpserver.Rules) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
-		if err := guard.Check(r); err != nil && httpserver.FromBrowser(r) {
+		if err := guard.Check(r, s.deps.Authorise); err != nil && httpserver.FromBrowser(r) {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
@@ -49,7 +49,7 @@ func (s *Server) pinningHandler(guard httpserver.Rules) http.Handler {
 		if r.ContentLength != 0 {
 			c.setBodyDeadline(s.now().Add(bodyTimeout))
 		}
-		if err := guard.Check(r); err != nil {
+		if err := guard.Check(r, s.deps.Authorise); err != nil && !guard.IsProbe(r) {
 			c.fail(err)
 			return
 		}

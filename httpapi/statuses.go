@@ -32,7 +32,7 @@ func (c *call) filter(param string) (f filter) {
 		case "all", "undefined":
 			continue
 		case "error":
-			match = []pinset.Status{pinset.StatusClusterError, pinset.StatusPinError, pinset.StatusUnpinError, pinset.StatusRefused}
+			match = []pinset.Status{pinset.StatusClusterError, pinset.StatusPinError, pinset.StatusUnpinError}
 		case "queued":
 			match = []pinset.Status{pinset.StatusQueued, pinset.StatusUnpinQueued}
 		case "short":
@@ -71,7 +71,16 @@ func (f *filter) matches(s *pinset.Summary) bool {
 	if len(s.Pins) > 0 && slices.Contains(f.states, s.State) {
 		return true
 	}
-	return slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Status <= pinset.StatusClusterError && f.statuses[h.Status] })
+
+	hasOwnWord := func(h pinset.Holding) bool {
+		return f.selects(h) && (h.Status == pinset.StatusWaiting || h.Status == pinset.StatusRefused)
+	}
+	m := api.Translate(s)
+	return slices.ContainsFunc(m.Entries, f.selects) || slices.ContainsFunc(m.Details, hasOwnWord)
+}
+
+func (f *filter) selects(h pinset.Holding) bool {
+	return h.Status <= pinset.StatusClusterError && f.statuses[h.Status]
 }
 
 func (s *Server) statuses(c *call) error {
@@ -85,15 +94,15 @@ func (s *Server) statuses(c *call) error {
 		if len(ids) > 0 {
 			return pinset.Invalid("query parameter cids can be combined only with filter and local")
 		}
-		seq := api.Filter(c.pinStatuses(q, local), f.matches)
-		return c.statusLines(withLimit(c, q, seq, func(s *pinset.Summary) *pinset.Pin { return &s.Pins[len(s.Pins)-1] }))
+		seq := api.Filter(c.withRemotes(c.pinStatuses(q, local)), f.matches)
+		return c.statusLines(f, withLimit(c, q, seq, func(s *pinset.Summary) *pinset.Pin { return &s.Pins[len(s.Pins)-1] }))
 	}
 
-	seq := c.daemon.StatusAll(c.ctx(), local)
+	seq := c.withRemotes(c.daemon.StatusAll(c.ctx(), local))
 	if len(ids) > 0 {
 		seq = c.statusesOf(ids, local)
 	}
-	return c.statusLines(api.Filter(seq, func(s *pinset.Summary) bool { return (c.hideOtherOwners(s) || len(ids) > 0) && f.matches(s) }))
+	return c.statusLines(f, api.Filter(seq, func(s *pinset.Summary) bool { return (c.hideOtherOwners(s) || len(ids) > 0) && f.matches(s) }))
 }
 
 func (c *call) statusesOf(ids []cid.Cid, local bool) iter.Seq2[pinset.Summary, error] {
@@ -107,27 +116,39 @@ func (c *call) statusesOf(ids []cid.Cid, local bool) iter.Seq2[pinset.Summary, e
 	}
 }
 
-func (c *call) statusLines(seq iter.Seq2[pinset.Summary, error]) error {
+// statusLines responds with statuses that match a filter. Clients of ipfs-cluster get only the members that match, too.
+func (c *call) statusLines(f filter, seq iter.Seq2[pinset.Summary, error]) error {
 	var e api.Encoder
-	return lines(c, seq, func(b []byte, s pinset.Summary) []byte { return e.Status(b, c.withKnownStatuses(s)) })
+	return lines(c, seq, func(b []byte, s pinset.Summary) []byte {
+		m := api.Translate(&s)
+		if c.isForeign && slices.ContainsFunc(m.Entries, f.selects) {
+			m.Entries = slices.DeleteFunc(m.Entries, func(h pinset.Holding) bool { return !f.selects(h) })
+		}
+		return e.StatusWith(b, s, m)
+	})
 }
 
-// withKnownStatuses replaces the statuses that ipfs-cluster lacks, because its clients would show
-// them as undefined. These clients send no Accept header.
-func (c *call) withKnownStatuses(s pinset.Summary) pinset.Summary {
-	if c.r.Header.Get("Accept") != "" {
-		return s
+// withRemotes makes a list that of ipfs-cluster, for its clients: it also has the members that do not hold a
+// pin, and lacks the CIDs that are only in the trash.
+func (c *call) withRemotes(seq iter.Seq2[pinset.Summary, error]) iter.Seq2[pinset.Summary, error] {
+	if !c.isForeign {
+		return seq
 	}
-	s.Holdings = slices.Clone(s.Holdings)
-	for i, h := range s.Holdings {
-		switch h.Status {
-		case pinset.StatusWaiting:
-			s.Holdings[i].Status = pinset.StatusPinning
-		case pinset.StatusRefused:
-			s.Holdings[i].Status = pinset.StatusPinError
+
+	var online []pinset.Peer
+	if !c.params.flag("local") {
+		online = slices.DeleteFunc(c.daemon.KnownPeers(c.ctx()), func(p pinset.Peer) bool { return !p.Self && !p.Connected })
+	}
+
+	return api.Filter(seq, func(s *pinset.Summary) bool {
+		s.Holdings = slices.Clip(s.Holdings)
+		for _, p := range online {
+			if !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == p.ID }) {
+				s.Holdings = append(s.Holdings, pinset.Holding{Peer: p.ID, Name: p.Name, IPFS: p.IPFS.Peer, Local: pinset.Local{Status: pinset.StatusRemote}})
+			}
 		}
-	}
-	return s
+		return len(s.Pins) > 0 || unsettled(s)
+	})
 }
 
 // hideOtherOwners removes the pins that the client may not see. It returns false if the
@@ -149,13 +170,13 @@ func (s *Server) recover(c *call) error { return c.statusBy(c.daemon.Recover) }
 
 // statusBy responds with the status that ask returns for the CID in the URL's path.
 func (c *call) statusBy(ask func(context.Context, cid.Cid) (pinset.Summary, error)) error {
-	id, err := c.resolve(c.arg)
+	id, err := c.resolve()
 	if err != nil {
 		return err
 	}
 	st, err := ask(c.ctx(), id)
 	c.hideOtherOwners(&st)
-	return c.json(api.NewStatus(c.withKnownStatuses(st)), err)
+	return c.json(api.NewStatus(st), err)
 }
 
 // recoverAll retries all failed pins, and lists the CIDs that some members still have to
@@ -165,7 +186,7 @@ func (s *Server) recoverAll(c *call) error {
 	if err := c.daemon.RecoverAll(c.ctx()); err != nil {
 		return err
 	}
-	return c.statusLines(api.Filter(c.daemon.StatusAll(c.ctx(), local), func(st *pinset.Summary) bool {
+	return c.statusLines(filter{}, api.Filter(c.daemon.StatusAll(c.ctx(), local), func(st *pinset.Summary) bool {
 		return c.hideOtherOwners(st) && unsettled(st)
 	}))
 }

@@ -79,6 +79,9 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serve checks and answers a request. The checks have the same order as in Kubo.
 func (c *call) serve(rules httpserver.Rules) (err error) {
+	if err := rules.CheckHost(c.request, c.s.deps.Authorise); err != nil {
+		return &textError{http.StatusForbidden, "403 - Forbidden: " + err.Error()}
+	}
 	if c.request.Method == http.MethodOptions {
 		return c.preflight(rules)
 	}
@@ -89,7 +92,7 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 		c.header().Set("Allow", "OPTIONS, POST")
 		return &textError{http.StatusMethodNotAllowed, "405 - Method Not Allowed"}
 	}
-	if err := rules.Check(withoutDesktopHeaders(c.request)); err != nil {
+	if err := rules.Check(withoutDesktopHeaders(c.request), c.s.deps.Authorise); err != nil {
 		return &textError{http.StatusForbidden, "403 - Forbidden: " + err.Error()}
 	}
 	if origin := c.request.Header.Get("Origin"); rules.AllowsOrigin(origin) {

@@ -33,7 +33,7 @@ func isWebUI(r *http.Request) bool {
 
 // serveWebUI redirects /webui to WebUIPath, and serves the files below that path.
 func (c *call) serveWebUI(rules httpserver.Rules) error {
-	if err := rules.Check(c.request); err != nil && !rules.IsNavigation(c.request) {
+	if err := rules.Check(c.request, c.s.deps.Authorise); err != nil && !rules.IsNavigation(c.request) {
 		return &textError{http.StatusForbidden, "403 - Forbidden: " + err.Error()}
 	}
 	c.cmd = &command{name: "webui", scope: pinset.ScopeRead}

@@ -64,6 +64,7 @@ type Status interface {
 // Members knows the members and their roles; see package cluster/members.
 type Members interface {
 	IsMember(id peer.ID) bool
+	Offline() []peer.ID
 	CheckWriter() error
 	MayReplace(successor pinset.Summary) bool
 }

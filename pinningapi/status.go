@@ -66,6 +66,10 @@ func (s *Service) progressOf(ctx context.Context, r request, ask bool) (progress
 		status, err = s.cfg.Status.Status(ctx, r.cid, false)
 	} else {
 		status, err = s.cfg.Status.ReportedCopies(ctx, r.cid)
+		offline := s.cfg.Members.Offline()
+		for i, h := range status.Holdings {
+			status.Holdings[i].Offline = slices.Contains(offline, h.Peer)
+		}
 	}
 	if err != nil {
 		return progress{}, err
@@ -143,6 +147,8 @@ func describe(s pinset.Summary) progress {
 
 	at.details = strings.Join(append([]string{fmt.Sprintf("copies: %d", s.Copies)}, reasons...), "; ")
 	switch {
+	case isOutOfReach(s):
+		at.status, at.details = pinning, at.details+". No member that has the data is online"
 	case s.Stored():
 		at.status = pinned
 	case len(s.Pins) == 0:
@@ -154,6 +160,17 @@ func describe(s pinset.Summary) progress {
 		at.status, at.details = failed, at.details+". The members will try again"
 	}
 	return at
+}
+
+// isOutOfReach reports whether the members have had the data, but none that answers has it now.
+func isOutOfReach(s pinset.Summary) bool {
+	if s.Copies == 0 {
+		return s.Had && slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return !h.Answers() })
+	}
+	if s.Split != nil && len(s.Split.Whole) == 0 {
+		return s.Split.Online == 0
+	}
+	return !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned && h.Answers() })
 }
 
 const (

@@ -17,12 +17,14 @@ import (
 func TestRequestFailsOnlyIfNoMemberTakesIt(t *testing.T) {
 	full := pinset.Holding{Peer: "a", Name: "alice", Assigned: true, Local: pinset.Local{Status: pinset.StatusRefused, Error: "the disk is full"}}
 	away := pinset.Holding{Peer: "b", Name: "bob", Assigned: true, Offline: true}
+	sleeper := pinset.Holding{Peer: "d", Assigned: true, Offline: true, Local: pinset.Local{Status: pinset.StatusPinned}}
 	busy := pinset.Holding{Peer: "c", Name: "carol", Assigned: true, Local: pinset.Local{Status: pinset.StatusPinning}}
 	for name, tc := range map[string]struct {
 		holdings        []pinset.Holding
 		status, details string
 		holders         []peer.ID
 	}{
+		"the only copy is offline":    {[]pinset.Holding{sleeper}, pinning, "No member that has the data is online", nil},
 		"nobody has space":            {nil, failed, "no member has enough space", nil},
 		"the only holder refuses":     {[]pinset.Holding{full}, failed, "alice: the disk is full", []peer.ID{"a"}},
 		"the other holder is offline": {[]pinset.Holding{full, away}, queued, "alice: the disk is full", []peer.ID{"a"}},
@@ -31,6 +33,9 @@ func TestRequestFailsOnlyIfNoMemberTakesIt(t *testing.T) {
 		s := pinset.Summary{Pins: []pinset.Pin{{}}, Holdings: tc.holdings}
 		for _, h := range tc.holdings {
 			s.Allocation = append(s.Allocation, h.Peer)
+			if h.Status == pinset.StatusPinned {
+				s.Copies++
+			}
 		}
 		got := describe(s)
 		if got.status != tc.status || !strings.Contains(got.details, tc.details) || !slices.Equal(got.holders, tc.holders) {

@@ -139,6 +139,10 @@ type Import struct {
 	By       string    `json:"by,omitempty"` // peer that signed the file, according to its first line
 	At       time.Time `json:"at,omitzero"`  // when the file was written, according to its first line
 	Member   bool      `json:"member"`       // whether the peer that signed the file is a member of the cluster
+
+	// These two are set if most pins from ipfs-cluster have another number of copies than new pins get here.
+	UsualReplication  string `json:"usual_replication,omitempty"`  // that of the old pins, such as "all" or "2..3"
+	PolicyReplication string `json:"policy_replication,omitempty"` // that of the policy
 }
 
 // BadLine is an invalid line of an import, which was skipped.

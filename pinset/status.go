@@ -96,9 +96,13 @@ type Holding struct {
 	IPFS     peer.ID       `json:"ipfs_peer_id,omitempty"` // peer ID of the member's IPFS node
 	Age      time.Duration `json:"age,omitempty"`          // time since the member sent this information, in nanoseconds; 0 if it has just answered
 	Offline  bool          `json:"offline,omitempty"`      // whether the member is offline; if it is, this information is from its last report
+	Silent   bool          `json:"silent,omitempty"`       // whether the member could not be asked, although it may not count as offline yet
 	Assigned bool          `json:"assigned,omitempty"`     // whether this member should hold the CID according to the allocation
 	Required bool          `json:"required,omitempty"`     // whether the member's copy counts towards the minimum number of copies
 }
+
+// Answers reports whether the member is known to run.
+func (h Holding) Answers() bool { return !h.Offline && !h.Silent && h.Status != StatusClusterError }
 
 // Summary is the state of one CID in the whole cluster.
 type Summary struct {
@@ -114,6 +118,8 @@ type Summary struct {
 	Split      *SplitStatus `json:"split,omitempty"`        // copies of the parts, if a pin of the CID is split
 	Had        bool         `json:"had,omitempty"`          // only set if there is no copy: whether a member has ever had all the data
 	Since      time.Time    `json:"short_since,omitzero"`   // when the number of copies fell below the minimum; zero if it is high enough or the time is not known
+
+	StandIns []peer.ID `json:"stand_ins,omitempty"` // members that are to keep a temporary copy for holders that do not answer or refuse
 
 	Remnant *Remnant `json:"remnant,omitempty"` // what the members keep of the data, if nobody has all of it
 

@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -69,7 +71,37 @@ func (a Answers) withAnswer(ctx context.Context, s pinset.Summary, c judge.Circu
 
 	s.State = judge.Proven(answer.State, !c.CutOff)
 	s.Until, s.Omitted = answer.Until, answer.Omitted
+	s.StandIns = a.standIns(s, c)
 	return s, nil
+}
+
+// standIns returns the members that make up for holders that lack the data, and do not answer or refuse.
+// They may not have heard of the pin yet.
+func (a Answers) standIns(s pinset.Summary, c judge.Circumstances) (out []peer.ID) {
+	isMissing := func(h pinset.Holding) bool {
+		return h.Status == pinset.StatusRefused || !h.Answers() && h.Status != pinset.StatusPinned
+	}
+	if hasPieces(&s) || !slices.ContainsFunc(s.Holdings, isMissing) {
+		return nil
+	}
+
+	without := map[peer.ID]bool{}
+	for id := range c.Offline {
+		without[id] = true
+	}
+	for _, h := range s.Holdings {
+		if isMissing(h) {
+			without[h.Peer] = true
+		} else {
+			delete(without, h.Peer)
+		}
+	}
+
+	for _, p := range s.Pins {
+		out = append(out, a.reports.View().TemporaryHolders(allocation.ItemOf(p, s.DataSize()), without)...)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
 }
 
 // hasAllCopies reports whether judge.Complete is enough for a CID.

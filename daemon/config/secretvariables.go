@@ -13,6 +13,7 @@ import (
 // secretVariables returns the names of all variables that contain a secret.
 func secretVariables() []string {
 	names := []string{ // these are no settings
+		"PINFOLD_API_PASSWORD",
 		"PINFOLD_INVITE",
 		"PINFOLD_NODE_AUTH",
 		"PINFOLD_TOKEN",

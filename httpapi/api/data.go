@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -88,12 +89,15 @@ type Peer struct {
 	PeerAddresses []string `json:"cluster_peers_addresses"` // multiaddresses of the other members in cluster_peers
 	Commit        string   `json:"commit"`                  // always empty; the field exists for clients of ipfs-cluster
 	Protocol      string   `json:"rpc_protocol_version"`    // always empty; the field exists for clients of ipfs-cluster
-	Failure       string   `json:"error"`                   // always empty, because clients of ipfs-cluster hide a member with an error; see peer_error
+	Failure       string   `json:"error"`                   // set if this peer cannot reach the member; peer_error can say why
 }
 
 // NewPeer returns the JSON object of a member that is connected to the given other members.
 func NewPeer(p pinset.Peer, connected ...pinset.Peer) Peer {
 	o := Peer{Peer: p, Peers: []peer.ID{p.ID}}
+	if !p.Self && !p.Connected {
+		o.Failure = p.Name + " is offline, or not connected to this peer"
+	}
 	for _, other := range connected {
 		o.Peers, o.PeerAddresses = append(o.Peers, other.ID), append(o.PeerAddresses, other.Addresses...)
 	}
@@ -234,7 +238,8 @@ type Status struct {
 	Origins  []string           `json:"origins"`
 	Created  time.Time          `json:"created"`
 	Metadata map[string]string  `json:"metadata"`
-	PeerMap  map[string]Holding `json:"peer_map"`               // maps the peer ID of each member to the state of the CID there
+	PeerMap  map[string]Holding `json:"peer_map"`               // maps the peer ID of each member to the state of the CID there, as ipfs-cluster would give it
+	Details  map[string]Holding `json:"peer_details,omitempty"` // the state in pinfold's own words, for the members that peer_map changes or leaves out
 	Min      int                `json:"replication_factor_min"` // minimum number of copies; with fewer copies, the CID counts as short
 	Max      int                `json:"replication_factor_max"`
 	pinset.Summary
@@ -257,11 +262,18 @@ func EnoughCopies(s pinset.Summary) int {
 }
 
 // NewStatus converts the status of a CID to its JSON object.
-func NewStatus(s pinset.Summary) Status {
-	o := Status{CID: s.CID.String(), PeerMap: map[string]Holding{}, Min: s.Want.Min, Max: s.Want.Max, Summary: s}
-	for _, h := range s.Holdings {
-		o.PeerMap[h.Peer.String()] = Holding{Holding: h}
+func NewStatus(s pinset.Summary) Status { return newStatus(s, Translate(&s)) }
+
+func byPeer(holdings []pinset.Holding) map[string]Holding {
+	out := map[string]Holding{}
+	for _, h := range holdings {
+		out[h.Peer.String()] = Holding{Holding: h}
 	}
+	return out
+}
+
+func newStatus(s pinset.Summary, m PeerMap) Status {
+	o := Status{CID: s.CID.String(), PeerMap: byPeer(m.Entries), Details: byPeer(m.Details), Min: s.Want.Min, Max: s.Want.Max, Summary: s}
 	if len(s.Pins) > 0 {
 		o.Name, o.Origins, o.Created, o.Metadata = s.Pins[0].Name, s.Pins[0].Origins, s.Pins[0].Created, s.Pins[0].Metadata
 	}
@@ -277,7 +289,10 @@ func (o Status) Value() (s pinset.Summary, err error) {
 	}
 
 	s.Want = pinset.Replication{Min: o.Min, Max: o.Max}
-	for id, h := range o.PeerMap {
+	own := map[string]Holding{}
+	maps.Copy(own, o.PeerMap)
+	maps.Copy(own, o.Details)
+	for id, h := range own {
 		h.CID = s.CID
 		if h.Peer, err = peer.Decode(id); err != nil {
 			return s, pinset.Wrap(pinset.KindInternal, err, "decode a status in the response")

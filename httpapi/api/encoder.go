@@ -70,26 +70,24 @@ func (e *Encoder) Pin(b []byte, p Pin) []byte {
 }
 
 // Status appends the same JSON object as Marshal(NewStatus(s)).
-func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
+func (e *Encoder) Status(b []byte, s pinset.Summary) []byte { return e.StatusWith(b, s, Translate(&s)) }
+
+// StatusWith is like Status, for a caller that has already called Translate. It sorts m.
+func (e *Encoder) StatusWith(b []byte, s pinset.Summary, m PeerMap) []byte {
 	if len(s.Pins) == 0 || s.Split != nil || s.Remnant != nil || s.Path != nil || e.hasRareFields(s.Pins[0]) {
-		text, _ := Marshal(NewStatus(s)) // cannot fail for valid pins
+		text, _ := Marshal(newStatus(s, m)) // cannot fail for valid pins
 		return append(b, text...)
 	}
 
 	b = appendCID(append(b, `{"cid":`...), s.CID)
 	b = appendText(append(b, `,"name":`...), s.Pins[0].Name)
 	b = appendTime(append(b, `,"origins":[],"created":`...), s.Pins[0].Created)
-	b = append(b, `,"metadata":{},"peer_map":{`...)
-	holdings := slices.Clone(s.Holdings)
-	slices.SortFunc(holdings, func(x, y pinset.Holding) int { return cmp.Compare(e.peerText(x.Peer), e.peerText(y.Peer)) })
-	for i, h := range holdings {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = e.holding(append(e.appendPeer(b, h.Peer), ':'), h)
+	b = e.holdings(append(b, `,"metadata":{},"peer_map":`...), m.Entries)
+	if len(m.Details) > 0 {
+		b = e.holdings(append(b, `,"peer_details":`...), m.Details)
 	}
 
-	b = strconv.AppendInt(append(b, `},"replication_factor_min":`...), int64(s.Want.Min), 10)
+	b = strconv.AppendInt(append(b, `,"replication_factor_min":`...), int64(s.Want.Min), 10)
 	b = strconv.AppendInt(append(b, `,"replication_factor_max":`...), int64(s.Want.Max), 10)
 	b = appendList(append(b, `,"pins":`...), s.Pins, func(b []byte, p pinset.Pin) []byte { return e.Pin(b, Pin{Pin: p}) })
 	b = appendList(append(b, `,"allocations":`...), s.Allocation, e.appendPeer)
@@ -107,6 +105,9 @@ func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
 	if !s.Since.IsZero() {
 		b = appendTime(append(b, `,"short_since":`...), s.Since)
 	}
+	if len(s.StandIns) > 0 {
+		b = appendList(append(b, `,"stand_ins":`...), s.StandIns, e.appendPeer)
+	}
 
 	b = appendText(append(b, `,"state":`...), s.State.String())
 	if !s.Until.IsZero() {
@@ -114,6 +115,18 @@ func (e *Encoder) Status(b []byte, s pinset.Summary) []byte {
 	}
 	if s.Omitted > 0 {
 		b = strconv.AppendInt(append(b, `,"omitted":`...), int64(s.Omitted), 10)
+	}
+	return append(b, '}')
+}
+
+func (e *Encoder) holdings(b []byte, all []pinset.Holding) []byte {
+	slices.SortFunc(all, func(x, y pinset.Holding) int { return cmp.Compare(e.peerText(x.Peer), e.peerText(y.Peer)) })
+	b = append(b, '{')
+	for i, h := range all {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = e.holding(append(e.appendPeer(b, h.Peer), ':'), h)
 	}
 	return append(b, '}')
 }

@@ -11,6 +11,8 @@
 //   - A browser that sends neither header is refused, unless the user has typed in
 //     the address.
 //
+// A valid token lifts the first and the last rule.
+//
 // A unix socket refuses requests from browsers. Requests that a reverse proxy has forwarded
 // do not count as local, so they need a token. If the proxy's address is configured, no
 // request over TCP is local, and only pages from there may send forwarded requests. See

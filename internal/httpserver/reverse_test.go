@@ -26,7 +26,7 @@ func TestRequestsBehindAProxy(t *testing.T) {
 	const forwarded, own, refused = "X-Forwarded-For: 192.0.2.1,", "Origin: https://example.org", "refused"
 	rules := Rules{Port: "9094", Public: PublicURL{"https://example.org", "/pins"}}
 	handler := rules.BehindProxy(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if rules.Check(r) != nil {
+		if rules.Check(r, nil) != nil {
 			fmt.Fprint(w, refused)
 		} else {
 			fmt.Fprintf(w, "%s local=%t", r.URL.Path, rules.IsLocal(r))

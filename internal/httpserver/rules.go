@@ -29,12 +29,34 @@ type Rules struct {
 }
 
 // Check refuses requests from web pages that are not allowed to use the API.
-func (g Rules) Check(r *http.Request) error {
-	if !g.Socket && !g.isOwnHost(r.Host) {
-		return pinset.Forbidden("unknown host name %q", r.Host).
-			WithHint("use the IP address of the computer, or localhost")
+//
+// A valid token lifts the checks of Host and User-Agent. That of the origin stays, because a
+// browser adds a remembered password to another site's form.
+func (g Rules) Check(r *http.Request, authorise Authorise) error {
+	if err := g.CheckHost(r, authorise); err != nil {
+		return err
 	}
+	return g.checkOrigin(r, isBrowser(r) && !authorise.accepts(r))
+}
 
+// CheckHost is the part of Check that prevents DNS rebinding.
+func (g Rules) CheckHost(r *http.Request, authorise Authorise) error {
+	if g.Socket || g.isOwnHost(r.Host) || authorise.accepts(r) {
+		return nil
+	}
+	return pinset.Forbidden("unknown host name %q", r.Host).
+		WithHint("send a valid token or password, or use the IP address of the computer, or localhost")
+}
+
+// IsProbe reports whether a request asks for /health, and names no foreign page. It may learn the
+// HTTP status even if Check refuses it, because a load balancer can know this machine under any name.
+func (g Rules) IsProbe(r *http.Request) bool {
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	return isRead && r.URL.Path == "/health" && !g.Socket && g.checkOrigin(r, false) == nil
+}
+
+// checkOrigin refuses requests from foreign pages. With mustName, the request must also say where it is from.
+func (g Rules) checkOrigin(r *http.Request, mustName bool) error {
 	allowed := false
 	for _, origin := range r.Header["Origin"] {
 		if !g.isOwnOrigin(r, origin) {
@@ -55,11 +77,11 @@ func (g Rules) Check(r *http.Request) error {
 	}
 	site := strings.ToLower(r.Header.Get("Sec-Fetch-Site"))
 	switch {
-	case g.Socket && (site != "" || isBrowser(r)):
+	case g.Socket && (site != "" || mustName):
 		return pinset.Forbidden("browsers may not use the API's socket")
 	case site == "same-origin", site == "none" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 		return nil
-	case site != "", isBrowser(r):
+	case site != "", mustName:
 		return pinset.Forbidden("the browser does not say which web page has sent this request").
 			WithHint("update the browser, or turn off extensions that change request headers")
 	}
@@ -180,7 +202,7 @@ func (g Rules) isOwnOrigin(r *http.Request, origin string) bool {
 	if public := PublicURLOf(r); public.Origin != "" {
 		return origin == public.Origin
 	}
-	if host == strings.ToLower(r.Host) { // the Host header is valid, because Check has accepted it
+	if host == strings.ToLower(r.Host) && g.isOwnHost(host) { // a page under another name can be a rebound one
 		return true
 	}
 
@@ -252,6 +274,16 @@ func GrantOf(ctx context.Context) (g Grant, ok bool) {
 // Authorise returns what a token allows. It must take the same time for every invalid token,
 // so that an attacker cannot guess a token by measuring the time.
 type Authorise func(ctx context.Context, token string) (Grant, error)
+
+// accepts reports whether a request has a valid token.
+func (authorise Authorise) accepts(r *http.Request) bool {
+	token, given, err := Token(r)
+	if !given || err != nil {
+		return false
+	}
+	_, err = authorise(r.Context(), token)
+	return err == nil
+}
 
 // Token returns the Bearer token in a request, or the password of Basic authentication. ok is
 // false without an Authorization header.

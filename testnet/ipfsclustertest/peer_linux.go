@@ -164,6 +164,23 @@ func (r *Peer) Stop(t testing.TB) {
 	})
 }
 
+// Set changes a value in the configuration of a peer that does not run yet.
+func (r *Peer) Set(t testing.TB, name string, value any) {
+	t.Helper()
+	file := filepath.Join(r.Dir, "service.json")
+	var config map[string]any
+	raw, err := os.ReadFile(file)
+	if err = errors.Join(err, json.Unmarshal(raw, &config)); err != nil {
+		t.Fatal(err)
+	}
+
+	kubotest.Set(name, value)(config)
+	raw, err = json.Marshal(config)
+	if err = errors.Join(err, os.WriteFile(file, raw, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // AwaitMembers waits until the peer has received the metrics of all members.
 func (r *Peer) AwaitMembers(t testing.TB, want int) {
 	t.Helper()

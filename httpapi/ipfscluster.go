@@ -1,0 +1,205 @@
+package httpapi
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// On the paths of ipfs-cluster, a script that works there gets the same result here. So what
+// ipfs-cluster ignores has no effect, unless the request comes from pinfold's own client.
+
+// ownPrefix begins the name under which other clients can send any option of pinfold.
+const ownPrefix = "pinfold-"
+
+// The parameters that ipfs-cluster 1.1.6 reads; see PinOptions.FromQuery and AddParamsFromQuery in its package api.
+var (
+	clusterPinOptions = []string{"name", "mode", "replication", "replication-min", "replication-max", "shard-size", "user-allocations", "expire-at", "expire-in", "meta-*", "origins"}
+	clusterAddOptions = []string{"layout", "chunker", "hash", "format", "local", "recursive", "hidden", "wrap-with-directory", "shard", "progress",
+		"cid-version", "raw-leaves", "stream-channels", "nocopy", "no-pin"}
+)
+
+// clusterPaths has the paths of ipfs-cluster, each with the parameters that need no ownPrefix. The first list
+// has those of ipfs-cluster, and the second those of pinfold that it would be dangerous to ignore.
+var clusterPaths = map[string][2][]string{
+	"GET /health":                 {nil, {"ready", "strict"}},
+	"GET /version":                {},
+	"GET /id":                     {},
+	"GET /health/graph":           {},
+	"GET /health/bandwidth":       {},
+	"GET /health/alerts":          {},
+	"GET /monitor/metrics":        {},
+	"GET /monitor/metrics/{name}": {},
+	"GET /peers":                  {},
+	"DELETE /peers/{id}":          {},
+	"GET /pins":                   {{"filter", "local", "cids"}, append([]string{"newest"}, filterParams...)},
+	"GET /pins/{path...}":         {{"local"}},
+	"POST /pins/{path...}":        {append([]string{"pin-update"}, clusterPinOptions...), {"owner", "wait", "wait-timeout"}},
+	"DELETE /pins/{path...}":      {nil, {"owner", "force", "all-versions"}},
+	"POST /pins/{cid}/recover":    {{"local"}},
+	"POST /pins/recover":          {{"local"}},
+	"GET /allocations":            {{"filter"}, append([]string{"newest", "status"}, filterParams...)},
+	"GET /allocations/{cid}":      {nil, {"owner"}},
+	"POST /add":                   {slices.Concat(clusterPinOptions, clusterAddOptions), {"owner", "only-hash", "pin", "wait"}},
+	"POST /ipfs/gc":               {{"local"}},
+}
+
+func (r route) String() string { return r.method + " " + r.path }
+
+// isClusterPath reports whether ipfs-cluster has the route, too.
+func (r route) isClusterPath() bool {
+	_, ok := clusterPaths[r.String()]
+	return ok
+}
+
+// needsPrefix reports whether a parameter has no effect if a client of ipfs-cluster sends it under this name.
+func (r route) needsPrefix(name string) bool {
+	plain, ok := clusterPaths[r.String()]
+	return ok && !isKnown(name, plain[0]) && !isKnown(name, plain[1])
+}
+
+// isOwnClient reports whether a request comes from pinfold's client or page, or through the socket.
+func (c *call) isOwnClient() bool {
+	web := c.s.deps.Web
+	return c.guard.Socket || c.r.UserAgent() == "pinfold" || web != nil && web.Session(c.r) != ""
+}
+
+// readParams sets c.isForeign and c.params.
+func (c *call) readParams() error {
+	c.isForeign = c.route.isClusterPath() && !c.isOwnClient()
+	values, err := url.ParseQuery(c.r.URL.RawQuery)
+	if err != nil {
+		return pinset.Invalid("invalid query %q: %v", c.r.URL.RawQuery, err)
+	}
+
+	if c.isForeign {
+		ignored := dropIgnored(c.route, c.arg, values)
+		if len(c.grant.Scopes) > 0 { // strangers must not write into the health report
+			c.s.ignored.add(c.s.now(), c.route, ignored)
+		}
+	}
+	if c.route.isClusterPath() {
+		values = withoutPrefix(values)
+	}
+
+	c.params = params{values}
+	return c.params.check(c.route.query)
+}
+
+func withoutPrefix(values url.Values) url.Values {
+	out := url.Values{}
+	for name, given := range values {
+		name = strings.TrimPrefix(name, ownPrefix)
+		out[name] = append(out[name], given...)
+	}
+	return out
+}
+
+// ownWait matches pinfold's values of the parameter wait. Other clients send wait=true, which ipfs-cluster ignores.
+var ownWait = regexp.MustCompile(`^(accepted|seen|pinned)\b`)
+
+// dropIgnored removes the parameters that have no effect in ipfs-cluster, and returns their names. arg is the variable in the path.
+func dropIgnored(r route, arg string, q url.Values) (ignored []string) {
+	isUpdate := q.Get("pin-update") != "" && q.Get("pin-update") != arg && !r.needsPrefix("pin-update")
+	waits := ownWait.MatchString(q.Get("wait")) || q.Has(ownPrefix+"wait")
+	isOverridden := func(name string) bool {
+		switch name {
+		case "name", "expire-at":
+			return false
+		case "expire-in":
+			return q.Get("expire-at") != ""
+		case "replication-min", "replication-max":
+			return isUpdate || q.Get("replication") != ""
+		case "pin-update":
+			return !isUpdate
+		case "wait", "wait-timeout":
+			return !waits
+		}
+		return isUpdate && isKnown(name, clusterPinOptions) // the new pin takes these from the old one
+	}
+
+	for name, given := range q {
+		switch {
+		case name == "dry-run" || strings.HasPrefix(name, ownPrefix): // these stay strict
+		case r.needsPrefix(name) || isOverridden(name):
+			delete(q, name)
+			if !slices.Contains([]string{"", "0", "recursive"}, given[0]) { // ipfs-cluster-ctl sends all its defaults
+				ignored = append(ignored, name)
+			}
+		default:
+			q[name] = given[:1]
+		}
+	}
+	return ignored
+}
+
+// ignoredParams remembers which parameters have recently had no effect. It is safe for concurrent use.
+type ignoredParams struct {
+	mu   sync.Mutex
+	last map[string]time.Time
+}
+
+const (
+	maxIgnored  = 20
+	ignoredTime = 7 * 24 * time.Hour
+)
+
+func (p *ignoredParams) add(now time.Time, r route, names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, name := range names {
+		text := fmt.Sprintf("%.40q in %s", name, strings.Replace(r.String(), "...", "", 1))
+		if _, isListed := p.last[text]; isListed || len(p.last) < maxIgnored {
+			p.last[text] = now
+		}
+	}
+}
+
+func (p *ignoredParams) recent(now time.Time) []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.last, func(_ string, at time.Time) bool { return now.Sub(at) > ignoredTime })
+	return slices.Sorted(maps.Keys(p.last))
+}
+
+// Health names the parameters that clients of ipfs-cluster have sent in vain.
+func (s *Server) Health() []health.Finding {
+	names := s.ignored.recent(s.now())
+	if len(names) == 0 {
+		return nil
+	}
+	return []health.Finding{{
+		Code: "ignored-parameters", Severity: health.Info,
+		Title:  "a client sends parameters that have no effect, as in ipfs-cluster",
+		Detail: strings.Join(names, ", "),
+		Todo:   pinset.Advise("if it means an option of pinfold, put %q before the name", ownPrefix),
+	}}
+}
+
+// shown returns a pin for the response. In ipfs-cluster, a pin has numbers also if it has asked for the default.
+func (c *call) shown(p pinset.Pin) pinset.Pin {
+	if c.isForeign && p.Replication.IsDefault() && c.daemon.Replication().Min != pinset.PerRegion {
+		p.Replication = c.daemon.Replication()
+	}
+	return p
+}
+
+// address returns the address in the path of a request. Like ipfs-cluster, it also reads ipld/CID, and resolves ipns/NAME.
+func (c *call) address() (pinset.Address, error) {
+	if !strings.HasPrefix(c.arg, "ipns/") {
+		return parseAddress(strings.TrimPrefix(c.arg, "ipld/"))
+	}
+	path, err := c.daemon.ResolveName(c.ctx(), "/"+c.arg)
+	if err != nil {
+		return pinset.Address{}, err
+	}
+	return parseAddress(path)
+}
