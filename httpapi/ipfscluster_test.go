@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/base64"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -62,6 +63,7 @@ func TestOnlyLocalProgramsNeedNoToken(t *testing.T) {
 
 func TestOnlyAValidTokenLiftsTheChecksOfHostAndAgent(t *testing.T) {
 	const valid, wrong, name = "Authorization: Bearer reader", "Authorization: Bearer wrong", "Host: cluster0:9094"
+	basic := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("me:reader"))
 	s := serve(t, Config{Anonymous: []pinset.Scope{pinset.ScopeRead}})
 	for _, tc := range []struct {
 		path   string
@@ -70,6 +72,8 @@ func TestOnlyAValidTokenLiftsTheChecksOfHostAndAgent(t *testing.T) {
 	}{
 		{"/id", []string{name, valid}, 200},
 		{"/id", []string{name, valid, browser}, 200},
+		{"/id", []string{basic, browser}, 200},
+		{"/id", []string{basic, browser, "Accept-Language: en"}, 403},
 		{"/id", []string{name, wrong}, 403},
 		{"/id", []string{browser, wrong}, 403},
 		{"/id", []string{name}, 403},

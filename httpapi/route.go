@@ -237,7 +237,9 @@ func (c *call) serveProbe() error {
 // does not make them browsers here. WebDAV changes nothing, and accepts no cookie.
 func (c *call) serveDAV() error {
 	unnamed := c.r.Clone(c.ctx())
-	unnamed.Header.Del("User-Agent")
+	if c.r.Header.Get("Upgrade-Insecure-Requests") == "" { // browsers send this for each window or frame
+		unnamed.Header.Del("User-Agent")
+	}
 	if err := c.guard.Check(unnamed, c.s.deps.Authorise); err != nil {
 		return err
 	}

@@ -96,13 +96,16 @@ type Holding struct {
 	IPFS     peer.ID       `json:"ipfs_peer_id,omitempty"` // peer ID of the member's IPFS node
 	Age      time.Duration `json:"age,omitempty"`          // time since the member sent this information, in nanoseconds; 0 if it has just answered
 	Offline  bool          `json:"offline,omitempty"`      // whether the member is offline; if it is, this information is from its last report
-	Silent   bool          `json:"silent,omitempty"`       // whether the member could not be asked, although it may not count as offline yet
+	Silent   bool          `json:"silent,omitempty"`       // whether the member is not connected, although it may not count as offline yet
+	Late     bool          `json:"late,omitempty"`         // whether the member is connected, but has not answered in time
 	Assigned bool          `json:"assigned,omitempty"`     // whether this member should hold the CID according to the allocation
 	Required bool          `json:"required,omitempty"`     // whether the member's copy counts towards the minimum number of copies
 }
 
 // Answers reports whether the member is known to run.
-func (h Holding) Answers() bool { return !h.Offline && !h.Silent && h.Status != StatusClusterError }
+func (h Holding) Answers() bool {
+	return !h.Offline && !h.Silent && !h.Late && h.Status != StatusClusterError
+}
 
 // Summary is the state of one CID in the whole cluster.
 type Summary struct {

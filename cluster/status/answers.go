@@ -79,7 +79,7 @@ func (a Answers) withAnswer(ctx context.Context, s pinset.Summary, c judge.Circu
 // They may not have heard of the pin yet.
 func (a Answers) standIns(s pinset.Summary, c judge.Circumstances) (out []peer.ID) {
 	isMissing := func(h pinset.Holding) bool {
-		return h.Status == pinset.StatusRefused || !h.Answers() && h.Status != pinset.StatusPinned
+		return h.Status == pinset.StatusRefused || !h.Answers() && (h.Offline || !h.Late) && h.Status != pinset.StatusPinned
 	}
 	if hasPieces(&s) || !slices.ContainsFunc(s.Holdings, isMissing) {
 		return nil

@@ -233,7 +233,7 @@ func (rp *Reporter) ExplainCopies(s *pinset.Summary, offline []peer.ID) {
 func (rp *Reporter) lastReported(ctx context.Context, k cid.Cid, a copies.Assignment, id peer.ID, failure error) pinset.Holding {
 	h := rp.reported(k, a, id, rp.reports.CoversAll(ctx, a, id))
 	rp.explain(&h, a, failure == nil)
-	h.Silent = true
+	h.Silent, h.Late = failure == nil, failure != nil
 	if failure != nil && h.Status != pinset.StatusPinned {
 		h.Status, h.Error = pinset.StatusClusterError, "no answer: "+pinset.Message(failure)
 	}

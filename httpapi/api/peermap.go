@@ -26,14 +26,16 @@ func Translate(s *pinset.Summary) PeerMap {
 	for _, own := range s.Holdings {
 		h := own
 		switch {
-		case !h.Answers() && (isForAll || isMadeUp && h.Status != pinset.StatusPinned):
+		case isBusy(h) && h.Assigned:
+			h.Status = pinset.StatusPinning
+		case !h.Answers() && (isForAll || !h.Assigned || isMadeUp && h.Status != pinset.StatusPinned):
 			m.Details = append(m.Details, own)
 			continue
 		case !h.Answers():
 			h.Status, h.Error = pinset.StatusClusterError, cmp.Or(h.Error, "this member does not answer")
 		case isNodeDown(h) && h.Status == pinset.StatusUnexpected: // it has had the data
 			h.Status = pinset.StatusClusterError
-		case cannotTake(h) && isMadeUp && !isForAll:
+		case cannotTake(h) && (!h.Assigned || isMadeUp && !isForAll):
 			h.Status, h.Error = pinset.StatusRemote, ""
 		default:
 			h.Status = clusterWord(s, h)
@@ -46,6 +48,9 @@ func Translate(s *pinset.Summary) PeerMap {
 	}
 	return m
 }
+
+// isBusy reports whether a member may only be slow. pinfold waits much less for an answer than ipfs-cluster, so that is no error yet.
+func isBusy(h pinset.Holding) bool { return h.Late && !h.Offline }
 
 func isNodeDown(h pinset.Holding) bool {
 	return h.Reason == pinset.ReasonNodeDown || h.Reason == pinset.ReasonDiskAway
@@ -63,7 +68,8 @@ func clusterWord(s *pinset.Summary, h pinset.Holding) pinset.Status {
 	case pinset.StatusWaiting:
 		return pinset.StatusPinning
 	case pinset.StatusPinned:
-		if s.Split != nil && !s.Stored() { // the client would count each share as a copy
+		hasOnlyParts := s.Split != nil && !slices.Contains(s.Split.Whole, h.Peer)
+		if hasOnlyParts && (!s.Stored() || s.Split.Online == 0) { // the client would count each share as a copy
 			return pinset.StatusPinning
 		}
 	case pinset.StatusUndefined, pinset.StatusRemote, pinset.StatusUnpinned: // it may not have heard of the last change
@@ -83,7 +89,7 @@ func ableHolders(s *pinset.Summary) int {
 	n := len(s.StandIns)
 	for _, h := range s.Holdings {
 		isHolder := h.Assigned || h.Temporary || h.Status == pinset.StatusPinned
-		isAble := h.Answers() && !cannotTake(h)
+		isAble := (h.Answers() || isBusy(h)) && !cannotTake(h)
 		if isHolder && isAble && !slices.Contains(s.StandIns, h.Peer) {
 			n++
 		}

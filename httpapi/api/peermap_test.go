@@ -35,6 +35,7 @@ func TestTranslate(t *testing.T) {
 		"the others make up the minimum":         {2, []pinset.Holding{has, has, off, full}, "pinned pinned remote"},
 		"a temporary copy will make it up":       {2, []pinset.Holding{has, off, standIn}, "pinned pin_queued"},
 		"nodes with and without a copy are down": {1, []pinset.Holding{has, nodeDown(pinset.StatusUnexpected), nodeDown(pinset.StatusQueued)}, "pinned cluster_error remote"},
+		"a member is slow":                       {1, []pinset.Holding{{Assigned: true, Late: true, Local: has.Local}}, "pinning"},
 		"nobody makes it up":                     {2, []pinset.Holding{has, off, full, other}, "pinned cluster_error pin_error remote"},
 	} {
 		s := pinset.Summary{Pins: []pinset.Pin{{}}, Want: pinset.Replication{Min: tc.copies, Max: tc.copies}, Holdings: tc.holdings}

@@ -36,7 +36,15 @@ func (g Rules) Check(r *http.Request, authorise Authorise) error {
 	if err := g.CheckHost(r, authorise); err != nil {
 		return err
 	}
-	return g.checkOrigin(r, isBrowser(r) && !authorise.accepts(r))
+	return g.checkOrigin(r, isBrowser(r) && (mayBeRemembered(r) || !authorise.accepts(r)))
+}
+
+// mayBeRemembered reports whether a real browser may have added the password by itself. Without TLS, it names
+// no origin when another site opens a window, and that site can tell an empty answer from a full one. Unlike
+// scripts that call themselves Mozilla, browsers always name a language.
+func mayBeRemembered(r *http.Request) bool {
+	_, _, isBasic := r.BasicAuth()
+	return isBasic && len(r.Header["Accept-Language"]) > 0
 }
 
 // CheckHost is the part of Check that prevents DNS rebinding.

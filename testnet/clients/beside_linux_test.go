@@ -51,10 +51,6 @@ func TestSameAnswersAsIPFSCluster(t *testing.T) {
 		return ok
 	})
 
-	// A node down.
-	both.do("the node stops", func(s *side) any { s.kubos[2].Kill(); return nil })
-	both.see("a pin without its node", func(s *side) any { return s.words("/pins/" + s.cids["chosen"]) })
-
 	// A member off.
 	both.stop(2)
 	both.awaitAble(2)
@@ -67,6 +63,11 @@ func TestSameAnswersAsIPFSCluster(t *testing.T) {
 	both.stop(1)
 	both.see("a pin without holders", func(s *side) any { return s.words("/pins/" + s.cids["chosen"]) })
 	both.see("the Pinning Service without holders", func(s *side) any { return s.isPinnedAtService("chosen") })
+
+	// A node down.
+	both.do("add for the first member", func(s *side) any { return s.add("own", 1, "--allocations", s.ids[0]) })
+	both.do("its node stops", func(s *side) any { s.kubos[0].Kill(); return nil })
+	both.see("a pin without its node", func(s *side) any { return s.words("/pins/" + s.cids["own"]) })
 }
 
 const scriptPassword = "the same password on every pod"
