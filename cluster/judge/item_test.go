@@ -29,11 +29,11 @@ func TestStateOfAnItem(t *testing.T) {
 	full := map[peer.ID]pinset.Reason{"a": pinset.ReasonDiskFull, "b": pinset.ReasonDiskFull}
 
 	type members struct {
-		offline       map[peer.ID]time.Time
-		busy          map[peer.ID]bool
-		cannotWrite   map[peer.ID]pinset.Reason
-		absentHolders []peer.ID
-		spares        int
+		offline        map[peer.ID]time.Time
+		busy, diskAway map[peer.ID]bool
+		cannotWrite    map[peer.ID]pinset.Reason
+		absentHolders  []peer.ID
+		spares         int
 	}
 	for _, tc := range []struct {
 		name     string
@@ -77,6 +77,9 @@ func TestStateOfAnItem(t *testing.T) {
 		{"the copy of a member no longer counts", []pinset.Holding{at("a", pinset.StatusClusterError), at("b", pinset.StatusWaiting)}, 2,
 			members{offline: map[peer.ID]time.Time{"a": monday}, absentHolders: []peer.ID{"a"}},
 			pinset.StateNoCopyOnline, []judge.Cause{judge.CauseOffline, judge.CauseNoProvider}},
+		{"a disk is away, and a member without a copy sleeps", []pinset.Holding{at("a", pinset.StatusUnexpected), at("b", pinset.StatusWaiting), at("c", pinset.StatusClusterError)}, 3,
+			members{offline: map[peer.ID]time.Time{"c": justNow}, diskAway: map[peer.ID]bool{"a": true}},
+			pinset.StateNoCopyOnline, []judge.Cause{judge.CauseDiskAway, judge.CauseNoProvider, judge.CauseOffline}},
 		{"nobody has the data", []pinset.Holding{at("a", pinset.StatusWaiting), at("b", pinset.StatusUndefined)}, 2, members{},
 			pinset.StateLost, []judge.Cause{judge.CauseNoProvider, judge.CauseUnconfirmed}},
 		{"a member has not found the other copy yet", []pinset.Holding{at("a", held), at("b", pinset.StatusWaiting)}, 1, members{},
@@ -104,7 +107,7 @@ func TestStateOfAnItem(t *testing.T) {
 
 			s.Had = s.Copies == 0
 			facts := judge.Facts{Summary: s, Size: 100, Spares: tc.with.spares, AbsentHolders: tc.with.absentHolders}
-			got := judge.Item(&facts, judge.Circumstances{Now: now, Offline: tc.with.offline, Busy: tc.with.busy, CannotWrite: tc.with.cannotWrite}, nil)
+			got := judge.Item(&facts, judge.Circumstances{Now: now, Offline: tc.with.offline, Busy: tc.with.busy, DiskAway: tc.with.diskAway, CannotWrite: tc.with.cannotWrite}, nil)
 			var causes []judge.Cause
 			for _, m := range got.Missing {
 				causes = append(causes, m.Cause)

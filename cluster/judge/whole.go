@@ -97,6 +97,8 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 	}
 	// A member whose disk is away does not report what it had.
 	neverFetched := !s.Had && has(CauseNoProvider)
+	isNotFound := has(CauseNoProvider) && (!has(CauseFetching) || coming < s.Short)
+	mayBeOnDisk := waitsForDisk(it.Missing, c.Now) || isNotFound && has(CauseDiskAway)
 	switch {
 	case online == 0 && len(unreachable) > 0:
 		slices.SortStableFunc(unreachable, func(a, b MissingCopy) int { return b.Since.Compare(a.Since) }) // the member that went offline last comes first, because it is the most likely to return soon
@@ -104,9 +106,9 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 		return it
 	case s.Short == 0:
 		it.State = pinset.StateSafe
-	case online == 0 && waitsForDisk(it.Missing, c.Now) && !neverFetched:
+	case online == 0 && mayBeOnDisk && !neverFetched:
 		it.State = pinset.StateNoCopyOnline
-	case online == 0 && has(CauseNoProvider) && (!has(CauseFetching) || coming < s.Short):
+	case online == 0 && isNotFound:
 		it.State = pinset.StateLost
 	case coming < s.Short && (online > 0 || coming == 0): // while members look for the first copy, the item may turn out to have none
 		it.State = pinset.StateShortOfCopies
