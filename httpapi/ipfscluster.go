@@ -106,7 +106,8 @@ func withoutPrefix(values url.Values) url.Values {
 // ownWait matches pinfold's values of the parameter wait. Other clients send wait=true, which ipfs-cluster ignores.
 var ownWait = regexp.MustCompile(`^(accepted|seen|pinned)\b`)
 
-// dropIgnored removes the parameters that have no effect in ipfs-cluster, and returns their names. arg is the variable in the path.
+// dropIgnored removes the parameters that have no effect in ipfs-cluster, and returns the names of those that never have one.
+// arg is the variable in the path.
 func dropIgnored(r route, arg string, q url.Values) (ignored []string) {
 	isUpdate := q.Get("pin-update") != "" && q.Get("pin-update") != arg && !r.needsPrefix("pin-update")
 	waits := ownWait.MatchString(q.Get("wait")) || q.Has(ownPrefix+"wait")
@@ -120,8 +121,6 @@ func dropIgnored(r route, arg string, q url.Values) (ignored []string) {
 			return isUpdate || q.Get("replication") != ""
 		case "pin-update":
 			return !isUpdate
-		case "wait", "wait-timeout":
-			return !waits
 		}
 		return isUpdate && isKnown(name, clusterPinOptions) // the new pin takes these from the old one
 	}
@@ -129,11 +128,11 @@ func dropIgnored(r route, arg string, q url.Values) (ignored []string) {
 	for name, given := range q {
 		switch {
 		case name == "dry-run" || strings.HasPrefix(name, ownPrefix): // these stay strict
-		case r.needsPrefix(name) || isOverridden(name):
+		case r.needsPrefix(name) || strings.HasPrefix(name, "wait") && !waits:
 			delete(q, name)
-			if !slices.Contains([]string{"", "0", "recursive"}, given[0]) { // ipfs-cluster-ctl sends all its defaults
-				ignored = append(ignored, name)
-			}
+			ignored = append(ignored, name)
+		case isOverridden(name):
+			delete(q, name)
 		default:
 			q[name] = given[:1]
 		}
@@ -198,6 +197,9 @@ func (c *call) address() (pinset.Address, error) {
 		return parseAddress(strings.TrimPrefix(c.arg, "ipld/"))
 	}
 	path, err := c.daemon.ResolveName(c.ctx(), "/"+c.arg)
+	if pinset.KindOf(err) == pinset.KindNotFound { // a script would take 404 for a pin that is gone
+		return pinset.Address{}, pinset.Errorf(pinset.KindUnavailable, "%v", err)
+	}
 	if err != nil {
 		return pinset.Address{}, err
 	}

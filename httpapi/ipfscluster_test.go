@@ -103,7 +103,7 @@ func TestWhatIPFSClusterIgnoresHasNoEffect(t *testing.T) {
 		{"POST /add?split=true", "pinfold", "split=true", ""},
 		{"POST /pins/x?wait=true", "curl", "", "wait"},
 		{"POST /pins/x?wait=pinned", "curl", "wait=pinned", ""},
-		{"POST /pins/x?replication=2&replication-min=1", "curl", "replication=2", "replication-min"},
+		{"POST /pins/x?replication=2&replication-min=1", "curl", "replication=2", ""},
 		{"POST /pins/x?pin-update=y&name=n&mode=recursive&replication-min=0", "curl", "name=n&pin-update=y", ""},
 		{"POST /pins/x?pin-update=y&unpin=true", "curl", "pin-update=y", "unpin"},
 		{"DELETE /pins/x?force=true&all-versions=true", "curl", "all-versions=true&force=true", ""},
