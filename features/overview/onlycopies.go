@@ -8,12 +8,12 @@ import (
 
 	"github.com/pinfold/pinfold/cluster/judge"
 	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // itemsOnlyOn returns the hashes of the items that would be lost without some members.
 func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
 	out, now := map[uint64]bool{}, sv.status.CircumstancesNow()
-	wouldGo := func(it *judge.Facts) bool { return isOnlyOn(Item{Answer: judge.Item(it, now, nil)}, ids) }
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
@@ -29,6 +29,8 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]
 		if err != nil {
 			return nil, err
 		}
+
+		wouldGo := func(f *judge.Facts) bool { return isOnlyOn(itemOf(pins, judge.Item(f, now, nil)), ids) }
 		if found != nil && slices.ContainsFunc(append(found.PathPins, found), wouldGo) {
 			out[hashOf(pins[0].CID)] = true
 		}
@@ -48,9 +50,21 @@ func isOnlyOn(it Item, ids []peer.ID) bool {
 	if len(it.Holders) > 0 {
 		return areAmong(it.Holders, ids)
 	}
-	return slices.ContainsFunc(it.Missing, func(m judge.MissingCopy) bool {
-		return slices.Contains(ids, m.Peer) && slices.Contains([]judge.Cause{judge.CauseOffline, judge.CauseDiskAway, judge.CauseUnconfirmed}, m.Cause)
-	})
+	return slices.ContainsFunc(ids, it.mayBeOn)
+}
+
+// mayBeOn reports whether a member may have an item of which nobody has reported a copy. A holder
+// and the uploader may, unless they have said otherwise.
+func (it Item) mayBeOn(id peer.ID) bool {
+	denials := []judge.Cause{judge.CauseNoProvider, judge.CauseNoNetwork, judge.CauseFull}
+	for _, m := range it.Missing {
+		if m.Peer == id {
+			return !slices.Contains(denials, m.Cause)
+		}
+	}
+
+	hasUploaded := it.Pin.Size > 0 && it.Pin.By.Overlaps(pinset.AddersOf(id))
+	return hasUploaded && it.State != pinset.StateLost
 }
 
 func areAmong(some, all []peer.ID) bool {
