@@ -44,47 +44,44 @@ func weightOf(a *identity.Authority, author peer.ID) weight {
 
 // sizeClaim is the latest size that one author has published for a DAG.
 type sizeClaim struct {
-	author peer.ID
-	meta   blocklog.Meta
-	bytes  uint64
+	blocklog.Source
+	position uint64
+	bytes    uint64
 }
 
 // readClaims returns the claims in the state of a size's key.
-func readClaims(r *blocklog.Reader, c cid.Cid, state merge.KeyState) ([]sizeClaim, error) {
-	latest := map[uint32]uint64{} // positions by author
-	metas := map[uint32]blocklog.Meta{}
+func readClaims(r *blocklog.Reader, c cid.Cid, state merge.KeyState) (claims []sizeClaim, err error) {
 	for _, pos := range state.Live {
-		m, err := r.Meta(pos)
+		source, err := r.Source(pos)
 		if err != nil {
 			return nil, err
 		}
-		if old, ok := metas[m.Author]; !ok || isLater(m, old) {
-			latest[m.Author], metas[m.Author] = pos, m
+
+		claim := sizeClaim{Source: source, position: pos}
+		i := slices.IndexFunc(claims, func(old sizeClaim) bool { return old.Author == source.Author })
+		if i < 0 {
+			claims = append(claims, claim)
+		} else if isLater(source, claims[i].Source) {
+			claims[i] = claim
 		}
 	}
 
-	claims := make([]sizeClaim, 0, len(latest))
-	for number, pos := range latest {
-		claim, value := sizeClaim{meta: metas[number]}, state.Value
-		var err error
+	for i, claim := range claims {
+		value := state.Value
 		if len(state.Live) > 1 {
-			if value, err = valueIn(r, pos, blocklog.SizeKey(c)); err != nil {
+			if value, err = valueIn(r, claim.position, blocklog.SizeKey(c)); err != nil {
 				return nil, err
 			}
 		}
-		if claim.author, err = r.AuthorID(number); err != nil {
+		if claims[i].bytes, err = blocklog.DecodeSize(value); err != nil {
 			return nil, err
 		}
-		if claim.bytes, err = blocklog.DecodeSize(value); err != nil {
-			return nil, err
-		}
-		claims = append(claims, claim)
 	}
 	return claims, nil
 }
 
 // isLater orders two blocks in the same way on every peer.
-func isLater(a, b blocklog.Meta) bool {
+func isLater(a, b blocklog.Source) bool {
 	if a.Height != b.Height {
 		return a.Height > b.Height
 	}
@@ -139,7 +136,7 @@ func claimsOf(e *epoch.Epoch, c cid.Cid) (claims []sizeClaim, replaced bool, err
 func chooseSize(a *identity.Authority, claims []sizeClaim) (size uint64) {
 	best := ignored
 	for _, c := range claims {
-		switch w := weightOf(a, c.author); {
+		switch w := weightOf(a, c.Author); {
 		case w == ignored, c.bytes == 0:
 		case w > best, w == best && c.bytes < size:
 			best, size = w, c.bytes
@@ -204,7 +201,7 @@ func (s *State) SizeChanges(ctx context.Context, c cid.Cid) (changes []pinset.Ch
 	err = s.read(func(e *epoch.Epoch) error {
 		claims, replaced, err := claimsOf(e, pinset.V1(c))
 		for _, claim := range claims {
-			changes = append(changes, pinset.ChangeID{Author: claim.author, Seq: claim.meta.Seq, Head: claim.meta.CID})
+			changes = append(changes, pinset.ChangeID{Author: claim.Author, Seq: claim.Seq, Head: claim.CID})
 		}
 		mayBeLarge = replaced || slices.ContainsFunc(claims, sizeClaim.isLarge)
 		return err
@@ -228,7 +225,7 @@ func (s *State) addSizes(e *epoch.Epoch, pins []pinset.Pin) error {
 		}
 	}
 
-	states := map[cid.Cid]merge.KeyState{}
+	states := make(map[cid.Cid]merge.KeyState, len(pins))
 	from, to := merge.SizesBetween(pinset.V1(pins[0].CID), pinset.V1(pins[len(pins)-1].CID))
 	err := e.DB().Scan(from, to, func(k, v []byte) error {
 		c, err := merge.ParseSizeKey(k)
@@ -262,7 +259,7 @@ func repeatsSize(e *epoch.Epoch, author peer.ID, op pinset.Op) (bool, error) {
 	}
 	claims, _, err := claimsOf(e, blocklog.KeyCID(op.Key))
 	return slices.ContainsFunc(claims, func(c sizeClaim) bool {
-		return c.author == author && bytes.Equal(blocklog.EncodeSize(c.bytes), op.Value)
+		return c.Author == author && bytes.Equal(blocklog.EncodeSize(c.bytes), op.Value)
 	}), err
 }
 

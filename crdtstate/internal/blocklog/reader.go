@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -20,7 +21,11 @@ type Reader struct {
 	db         store.DB
 	compressor compressor
 	snapshot   *snapshot // nil if the log does not begin with a snapshot
+	sources    *lru.Cache[uint64, Source]
 }
+
+// cachedSources is enough for the deltas that have published a million sizes.
+const cachedSources = 4096
 
 // NewReader returns a reader of the log in a store.
 func NewReader(db store.DB) (*Reader, error) {
@@ -28,8 +33,41 @@ func NewReader(db store.DB) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	sources, err := lru.New[uint64, Source](cachedSources)
+	if err != nil {
+		return nil, err
+	}
+
 	s, err := readSnapshot(db)
-	return &Reader{db: db, compressor: c, snapshot: s}, err
+	return &Reader{db: db, compressor: c, snapshot: s, sources: sources}, err
+}
+
+// Source describes the block that has written a value.
+type Source struct {
+	CID         cid.Cid
+	Author      peer.ID
+	Height, Seq uint64 // see Meta
+}
+
+// Source describes the block at a position. The block must be merged, because only then is its
+// position final. One block often writes hundreds of values, so the results are cached.
+func (r *Reader) Source(pos uint64) (Source, error) {
+	if s, ok := r.sources.Get(pos); ok {
+		return s, nil
+	}
+
+	m, err := r.Meta(pos)
+	if err != nil {
+		return Source{}, err
+	}
+	author, err := r.AuthorID(m.Author)
+	if err != nil {
+		return Source{}, err
+	}
+
+	s := Source{CID: m.CID, Author: author, Height: m.Height, Seq: m.Seq}
+	r.sources.Add(pos, s)
+	return s, nil
 }
 
 // Position returns the position of a block, or -1 if it is not in the log.

@@ -80,7 +80,7 @@ func (e *Epoch) Live(key string) (value []byte, blocks []cid.Cid, err error) {
 // so the one with the lowest author and sequence number counts.
 func (e *Epoch) Origin(key string, c merge.KeyState) (origin peer.ID, seq uint64, err error) {
 	for _, pos := range c.Live {
-		m, err := e.reader.Meta(pos)
+		m, err := e.reader.Source(pos)
 		if err != nil {
 			return "", 0, err
 		}
@@ -95,12 +95,8 @@ func (e *Epoch) Origin(key string, c merge.KeyState) (origin peer.ID, seq uint64
 			}
 		}
 
-		author, err := e.reader.AuthorID(m.Author)
-		if err != nil {
-			return "", 0, err
-		}
-		if origin == "" || cmp.Or(cmp.Compare(author, origin), cmp.Compare(m.Seq, seq)) < 0 {
-			origin, seq = author, m.Seq
+		if origin == "" || cmp.Or(cmp.Compare(m.Author, origin), cmp.Compare(m.Seq, seq)) < 0 {
+			origin, seq = m.Author, m.Seq
 		}
 	}
 
