@@ -15,10 +15,12 @@ import (
 )
 
 const (
-	sizeInterval = 5 * time.Second  // time between two commits of sizes
+	sizeInterval = 5 * time.Second  // time between two commits of sizes, unless more are due than fit into one
 	sizeTurn     = 20 * time.Second // time that each holder has to publish a size before the next one does
 	sizeLimit    = 65536            // maximum number of sizes that wait to be published
 	sizeBatch    = 500              // maximum number of sizes in one commit
+
+	sizePauseFactor = 4 // after a commit, the loop pauses this many times as long
 )
 
 // sizes contains the DAG sizes that this peer will publish.
@@ -107,23 +109,30 @@ func (s *sizes) remove(published map[cid.Cid]foundSize) {
 			delete(s.waiting, k)
 		}
 	}
+	if len(s.waiting) == 0 {
+		s.waiting = map[cid.Cid]foundSize{} // a map never shrinks
+	}
 }
 
 // Run publishes sizes until ctx ends. It then stops all work in the background.
 func (ft *Fetcher) Run(ctx context.Context) error {
 	defer ft.tasks.Stop()
-	loop := wait.Loop{Delay: sizeInterval, Failed: func(err error) {
+	loop := wait.Loop{Delay: sizeInterval, PauseFactor: sizePauseFactor, Failed: func(err error) {
 		ft.log.Warn("cannot publish the sizes of pins, will retry", "err", err)
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		ft.blocks.dropExpired()
 		ft.stripes.dropUnused()
 		due := ft.sizes.due(ft.members.Now())
-		err := ft.commitSizes(ctx, due)
-		if err == nil {
-			ft.sizes.remove(due)
+		if err := ft.commitSizes(ctx, due); err != nil {
+			return sizeInterval, err
 		}
-		return sizeInterval, err
+
+		ft.sizes.remove(due)
+		if len(due) == sizeBatch {
+			return 0, nil
+		}
+		return sizeInterval, nil
 	})
 }
 
