@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -308,14 +309,21 @@ func (n *Node) checkSlowly(ctx context.Context) {
 
 // sampleSome reads samples of random copies. A loss in one of them has all copies checked.
 func (n *Node) sampleSome(ctx context.Context) {
-	var chosen []pinset.Local
-	count := 0
-	n.visitCopies(ctx, func(l pinset.Local, _ pinset.Place) {
-		count++
-		if len(chosen) < startCopies {
-			chosen = append(chosen, l)
-		} else if i := rand.IntN(count); i < startCopies {
-			chosen[i] = l
+	// Each pin draws a number, and the copies with the lowest are read. So only few pins must be looked up.
+	type drawn struct {
+		pinset.Local
+		number uint64
+	}
+	var chosen []drawn
+	n.visitPins(ctx, func(p pinset.Pin) {
+		number := rand.Uint64()
+		rank := sort.Search(len(chosen), func(i int) bool { return chosen[i].number > number })
+		if rank == startCopies {
+			return
+		}
+		if l, held := n.held(ctx, p.CID); held {
+			chosen = slices.Insert(chosen, rank, drawn{l, number})
+			chosen = chosen[:min(len(chosen), startCopies)]
 		}
 	})
 
@@ -343,9 +351,13 @@ func (n *Node) readOldest(ctx context.Context) (more bool) {
 		slices.SortStableFunc(due, func(a, b dueCopy) int { return a.read.Compare(b.read) })
 		due = due[:min(len(due), maxDue)]
 	}
-	n.visitCopies(ctx, func(l pinset.Local, place pinset.Place) {
+	n.visitPins(ctx, func(p pinset.Pin) {
+		l, held := n.held(ctx, p.CID)
+		if !held {
+			return
+		}
 		if r := n.lastReading(ctx, l.CID, l.Mode); n.isDue(r) {
-			due = append(due, dueCopy{l, place, r.At})
+			due = append(due, dueCopy{l, p.Place, r.At})
 		}
 		if len(due) == 2*maxDue {
 			keepOldest()
@@ -396,32 +408,25 @@ func (n *Node) readOtherBlocks(ctx context.Context) error {
 	return n.putReading(ctx, key, reading{At: time.Now()})
 }
 
-// visitCopies calls visit for each copy that counts, and pauses in between.
-func (n *Node) visitCopies(ctx context.Context, visit func(pinset.Local, pinset.Place)) {
-	for after, more := "", true; more && ctx.Err() == nil; {
-		var page []pinset.Pin
-		page, after, more = n.nextPins(ctx, after)
-		began := time.Now()
-		for _, p := range page {
-			if l, held := n.held(ctx, p.CID); held {
-				visit(l, p.Place)
-			}
-		}
-		_ = wait.Sleep(ctx, pauseFactor*time.Since(began))
-	}
-}
+// visitPins calls visit for each pin, and pauses in between.
+func (n *Node) visitPins(ctx context.Context, visit func(pinset.Pin)) {
+	const betweenPauses = 256
 
-// nextPins returns some pins after a key, so that the pinset is not held open during checks.
-func (n *Node) nextPins(ctx context.Context, after string) (page []pinset.Pin, last string, more bool) {
-	for p, err := range n.cfg.Pins(ctx, after) {
+	count, began := 0, time.Now()
+	for p, err := range n.cfg.Pins(ctx, "") {
 		if err != nil {
-			break
+			return
 		}
-		if page = append(page, p); len(page) == 256 {
-			return page, p.Key(), true
+		visit(p)
+
+		count++
+		if count%betweenPauses == 0 {
+			if wait.Sleep(ctx, pauseFactor*time.Since(began)) != nil {
+				return
+			}
+			began = time.Now()
 		}
 	}
-	return page, "", false
 }
 
 // forgetRemoved forgets the damaged copies whose pin somebody else has removed from the node.

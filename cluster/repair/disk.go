@@ -44,7 +44,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 func (n *Node) sampleNext(ctx context.Context, after string) string {
 	ctx, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
-	page, last, _ := n.nextPins(ctx, after)
+	page, last := n.nextPins(ctx, after)
 	rand.Shuffle(len(page), func(i, j int) { page[i], page[j] = page[j], page[i] })
 	for _, pin := range page {
 		if l, held := n.held(ctx, pin.CID); held {
@@ -53,6 +53,19 @@ func (n *Node) sampleNext(ctx context.Context, after string) string {
 		}
 	}
 	return last
+}
+
+// nextPins returns some pins after a key, and the key of the last one, or "" at the end of the pinset.
+func (n *Node) nextPins(ctx context.Context, after string) (page []pinset.Pin, last string) {
+	for p, err := range n.cfg.Pins(ctx, after) {
+		if err != nil {
+			break
+		}
+		if page = append(page, p); len(page) == 256 {
+			return page, p.Key()
+		}
+	}
+	return page, ""
 }
 
 // askNode calls Config.CheckDisk, which never returns if the device hangs.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // A block that one copy has lost is also lost for the versions and pins that share it. Usually
@@ -60,13 +59,12 @@ func (n *Node) takeStillLost(ctx context.Context) map[string]bool {
 // background check, for which all copies are due after a loss.
 func (n *Node) search(ctx context.Context, bad map[string]bool) {
 	p := n.searchPass(bad)
-	for after, more := "", true; more && ctx.Err() == nil; {
-		var page []pinset.Pin
-		page, after, more = n.nextPins(ctx, after)
-		for _, pin := range page {
-			if _, held := n.held(ctx, pin.CID); held {
-				_, _ = p.check(ctx, pin.CID)
-			}
+	for pin, err := range n.cfg.Pins(ctx, "") {
+		if err != nil || ctx.Err() != nil {
+			return
+		}
+		if _, held := n.held(ctx, pin.CID); held {
+			_, _ = p.check(ctx, pin.CID)
 		}
 	}
 }
