@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ipfs/go-cid"
 
@@ -16,9 +17,28 @@ import (
 
 func (it Item) title() string { return cmp.Or(it.Name, it.CID) }
 
-// roots returns all DAGs that this peer keeps without knowing a pin for them.
-func (k *Keeper) roots(ctx context.Context) (roots []root, err error) {
-	lists := []func(context.Context) ([]pinset.Unlisted, error){inLedger: k.cfg.Tracker.Unlisted, onNode: k.cfg.Tracker.UnlistedPins, onDisk: k.found}
+// lister returns the unlisted data in one place.
+type lister func(context.Context) ([]pinset.Unlisted, error)
+
+// pausing returns a lister that does not look again for some time after it has found nothing.
+func (list lister) pausing(pause time.Duration) lister {
+	var until time.Time
+	return func(ctx context.Context) ([]pinset.Unlisted, error) {
+		if time.Now().Before(until) {
+			return nil, nil
+		}
+		found, err := list(ctx)
+		if err == nil && len(found) == 0 {
+			until = time.Now().Add(pause)
+		}
+		return found, err
+	}
+}
+
+// roots returns all DAGs that this peer keeps without knowing a pin for them. nodePins lists
+// those among the pins of the IPFS node.
+func (k *Keeper) roots(ctx context.Context, nodePins lister) (roots []root, err error) {
+	lists := []lister{inLedger: k.cfg.Tracker.Unlisted, onNode: nodePins, onDisk: k.found}
 	for i, list := range lists {
 		all, err := list(ctx)
 		if err != nil {
@@ -54,8 +74,8 @@ func (k *Keeper) found(ctx context.Context) (all []pinset.Unlisted, err error) {
 
 // items returns the unlisted data, sorted by name and without sizes. It first hands the data whose
 // pins are back to the tracker. The caller must have the turn.
-func (k *Keeper) items(ctx context.Context) ([]Item, error) {
-	roots, err := k.roots(ctx)
+func (k *Keeper) items(ctx context.Context, nodePins lister) ([]Item, error) {
+	roots, err := k.roots(ctx, nodePins)
 	if err != nil || len(roots) == 0 {
 		return nil, err
 	}
@@ -174,7 +194,7 @@ func (k *Keeper) isPart(ctx context.Context, c cid.Cid) bool {
 
 // measured is like items, but also finds out the sizes, and which data is incomplete.
 func (k *Keeper) measured(ctx context.Context) ([]Item, error) {
-	items, err := k.items(ctx)
+	items, err := k.items(ctx, k.cfg.Tracker.UnlistedPins)
 	for i := 0; i < len(items) && err == nil; i++ {
 		err = k.measure(ctx, &items[i])
 	}

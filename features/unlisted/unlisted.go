@@ -110,9 +110,12 @@ func (k *Keeper) Run(ctx context.Context) error {
 // keepChecking looks often after the start, when the node and the tracker find unlisted data.
 // While there is some, it also looks after each change of the pinset.
 func (k *Keeper) keepChecking(ctx context.Context) error {
+	// Listing the node's pins is expensive, and the first look finds all that a lost ledger has left there.
+	nodePins := lister(k.cfg.Tracker.UnlistedPins).pausing(latestCheck)
+
 	for interval := firstCheck; ; interval = min(2*interval, latestCheck) {
 		began := time.Now()
-		found, isNew, err := k.check(ctx)
+		found, isNew, err := k.check(ctx, nodePins)
 		if err != nil && ctx.Err() == nil {
 			k.cfg.Log.Debug("cannot look for unlisted data, will retry", "err", err)
 		}
@@ -138,13 +141,13 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 	}
 }
 
-func (k *Keeper) check(ctx context.Context) (found, isNew bool, err error) {
+func (k *Keeper) check(ctx context.Context, nodePins lister) (found, isNew bool, err error) {
 	done, err := k.takeTurn(ctx)
 	if err != nil {
 		return false, false, err
 	}
 	defer done()
-	items, err := k.items(ctx)
+	items, err := k.items(ctx, nodePins)
 	if err != nil {
 		return false, false, err
 	}

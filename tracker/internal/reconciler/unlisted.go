@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"hash/maphash"
 	"slices"
 	"time"
 
@@ -20,6 +21,20 @@ import (
 // UnlistedPins returns the CIDs that have an unlisted pin.
 // See the tracker's method of this name.
 func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted, err error) {
+	// Reading the whole ledger is faster than looking up each pin.
+	seed := maphash.MakeSeed()
+	hashOf := func(c cid.Cid, name string) uint64 {
+		return maphash.Comparable(seed, pinset.NodePin{CID: pinset.V1(c), Name: name})
+	}
+	var listed []uint64
+	for it, err := range im.rc.account.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		listed = append(listed, hashOf(it.CID, it.Entry.Name))
+	}
+	slices.Sort(listed)
+
 	for pin, err := range im.rc.node.Pins(ctx) {
 		if err != nil {
 			return nil, err
@@ -29,6 +44,9 @@ func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unliste
 		}
 
 		c := im.rc.node.Unwrap(pin.CID)
+		if _, found := slices.BinarySearch(listed, hashOf(c, pin.Name)); found {
+			continue
+		}
 		known, err := im.isInLedger(ctx, pinset.V1(c), pin.Name)
 		if err != nil {
 			return nil, err
