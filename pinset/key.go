@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base32"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -196,14 +197,20 @@ func Check(key string, value []byte) (Pin, error) {
 
 // Decode reads a value that Check has accepted. It is faster, and also keeps unknown fields.
 func Decode(c cid.Cid, owner string, value []byte) (Pin, error) {
-	var r pinRecord
-	extra, err := cbor.UnmarshalTrusted(value, &r)
+	r := pinRecords.Get().(*pinRecord)
+	defer pinRecords.Put(r)
+	*r = pinRecord{}
+
+	extra, err := cbor.UnmarshalTrusted(value, r)
 	if err != nil {
 		return Pin{}, Invalid("pin %s: %v", c, err)
 	}
 	r.extra = extra
 	return r.pin(c, owner)
 }
+
+// pinRecords are reused, because they would be most of the garbage of a list of pins.
+var pinRecords = sync.Pool{New: func() any { return new(pinRecord) }}
 
 func (r *pinRecord) pin(c cid.Cid, owner string) (p Pin, err error) {
 	p = r.Pin

@@ -3,6 +3,7 @@ package ledger
 import (
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -94,9 +95,15 @@ type record struct {
 
 func encode(e Entry) ([]byte, error) { return cbor.Marshal(record{e, e.Retention.Stored()}) }
 
+// records are reused, because they would be most of the garbage of a list of entries.
+var records = sync.Pool{New: func() any { return new(record) }}
+
 func decode(raw []byte) (Entry, error) {
-	var r record
-	err := cbor.Unmarshal(raw, &r)
+	r := records.Get().(*record)
+	defer records.Put(r)
+	*r = record{}
+
+	err := cbor.Unmarshal(raw, r)
 	r.Retention = retention.Load(r.Stored)
 	return r.Entry, err
 }
