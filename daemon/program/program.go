@@ -57,6 +57,7 @@ func Up(ctx context.Context, o daemon.Options, started func(daemon.StartInfo)) e
 		return err
 	}
 	defer unlock()
+	limitMemory(o.Logger())
 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
