@@ -3,6 +3,7 @@
 package testnet_test
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/boxo/ipld/merkledag"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/cluster/members"
@@ -29,15 +32,15 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// The benchmarks in this file run up to five peers as separate processes. Each peer has a
-// simulated Kubo that answers at once.
+// The benchmarks in this file run up to five peers as separate processes. Except in
+// BenchmarkRealKubos, each peer has a simulated Kubo that answers at once.
 const benchPeers = 5
 
 var compareWith = flag.String("compare", "", "also run the benchmarks with these `programs`: absolute paths of pinfold or ipfs-cluster-service, separated by commas")
 
 var pinFor = flag.Duration("pinfor", 10*time.Second, "duration for which BenchmarkAccept and BenchmarkWait add pins")
 
-var handoverPins = flag.Int("handover.pins", 100_000, "number of pins in BenchmarkHandover")
+var handoverPins = flag.Int("handover.pins", 100_000, "number of pins in BenchmarkStartAndHandover")
 
 // BenchmarkAccept measures how many pins per second a peer accepts over the REST API.
 func BenchmarkAccept(b *testing.B) {
@@ -80,19 +83,15 @@ func BenchmarkWait(b *testing.B) {
 	}
 }
 
-// BenchmarkHandover measures how long a new member takes from the invite until its Kubo has
-// pinned all items. With -benchtime 4x, four members join, one after the other.
-func BenchmarkHandover(b *testing.B) {
-	pins := *handoverPins
-	part := min(pins, 10_000) // ipfs-cluster refuses pins if too many are queued
-	forEachProgram(b, fmt.Sprint("pins=", pins), func(b *testing.B, c *benchCluster) {
-		c.grow(b, 1)
-		for range pins / part {
-			c.pin(b, 64, part, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
-			c.awaitPinned(b, c.peers-1)
-		}
-
+// BenchmarkStartAndHandover restarts a peer with many pins. It then measures how long a new member takes from
+// the invite until its Kubo has pinned all. With -benchtime 4x, four members join, one after the other.
+func BenchmarkStartAndHandover(b *testing.B) {
+	forEachProgram(b, fmt.Sprint("pins=", *handoverPins), func(b *testing.B, c *benchCluster) {
+		c.foundWith(b, *handoverPins)
 		for b.Loop() {
+			if c.peers == 1 { // b.Loop forgets what was reported before it
+				c.measureStart(b)
+			}
 			if c.peers == benchPeers {
 				b.Fatalf("at most %d members can join", benchPeers-1)
 			}
@@ -108,6 +107,100 @@ func BenchmarkHandover(b *testing.B) {
 	})
 }
 
+// measureStart restarts the first peer. It reports the processor time and the resident memory after
+// 20 and after 90 seconds.
+func (c *benchCluster) measureStart(b *testing.B) {
+	awaitIdle(b)
+	status := fmt.Sprintf("/proc/%d/status", c.restartFounder(b))
+
+	began := time.Now()
+	for _, seconds := range []int{20, 90} {
+		<-time.After(time.Duration(seconds)*time.Second - time.Since(began))
+		_, cpu := processorTime()
+		b.ReportMetric(cpu.Seconds(), fmt.Sprintf("cpu-s/start-%ds", seconds))
+		b.ReportMetric(float64(procNumber(status, "VmRSS"))*1024/1e6, fmt.Sprintf("MB/start-%ds", seconds))
+	}
+}
+
+// BenchmarkRealKubos measures how long 1,000 small items from 16 clients take until three real
+// Kubos have pinned them. The clients upload the items, or name CIDs that a fourth Kubo has.
+func BenchmarkRealKubos(b *testing.B) {
+	const items, clients, everywhere = 1000, 16, "replication-min=-1&replication-max=-1"
+	item := func(i int) []byte { return ipfsclienttest.Noise(fmt.Sprint("item ", i), 4000) }
+
+	forEachProgram(b, "add", func(b *testing.B, c *benchCluster) {
+		kubos := c.growOnRealKubos(b)
+		measureUntilPinned(b, kubos, items, func() {
+			inParallel(b, clients, items, func(i int) error { return c.post(c.restURL+"/add?cid-version=1&"+everywhere, item(i)) })
+		})
+	})
+
+	forEachProgram(b, "pin", func(b *testing.B, c *benchCluster) {
+		kubos := c.growOnRealKubos(b)
+		source := kubotest.Start(b)
+		for _, k := range kubos {
+			kubotest.Connect(b, k, source)
+		}
+		inParallel(b, clients, items, func(i int) error { return c.post(rpcURL(source, "block/put"), item(i)) })
+
+		measureUntilPinned(b, kubos, items, func() {
+			inParallel(b, clients, items, func(i int) error {
+				return c.post(fmt.Sprintf("%s/pins/%s?%s", c.restURL, merkledag.NewRawNode(item(i)).Cid(), everywhere), nil)
+			})
+		})
+	})
+}
+
+// growOnRealKubos starts three peers, and returns their Kubos, which are connected.
+func (c *benchCluster) growOnRealKubos(b *testing.B) (kubos []*kubotest.Daemon) {
+	for i := range 3 {
+		k := kubotest.Start(b, kubotest.Set("Internal.Bitswap.BroadcastControl.Enable", false)) // there is no DHT
+		for _, earlier := range kubos {
+			kubotest.Connect(b, k, earlier)
+		}
+		kubos = append(kubos, k)
+		c.kubos[i] = k.API
+	}
+	c.grow(b, len(kubos))
+	return kubos
+}
+
+func rpcURL(k *kubotest.Daemon, command string) string {
+	return "http://127.0.0.1:" + path.Base(k.API) + "/api/v0/" + command
+}
+
+// measureUntilPinned calls send, and reports what it takes until each Kubo has pinned that many raw blocks.
+func measureUntilPinned(b *testing.B, kubos []*kubotest.Daemon, items int, send func()) {
+	awaitIdle(b)
+	began := time.Now()
+	kubosBefore, peersBefore := processorTime()
+	send()
+
+	for _, k := range kubos {
+		for rawPins(b, k) < items {
+			if time.Since(began) > 10*time.Minute {
+				b.Fatalf("a Kubo has only %d of %d items", rawPins(b, k), items)
+			}
+			<-time.After(250 * time.Millisecond) // each listing is work for Kubo
+		}
+	}
+
+	kubosAfter, peersAfter := processorTime()
+	b.ReportMetric(time.Since(began).Seconds(), "s")
+	b.ReportMetric((peersAfter - peersBefore).Seconds(), "cpu-s/peers")
+	b.ReportMetric((kubosAfter - kubosBefore).Seconds(), "cpu-s/kubos")
+}
+
+func rawPins(b *testing.B, k *kubotest.Daemon) int {
+	resp, err := http.Post(rpcURL(k, "pin/ls?type=recursive"), "", nil)
+	must(b, err)
+	defer resp.Body.Close()
+
+	list, err := io.ReadAll(resp.Body)
+	must(b, err)
+	return bytes.Count(list, []byte(`"bafk`))
+}
+
 // benchCluster is a cluster of pinfold or ipfs-cluster peers.
 type benchCluster struct {
 	exe       string
@@ -119,15 +212,17 @@ type benchCluster struct {
 	sent      uint64   // number of pins that clients have requested
 	numbers   sync.Map // maps the text of each requested CID to its argument of ipfsclienttest.CID
 
-	founderDir, restURL, proxyURL, token string // of the first peer
+	// These belong to the first peer.
+	founderDir, restURL, proxyURL, token string
+	founder                              *exec.Cmd
 }
 
 // forEachProgram runs a benchmark with this version of pinfold, and then with each program
 // in the flag -compare.
 func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluster)) {
-	for _, path := range strings.FieldsFunc(testnettest.Exe+","+*compareWith, func(r rune) bool { return r == ',' }) {
-		b.Run(name+"/"+filepath.Base(path), func(b *testing.B) {
-			c := &benchCluster{exe: path, transport: http.Transport{MaxIdleConnsPerHost: 64}}
+	for _, exe := range strings.FieldsFunc(testnettest.Exe+","+*compareWith, func(r rune) bool { return r == ',' }) {
+		b.Run(name+"/"+filepath.Base(exe), func(b *testing.B) {
+			c := &benchCluster{exe: exe, transport: http.Transport{MaxIdleConnsPerHost: 64}}
 			b.Cleanup(c.transport.CloseIdleConnections)
 			world := &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}
 			for peer := range benchPeers {
@@ -179,6 +274,27 @@ func (c *benchCluster) grow(b *testing.B, peers int) {
 	}
 }
 
+// foundWith starts the first peer, and waits until it holds that many pins.
+func (c *benchCluster) foundWith(b *testing.B, pins int) {
+	c.grow(b, 1)
+	part := min(pins, 10_000) // ipfs-cluster refuses pins if too many are queued
+	for range pins / part {
+		c.pin(b, 64, part, c.restURL+"/pins/%s?name=benchmark&replication-min=-1&replication-max=-1")
+		c.awaitPinned(b, 0)
+	}
+}
+
+// restartFounder stops the first peer as Ctrl-C does, starts it again, and returns its process ID.
+func (c *benchCluster) restartFounder(b *testing.B) int {
+	testnettest.Interrupt(b, c.founder)
+
+	again := exec.Command(c.exe, c.founder.Args[1:]...)
+	again.Env = c.founder.Env
+	testnettest.RunInBackground(b, again, filepath.Join(b.TempDir(), "log"))
+	c.founder = again
+	return again.Process.Pid
+}
+
 func (c *benchCluster) addIPFSCluster(b *testing.B) {
 	r := ipfsclustertest.NewPeer(b, c.exe)
 	r.Fetches = *rivalFetches
@@ -187,6 +303,7 @@ func (c *benchCluster) addIPFSCluster(b *testing.B) {
 	c.rivals = append(c.rivals, r)
 	r.AwaitMembers(b, len(c.rivals))
 	c.restURL = "http://127.0.0.1:" + c.rivals[0].REST
+	c.founder = c.rivals[0].Cmd
 }
 
 var invitePattern = regexp.MustCompile(`\S{100,}`)
@@ -215,7 +332,8 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 		}
 	}
 
-	testnettest.RunInBackground(b, pinfold("up"), filepath.Join(dir, "log"))
+	up := pinfold("up")
+	testnettest.RunInBackground(b, up, filepath.Join(dir, "log"))
 	peer := client.New(datadir.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
 	kubotest.Eventually(b, testnettest.Timeout, "the peer knows all members", func() error {
@@ -231,6 +349,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 			b.Fatal(err)
 		}
 		c.founderDir, c.restURL, c.proxyURL, c.token = dir, "http://"+rest, "http://"+proxy, strings.TrimSpace(string(token))
+		c.founder = up
 	}
 }
 
@@ -252,32 +371,40 @@ func (c *benchCluster) measure(b *testing.B, clients int, urlFormat string) {
 // pin sends one request for each of the given number of new CIDs. The URL has %s in place
 // of the CID.
 func (c *benchCluster) pin(b *testing.B, clients, pins int, urlFormat string) {
-	var next atomic.Uint64
-	next.Store(c.sent)
+	first := c.sent + 1
 	c.sent += uint64(pins)
-	var running errgroup.Group
-	for range clients {
-		running.Go(func() (err error) {
-			for i := next.Add(1); i <= c.sent && err == nil; i = next.Add(1) {
-				k := ipfsclienttest.CID(i).String()
-				c.numbers.Store(k, i)
-				err = c.post(fmt.Sprintf(urlFormat, k))
-			}
-			return err
-		})
-	}
-
-	if err := running.Wait(); err != nil {
-		b.Fatal(err)
-	}
+	inParallel(b, clients, pins, func(i int) error {
+		number := first + uint64(i)
+		k := ipfsclienttest.CID(number).String()
+		c.numbers.Store(k, number)
+		return c.post(fmt.Sprintf(urlFormat, k), nil)
+	})
 }
 
-func (c *benchCluster) post(url string) error {
-	req, err := http.NewRequest(http.MethodPost, url, nil)
+// inParallel calls send with each number below count.
+func inParallel(b *testing.B, clients, count int, send func(i int) error) {
+	var running errgroup.Group
+	running.SetLimit(clients)
+	for i := range count {
+		running.Go(func() error { return send(i) })
+	}
+	must(b, running.Wait())
+}
+
+// post sends a request, and uploads file unless it is nil.
+func (c *benchCluster) post(url string, file []byte) error {
+	var form bytes.Buffer
+	if file != nil {
+		fmt.Fprintf(&form, "--boundary\r\nContent-Disposition: form-data; name=file; filename=f\r\n\r\n%s\r\n--boundary--\r\n", file)
+	}
+	req, err := http.NewRequest(http.MethodPost, url, &form)
 	if err != nil {
 		return err
 	}
 
+	if file != nil {
+		req.Header.Set("Content-Type", "multipart/form-data; boundary=boundary")
+	}
 	req.Header.Set("Authorization", "Bearer "+c.token)
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
@@ -305,7 +432,7 @@ func (c *benchCluster) awaitPinned(b *testing.B, peer int) {
 // awaitIdle waits until all peers together use less than a tenth of a processor core.
 func awaitIdle(b *testing.B) {
 	const window = 2 * time.Second
-	for began := time.Now(); time.Since(began) < testnettest.Timeout; {
+	for began := time.Now(); time.Since(began) < 10*time.Minute; {
 		_, before := processorTime()
 		<-time.After(window)
 		if _, after := processorTime(); after-before < window/10 {

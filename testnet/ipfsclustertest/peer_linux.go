@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -30,16 +29,16 @@ const (
 // Peer is an ipfs-cluster peer with a Kubo.
 type Peer struct {
 	Dir, Exe string
-	ID       string // set by Configure
-	REST     string // TCP port of the REST API
-	Proxy    string // TCP port of the IPFS proxy; "" if it is off
-	Pinning  string // TCP port of the Pinning Service API; "" if it is off
-	Fetches  int    // setting concurrent_pins
+	ID       string    // set by Configure
+	REST     string    // TCP port of the REST API
+	Proxy    string    // TCP port of the IPFS proxy; "" if it is off
+	Pinning  string    // TCP port of the Pinning Service API; "" if it is off
+	Fetches  int       // setting concurrent_pins
+	Cmd      *exec.Cmd // set by Start
 
 	secret string
 	swarm  string // TCP port
 	log    string
-	cmd    *exec.Cmd
 }
 
 // NewPeer returns a peer that runs the program exe. Call Configure, and then Start.
@@ -146,22 +145,14 @@ func (r *Peer) Start(t testing.TB, others []*Peer) {
 		args = append(args, "--bootstrap", "/ip4/127.0.0.1/tcp/"+others[0].swarm+"/p2p/"+others[0].ID)
 	}
 	r.log = filepath.Join(r.Dir, "log")
-	r.cmd = exec.Command(r.Exe, args...)
-	testnettest.RunInBackground(t, r.cmd, r.log)
+	r.Cmd = exec.Command(r.Exe, args...)
+	testnettest.RunInBackground(t, r.Cmd, r.log)
 }
 
 // Stop stops the peer as Ctrl-C does, and waits until it has ended.
 func (r *Peer) Stop(t testing.TB) {
 	t.Helper()
-	if err := r.cmd.Process.Signal(os.Interrupt); err != nil {
-		t.Fatal(err)
-	}
-	kubotest.Eventually(t, testnettest.Timeout, "ipfs-cluster has stopped", func() error {
-		if r.cmd.Process.Signal(syscall.Signal(0)) == nil {
-			return errors.New("it is still running")
-		}
-		return nil
-	})
+	testnettest.Interrupt(t, r.Cmd)
 }
 
 // Set changes a value in the configuration of a peer that does not run yet.

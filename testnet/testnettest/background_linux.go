@@ -1,11 +1,14 @@
 package testnettest
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
 // RunInBackground runs a command until the test or this process ends.
@@ -37,5 +40,19 @@ func RunInBackground(t testing.TB, cmd *exec.Cmd, logFile string) {
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // fails if it has stopped already
 		<-over
+	})
+}
+
+// Interrupt stops a command of RunInBackground as Ctrl-C does, and waits until it has ended.
+func Interrupt(t testing.TB, cmd *exec.Cmd) {
+	t.Helper()
+	if err := cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	kubotest.Eventually(t, Timeout, cmd.Path+" has stopped", func() error {
+		if cmd.Process.Signal(syscall.Signal(0)) == nil {
+			return errors.New("it is still running")
+		}
+		return nil
 	})
 }
