@@ -8,10 +8,13 @@
 package dagblock
 
 import (
+	"math"
 	"sync"
 
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,6 +38,54 @@ func Links(k cid.Cid, data []byte) ([]pinset.Link, error) {
 		return nil, err
 	}
 	return links, nil
+}
+
+// Fields returns the links and the data field of a block in dag-pb. It is much faster than Decode.
+// Like Links, it accepts some blocks that are not in canonical form.
+func Fields(k cid.Cid, block []byte) (links []ipld.Link, data []byte, err error) {
+	if k.Type() != cid.DagProtobuf {
+		return nil, nil, pinset.Invalid("block %s is not in dag-pb", k)
+	}
+
+	size, err := measure(k, block)
+	if size.links > maxProtobufLinks {
+		err = errTooWide
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	links = make([]ipld.Link, 0, size.links)
+	err = eachLink(k, block, func(to cid.Cid, l rawLink) bool {
+		links = append(links, ipld.Link{Name: string(l.name), Cid: to, Size: l.size})
+		return true
+	})
+	for err == nil && len(block) > 0 {
+		var f field
+		f, block, err = nextField(block)
+		if f.number == nodeData {
+			data = f.bytes
+		}
+	}
+	return links, data, err
+}
+
+// EncodeProtobuf is the inverse of Fields. The links must be sorted by their names. The block is the
+// same as that of package merkledag, which first builds a tree of all values.
+func EncodeProtobuf(links []ipld.Link, data []byte) ([]byte, error) {
+	const usualLink = usualCID + 12
+	block := make([]byte, 0, (len(links)+1)*usualLink+len(data))
+	var link []byte
+	for _, l := range links {
+		if !l.Cid.Defined() || l.Size > math.MaxInt64 {
+			return nil, pinset.Invalid("a block cannot link to %q with the size %d", l.Cid, l.Size)
+		}
+		link = protowire.AppendString(protowire.AppendTag(link[:0], linkHash, protowire.BytesType), l.Cid.KeyString())
+		link = protowire.AppendString(protowire.AppendTag(link, linkName, protowire.BytesType), l.Name)
+		link = protowire.AppendVarint(protowire.AppendTag(link, linkSize, protowire.VarintType), l.Size)
+		block = protowire.AppendBytes(protowire.AppendTag(block, nodeLink, protowire.BytesType), link)
+	}
+	return protowire.AppendBytes(protowire.AppendTag(block, nodeData, protowire.BytesType), data), nil
 }
 
 // manyLinks is the number of links above which only one block is read at a time.

@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/ipld/unixfs"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
@@ -110,29 +111,35 @@ func (im *Importer) replay(ctx context.Context, f replayedFile) (ipld.Node, erro
 
 // add passes on a block with links, after all below it. Its content begins at offset in the file.
 func (r *replay) add(ctx context.Context, k cid.Cid, offset uint64) error {
-	nd, err := dagblock.Decode(k, r.inner[k])
+	links, data, err := dagblock.Fields(k, r.inner[k])
 	if err != nil {
 		return r.fail(err)
 	}
 
-	file, err := unixfs.ExtractFSNode(nd)
-	if err != nil || file.NumChildren() != len(nd.Links()) {
+	file, err := unixfs.FSNodeFromBytes(data)
+	if err != nil || file.NumChildren() != len(links) {
 		return r.fail(fmt.Errorf("block %s was not recorded", k))
 	}
 
-	for i, l := range nd.Links() {
+	for i, l := range links {
+		child := l.Cid
 		at, length := offset, file.BlockSize(i)
-		if r.inner[l.Cid] != nil {
-			err = r.add(ctx, l.Cid, at)
+		if r.inner[child] != nil {
+			err = r.add(ctx, child, at)
 		} else {
-			err = r.im.dag.Add(ctx, r.leaf(l.Cid, l.Size, func(f DiskFile) ([]byte, error) { return r.readLeaf(f, l.Cid, at, length) }))
+			err = r.im.dag.Add(ctx, r.leaf(child, l.Size, func(f DiskFile) ([]byte, error) { return r.readLeaf(f, child, at, length) }))
 		}
 		if err != nil {
 			return err
 		}
 		offset += length
 	}
-	return r.im.dag.Add(ctx, nd)
+
+	block, err := blocks.NewBlockWithCid(r.inner[k], k)
+	if err != nil {
+		return r.fail(err)
+	}
+	return r.im.dag.Add(ctx, dagblock.Opaque{Block: block})
 }
 
 func (r *replay) leaf(k cid.Cid, size uint64, read func(DiskFile) ([]byte, error)) Leaf {
