@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/parts"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -55,23 +56,31 @@ func (h *handover) inherit(ctx context.Context, last pinset.Pin) {
 
 	blocks := h.cfg.Fetcher.Blocks()
 	earlier, fetched := h.partBlocks.renew(h.parent.PartSet)
-	read := func(l parts.Listing) ([]byte, bool) {
+	scratch := h.spool.newScratch()
+	remember := func(k cid.Cid, block []byte) disk.Extent {
+		stored := scratch.Put(block)
+		fetched.Store(k, stored)
+		return stored
+	}
+
+	read := func(l parts.Listing) (func() ([]byte, error), bool) {
 		defer stall.Progress(ctx)
 		inReach := h.isInReach(ctx, l.CID)
 		if known, ok := earlier.Load(l.CID); ok {
-			fetched.Store(l.CID, known)
-			return known.([]byte), inReach
+			block, err := known.(disk.Extent).Load()
+			if err == nil && (parts.Entry{CID: l.CID, Size: uint64(len(block))}).Matches(block) {
+				return remember(l.CID, block).Load, inReach // the copy lets the earlier file go
+			}
 		}
 		block, err := blocks.Local(ctx, l.CID)
 		if err == nil {
-			return block, inReach
+			return scratch.Put(block).Load, inReach // the node can drop the block during the handover
 		}
 
 		if block, err = blocks.Get(ctx, cid.Undef, l.CID); err != nil {
 			return nil, false
 		}
-		fetched.Store(l.CID, block)
-		return block, inReach
+		return remember(l.CID, block).Load, inReach
 	}
 	h.cutter.Inherit(ctx, parts.Predecessor{Listed: listed, Read: read, Progress: func() { stall.Progress(ctx) }})
 }
@@ -115,7 +124,7 @@ func (h *handover) watchBase(ctx context.Context, part, base cid.Cid) (stop func
 // a member without room for the index would fetch them all for each version.
 type partBlocks struct {
 	mu    sync.Mutex
-	bySet map[string]*sync.Map // for each PartSet, maps CIDs to blocks
+	bySet map[string]*sync.Map // for each PartSet, maps the CID of each block to a disk.Extent
 }
 
 // renew returns the blocks of a PartSet, and the empty map that replaces them.

@@ -57,6 +57,9 @@ func OpenSpool(dir string, reserve uint64) (*Spool, error) {
 	return &Spool{dir: dir, reserve: reserve, freed: make(chan struct{}), blocks: map[string][]extent{}}, nil
 }
 
+// newScratch returns temporary space on the spool's disk.
+func (s *Spool) newScratch() *disk.Scratch { return &disk.Scratch{Dir: s.dir, Reserve: s.reserve} }
+
 // Get returns a block, or false if the spool does not have it.
 func (s *Spool) Get(k cid.Cid) ([]byte, bool) {
 	s.mu.Lock()

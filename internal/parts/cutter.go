@@ -25,7 +25,6 @@ const (
 const (
 	smallestSubtree = 1<<20 + 1<<10 // at every scale, the usual blocks of files need not be read
 	partsPerMember  = 30
-	maxSeen         = 1 << 20 // number of remembered CIDs; beyond it, a repeated block can be in two parts
 	maxDepth        = 10_000
 	readAhead       = 16
 )
@@ -49,7 +48,7 @@ type Cutter struct {
 	prior *Prior // can be nil
 	old   heritage
 
-	seen        map[cid.Cid]bool
+	seen        seenSet
 	data, index run
 	listed      []Listing
 	emitted     map[cid.Cid]bool
@@ -77,7 +76,7 @@ func (r *run) take() run {
 func NewCutter(parent pinset.Pin, emit func([]Part) error) *Cutter {
 	return &Cutter{
 		shift: max(parent.Scale, 1) - 1, raid: parent.Raid, emit: emit,
-		index: run{isIndex: true}, seen: map[cid.Cid]bool{}, emitted: map[cid.Cid]bool{},
+		index: run{isIndex: true}, emitted: map[cid.Cid]bool{},
 	}
 }
 
@@ -101,14 +100,10 @@ func (c *Cutter) AddLeaf(e Entry) error {
 }
 
 func (c *Cutter) add(e Entry, isInner bool) error {
-	if c.seen[e.CID] || isInline(e.CID) {
+	if isInline(e.CID) || !c.seen.add(e.CID) {
 		return nil
 	}
-	if len(c.seen) >= maxSeen {
-		clear(c.seen)
-	}
 
-	c.seen[e.CID] = true
 	c.bytes += e.Size
 	e.isOpaque = !isInner && e.CID.Type() != cid.DagProtobuf
 	if isInner {
@@ -254,7 +249,7 @@ func (c *Cutter) walk(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, de
 			switch {
 			case err != nil:
 				return err
-			case c.seen[l.Cid]:
+			case c.seen.has(l.Cid):
 			case c.prior.hasLeaf(l):
 				err = c.add(lazyLeaf(ctx, dag, l), false)
 			case children[i] == nil && !c.isEntry(l) && c.search != nil:
@@ -285,7 +280,7 @@ func (c *Cutter) read(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Li
 	out := make([]ipld.Node, len(links))
 	g, ctx := errgroup.WithContext(ctx)
 	for i, l := range links {
-		if c.isEntry(l) || c.seen[l.Cid] || c.prior.hasLeaf(l) || c.search.isPostponed(l.Cid) {
+		if c.isEntry(l) || c.seen.has(l.Cid) || c.prior.hasLeaf(l) || c.search.isPostponed(l.Cid) {
 			continue
 		}
 		g.Go(func() (err error) {

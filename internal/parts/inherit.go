@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/internal/dagblock"
 )
 
 // A block stays in its part. An old part loses the entries that the new version lacks, and keeps its
@@ -33,9 +34,10 @@ const (
 type Predecessor struct {
 	Listed []Listing // the result of ReadManifest
 
-	// Read returns the own block of a part, or nil. inReach tells whether holders can get the part's
+	// Read returns a function that loads the own block of a part, or nil. The Cutter does not keep the
+	// block, and fails if it can load it only once. inReach tells whether holders can get the part's
 	// data from a member now. Calls can overlap.
-	Read func(Listing) (block []byte, inReach bool)
+	Read func(Listing) (load func() ([]byte, error), inReach bool)
 	// Progress is called for each block that stays.
 	Progress func()
 }
@@ -56,7 +58,7 @@ type heritage struct {
 // oldPart is a part of the predecessor, and what becomes of it.
 type oldPart struct {
 	Listing
-	block    []byte // nil once its successor is emitted
+	load     func() ([]byte, error) // reads its own block; nil once its successor is emitted
 	inReach  bool
 	wasLight bool
 	rank     int
@@ -74,20 +76,22 @@ type oldEntry struct {
 	part, link int32
 }
 
-// entryKey identifies a link of a part. It is this long because a false match would lose a block.
-type entryKey [16]byte
+// links reads the part's own block, and checks it.
+func (p *oldPart) links() ([]ipld.Link, error) {
+	block, err := p.load()
+	if err != nil {
+		return nil, err
+	}
+	if sum, err := p.CID.Prefix().Sum(block); err != nil || sum != p.CID {
+		return nil, errors.New("its block is damaged")
+	}
 
-func dataKey(k cid.Cid, size uint64) entryKey {
-	sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte("d"+k.KeyString()), size))
-	return entryKey(sum[:])
+	links, data, err := dagblock.Fields(p.CID, block)
+	if err != nil || !bytes.HasPrefix(data, []byte(marker)) {
+		return nil, errors.New("its block is not that of a part")
+	}
+	return links, nil
 }
-
-func indexKey(k cid.Cid) entryKey {
-	sum := sha256.Sum256([]byte("i" + k.KeyString()))
-	return entryKey(sum[:])
-}
-
-func compareKeys(a, b oldEntry) int { return bytes.Compare(a.key[:], b.key[:]) }
 
 // Inherit lets blocks stay in the parts of a predecessor. It must be called before the first block is
 // added. It skips holes, and parts whose own blocks cannot be read.
@@ -104,35 +108,45 @@ func (c *Cutter) Inherit(ctx context.Context, from Predecessor) {
 		p := &oldPart{Listing: l, rank: i - len(from.Listed)}
 		h.parts = append(h.parts, p)
 		reads.Go(func() error {
-			p.block, p.inReach = from.Read(l)
+			p.load, p.inReach = from.Read(l)
 			return nil
 		})
 	}
 	_ = reads.Wait() // the functions return no errors
 
+	entries := make([][]oldEntry, len(h.parts))
 	for i, p := range h.parts {
-		links, _ := LinksOf(p.block)
+		if p.load == nil {
+			continue
+		}
+		links, _ := p.links() // after an error, no block stays in this part
+		entries[i] = make([]oldEntry, len(links))
 		var weight uint64
 		for n, l := range links {
 			key := dataKey(l.Cid, l.Size)
 			if p.Index {
-				key = indexKey(l.Cid)
+				key = cidKey(l.Cid)
 			}
-			h.entries = append(h.entries, oldEntry{key, int32(i), int32(n)})
+			entries[i][n] = oldEntry{key, int32(i), int32(n)}
 			weight += c.weightOf(l.Size)
 		}
 		p.stays = make([]bool, len(links))
 		p.awaited = len(links)
 		p.wasLight = c.hasRoom(p, weight)
 	}
+
+	h.entries = slices.Concat(entries...)
 	slices.SortFunc(h.entries, func(a, b oldEntry) int {
-		return cmp.Or(compareKeys(a, b), int(a.part-b.part), int(a.link-b.link))
+		if a.key != b.key {
+			return a.key.compare(b.key)
+		}
+		return cmp.Or(int(a.part-b.part), int(a.link-b.link))
 	})
 }
 
 // find returns the first old part with a link, and the number of that link. The part can be nil.
 func (h *heritage) find(key entryKey) (_ *oldPart, link int) {
-	i, found := slices.BinarySearchFunc(h.entries, oldEntry{key: key}, compareKeys)
+	i, found := slices.BinarySearchFunc(h.entries, key, func(e oldEntry, key entryKey) int { return e.key.compare(key) })
 	if !found {
 		return nil, 0
 	}
@@ -145,7 +159,7 @@ func (h *heritage) match(e Entry, isIndex bool) (_ *oldPart, link int) {
 		return nil, 0
 	}
 	if isIndex {
-		return h.find(indexKey(Raw(e.CID)))
+		return h.find(cidKey(Raw(e.CID)))
 	}
 	if p, link := h.find(dataKey(e.CID, e.Size)); p != nil {
 		return p, link
@@ -181,7 +195,7 @@ func (c *Cutter) stay(e Entry, isIndex bool) (bool, error) {
 	if p == nil {
 		return false, nil
 	}
-	if p.block == nil || p.stays[link] {
+	if p.load == nil || p.stays[link] {
 		return p.stays[link], nil
 	}
 
@@ -222,7 +236,7 @@ func (h *heritage) release(p *oldPart) {
 		h.heldBytes -= e.memory()
 	}
 	h.holding = h.holdingWithout(p)
-	p.block = nil
+	p.load = nil
 	p.held = nil
 	p.joined = nil
 }
@@ -235,12 +249,16 @@ func (e Entry) memory() int { return entryMemory + len(e.Data) }
 
 // succeed emits what has become of an old part, unless that is empty or was done before.
 func (c *Cutter) succeed(old *oldPart) error {
-	if old.block == nil || old.weight == 0 {
+	if old.load == nil || old.weight == 0 {
 		return nil
 	}
 
-	links, _ := LinksOf(old.block)
-	var entries []Entry
+	links, err := old.links()
+	if err != nil {
+		return fmt.Errorf("read part %s of the last version again: %w", old.CID, err)
+	}
+
+	entries := make([]Entry, 0, len(links)+len(old.joined))
 	for i, l := range links {
 		if old.stays[i] {
 			e := old.held[i]

@@ -99,11 +99,11 @@ func (a *archive) cut(root cid.Cid, last []Listing, feed feed) (listed []Listing
 		return nil
 	})
 	if last != nil {
-		c.Inherit(a.Context(), Predecessor{Listed: last, Progress: func() {}, Read: func(l Listing) ([]byte, bool) {
+		c.Inherit(a.Context(), Predecessor{Listed: last, Progress: func() {}, Read: func(l Listing) (func() ([]byte, error), bool) {
 			if a.unreadable[l.CID] {
 				return nil, true
 			}
-			return a.blocks[string(l.CID.Hash())], !a.lost[l.CID]
+			return func() ([]byte, error) { return a.blocks[string(l.CID.Hash())], nil }, !a.lost[l.CID]
 		}})
 		c.old.heldLimit = cmp.Or(a.heldLimit, maxHeldBlocks)
 	}
@@ -226,6 +226,26 @@ func TestLostPartsAreMendedUnderTheirCIDs(t *testing.T) {
 	}
 	for _, p := range made {
 		a.expectSources(p)
+	}
+}
+
+func TestCutFailsIfAnOldPartIsDamagedMeanwhile(t *testing.T) {
+	a := newArchive(t, 4)
+	root := a.edit(0, 30)
+	last, _ := a.cut(root, nil, a.add)
+
+	c := NewCutter(pinset.Pin{Scale: pinset.MaxScale}, func([]Part) error { return nil })
+	c.Inherit(t.Context(), Predecessor{Listed: last, Progress: func() {}, Read: func(l Listing) (func() ([]byte, error), bool) {
+		return func() ([]byte, error) { return a.blocks[string(l.CID.Hash())], nil }, true
+	}})
+	a.blocks[string(last[0].CID.Hash())][20]++ // in the hash of the first link
+
+	err := c.Walk(t.Context(), readerOf(a.blocks), root)
+	if err == nil {
+		_, err = c.Finish()
+	}
+	if err == nil {
+		t.Error("the cutter has used the damaged block")
 	}
 }
 

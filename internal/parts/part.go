@@ -97,21 +97,20 @@ type Part struct {
 
 // newPart returns the part that links to the entries. label follows the marker in its block.
 func newPart(entries []Entry, label string) (Part, error) {
-	nd := merkledag.NodeWithData([]byte(marker + label))
-	err := nd.SetCidBuilder(merkledag.V1CidPrefix())
 	p := Part{Entries: entries, Listing: Listing{Place: placeOf(entries)}}
-	for _, e := range entries {
-		if err == nil {
-			err = nd.AddRawLink("", &ipld.Link{Cid: e.CID, Size: e.Size})
-		}
+	links := make([]ipld.Link, len(entries))
+	for i, e := range entries {
+		links[i] = ipld.Link{Cid: e.CID, Size: e.Size}
 		p.Size += e.Size
 		p.Opaque = p.Opaque || e.isOpaque
 	}
 
-	if err == nil {
-		p.Block, err = nd.EncodeProtobuf(false)
+	var err error
+	if p.Block, err = dagblock.EncodeProtobuf(links, []byte(marker+label)); err != nil {
+		return Part{}, err
 	}
-	p.CID, p.Size = nd.Cid(), p.Size+uint64(len(p.Block))
+	p.Size += uint64(len(p.Block))
+	p.CID, err = merkledag.V1CidPrefix().Sum(p.Block)
 	return p, err
 }
 
