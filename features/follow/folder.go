@@ -81,6 +81,7 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 	if err != nil {
 		return content{}, err
 	}
+	defer p.last.close()
 
 	isMending := p.planMending(ctx)
 	p.tree.Recheck(ctx, p.last.Unreadable)
@@ -150,14 +151,18 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 		return nil, p.emptyError()
 	}
 
-	p.loadIndex(ctx)
 	p.base = p.newest().CID
 	if len(versions) == 0 {
 		var added pinset.Pin
 		_, added, err = s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
 		p.base = added.CID
 	}
-	return p, err
+	if err != nil {
+		return nil, err
+	}
+
+	p.loadIndex(ctx)
+	return p, nil
 }
 
 func (p *folderPass) emptyError() error {
@@ -319,15 +324,21 @@ func (p *folderPass) replayer(ctx context.Context, next *indexer) func(string, f
 			return nil
 		}
 		if p.needsNewRoot(known, stamp) {
-			if _, err := p.setMode(&known, stamp.Mode, known.recordedRoot); err != nil {
+			known = new(*known) // a retry needs the last index as it was
+			if _, err := p.setMode(known, stamp.Mode, known.recordedRoot); err != nil {
 				return nil
 			}
+		}
+
+		inner, err := known.loadInner()
+		if err != nil {
+			return nil
 		}
 
 		next.add(at, known)
 		p.hasSpared.Store(true)
 		return unixfs.Replayed(unixfs.Recording{
-			Root: known.CID, Size: known.DAGSize, Inner: known.Inner,
+			Root: known.CID, Size: known.DAGSize, Inner: inner,
 			Open:   func() (unixfs.DiskFile, error) { return p.tree.OpenFile(ctx, at) },
 			Failed: func() { p.stale.add(at) },
 		})
@@ -397,7 +408,8 @@ func (p *folderPass) linker(ctx context.Context, next *indexer) func(string, fol
 
 		node := unixfs.Imported(known.CID, known.DAGSize)
 		if p.needsNewRoot(known, stamp) {
-			root, err := p.setMode(&known, stamp.Mode, func() (ipld.Node, error) { return dag().Get(ctx, known.CID) })
+			known = new(*known) // a retry needs the last index as it was
+			root, err := p.setMode(known, stamp.Mode, func() (ipld.Node, error) { return dag().Get(ctx, known.CID) })
 			if err != nil {
 				return nil
 			}

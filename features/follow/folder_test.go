@@ -89,9 +89,9 @@ func TestChangeWithoutATraceIsFound(t *testing.T) {
 }
 
 func TestEachPassRereadsASmallPart(t *testing.T) {
-	now, x := time.Unix(2e9, 0), index{Files: map[string]indexedFile{}}
+	now, x := time.Unix(2e9, 0), index{Files: map[string]*indexedFile{}}
 	for i := range 2400 {
-		x.Files[fmt.Sprint(i)] = indexedFile{Stamp: folder.Stamp{Size: 1 << 30}, ReadAt: now.Unix() - int64(i)}
+		x.Files[fmt.Sprint(i)] = &indexedFile{Stamp: folder.Stamp{Size: 1 << 30}, ReadAt: now.Unix() - int64(i)}
 	}
 	if due := x.dueFiles(now.Add(29*24*time.Hour), time.Hour); len(due) > 0 {
 		t.Errorf("%d files are due too early", len(due))

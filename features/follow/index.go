@@ -1,10 +1,8 @@
 package follow
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/gob"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -18,6 +16,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/dagblock"
+	"github.com/pinfold/pinfold/internal/disk"
 	"github.com/pinfold/pinfold/internal/folder"
 	"github.com/pinfold/pinfold/internal/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -28,23 +27,39 @@ type index struct {
 	Folder     string
 	Format     string // the options that decide the CIDs
 	Root       cid.Cid
-	Split      bool                   // whether the version is kept in parts; the IPFS node then lacks its files
-	Recorded   bool                   // whether the files have their field Inner
-	Listing    []byte                 // see folder.Tree.Listing; nil if a file must be read again
-	Files      map[string]indexedFile // by their paths in the folder
-	Unreadable map[string]bool        // see folder.Tree.Unreadable
+	Split      bool                    // whether the version is kept in parts; the IPFS node then lacks its files
+	Recorded   bool                    // whether the files have their inner blocks
+	Listing    []byte                  // see folder.Tree.Listing; nil if a file must be read again
+	Files      map[string]*indexedFile // by their paths in the folder
+	Unreadable map[string]bool         // see folder.Tree.Unreadable
+	Records    int                     // only in the file; see indexfile.go
+
+	file *os.File // contains inner blocks; can be nil
 }
 
+// indexedFile describes a file as it was imported. If it is unchanged, the next index shares it.
 type indexedFile struct {
 	Stamp   folder.Stamp
 	CID     cid.Cid
 	DAGSize uint64
 	ReadAt  int64    // when the file was last read, in Unix seconds
-	Inner   [][]byte // see unixfs.Recorded
+	Inner   [][]byte // only in an index of an earlier version of pinfold
+
+	inner []disk.Extent // see unixfs.Recorded
+}
+
+func (f *indexedFile) loadInner() (blocks [][]byte, err error) {
+	blocks = make([][]byte, len(f.inner))
+	for i, at := range f.inner {
+		if blocks[i], err = at.Load(); err != nil {
+			return nil, err
+		}
+	}
+	return blocks, nil
 }
 
 // needsNewRoot reports whether the root of an unchanged file contains permissions that it no longer has.
-func (p *folderPass) needsNewRoot(f indexedFile, now folder.Stamp) bool {
+func (p *folderPass) needsNewRoot(f *indexedFile, now folder.Stamp) bool {
 	return p.opts.Layout.KeepMode && f.Stamp.Mode != now.Mode
 }
 
@@ -62,20 +77,24 @@ func (p *folderPass) setMode(f *indexedFile, mode fs.FileMode, oldRoot func() (i
 		return nil, err
 	}
 
-	if n := len(f.Inner); n > 0 {
-		f.Inner = append(slices.Clone(f.Inner[:n-1]), root.RawData())
+	if n := len(f.inner); n > 0 {
+		f.inner = append(slices.Clone(f.inner[:n-1]), disk.InMemory(root.RawData()))
 	}
 	f.CID, f.Stamp.Mode = root.Cid(), mode
 	f.DAGSize, err = root.Size()
 	return root, err
 }
 
-// recordedRoot returns the root of a file from its field Inner.
-func (f indexedFile) recordedRoot() (ipld.Node, error) {
-	if len(f.Inner) == 0 {
+// recordedRoot returns the root of a file from its inner blocks.
+func (f *indexedFile) recordedRoot() (ipld.Node, error) {
+	if len(f.inner) == 0 {
 		return nil, errors.New("the file has only one block, which is not recorded")
 	}
-	return dagblock.Decode(f.CID, f.Inner[len(f.Inner)-1])
+	block, err := f.inner[len(f.inner)-1].Load()
+	if err != nil {
+		return nil, err
+	}
+	return dagblock.Decode(f.CID, block)
 }
 
 func (p *folderPass) format() string {
@@ -85,10 +104,14 @@ func (p *folderPass) format() string {
 
 // loadIndex sets p.last to the index of the last import, if the pass can rely on it.
 func (p *folderPass) loadIndex(ctx context.Context) {
-	raw, err := os.ReadFile(p.local.indexPath(p.name))
+	if p.reread {
+		return
+	}
+
+	var err error
+	p.last, err = openIndex(p.local.indexPath(p.name))
 	switch {
-	case p.reread:
-	case err != nil || gob.NewDecoder(bytes.NewReader(raw)).Decode(&p.last) != nil:
+	case err != nil:
 		p.distrustIndex("this computer has no record of an earlier look")
 	case p.last.Folder != p.at.Path:
 		p.distrustIndex("the folder has another path")
@@ -102,12 +125,7 @@ func (p *folderPass) loadIndex(ctx context.Context) {
 }
 
 func (s source) saveIndex(next index) {
-	var raw bytes.Buffer
-	err := gob.NewEncoder(&raw).Encode(next)
-	if err == nil {
-		err = writeLocal(s.local.indexPath(s.name), raw.Bytes())
-	}
-	if err != nil {
+	if err := next.save(s.local.indexPath(s.name)); err != nil {
 		s.members.Log().Warn("cannot save the index of a folder, so the next pass reads more files", "source", s.name, "err", err)
 	}
 }
@@ -118,28 +136,43 @@ type indexer struct {
 	mu     sync.Mutex // guards Files, because the results of a split import arrive on another goroutine
 	now    int64
 	stamps sync.Map // of the files that were read, by path, until their CIDs are known
-	inner  sync.Map // likewise, their field Inner
+	inner  sync.Map // likewise, their inner blocks
+
+	scratch disk.Scratch // keeps the inner blocks of those files until the index is saved
 }
 
+// scratchReserve is the number of bytes that an indexer leaves free on the disk, as tracker.reserve does by default.
+const scratchReserve = 1 << 30
+
 func (p *folderPass) newIndexer() *indexer {
-	return &indexer{index: index{Folder: p.at.Path, Format: p.format(), Files: map[string]indexedFile{}}, now: p.members.Now().Unix()}
+	return &indexer{
+		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, file: p.last.file},
+		now:     p.members.Now().Unix(),
+		scratch: disk.Scratch{Dir: p.local.dir, Reserve: scratchReserve},
+	}
 }
 
 func (x *indexer) read(path string, stamp folder.Stamp) { x.stamps.Store(path, stamp) }
 
 func (x *indexer) record(path string, f files.File) files.Node {
-	return unixfs.Recorded(f, func(inner [][]byte) { x.inner.Store(path, inner) })
+	return unixfs.Recorded(f, func(inner [][]byte) {
+		stored := make([]disk.Extent, len(inner))
+		for i, block := range inner {
+			stored[i] = x.scratch.Put(block)
+		}
+		x.inner.Store(path, stored)
+	})
 }
 
 func (x *indexer) imported(path string, a pinset.Added) {
 	recorded, _ := x.inner.LoadAndDelete(path)
-	inner, _ := recorded.([][]byte)
+	inner, _ := recorded.([]disk.Extent)
 	if stamp, ok := x.stamps.LoadAndDelete(path); ok {
-		x.add(path, indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now, Inner: inner})
+		x.add(path, &indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now, inner: inner})
 	}
 }
 
-func (x *indexer) add(path string, f indexedFile) {
+func (x *indexer) add(path string, f *indexedFile) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.Files[path] = f
@@ -200,7 +233,6 @@ func (p *folderPass) rereadSome(ctx context.Context) (bool, error) {
 		found, err := importer.Import(ctx, unixfs.NewSink(func(ipld.Node) error { return nil }), path, file)
 		if err == nil && found.CID == known.CID {
 			known.ReadAt = now.Unix()
-			p.last.Files[path] = known
 			continue
 		}
 		delete(p.last.Files, path)

@@ -5,6 +5,7 @@ package follow
 
 // distrustIndex makes the pass read all files.
 func (p *folderPass) distrustIndex(why string) {
+	p.last.close()
 	p.last = index{}
 	p.noteReadingAll(why)
 }
