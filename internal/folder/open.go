@@ -228,7 +228,7 @@ func (t *Tree) isInFolder(opened fs.FileInfo, e *entry) bool {
 	if !opened.Mode().IsRegular() {
 		return false
 	}
-	if os.SameFile(opened, e.info) {
+	if isSameFile(opened, e.info) {
 		return true
 	}
 

@@ -133,6 +133,8 @@ func (t *Tree) visit(ctx context.Context, e *entry, ignored rules, parents []fs.
 		e.target, e.err = os.Readlink(t.onDisk(e.path))
 	case !mode.IsRegular():
 		e.leftOut = Special
+	default:
+		e.info = compact(path.Base(e.path), e.info)
 	}
 }
 

@@ -15,6 +15,10 @@ type Stamp struct {
 }
 
 func stampOf(info fs.FileInfo) Stamp {
+	if f, ok := info.(*fileInfo); ok {
+		return f.stamp
+	}
+
 	s := Stamp{Size: info.Size(), Mode: info.Mode(), Modified: info.ModTime().UnixNano()}
 	s.Changed, s.Inode = changeOf(info)
 	return s
