@@ -49,6 +49,8 @@ type heritage struct {
 	rank     map[cid.Cid]int // for each successor of an old part, a negative number that sorts as the old manifest
 	progress func()
 
+	hasSubtrees bool // whether any link has another codec than raw
+
 	runs      []run      // new runs that wait until the weights of the old parts are known
 	holding   []*oldPart // the parts with held entries, the least recently used first
 	heldBytes int
@@ -123,10 +125,13 @@ func (c *Cutter) Inherit(ctx context.Context, from Predecessor) {
 		entries[i] = make([]oldEntry, len(links))
 		var weight uint64
 		for n, l := range links {
-			key := dataKey(l.Cid, l.Size)
+			var key entryKey
 			if p.Index {
 				key = cidKey(l.Cid)
+			} else {
+				key = dataKey(l.Cid, l.Size)
 			}
+			h.hasSubtrees = h.hasSubtrees || l.Cid.Type() != cid.Raw
 			entries[i][n] = oldEntry{key, int32(i), int32(n)}
 			weight += c.weightOf(l.Size)
 		}
@@ -161,8 +166,10 @@ func (h *heritage) match(e Entry, isIndex bool) (_ *oldPart, link int) {
 	if isIndex {
 		return h.find(cidKey(Raw(e.CID)))
 	}
-	if p, link := h.find(dataKey(e.CID, e.Size)); p != nil {
-		return p, link
+	if h.hasSubtrees || e.CID.Type() == cid.Raw {
+		if p, link := h.find(dataKey(e.CID, e.Size)); p != nil {
+			return p, link
+		}
 	}
 
 	// A raw link keeps one block, so this cutter or an earlier one must have seen that it is a leaf.
@@ -269,11 +276,10 @@ func (c *Cutter) succeed(old *oldPart) error {
 	entries = append(entries, old.joined...)
 
 	// The block names a place that does not follow from its links, so one CID never has two places.
-	label := ""
-	if placeOf(entries) != old.Place {
-		label = fmt.Sprintf(placeLabel, uint64(old.Place))
+	p, err := newPart(entries, "")
+	if err == nil && p.Place != old.Place {
+		p, err = newPart(entries, fmt.Sprintf(placeLabel, uint64(old.Place)))
 	}
-	p, err := newPart(entries, label)
 	if err != nil {
 		return err
 	}

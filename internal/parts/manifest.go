@@ -1,6 +1,7 @@
 package parts
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/ipfs/go-cid"
@@ -48,6 +49,9 @@ func paginate(listed []Listing) (pages [][]Listing) {
 
 // IsManifest reports whether a block is that of a manifest.
 func IsManifest(block []byte) bool {
+	if !bytes.Contains(block, []byte(marker+manifestLabel)) { // much faster than decoding
+		return false
+	}
 	nd, err := dagblock.Protobuf(block)
 	return err == nil && string(nd.Data()) == marker+manifestLabel
 }
