@@ -15,7 +15,7 @@ before:
 
 builds:
   - targets: [linux_amd64, linux_arm64, linux_arm_7, darwin_amd64, darwin_arm64, windows_amd64, windows_arm64]
-    ldflags: -s -w -X github.com/pinfold/pinfold/cli.Version={{ .Version }}
+    ldflags: -s -w -X github.com/pinfold/pinfold/internal/cli.Version={{ .Version }}
     mod_timestamp: "{{ .CommitTimestamp }}"
 
 archives:

@@ -9,7 +9,7 @@ COPY . .
 RUN go run ./packaging
 ARG TARGETARCH VERSION
 RUN GOARCH=$TARGETARCH go build -o build/pinfold \
-    -ldflags="-s -w ${VERSION:+-X github.com/pinfold/pinfold/cli.Version=$VERSION}" .
+    -ldflags="-s -w ${VERSION:+-X github.com/pinfold/pinfold/internal/cli.Version=$VERSION}" .
 
 # notify.command needs a shell, and traffic.schedule needs time zones.
 FROM alpine:3.22

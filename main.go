@@ -4,7 +4,7 @@ package main
 import (
 	"os"
 
-	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/internal/cli"
 )
 
 func main() { os.Exit(cli.Main()) }

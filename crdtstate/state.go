@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )

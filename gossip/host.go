@@ -35,8 +35,8 @@ import (
 	"github.com/libp2p/go-libp2p/x/rate"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/internal/portmap"
-	"github.com/pinfold/pinfold/internal/publicaddr"
+	"github.com/pinfold/pinfold/internal/network/portmap"
+	"github.com/pinfold/pinfold/internal/network/publicaddr"
 )
 
 func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySource, r *natInfo) (host.Host, error) {

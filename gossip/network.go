@@ -23,7 +23,7 @@ import (
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/publicaddr"
+	"github.com/pinfold/pinfold/internal/network/publicaddr"
 )
 
 // Network connects this peer to the other members of a cluster. It is safe for concurrent

@@ -9,7 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/publicnodes"
+	"github.com/pinfold/pinfold/internal/network/publicnodes"
 )
 
 func TestEveryOldSecretGetsItsTurn(t *testing.T) {

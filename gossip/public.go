@@ -15,7 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/internal/publicnodes"
+	"github.com/pinfold/pinfold/internal/network/publicnodes"
 )
 
 // publicNetwork is the public IPFS network. It runs a DHT client only during a request,

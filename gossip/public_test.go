@@ -9,7 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/internal/publicnodes"
+	"github.com/pinfold/pinfold/internal/network/publicnodes"
 )
 
 // deadNodes returns a list whose only configured node does not answer.

@@ -15,7 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/internal/publicaddr"
+	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -18,7 +18,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/publicaddr"
+	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 

@@ -16,7 +16,7 @@ import (
 	madns "github.com/multiformats/go-multiaddr-dns"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/pinfold/pinfold/internal/publicaddr"
+	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 

@@ -13,8 +13,8 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/httpserver"
-	"github.com/pinfold/pinfold/internal/kuborpc"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/network/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/ipfs/boxo/mfs"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/dagblock"
-	"github.com/pinfold/pinfold/internal/kuborpc"
-	folders "github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	folders "github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/network/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -14,7 +14,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/browse"
-	folders "github.com/pinfold/pinfold/internal/unixfs"
+	folders "github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -15,9 +15,9 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/internal/dagblock"
-	"github.com/pinfold/pinfold/internal/dagwalk"
-	"github.com/pinfold/pinfold/internal/kuborpc"
+	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/network/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
 

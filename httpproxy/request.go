@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
-	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 

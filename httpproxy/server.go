@@ -21,8 +21,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
 
-	"github.com/pinfold/pinfold/internal/carfile"
-	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/dag/carfile"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -103,7 +103,7 @@ type Deps struct {
 	FolderBytes func(ctx context.Context, owner string, at pinset.Address) (uint64, error)
 }
 
-// Cluster contains those methods of the packages in cluster/ that the server uses.
+// Cluster contains those methods of the packages in internal/cluster/ that the server uses.
 type Cluster interface {
 	Pin(ctx context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID, error)
 	ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error)

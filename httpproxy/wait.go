@@ -10,7 +10,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/kuborpc"
+	"github.com/pinfold/pinfold/internal/network/kuborpc"
 	"github.com/pinfold/pinfold/pinset"
 )
 

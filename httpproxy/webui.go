@@ -13,7 +13,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
-	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 

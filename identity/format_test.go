@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cbor"
-	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")

@@ -15,7 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/record"
 
-	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
 // ErrExposed means that other users can read or change a file that contains a secret.

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
 // Errors that TokenStore returns.

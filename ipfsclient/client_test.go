@@ -22,7 +22,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
-	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
 

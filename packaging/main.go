@@ -14,7 +14,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/internal/cli"
 )
 
 func main() {

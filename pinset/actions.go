@@ -1,7 +1,7 @@
 package pinset
 
 // ActionKind is a kind of thing that a user can do. Its value is the beginning of the command that
-// does it, without "pinfold". Each kind also needs a row in pageActions in web/advice.go.
+// does it, without "pinfold". Each kind also needs a row in pageActions in internal/frontend/web/advice.go.
 type ActionKind string
 
 // The kinds of actions.

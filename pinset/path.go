@@ -16,7 +16,7 @@ import (
 
 // An address with a path is accepted before anybody knows to which CID it leads. Its pin is a row: it
 // has the options and the Address, a CID that no data has, and no holders. Only people write rows.
-// Package cluster/paths derives the rest: a pin of each folder block on the path, a pin of the target,
+// Package internal/cluster/paths derives the rest: a pin of each folder block on the path, a pin of the target,
 // and the Resolution.
 //
 // A client that knows the target pins that CID, with the Address. Such a pin needs only the folder pins.

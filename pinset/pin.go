@@ -168,7 +168,7 @@ func (r Replication) Validate() error {
 // in the API, and "query" in the parameters of a request. A field with the tag "-" is
 // encoded separately, by pinRecord or by PinObject.
 //
-// To add an option, add a field here and a flag in cli/pin.go, and describe it in
+// To add an option, add a field here and a flag in internal/cli/pin.go, and describe it in
 // docs/protocol.md.
 type Pin struct {
 	CID         cid.Cid           `cbor:"-" json:"-"`                           // CIDv0 or CIDv1, as the user gave it

@@ -18,9 +18,9 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -1,7 +1,7 @@
 // Package browse marks the reads that only serve to list names and sizes. A download may wait for
 // data of which no copy is online. A listing does not, and reports it as missing.
 //
-// Front ends put the mark into the context, and package cluster/fetch obeys it.
+// Front ends put the mark into the context, and package internal/cluster/fetch obeys it.
 package browse
 
 import "context"

@@ -7,19 +7,19 @@
 //   - Others keep it, and have shown that they can read it.
 //   - The person at this computer says so.
 //
-// Every unpin and every garbage collection asks Decide first. tracker/internal/retention finds out the facts.
+// Every unpin and every garbage collection asks Decide first. internal/tracker/internal/retention finds out the facts.
 //
 // The facts are strict, so that no single member or clock can delete the last copy:
 //
-//   - Only confirmed members count as holders, never guests (tracker/internal/holders/guests.go).
+//   - Only confirmed members count as holders, never guests (internal/tracker/internal/holders/guests.go).
 //   - The thief of an admin's key can confirm its own keys. So for a while, an older copy needs one
-//     holder who is neither a newcomer nor the admin of one (tracker/internal/holders/newcomers.go).
+//     holder who is neither a newcomer nor the admin of one (internal/tracker/internal/holders/newcomers.go).
 //   - A missing pin is not a removed pin. If the state lacks the heads that the ledger has stored, or
-//     if a pin vanishes with a downloaded snapshot, the copy is unlisted (tracker/internal/trash/unlisted.go).
+//     if a pin vanishes with a downloaded snapshot, the copy is unlisted (internal/tracker/internal/trash/unlisted.go).
 //   - Trash is fresh only if the copy is less than a day old, was never confirmed to another member,
-//     and was not on the disk before its pin (tracker/internal/reclaimer/freshtrash.go).
+//     and was not on the disk before its pin (internal/tracker/internal/reclaimer/freshtrash.go).
 //   - Garbage is what a fetch or an import has left that never counted as a copy. On Kubo, pinfold
-//     starts no collection while a copy is damaged (tracker/internal/reclaimer/garbage.go).
+//     starts no collection while a copy is damaged (internal/tracker/internal/reclaimer/garbage.go).
 //
 // Package history undoes the removals of a former writer that arrive late, and keeps the old value of a
 // pin that a change has weakened.

@@ -13,20 +13,20 @@ import (
 // notAdvice lists, for each file, a piece of each text that may have a command or a backtick,
 // because it is neither a finding nor a hint.
 var notAdvice = map[string][]string{
-	"cluster/members/steward.go":              {"obeys the new steward"},
-	"crdtstate/internal/epoch/dir.go":         {"pinfold state 1"},
-	"daemon/config/file.go":                   {"# pinfold's configuration"},
-	"daemon/datadir/dir.go":                   {"pinfold --dir "},
-	"daemon/node.go":                          {"what to do: "},
-	"identity/invite.go":                      {"<>*_|"},
-	"internal/zipfile/zipfile.go":             {"keeps them where it can"},
-	"ipfsnode/gc.go":                          {"needed by a pin"},
-	"pinset/todo.go":                          {""},
-	"tracker/internal/quota/quota.go":         {"are in the trash"},
-	"tracker/internal/reconciler/takeover.go": {"; see `"},
-	"web/advice.go":                           {"`"},
-	"web/members.go":                          {"pinfold web\n"},
-	"web/session.go":                          {"pinfold web prefix"},
+	"internal/cluster/members/steward.go":              {"obeys the new steward"},
+	"crdtstate/internal/epoch/dir.go":                  {"pinfold state 1"},
+	"internal/daemon/config/file.go":                   {"# pinfold's configuration"},
+	"internal/daemon/datadir/dir.go":                   {"pinfold --dir "},
+	"internal/daemon/node.go":                          {"what to do: "},
+	"identity/invite.go":                               {"<>*_|"},
+	"internal/storage/zipfile/zipfile.go":              {"keeps them where it can"},
+	"internal/ipfsnode/gc.go":                          {"needed by a pin"},
+	"pinset/todo.go":                                   {""},
+	"internal/tracker/internal/quota/quota.go":         {"are in the trash"},
+	"internal/tracker/internal/reconciler/takeover.go": {"; see `"},
+	"internal/frontend/web/advice.go":                  {"`"},
+	"internal/frontend/web/members.go":                 {"pinfold web\n"},
+	"internal/frontend/web/session.go":                 {"pinfold web prefix"},
 }
 
 // actionKinds returns the values of the kinds of actions, by the names of their constants.
@@ -51,10 +51,10 @@ func sourceText(t *testing.T, path string) string {
 }
 
 func TestEachKindOfActionHasARowForThePage(t *testing.T) {
-	page := sourceText(t, "web/advice.go")
+	page := sourceText(t, "internal/frontend/web/advice.go")
 	for name := range actionKinds(t) {
 		if !strings.Contains(page, "\tpinset."+name+":") {
-			t.Errorf("pageActions in web/advice.go has no row for pinset.%s", name)
+			t.Errorf("pageActions in internal/frontend/web/advice.go has no row for pinset.%s", name)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestCommandsInAdviceAreActions(t *testing.T) {
 
 	for _, s := range sources(t) {
 		top, _, _ := strings.Cut(s.path, "/")
-		if s.test || strings.HasSuffix(s.dir, "test") || slices.Contains([]string{"cli", "packaging", "testnet"}, top) {
+		if s.test || strings.HasSuffix(s.dir, "test") || s.dir == "internal/cli" || slices.Contains([]string{"packaging", "testnet"}, top) {
 			continue
 		}
 

@@ -148,7 +148,7 @@ func TestCoreImportsNoFeature(t *testing.T) {
 		}
 
 		for _, imp := range s.imports() {
-			if dir, _ := strings.CutPrefix(imp, module+"/"); strings.HasPrefix(dir, "features/") {
+			if dir, _ := strings.CutPrefix(imp, module+"/"); strings.HasPrefix(dir, "internal/features/") {
 				t.Errorf("%s belongs to the core, and imports the feature %s", s.path, dir)
 			}
 		}
@@ -162,7 +162,7 @@ func isBelow(dir, internal string) bool {
 	return found && strings.HasPrefix(dir, parent+"/")
 }
 
-// TestTrackerPartsKeepTheirOrder holds the code to the picture in tracker/doc.go.
+// TestTrackerPartsKeepTheirOrder holds the code to the picture in internal/tracker/doc.go.
 func TestTrackerPartsKeepTheirOrder(t *testing.T) {
 	order := []string{
 		"retention", "quota", "queue", "ledger",
@@ -189,7 +189,7 @@ func TestTrackerPartsKeepTheirOrder(t *testing.T) {
 func TestOnlyTheLedgerLoadsARetention(t *testing.T) {
 	for _, s := range sources(t) {
 		i := slices.Index(s.imports(), module+"/tracker/internal/retention")
-		if i < 0 || s.test || s.dir == "tracker/internal/ledger" {
+		if i < 0 || s.test || s.dir == "internal/tracker/internal/ledger" {
 			continue
 		}
 		name := "retention"

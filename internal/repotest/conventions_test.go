@@ -70,17 +70,17 @@ func TestTestsDoNotSleep(t *testing.T) {
 
 // contextValues lists the files that may call context.WithValue, each with its reason.
 var contextValues = map[string]string{
-	"cli/client.go":                  "lets tests run every command against a peer in virtual time",
-	"gateway/access.go":              "who visits the gateway, which passes through boxo's handler",
-	"httpapi/api/endpoint.go":        "the caller of a request",
-	"internal/browse/browse.go":      "how long the reads of a request may wait, like its deadline",
-	"internal/httpserver/reverse.go": "the reverse proxy through which a request has come",
-	"internal/httpserver/rules.go":   "what the caller of a request may do without a token",
-	"internal/kuborpc/path.go":       "the linked clusters through which a request has come",
-	"internal/stall/stall.go":        "the watched work to which a call belongs, like a span in a trace",
-	"ipfsnode/fetcher.go":            "that a read is offline, which passes through boxo's DAG service",
-	"pinset/upload.go":               "who waits for an upload, which passes through boxo's importer",
-	"web/session.go":                 "the session prefix with which a request has come",
+	"internal/cli/client.go":                 "lets tests run every command against a peer in virtual time",
+	"internal/frontend/gateway/access.go":    "who visits the gateway, which passes through boxo's handler",
+	"api/endpoint.go":                        "the caller of a request",
+	"internal/browse/browse.go":              "how long the reads of a request may wait, like its deadline",
+	"internal/network/httpserver/reverse.go": "the reverse proxy through which a request has come",
+	"internal/network/httpserver/rules.go":   "what the caller of a request may do without a token",
+	"internal/network/kuborpc/path.go":       "the linked clusters through which a request has come",
+	"internal/stall/stall.go":                "the watched work to which a call belongs, like a span in a trace",
+	"internal/ipfsnode/fetcher.go":           "that a read is offline, which passes through boxo's DAG service",
+	"pinset/upload.go":                       "who waits for an upload, which passes through boxo's importer",
+	"internal/frontend/web/session.go":       "the session prefix with which a request has come",
 }
 
 // TestContextsCarryNoArguments finds values in contexts. No signature shows such a value, and it

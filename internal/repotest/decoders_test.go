@@ -12,13 +12,13 @@ var generalDecoder = regexp.MustCompile(`\.(DecodeProtobuf|DecodeProtobufBlock|D
 
 // mayDecode says why a file or folder may use a general decoder.
 var mayDecode = map[string]string{
-	"internal/dagblock/":              "it checks each block first",
-	"crdtstate/":                      "members have signed its blocks",
-	"gateway/visit.go":                "it calls dagblock.Reserve",
-	"httpproxy/dag.go":                "it calls dagblock.Reserve",
-	"internal/exportdag/exportdag.go": "it calls dagblock.Reserve",
-	"httpproxy/put.go":                "it decodes the upload of a client that may write",
-	"ipfsnode/dag.go":                 "boxo's DAG service only stores blocks there",
+	"internal/dag/dagblock/":                           "it checks each block first",
+	"crdtstate/":                                       "members have signed its blocks",
+	"internal/frontend/gateway/visit.go":               "it calls dagblock.Reserve",
+	"httpproxy/dag.go":                                 "it calls dagblock.Reserve",
+	"internal/features/publish/exportdag/exportdag.go": "it calls dagblock.Reserve",
+	"httpproxy/put.go":                                 "it decodes the upload of a client that may write",
+	"internal/ipfsnode/dag.go":                         "boxo's DAG service only stores blocks there",
 }
 
 func TestOnlyDagblockDecodesBlocks(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	judgeDir    = "cluster/judge"
+	judgeDir    = "internal/cluster/status/judge"
 	answersFile = "pinset/answer.go" // declares the states and the verdicts
 )
 

@@ -31,7 +31,7 @@ func TestNoPackageIsCompiledAgainForAnother(t *testing.T) {
 // Each test program with whole peers contains all of pinfold, and takes seconds to link.
 func TestWholePeersAreTestedBelowTestnet(t *testing.T) {
 	for _, s := range sources(t) {
-		for _, rig := range []string{"daemon/daemontest", "testnet/testnettest"} {
+		for _, rig := range []string{"internal/daemon/daemontest", "testnet/testnettest"} {
 			if slices.Contains(s.imports(), module+"/"+rig) && !strings.HasPrefix(s.path, "testnet/") {
 				t.Errorf("%s imports %s: move its tests to a package below testnet", s.path, rig)
 			}

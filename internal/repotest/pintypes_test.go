@@ -14,8 +14,8 @@ var typeFiles = []string{"pinset/type.go"}
 
 // lookalikes contains, by file, the texts that equal an owner's prefix but mean something else.
 var lookalikes = map[string]string{
-	"cli/follow.go":          `"list:"`, // a kind of source
-	"cluster/split/spool.go": `"part-"`, // the name of a file
+	"internal/cli/follow.go":          `"list:"`, // a kind of source
+	"internal/cluster/split/spool.go": `"part-"`, // the name of a file
 }
 
 // TestOnlyPinsetDecodesTypes lets other code write the marks of a type, but not read them.

@@ -15,9 +15,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/pinfold/pinfold/features/audit"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -10,7 +10,7 @@ import (
 var volunteersReport = regexp.MustCompile(`\.Volunteers\b|\bVolunteerSums\b|\bReportedCopy\b|\.ListCopies\b`)
 
 func TestReportsOfVolunteersAreOnlyShown(t *testing.T) {
-	mayRead := []string{"features/volunteer", "features/publish", "pinset/notes.go", "cli/reported.go", "web/reported.go", "web/overview.go"}
+	mayRead := []string{"internal/features/volunteer", "internal/features/publish", "pinset/notes.go", "internal/cli/reported.go", "internal/frontend/web/reported.go", "internal/frontend/web/overview.go"}
 	for _, s := range sources(t) {
 		if s.test || slices.Contains(mayRead, s.dir) || slices.Contains(mayRead, s.path) {
 			continue

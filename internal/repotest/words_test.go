@@ -24,8 +24,8 @@ var retiredWords = []struct {
 	{word: `(this|that|your|one|another|other|new) machines?\b`, instead: "computer"},
 	{word: `different homes|homes? or region`, instead: "household"},
 	{word: `members? (can |must )?takes? over`, instead: "become the steward, or get the copies"},
-	{word: `\b(a|the|this) (cluster|peer|pin)\b|>cluster\b|\bpinset\b`, instead: "archive, computer or item", in: "web/templates/"},
-	{word: `\b(an?|each|every|all|no|only|new|removed|split|unnamed|list|list of) pins?\b|\bthe pinset\b`, instead: "item", in: "cli/"},
+	{word: `\b(a|the|this) (cluster|peer|pin)\b|>cluster\b|\bpinset\b`, instead: "archive, computer or item", in: "internal/frontend/web/templates/"},
+	{word: `\b(an?|each|every|all|no|only|new|removed|split|unnamed|list|list of) pins?\b|\bthe pinset\b`, instead: "item", in: "internal/cli/"},
 	{word: `\b(a|each|every|list of) \*?pins?\b`, instead: "item", in: "README.md"},
 	{word: `list [“*]Removed`, instead: "trash"},
 }
@@ -48,7 +48,7 @@ func TestTextsHaveNoRetiredWords(t *testing.T) {
 func TestCommandsCountItems(t *testing.T) {
 	countsPins := regexp.MustCompile(`\b(count|amount)\([^"]*, "pin"`)
 	for _, s := range sources(t) {
-		if s.dir != "cli" || s.test || s.path == "cli/takeover.go" { // that file counts the pins of ipfs-cluster
+		if s.dir != "internal/cli" || s.test || s.path == "internal/cli/takeover.go" { // that file counts the pins of ipfs-cluster
 			continue
 		}
 
@@ -125,7 +125,7 @@ func textsForUsers(t *testing.T) map[string]string {
 		}
 	}
 
-	for _, pattern := range []string{"README.md", "SECURITY.md", "docs/README.md", "docs/glossary.md", "docs/goals.md", "docs/guide/*.md", "docs/monitoring/*", "web/templates/*"} {
+	for _, pattern := range []string{"README.md", "SECURITY.md", "docs/README.md", "docs/glossary.md", "docs/goals.md", "docs/guide/*.md", "docs/monitoring/*", "internal/frontend/web/templates/*"} {
 		files, _ := filepath.Glob(pattern)
 		for _, file := range files {
 			text, err := os.ReadFile(file)
@@ -136,7 +136,7 @@ func textsForUsers(t *testing.T) map[string]string {
 		}
 	}
 
-	texts["web/templates/clusters.html"] = strings.Replace(texts["web/templates/clusters.html"], "guides call it a cluster", "", 1)
+	texts["internal/frontend/web/templates/clusters.html"] = strings.Replace(texts["internal/frontend/web/templates/clusters.html"], "guides call it a cluster", "", 1)
 	return texts
 }
 

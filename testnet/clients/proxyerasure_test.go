@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 

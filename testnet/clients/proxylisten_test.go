@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/disk/disktest"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 )
 
 // With TLS, requests from the network need a token.

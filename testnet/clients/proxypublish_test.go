@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/features/publish"
+	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 

@@ -20,9 +20,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/cli"
-	"github.com/pinfold/pinfold/features/follow"
-	"github.com/pinfold/pinfold/internal/folder"
+	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/gateway"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 

@@ -18,13 +18,13 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/features/follow"
-	"github.com/pinfold/pinfold/features/lists"
-	"github.com/pinfold/pinfold/features/publish"
-	"github.com/pinfold/pinfold/features/rules"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/features/publish"
+	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/testnet"
 )

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
 

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/daemon/datadir"
-	"github.com/pinfold/pinfold/daemon/program"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/daemon/program"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/api/client/clienttest"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -14,10 +14,10 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/dav"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/internal/unixfs"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/ipfsclient"
 )
 

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"

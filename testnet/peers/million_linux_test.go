@@ -16,8 +16,8 @@ import (
 
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
 	"github.com/pinfold/pinfold/httpproxy"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )

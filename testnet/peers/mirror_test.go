@@ -9,12 +9,12 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster"
-	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/features/history"
-	"github.com/pinfold/pinfold/httpapi/client"
-	"github.com/pinfold/pinfold/httpapi/client/clienttest"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/api/client/clienttest"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )

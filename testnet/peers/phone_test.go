@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 )
 
 // Access can be switched off while the peer does not run, and then nobody logs the phones out.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/pinningapi"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/frontend/pinningapi"
 	"github.com/pinfold/pinfold/pinset"
 )
 

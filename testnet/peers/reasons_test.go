@@ -19,15 +19,15 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cli"
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client/clienttest"
-	"github.com/pinfold/pinfold/internal/httpserver"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client/clienttest"
+	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/frontend/web"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
-	"github.com/pinfold/pinfold/web"
 )
 
 // reasonScene is a cluster in which bob gets a reason, and alice reads it.

@@ -12,9 +12,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/features/lists"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

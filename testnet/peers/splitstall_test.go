@@ -9,7 +9,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 )
 
 // After a change of the policy, the last report of a dead member no longer counts. But it has kept

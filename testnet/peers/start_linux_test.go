@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/daemon/datadir"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
 )
 
 // buildProgram builds pinfold and returns its path.

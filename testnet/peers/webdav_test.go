@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/daemon/daemontest"
-	"github.com/pinfold/pinfold/dav"
-	"github.com/pinfold/pinfold/httpapi/api"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/frontend/dav"
 )
 
 func TestWebDAVTokenOpensWebDAVAndNothingElse(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pinfold/pinfold/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/cluster/members"
-	"github.com/pinfold/pinfold/features/overview"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 )
 
 func TestEvictionSaysWhatItCosts(t *testing.T) {

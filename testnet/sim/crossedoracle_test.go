@@ -13,8 +13,8 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/features/follow"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 

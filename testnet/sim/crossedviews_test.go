@@ -17,7 +17,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/httpapi/api"
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 

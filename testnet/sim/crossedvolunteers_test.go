@@ -9,9 +9,9 @@ import (
 
 	"github.com/ipfs/boxo/ipns"
 
-	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/features/publish"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/pinset"
 )
 

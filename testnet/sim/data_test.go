@@ -11,9 +11,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/daemon/datadir"
-	"github.com/pinfold/pinfold/features/history"
-	"github.com/pinfold/pinfold/httpapi/client"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pinfold/pinfold/cli"
-	"github.com/pinfold/pinfold/daemon"
-	"github.com/pinfold/pinfold/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
 )
 
 // Peer is a peer inside the test's process. Its IPFS node is embedded, unless its settings say

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/pinfold/pinfold/cli"
+	"github.com/pinfold/pinfold/internal/cli"
 )
 
 // MainAsProgram runs the tests, and lets them run the test binary as the program pinfold. Call

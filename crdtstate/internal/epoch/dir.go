@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
-	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
 // The directories of an epoch are synced before the file CURRENT names the epoch.

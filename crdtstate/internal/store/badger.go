@@ -18,7 +18,7 @@ import (
 	dsbadger "github.com/ipfs/go-ds-badger"
 	logging "github.com/ipfs/go-log/v2"
 
-	"github.com/pinfold/pinfold/internal/disk"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
 // badgerOptions returns the default options of go-ds-badger, but with smaller tables for

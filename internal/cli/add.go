@@ -1,0 +1,250 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func addCommand() *cli.Command {
+	return &cli.Command{
+		Name: "add", Usage: "add files and keep them", ArgsUsage: "FILE [FILE …]",
+		Description: "The files are stored on this computer when the command returns. Other members\n" +
+			"then make copies. The CIDs are the same as with `ipfs add`. With -, reads\n" +
+			"standard input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
+			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
+			"So does adding files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
+			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
+		Flags: slices.Concat(pinFlags(), importFlags(), readFlags(), []cli.Flag{
+			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
+			&cli.StringFlag{Name: "to", Usage: "put the files into the folder `NAME[/PATH]`, as a new version of that item; overwrites nothing"},
+			&cli.BoolFlag{Name: "new-version", Usage: "make a new version without asking, even if another member or folder has used the name"},
+			&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies; the same as --wait alone) or pinned:N (N copies)"},
+			durationFlag("wait-timeout", time.Hour, "with --wait, give up after this `TIME`, as in 10m"),
+			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
+			&cli.BoolFlag{Name: "quieter", Aliases: []string{"Q"}, Usage: "print only the last CID"},
+			&cli.BoolFlag{Name: "no-progress", Usage: "do not show a progress bar"},
+		}),
+		Action: add,
+	}
+}
+
+// Each of the importFlags sets the API's query parameter of the same name.
+func importFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "wrap-with-directory", Aliases: []string{"w"}, Usage: "put the files into a new directory, so that they keep their names"},
+		&cli.IntFlag{Name: "cid-version", Usage: "CID `VERSION`, 0 or 1"},
+		&cli.BoolFlag{Name: "raw-leaves", Usage: "use raw blocks for file data (default with CID version 1)"},
+		&cli.StringFlag{Name: "chunker", Usage: "cut files into blocks with `CHUNKER`, as in size-1048576, rabin or buzhash", DefaultText: "size-262144"},
+		&cli.BoolFlag{Name: "preserve-mtime", Usage: "store when files and directories were last changed; this changes the CIDs"},
+		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories; this changes the CIDs"},
+		&cli.BoolFlag{Name: "only-hash", Aliases: []string{"n"}, Usage: "print the CIDs without adding anything"},
+	}
+}
+
+// readFlags choose the entries of a folder, for `add` and `follow add`.
+func readFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
+		&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
+		&cli.GenericFlag{Name: "ignore", Value: &patterns{}, Usage: "leave out what matches `PATTERN`, as in .gitignore; can be repeated"},
+	}
+}
+
+// patterns is the value of a flag that can be repeated. Unlike a StringSliceFlag, it keeps commas
+// and spaces.
+type patterns []string
+
+func (p *patterns) String() string { return strings.Join(*p, " ") }
+
+func (p *patterns) Set(text string) error {
+	*p = append(*p, text)
+	return nil
+}
+
+func ignorePatterns(c *cli.Context) []string { return *c.Generic("ignore").(*patterns) }
+
+func add(c *cli.Context) error {
+	copies, err := newCopyWait(c)
+	if err != nil {
+		return err
+	}
+
+	ins, err := scanInputs(c)
+	if err != nil {
+		return err
+	}
+
+	running, err := connect(c)
+	if err != nil {
+		return err
+	}
+	if c.IsSet("to") {
+		return addToFolder(c, running, ins, copies)
+	}
+
+	options, err := pinOptions(c, running)
+	if err != nil {
+		return err
+	}
+
+	maps.Copy(options, givenFlags(c, importFlags()))
+	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
+		options.Set("progress", "true")
+	}
+	options.Set("report-waits", "true")
+
+	uploads, err := planUploads(c, running, ins, options)
+	if err != nil {
+		return err
+	}
+
+	var splitPins addedSplitPins
+	added := api.Filter(uploadAll(c, running, uploads), copies.note)
+	if err := printAdded(c, api.Filter(added, splitPins.note), ins.total(), options); err != nil {
+		return err
+	}
+
+	err = ins.printSummary(c)
+	splitPins.print(c, running)
+	return cmp.Or(copies.await(c, running), err)
+}
+
+func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, options url.Values) error {
+	bar := newProgressBar(c, "adding", total, options.Has("progress"))
+	defer bar.Clear()
+	read := map[string]uint64{} // how many bytes of each file the daemon has read so far, by file name
+	var last api.Added
+	var parts *handoverProgress
+	var waiting string // for what the daemon has last said that it waits
+	onlyRoots := onTerminal(c.App.Writer) && !c.Bool("verbose") && !c.Bool("only-hash")
+	_, err := forEach(added, func(a api.Added) error {
+		if a.Waiting != "" {
+			if a.Waiting != waiting { // each block of a file can wait
+				_ = bar.Clear()
+				fmt.Fprintln(c.App.ErrWriter, a.Waiting)
+			}
+			waiting = a.Waiting
+			return nil
+		}
+		if a.Handover != nil {
+			if parts == nil {
+				parts = newHandoverProgress(c, bar)
+			}
+			parts.update(*a.Handover)
+			return nil
+		}
+		if a.CID == nil && parts != nil {
+			return nil // the bar shows what has arrived, and not what was read
+		}
+		if a.CID == nil {
+			more := a.Bytes - read[a.Name]
+			read[a.Name] = a.Bytes
+			_ = bar.Add64(int64(more)) // an error here only affects the progress bar
+			return nil
+		}
+
+		if a.Warning != "" {
+			_ = bar.Clear()
+			printProblem(c.App.ErrWriter, "warning", a.Warning)
+		}
+
+		last = a
+		delete(read, a.Name)
+		switch {
+		case c.Bool("quieter"):
+			return nil
+		case c.Bool("json"):
+			return printJSON(c, a)
+		case c.Bool("quiet"):
+			_, err := fmt.Fprintln(c.App.Writer, *a.CID)
+			return err
+		case onlyRoots && strings.Contains(a.Name, "/"):
+			return nil
+		}
+
+		_ = bar.Clear()
+		_, err := fmt.Fprintf(c.App.Writer, "added %s %s\n", *a.CID, a.Name)
+		return err
+	})
+	if err == nil && c.Bool("quieter") && last.CID != nil {
+		_, err = fmt.Fprintln(c.App.Writer, *last.CID)
+	}
+	return err
+}
+
+// input is an argument of `pinfold add`.
+type input struct {
+	path string       // absolute, or "-"
+	name string       // "" for standard input
+	tree *folder.Tree // nil for standard input
+}
+
+func (in input) isStdin() bool { return in.tree == nil }
+
+type inputs []input
+
+// scanInputs lists the files and directories that the user wants to add. It follows symbolic links
+// that the user has named.
+func scanInputs(c *cli.Context) (ins inputs, err error) {
+	opts := folder.Options{Hidden: c.Bool("hidden"), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c)}
+	if dir, err := givenDirectory(c); err == nil {
+		opts.DataDir = string(dir.Home())
+	}
+
+	names := map[string]bool{}
+	for _, arg := range c.Args().Slice() {
+		in := input{path: arg}
+		if arg != "-" {
+			if in, err = scanInput(c, arg, opts); err != nil {
+				return nil, err
+			}
+		}
+		if in.name != "" && names[in.name] {
+			return nil, pinset.Invalid("two files have the name %q", in.name).WithHint("add them with separate commands")
+		}
+		names[in.name] = true
+		ins = append(ins, in)
+	}
+
+	if len(ins) > 0 && len(ins.readable()) == 0 {
+		return nil, pinset.Wrap(pinset.KindInvalid, ins[0].tree.Err(), "add %s", c.Args().First())
+	}
+	return ins, nil
+}
+
+func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err error) {
+	info, err := os.Stat(arg)
+	if err != nil {
+		return in, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
+	}
+	if info.IsDir() && !c.Bool("recursive") {
+		return in, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", datadir.ShellWord(arg))
+	}
+	if in.path, err = filepath.Abs(arg); err != nil {
+		return in, err
+	}
+
+	in.name = filepath.Base(in.path)
+	in.tree, err = folder.Scan(c.Context, arg, opts)
+	return in, err
+}
+
+// readable leaves out the inputs of which nothing can be stored.
+func (ins inputs) readable() inputs {
+	return slices.DeleteFunc(slices.Clone(ins), func(in input) bool { return !in.isStdin() && in.tree.Err() != nil })
+}

@@ -1,0 +1,100 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func (ins inputs) hasStdin() bool { return slices.ContainsFunc(ins, input.isStdin) }
+
+func (ins inputs) trees() (trees []*folder.Tree) {
+	for _, in := range ins {
+		if !in.isStdin() {
+			trees = append(trees, in.tree)
+		}
+	}
+	return trees
+}
+
+// count returns the number and the size of the files that can be read.
+func (ins inputs) count() (files int, bytes int64) {
+	for _, t := range ins.trees() {
+		n, size := t.Count()
+		files, bytes = files+n, bytes+size
+	}
+	return files, bytes
+}
+
+// total returns the size of all files in bytes, or -1 if it is not known.
+func (ins inputs) total() int64 {
+	if ins.hasStdin() {
+		return -1
+	}
+	_, bytes := ins.count()
+	return bytes
+}
+
+// printSummary writes to standard error what was stored and left out. Quiet output has only the
+// warnings. The result is an error if something could not be read.
+func (ins inputs) printSummary(c *cli.Context) error {
+	if !c.Bool("quiet") && !c.Bool("quieter") && !c.Bool("json") && !c.Bool("only-hash") {
+		var stored []string
+		if files, bytes := ins.count(); files > 0 || !ins.hasStdin() {
+			stored = append(stored, fmt.Sprintf("%s (%s)", count(files, "file"), pinset.FormatSize(uint64(bytes))))
+		}
+		if ins.hasStdin() {
+			stored = append(stored, "the standard input")
+		}
+		fmt.Fprintf(c.App.ErrWriter, "Stored %s.\n", strings.Join(stored, " and "))
+	}
+
+	names := map[*folder.Tree]string{}
+	for _, in := range ins {
+		names[in.tree] = in.name
+	}
+
+	omitted := folder.Report(func(t *folder.Tree) string { return names[t] }, ins.trees()...)
+	printOmissions(c, omitted)
+	return unreadableError(omitted)
+}
+
+func unreadableError(omitted []folder.Omission) error {
+	if len(omitted) > 0 && omitted[0].Reason == folder.Unreadable {
+		return pinset.Invalid("%s could not be read; everything else was stored", count(omitted[0].Count, "path"))
+	}
+	return nil
+}
+
+// printOmissions writes the warnings of `add` and `follow add` to standard error.
+func printOmissions(c *cli.Context, omitted []folder.Omission) {
+	for _, o := range omitted {
+		kind := "warning"
+		if o.Reason == folder.Ignored {
+			kind = "note"
+		}
+		printProblem(c.App.ErrWriter, kind, o.Text)
+		if o.Advice != "" {
+			printProblem(c.App.ErrWriter, "hint", o.Advice)
+		}
+	}
+}
+
+// firstNames lists the first three of total names.
+func firstNames(names []string, total int) string {
+	names = names[:min(len(names), 3)]
+	var quoted []string
+	for _, name := range names {
+		quoted = append(quoted, fmt.Sprintf("%q", name))
+	}
+	text := strings.Join(quoted, ", ")
+	if more := total - len(names); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}

@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func downCommand() *cli.Command {
+	return &cli.Command{
+		Name: "down", Usage: "stop pinfold, with all your clusters",
+		Description: "Use this for a peer that runs in the background or as a service. Your data\n" +
+			"stays. A service starts again with the computer, unless you uninstall it.",
+		Action: down,
+	}
+}
+
+func down(c *cli.Context) error {
+	if c.String("api") != "" {
+		return pinset.Invalid("down does not work with --api").WithHint("run the command on the computer of that peer")
+	}
+	dir, err := givenDirectory(c)
+	if err != nil {
+		return err
+	}
+
+	wasUp := anyPeer(dir) != nil
+	if s := findService(c.Context, dir); s != nil {
+		state := s.state(c.Context)
+		wasUp = wasUp || state != serviceStopped
+
+		// A user who may not stop the service can still ask a peer that answers. The service
+		// then ends without a failure, and so stays stopped.
+		err := s.stop(c.Context)
+		if err != nil && state != serviceStopped && !serviceAnswers(dir) {
+			return err
+		}
+	}
+	if !wasUp {
+		return printDone(c, "No peer is running.")
+	}
+
+	if err := stopProgram(c.Context, dir); err != nil {
+		return err
+	}
+	return printDone(c, "pinfold has stopped. To start it again: "+dir.Program()+" web")
+}
+
+// stopProgram asks the program that runs in dir to stop, and waits until it has.
+func stopProgram(ctx context.Context, dir datadir.Dir) error {
+	var running *client.Client
+	answersOrEnded := func() bool {
+		running = anyPeer(dir)
+		return running != nil || !dir.IsUp()
+	}
+	if err := poll(ctx, answersOrEnded); err != nil || running == nil {
+		return err
+	}
+
+	if err := client.Do(ctx, running, api.StopProgram, api.None{}); err != nil {
+		return err
+	}
+	return poll(ctx, func() bool { return !dir.IsUp() })
+}
+
+// poll returns once done reports true, or ctx has ended.
+func poll(ctx context.Context, done func() bool) error {
+	for tick := time.Tick(50 * time.Millisecond); !done(); {
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// startInBackground starts the service, or else a process that outlives the terminal, unless pinfold runs already.
+// It returns once the selected peer answers, or has failed while others run.
+func startInBackground(c *cli.Context) error {
+	options, err := daemonOptions(c)
+	dir := options.Dir
+	if err != nil || anyPeer(dir) != nil {
+		return err
+	}
+	if err := dir.CheckUser(); err != nil {
+		return err
+	}
+
+	if s := findService(c.Context, dir); s != nil {
+		err = startService(c.Context, s, dir)
+	} else {
+		err = startProcess(c, options)
+	}
+	if err != nil {
+		return err
+	}
+
+	if running := anyPeer(dir); running != nil && !listening(dir.Socket()) {
+		if _, err := client.Get(c.Context, running, api.StartClusters); err != nil {
+			return err
+		}
+	}
+
+	printProblem(c.App.ErrWriter, "note", "pinfold now runs in the background, so you can close this terminal. To stop it: "+dir.Program()+" down")
+	return nil
+}
+
+// startProcess starts pinfold without a service, and returns once one of its peers answers.
+func startProcess(c *cli.Context, options daemon.Options) error {
+	dir := options.Dir
+	logged, _ := os.ReadFile(dir.Home().Log()) // there is no log before the first start
+	ended := make(chan struct{})
+	if dir.IsUp() { // another command has just started it
+		close(ended)
+	} else if err := spawn(c, options, ended); err != nil {
+		return err
+	}
+	if err := poll(c.Context, func() bool {
+		select {
+		case <-ended:
+			return anyPeer(dir) != nil || !dir.IsUp()
+		default:
+			return anyPeer(dir) != nil
+		}
+	}); err != nil {
+		return err
+	}
+
+	if anyPeer(dir) == nil {
+		return startError(dir, logged).WithHint("to see all its messages: %s up", dir.Program())
+	}
+	return nil
+}
+
+// startError quotes what pinfold has written to its log since that had the given content.
+func startError(dir datadir.Dir, logged []byte) *pinset.Error {
+	log, _ := os.ReadFile(dir.Home().Log())
+	return pinset.Errorf(pinset.KindUnavailable, "pinfold could not start\n%s", readableLog(strings.TrimPrefix(string(log), string(logged))))
+}
+
+// spawn runs `pinfold service run` without a terminal, and closes ended when that process ends.
+func spawn(c *cli.Context, options daemon.Options, ended chan<- struct{}) error {
+	if err := daemon.PrepareFirstStart(c.Context, options); err != nil {
+		return err
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+
+	home, err := filepath.Abs(string(options.Dir.Home()))
+	if err != nil {
+		return err
+	}
+
+	cmd := exec.Command(program, "--dir", home, "service", "run")
+	cmd.Dir, cmd.SysProcAttr = home, detached()
+	cmd.Env = config.EnvironWithSecrets()
+	if err := cmd.Start(); err != nil {
+		return pinset.Wrap(pinset.KindUnavailable, err, "start pinfold in the background")
+	}
+
+	go func() {
+		_ = cmd.Wait() // the log says why it has ended
+		close(ended)
+	}()
+	return nil
+}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"iter"
+	"unicode/utf8"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cli/save"
+	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// listTree is ls with -r or --sha256. It goes on after data that is missing, and fails at the end.
+func listTree(c *cli.Context, source *listfolder.Reader, from string) error {
+	l := save.Lister{Source: source, Recursive: c.Bool("recursive"), Sums: c.Bool("sha256"), List: source.ListEntry}
+	if !l.Sums { // ListEntry would also read the small files
+		c.Context = browse.Mark(c.Context, browse.Files)
+		l.List = func(ctx context.Context, path, _ string) iter.Seq2[api.Link, error] { return source.List(ctx, path) }
+	}
+
+	failed := 0
+	l.Visit = func(e save.Listed) error {
+		if e.Err == nil {
+			return printListed(c, e)
+		}
+		if pinset.KindOf(e.Err) == pinset.KindUnavailable || c.Context.Err() != nil {
+			return e.Err
+		}
+		failed++
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("cannot read %s: %v", oneLine(e.Path), e.Err))
+		return nil
+	}
+	if err := l.Run(c.Context, from, baseName(c.Args().First())); err != nil || failed == 0 {
+		return err
+	}
+
+	return pinset.NotFound("the list is incomplete: %d of the files and directories could not be read", failed).
+		WithHint("to see whether the data was never found or its members are offline: pinfold status CID")
+}
+
+func printListed(c *cli.Context, e save.Listed) error {
+	e.Name, e.RawName = e.Path, nil
+	if !utf8.ValidString(e.Path) {
+		e.RawName = []byte(e.Path)
+	}
+
+	switch {
+	case !c.Bool("sha256"):
+		return printLink(c, e.Link)
+	case e.SHA256 == "": // a directory or a symbolic link
+		return nil
+	case c.Bool("json"):
+		return printJSON(c, e)
+	}
+
+	_, err := io.WriteString(exactOutput(c), save.ChecksumLine(e.SHA256, e.Path))
+	return err
+}

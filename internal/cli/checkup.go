@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// codeOtherCluster is the code of a finding about another cluster of this computer. The peer has one
+// too, if that cluster cannot start.
+const codeOtherCluster = "other-cluster"
+
+// otherClusterTimeout limits the wait for the peer of another cluster.
+const otherClusterTimeout = 10 * time.Second
+
+// otherClusters returns a finding for each other cluster of this computer whose verdict is not ok. These
+// do not change the verdict of the selected cluster. With --api, the other clusters are out of reach.
+func otherClusters(c *cli.Context, own []health.Finding) (others []health.Finding, err error) {
+	if c.String("api") != "" {
+		return nil, nil
+	}
+	dir, err := directory(c)
+	if err != nil {
+		return nil, err
+	}
+
+	knowsOfFailure := slices.ContainsFunc(own, func(f health.Finding) bool { return f.Code == codeOtherCluster })
+	for _, k := range dir.Clusters() {
+		other := datadir.Dir(k.Directory)
+		if other == dir || knowsOfFailure && !listening(other.Socket()) {
+			continue
+		}
+		others = append(others, checkOtherCluster(c.Context, k)...)
+	}
+	return others, nil
+}
+
+func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
+	ctx, cancel := context.WithTimeout(ctx, otherClusterTimeout)
+	defer cancel()
+
+	dir := datadir.Dir(k.Directory)
+	o, err := client.Get(ctx, client.New(dir.Socket(), ""), overview.Get)
+	if err != nil {
+		return []health.Finding{{Code: codeOtherCluster, Severity: health.Warning,
+			Title: fmt.Sprintf("cluster %q does not answer", k.Name), Todo: pinset.Advise("to see why: %s cluster ls", dir.Program())}}
+	}
+
+	f := health.Finding{Code: codeOtherCluster, Severity: health.Note,
+		Title: fmt.Sprintf("cluster %q: %s", k.Name, o.Title), Todo: pinset.Advise("to see more: %s status", dir.Program())}
+	switch o.Verdict {
+	case pinset.VerdictOK:
+		return nil
+	case pinset.VerdictDanger, pinset.VerdictAttention:
+		f.Severity = health.Warning
+	}
+
+	// The most severe finding says more than the title, unless it only repeats that.
+	i := slices.IndexFunc(o.Findings, func(g health.Finding) bool { return g.Code != codeOtherCluster })
+	if i >= 0 && o.Findings[i].Severity.AtLeast(health.Note) && !o.Repeats(o.Findings[i]) {
+		f.Title = fmt.Sprintf("cluster %q: %s", k.Name, o.Findings[i].Title)
+	}
+	return []health.Finding{f}
+}
+
+// withOtherClusters returns all findings that a command shows, the most severe first.
+func withOtherClusters(c *cli.Context, own []health.Finding) ([]health.Finding, error) {
+	others, err := otherClusters(c, own)
+	all := slices.Concat(own, others)
+	health.Sort(all)
+	return all, err
+}

@@ -1,0 +1,165 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// directory returns the data directory of the selected cluster's peer.
+func directory(c *cli.Context) (datadir.Dir, error) {
+	home, err := givenDirectory(c)
+	if err != nil {
+		return "", err
+	}
+	return home.Select(clusterOption(c))
+}
+
+func givenDirectory(c *cli.Context) (datadir.Dir, error) {
+	if d := c.String("dir"); d != "" {
+		return datadir.Dir(d), nil
+	}
+	d, err := datadir.DefaultDir()
+	return datadir.Dir(d), err
+}
+
+type clientKey struct{}
+
+// WithClient returns a context in which Run sends the requests of all commands through a client. That
+// is for peers without a socket, such as those in virtual time.
+func WithClient(ctx context.Context, running *client.Client) context.Context {
+	return context.WithValue(ctx, clientKey{}, running)
+}
+
+// connect returns a client for the daemon at --api or in the peer's data directory.
+func connect(c *cli.Context) (*client.Client, error) {
+	if running, ok := c.Context.Value(clientKey{}).(*client.Client); ok {
+		return running, nil
+	}
+
+	address, token := c.String("api"), secretOption(c, "token", "PINFOLD_TOKEN")
+	if address == "" {
+		dir, err := directory(c)
+		if err != nil {
+			return nil, err
+		}
+		address, token = dir.Socket(), ""
+		if !listening(address) {
+			if other := anyPeer(dir); other != nil {
+				return nil, pinset.Errorf(pinset.KindUnavailable, "the peer in %s does not run", dir).WithHint("to see why: %s cluster ls", dir.Program())
+			}
+			return nil, pinset.Errorf(pinset.KindUnavailable, "no peer is running in %s", dir).WithHint("start it in another terminal: %s up", dir.Program())
+		}
+	} else if name := clusterOption(c); name != os.Getenv(clusterEnv) {
+		return nil, pinset.Invalid("--cluster does not work with --api, because each cluster has its own address and tokens").WithHint("leave out --cluster")
+	}
+
+	running := client.New(address, token)
+	running.Notify = func() {
+		fmt.Fprintln(c.App.ErrWriter, "still waiting for an answer from your peer (Ctrl-C stops waiting)")
+	}
+	return running, nil
+}
+
+// listening reports whether a daemon listens on the socket. It also returns true if the
+// user has no access to the socket.
+func listening(socket string) bool {
+	conn, err := disk.WithSocketPath(socket, func(at string) (net.Conn, error) { return net.Dial("unix", at) })
+	if err == nil {
+		conn.Close()
+	}
+
+	const windowsRefused = syscall.Errno(10061)
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsRefused) {
+		return false
+	}
+
+	// Windows does not report a missing socket as a missing file, so look for the file.
+	_, missing := os.Lstat(socket)
+	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(missing, fs.ErrNotExist)
+}
+
+func withPeer(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		running, err := connect(c)
+		if err != nil {
+			return err
+		}
+		return do(c, running)
+	}
+}
+
+// shows returns the Action of a command that gets a value from the peer and prints it.
+func shows[T any](e api.Endpoint[api.None, T], text func(*cli.Context, T)) cli.ActionFunc {
+	return withPeer(func(c *cli.Context, running *client.Client) error {
+		v, err := client.Get(c.Context, running, e)
+		if err != nil {
+			return err
+		}
+		return show(c, v, text)
+	})
+}
+
+// idEnd is how many characters at the end of a peer ID can stand for it.
+const idEnd = 6
+
+// memberNamed returns the peer ID of the member with the given name. Users can also type
+// the peer ID itself, or at least its last six characters.
+func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, error) {
+	if id, err := peer.Decode(name); err == nil {
+		return id, nil
+	}
+	var found peer.ID
+	var names, matches []string
+	_, err := forEach(running.Peers(c.Context), func(m pinset.Peer) error {
+		names = append(names, m.Name)
+		if id := m.ID.String(); m.Name == name || len(name) >= idEnd && strings.HasSuffix(id, name) {
+			found = m.ID
+			matches = append(matches, fmt.Sprintf("\n  %s  %s", id[len(id)-idEnd:], memberState(m, !m.Self && !m.Connected, time.Now())))
+		}
+		return nil
+	})
+
+	switch {
+	case err != nil:
+		return "", err
+	case len(matches) == 1:
+		return found, nil
+	case len(matches) > 1:
+		return "", pinset.Invalid("%d members have the name %q:%s", len(matches), name, strings.Join(matches, "")).
+			WithHint("instead of the name, type the six characters in front of the member that you mean")
+	}
+	return "", pinset.NotFound("no member has the name or peer ID %q", name).WithHint("list the members with: pinfold peers").Suggest(name, names)
+}
+
+func namesOf(c *cli.Context, running *client.Client) func(peer.ID) string {
+	names := map[peer.ID]string{}
+	for p, err := range running.KnownPeers(c.Context) {
+		if err != nil {
+			break // continue without names: the command then prints peer IDs
+		}
+		names[p.ID] = p.Name
+	}
+
+	return func(id peer.ID) string {
+		if name := names[id]; name != "" {
+			return name
+		}
+		return id.String()
+	}
+}

@@ -1,0 +1,277 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const clusterEnv = "PINFOLD_CLUSTER"
+
+// clusterOption returns the value of --cluster, which `init` also has as its own flag.
+func clusterOption(c *cli.Context) string {
+	for _, level := range c.Lineage() {
+		if name := level.String("cluster"); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func clusterCommand() *cli.Command {
+	return &cli.Command{
+		Name: "cluster", Usage: "be in several clusters at once, or change a cluster's secret",
+		Description: "`pinfold up` runs all your clusters. Other commands use the default cluster,\n" +
+			"or the one in --cluster NAME. To add a friend's cluster, use `pinfold join`.\n\n" +
+			"Example: pinfold --cluster family add -r scans",
+		Subcommands: []*cli.Command{{
+			Name: "new", Usage: "create a further cluster", ArgsUsage: "NAME",
+			Description: "The cluster gets a peer of its own, with free ports and the other settings of\n" +
+				"your first peer. If pinfold runs, the cluster starts at once.\n\n" +
+				"Example: pinfold cluster new family --give 50GB",
+			Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"},
+				&cli.BoolFlag{Name: "isolated", Usage: "keep CIDs and data among the members; this cannot change later"}),
+			Action: newCluster,
+		}, {
+			Name: "ls", Usage: "list your clusters",
+			Action: listClusters,
+		}, {
+			Name: "default", Usage: "choose the cluster that commands use without --cluster", ArgsUsage: "NAME",
+			Action: func(c *cli.Context) error {
+				name := c.Args().First()
+				err := changeClusters(c, api.DefaultCluster, api.ByCluster{Cluster: name}, func(home datadir.Dir) error { return home.SetDefault(name) })
+				if err != nil {
+					return err
+				}
+				return printDone(c, fmt.Sprintf("Commands now use cluster %q, unless you give --cluster.", name))
+			},
+		}, {
+			Name: "rename", Usage: "change the name that a cluster has on this computer", ArgsUsage: "NAME NEW-NAME",
+			Description: "The other members keep the name that they have.\n\nExample: pinfold cluster rename alices-archive photos",
+			Action: func(c *cli.Context) error {
+				name, to := c.Args().Get(0), c.Args().Get(1)
+				in := api.Rename{ByCluster: api.ByCluster{Cluster: name}, Name: to}
+				if err := changeClusters(c, api.RenameCluster, in, func(home datadir.Dir) error { return home.Rename(name, to) }); err != nil {
+					return err
+				}
+				return printDone(c, fmt.Sprintf("The cluster is now called %q on this computer.", to))
+			},
+		}, secretCommand()},
+	}
+}
+
+// changeClusters calls the endpoint of the peer at --api. Without --api it changes the files,
+// which also works while pinfold does not run.
+func changeClusters[In any](c *cli.Context, e api.Endpoint[In, api.None], in In, local func(home datadir.Dir) error) error {
+	if c.String("api") != "" {
+		return withPeer(func(c *cli.Context, running *client.Client) error { return client.Do(c.Context, running, e, in) })(c)
+	}
+	home, err := givenDirectory(c)
+	if err != nil {
+		return err
+	}
+	return local(home)
+}
+
+func newCluster(c *cli.Context) error {
+	if c.String("api") != "" {
+		return pinset.Invalid("cluster new does not work with --api").WithHint("run the command on the computer of that peer")
+	}
+	options, err := namingOptions(c)
+	if err != nil {
+		return err
+	}
+
+	options.Isolated = c.Bool("isolated")
+	made, err := daemon.NewCluster(c.Context, options, c.Args().First())
+	if err != nil {
+		return err
+	}
+
+	next, err := startCluster(c, datadir.Dir(made.Directory), "invite")
+	if err != nil {
+		return err
+	}
+	return printResult(c, made, fmt.Sprintf("created cluster %q\n%s", made.Name, next))
+}
+
+// anyPeer returns a client of one of the running peers in dir's home directory, or nil.
+func anyPeer(dir datadir.Dir) *client.Client {
+	if socket := dir.Socket(); len(dir.Clusters()) == 0 && listening(socket) { // it waits for the other hosts
+		return client.New(socket, "")
+	}
+	for _, k := range dir.Clusters() {
+		if socket := datadir.Dir(k.Directory).Socket(); listening(socket) {
+			return client.New(socket, "")
+		}
+	}
+	return nil
+}
+
+// startCluster starts the peer in dir if pinfold runs, and returns once it is online. It
+// returns the line that tells the user what to type next: the given command, or `up`.
+func startCluster(c *cli.Context, dir datadir.Dir, command string) (next string, err error) {
+	running := anyPeer(dir)
+	if running == nil {
+		return "next: " + dir.Program() + " up", nil
+	}
+
+	all, err := client.Get(c.Context, running, api.StartClusters)
+	if err != nil {
+		return "", err
+	}
+
+	for _, k := range all {
+		if at, _ := dir.Select(k.ID); at == dir && k.Error != "" {
+			return "", pinset.Errorf(pinset.KindUnavailable, "cluster %q is saved, but cannot start: %s", k.Name, k.Error).WithHint("%s", k.Advice)
+		}
+	}
+	return "next: " + dir.Program() + " " + command, nil
+}
+
+func listClusters(c *cli.Context) error {
+	if c.String("api") != "" {
+		return shows(api.ListClusters, printClusters)(c)
+	}
+	home, err := givenDirectory(c)
+	if err != nil {
+		return err
+	}
+
+	all := home.Clusters()
+	if running := anyPeer(home); running != nil {
+		if all, err = client.Get(c.Context, running, api.ListClusters); err != nil {
+			return err
+		}
+	}
+	return show(c, all, printClusters)
+}
+
+// clusterStates has words for the verdicts of running clusters.
+var clusterStates = map[string]string{
+	pinset.VerdictDanger.String():    "in danger",
+	pinset.VerdictAlone.String():     "only your copy",
+	pinset.VerdictAttention.String(): "needs attention",
+	pinset.VerdictNoted.String():     "ok, with notes",
+}
+
+func printClusters(c *cli.Context, all []api.Cluster) {
+	if len(all) == 0 {
+		fmt.Fprintln(c.App.Writer, "You are in no cluster. `pinfold up` creates one, and `pinfold join` joins a friend's.")
+		return
+	}
+
+	t := newTable(c, "NAME", "MEMBERS", "ITEMS", "USED", "LENDS", "STATE")
+	for _, k := range all {
+		members, pins, used, state := "-", "-", "-", cmp.Or(clusterStates[k.State], k.State)
+		if k.Running {
+			members, pins, used = strconv.Itoa(k.Members), strconv.FormatUint(k.Pins, 10), pinset.FormatSize(k.Used)
+		}
+		if k.Isolated {
+			state += ", isolated"
+		}
+		if k.Volunteer {
+			state += ", volunteer"
+		}
+		if k.Default {
+			state += " (default)"
+		}
+		t.Row(k.Name, members, pins, used, pinset.FormatSize(k.Lends), state)
+	}
+
+	t.Flush()
+	for _, k := range all {
+		if k.Error != "" {
+			fmt.Fprintf(c.App.Writer, "\n%s\n", wrap(k.Name+" cannot start: "+k.Error, 2))
+		}
+		if k.Advice != "" {
+			fmt.Fprintf(c.App.Writer, "  %s\n", wrap("what to do: "+k.Advice, 2))
+		}
+	}
+}
+
+// printOnline is the short form of printGreeting, for a computer with several clusters.
+func printOnline(w io.Writer, dir datadir.Dir, g daemon.StartInfo, first, verbose bool) {
+	if first {
+		fmt.Fprint(w, "Ctrl-C stops all your clusters. `pinfold cluster ls` lists them.\n\n")
+	}
+	fmt.Fprintf(w, "%s is online in cluster %q\n", g.Name, g.ClusterName)
+	if g.Web != "" {
+		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))
+	}
+
+	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
+	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))
+	if verbose {
+		printAddresses(w, g)
+	}
+
+	fmt.Fprintf(w, "  commands   %s status\n", dir.Program())
+	for _, note := range g.Notes {
+		fmt.Fprintf(w, "  note: %s\n", wrap(note, 8))
+	}
+	fmt.Fprintln(w)
+}
+
+// noteCluster remembers the beginning of commands for the peer in --dir and --cluster; see inCluster.
+func noteCluster(c *cli.Context) {
+	if clusterOption(c) == os.Getenv(clusterEnv) && c.String("dir") == os.Getenv("PINFOLD_PATH") {
+		return
+	}
+	if dir, err := directory(c); err == nil {
+		c.App.Metadata = map[string]any{"program": dir.Program(), "home": dir.Home().Command()}
+	}
+}
+
+// adviceInCluster is like inCluster, but leaves the commands for other computers as they are.
+func adviceInCluster(a *cli.App, todo pinset.Todo) string {
+	var out strings.Builder
+	rest := todo.Advice
+	for _, action := range todo.Actions {
+		before, after, found := strings.Cut(rest, action.String())
+		if !found {
+			break
+		}
+
+		command := action.String()
+		if !action.Remote {
+			command = inCluster(a, command)
+		}
+		out.WriteString(inCluster(a, before) + command)
+		rest = after
+	}
+	return out.String() + inCluster(a, rest)
+}
+
+// commandInHint matches the beginning of a command. It also matches what only looks like one, so that
+// this stays as it is: a path that ends in "pinfold", and the value of --dir or --cluster.
+var commandInHint = regexp.MustCompile(`--(dir|cluster) ("[^"]*"|'[^']*'|\S+)|[\w./\\-]*pinfold (cluster secret|[a-z]+)`)
+
+// inCluster adds the user's --dir and --cluster to the commands in a hint or in advice. Without it, they
+// would change the default cluster.
+func inCluster(a *cli.App, hint string) string {
+	program, selected := a.Metadata["program"].(string)
+	return commandInHint.ReplaceAllStringFunc(hint, func(found string) string {
+		name, isCommand := strings.CutPrefix(found, "pinfold ")
+		command, _, _ := strings.Cut(name, " ")
+		if !selected || !isCommand || findCommand(a.Commands, command) == nil {
+			return found
+		}
+		if name == "cluster" || name == "join" { // these are about the computer, not about one of its clusters
+			return fmt.Sprint(a.Metadata["home"], " ", name)
+		}
+		return program + " " + name
+	})
+}

@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cli/save"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func deletedCommand() *cli.Command {
+	return &cli.Command{
+		Name: "deleted", Usage: "list or restore files that only older versions have", ArgsUsage: "NAME[/PATH]",
+		Description: "Lists the files that older versions of an item have and the newest one lacks,\n" +
+			"without those that were moved. With --restore, it saves each one as it last\n" +
+			"was, at its path in the item. Name the item's folder to put them back.\n\n" +
+			"Examples:\n  pinfold pin deleted Photos\n  pinfold pin deleted Photos/2019 --restore ~/Photos",
+		Flags: []cli.Flag{ownerFlag(),
+			&cli.StringFlag{Name: "restore", Usage: "save the files in `DIR`, which can exist"},
+			&cli.BoolFlag{Name: "force", Usage: "with --restore, replace existing files that have other content"}},
+		Action: withPeer(listDeleted),
+	}
+}
+
+// findFileQuery returns the item and the path in it that the first argument stands for.
+func findFileQuery(c *cli.Context, running *client.Client) (q cluster.FileQuery, err error) {
+	path, named, err := findVersions(c, running, c.Args().First())
+	if err != nil {
+		return q, err
+	}
+	if len(named) > 0 {
+		q.Owner = &named[len(named)-1].Owner
+	} else if c.IsSet("owner") {
+		q.Owner = new(c.String("owner"))
+	}
+
+	root, below, _ := strings.Cut(path, "/")
+	q.Path = below
+	q.CID, err = cid.Decode(root)
+	return q, err
+}
+
+// listFileVersions lists the versions of an item in which a file has changed.
+func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuery) error {
+	versions, err := client.Call(c.Context, running, cluster.ListFileVersions, q)
+	if err != nil {
+		return err
+	}
+
+	versions = slices.DeleteFunc(versions, func(v cluster.FileVersion) bool { return v.Change == "absent" || v.Change == "same" })
+	if len(versions) == 0 {
+		item := strings.TrimSuffix(strings.TrimRight(c.Args().First(), "/"), "/"+q.Path)
+		return pinset.NotFound("no version has %q", q.Path).WithHint("list the deleted files: pinfold pin deleted %s", pinset.Quote(item))
+	}
+
+	return show(c, versions, func(c *cli.Context, versions []cluster.FileVersion) {
+		last := 0
+		for _, v := range versions {
+			bytes, what := "-", v.Change
+			if v.File != nil {
+				bytes, last = pinset.FormatSize(v.File.Size), v.Version
+			}
+			if v.Change == "unknown" {
+				what = "unknown, because the data could not be read"
+			}
+			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n", v.Version, v.Created.Local().Format("2006-01-02 15:04"), bytes, what)
+		}
+
+		if last > 0 && !strings.Contains(c.Args().First(), q.CID.String()) {
+			fmt.Fprint(c.App.ErrWriter, inCluster(c.App, fmt.Sprintf("to fetch one: pinfold get %s --version %d\n", pinset.Quote(c.Args().First()), last)))
+		}
+	})
+}
+
+func listDeleted(c *cli.Context, running *client.Client) error {
+	q, err := findFileQuery(c, running)
+	if err != nil {
+		return err
+	}
+
+	versions, _ := allVersionsOf(c, running, q.CID, q.Owner) // the next request reports a missing pin
+	warnOfConflicts(c, running, itemOf(versions))
+
+	options := saveOptionsOf(c, running)
+	found, err := client.Call(c.Context, running, cluster.ListDeleted, q)
+	if err != nil {
+		return err
+	}
+	if to := c.String("restore"); to != "" && len(found.Files) > 0 {
+		var files []save.File
+		for _, f := range found.Files {
+			files = append(files, save.File{Root: f.Pin.CID, Link: f.File})
+		}
+		var result save.Result
+		result, err = save.Files(c.Context, running, files, to, options)
+		err = printSaved(c, c.Args().First(), to, result, err)
+	} else {
+		err = show(c, found.Files, printDeleted)
+	}
+	if err == nil && len(found.Unread) > 0 {
+		return pinset.NotFound("more files may have been deleted: %s could not be compared", count(len(found.Unread), "version")).
+			WithHint("see which members are offline: pinfold peers. Then run the same command again")
+	}
+	return err
+}
+
+func printDeleted(c *cli.Context, files []cluster.DeletedFile) {
+	if len(files) == 0 {
+		fmt.Fprintln(c.App.ErrWriter, "no deleted files were found")
+		return
+	}
+	fmt.Fprintf(c.App.Writer, "%-16s  %10s  %10s  %s\n", "GONE SINCE", "IN VERSION", "SIZE", "FILE")
+	for _, f := range files {
+		fmt.Fprintf(c.App.Writer, "%s  %10d  %10s  %s\n", f.Gone.Local().Format("2006-01-02 15:04"), f.Version, pinset.FormatSize(f.File.Size), oneLine(f.File.Name))
+	}
+	fmt.Fprint(c.App.ErrWriter, inCluster(c.App, fmt.Sprintf("to bring %s back: pinfold pin deleted %s --restore DIR\n", count(len(files), "file"), pinset.Quote(c.Args().First()))))
+}

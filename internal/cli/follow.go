@@ -1,0 +1,352 @@
+package cli
+
+import (
+	"fmt"
+	"math"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func followCommand() *cli.Command {
+	force := &cli.BoolFlag{Name: "force", Usage: "accept a large loss, or an IPNS record with a lower number"}
+	options := slices.DeleteFunc(pinFlags(), func(f cli.Flag) bool {
+		return slices.Contains([]string{"name", "owner", "expire-in"}, f.Names()[0])
+	})
+	return &cli.Command{
+		Name: "follow", Usage: "keep a folder, an IPNS name or a node while it changes",
+		Subcommands: []*cli.Command{{
+			Name: "add", Usage: "follow a source", ArgsUsage: "SOURCE",
+			Description: "SOURCE is a folder on this computer, /ipns/NAME, mfs:/PATH, node (all that\n" +
+				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
+				"For list:/ipns/NAME, see `pinfold volunteer --help`.\n" +
+				"To change the options of a source, add it again with all of them.\n" +
+				"A folder keeps its last 3 versions, and one for each of the last 7 days,\n" +
+				"12 months and all years. With any --keep option, only those you give apply.\n\n" +
+				"Example: pinfold follow add ~/Photos",
+			Flags: append([]cli.Flag{
+				&cli.StringFlag{Name: "name", Usage: "name the source and its versions `NAME`"},
+				&cli.IntFlag{Name: "keep-last", Aliases: []string{"keep"}, Usage: "keep the newest `N` versions", DefaultText: "3"},
+				periodFlag("hourly", "hours", "none"), periodFlag("daily", "days", "7"), periodFlag("weekly", "weeks", "none"),
+				periodFlag("monthly", "months", "12"), periodFlag("yearly", "years", "unlimited"),
+				&cli.StringFlag{Name: "keep-within", Usage: "keep all versions within this `TIME` before the newest, as in 1y6m (months) or 2d12h", DefaultText: "none"},
+				optionalDurationFlag("hold", "7 days", "keep older versions and removed items for this `TIME`, as in 30d"),
+				&cli.StringFlag{Name: "every", Usage: "look at the source after this `TIME`, as in 30m or 1d; never leaves it to follow sync",
+					DefaultText: "names 10 minutes, folders 1 hour, MFS 1 minute"},
+				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
+				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
+				force,
+			}, slices.Concat(folderFlags(), options)...),
+			Action: withPeer(followAdd),
+		}, {
+			Name: "ls", Usage: "list the sources",
+			Action: shows(follow.List, printSources),
+		}, {
+			Name: "sync", Usage: "look at a source now", ArgsUsage: "NAME",
+			Flags: []cli.Flag{force, &cli.BoolFlag{Name: "reread", Usage: "read all files of a folder, also those that seem unchanged"}},
+			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+				if err := checkSourceName(c.Args().First()); err != nil {
+					return err
+				}
+				running.Notify = nil // reading a folder can take long
+				s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force"), Reread: c.Bool("reread")})
+				if err != nil {
+					return err
+				}
+				return show(c, s, func(c *cli.Context, s follow.Source) { printSources(c, []follow.Source{s}) })
+			}),
+		}, {
+			Name: "rm", Usage: "stop following a source", ArgsUsage: "NAME",
+			Description: "Its items stay, unless you give --unpin. Only an admin can stop the source of\nanother member.",
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its items"},
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items"}},
+			Action: withPeer(followRemove),
+		}},
+	}
+}
+
+// checkSourceName refuses a path in place of the name of a source.
+func checkSourceName(name string) error {
+	if strings.HasPrefix(name, "/") {
+		return pinset.NotFound("%q is a path, and not the name of a source", name).WithHint("list the names: pinfold follow ls")
+	}
+	return nil
+}
+
+// folderFlags are the options that say how a followed folder is read. Most are those of `pinfold add`.
+func folderFlags() []cli.Flag {
+	flags := slices.DeleteFunc(importFlags(), func(f cli.Flag) bool {
+		return slices.Contains([]string{"wrap-with-directory", "only-hash", "preserve-mtime", "preserve-mode"}, f.Names()[0])
+	})
+	return slices.Concat(readFlags(), flags, []cli.Flag{
+		&cli.BoolFlag{Name: "preserve-mtime", Value: true, Usage: "store the dates in a folder, unless you add =false"},
+		&cli.BoolFlag{Name: "preserve-mode", Value: true, Usage: "store the permissions in a folder, unless you add =false"},
+		&cli.BoolFlag{Name: "ignore-ctime", Usage: "do not read a file again only because its ctime or its permissions have changed"},
+		&cli.BoolFlag{Name: "ignore-inode", Usage: "like --ignore-ctime, and also if its inode has changed, as after a new mount"},
+	})
+}
+
+func folderOptions(c *cli.Context) follow.FolderOptions {
+	o := follow.FolderOptions{Hidden: c.Bool("hidden"), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c),
+		NoMtime: !c.Bool("preserve-mtime"), NoMode: !c.Bool("preserve-mode"), Chunker: c.String("chunker"),
+		IgnoreCtime: c.Bool("ignore-ctime"), IgnoreInode: c.Bool("ignore-inode")}
+	if c.IsSet("cid-version") {
+		o.CIDVersion = new(c.Int("cid-version"))
+	}
+	if c.IsSet("raw-leaves") {
+		o.RawLeaves = new(c.Bool("raw-leaves"))
+	}
+	return o
+}
+
+func followAdd(c *cli.Context, running *client.Client) error {
+	r, err := sourceRequest(c)
+	if err != nil {
+		return err
+	}
+
+	options, err := pinOptions(c, running)
+	if err != nil {
+		return err
+	}
+
+	options.Del("name")
+	for name := range options {
+		r.Options[name] = options.Get(name)
+	}
+
+	running.Notify = func() { fmt.Fprintln(c.App.ErrWriter, "still reading the source (Ctrl-C cancels)") }
+	s, err := client.Call(c.Context, running, follow.Add, api.BodyOf(r))
+	if err != nil {
+		return err
+	}
+
+	has := count(s.Pins, "item")
+	if len(s.Versions) > 0 {
+		has = "now " + s.Versions[0].CID.String()
+	}
+	if s.Keeps != "" && !r.Once {
+		has += "\n" + wrap("it keeps "+s.Keeps, 2)
+	}
+	if s.OnRequest && !r.Once {
+		has += "\nit looks again only when you run: " + inCluster(c.App, fmt.Sprintf("pinfold follow sync %s", pinset.Quote(s.Name)))
+	}
+	if s.ReadsAll != "" {
+		has += "\n" + wrap(s.ReadsAll, 2)
+	}
+	if s.IsFirst && s.Kind == follow.KindFolder {
+		has += "\nit does not keep hard links, extended attributes or owners"
+	}
+
+	text := fmt.Sprintf("following %q: %s\nnext: %s", s.Name, has, inCluster(c.App, "pinfold follow ls"))
+	if r.Once {
+		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
+	}
+	if s.State == follow.StateHeld && !c.Bool("json") {
+		printProblem(c.App.ErrWriter, "warning", s.Detail)
+	}
+
+	printOmissions(c, s.Omitted)
+	if err := printResult(c, s, text); err != nil || !r.Once {
+		return err
+	}
+	return unreadableError(s.Omitted) // no later pass and no health check will tell
+}
+
+func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
+	r = follow.SourceRequest{Source: c.Args().First(), Name: c.String("name"), Options: map[string]string{},
+		Folder: folderOptions(c), Once: c.Bool("once"), Force: c.Bool("force")}
+	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
+	case prefix == follow.KindNode:
+		r.Auth = secretOption(c, "auth", "PINFOLD_NODE_AUTH")
+	case strings.HasPrefix(r.Source, "/ipns/"), strings.HasPrefix(r.Source, "mfs:"), strings.HasPrefix(r.Source, "list:"), r.Source == "":
+	default:
+		if r.Source, err = filepath.Abs(r.Source); err != nil {
+			return r, err
+		}
+	}
+
+	if n := c.Int("keep-last"); c.IsSet("keep-last") && (n < 1 || n > math.MaxInt32) {
+		return r, pinset.Invalid("--keep-last %d: want at least 1", n)
+	}
+	if r.Hold, err = optionSeconds(c, "hold", c.Duration("hold")); err != nil {
+		return r, err
+	}
+	if r.Every, err = everySeconds(c); err != nil {
+		return r, err
+	}
+
+	r.Keep = uint32(c.Int("keep-last"))
+	r.Schedule, err = schedule(c)
+	return r, err
+}
+
+// optionSeconds checks the time d that an option has, and returns it in seconds.
+func optionSeconds(c *cli.Context, name string, d time.Duration) (uint32, error) {
+	if c.IsSet(name) && (d < time.Second || d/time.Second >= math.MaxUint32) {
+		return 0, pinset.Invalid("--%s %s: want a time between one second and 100 years", name, pinset.FormatDuration(d))
+	}
+	return uint32(d / time.Second), nil
+}
+
+// everySeconds returns the option --every as the API wants it.
+func everySeconds(c *cli.Context) (uint32, error) {
+	text := c.String("every")
+	switch {
+	case !c.IsSet("every"):
+		return 0, nil
+	case text == "never":
+		return follow.Never, nil
+	}
+
+	d, err := pinset.ParseDuration(text)
+	if err != nil {
+		return 0, pinset.Invalid("--every %q: want a time such as 15m, 12h or 7d, or never", text)
+	}
+	return optionSeconds(c, "every", d)
+}
+
+func periodFlag(name, periods, byDefault string) cli.Flag {
+	return &cli.StringFlag{Name: "keep-" + name, Usage: "keep the last version of `N` " + periods + ", or unlimited", DefaultText: byDefault}
+}
+
+func schedule(c *cli.Context) (s follow.Schedule, err error) {
+	if c.IsSet("keep-within") {
+		if s.Within, err = parseWithin(c.String("keep-within")); err != nil {
+			return s, err
+		}
+	}
+
+	for name, field := range map[string]*int32{"keep-hourly": &s.Hourly, "keep-daily": &s.Daily, "keep-weekly": &s.Weekly, "keep-monthly": &s.Monthly, "keep-yearly": &s.Yearly} {
+		text := c.String(name)
+		n, err := strconv.ParseUint(text, 10, 31)
+		switch {
+		case !c.IsSet(name):
+		case text == "unlimited":
+			*field = follow.Unlimited
+		case err != nil || n == 0:
+			return s, pinset.Invalid("--%s %s: want a number from 1 on, or unlimited", name, text)
+		default:
+			*field = int32(n)
+		}
+	}
+	return s, nil
+}
+
+var withinSyntax = regexp.MustCompile(`^(?:(\d{1,5})y)?(?:(\d{1,5})m)?(?:(\d{1,5})d)?(?:(\d{1,5})h)?$`)
+
+// parseWithin returns the seconds in one of restic's durations, in which "m" stands for months.
+// Months and years count as long ones, so that no version goes earlier than with restic.
+func parseWithin(text string) (uint32, error) {
+	var hours int64
+	if match := withinSyntax.FindStringSubmatch(text); match != nil {
+		for i, unit := range []int64{366 * 24, 31 * 24, 24, 1} {
+			n, _ := strconv.ParseInt(match[i+1], 10, 64) // 0 if the unit is missing
+			hours += n * unit
+		}
+	}
+	if hours == 0 || hours*3600 > math.MaxUint32 {
+		return 0, pinset.Invalid("--keep-within %s: want years, months, days and hours, as in 1y6m or 2d12h", text)
+	}
+	return uint32(hours * 3600), nil
+}
+
+func followRemove(c *cli.Context, running *client.Client) error {
+	if err := checkSourceName(c.Args().First()); err != nil {
+		return err
+	}
+	q := follow.RemoveQuery{Name: c.Args().First(), Unpin: c.Bool("unpin"), Force: c.Bool("force")}
+	if err := client.Do(c.Context, running, follow.Remove, q); err != nil {
+		return err
+	}
+	pins := "its items stay"
+	if q.Unpin {
+		pins = "removed its items"
+	}
+	if q.Unpin && !isHelpedArchive(c, running, q.Name) {
+		defer mentionTrash(c, q.Name)
+	}
+	return printResult(c, map[string]string{"removed": q.Name}, fmt.Sprintf("no longer following %q; %s", q.Name, pins))
+}
+
+func printSources(c *cli.Context, sources []follow.Source) {
+	if len(sources) == 0 {
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "the cluster follows nothing\nnext: pinfold follow add --help"))
+		return
+	}
+
+	t := newTable(c, "NAME", "SOURCE", "VERSIONS", "CHANGED", "SAVED", "STATE")
+	var notes []string
+	for _, s := range sources {
+		source, versions, changed := s.Source, fmt.Sprint(s.Pins), "never"
+		if c.Bool("wide") && s.Path != "" {
+			source += ": " + s.Path
+		} else if letters := []rune(source); !c.Bool("wide") && len(letters) > 32 {
+			source = string(letters[:20]) + "…" + string(letters[len(letters)-8:])
+		}
+		if s.Kind == follow.KindNode || s.Kind == volunteer.Kind {
+			versions = count(s.Pins, "item")
+		}
+		if !s.Changed.IsZero() {
+			changed = ago(s.Changed)
+		}
+
+		saved := "-"
+		if !s.Saved.IsZero() {
+			saved = ago(s.Saved)
+		}
+
+		t.Row(s.Name, source, versions, changed, saved, string(s.State))
+		notes = append(notes, sourceNotes(c.App, s)...)
+	}
+
+	t.Flush()
+	for _, note := range notes {
+		fmt.Fprintln(c.App.Writer, wrap(note, 2))
+	}
+}
+
+func sourceNotes(app *cli.App, s follow.Source) (notes []string) {
+	add := func(text string) { notes = append(notes, inCluster(app, s.Name+": "+text)) }
+	if s.Kind == volunteer.Kind && s.Keeps != "" {
+		add("keeping " + s.Keeps)
+	}
+	if s.Detail != "" {
+		add(s.Detail)
+	}
+	if s.Advice != "" {
+		notes = append(notes, "what to do: "+adviceInCluster(app, s.Todo))
+	}
+	if s.OnRequest {
+		add("it is looked at only on request")
+	}
+	if s.ReadsAll != "" {
+		add(s.ReadsAll)
+	}
+
+	for _, o := range s.Omitted {
+		if o.Text != s.Detail {
+			add(o.Text)
+		}
+	}
+
+	if !s.RecordEnds.IsZero() {
+		note := "its IPNS record is valid until " + s.RecordEnds.Local().Format("2 Jan 2006 15:04")
+		if time.Until(s.RecordEnds) < 30*24*time.Hour {
+			note += ". Only its owner can extend that: ipfs name publish --lifetime 8760h"
+		}
+		add(note)
+	}
+	return notes
+}

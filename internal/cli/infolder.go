@@ -1,0 +1,296 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	"github.com/schollz/progressbar/v3"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// `pinfold add --to` and `pinfold pin rm NAME/PATH` change single files in a folder. They send the
+// same requests as the web page.
+
+// findInFolder returns the file or folder that an argument of the form NAME[/PATH] stands for. It
+// says so if a change will first merge a conflict.
+func findInFolder(c *cli.Context, running *client.Client, arg string) (api.FolderChange, error) {
+	at, item, err := findFolder(c, running, arg)
+	for _, i := range item.Conflicts {
+		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a change of %q also brings in the files of version %d, which was made at the same time as the newest", item.Name, i+1))
+	}
+	return at, err
+}
+
+// findFolder is like findInFolder, but prints nothing. It returns the item if arg has its name.
+func findFolder(c *cli.Context, running *client.Client, arg string) (api.FolderChange, pinset.Item, error) {
+	path, versions, err := findVersions(c, running, arg)
+	if err != nil {
+		return api.FolderChange{}, pinset.Item{}, err
+	}
+
+	root, below, _ := strings.Cut(path, "/")
+	at := api.FolderChange{CID: cid.MustParse(root), Path: below}
+	var item pinset.Pin
+	if len(versions) > 0 {
+		item = versions[len(versions)-1]
+		err = checkOnlyItem(c, running, item)
+	} else {
+		item, err = findItemToChange(c, running, root)
+	}
+	if err != nil {
+		return at, pinset.Item{}, err
+	}
+
+	at.Owner = item.Owner
+	if c.IsSet("owner") && len(versions) == 0 {
+		at.Owner = c.String("owner")
+	}
+	return at, itemOf(versions), checkOwnFolder(c, running, at)
+}
+
+// checkOwnFolder refuses the pin of a source or a program if the user has an item with the same
+// CID. The peer would change that item instead.
+func checkOwnFolder(c *cli.Context, running *client.Client, at api.FolderChange) error {
+	if pinset.UserOf(at.Owner) == "" {
+		return nil
+	}
+	status, err := running.Status(c.Context, at.CID, true)
+	if err != nil || len(pinset.DefaultPins(status.Pins)) == 0 {
+		return err
+	}
+	return cluster.CheckChangeable(pinset.Pin{CID: at.CID, Owner: at.Owner}, "")
+}
+
+// statInFolder describes the entry that findInFolder has returned for arg.
+func statInFolder(c *cli.Context, running *client.Client, arg string, at api.FolderChange) (api.Link, error) {
+	for name := range strings.SplitSeq(at.Path, "/") {
+		if name == "." || name == ".." {
+			return api.Link{}, pinset.Invalid("%s: a path inside an item cannot contain %q", arg, name)
+		}
+	}
+	entry, err := running.Stat(c.Context, at.CID.String()+"/"+at.Path)
+	if isNoSuchPath(err) {
+		item := strings.TrimSuffix(strings.TrimRight(arg, "/"), "/"+at.Path)
+		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithHint("list its files with: pinfold ls -r %s", pinset.Quote(item))
+	}
+	return entry, err
+}
+
+// addToFolder is `pinfold add --to`.
+func addToFolder(c *cli.Context, running *client.Client, ins inputs, copies *copyWait) error {
+	if err := checkAddToFolder(c, ins); err != nil {
+		return err
+	}
+	target := c.String("to")
+	at, err := findInFolder(c, running, target)
+	if err != nil {
+		return err
+	}
+
+	entry, err := statInFolder(c, running, target, at)
+	if err != nil {
+		return err
+	}
+	if !entry.Dir {
+		return pinset.Invalid("%s is a file, and --to needs a folder", target)
+	}
+
+	made, err := sendToFolder(c, running, at, ins)
+	if err != nil {
+		return err
+	}
+
+	printRenamed(c, made)
+	text := fmt.Sprintf("added to %s; the new version is %s", target, made.CID)
+	if made.CID == made.Before {
+		text = target + " already has these files"
+	}
+	if err := printVersion(c, made, text); err != nil {
+		return err
+	}
+
+	err = ins.printSummary(c)
+	copies.note(&api.Added{CID: &made.CID})
+	return cmp.Or(copies.await(c, running), err)
+}
+
+func printRenamed(c *cli.Context, made api.NewVersion) {
+	for _, path := range made.Renamed {
+		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a name was taken, so the new file is %q", path))
+	}
+}
+
+// checkAddToFolder refuses what makes sense only for a new pin.
+func checkAddToFolder(c *cli.Context, ins inputs) error {
+	if ins.hasStdin() {
+		return pinset.Invalid("--to needs files with names, and the standard input has none").WithHint("save the data in a file first")
+	}
+	refused := []string{"new-version"}
+	for _, f := range slices.Concat(pinFlags(), importFlags()) {
+		refused = append(refused, f.Names()[0])
+	}
+
+	for _, name := range refused {
+		if name != "owner" && c.IsSet(name) {
+			return pinset.Invalid("--%s does not work with --to", name).WithHint("leave it out: the new version keeps the options of the item")
+		}
+	}
+	return nil
+}
+
+// sendToFolder uploads the inputs. If a file fails in the middle, it tries again without that file.
+func sendToFolder(c *cli.Context, running *client.Client, at api.FolderChange, ins inputs) (api.NewVersion, error) {
+	showsProgress := onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json")
+	bar := newProgressBar(c, "adding", ins.total(), showsProgress)
+	defer bar.Clear()
+	counting := folder.Import{Wrap: func(_ string, f files.File) files.Node { return countedFile{f, bar} }}
+	for {
+		made, err := running.AddToFolder(c.Context, at, folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
+			node, err := ins[i].tree.Open(c.Context, counting)
+			return ins[i].name, node, err
+		}))
+		if err == nil || !(upload{items: []newItem{{inputs: ins}}}).mayRetry() {
+			return made, err
+		}
+		bar.Reset()
+	}
+}
+
+// countedFile moves a progress bar while it is read.
+type countedFile struct {
+	files.File
+	bar *progressbar.ProgressBar
+}
+
+func (f countedFile) Read(p []byte) (int, error) {
+	n, err := f.File.Read(p)
+	_ = f.bar.Add(n) // an error here only affects the progress bar
+	return n, err
+}
+
+// printVersion prints the result of a change as text, unless an option asks for another form.
+func printVersion(c *cli.Context, made api.NewVersion, text string) error {
+	if c.Bool("json") {
+		return printJSON(c, made)
+	}
+	if c.Bool("quiet") || c.Bool("quieter") {
+		text = made.CID
+	}
+	_, err := fmt.Fprintln(c.App.Writer, text)
+	return err
+}
+
+// removesFiles reports whether the arguments of `pinfold pin rm` are paths inside items, and not
+// whole items. It returns an error if that is not clear.
+func removesFiles(c *cli.Context, running *client.Client) (bool, error) {
+	paths := 0
+	for _, arg := range c.Args().Slice() {
+		isPath, err := isPathInItem(c, running, arg)
+		if err != nil {
+			return false, err
+		}
+		if isPath {
+			paths++
+		}
+	}
+
+	if paths > 0 && paths < c.NArg() {
+		return false, pinset.Invalid("nothing was removed: some arguments are whole items, and others are files in an item").
+			WithHint("remove them with separate commands")
+	}
+	return paths > 0, nil
+}
+
+func isPathInItem(c *cli.Context, running *client.Client, arg string) (bool, error) {
+	name := strings.TrimLeft(strings.TrimPrefix(arg, "/ipfs/"), "/")
+	if parseCID(arg).Defined() && !strings.HasSuffix(arg, "/") {
+		return false, nil
+	}
+	if !strings.Contains(name, "/") {
+		return false, nil
+	}
+	if strings.HasSuffix(arg, "//") { // a script has put an empty variable between the slashes
+		return false, pinset.Invalid("nothing was removed: %s lacks a name between its last slashes", arg)
+	}
+	if pins, err := pinsAt(c, running, arg); err != nil || len(pins) > 0 {
+		return false, err
+	}
+
+	path, _, err := findVersions(c, running, arg)
+	if err != nil || strings.Contains(path, "/") {
+		return true, err
+	}
+	if strings.HasSuffix(arg, "/") {
+		return false, pinset.Invalid("nothing was removed: %s lacks a path after the slash", arg).
+			WithHint("to remove the whole item, leave out the slash")
+	}
+	return false, checkIsNoFile(c, running, name, path)
+}
+
+// checkIsNoFile returns an error if the name of an item is also the path of a file in another item.
+func checkIsNoFile(c *cli.Context, running *client.Client, name, id string) error {
+	at := strings.LastIndexByte(name, '/')
+	above, err := findPath(c, running, name[:at])
+	if pinset.KindOf(err) == pinset.KindNotFound {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	file := above + name[at:]
+	if _, err := running.Stat(c.Context, file); isNoSuchPath(err) {
+		return nil
+	}
+
+	return pinset.Errorf(pinset.KindConflict, "nothing was removed: %q is the name of an item, and can also be a path in another one", name).
+		WithHint("for the item, use %s. For the path, use %s", id, file)
+}
+
+// isNoSuchPath reports whether a path leads nowhere. Missing data has the same kind of error, so
+// only the text tells them apart.
+func isNoSuchPath(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "no link named")
+}
+
+// removeFromFolders is `pinfold pin rm NAME/PATH`. It checks all paths before it removes the first.
+func removeFromFolders(c *cli.Context, running *client.Client) error {
+	if c.IsSet("version") || c.IsSet("all-versions") {
+		return pinset.Invalid("a file cannot be removed from older versions").
+			WithHint("leave out --version and --all-versions to make a new version without it")
+	}
+
+	var changes []api.FolderChange
+	for _, arg := range c.Args().Slice() {
+		at, err := findInFolder(c, running, arg)
+		if err != nil {
+			return err
+		}
+		if _, err := statInFolder(c, running, arg, at); err != nil {
+			return err
+		}
+		changes = append(changes, at)
+	}
+
+	for i, at := range changes {
+		made, err := client.Call(c.Context, running, cluster.RemoveFromFolder, at)
+		if err != nil {
+			return err
+		}
+		text := fmt.Sprintf("removed %s; the version before still has it: %s", c.Args().Get(i), made.Before)
+		if err := printVersion(c, made, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func inviteCommand() *cli.Command {
+	lasts := pinset.FormatDuration(members.DefaultInvite().ExpireIn)
+	return &cli.Command{
+		Name:  "invite",
+		Usage: "print an invite for a friend; list and close invites",
+		Description: "The invite works once, and for 7 days. It is a secret: anyone who has it can use\n" +
+			"it. Send it in a private message. Your friend then runs `pinfold join`, pastes\n" +
+			"the invite, and runs `pinfold up`.\n\n" +
+			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
+		Flags: []cli.Flag{
+			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` peers join; 0 means any number"},
+			&cli.StringFlag{Name: "expire-in", Value: lasts, DefaultText: lasts, Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
+			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
+			&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"},
+		},
+		Action: withPeer(createInvite),
+		Subcommands: []*cli.Command{{
+			Name: "ls", Usage: "list the invites, and who has joined with them",
+			Action: shows(members.ListInvites, printInvites),
+		}, {
+			Name: "rm", Usage: "close an invite", ArgsUsage: "ID",
+			Description: "You can close your own invites, and an admin can close all. Members who have\n" +
+				"joined with the invite stay. `pinfold invite ls` shows the IDs.",
+			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+				id := c.Args().First()
+				if err := client.Do(c.Context, running, members.CloseInvite, members.ByInvite{ID: id}); err != nil {
+					return err
+				}
+				return printResult(c, map[string]string{"closed": id}, "closed invite "+id)
+			}),
+		}},
+	}
+}
+
+func createInvite(c *cli.Context, running *client.Client) error {
+	expireIn, err := pinset.ParseDuration(c.String("expire-in"))
+	if err != nil {
+		return pinset.Invalid("--expire-in %q: want a time such as 30d or 12h, or 0 for never", c.String("expire-in"))
+	}
+
+	running.Notify = func() {
+		fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
+	}
+	invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
+		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"),
+	})
+	if err != nil {
+		return err
+	}
+	if err := printResult(c, invite, invite.Text); err != nil || c.Bool("json") {
+		return err
+	}
+
+	fmt.Fprintln(c.App.ErrWriter)
+	printInviteNotes(c.App.ErrWriter, invite, inCluster(c.App, "pinfold invite rm "+invite.ID))
+	if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
+		fmt.Fprintln(c.App.ErrWriter, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
+	}
+	return nil
+}
+
+const inviteTime = "2006-01-02 15:04"
+
+// printInviteNotes explains an invite. Only the command that closes it is typed on this computer.
+func printInviteNotes(out io.Writer, invite pinset.Invite, closeCommand string) {
+	if invite.LocalOnly == "" {
+		fmt.Fprintln(out, "Friends can join with this invite from anywhere.")
+	} else {
+		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
+	}
+
+	who, until := "any number of "+invite.Role+"s", "you close it"
+	if invite.Uses > 0 {
+		who = count(invite.Uses, invite.Role)
+	}
+	if !invite.Expires.IsZero() {
+		until = invite.Expires.Local().Format(inviteTime)
+	}
+
+	fmt.Fprintf(out, "It lets %s join, until %s.\nTo close it: %s\n", who, until, closeCommand)
+	if invite.OnlyHere {
+		fmt.Fprintln(out, "Keep your peer running, because no other writer knows this invite yet.")
+	}
+
+	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send it in a\n"+
+		"private message. Your friend runs `pinfold join` and pastes it there.")
+}
+
+func printInvites(c *cli.Context, l members.InviteList) {
+	if len(l.Invites) == 0 {
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "There are no invites. To create one: pinfold invite"))
+		return
+	}
+
+	t := newTable(c, "ID", "BY", "ROLE", "USED", "ENDS", "JOINED", "NOTE")
+	for _, i := range l.Invites {
+		ends := i.State
+		if ends == "open" && i.Expires.IsZero() {
+			ends = "never"
+		} else if ends == "open" {
+			ends = i.Expires.In(time.Local).Format(inviteTime)
+		}
+		t.Row(i.ID, i.By, i.Role, fmt.Sprint(len(i.Joined))+nonzero(i.Uses, fmt.Sprint(" of ", i.Uses)), ends, strings.Join(i.Joined, ", "), i.Note)
+	}
+	t.Flush()
+}

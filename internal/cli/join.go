@@ -1,0 +1,353 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func joinCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "join",
+		Usage:     "join a friend's cluster with an invite",
+		ArgsUsage: "[INVITE]",
+		Description: "A member creates the invite with `pinfold invite`. Paste it when this command\n" +
+			"asks for it, or pass it on standard input. Other users of this computer can see\n" +
+			"an INVITE that is part of the command.\n\n" +
+			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
+			"items and other members is replaced. --cluster gives the new one a name.\n\n" +
+			"With --again, a member forgets what it knows about its cluster, and takes the\n" +
+			"admins and the list of items from the maker of the invite. It keeps its key and\n" +
+			"its data. Use that if `pinfold health` or a new steward tells you to.\n\n" +
+			"If your peer is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
+		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
+			&cli.BoolFlag{Name: "again", Usage: "fetch the state of your cluster anew"}, yesFlag("with --again: do not ask")),
+		Action: func(c *cli.Context) error {
+			invite := c.Args().First()
+			if invite == "" || invite == "-" {
+				var err error
+				if invite, err = readInvite(c, func(text string) error { _, err := identity.ParseInvite(text); return err }); err != nil {
+					return err
+				}
+			}
+			if c.Bool("again") {
+				return joinAgain(c, invite)
+			}
+			return join(c, invite)
+		},
+	}
+}
+
+// readInvite reads an invite from standard input. Chat programs can break it into several
+// lines, so readInvite continues until parse no longer returns ErrInviteIncomplete.
+func readInvite(c *cli.Context, parse func(text string) error) (string, error) {
+	if onTerminal(c.App.Reader) {
+		fmt.Fprintln(c.App.ErrWriter, "Paste the invite and press Enter:")
+	}
+	text, in := "", bufio.NewReader(c.App.Reader)
+	for {
+		line, err := in.ReadString('\n')
+		text += line
+		if bad := parse(text); bad == nil || strings.TrimSpace(text) != "" && !errors.Is(bad, identity.ErrInviteIncomplete) {
+			return text, nil
+		}
+		if err == io.EOF {
+			return text, nil
+		}
+		if err != nil {
+			return "", pinset.Wrap(pinset.KindInvalid, err, "read the invite")
+		}
+	}
+}
+
+func join(c *cli.Context, invite string) error {
+	options, err := namingOptions(c)
+	if err != nil {
+		return err
+	}
+
+	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
+	options.KeepTrying = !c.Bool("no-wait")
+	joined, err := joinWithPeer(c, options, invite)
+	if err != nil {
+		return err
+	}
+
+	dir, err := options.Dir.Select(joined.Cluster)
+	if err != nil { // the peer is on another computer
+		dir = options.Dir
+	}
+
+	next := "the peer is restarting\nnext: " + dir.Program() + " status"
+	if !joined.Restarts && c.String("api") != "" {
+		next = "next: " + dir.Home().Command() + " cluster ls"
+	} else if !joined.Restarts {
+		if next, err = startCluster(c, dir, "status"); err != nil {
+			return err
+		}
+	}
+
+	text := fmt.Sprintf("joined cluster %q", joined.Name)
+	if joined.Added {
+		text += "; your other clusters stay as they are"
+	}
+	if joined.Known {
+		text = alreadyMember(c, options, dir, joined.Name)
+	}
+	if joined.Replaced != "" {
+		text += "\nthis peer replaces the old one, and `pinfold health` tells an admin how to remove that"
+	}
+	return printResult(c, joined, text+"\n"+next)
+}
+
+// joinAgain makes this computer's peer in the invite's cluster fetch its state anew.
+func joinAgain(c *cli.Context, text string) error {
+	invite, err := identity.ParseInvite(text)
+	if err != nil {
+		return pinset.Invalid("%v", err).WithHint("copy the whole long line from your friend’s message")
+	}
+
+	options, err := namingOptions(c)
+	if err != nil {
+		return err
+	}
+	if len(options.Flags) > 0 || options.ClusterName != "" {
+		return pinset.Invalid("--again keeps the settings and the name of the cluster").WithHint("leave out the other options")
+	}
+	if c.String("api") == "" {
+		if options.Dir, err = options.Dir.Select(string(invite.Cluster)); err != nil {
+			return pinset.NotFound("the invite is for cluster %q, and this computer is not in it", invite.Name).WithHint("to join it, leave out --again")
+		}
+	}
+
+	question := fmt.Sprintf("The maker of this invite then decides who the admins of %q are, and which items it has. Do you have the invite from a member that you trust?", invite.Name)
+	if err := insist(c, question); err != nil {
+		return err
+	}
+
+	joined, next, err := joinAgainWithPeer(c, options, text)
+	if err != nil {
+		return err
+	}
+	return printResult(c, joined, fmt.Sprintf("this peer fetches the state of cluster %q anew, and keeps its key and its data\n%s", joined.Name, next))
+}
+
+// joinAgainWithPeer also returns the line that tells the user what to type next.
+func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (joined api.Joined, next string, err error) {
+	running := client.New(options.Dir.Socket(), "")
+	switch {
+	case c.String("api") != "":
+		running, err = connect(c)
+	case !listening(options.Dir.Socket()):
+		if joined, err = daemon.JoinAgain(c.Context, options, invite); err == nil {
+			next, err = startCluster(c, options.Dir, "status")
+		}
+		return joined, next, err
+	}
+
+	if err == nil {
+		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
+	}
+	return joined, "the peer is restarting\nnext: " + options.Dir.Program() + " status", err
+}
+
+// joinWithPeer joins with the selected peer or a further one.
+func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined api.Joined, err error) {
+	var running *client.Client
+	switch {
+	case c.String("api") != "":
+		if running, err = connect(c); err != nil {
+			return joined, err
+		}
+	case !listening(options.Dir.Socket()):
+		joined, err = daemon.Join(c.Context, options, invite)
+		return joined, err
+	default:
+		running = client.New(options.Dir.Socket(), "")
+		all, err := client.Get(c.Context, running, api.ListClusters)
+		if err != nil {
+			return joined, err
+		}
+		parsed, _ := identity.ParseInvite(invite) // both ways explain a bad invite
+		inUse := func(k api.Cluster) bool {
+			return k.Current && k.ID != string(parsed.Cluster) && (k.Pins > 0 || k.Members != 1)
+		}
+		if slices.ContainsFunc(all, inUse) { // the peer could do this too, but it cannot ask the user
+			joined, err = daemon.JoinFurther(c.Context, options, invite)
+			return joined, err
+		}
+	}
+
+	if err = options.RetryJoin(c.Context, func() (err error) {
+		joined, err = running.Join(c.Context, invite, options.Flags)
+		return err
+	}); err != nil {
+		return joined, err
+	}
+	if options.ClusterName != "" && !joined.Known && c.String("api") == "" {
+		joined.Name, err = options.ClusterName, options.Dir.Rename(joined.Cluster, options.ClusterName)
+	}
+	return joined, err
+}
+
+func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, cluster string) string {
+	if len(options.Flags) > 0 {
+		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this peer was already a member")
+		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" config set KEY VALUE")
+		printProblem(c.App.ErrWriter, "hint", "to add a second peer on this computer: pinfold --dir DIR join")
+	}
+	if c.String("api") == "" && wasRemoved(c, client.New(dir.Socket(), "")) {
+		return wrap(fmt.Sprintf("this peer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s health", cluster, dir.Program()), 0)
+	}
+	return wrap(fmt.Sprintf("this peer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
+}
+
+func leaveCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "leave",
+		Usage: "leave the cluster",
+		Description: "Stops your peer and removes the cluster's pins from your IPFS node if enough\n" +
+			"other members have the data. Your own pins stay.\n\n" +
+			"If other members still need your data, this command tells you and does nothing.\n" +
+			"Then run `pinfold drain`, and try again a little later.",
+		Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "leave even if others still need your data, or if no other member is online"}},
+		Action: withPeer(leave),
+	}
+}
+
+func leave(c *cli.Context, running *client.Client) error {
+	self, err := running.Self(c.Context)
+	if err != nil {
+		return err
+	}
+
+	members, err := forEach(running.Peers(c.Context), func(pinset.Peer) error { return nil })
+	if err != nil {
+		return err
+	}
+
+	announced := len(self.Peers) > 1 || members <= 1
+	if self.State != "left" && members > 1 && !c.Bool("force") {
+		if !announced {
+			return pinset.Errorf(pinset.KindUnavailable, "cannot leave: no other member is online, so nobody would know").
+				WithHint("try again later, or leave anyway: pinfold leave --force")
+		}
+		preview, err := running.PreviewLeave(c.Context)
+		if err != nil {
+			return err
+		}
+		if n := preview.Needed; n.Copies > 0 {
+			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this peer%s", count(n.Copies, "item"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
+				WithHint("run `pinfold drain` and wait, or leave anyway: pinfold leave --force")
+		}
+	}
+	if self.State == "left" && !c.Bool("force") {
+		_, findings, err := running.Health(c.Context)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "unshared-pins" }); i >= 0 {
+			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --force", findings[i].Advice)
+		}
+	}
+
+	dir, err := directory(c)
+	if err != nil {
+		return err
+	}
+
+	result, err := running.Leave(c.Context)
+	if err != nil {
+		return err
+	}
+
+	ended := c.String("api") != ""
+	if !ended { // wait until the daemon has exited, so that the user can start a new one at once
+		ctx, cancel := context.WithTimeout(c.Context, time.Minute)
+		defer cancel()
+		ended = dir.AwaitEnd(ctx) == nil
+	}
+
+	return show(c, leaveReply{Left: true, Announced: announced, Ended: ended, Others: len(dir.Clusters()) > 0 && ended && c.String("api") == "", LeaveResult: result}, func(c *cli.Context, r leaveReply) {
+		var text strings.Builder
+		printLeft(&text, r, self.State == "left")
+		fmt.Fprint(c.App.Writer, inCluster(c.App, text.String()))
+	})
+}
+
+type leaveReply struct {
+	Left      bool `json:"left"`
+	Announced bool `json:"announced"` // true if another member was online and knows that this peer has left
+	Ended     bool `json:"ended"`     // true if the daemon has exited
+	Others    bool `json:"others"`    // true if the computer is still in other clusters
+	pinset.LeaveResult
+}
+
+// printLeft prints what `pinfold leave` has done with this peer's pins. The argument
+// removed is true if the other members had already removed this peer from the cluster.
+func printLeft(out io.Writer, w leaveReply, removed bool) {
+	switch {
+	case removed:
+		fmt.Fprintln(out, "You have left the cluster. It had already removed this peer.")
+	case w.Announced:
+		fmt.Fprintln(out, "You have left the cluster.")
+	default:
+		fmt.Fprintln(out, "You have left the cluster, but no other member was online to notice.\nThe others will remove this peer after some time.")
+	}
+
+	amount := func(a pinset.Amount, text string) {
+		if a.Copies > 0 {
+			fmt.Fprintf(out, "- %s\n", wrap(fmt.Sprintf("%s (%s) %s", count(a.Copies, "item"), pinset.FormatSize(a.Bytes), text), 2))
+		}
+	}
+
+	amount(w.Unpinned, "removed from the IPFS node, because enough other members have the data or nobody needs it")
+	amount(w.Needed, "kept on the IPFS node, because too few other members have the data yet:")
+	for _, cid := range w.Examples {
+		fmt.Fprintf(out, "    %s\n", cid)
+	}
+
+	if more := w.Needed.Copies - min(w.Needed.Copies, uint64(len(w.Examples))); more > 0 {
+		fmt.Fprintf(out, "    and %d more\n", more)
+	}
+	if w.Needed.Copies > 0 && w.Advice != "" {
+		fmt.Fprintf(out, "  To remove them anyway: %s\n", w.Advice)
+	}
+
+	amount(w.Claimed, "kept on the IPFS node for another cluster")
+	if w.Owned > 0 {
+		fmt.Fprintf(out, "- %s of your own kept on the IPFS node\n", count(w.Owned, "pin"))
+	}
+	if w.NodeError != "" && w.Unpinned.Copies > 0 {
+		fmt.Fprintf(out, "- %s\n", wrap("The IPFS node is not available, so nothing is removed yet. The next `pinfold up` does it, if you run it within a day. ("+w.NodeError+")", 2))
+	}
+	if !w.Ended {
+		fmt.Fprintln(out, "- The peer is still checking its items and will stop after that.")
+	}
+	if removed {
+		fmt.Fprintln(out, strings.TrimSpace(`
+If an admin evicted this peer, its key cannot join that cluster again.
+To join with a new key: pinfold --dir OTHER join`))
+		return
+	}
+	if w.Others {
+		fmt.Fprintln(out, "Your other clusters go on. `pinfold cluster ls` lists them.")
+		return
+	}
+	fmt.Fprintln(out, "Next: `pinfold join` joins a cluster. Without a shared secret, `pinfold up`\nstarts a new one.")
+}

@@ -1,0 +1,460 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func peersCommand() *cli.Command {
+	return &cli.Command{
+		Name: "peers", Usage: "list, confirm, replace or evict members, or set their roles",
+		Description: "With --wide, this also shows why a member cannot be reached.",
+		Subcommands: []*cli.Command{confirmCommand(), vouchCommand(), roleCommand(), replaceCommand(), evictCommand()},
+		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			var members []pinset.Peer
+			_, err := forEach(running.Peers(c.Context), func(p pinset.Peer) error {
+				members = append(members, p)
+				if c.Bool("json") {
+					return printJSON(c, p)
+				}
+				return nil
+			})
+			if err != nil || c.Bool("json") {
+				return err
+			}
+			return printPeers(c, running, members)
+		}),
+	}
+}
+
+func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) error {
+	agreement, err := client.Get(c.Context, running, members.GetAgreement)
+	if err != nil {
+		return err
+	}
+
+	capacity, err := client.Get(c.Context, running, cluster.GetCapacity)
+	if err != nil {
+		return err
+	}
+
+	slices.SortStableFunc(peers, func(a, b pinset.Peer) int { return strings.Compare(a.Name, b.Name) })
+	names := map[peer.ID]string{}
+	for _, p := range peers {
+		names[p.ID] = p.Name
+	}
+
+	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
+	titles := []string{"NAME", "STATE", "CONNECTION", "USED", "LENDS", "ROLE"}
+	hasHouseholds := slices.ContainsFunc(peers, func(p pinset.Peer) bool { return p.Household != "" })
+	if hasHouseholds {
+		titles = append(titles, "HOUSEHOLD")
+	}
+	if wide {
+		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "REGION", "INVITED BY", "VERSION", "IPFS NODE", "PEER ID")
+	}
+
+	t := newTable(c, append(titles, "NOTE")...)
+	usedByNode := map[peer.ID]uint64{} // members can share an IPFS node, so count the disk usage of each node only once
+	for _, p := range peers {
+		node := cmp.Or(p.IPFS.Peer, p.ID)
+		usedByNode[node] = max(usedByNode[node], p.Used)
+		offline := slices.Contains(agreement.Offline, p.ID)
+		cells := []string{p.Name, memberState(p, offline, now),
+			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p.RoundTrip)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), markedRole(p, peers, wide)}
+		if hasHouseholds {
+			cells = append(cells, p.Household)
+		}
+		if wide {
+			cells = append(cells, percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
+				nonzero(p.Queued, fmt.Sprint(p.Queued)), nonzero(p.Behind, count(p.Behind, "change")),
+				p.Region, invitedBy(p, names), p.Version, p.IPFS.Agent, p.ID.String())
+		}
+		t.Row(append(cells, memberNote(p, names, offline, wide))...)
+	}
+
+	t.Flush()
+	used := uint64(0)
+	for _, n := range usedByNode {
+		used += n
+	}
+
+	_, err = fmt.Fprintf(out, "\n%s: %s lent, %s used\n", count(capacity.Members, "member"),
+		pinset.FormatSize(capacity.Lent), pinset.FormatSize(used))
+	for _, u := range capacity.Usable[:min(3, len(capacity.Usable))] { // show only the first rows; --json prints all of them
+		fmt.Fprintf(out, "capacity with %s of each file: %s\n", count(u.Replication, "copy"), pinset.FormatSize(u.Bytes))
+	}
+
+	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
+	printServingStrangers(c, peers)
+	printOutdated(c, peers)
+	printClaimInTheWay(c, running, agreement)
+	return err
+}
+
+// markedRole names the steward only beside other admins, so that a small group need not know the word.
+func markedRole(p pinset.Peer, all []pinset.Peer, wide bool) string {
+	isOtherAdmin := func(o pinset.Peer) bool { return o.Role == "admin" && !o.Steward }
+	switch {
+	case p.Guest:
+		return p.Role + " (guest)"
+	case p.Steward && (wide || slices.ContainsFunc(all, isOtherAdmin)):
+		return p.Role + " (steward)"
+	}
+	return p.Role
+}
+
+func printOutdated(c *cli.Context, peers []pinset.Peer) {
+	var names []string
+	newest := ""
+	for _, p := range peers {
+		if p.UpdateTo != "" {
+			names, newest = append(names, fmt.Sprintf("%s (has %s)", p.Name, cmp.Or(p.Version, "an older version"))), p.UpdateTo
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintln(c.App.Writer, wrap("should update to pinfold "+newest+": "+strings.Join(names, ", "), 2))
+	}
+}
+
+func invitedBy(p pinset.Peer, names map[peer.ID]string) string {
+	if p.InvitedBy == "" {
+		return ""
+	}
+	return cmp.Or(names[p.InvitedBy], "a former member")
+}
+
+func printServingStrangers(c *cli.Context, peers []pinset.Peer) {
+	var names []string
+	for _, p := range peers {
+		if p.ServesStrangers {
+			names = append(names, p.Name)
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintln(c.App.Writer, wrap("strangers who know a CID can fetch files from: "+strings.Join(names, ", "), 2))
+	}
+}
+
+func nonzero(n uint64, text string) string {
+	if n == 0 {
+		return ""
+	}
+	return text
+}
+
+// memberNote leaves the reason why a member cannot be reached to --wide, because it lists addresses.
+func memberNote(p pinset.Peer, names map[peer.ID]string, offline, wide bool) string {
+	if !wide && (offline || unreached(p)) {
+		return ""
+	}
+	if p.DiskAway {
+		return diskAwayNote
+	}
+	if len(p.SharesIPFS) > 0 {
+		var others []string
+		for _, id := range p.SharesIPFS {
+			others = append(others, names[id])
+		}
+		return "uses the same IPFS node as " + strings.Join(others, ", ") + ", so their copies count as one"
+	}
+
+	for _, note := range []string{p.Error, p.IPFS.Error, p.Sync, p.Traffic} {
+		if note != "" {
+			return note
+		}
+	}
+	return ""
+}
+
+// unreached reports whether an attempt to connect to a member has failed. The member counts
+// as offline only after some time.
+func unreached(p pinset.Peer) bool { return !p.Self && !p.Connected && p.Error != "" }
+
+func idCommand() *cli.Command {
+	return &cli.Command{
+		Name: "id", Usage: "show this peer's name and ID; with --wide, also its addresses",
+		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			p, err := running.Self(c.Context)
+			if err != nil {
+				return err
+			}
+
+			node, _ := client.Get(c.Context, running, gateway.GetNode) // the rest is useful without it
+			if c.Bool("json") {
+				return printJSON(c, struct {
+					api.Peer
+					Node []string `json:"node_addresses,omitempty"`
+				}{p, node.Addresses})
+			}
+
+			t := newTable(c)
+			t.Row("name", p.Name)
+			t.Row("cluster", p.ClusterName)
+			t.Row("peer ID", p.ID.String())
+			for _, a := range node.Addresses {
+				t.Row("cluster as an IPFS node", a)
+			}
+
+			if x := p.Exchange; x != nil && x.FromMembers+x.FromOthers > 0 {
+				t.Row("received", fmt.Sprintf("%s from members, %s from others, since the start", pinset.FormatSize(x.FromMembers), pinset.FormatSize(x.FromOthers)))
+			}
+			if c.Bool("wide") {
+				t.Row("cluster ID", p.ClusterID)
+				for _, a := range p.Addresses {
+					t.Row("address", a)
+				}
+				t.Row("IPFS node", p.IPFS.Agent)
+				for _, a := range p.IPFS.Addresses {
+					t.Row("IPFS address", a)
+				}
+			}
+
+			t.Flush()
+			return nil
+		}),
+	}
+}
+
+func drainCommand() *cli.Command {
+	return &cli.Command{
+		Name: "drain", Usage: "hand over all data before leaving", ArgsUsage: "[NAME]",
+		Description: "The peer takes no new items and keeps its data until other members have it.\n" +
+			"`pinfold status` tells you when you can leave.\n" +
+			"An admin can drain another member by its name.",
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new items again"}},
+		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
+			if c.Bool("stop") {
+				return "The peer takes new items again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
+			}
+			if name := c.Args().First(); name != "" {
+				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
+			}
+			if err := client.Do(c.Context, running, members.Drain, members.ByID{ID: id}); err != nil {
+				return "", err
+			}
+
+			text := inCluster(c.App, "This peer hands over its data. `pinfold status` shows when you can leave.")
+			if preview, err := running.PreviewLeave(c.Context); err == nil && preview.Needed.Copies > 0 { // the drain has begun even if this fails
+				text += "\nNow " + draining(preview, namesOf(c, running)) + "."
+			}
+			return text, nil
+		}),
+	}
+}
+
+func roleCommand() *cli.Command {
+	return &cli.Command{
+		Name: "role", Usage: "change what a member may do (admins only)", ArgsUsage: "NAME ROLE",
+		Description: "Roles:\n" +
+			"  admin      pins, stores data, and manages members and the policy\n" +
+			"  writer     pins and stores data\n" +
+			"  keeper     stores data\n" +
+			"  observer   only reads\n" +
+			"  default    writer, or keeper if the policy lets only chosen members pin\n" +
+			"             (writers=list)\n\n" +
+			"Only the steward can change who is an admin; see `pinfold steward`.\n\n" +
+			"Example: pinfold peers role bob writer",
+		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), loseFlag(), yesFlag("agree that changes of a former admin count again")},
+		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
+			name, role := c.Args().Get(0), c.Args().Get(1)
+			done, err := changeRights(c, running, members.Change{Action: members.GiveRole, Member: id, Role: role})
+			if err != nil {
+				return err
+			}
+			return done.print(c, fmt.Sprintf("%s now has the role %s.", name, role))
+		}),
+	}
+}
+
+func replaceCommand() *cli.Command {
+	return &cli.Command{
+		Name: "replace", Usage: "move a member's data to a new member (admins only)", ArgsUsage: "OLD NEW",
+		Description: "Both must be members. OLD hands over its data to NEW, and gets no new items.\n" +
+			"The other members keep what they have if NEW lends as much disk space as OLD.\n" +
+			"NEW becomes a confirmed member. If both have the same name, NEW also gets the\n" +
+			"role of OLD, and its place if NEW has set none. Only the steward can pass on\n" +
+			"the role admin. If OLD is already gone, use its peer ID instead of its name.\n" +
+			"An offline OLD with the same name is removed at once, but its key can return.\n\n" +
+			"Example: pinfold peers replace old-nas new-nas",
+		Action: onMember(replace),
+	}
+}
+
+func replace(c *cli.Context, running *client.Client, old peer.ID) error {
+	oldName, newName := c.Args().Get(0), c.Args().Get(1)
+	by, err := memberNamed(c, running, newName)
+	if err != nil {
+		return err
+	}
+	if err := client.Do(c.Context, running, members.Replace, members.Replacement{ID: old, By: by}); err != nil {
+		return err
+	}
+
+	evict := inCluster(c.App, "pinfold peers evict")
+	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: %[3]s %[4]s", newName, oldName, evict, pinset.Quote(oldName))
+	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
+		text = fmt.Sprintf("%s has taken the place of the old member, which is removed.\nThe old key can return. If others may have its disk, ban the key,\nwhich also closes a shared secret:\n  %s %s", newName, evict, old)
+	}
+
+	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
+	for p, err := range running.KnownPeers(c.Context) {
+		if err == nil && p.ID == by && steward.MustPromote(p) {
+			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold peers role %s admin", steward.Name, newName), 0)
+		}
+	}
+
+	if steward.ID == old && steward.Self {
+		text += inCluster(c.App, "\nThis peer is the steward. Before it leaves: pinfold steward give ") + newName
+	} else if steward.ID == old {
+		text += "\n" + wrap(oldName+" is the steward. It must hand that role over, or if it is gone, a member takes it: pinfold steward claim", 0)
+	}
+	return printDone(c, text)
+}
+
+// memberAction returns the action of a command that changes one member, by default this
+// peer. do makes the change and returns the text to print.
+func memberAction(do func(*cli.Context, *client.Client, peer.ID) (string, error)) cli.ActionFunc {
+	return withPeer(func(c *cli.Context, running *client.Client) error {
+		var id peer.ID
+		var err error
+		if name := c.Args().First(); name != "" {
+			id, err = memberNamed(c, running, name)
+		} else {
+			var self api.Peer
+			self, err = running.Self(c.Context)
+			id = self.ID
+		}
+		if err != nil {
+			return err
+		}
+
+		done, err := do(c, running, id)
+		if err != nil {
+			return err
+		}
+		return printDone(c, done)
+	})
+}
+
+func mirrorCommand() *cli.Command {
+	change := func(name, usage, all, done string, do api.Endpoint[members.Mirrored, api.None]) *cli.Command {
+		return &cli.Command{
+			Name: name, Usage: usage, ArgsUsage: "[NAME]", Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: all}},
+			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+				if c.Bool("all") == (c.Args().First() != "") {
+					return pinset.Invalid("%s: give the name of a member, or --all", c.Command.HelpName).WithHint("pinfold peers")
+				}
+				if err := client.Do(c.Context, running, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
+					return err
+				}
+				return printDone(c, done)
+			}),
+		}
+	}
+
+	return &cli.Command{
+		Name: "mirror", Usage: "also keep all that another member holds or has added",
+		Description: "A mirror keeps its own share, and these copies in addition. They count like all\n" +
+			"others. If the space that it lends is used up, they give way to needed copies.\n\nExample: pinfold mirror add bob",
+		Subcommands: []*cli.Command{
+			change("add", "mirror a member, or with --all the whole cluster", "mirror all items of the cluster",
+				"This peer now makes the copies that fit. `pinfold mirror ls` shows the progress.\n"+
+					"A member's own pins on Kubo are included only after that member has typed:\n  pinfold follow add node", members.AddMirror),
+			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows(cluster.ListMirrors, printMirrors)},
+			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all items of the cluster",
+				"This peer keeps its own share. It deletes the other copies once their holders\nhave confirmed theirs.", members.RemoveMirror),
+		},
+	}
+}
+
+func printMirrors(c *cli.Context, all []pinset.Mirror) {
+	if len(all) == 0 {
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "no mirrors; create one with: pinfold mirror add NAME"))
+		return
+	}
+
+	t := newTable(c, "MIRROR", "OF", "TO FETCH", "ITEMS", "SIZE", "LAST CHANGE", "NOTE")
+	for _, m := range all {
+		who, of, changed := m.Name, cmp.Or(m.OfName, m.Of), ""
+		if m.Self {
+			who = "this peer"
+		}
+		if m.Of == pinset.MirrorAll {
+			of = "everything"
+		}
+		if !m.Changed.IsZero() {
+			changed = ago(m.Changed)
+		}
+		t.Row(who, of, behind(m), fmt.Sprint(m.Pins), pinset.FormatSize(m.Bytes)+unsized(m.Unsized), changed, m.Idle)
+	}
+	t.Flush()
+}
+
+func behind(m pinset.Mirror) string {
+	switch {
+	case m.Idle != "":
+		return ""
+	case m.LastReport.IsZero():
+		return "unknown"
+	case m.Behind == 0:
+		return "nothing"
+	}
+
+	text := amount(m.Behind, "item", m.Missing)
+	if age := time.Since(m.LastReport); !m.Self && age > 5*time.Minute {
+		text += " " + ago(m.LastReport)
+	}
+	return text
+}
+
+func roundTrip(d time.Duration) string {
+	switch ms := d.Milliseconds(); {
+	case d == 0:
+		return ""
+	case ms == 0:
+		return "< 1 ms"
+	default:
+		return fmt.Sprintf("%d ms", ms)
+	}
+}
+
+func memberState(p pinset.Peer, offline bool, now time.Time) string {
+	state := "online"
+	switch {
+	case p.State != "active":
+		state = p.State // one of "draining", "joining" and "left"
+	case p.DiskAway:
+		state = "broken"
+	case p.CannotWrite != pinset.NoReason:
+		state = "cannot write"
+	case p.Sync != "" || !p.Agrees:
+		state = "syncing"
+	}
+
+	switch {
+	case p.Self:
+		return state + " (this peer)"
+	case offline && p.LastSeen.IsZero():
+		return "offline"
+	case offline:
+		return "offline " + since(p.LastSeen, now)
+	case unreached(p):
+		return "not connected"
+	}
+	return state
+}

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+)
+
+func TestSocketOfAKilledDaemonIsIgnored(t *testing.T) {
+	path := filepath.Join(disktest.ShortDir(t), "s")
+	if listening(path) {
+		t.Error("there is none")
+	}
+
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	l.SetUnlinkOnClose(false)
+	if !listening(path) {
+		t.Error("somebody listens")
+	}
+
+	l.Close()
+	if listening(path) {
+		t.Error("nobody listens any more")
+	}
+}
+
+// TestControlCharactersAreReplaced checks that names from other members cannot control
+// the terminal, and that data is printed unchanged.
+func TestControlCharactersAreReplaced(t *testing.T) {
+	const name = "a\x1b[31m"
+	for args, want := range map[string]string{"x": "a�[31m\n" + name, "--json x": name + "\n" + name} {
+		var out bytes.Buffer
+		a := app(Streams{Out: &out, Err: &out})
+		a.Commands = section("", &cli.Command{Name: "x", Action: func(c *cli.Context) error {
+			fmt.Fprintln(c.App.Writer, name)
+			_, err := raw(c.App.Writer).Write([]byte(name))
+			return err
+		}})
+		if err := a.Run(append([]string{"pinfold"}, strings.Fields(args)...)); err != nil || out.String() != want {
+			t.Errorf("%s: %q, %v; want %q", args, out.String(), err, want)
+		}
+	}
+}

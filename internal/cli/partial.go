@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/remnants"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// describeRemnant returns a text such as "partly found, 298 of 300 files, 3 copies".
+func describeRemnant(r *pinset.Remnant) string {
+	copies := count(r.Copies, "copy")
+	if r.Short > 0 {
+		copies = fmt.Sprintf("%d of %d copies", r.Copies, r.Copies+r.Short)
+	}
+	return fmt.Sprintf("partly found, %s, %s", r.Amount(), copies)
+}
+
+// missingFiles lists the files that the remnant of a pin lacks.
+func missingFiles(c *cli.Context, running *client.Client, s pinset.Summary) error {
+	_, err := forEach(client.Stream(c.Context, running, remnants.ListMissing, api.ByCID{CID: s.CID}), func(f remnants.MissingFile) error {
+		state := "missing"
+		if f.HasSome {
+			state = "partial"
+		}
+		return printResult(c, f, fmt.Sprintf("%-8s  %s", state, strings.TrimSuffix(summaryName(s)+"/"+oneLine(f.Path), "/")))
+	})
+	return err
+}

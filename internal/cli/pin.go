@@ -1,0 +1,623 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"net/url"
+	gopath "path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func pinCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "pin",
+		Usage: "pin CIDs; list, remove and restore items",
+		Subcommands: []*cli.Command{{
+			Name: "add", Usage: "pin CIDs", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
+			Description: "Returns when the item is saved on this peer's disk. The members then fetch\n" +
+				"their copies: `pinfold status CID` shows how far they are.\n" +
+				"If the CID is already pinned, only the options you give change. Clear one\n" +
+				"with an empty value: --name \"\", --tags \"\". --expire-in 0 means never.\n" +
+				"A CID with another --name is a second item. To rename one, give its name.\n" +
+				"Pins everything below the CID, unless you give --direct.\n\n" +
+				"In place of a CID, you can give ipfs://CID, its address at a gateway, or a CAR\n" +
+				"file. An argument that fails does not stop the others.\n\n" +
+				"Example: pinfold pin add --name holiday CID",
+			Flags: append(pinFlags(),
+				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not the blocks below it"},
+				fromFlag(),
+				originsFlag(),
+				&cli.BoolFlag{Name: "adopt", Usage: "let pinfold manage the pin that you made on this IPFS node"},
+				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies; the same as --wait alone), pinned:N (N copies) or seen:N (N members know the item)"},
+				optionalDurationFlag("wait-timeout", "2 minutes", "with --wait, give up after this `TIME`, as in 10m")),
+			Action: withPeer(pinAdd),
+		}, {
+			Name: "update", Usage: "replace an item by a newer version", ArgsUsage: "OLD NEW",
+			Description: "Pins NEW with the options of OLD, except those you give. Removes OLD once\n" +
+				"enough members hold NEW. They fetch only what OLD does not have. If the\n" +
+				"command is interrupted, both stay pinned, and you can run it again.\n\n" +
+				"Example: pinfold pin update OLD NEW",
+			Flags: append(pinFlags(), &cli.BoolFlag{Name: "keep", Usage: "keep OLD pinned, too, and do not wait for copies of NEW"},
+				durationFlag("wait-timeout", time.Hour, "wait at most this `TIME` for copies of NEW, as in 12h")),
+			Action: withPeer(pinUpdate),
+		}, {
+			Name: "rm", Usage: "unpin CIDs, or remove files from a folder", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
+			Description: "To protect you from mistakes, this fails if a large part of all items would\n" +
+				"be removed within ten minutes. The limit is mass_removal in `pinfold policy\n" +
+				"show`. For some time, `pinfold pin restore` brings removed items back.\n" +
+				"A name stands for all versions, and the command asks before it removes several.\n\n" +
+				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
+				"without that file or folder. An address that was pinned stands for its item.\n\n" +
+				"Example: pinfold pin rm CID",
+			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"), yesToRemovalFlag(),
+				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has"}},
+			Action: withPeer(pinRemove),
+		},
+			versionsCommand(), mergeCommand(),
+			deletedCommand(),
+			restoreCommand(),
+			pinListCommand(),
+		},
+	}
+}
+
+func ownerFlag() cli.Flag {
+	return &cli.StringFlag{Name: "owner", Usage: "`OWNER` of the item; each owner's items are independent"}
+}
+
+// fromFlag sets the API's query parameter gateway.
+func fromFlag() cli.Flag {
+	return &cli.StringFlag{Name: "from", Usage: "also fetch the data from the HTTPS gateway at this `URL`"}
+}
+
+// originsFlag sets the API's query parameter of the same name.
+func originsFlag() cli.Flag {
+	return &cli.StringFlag{Name: "origins", Usage: "also ask the IPFS nodes at these `MULTIADDRS`, separated by commas"}
+}
+
+// Each of the pinFlags sets the API's query parameter of the same name.
+func pinFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "name", Usage: "name the item `NAME`"},
+		&cli.StringFlag{Name: "replication", Aliases: []string{"r-factor"}, Usage: "number of `COPIES`, as in 3, 2..3 or all; 0 for the default", DefaultText: "the cluster's"},
+		&cli.IntFlag{Name: "replication-min", Usage: "report a problem if there are fewer than `N` copies", DefaultText: "the cluster's"},
+		&cli.IntFlag{Name: "replication-max", Usage: "make up to `N` copies", DefaultText: "the cluster's"},
+		&cli.StringFlag{Name: "tags", Usage: "keep copies only on members with all these `TAGS`"},
+		&cli.StringFlag{Name: "on", Usage: "always keep copies on these `MEMBERS` (names or peer IDs)"},
+		&cli.StringSliceFlag{Name: "meta", Usage: "store `KEY=VALUE` with the item; can be repeated"},
+		&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"},
+		optionalDurationFlag("expire-in", "never", "unpin after this `TIME`, as in 12h or 30d"),
+		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
+		&cli.StringFlag{Name: "raid", Usage: "use an erasure `CODE` instead of copies: 4+2 needs six members and survives the loss of two"},
+		ownerFlag(),
+	}
+}
+
+func givenFlags(c *cli.Context, flags []cli.Flag) url.Values {
+	q := url.Values{}
+	for _, f := range flags {
+		if name := f.Names()[0]; c.IsSet(name) {
+			q.Set(name, fmt.Sprint(c.Value(name)))
+		}
+	}
+	return q
+}
+
+func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
+	q := givenFlags(c, pinFlags())
+	q.Del("meta")
+	if c.IsSet("from") {
+		q.Set("gateway", c.String("from"))
+	}
+	if c.IsSet("origins") {
+		q.Set("origins", c.String("origins"))
+	}
+
+	for _, name := range []string{"on", "replication", "replication-min", "replication-max"} {
+		if q.Has("raid") && q.Has(name) {
+			return nil, pinset.Invalid("--%s does not work with --raid, which keeps one copy of each shard on a different member", name)
+		}
+	}
+
+	if err := convertReplication(q); err != nil {
+		return nil, err
+	}
+
+	meta, err := keyValues("--meta", c.StringSlice("meta"))
+	if err != nil {
+		return nil, err
+	}
+
+	for key, value := range meta {
+		q.Set("meta-"+key, value)
+	}
+	if q.Has("on") { // convert names to peer IDs, because the API does not accept names
+		var ids []string
+		for name := range strings.FieldsFuncSeq(c.String("on"), func(r rune) bool { return r == ',' }) {
+			id, err := memberNamed(c, running, name)
+			if err != nil {
+				return nil, err
+			}
+			ids = append(ids, id.String())
+		}
+		q.Del("on")
+		q.Set("user-allocations", strings.Join(ids, ","))
+	}
+	return q, nil
+}
+
+// convertReplication replaces a value of --replication, such as all or 2..3, by the API's numbers.
+func convertReplication(q url.Values) error {
+	if !q.Has("replication") {
+		return nil
+	}
+	if q.Has("replication-min") || q.Has("replication-max") {
+		return pinset.Invalid("--replication sets both bounds, so leave out --replication-min and --replication-max")
+	}
+
+	copies, err := pinset.ParseReplication(q.Get("replication"))
+	if err := cmp.Or(err, copies.Validate()); err != nil {
+		return pinset.Invalid("--%s", pinset.Message(err))
+	}
+
+	if copies.Min == copies.Max {
+		q.Set("replication", strconv.Itoa(copies.Min))
+		return nil
+	}
+	q.Del("replication")
+	q.Set("replication-min", strconv.Itoa(copies.Min))
+	q.Set("replication-max", strconv.Itoa(copies.Max))
+	return nil
+}
+
+// findCIDs returns the CIDs of a command's arguments; see findPinned.
+func findCIDs(c *cli.Context, running *client.Client) ([]cid.Cid, error) {
+	var out []cid.Cid
+	for _, arg := range c.Args().Slice() {
+		id, versions, err := findPinned(c, running, arg)
+		if err != nil {
+			return nil, err
+		}
+		warnOfConflicts(c, running, itemOf(versions))
+		out = append(out, id)
+	}
+	return out, nil
+}
+
+// findPinned is like findVersions for a command that works on pins. An address with a path stands
+// for the pin that was made of it, so nothing has to be fetched to find that.
+func findPinned(c *cli.Context, running *client.Client, arg string) (cid.Cid, []pinset.Pin, error) {
+	path, versions, err := findVersions(c, running, arg)
+	if err != nil {
+		return cid.Undef, nil, err
+	}
+	if id := parseCID(path); id.Defined() {
+		return id, versions, nil
+	}
+
+	pins, err := pinsAt(c, running, arg)
+	if err != nil {
+		return cid.Undef, nil, err
+	}
+	if len(pins) == 0 {
+		return cid.Undef, nil, pinset.NotFound("%s is not an item of its own", arg).WithHint("leave out the path, or find the CID with: pinfold ls --wide %s", datadir.ShellWord(arg))
+	}
+
+	isChosen := func(p pinset.Pin) bool { return p.Owner == c.String("owner") }
+	p := pins[max(slices.IndexFunc(pins, isChosen), 0)]
+	return p.CID, []pinset.Pin{p}, nil
+}
+
+// pinsAt returns the pins that were made of an address with a path, and none for other arguments.
+func pinsAt(c *cli.Context, running *client.Client, arg string) (pins []pinset.Pin, err error) {
+	if at, err := parseAddress(arg); err != nil || at.Path == "" {
+		return nil, nil
+	}
+	_, err = forEach(running.QueryPins(c.Context, url.Values{"address": {arg}}, nil), func(p pinset.Pin) error {
+		pins = append(pins, p)
+		return nil
+	})
+	return pins, err
+}
+
+// parseAddress is like pinset.ParseAddress, but keeps spaces at the end of a file name.
+func parseAddress(arg string) (pinset.Address, error) {
+	return pinset.ParseAddress(arg + "/")
+}
+
+// parseCID returns the CID of an address without a path, and cid.Undef for everything else.
+func parseCID(arg string) cid.Cid {
+	a, err := parseAddress(arg)
+	if err != nil || a.Path != "" {
+		return cid.Undef
+	}
+	return a.Root
+}
+
+// baseName returns the name under which the data of an argument is saved.
+func baseName(arg string) string {
+	if a, err := parseAddress(arg); err == nil && strings.Contains(arg, "://") {
+		name := a.String()
+		if readings := a.Readings(); gopath.Ext(readings[len(readings)-1].Path) != "" { // as in 1.png#top, but not in W#5.png
+			name = readings[len(readings)-1].Path
+		} else if decoded, err := url.PathUnescape(name); err == nil {
+			name = decoded
+		}
+		return gopath.Base(name)
+	}
+	name, _ := pinset.RoleList.NameOf(arg)
+	return gopath.Base(name)
+}
+
+// findPath replaces the name of a pin at the beginning of a path by its CID.
+func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
+	path, versions, err := findVersions(c, running, arg)
+	warnOfConflicts(c, running, itemOf(versions))
+	return path, err
+}
+
+// findVersions is like findPath. If the path begins with a name, it also returns the versions that
+// the name stands for: the one in the option --version, or else all, the oldest first. The path
+// then begins with the CID of the last one.
+func findVersions(c *cli.Context, running *client.Client, arg string) (string, []pinset.Pin, error) {
+	if strings.HasPrefix(arg, "/ipns/") {
+		return "", nil, pinset.Invalid("%s is an IPNS name, and this command needs a CID", arg).WithHint("to see what the name points to now: ipfs resolve %s", arg)
+	}
+	if a, err := parseAddress(arg); err == nil {
+		if c.IsSet("version") {
+			return "", nil, pinset.Invalid("--version needs the name of an item, because a CID already stands for one version")
+		}
+		return a.String(), nil, nil
+	}
+
+	path := strings.Trim(strings.TrimPrefix(arg, "/ipfs/"), "/")
+	for name, below := path, ""; ; { // a name can contain slashes, so try the whole path first, and then shorter beginnings of it
+		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {name}}, nil))
+		if plain, ok := strings.CutSuffix(name, pinset.UnfinishedSuffix); ok && pinset.KindOf(err) == pinset.KindNotFound {
+			versions, err = findName(c, name, running.QueryPins(c.Context, url.Values{"name": {plain}}, nil))
+		}
+		if err == nil {
+			versions, err = withRenamedVersions(c, running, versions)
+		}
+		if err == nil {
+			if versions, err = chosenVersion(c, versions); err != nil {
+				return "", nil, err
+			}
+			return versions[len(versions)-1].CID.String() + below, versions, nil
+		}
+		if pinset.KindOf(err) != pinset.KindNotFound {
+			return "", nil, err
+		}
+
+		at := strings.LastIndexByte(name, '/')
+		if at < 0 {
+			return "", nil, unknownName(c, running, arg)
+		}
+		name, below = name[:at], path[at:]
+	}
+}
+
+// unknownName returns the error for an argument that names no pin. It can still name a list, or an
+// entry of a list that had several addresses.
+func unknownName(c *cli.Context, running *client.Client, arg string) error {
+	if path, _ := findInList(c, running, arg); path != "" { // an error only costs the better message
+		list, _ := listfolder.ListOf(path)
+		return pinset.NotFound("%q is a list, and this command needs the name or the address of one row", list.Name).
+			WithHint("`pinfold list show %s` shows the rows, and `pinfold list rm %[1]s` removes them all", list.Name)
+	}
+
+	var longer []string
+	for p, err := range running.QueryPins(c.Context, url.Values{"name": {arg + "/*"}, "limit": {"5"}}, nil) {
+		if err == nil && strings.HasPrefix(p.Name, arg+"/") {
+			longer = append(longer, strconv.Quote(p.Name))
+		}
+	}
+	slices.Sort(longer)
+
+	hint := "list your items with: pinfold pin ls"
+	if len(longer) > 0 {
+		hint = "give a whole name, such as " + strings.Join(slices.Compact(longer), " or ")
+	}
+	return pinset.NotFound("%q is neither a CID nor the name of an item", arg).WithHint("%s", hint)
+}
+
+// findName returns the versions of the item with the given name, the oldest first. It prefers the
+// owner in the option --owner. It returns an error if there is no such item, or if there are
+// several whose newest versions have different CIDs.
+func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([]pinset.Pin, error) {
+	var named []pinset.Pin
+	_, err := forEach(pins, func(p pinset.Pin) error {
+		if p.Title() == name { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
+			named = append(named, p)
+		}
+		return nil
+	})
+
+	items := pinset.GroupItems(named)
+	isChosen := func(it pinset.Item) bool {
+		return slices.ContainsFunc(pinsOfItem(it), func(p pinset.Pin) bool { return p.Owner == c.String("owner") })
+	}
+	hasNewest := func(it pinset.Item) bool { return it.Newest().CID.Defined() && it.Newest().Owner == c.String("owner") }
+	for _, is := range []func(pinset.Item) bool{isChosen, hasNewest} {
+		if c.IsSet("owner") && slices.ContainsFunc(items, is) {
+			items = slices.DeleteFunc(items, func(it pinset.Item) bool { return !is(it) })
+		}
+	}
+
+	var found []string
+	var item []pinset.Pin
+	for _, it := range items {
+		versions := pinsOfItem(it)
+		if newest := versions[len(versions)-1].CID.String(); !slices.Contains(found, newest) {
+			found = append(found, newest)
+		}
+		if item == nil || isOwnPin(c, versions[0]) {
+			item = versions
+		}
+	}
+
+	switch {
+	case err != nil:
+		return nil, err
+	case len(found) == 0:
+		return nil, pinset.NotFound("no item has the name %q", name)
+	case len(found) > 1:
+		return nil, pinset.Errorf(pinset.KindConflict, "%d items have the name %q:\n  %s", len(found), name, strings.Join(found, "\n  ")).
+			WithHint(`use the CID of the one you mean. To rename it: pinfold pin add CID --owner "" --name NAME`)
+	}
+	return item, nil
+}
+
+// pinsOfItem returns the versions of an item, or else its placeholders.
+func pinsOfItem(it pinset.Item) []pinset.Pin {
+	if len(it.Versions) == 0 {
+		return it.Unfinished
+	}
+	return it.Versions
+}
+
+// withRenamedVersions completes the result of findName with the versions that have another name.
+// A name that only older versions have stands for these alone. That gets a warning, because it also
+// happens when somebody edits an item while another member renames it.
+func withRenamedVersions(c *cli.Context, running *client.Client, named []pinset.Pin) ([]pinset.Pin, error) {
+	last := named[len(named)-1]
+	all, err := allVersionsOf(c, running, last.CID, &last.Owner)
+	if err != nil {
+		return nil, err
+	}
+
+	if newest := itemOf(all); newest.Name != last.Name {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q is the name of an older version. The newest one is %s", last.Name, pinName(newest.Newest())))
+		return named, nil
+	}
+	return all, nil
+}
+
+func pinAdd(c *cli.Context, running *client.Client) error {
+	options, err := pinOptions(c, running)
+	if err != nil {
+		return err
+	}
+
+	options.Set("merge", "true")
+	options.Set("mode", pinset.Recursive.String())
+	if c.Bool("direct") {
+		options.Set("mode", pinset.Direct.String())
+	}
+
+	for _, name := range []string{"adopt", "wait", "wait-timeout"} {
+		if c.IsSet(name) {
+			options.Set(name, fmt.Sprint(c.Value(name)))
+		}
+	}
+
+	b := pinBatch{c: c, running: running, options: options}
+	return b.pinAll()
+}
+
+// printPinned prints the result of pin add for one CID.
+func printPinned(c *cli.Context, p api.Pin) error {
+	if c.Bool("json") {
+		return printJSON(c, p)
+	}
+
+	note := ""
+	switch {
+	case len(p.Changed) > 0:
+		note = "already pinned; changed: " + strings.Join(p.Changed, ", ") + "\n"
+	case p.Changed != nil:
+		note = "already pinned with these options\n"
+	case pinset.IsFurtherOwner(p.Pin.Owner):
+		note = "another item has the same data; both stay, and share their space\n"
+	}
+
+	if c.Bool("adopt") {
+		note += "your own pin on this IPFS node now belongs to the cluster\n"
+	}
+	state := "accepted" // perhaps no IPFS node has fetched the data yet, so do not say "pinned"
+	if strings.HasPrefix(c.String("wait"), "pinned") {
+		state = "pinned"
+	}
+
+	if p.IsRow() && state == "accepted" && p.Changed == nil {
+		note += "the members look for the folders on its path\n"
+	}
+
+	what := shownAddress(p.Pin)
+	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %s\n", state, what, note, inCluster(c.App, "pinfold status"), datadir.ShellWord(what))
+	return err
+}
+
+func pinUpdate(c *cli.Context, running *client.Client) error {
+	var cids []cid.Cid
+	for _, arg := range c.Args().Slice() {
+		id, _, err := findPinned(c, running, arg)
+		if err != nil {
+			return err
+		}
+		cids = append(cids, id)
+	}
+
+	options, err := pinOptions(c, running)
+	if err != nil {
+		return err
+	}
+
+	options.Set("merge", "true")
+	old, err := findItemToChange(c, running, c.Args().First())
+	if err != nil {
+		return err
+	}
+	if pinset.IsFurtherOwner(old.Owner) {
+		options.Set("owner", old.Owner)
+	}
+
+	// One side of a conflict stays, because no other version has its changes.
+	replaced := pinset.Pin{CID: cids[0], Owner: options.Get("owner")}
+	versions, _ := allVersionsOf(c, running, replaced.CID, &replaced.Owner) // the update reports a missing pin
+	item := itemOf(versions)
+	keep := c.Bool("keep") || item.IsInConflict(replaced)
+	warnOfReplacedConflicts(c, running, item)
+
+	options.Set("separate", "true")
+	options.Set("pin-update", cids[0].String())
+	options.Set("wait-timeout", c.Duration("wait-timeout").String()) // in Go's format
+	if !keep {
+		options.Set("unpin", "true")
+	}
+
+	p, err := pinWatched(c, running, cids[1].String(), options)
+	if err != nil {
+		return err
+	}
+
+	switch {
+	case c.Bool("json"):
+		return printJSON(c, p)
+	case keep:
+		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n", cids[1], cids[0])
+	case isStillPinned(c, running, replaced):
+		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n%s\n", cids[1], cids[0],
+			wrap("It goes by itself when the new data has its copies. Those of guests count only after an admin has confirmed them.", 0))
+	default:
+		_, err = fmt.Fprintf(c.App.Writer, "replaced %s\nby %s\n", cids[0], cids[1])
+		mentionTrash(c, cids[0].String())
+	}
+	return err
+}
+
+func isStillPinned(c *cli.Context, running *client.Client, p pinset.Pin) bool {
+	s, _ := running.Status(c.Context, p.CID, true) // the error usually says that it is gone
+	return slices.ContainsFunc(s.Pins, func(other pinset.Pin) bool { return other.Owner == p.Owner })
+}
+
+// pinWatched shows the progress on the terminal while the API waits for copies.
+func pinWatched(c *cli.Context, running *client.Client, path string, options url.Values) (api.Pin, error) {
+	if id, err := cid.Decode(path); err == nil && onTerminal(c.App.ErrWriter) && !c.Bool("json") {
+		ctx, cancel := context.WithCancel(c.Context)
+		var watch sync.WaitGroup
+		defer watch.Wait()
+		defer cancel()
+
+		watch.Go(func() {
+			defer fmt.Fprint(c.App.ErrWriter, "\r\033[K") // clears the line
+			for tick := time.Tick(time.Second); ; {
+				select {
+				case <-tick:
+				case <-ctx.Done():
+					return
+				}
+				if s, err := running.Status(ctx, id, false); err == nil {
+					fmt.Fprintf(c.App.ErrWriter, "\r%s\033[K", copyProgress(s))
+				}
+			}
+		})
+	}
+	return running.PinWith(c.Context, path, options)
+}
+
+func pinRemove(c *cli.Context, running *client.Client) error {
+	onlyFiles, err := removesFiles(c, running)
+	if err != nil {
+		return err
+	}
+	if onlyFiles {
+		return removeFromFolders(c, running)
+	}
+
+	var removals []pinset.Removal
+	for _, arg := range c.Args().Slice() {
+		more, err := findRemovals(c, running, arg)
+		if err != nil {
+			return err
+		}
+		removals = append(removals, more...)
+	}
+
+	note := trashNote
+	if slices.ContainsFunc(removals, func(r pinset.Removal) bool { return isNewRescue(c, running, r) }) {
+		note = pinset.UndoNote
+		if err := confirmRescueRemoval(c, running); err != nil {
+			return err
+		}
+	}
+
+	var address string // of the last removal
+	for i, r := range removals {
+		r.Force = c.Bool("force")
+		if i == 0 {
+			r.Batch = uint64(len(removals)) // the daemon compares this total with its limit before it removes the first pin
+		}
+
+		if err := confirmRemoval(c, running, r); err != nil {
+			return err
+		}
+
+		removed, err := running.Unpin(c.Context, r)
+		if err != nil {
+			return err
+		}
+
+		address = r.CID.String() // as the user has spelled it
+		if removed.IsRow() {
+			address = shownAddress(removed.Pin)
+		}
+		if c.Bool("json") {
+			err = printJSON(c, removed)
+		} else {
+			_, err = fmt.Fprintf(c.App.Writer, "unpinned %s\n", address)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	if len(removals) == 1 {
+		mentionTrashWith(c, note, address)
+	} else if c.NArg() == 1 {
+		mentionTrashWith(c, note, c.Args().First())
+	} else if len(removals) > 1 {
+		mentionTrashWith(c, note, "")
+	}
+	return nil
+}
+
+func isNewRescue(c *cli.Context, running *client.Client, r pinset.Removal) bool {
+	p, _, err := running.PinOf(c.Context, r.CID, r.Owner)
+	return err == nil && p.IsNewRescue(time.Now()) // the removal itself reports a missing pin
+}

@@ -1,0 +1,425 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"iter"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func pinListCommand() *cli.Command {
+	return &cli.Command{
+		Name: "ls", Usage: "list items", ArgsUsage: "[CID …]",
+		Description: "Lists the name, size and CID of all items, or of those that match the options.\n" +
+			"With --json or --quiet, the items come in the order of their CIDs, by default.\n\n" +
+			"If there are more items than --limit, the last line shows how to continue.\n\n" +
+			"Example: pinfold pin ls --name 'holiday*'",
+		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
+			allVersionsFlag("list older versions, too"),
+			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a split item, and who has them"},
+			&cli.BoolFlag{Name: "removed", Usage: "list removed items that can be restored, the latest first"}),
+		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			return pinList(c, running, (*pinTable).add)
+		}),
+	}
+}
+
+// removedFlags returns the flags that select removed pins. Each one sets the API's query
+// parameter of the same name.
+func removedFlags() []cli.Flag {
+	return []cli.Flag{
+		ownerFlag(),
+		&cli.StringFlag{Name: "name", Usage: "only items with this `NAME`; NAME* matches the beginning"},
+		&cli.StringFlag{Name: "since", Usage: "only items made (or removed) after `TIME`, as in 2h (two hours ago) or 2027-01-31T12:00:00Z"},
+	}
+}
+
+func filterFlags() []cli.Flag {
+	return append(removedFlags(),
+		&cli.StringFlag{Name: "prefix", Usage: "only items whose name begins with `TEXT`"},
+		&cli.StringFlag{Name: "tags", Usage: "only items that have all these `TAGS`"},
+		stateFilterFlag(),
+		&cli.StringFlag{Name: "before", Usage: "only items made before `TIME`, in the same form as for --since"},
+		&cli.StringFlag{Name: "sort", Usage: "`ORDER`: cid, name, or date (latest first)", DefaultText: "date with --since or --before, otherwise name"},
+		&cli.IntFlag{Name: "limit", Usage: "list at most `N` items", DefaultText: "all"},
+		&cli.StringFlag{Name: "cursor", Usage: "continue a list after `CURSOR`; repeat the other options of that list"},
+	)
+}
+
+func stateFilterFlag() cli.Flag {
+	return &cli.StringFlag{Name: "filter", Usage: "only items in one of these `STATES`, as in not-found,short-of-copies; or a value of --json, such as pin_error"}
+}
+
+func pinFilter(c *cli.Context) (url.Values, error) {
+	filter := givenFlags(c, filterFlags())
+	for name := range filter {
+		switch {
+		case c.Bool("removed") && !slices.Contains([]string{"owner", "name", "since"}, name):
+			return nil, pinset.Invalid("--%s does not work with --removed", name)
+		case c.Args().Present() && !c.Bool("removed") && name != "owner":
+			return nil, pinset.Invalid("--%s does not work together with CIDs", name)
+		}
+	}
+
+	if filter.Has("filter") { // for this list, the API keeps "filter" for ipfs-cluster's types of pins
+		filter["status"] = filter["filter"]
+		filter.Del("filter")
+	}
+
+	name := c.String("name")
+	if star := strings.IndexByte(name, '*'); star >= 0 && star < len(name)-1 {
+		return nil, pinset.Invalid("--name %q: a * works only at the end", name).WithHint("use --prefix for names that contain a *")
+	}
+	return filter, nil
+}
+
+// pinList prints the pins that the flags select. add puts one of them into the table for people.
+func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.Pin) error) error {
+	filter, err := pinFilter(c)
+	if err != nil {
+		return err
+	}
+	if c.Bool("removed") {
+		return listRemoved(c, running)
+	}
+
+	cids, err := findCIDs(c, running)
+	if err != nil {
+		return err
+	}
+	if c.Bool("parts") {
+		return listParts(c, running, cids)
+	}
+
+	out, rest := c.App.Writer, ""
+	filter.Set("newest", newestOnly(c))
+	sortsHere := false
+	if !c.Bool("json") && !c.Bool("quiet") {
+		filter.Set("sizes", "true")
+		sortsHere = len(cids) == 0 && orderByName(filter)
+	}
+
+	pins := running.QueryPins(c.Context, filter, func(cursor string) { rest = cursor })
+	if len(cids) > 0 {
+		pins = pinsOf(c, running, cids)
+	}
+
+	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out), isInConflict: conflictMarks(c, running)}
+	listed, err := forEach(pins, func(p pinset.Pin) (err error) {
+		switch {
+		case c.Bool("json"):
+			err = printJSON(c, p)
+		case c.Bool("quiet"):
+			_, err = fmt.Fprintln(out, p.CID)
+		default:
+			err = add(table, p)
+		}
+		return err
+	})
+
+	err = cmp.Or(err, table.flush())
+	switch {
+	case err == nil && listed == 0 && c.NumFlags() == 0 && !c.Bool("json"):
+		fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "there are no items; to add one: pinfold add FILE"))
+	case err != nil || rest == "":
+	case c.Bool("json"):
+		err = printJSON(c, map[string]string{"cursor": rest})
+	default:
+		_, err = fmt.Fprintf(c.App.ErrWriter, "for more items, add --cursor %s\n", rest)
+	}
+	return err
+}
+
+// orderByName makes a list go by name, unless its filter has an order already. It reports whether
+// the caller has to sort the list. The peer sorts only pages, because it reads all pins again for
+// each part of a long list.
+func orderByName(filter url.Values) (callerSorts bool) {
+	if slices.ContainsFunc([]string{"sort", "name", "prefix", "since", "before"}, filter.Has) {
+		return false
+	}
+	isPage := filter.Has("limit") || filter.Has("cursor")
+	if isPage && !filter.Has("status") { // with a status, the peer would ask the members about each pin singly
+		filter.Set("sort", "name")
+	}
+	return !isPage
+}
+
+func pinName(p pinset.Pin) string {
+	return cmp.Or(oneLine(p.Title()), "unnamed") + owned(p.Owner)
+}
+
+// shownAddress returns the CID of a pin. For a row, whose CID names no data, it returns the address.
+func shownAddress(p pinset.Pin) string {
+	if p.IsRow() {
+		return oneLine(p.Address)
+	}
+	return p.CID.String()
+}
+
+// pinsOf yields the pins of each CID: that of the owner in the option --owner, or those of
+// the default owner. It yields an error if this owner has not pinned the CID.
+func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		for _, id := range cids {
+			pins := itemsOf(c, running, id)
+			var err error
+			if len(pins) == 0 {
+				pins = make([]pinset.Pin, 1)
+				pins[0], _, err = running.PinOf(c.Context, id, c.String("owner"))
+			}
+			for _, p := range pins {
+				if !yield(p, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func restoreCommand() *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "bring removed items back", ArgsUsage: "[CID …]",
+		Description: "Restores items by CID, by name, by the time of their removal, or all. A peer\n" +
+			"knows the items that were removed since it joined, for the retention time in\n" +
+			"`pinfold policy show`. The data stays for 7 days: see `pinfold trash`.\n\n" +
+			"Example: pinfold pin restore --since 2h",
+		Flags:  append(removalFlags(), &cli.BoolFlag{Name: "all", Usage: "restore every removed item"}),
+		Action: withPeer(restore),
+	}
+}
+
+func restore(c *cli.Context, running *client.Client) error {
+	if some := c.Args().Present() || c.String("name") != "" || c.String("since") != "" || c.String("by") != ""; some == c.Bool("all") {
+		return pinset.Invalid("pin restore: give CIDs, --name, --since, --by or --all").WithHint("list removed items with: pinfold pin ls --removed")
+	}
+	filter, err := removedFilter(c, running)
+	if err != nil {
+		return err
+	}
+
+	missing := 0
+	n, err := forEach(client.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(r history.Restored) error {
+		if r.Missing {
+			missing++
+		}
+		return printRestored(c, r)
+	})
+	if err == nil && missing > 0 {
+		return pinset.NotFound("the data of %s is missing", count(missing, "item")).
+			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --filter short")
+	}
+	if err == nil && n == 0 {
+		return pinset.NotFound("this peer knows no removed item that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")
+	}
+	return err
+}
+
+func printRestored(c *cli.Context, r history.Restored) (err error) {
+	switch p := r.Pin.Pin; {
+	case c.Bool("json"):
+		err = printJSON(c, p)
+	case r.Warning == "":
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", pinName(p), shownAddress(p))
+	case !r.Missing:
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n  %s\n", pinName(p), shownAddress(p), wrap(r.Warning, 2))
+	default:
+		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", pinName(p), shownAddress(p), wrap(r.Warning, 2))
+	}
+	return err
+}
+
+func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err error) {
+	for _, arg := range c.Args().Slice() {
+		if id := parseCID(arg); id.Defined() {
+			q.CIDs = append(q.CIDs, id)
+			continue
+		}
+
+		keys, err := removedAt(c, running, arg)
+		if err != nil {
+			return q, err
+		}
+		if len(keys) > 0 {
+			q.Keys = append(q.Keys, keys...)
+			continue
+		}
+
+		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
+			removed := client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg})
+			if c.Command.Name == "restore" && !c.IsSet("since") && !c.IsSet("by") {
+				removed = removedLast(removed)
+			}
+			for r, err := range removed {
+				if !yield(r.Pin, err) {
+					return
+				}
+			}
+		})
+		if pinset.KindOf(err) == pinset.KindNotFound {
+			err = unknownRemovedName(c, running, arg)
+		}
+		if err != nil {
+			return q, err
+		}
+
+		for _, p := range versions {
+			q.Keys = append(q.Keys, p.Key())
+		}
+	}
+
+	if name := c.String("by"); name != "" {
+		if q.By, err = memberOrFormer(c, running, name); err != nil {
+			return q, err
+		}
+	}
+
+	q.Name = c.String("name")
+	if c.IsSet("owner") {
+		q.Owner = new(c.String("owner"))
+	}
+	if text := c.String("since"); text != "" {
+		q.Since, err = api.ParsePast(text, time.Now())
+	}
+	return q, pinset.Wrap(pinset.KindInvalid, err, "--since")
+}
+
+// unknownRemovedName is like unknownName for removed pins.
+func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
+	hint := "list removed items with: pinfold pin ls --removed"
+	list, _ := pinset.RoleList.NameOf(name)
+	owner := pinset.ListOwner + list
+	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
+		if err == nil {
+			hint = fmt.Sprintf("it is a list. To bring back all its removed rows: pinfold pin restore --all --owner %s", pinset.Quote(owner))
+			break
+		}
+	}
+	return pinset.NotFound("no removed item has the name %q", name).WithHint("%s", hint)
+}
+
+// removedAt is like pinsAt, but returns the keys of removed pins.
+func removedAt(c *cli.Context, running *client.Client, arg string) (keys []string, err error) {
+	at, err := parseAddress(arg)
+	if err != nil {
+		return nil, nil
+	}
+	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, history.Query{}), func(r history.Removed) error {
+		if r.Pin.HasAddress(at.String()) {
+			keys = append(keys, r.Pin.Key())
+		}
+		return nil
+	})
+	return keys, err
+}
+
+// removedLast leaves out the versions that somebody had removed before the rest of their item, and
+// so on purpose. The latest removal must come first.
+func removedLast(all iter.Seq2[history.Removed, error]) iter.Seq2[history.Removed, error] {
+	latest := map[pinset.ItemKey]history.Removed{}
+	return api.Filter(all, func(r *history.Removed) bool {
+		last, known := latest[r.Pin.ItemKey()]
+		if !known {
+			latest[r.Pin.ItemKey()] = *r
+		}
+		return !known || r.Together(&last)
+	})
+}
+
+func listRemoved(c *cli.Context, running *client.Client) error {
+	filter, err := removedFilter(c, running)
+	if err != nil {
+		return err
+	}
+	_, err = printRemovedPins(c, client.Stream(c.Context, running, history.ListRemoved, filter), namesOf(c, running))
+	return err
+}
+
+// printRemovedPins prints a list of removed pins, and returns the number of its entries. In a list
+// for people, versions that were removed together are one entry.
+func printRemovedPins(c *cli.Context, list iter.Seq2[history.Removed, error], names func(peer.ID) string) (int, error) {
+	var all []history.Removed
+	n, err := forEach(list, func(r history.Removed) (err error) {
+		switch {
+		case c.Bool("json"):
+			err = printJSON(c, r)
+		case c.Bool("quiet"):
+			_, err = fmt.Fprintln(c.App.Writer, r.Pin.CID)
+		default:
+			all = append(all, r)
+		}
+		return err
+	})
+	if len(all) == 0 {
+		return n, err
+	}
+
+	items := history.GroupRemoved(all)
+	for _, versions := range items {
+		_, writeErr := io.WriteString(c.App.Writer, removedText(versions, names))
+		err = cmp.Or(err, writeErr)
+	}
+	return len(items), err
+}
+
+// removedText describes some removed versions of an item. The newest one must come first.
+func removedText(versions []history.Removed, names func(peer.ID) string) string {
+	const minute = "2006-01-02 15:04"
+	r := versions[0]
+	text := pinName(r.Pin)
+	switch {
+	case len(versions) > 1:
+		text += ", " + count(len(versions), "version") + "\n"
+		for _, v := range versions {
+			text += fmt.Sprintf("  %s  %s\n", shownAddress(v.Pin), v.Pin.Created.Local().Format(minute))
+		}
+	case r.Pin.Number > 0:
+		text += fmt.Sprintf(", version of %s\n  %s\n", r.Pin.Created.Local().Format(minute), shownAddress(r.Pin))
+	default:
+		text += fmt.Sprintf("\n  %s\n", shownAddress(r.Pin))
+	}
+
+	how := r.Done() + " by " + names(r.By)
+	if r.Pin.Expired(r.At) { // any member can remove an expired pin, so do not show who did it
+		how = "expired"
+	}
+	when := fmt.Sprintf("%s on %s, listed until %s", how, r.At.Local().Format(minute), r.RestorableUntil.Local().Format(time.DateOnly))
+
+	data := r.Data()
+	if r.Pin.Size > 0 {
+		data = pinset.FormatSize(r.Pin.Size) + "; " + data
+	}
+	return text + fmt.Sprintf("  %s\n  %s\n", wrap(when, 2), wrap(data, 2))
+}
+
+// replicationText returns text such as "2..3" or "all".
+func replicationText(r pinset.Replication) string {
+	switch {
+	case r.IsDefault():
+		return "default"
+	case r.Max == pinset.Everywhere:
+		return "all"
+	case r.Min == r.Max:
+		return fmt.Sprint(r.Max)
+	}
+	return fmt.Sprintf("%d..%d", r.Min, r.Max)
+}
+
+func owned(owner string) string {
+	if pinset.UserOf(owner) == "" {
+		return ""
+	}
+	return " (" + owner + ")"
+}

@@ -1,0 +1,227 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func yesFlag(usage string) cli.Flag {
+	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: usage}
+}
+
+func guestsFlag() cli.Flag {
+	return &cli.StringFlag{Name: "guests", Usage: "`keep|drop` the guests who would lose their place", DefaultText: "ask"}
+}
+
+func sinceFlag(whose string) cli.Flag {
+	return optionalDurationFlag("since", "undo nothing", "undo the changes of rights and the removals by "+whose+" in this `TIME`, as in 2d")
+}
+
+// changed is a change of rights that has been made.
+type changed struct {
+	Done bool `json:"done"`
+	members.Outcome
+	Restored uint64   `json:"restored,omitempty"` // number of pins that --since has brought back
+	Warnings []string `json:"warnings"`
+}
+
+// changeRights asks the questions that a change raises, says what it costs, and makes it.
+func changeRights(c *cli.Context, running *client.Client, change members.Change) (changed, error) {
+	change = withAnswers(c, change)
+	plan, err := planWithGuests(c, running, &change)
+	if err != nil {
+		return changed{}, err
+	}
+	if err := checkOnlyCopies(c, running, plan.Leaving); err != nil {
+		return changed{}, err
+	}
+
+	if asker(c) != nil {
+		askAboutRevived(c, &change, plan.Revived)
+	}
+	if !c.Bool("json") {
+		printNotes(plain{W: c.App.ErrWriter}, plan.Costs)
+	}
+	return commitChange(c, running, change)
+}
+
+// planWithGuests returns what a change would do. In a terminal, it first asks about the guests.
+func planWithGuests(c *cli.Context, running *client.Client, change *members.Change) (members.Outcome, error) {
+	plan, err := dryRun(c, running, *change)
+	if err != nil || len(plan.Guests) == 0 || change.Guests != "" || asker(c) == nil {
+		return plan, err
+	}
+	askAboutGuests(c, change, plan.Guests)
+	return dryRun(c, running, *change)
+}
+
+// withAnswers adds the options of the command to a change.
+func withAnswers(c *cli.Context, change members.Change) members.Change {
+	change.Since, change.Guests, change.Revive = c.Duration("since"), c.String("guests"), c.Bool("yes")
+	return change
+}
+
+func dryRun(c *cli.Context, running *client.Client, change members.Change) (members.Outcome, error) {
+	change.DryRun = true
+	return client.Call(c.Context, running, members.ChangeRights, api.BodyOf(change))
+}
+
+// commitChange makes a change, and brings back the pins that Change.Since covers.
+func commitChange(c *cli.Context, running *client.Client, change members.Change) (changed, error) {
+	from := time.Now().Add(-change.Since).Truncate(time.Second)
+	outcome, err := client.Call(c.Context, running, members.ChangeRights, api.BodyOf(change))
+	if err != nil {
+		return changed{}, err
+	}
+	out := changed{Done: true, Outcome: outcome, Warnings: []string{}}
+	for _, id := range outcome.Undone {
+		out.restore(c, running, id, from)
+	}
+	return out, nil
+}
+
+// restore brings back the pins that a key has removed. The rights have changed even if that fails.
+func (r *changed) restore(c *cli.Context, running *client.Client, by peer.ID, from time.Time) {
+	query := history.RestoreQuery{Query: history.Query{By: by, Since: from}}
+	missing := 0
+	n, err := forEach(client.Stream(c.Context, running, history.Restore, query), func(pin history.Restored) error {
+		if pin.Missing {
+			missing++
+		}
+		return nil
+	})
+
+	r.Restored += uint64(n)
+	if missing > 0 {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --filter short", count(missing, "restored item")))
+	}
+	if err != nil {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot bring back the removed items: %v. Try again: pinfold pin restore --by %s --since %s", err, by, from.UTC().Format(time.RFC3339)))
+	}
+}
+
+// print prints the result of a change after a text that says what the user has asked for.
+func (r changed) print(c *cli.Context, text string) error {
+	if c.Bool("json") {
+		return printJSON(c, r)
+	}
+	for _, w := range r.Warnings {
+		printProblem(c.App.ErrWriter, "warning", inCluster(c.App, w))
+	}
+
+	out := c.App.Writer
+	fmt.Fprintln(out, text)
+	if len(r.Changes) > 1 { // a single one is what the text says
+		printList(out, "All changes:", r.Changes)
+	}
+	if r.Restored > 0 {
+		fmt.Fprintf(out, "Brought back %s.\n", count(r.Restored, "removed item"))
+	}
+
+	printNotes(out, r.Notes)
+	return nil
+}
+
+func printList(out io.Writer, title string, lines []string) {
+	fmt.Fprintln(out, title)
+	for _, line := range lines {
+		fmt.Fprintln(out, "- "+wrap(line, 2))
+	}
+}
+
+func printNotes(out io.Writer, notes []string) {
+	for _, note := range notes {
+		fmt.Fprintln(out, wrap("note: "+note, 2))
+	}
+}
+
+// agrees asks a question whose answer is no unless the user types yes. It needs a terminal.
+func agrees(c *cli.Context, question string) bool {
+	answer := strings.ToLower(textAsker(c)(wrap(question+" Type yes or no", 0), "no"))
+	return answer == "yes" || answer == "y"
+}
+
+// insist returns an error unless the user agrees to a question, or has given --yes.
+func insist(c *cli.Context, question string) error {
+	switch {
+	case c.Bool("yes"):
+		return nil
+	case asker(c) == nil:
+		return pinset.Errorf(pinset.KindRefused, "nothing has changed, because this needs your answer: %s", question).
+			WithHint("run the command in a terminal, or add --yes")
+	case !agrees(c, question):
+		return pinset.Errorf(pinset.KindRefused, "nothing has changed, because you did not type yes")
+	}
+	return nil
+}
+
+// askAboutGuests sets Change.Guests to the user's answer. It needs a terminal.
+func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Guest) {
+	for _, g := range guests {
+		fmt.Fprintf(plain{W: c.App.ErrWriter}, "%s came with %s's invite, and no admin has confirmed that.\n", g.Name, g.InvitedBy)
+	}
+
+	fmt.Fprintln(plain{W: c.App.ErrWriter}, "If you do not keep a guest, its copies no longer count, and its share links end.")
+	question := "Keep " + guests[0].Name + " as a member?"
+	if len(guests) > 1 {
+		question = "Keep them all as members? If not, `pinfold peers confirm NAME` brings one back."
+	}
+
+	switch strings.ToLower(textAsker(c)(question, "yes/no")) { // with any other answer, the peer changes nothing
+	case "y", "yes":
+		change.Guests = members.KeepGuests
+	case "n", "no":
+		change.Guests = members.DropGuests
+	}
+}
+
+// askAboutRevived sets Change.Revive if the user agrees. Otherwise the peer refuses the change.
+func askAboutRevived(c *cli.Context, change *members.Change, revived []string) {
+	if len(revived) == 0 || change.Revive {
+		return
+	}
+	printList(plain{W: c.App.ErrWriter}, "This member was an admin before. These of its changes would count again:", revived)
+	change.Revive = agrees(c, "Go on?")
+}
+
+func confirmCommand() *cli.Command {
+	return &cli.Command{
+		Name: "confirm", Usage: "make a guest a full member (admins only)", ArgsUsage: "NAME",
+		Description: "Whoever joins with a writer's invite is a guest. A guest pins and stores data,\n" +
+			"but cannot invite, and loses its place if that writer is evicted. Confirm only\n" +
+			"people that you know. This also brings back a guest that has lost its place.\n\n" +
+			"Example: pinfold peers confirm dora",
+		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
+			done, err := commitChange(c, running, members.Change{Action: members.Confirm, Member: id})
+			if err != nil {
+				return err
+			}
+			if len(done.Changes) == 0 {
+				return done.print(c, c.Args().First()+" is confirmed already.")
+			}
+			return done.print(c, c.Args().First()+" is now a confirmed member.")
+		}),
+	}
+}
+
+// onMember returns the action of a command whose first argument is a present or former member.
+func onMember(do func(*cli.Context, *client.Client, peer.ID) error) cli.ActionFunc {
+	return withPeer(func(c *cli.Context, running *client.Client) error {
+		id, err := memberOrFormer(c, running, c.Args().First())
+		if err != nil {
+			return err
+		}
+		return do(c, running, id)
+	})
+}

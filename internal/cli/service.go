@@ -1,0 +1,295 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/kardianos/service"
+	"github.com/urfave/cli/v2"
+	"gopkg.in/natefinch/lumberjack.v2"
+
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/daemon/program"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func serviceCommand() *cli.Command {
+	return &cli.Command{
+		Name: "service", Usage: "keep this peer running in the background",
+		Description: "A service runs without a terminal. The system starts it together with the\n" +
+			"computer, and starts it again if it fails.\n\nExample: pinfold service install",
+		Subcommands: []*cli.Command{{
+			Name: "install", Usage: "start this peer now and whenever the computer starts",
+			Description: "Saves your options, and the settings in environment variables, in the\n" +
+				"configuration file. The service would not see the environment variables of this\n" +
+				"terminal.\n\nOn Windows, use a terminal with administrator rights.",
+			Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
+			Action: unlessPackaged(installService),
+		}, {
+			Name: "status", Usage: "show whether the service runs, and where its log is",
+			Action: printServiceStatus,
+		}, {
+			Name: "uninstall", Usage: "stop the service and remove it; your data stays",
+			Action: unlessPackaged(uninstallService),
+		}, {
+			Name: "run", Usage: "run the peer as the service does, with a log file",
+			Action: runService,
+		}},
+	}
+}
+
+// serviceOf returns the directory of all clusters and its system service. The program can
+// be nil, except to run the service.
+func serviceOf(c *cli.Context, program service.Interface) (datadir.Dir, service.Service, error) {
+	dir, err := givenDirectory(c)
+	if err != nil {
+		return "", nil, err
+	}
+
+	path, err := filepath.Abs(string(dir.Home()))
+	if err != nil {
+		return "", nil, err
+	}
+	if !slices.Contains([]string{launchd, windowsService, systemd}, platform) && program == nil {
+		return "", nil, pinset.Errorf(pinset.KindUnavailable, "this system has no systemd").WithHint("let your service manager run: pinfold up")
+	}
+
+	s, err := service.New(program, serviceConfig(datadir.Dir(path), os.Geteuid() == 0))
+	return datadir.Dir(path), s, err
+}
+
+func installService(c *cli.Context) error {
+	options, err := daemonOptions(c)
+	if err != nil {
+		return err
+	}
+
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if err := checkPermanent(program); err != nil {
+		return err
+	}
+
+	dir, s, err := serviceOf(c, nil)
+	if err != nil {
+		return err
+	}
+	if platform == systemd && os.Geteuid() != 0 {
+		// Check now whether systemctl works. During the installation, the library would hide the
+		// error message of systemctl, and leave a file behind.
+		if out, err := exec.Command("systemctl", "--user", "daemon-reload").CombinedOutput(); err != nil {
+			return pinset.Errorf(pinset.KindUnavailable, "systemd does not answer: %s", strings.TrimSpace(string(out))).
+				WithHint("log in as this user directly, not with su or sudo")
+		}
+	}
+	if findService(c.Context, dir) != nil {
+		return pinset.Errorf(pinset.KindConflict, "the service for %s is already installed", dir).
+			WithHint("to install it again, first type: %s service uninstall", dir.Program())
+	}
+	if err := daemon.SaveSettings(c.Context, options); err != nil {
+		return err
+	}
+	if err := s.Install(); err != nil {
+		return serviceError("install", err)
+	}
+
+	when := whenStarted(c.Context)
+	installed := findService(c.Context, dir)
+	if installed == nil {
+		return serviceError("find", service.ErrNotInstalled)
+	}
+	if err := startService(c.Context, installed, dir); err != nil {
+		return err
+	}
+
+	return printResult(c, map[string]string{"directory": string(dir), "log": dir.Log()},
+		fmt.Sprintf("The peer in %s now runs in the background. %s\n\n  log     %s\n  status  %s service status\n  stop    %s service uninstall",
+			dir, when, dir.Log(), dir.Program(), dir.Program()))
+}
+
+// checkPermanent refuses a program in a temporary folder, which the system can empty.
+func checkPermanent(program string) error {
+	temporary, err := filepath.EvalSymlinks(os.TempDir())
+	if err != nil {
+		temporary = os.TempDir()
+	}
+	if !strings.Contains(program, "go-build") && !strings.HasPrefix(program, temporary+string(filepath.Separator)) {
+		return nil
+	}
+	return pinset.Invalid("this program is in a temporary folder: %s", program).
+		WithHint("install it first, with `go install .` or by moving it to a folder where it can stay")
+}
+
+// whenStarted returns a message that says whether the service starts with the computer or
+// when the user logs in. Under systemd, it first enables lingering, so that the service
+// also runs while the user is not logged in.
+func whenStarted(ctx context.Context) string {
+	switch {
+	case os.Geteuid() == 0 || platform == windowsService:
+		return startsAtBoot
+	case platform == launchd:
+		return startsAtLogin
+	case exec.CommandContext(ctx, "loginctl", "enable-linger").Run() == nil:
+		return startsAtBoot
+	}
+	return "It starts when you log in, and stops when you log out.\nTo keep it running, type: sudo loginctl enable-linger $USER"
+}
+
+func uninstallService(c *cli.Context) error {
+	dir, s, err := serviceOf(c, nil)
+	if err != nil {
+		return err
+	}
+
+	installed := findService(c.Context, dir)
+	if installed == nil {
+		return pinset.Errorf(pinset.KindNotFound, "no service is installed for %s", dir)
+	}
+	if err := installed.stop(c.Context); err != nil {
+		return err
+	}
+	if err := s.Uninstall(); err != nil {
+		return serviceError("uninstall", err)
+	}
+	return printDone(c, fmt.Sprintf("The service is stopped and removed. Your data stays in %s\nTo start the peer in this terminal: %s up", dir, dir.Program()))
+}
+
+type serviceStatus struct {
+	Installed bool   `json:"installed"`
+	Running   bool   `json:"running"`
+	Log       string `json:"log,omitempty"`
+}
+
+func printServiceStatus(c *cli.Context) error {
+	dir, _, err := serviceOf(c, nil)
+	if err != nil {
+		return err
+	}
+
+	s := findService(c.Context, dir)
+	if s == nil {
+		return printResult(c, serviceStatus{}, fmt.Sprintf("not installed\nto install it: %s service install", dir.Program()))
+	}
+
+	now := serviceStatus{Installed: true, Running: serviceAnswers(dir), Log: dir.Log()}
+	var text string
+	switch state := s.state(c.Context); {
+	case now.Running:
+		text = "running"
+	case state == serviceActive:
+		text = "starting"
+	case state == serviceFailed:
+		text = "failed; the log says why"
+	case dir.IsUp():
+		text = "not running, but pinfold runs outside the service\nto replace it with the service: " + dir.Program() + " up"
+	default:
+		text = "not running\nto start it: " + dir.Program() + " up"
+	}
+
+	text += "\nlog: " + now.Log
+	if u, ok := s.(unit); ok && !u.ofUser {
+		text += "\nmore: systemctl status " + u.name
+	}
+	return printResult(c, now, text)
+}
+
+func runService(c *cli.Context) error {
+	run := &serviceRun{ctx: c.Context}
+	dir, s, err := serviceOf(c, run)
+	if err != nil {
+		return err
+	}
+
+	// Without this check, pinfold would create a new peer if the disk is not mounted yet.
+	if _, err := os.Stat(dir.Config()); errors.Is(err, fs.ErrNotExist) {
+		return pinset.Errorf(pinset.KindUnavailable, "%s does not exist", dir.Config()).WithHint("check whether its disk is connected")
+	}
+	if err := dir.CheckUser(); err != nil { // before the log is created
+		return err
+	}
+
+	installed := findService(c.Context, dir)
+	isService := installed != nil && installed.isThisProcess()
+	if installed != nil && !isService {
+		return upAsService(c, installed, daemon.Options{Dir: dir})
+	}
+
+	file := &lumberjack.Logger{Filename: dir.Log(), MaxSize: 10, MaxBackups: 1} // MaxSize is in megabytes
+	defer file.Close()
+	c.App.ErrWriter = file
+	events := slog.New(slog.NewTextHandler(file, nil))
+	options := daemon.Options{Dir: dir, Version: Version, Log: rawLogger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
+	run.run = func(ctx context.Context) error {
+		if isService {
+			unlock, err := becomeService(ctx, dir)
+			if err != nil {
+				events.Error("the service cannot start", "err", err, "do", pinset.HintOf(err))
+				return err
+			}
+			defer unlock()
+		}
+
+		err := program.Up(ctx, options, func(info daemon.StartInfo) {
+			events.Info("the peer is online", "name", info.Name, "cluster", info.ClusterName, "version", options.Version)
+		})
+		if err != nil {
+			events.Error("the peer has stopped", "err", err, "do", pinset.HintOf(err))
+		}
+		return err
+	}
+	return s.Run()
+}
+
+// isWindowsService reports whether Windows has started this process as a service.
+func isWindowsService() bool { return platform == windowsService && !service.Interactive() }
+
+// serviceRun is the service for the service manager, which calls Start and Stop.
+type serviceRun struct {
+	ctx  context.Context
+	run  func(context.Context) error
+	stop context.CancelFunc
+	done chan error
+}
+
+func (p *serviceRun) Start(s service.Service) error {
+	ctx, stop := context.WithCancel(p.ctx)
+	p.stop, p.done = stop, make(chan error, 1)
+	go func() {
+		err := p.run(ctx)
+		if errors.Is(err, context.Canceled) { // a stop while a peer starts is no failure
+			err = nil
+		}
+
+		switch {
+		case ctx.Err() != nil: // the service manager or the user has stopped the service
+		case err == nil && isWindowsService(): // Windows takes every exit for a failure, unless it has asked for it
+			p.done <- nil
+			if s.Stop() != nil {
+				os.Exit(0)
+			}
+			return
+		case err == nil: // the user has typed `pinfold down`, or the peer has left its cluster
+			os.Exit(0)
+		default: // end the process, so that the service manager starts it again
+			os.Exit(pinset.KindOf(err).Info().Exit)
+		}
+		p.done <- err
+	}()
+	return nil
+}
+
+func (p *serviceRun) Stop(service.Service) error {
+	p.stop()
+	return <-p.done
+}

@@ -1,0 +1,159 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// settingFlags returns the flags for the most common settings. Users change all other
+// settings with `pinfold config set`.
+func settingFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "name", Usage: "`NAME` of this peer that the other members see"},
+		&cli.StringFlag{Name: "give", Usage: "lend `SIZE` of disk space, as in 500GB"},
+		&cli.StringFlag{Name: "household", Usage: "`NAME` of the peer's household; copies are spread over households"},
+		&cli.StringFlag{Name: "region", Usage: "`NAME` of the region that the peer is in; copies are spread over regions"},
+		&cli.StringSliceFlag{Name: "tags", Aliases: []string{"tag"}, Usage: "`TAGS` of this peer, as in ssd,eu; items can require them"},
+	}
+}
+
+// givenSettings converts flags to settings.
+func givenSettings(c *cli.Context, flags []cli.Flag) map[string]string {
+	settings := map[string]string{}
+	for _, f := range flags {
+		name := f.Names()[0]
+		if !c.IsSet(name) {
+			continue
+		}
+		value := c.String(name)
+		if _, list := f.(*cli.StringSliceFlag); list {
+			value = strings.Join(c.StringSlice(name), ",")
+		}
+		settings[name] = value
+	}
+	return settings
+}
+
+// keyValues parses arguments of the form KEY=VALUE. origin is for error messages.
+func keyValues(origin string, args []string) (map[string]string, error) {
+	out := map[string]string{}
+	for _, arg := range args {
+		key, value, ok := strings.Cut(arg, "=")
+		if !ok || key == "" {
+			return nil, pinset.Invalid("%s %q: want KEY=VALUE", origin, arg)
+		}
+		out[key] = value
+	}
+	return out, nil
+}
+
+const assignmentsUsage = "KEY=VALUE [KEY=VALUE …]"
+
+// assignment is a key of `config set` or `policy set`, with its new value.
+type assignment struct{ key, value string }
+
+// String returns the assignment as an argument for a shell.
+func (a assignment) String() string { return a.key + "=" + datadir.ShellWord(a.value) }
+
+// parseAssignments reads any mix of KEY=VALUE and KEY VALUE.
+func parseAssignments(args []string) ([]assignment, error) {
+	var all []assignment
+	for i := 0; i < len(args); i++ {
+		key, value, hasValue := strings.Cut(args[i], "=")
+		if !hasValue {
+			i++
+			if i == len(args) {
+				return nil, pinset.Invalid("%q has no value: want KEY=VALUE or KEY VALUE", key).
+					WithHint("put commas between the parts of a list, and quotes around a value with spaces")
+			}
+			value = args[i]
+		}
+		all = append(all, assignment{key, value})
+	}
+	return all, nil
+}
+
+func isPolicyKey(key string) bool {
+	rules := membership.ListPolicy(identity.Policy{Isolated: true}) // only such a policy lists all keys
+	return slices.ContainsFunc(rules, func(r pinset.Rule) bool { return r.Key == key })
+}
+
+func policyKeyError(key string) *pinset.Error {
+	return pinset.Invalid("%s is part of the cluster's policy, and not a setting of this peer", key)
+}
+
+func policyCommand() *cli.Command {
+	return &cli.Command{
+		Name: "policy", Usage: "show or change the rules for the whole cluster",
+		Subcommands: []*cli.Command{{
+			Name: "show", Usage: "print the policy",
+			Action: shows(members.GetPolicy, printRules),
+		}, {
+			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: assignmentsUsage,
+			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n" +
+				"KEY VALUE works like KEY=VALUE. For this peer alone, see `pinfold config set`.\n\n" +
+				"Example: pinfold policy set replication=2..3 grace=2d",
+			Flags:  []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag(), loseFlag()},
+			Action: setPolicy,
+		}},
+	}
+}
+
+func setPolicy(c *cli.Context) error {
+	given, err := parseAssignments(c.Args().Slice())
+	if err != nil {
+		return err
+	}
+
+	changes := map[string]string{}
+	for _, a := range given {
+		if config.CheckKey(a.key) == nil {
+			return pinset.Invalid("%s is a setting of this peer, and not part of the cluster's policy", a.key).WithHint("pinfold config set %s", a)
+		}
+		changes[a.key] = a.value
+	}
+
+	running, err := connect(c)
+	if err != nil {
+		return err
+	}
+	if err := confirmPublic(c, running, changes); err != nil {
+		return err
+	}
+	if _, err := changeRights(c, running, members.Change{Action: members.ChangePolicy, Policy: changes}); err != nil {
+		return err
+	}
+
+	rules, err := client.Get(c.Context, running, members.GetPolicy)
+	if err != nil {
+		return err
+	}
+	return show(c, rules, func(c *cli.Context, rules []pinset.Rule) {
+		text := "The policy is saved"
+		for _, r := range rules {
+			if _, changed := changes[r.Key]; changed {
+				text += fmt.Sprintf("; %s is %s", r.Key, readableValue(r.Value))
+			}
+		}
+		fmt.Fprintln(c.App.Writer, text+".")
+	})
+}
+
+func printRules(c *cli.Context, rules []pinset.Rule) {
+	t := newTable(c, "KEY", "VALUE", "MEANING")
+	for _, r := range rules {
+		t.Row(r.Key, readableValue(r.Value), r.Doc)
+	}
+	t.Flush()
+}

@@ -1,0 +1,234 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func shareCommand() *cli.Command {
+	return &cli.Command{
+		Name: "share", Usage: "make a share link that opens a file or folder in a browser", ArgsUsage: "NAME[/PATH]",
+		Description: "A share link opens only this file or folder. People need no account or IPFS.\n" +
+			"For an item that has the name of a command below, type: pinfold share -- open\n\n" +
+			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
+			versionFlag(),
+			&cli.BoolFlag{Name: "latest", Usage: "always show the newest version"},
+			&cli.StringFlag{Name: "reuse", Usage: "with --latest, let a `LINK` that has ended work again"},
+		},
+		Action: withPeer(addShare),
+		Subcommands: []*cli.Command{{
+			Name: "ls", Usage: "list the share links, and who has made them",
+			Action: shows(gateway.ListShares, printShares),
+		}, {
+			Name: "rm", Usage: "end a share link", ArgsUsage: "NAME[/PATH]",
+			Action: withPeer(removeShare),
+		}, {
+			Name: "open", Usage: "let other computers open the share links",
+			Description: "pinfold opens a port at which others get what is shared, or all items of a\n" +
+				"public cluster. It asks your router to forward the port, and says who can\n" +
+				"open the share links. The port stays open after a restart.",
+			Action: shows(gateway.OpenSharePort, printOpened),
+		}, {
+			Name: "close", Usage: "undo `pinfold share open`; the share links stay",
+			Action: shows(gateway.CloseSharePort, printClosed),
+		}},
+	}
+}
+
+func addShare(c *cli.Context, running *client.Client) error {
+	d, err := pinset.ParseDuration(c.String("expire-in"))
+	if err != nil || d != 0 && d < time.Second || d/time.Second > math.MaxUint32 {
+		return pinset.Invalid("--expire-in %q: want a time such as 12h or 30d, or 0 for never", c.String("expire-in"))
+	}
+
+	if c.Bool("latest") && c.IsSet("version") {
+		return pinset.Invalid("give either --latest or --version")
+	}
+
+	path, versions, err := findVersions(c, running, c.Args().First())
+	if err != nil {
+		return err
+	}
+	warnOfConflicts(c, running, itemOf(versions))
+
+	pins, err := pinsAt(c, running, c.Args().First())
+	if err != nil {
+		return err
+	}
+	if len(pins) > 0 { // the root of a pinned address usually has no pin
+		path = pins[0].CID.String()
+	}
+
+	q := gateway.ShareRequest{Path: path, ExpireIn: uint32(d / time.Second), Latest: c.Bool("latest"), Reuse: c.String("reuse")}
+	if q.Latest && len(versions) > 0 {
+		q.Owner = &versions[len(versions)-1].Owner
+	}
+
+	made, err := client.Call(c.Context, running, gateway.AddShare, api.BodyOf(q))
+	if err != nil {
+		return err
+	}
+	if c.Bool("json") {
+		return printJSON(c, made)
+	}
+
+	own := made.Shares[0]
+	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), shareEnd(own))
+	if note := whatItShows(own); note != "" {
+		fmt.Fprintln(c.App.Writer, note)
+	}
+	for _, s := range made.Shares[1:] {
+		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
+	}
+
+	printReach(c, made.Reach)
+	return nil
+}
+
+func shareEnd(s gateway.Share) string {
+	if s.Expires.IsZero() {
+		return "never"
+	}
+	return s.Expires.Local().Format("2006-01-02 15:04")
+}
+
+// whatItShows says what a link shows, or returns "" if that is what was shared and is still the newest.
+func whatItShows(s gateway.Share) string {
+	switch {
+	case s.Unpinned && s.Latest:
+		return "does not work any more, because the item was removed"
+	case s.Unpinned:
+		return "does not work any more, because no version has exactly this content"
+	case s.Latest:
+		return "always shows the newest version"
+	case s.Older:
+		return "shows an older version; for later changes, share the newest one"
+	}
+	return ""
+}
+
+const publicShares = "the cluster is public, so everybody who knows a CID can read it without a share link, and after one has ended"
+
+func printReach(c *cli.Context, r gateway.Reach) {
+	fmt.Fprintln(c.App.Writer, wrap(r.Who, 2))
+	if r.Missing != "" {
+		fmt.Fprintf(c.App.Writer, "%s\n%s\n", wrap("why: "+r.Missing, 2), wrap("what to do: "+r.Advice, 2))
+	}
+	if r.Note != "" {
+		fmt.Fprintln(c.App.Writer, wrap(r.Note, 2))
+	}
+	if r.Public {
+		fmt.Fprintln(c.App.Writer, wrap(publicShares, 2))
+	}
+}
+
+func printOpened(c *cli.Context, r gateway.Reach) {
+	fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("share links now begin with %s; to see them: pinfold share ls\n", r.URL)))
+	printReach(c, r)
+}
+
+func printClosed(c *cli.Context, r gateway.Reach) {
+	fmt.Fprintf(c.App.Writer, "closed the port for others\n%s\n", wrap(r.Who, 2))
+}
+
+func printShares(c *cli.Context, list gateway.Shares) {
+	if len(list.Shares) == 0 {
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "nothing is shared; to make a share link: pinfold share NAME"))
+		return
+	}
+
+	for _, s := range list.Shares { // no table, because that would shorten the links
+		if s.Unpinned {
+			fmt.Fprintf(c.App.Writer, "%s (made by %s)\n  %s\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), cmp.Or(s.URL, s.Path), whatItShows(s))
+			continue
+		}
+		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), shareEnd(s), cmp.Or(s.URL, s.Path))
+		if note := whatItShows(s); note != "" {
+			fmt.Fprintln(c.App.Writer, " ", note)
+		}
+	}
+
+	fmt.Fprintln(c.App.Writer)
+	printReach(c, list.Reach)
+}
+
+// removeShare ends all links that have the given name, CID or URL. Several versions of an item
+// have the same name.
+func removeShare(c *cli.Context, running *client.Client) error {
+	list, err := client.Get(c.Context, running, gateway.ListShares)
+	if err != nil {
+		return err
+	}
+
+	arg := c.Args().First()
+	id := parseCID(arg) // the result is cid.Undef for a name
+	named := slices.DeleteFunc(slices.Clone(list.Shares), func(s gateway.Share) bool {
+		return s.Name != strings.TrimSuffix(arg, "/") && !strings.HasSuffix(arg, s.Path) && !(id.Defined() && s.CID == pinset.V1(id))
+	})
+	if len(named) == 0 {
+		return pinset.NotFound("%q is not shared", arg).WithHint("pinfold share ls")
+	}
+
+	ended := map[cid.Cid]bool{} // several members can have made the same link
+	for _, s := range named {
+		if ended[s.CID] {
+			continue
+		}
+		ended[s.CID] = true
+		if _, err := client.Call(c.Context, running, gateway.RemoveShare, api.ByCID{CID: s.CID}); err != nil {
+			return err
+		}
+	}
+
+	text := "ended the share link to " + oneLine(named[0].Name)
+	for _, s := range list.Shares {
+		if !s.Unpinned && strings.HasPrefix(named[0].Name, s.Name+"/") {
+			text += "\nit is still in the shared folder " + oneLine(s.Name)
+		}
+	}
+
+	if list.Reach.Public {
+		text += "\n" + wrap(publicShares, 2)
+	}
+	return printDone(c, text)
+}
+
+// sharesAfterEviction returns lines about the links that an eviction has ended, and about those
+// through which the evicted member can read future versions.
+func sharesAfterEviction(c *cli.Context, running *client.Client, before gateway.Shares, member string) (text string) {
+	after, err := client.Get(c.Context, running, gateway.ListShares)
+	if err != nil {
+		after = before
+	}
+
+	ended := map[cid.Cid]bool{}
+	for _, s := range before.Shares {
+		ended[s.CID] = true
+	}
+	for _, s := range after.Shares {
+		delete(ended, s.CID)
+	}
+	if len(ended) > 0 {
+		text = "\nEnded " + count(len(ended), "share link") + "."
+	}
+
+	for _, name := range after.NamesOfLatest() {
+		text += fmt.Sprintf("\n%s can still read new versions of %q through its share link.\n  To end it: %s",
+			member, name, inCluster(c.App, fmt.Sprintf("pinfold share rm %s", pinset.Quote(name))))
+	}
+	return text
+}

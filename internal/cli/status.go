@@ -1,0 +1,467 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func statusCommand() *cli.Command {
+	return &cli.Command{
+		Name: "status", Usage: "show whether everything is all right", ArgsUsage: "[NAME …]",
+		Description: "Says on one screen whether your items are safe, what is in the way, and what to\n" +
+			"do about it. That includes the problems of other clusters of this computer.\n" +
+			"The exit code is 0 whenever the peer answers. For a test, use: pinfold health\n" +
+			"With a name or a CID, shows the copies of that item.\n" +
+			"For an item that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
+		Subcommands: []*cli.Command{explainCommand()},
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "all", Usage: "list every item"},
+			allVersionsFlag("with --all, also list older versions that have enough copies"),
+			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
+			stateFilterFlag(),
+			&cli.BoolFlag{Name: "files", Usage: "list the files that are missing, or at risk in a split item"},
+			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network partition, and conflicts"},
+		},
+		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			switch {
+			case c.Args().Present() && c.Bool("merges"):
+				return pinset.Invalid("status: --merges does not work together with CIDs")
+			case c.Bool("files") && !c.Args().Present():
+				return pinset.Invalid("status: --files needs the name or the CID of an item").WithHint("pinfold status NAME --files")
+			case c.Bool("merges"):
+				return statusMerges(c, running)
+			case c.Args().Present():
+			case c.Bool("all"), c.Bool("local"), c.IsSet("filter"):
+				return statusAll(c, running)
+			default:
+				return printScreen(c, running)
+			}
+
+			for _, arg := range c.Args().Slice() {
+				if err := statusOf(c, running, arg); err != nil {
+					return err
+				}
+			}
+			return nil
+		}),
+	}
+}
+
+func statusOf(c *cli.Context, running *client.Client, arg string) error {
+	list, err := findInList(c, running, arg)
+	if err != nil {
+		return err
+	}
+	if list != "" {
+		return statusOfList(c, running, list)
+	}
+
+	id, versions, err := findPinned(c, running, arg)
+	if err != nil {
+		return err
+	}
+	warnOfConflicts(c, running, itemOf(versions))
+	if c.Bool("files") {
+		return statusFiles(c, running, id)
+	}
+	sum, err := running.Status(c.Context, id, c.Bool("local"))
+	if err != nil {
+		return err
+	}
+
+	copies := reportedCopies(c, running, sum)
+	if c.Bool("json") {
+		return printJSON(c, reportedStatus{api.NewStatus(sum), copies})
+	}
+
+	writeSummary(c.App.Writer, sum, c.Bool("local"))
+	printReportedCopies(c, copies)
+	return nil
+}
+
+// shortListed is the number of rows or volunteers that the status of one item lists.
+const shortListed = 20
+
+// statusAll lists the items that the flags select, each with its copies.
+func statusAll(c *cli.Context, running *client.Client) error {
+	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
+	if c.Bool("all") {
+		filter.Set("newest", newestOnly(c))
+	}
+	list := running.StatusAll(c.Context, filter, nil)
+	if c.String("filter") == "short" && !c.Bool("all") && !c.Bool("local") { // the reports answer that, without asking other members
+		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
+	}
+
+	out := c.App.Writer
+	groupsRows := !c.Bool("local") && !c.IsSet("filter")
+	hasLists := false
+	said := nodeErrors{}
+	var listed overview.Affected
+	var err error
+	listed.Items, err = forEach(list, func(sum pinset.Summary) error {
+		if c.Bool("json") {
+			return printSummary(c, sum)
+		}
+
+		hasLists = hasLists || slices.ContainsFunc(sum.Pins, func(p pinset.Pin) bool { return p.Type().Role == pinset.RoleList })
+		if overview.AreRows(sum.Pins) {
+			listed.Rows++
+			if groupsRows {
+				return nil
+			}
+		}
+
+		for i, h := range sum.Holdings {
+			sum.Holdings[i].Error = said.once(h.Reason, h.Error)
+		}
+		writeSummary(out, sum, c.Bool("local"))
+		return nil
+	})
+
+	switch {
+	case err != nil || c.Bool("json"):
+		return err
+	case c.Bool("local"):
+		printHealthErrors(c, running)
+		_, err = fmt.Fprintf(out, "%s on this peer\n", listed)
+		return err
+	case c.IsSet("filter"):
+		_, err = fmt.Fprintln(out, listed)
+		return err
+	case hasLists:
+		if err := printListItems(c, running); err != nil {
+			return err
+		}
+	}
+
+	fmt.Fprintln(out)
+	return printScreen(c, running)
+}
+
+// wasRemoved reports whether the peer runs, and is no longer a member.
+func wasRemoved(c *cli.Context, running *client.Client) bool {
+	self, err := running.Self(c.Context)
+	return err == nil && self.State == "left"
+}
+
+func printSummary(c *cli.Context, s pinset.Summary) error {
+	if c.Bool("json") {
+		return printJSON(c, api.NewStatus(s))
+	}
+	writeSummary(c.App.Writer, s, c.Bool("local"))
+	return nil
+}
+
+func statusMerges(c *cli.Context, running *client.Client) error {
+	merges, err := client.Get(c.Context, running, history.ListMerges)
+	if err != nil {
+		return err
+	}
+
+	items, err := itemsInConflict(c, running)
+	if err != nil {
+		return err
+	}
+	for _, item := range items {
+		warnOfConflicts(c, running, item)
+	}
+
+	return show(c, merges, func(c *cli.Context, merges []history.Merge) {
+		if len(items) > 0 {
+			fmt.Fprintf(c.App.Writer, "conflicts between versions: %s\n", count(len(items), "item"))
+		} else if len(merges) == 0 {
+			fmt.Fprintln(c.App.Writer, "no conflicts, and no late changes after a network partition")
+		}
+		printMerges(c.App.Writer, merges, namesOf(c, running))
+	})
+}
+
+func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
+	needed := preview.Needed
+	if needed.Copies == 0 {
+		return "the others have all data of this peer, so you can leave now (pinfold leave)"
+	}
+	return fmt.Sprintf("this peer is draining: others still need %s (%s) from it", count(needed.Copies, "copy"), pinset.FormatSize(needed.Bytes)) + waitsFor(preview, names)
+}
+
+// waitsFor names the members that a leaving peer waits for, as the end of a sentence.
+func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
+	if len(preview.Guests) > 0 {
+		return "; the copies of guests do not count until an admin runs `pinfold peers confirm " + oneLine(preview.Guests[0]) + "`"
+	}
+	if why := preview.Shortage; why != pinset.NoReason {
+		return "; nobody can take over, because " + why.Words() + "; " + why.Cure("").Advice
+	}
+
+	var list []string
+	for _, id := range preview.WaitsFor {
+		list = append(list, names(id))
+	}
+	slices.Sort(list)
+	if len(list) == 0 {
+		return ""
+	}
+	return "; it waits for " + strings.Join(list, ", ") + " to confirm a copy"
+}
+
+// stateNote returns a text such as " (waiting since 14:05)" or " (safe until 7 January)", or "" if it
+// would add nothing.
+func stateNote(s pinset.Summary, local bool) string {
+	if local || len(s.Pins) == 0 {
+		return ""
+	}
+
+	now := time.Now()
+	var words []string
+	isOnlyCopy := s.State == pinset.StateSafe && s.Copies == 1
+	isSaid := s.State == pinset.StatePartlyFound && s.Remnant != nil // see describeRemnant
+	if !isOnlyCopy && !isSaid {
+		words = append(words, strings.TrimSpace(s.State.Words()+" "+since(s.Since, now)))
+	}
+
+	if !s.Until.IsZero() && s.State == pinset.StateSafe && !isOnlyCopy {
+		words[0] += " " + pinset.FormatUntil(s.Until, now)
+	} else if !s.Until.IsZero() {
+		words = append(words, "kept "+pinset.FormatUntil(s.Until, now))
+	}
+
+	if len(words) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(words, ", ") + ")"
+}
+
+func writeOmitted(out io.Writer, s pinset.Summary) {
+	if s.Omitted > 0 {
+		fmt.Fprintf(out, "  %s of the folder could not be read properly when this version was made\n", english.Plural(s.Omitted, "entry", "entries"))
+	}
+}
+
+// addressOf returns the address that people know. The CID of a row means nothing to other programs.
+func addressOf(s pinset.Summary) string {
+	if len(s.Pins) > 0 && s.Pins[0].IsRow() {
+		return "ipfs://" + oneLine(s.Pins[0].Address)
+	}
+	return s.CID.String()
+}
+
+// writeSummary prints an item with its copies.
+func writeSummary(out io.Writer, s pinset.Summary, local bool) {
+	if s.Split != nil {
+		writeSplit(out, s, local)
+		return
+	}
+
+	now := time.Now()
+	line := summaryName(s)
+	switch {
+	case len(s.Pins) == 0 || local:
+	case s.Remnant != nil:
+		line += ": " + describeRemnant(s.Remnant)
+	case s.Short > 0:
+		line += fmt.Sprintf(": %d of %d copies", s.Copies, s.Copies+s.Short)
+	default:
+		line += ": " + count(s.Copies, "copy")
+	}
+
+	fmt.Fprintf(out, "%s%s\n  %s\n", line, stateNote(s, local), addressOf(s))
+	writeOmitted(out, s)
+	if s.Remnant != nil && !local {
+		fmt.Fprintf(out, "  %s are kept; to see what is missing, add --files\n", pinset.FormatSize(s.Remnant.Size))
+	}
+	if s.Reason != "" && !local {
+		fmt.Fprintf(out, "  %s\n", wrap(s.Reason, 2))
+	}
+
+	t := tableTo(out)
+	for _, h := range s.Holdings {
+		if h.Status != pinset.StatusRemote && h.Status != pinset.StatusUnpinned {
+			t.Row("  "+cmp.Or(h.Name, h.Peer.String()), holdingStatus(h), since(h.Since, now), holdingNote(h, now))
+		}
+	}
+	t.Flush()
+}
+
+func summaryName(s pinset.Summary) string {
+	if len(s.Pins) == 0 {
+		return "not pinned"
+	}
+	var names []string
+	for _, p := range s.Pins {
+		if name := oneLine(p.Title()); name != "" && !slices.Contains(names, name) { // a rule's pin has the name of its item
+			names = append(names, name)
+		}
+	}
+	return cmp.Or(strings.Join(names, ", "), "unnamed item")
+}
+
+func holdingStatus(h pinset.Holding) string {
+	switch {
+	case h.Status == pinset.StatusClusterError && !h.Since.IsZero():
+		return "offline"
+	case h.Status == pinset.StatusUndefined, h.Status == pinset.StatusClusterError:
+		return "unknown" // the member has not reported a status for this CID, or does not answer
+	}
+	return copyState(h.Status.String(), h.Reason)
+}
+
+// copyState returns the word for the status of a copy. The API has no status of its own for a
+// copy that is still pinned on a node that does not answer.
+func copyState(status string, why pinset.Reason) string {
+	if status == pinset.StatusUnexpected.String() && (why == pinset.ReasonNodeDown || why == pinset.ReasonDiskAway) {
+		return "unavailable"
+	}
+	return cmp.Or(copyWords[status], status)
+}
+
+// copyWords has the words for those statuses of a copy whose names are made for programs.
+var copyWords = map[string]string{
+	pinset.StatusPinning.String():     pinset.StateFetching.Words(),
+	pinset.StatusQueued.String():      pinset.StateWaiting.Words(),
+	pinset.StatusWaiting.String():     "searching",
+	pinset.StatusPinError.String():    "error",
+	pinset.StatusUnpinning.String():   "removing",
+	pinset.StatusUnpinQueued.String(): "removing",
+	pinset.StatusUnpinError.String():  "cannot remove",
+	pinset.StatusUnexpected.String():  "missing",
+}
+
+// nodeErrors contains the errors of IPFS nodes that a list has shown.
+type nodeErrors map[string]bool
+
+// once returns the details of a reason, unless they are about the node and were shown before.
+func (said nodeErrors) once(why pinset.Reason, details string) string {
+	if said[details] {
+		return ""
+	}
+	if why == pinset.ReasonNodeDown {
+		said[details] = true
+	}
+	return details
+}
+
+// reasonNote returns the words of a reason, with its details if they tell more.
+func reasonNote(why pinset.Reason, details string) string {
+	switch why {
+	case pinset.NoReason, pinset.ReasonFetching, pinset.ReasonOffline: // the state says so
+		return details
+	case pinset.ReasonPaused, pinset.ReasonExtraCopy, pinset.ReasonUnpinned, pinset.ReasonDisputed:
+		return why.Words()
+	}
+
+	if details == "" || strings.HasSuffix(details, why.Words()) {
+		return why.Words()
+	}
+	return why.Words() + " (" + details + ")"
+}
+
+func holdingNote(h pinset.Holding, now time.Time) string {
+	var notes []string
+	if h.Status == pinset.StatusPinning && h.Progress.Blocks > 0 {
+		note := pinset.FormatSize(h.Progress.Bytes) + " fetched"
+		if h.Rate > 0 {
+			note += ", " + pinset.FormatSize(h.Rate) + "/s"
+		}
+		if left := pinset.TimeLeft(h.Size, h.Progress.Bytes, h.Rate); left > 0 {
+			note += ", " + pinset.FormatRoughly(left) + " left"
+		}
+		notes = append(notes, note)
+	}
+	if h.Temporary && (h.Reason == pinset.NoReason || h.Status != pinset.StatusPinned) {
+		notes = append(notes, "temporary copy")
+	}
+	if h.External {
+		notes = append(notes, "pinned by the owner of the IPFS node")
+	}
+	if note := reasonNote(h.Reason, h.Error); note != "" {
+		notes = append(notes, note)
+	}
+	if h.Attempts > 0 && !h.Retry.IsZero() {
+		notes = append(notes, fmt.Sprintf("attempt %d %s", h.Attempts+1, next(h.Retry, now)))
+	}
+	if h.Offline && h.Status != pinset.StatusClusterError {
+		notes = append(notes, "offline since "+clock(now.Add(-h.Age), now))
+	}
+	return strings.Join(notes, "; ")
+}
+
+func next(t, now time.Time) string {
+	if t.Sub(now) < 2*time.Second {
+		return "now"
+	}
+	return "at " + clock(t, now)
+}
+
+func isUnknown(s pinset.Summary) bool {
+	for _, h := range s.Holdings {
+		if h.Status != pinset.StatusRemote && h.Status != pinset.StatusUnpinned && h.Status != pinset.StatusClusterError {
+			return false
+		}
+	}
+	return len(s.Pins) == 0
+}
+
+func copyProgress(s pinset.Summary) string {
+	if a := s.Split; a != nil && s.Remnant == nil {
+		return a.Layout(s.SplitSize()) + "; " + a.Coverage()
+	}
+	out := fmt.Sprintf("%d of %d copies", s.Copies, s.Copies+s.Short)
+	if s.Remnant != nil {
+		out = describeRemnant(s.Remnant)
+	}
+	return out + missingCopies(s)
+}
+
+// missingCopies says why each assigned member lacks its copy, as the end of a sentence.
+func missingCopies(s pinset.Summary) (out string) {
+	for _, h := range s.Holdings {
+		if h.Assigned && h.Status != pinset.StatusPinned {
+			out += fmt.Sprintf("; %s: %s", h.Name, cmp.Or(holdingNote(h, time.Now()), holdingStatus(h)))
+		}
+	}
+	return out
+}
+
+func printMerges(out io.Writer, merges []history.Merge, names func(peer.ID) string) {
+	for _, m := range merges {
+		fmt.Fprintln(out, m.Began.Local().Format(time.DateTime))
+		for _, f := range m.From {
+			fmt.Fprintf(out, "  %s from %s: %s added or changed, %d removed\n", count(f.Deltas, "change"), names(f.Author), count(f.Pinned, "item"), f.Removed)
+		}
+		for _, conflict := range m.Contested {
+			fmt.Fprintf(out, "  conflict about %s%s\n    %s\n", conflict.CID, owned(conflict.Owner), wrap(resolution(conflict, names), 4))
+		}
+		if m.More > 0 {
+			fmt.Fprintf(out, "  and %s\n", count(m.More, "more conflict"))
+		}
+	}
+}
+
+func resolution(t history.ContestedPin, names func(peer.ID) string) string {
+	others := make([]string, len(t.Others))
+	for i, id := range t.Others {
+		others[i] = names(id)
+	}
+	losers, winner := strings.Join(others, ", "), names(t.Winner)
+	if t.Kept {
+		return fmt.Sprintf("removed by %s while %s pinned it: it stays pinned", losers, winner)
+	}
+	return fmt.Sprintf("changed by %s and %s at the same time: the change by %s won", winner, losers, winner)
+}

@@ -1,0 +1,187 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func trashCommand() *cli.Command {
+	list := &cli.Command{Name: "ls", Usage: "list removed items whose data is still there", ArgsUsage: "[NAME or CID …]", Flags: removalFlags(), Action: withPeer(listTrash)}
+	return &cli.Command{
+		Name: "trash", Usage: "list or delete the data of removed items",
+		Description: "When an item is removed, the members keep its data for 7 days (`trash` in\n" +
+			"`pinfold policy show`, and each member's setting tracker.keep), so that\n" +
+			"`pinfold pin restore` can bring it back. It counts as used disk space. Only\n" +
+			"fresh trash goes earlier, when a member needs its space: data that the member\n" +
+			"had for less than a day, and that nobody relies on. If it was pinned by its\n" +
+			"CID or in a list, it stays for at least an hour.",
+		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			if c.Args().Present() {
+				return commandMissing(c)
+			}
+			return listTrash(c, running)
+		}),
+		Subcommands: []*cli.Command{list, {
+			Name: "empty", Usage: "delete the data here, and ask the others to (admins only)", ArgsUsage: "[NAME or CID …]",
+			Description: "Without arguments, this deletes everything in the trash. The other members\ndelete their copies when their owners type `pinfold trash accept`.\n\nExample: pinfold trash empty holiday",
+			Flags:       append(removalFlags(), yesFlag("do not ask")),
+			Action:      withPeer(emptyTrash),
+		}, {
+			Name: "accept", Usage: "delete the data here that an admin has asked to delete",
+			Description: "An admin's `pinfold trash empty` does not delete anything on your computer\n" +
+				"before your setting tracker.keep is over. This command deletes it now.\n\nExample: pinfold trash accept",
+			Action: withPeer(acceptEmptying),
+		}},
+	}
+}
+
+// removalFlags returns the flags that select removed pins.
+func removalFlags() []cli.Flag {
+	return append(removedFlags(), &cli.StringFlag{Name: "by", Usage: "only items that the member `NAME` has removed"})
+}
+
+// trashed yields the removed pins of which a member still has the data.
+func trashed(c *cli.Context, running *client.Client, q history.Query) iter.Seq2[history.Removed, error] {
+	return api.Filter(client.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return r.InTrash(time.Now()) })
+}
+
+func listTrash(c *cli.Context, running *client.Client) error {
+	q, err := removedFilter(c, running)
+	if err != nil {
+		return err
+	}
+
+	n, err := printRemovedPins(c, trashed(c, running, q), namesOf(c, running))
+	lowered := err == nil && !c.Bool("json") && printLoweredPolicy(c, running)
+	switch {
+	case err != nil || c.Bool("json"), n == 0 && lowered:
+	case n == 0:
+		_, err = fmt.Fprintln(c.App.Writer, emptyTrashText(c, running))
+	default:
+		_, err = fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "item"))))
+	}
+	return err
+}
+
+// emptyTrashText does not speak for members that are offline.
+func emptyTrashText(c *cli.Context, running *client.Client) string {
+	if a, err := client.Get(c.Context, running, members.GetAgreement); err == nil && len(a.Offline) > 0 {
+		return inCluster(c.App, "the trash is empty on the members that are online. For all removed items: pinfold pin ls --removed")
+	}
+	return "the trash is empty"
+}
+
+// printLoweredPolicy mentions the copies that a change of the policy has put into the trash, and
+// reports whether there are any. No pin was removed for them.
+func printLoweredPolicy(c *cli.Context, running *client.Client) bool {
+	all, _ := client.Get(c.Context, running, history.ListMassRemovals) // a token that is bound to an owner may not ask
+	i := slices.IndexFunc(all, func(m history.MassRemoval) bool { return m.OldReplication != "" })
+	if i >= 0 {
+		fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("the further copies of all items, because the policy now asks for one copy\n  an admin can undo that: pinfold policy set replication=%s\n", all[i].OldReplication)))
+	}
+	return i >= 0
+}
+
+func emptyTrash(c *cli.Context, running *client.Client) error {
+	q, err := removedFilter(c, running)
+	if err != nil {
+		return err
+	}
+	if ask := asker(c); ask != nil && !c.Bool("yes") {
+		n, err := forEach(trashed(c, running, q), func(history.Removed) error { return nil })
+		if err != nil {
+			return err
+		}
+		if n > 0 && !ask(fmt.Sprintf("Delete the data of %s for good?", count(n, "removed item"))) {
+			return nil
+		}
+	}
+
+	emptied, err := client.Call(c.Context, running, history.EmptyTrash, history.EmptyQuery{All: true, Query: q})
+	if err != nil {
+		return err
+	}
+
+	return show(c, emptied, func(c *cli.Context, e history.Emptied) {
+		slices.SortFunc(e.Members, func(a, b history.EmptiedAt) int { return strings.Compare(a.Name, b.Name) })
+		for _, m := range e.Members {
+			switch {
+			case m.Error != "":
+				fmt.Fprintf(c.App.Writer, "%s keeps its trash: %s. Run this command again later\n", m.Name, m.Error)
+			case m.Waiting.Copies > 0:
+				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "item"), pinset.FormatSize(m.Waiting.Bytes))
+			case m.Freed.Copies == 0:
+				fmt.Fprintf(c.App.Writer, "%s has nothing to delete: it has no copy, or another item needs the data\n", m.Name)
+			default:
+				fmt.Fprintf(c.App.Writer, "%s has deleted its data of %s (%s)\n", m.Name, count(m.Freed.Copies, "item"), pinset.FormatSize(m.Freed.Bytes))
+			}
+		}
+	})
+}
+
+func acceptEmptying(c *cli.Context, running *client.Client) error {
+	freed, err := client.Get(c.Context, running, history.AcceptEmptying)
+	if err != nil {
+		return err
+	}
+	return show(c, freed, func(c *cli.Context, freed pinset.Amount) {
+		if freed.Copies == 0 {
+			fmt.Fprintln(c.App.Writer, "no admin has asked to delete anything that is in this peer's trash")
+		} else {
+			fmt.Fprintf(c.App.Writer, "deleted %s from this peer's trash\n", pinset.FormatSize(freed.Bytes))
+		}
+	})
+}
+
+// mentionTrash tells the user that removed data is not gone, because it may be private. name is
+// what was removed, or "" if there were several.
+func mentionTrash(c *cli.Context, name string) { mentionTrashWith(c, trashNote, name) }
+
+const trashNote = "The members keep the data in their trash, usually for 7 days."
+
+// mentionTrashWith is like mentionTrash, but begins with the given sentence.
+func mentionTrashWith(c *cli.Context, note, name string) {
+	if c.Bool("json") {
+		return
+	}
+	name = datadir.ShellWord(cmp.Or(name, "NAME"))
+
+	fmt.Fprintln(c.App.ErrWriter, note)
+	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  to bring it back: pinfold pin restore"), name)
+	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  an admin can delete it: pinfold trash empty"), name)
+}
+
+// confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.
+// At a terminal, it asks whether to go on.
+func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
+	o, err := client.Get(c.Context, running, overview.Get)
+	isFull := func(o overview.Obstacle) bool { return o.Reason.NeedsLentSpace() || o.Reason == pinset.ReasonDiskFull }
+	if err != nil || !slices.ContainsFunc(o.Obstacles, isFull) {
+		return nil // a token may be allowed to remove pins, but not to read the overview
+	}
+
+	const warning = "items are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
+	if asker(c) == nil || c.Bool("yes") {
+		fmt.Fprintln(c.App.ErrWriter, "warning:", warning)
+		return nil
+	}
+	return insist(c, "Other "+warning+". Remove it?")
+}
+
+func yesToRemovalFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "yes", Usage: "do not ask if other items are waiting for the space"}
+}

@@ -1,0 +1,247 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"maps"
+	"net/url"
+	"path"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cli/save"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// upload is one request of `pinfold add`. Its items come from the same folder.
+type upload struct {
+	items   []newItem
+	options url.Values
+}
+
+// newItem is a pin that `pinfold add` will make. It has one input, unless the inputs are wrapped.
+type newItem struct {
+	cluster.NewName
+	inputs    inputs
+	versionOf cid.Cid // set if the user has chosen an item of another member or folder
+}
+
+// planUploads divides the inputs among requests. It asks the user about names that another member
+// or another folder has used.
+func planUploads(c *cli.Context, running *client.Client, ins inputs, options url.Values) ([]upload, error) {
+	items := newItems(c, ins)
+	var names []cluster.NewName
+	for _, item := range items {
+		if !c.Bool("only-hash") {
+			names = append(names, item.NewName)
+		}
+	}
+
+	conflicts, err := nameConflicts(c, running, names)
+	if err != nil {
+		return nil, err
+	}
+
+	continued, err := nameConflicts(c, running, ownNames(names))
+	if err != nil {
+		return nil, err
+	}
+
+	wantsWhole := c.IsSet("split") && !c.Bool("split")
+	var uploads []upload
+	for _, item := range items {
+		options := maps.Clone(options)
+		if size := item.size(); size >= folder.LargeFile && !wantsWhole {
+			options.Set("size", strconv.FormatUint(size, 10))
+		}
+
+		options.Set("from", item.From)
+		if other, taken := conflicts[item.Name]; taken && wantsVersion(c, other) {
+			item.versionOf = other.CID
+			options.Set("name", item.Name)
+			options.Set("version-of", other.CID.String())
+			continued[item.Name] = other
+		}
+		warnOfReplacedConflicts(c, running, itemOfPin(c, running, continued[item.Name]))
+
+		if last := len(uploads) - 1; last >= 0 && uploads[last].options.Encode() == options.Encode() {
+			uploads[last].items = append(uploads[last].items, item)
+		} else {
+			uploads = append(uploads, upload{[]newItem{item}, options})
+		}
+	}
+	return uploads, nil
+}
+
+// ownNames returns the names with which nameConflicts finds the items that the data continues.
+func ownNames(names []cluster.NewName) []cluster.NewName {
+	own := slices.Clone(names)
+	for i := range own {
+		own[i].Own = true
+	}
+	return own
+}
+
+// newItems returns the name of each pin, and where its data comes from. Both together identify
+// the path.
+func newItems(c *cli.Context, ins inputs) (items []newItem) {
+	if c.Bool("wrap-with-directory") {
+		var paths []string
+		for _, in := range ins {
+			paths = append(paths, in.path)
+		}
+		return []newItem{{NewName: cluster.NewName{Name: c.String("name"), From: cluster.HashPaths("wrap", paths...)}, inputs: ins}}
+	}
+	for _, in := range ins.readable() {
+		name := cmp.Or(c.String("name"), save.Shorten(in.name, pinset.MaxName))
+		items = append(items, newItem{NewName: cluster.NameAt(name, in.path), inputs: inputs{in}})
+	}
+	return items
+}
+
+func (item newItem) size() (bytes uint64) {
+	for _, t := range item.inputs.trees() {
+		bytes += t.Size()
+	}
+	return bytes
+}
+
+// lastVersion returns the version that a new item continues. It asks the peer only when it is read.
+func (item newItem) lastVersion(c *cli.Context, running *client.Client) *folder.Version {
+	root := func() (cid.Cid, error) {
+		if item.versionOf.Defined() {
+			return item.versionOf, nil
+		}
+		own, err := nameConflicts(c, running, []cluster.NewName{{Name: item.Name, From: item.From, Own: true}})
+		return own[item.Name].CID, err
+	}
+
+	list := func(dir cid.Cid) iter.Seq2[pinset.Link, error] {
+		return func(yield func(pinset.Link, error) bool) {
+			for l, err := range running.List(c.Context, dir.String()) {
+				if !yield(storedLink(l), err) {
+					return
+				}
+			}
+		}
+	}
+
+	read := func(file cid.Cid) (io.ReadCloser, error) {
+		body, _, err := running.Preview(c.Context, file.String())
+		return body, err
+	}
+	return &folder.Version{Root: sync.OnceValues(root), List: list, Read: read}
+}
+
+func storedLink(l api.Link) pinset.Link {
+	k, _ := cid.Decode(l.CID) // the peer has written it
+	return pinset.Link{Name: cmp.Or(string(l.RawName), l.Name), CID: k, Dir: l.Dir, Target: string(l.Target),
+		Mode: fs.FileMode(l.Mode), ModTime: l.ModTime, Missing: l.Missing}
+}
+
+// open returns the entries of a request. Each file is opened when the request reaches it.
+func (u upload) open(c *cli.Context, running *client.Client) files.Directory {
+	var ins inputs
+	var versions []*folder.Version // for each input
+	for _, item := range u.items {
+		ins = append(ins, item.inputs...)
+		versions = append(versions, slices.Repeat([]*folder.Version{item.lastVersion(c, running)}, len(item.inputs))...)
+	}
+
+	return folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
+		in := ins[i]
+		if in.isStdin() {
+			return "", files.NewReaderFile(c.App.Reader), nil
+		}
+		node, err := in.tree.Open(c.Context, folder.Import{Last: func(at string) (files.Node, error) {
+			if c.Bool("wrap-with-directory") {
+				at = path.Join(in.name, at)
+			}
+			return versions[i].Open(at)
+		}})
+		return in.name, node, err
+	})
+}
+
+// mayRetry reports whether a request has failed in the middle of a file, and can be sent again
+// without that file.
+func (u upload) mayRetry() (broken bool) {
+	for _, item := range u.items {
+		if item.inputs.hasStdin() {
+			return false
+		}
+		for _, t := range item.inputs.trees() {
+			broken = t.Retry() || broken
+		}
+	}
+	return broken && slices.ContainsFunc(u.items, func(item newItem) bool { return len(item.inputs.readable()) > 0 })
+}
+
+// nameConflicts returns the newest pin of each name that only another member or folder has used.
+func nameConflicts(c *cli.Context, running *client.Client, names []cluster.NewName) (map[string]pinset.Pin, error) {
+	conflicts := map[string]pinset.Pin{}
+	for part := range slices.Chunk(names, 1000) {
+		q := cluster.NameQuery{Names: part}
+		if c.IsSet("owner") {
+			q.Owner = new(c.String("owner"))
+		}
+		if part[0].Name == "" && len(names) == 1 {
+			break
+		}
+
+		pins, err := client.Call(c.Context, running, cluster.FindNameConflicts, q)
+		if err != nil && pinset.KindOf(err) != pinset.KindForbidden { // a token that may only add cannot read names
+			return nil, err
+		}
+
+		for _, p := range pins {
+			conflicts[p.Name] = p
+		}
+	}
+	return conflicts, nil
+}
+
+// wantsVersion reports whether new data should become a version of an item that another member or
+// another folder has added. Without a terminal, both are kept.
+func wantsVersion(c *cli.Context, other pinset.Pin) bool {
+	if c.Bool("new-version") {
+		return true
+	}
+	taken := fmt.Sprintf("%q was added by another member or from another folder, on %s", other.Name, other.Created.Local().Format("2006-01-02"))
+	if ask := asker(c); ask != nil {
+		return ask(taken + ".\nMake a new version of it? With no, both keep the name.")
+	}
+	printProblem(c.App.ErrWriter, "note", taken+"; both keep the name")
+	printProblem(c.App.ErrWriter, "hint", "to make a new version of it, use --new-version; to choose another name, use --name")
+	return false
+}
+
+// uploadAll sends the requests one after the other.
+func uploadAll(c *cli.Context, running *client.Client, uploads []upload) iter.Seq2[api.Added, error] {
+	return func(yield func(api.Added, error) bool) {
+		for next := 0; next < len(uploads); next++ {
+			u := uploads[next]
+			for a, err := range running.Add(c.Context, u.open(c, running), u.options) {
+				if err != nil && u.mayRetry() {
+					next--
+					break
+				}
+				if !yield(a, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}

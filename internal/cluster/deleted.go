@@ -1,0 +1,170 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// DeletedFiles lists the files that older versions of an item have and the newest one lacks.
+type DeletedFiles struct {
+	Files  []DeletedFile `json:"files"`            // the latest deletions first
+	Unread []int         `json:"unread,omitempty"` // numbers of the versions that could not be compared, so that the list may lack their files
+}
+
+// DeletedFile is a file as it was in the last version that had it.
+type DeletedFile struct {
+	File    api.Link   `json:"file"`    // its name is its path in the item
+	Version int        `json:"version"` // number of that version; the oldest one is 1
+	Pin     VersionRef `json:"pin"`
+	Gone    time.Time  `json:"gone"` // time of the next version that was made from that one
+}
+
+// VersionRef names the pin of a version.
+type VersionRef struct {
+	CID   string `json:"cid"`
+	Owner string `json:"owner,omitempty"`
+}
+
+// FileVersion says what one version of an item has at a path.
+type FileVersion struct {
+	Version int        `json:"version"` // number of the item's version; the oldest one is 1
+	Pin     VersionRef `json:"pin"`
+	Created time.Time  `json:"created"`
+	Change  string     `json:"change"`         // added, changed, same, removed, absent, or unknown if the data could not be read; a new time or mode alone is no change
+	File    *api.Link  `json:"file,omitempty"` // missing if the version does not have the path
+}
+
+func refOf(p pinset.Pin) VersionRef { return VersionRef{p.CID.String(), p.Owner} }
+
+func (c *Cluster) tree(ctx context.Context, p pinset.Pin) dagwalk.Tree {
+	return dagwalk.Tree{DAG: c.fetcher.Reader(ctx, p.CID), Root: p.CID}
+}
+
+// DeletedFiles returns the deleted files at or below a path, for the item that Versions finds.
+// A file that was moved or has come back does not count. Neither does one of a version that waits
+// for a merge, because nobody has deleted it.
+func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, path string) (DeletedFiles, error) {
+	ctx = browse.Mark(ctx, browse.Items)
+	versions, err := c.Versions(ctx, k, owner, 0)
+	if err != nil || len(versions) == 0 {
+		return DeletedFiles{Files: []DeletedFile{}}, err
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, dagwalk.Contents{}}
+	newest := versions[len(versions)-1].Pin
+	path, newer := cleanPath(path), newest
+	for i, v := range slices.Backward(versions[:len(versions)-1]) {
+		if !newest.Includes(v.Pin) {
+			continue
+		}
+		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
+		if err != nil {
+			out.Unread = append(out.Unread, i+1)
+			continue
+		}
+
+		next := slices.IndexFunc(versions[i+1:], func(o Version) bool { return o.Pin.Includes(v.Pin) })
+		gone := versions[i+1+next].Pin.Created
+		for _, f := range later.deleted(d) {
+			if path == "" || strings.HasPrefix(f.Name+"/", path+"/") {
+				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), i + 1, refOf(v.Pin), gone})
+			}
+		}
+		newer = v.Pin
+	}
+	return out, ctx.Err()
+}
+
+// laterFiles contains what later versions have added, while the versions are read backwards.
+type laterFiles struct {
+	paths    map[string]bool
+	contents dagwalk.Contents
+}
+
+// deleted returns the removed files of a difference that are in no later version.
+func (l laterFiles) deleted(d dagwalk.Difference) []dagwalk.File {
+	for _, f := range d.Added {
+		l.paths[f.Name] = true
+	}
+	l.contents.Add(d.Added)
+	l.contents.Add(d.Changed)
+	return slices.DeleteFunc(d.Removed, func(f dagwalk.File) bool {
+		return l.contents.Take(f) || l.paths[f.Name] || f.Name == ""
+	})
+}
+
+// FileVersions says what each version has at a path, for the item that Versions finds. It compares
+// a version with the one from which it was made.
+func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, path string) ([]FileVersion, error) {
+	versions, err := c.Versions(ctx, k, owner, 0)
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	out := []FileVersion{}
+	contents := map[string]string{} // by the key of the version
+	for i, v := range versions {
+		row := FileVersion{Version: i + 1, Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
+		f, err := dagwalk.StatContent(ctx, c.fetcher.Reader(browse.Mark(ctx, browse.Items), v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
+		isAbsent := pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing)
+		if err == nil {
+			row.File = new(api.NewLink(f.Link))
+		}
+
+		before := ""
+		if i > 0 {
+			before = contents[baseOf(versions, i).Pin.Key()]
+		}
+		contents[v.Pin.Key()] = before // an unreadable version counts as unchanged for the next one
+		if err == nil || isAbsent {
+			row.Change = changeOf(before, f.Content)
+			contents[v.Pin.Key()] = f.Content
+		}
+		out = append(out, row)
+	}
+	return out, ctx.Err()
+}
+
+// changeOf compares two hashes of content. A hash is "" if there is no file.
+func changeOf(before, after string) string {
+	switch {
+	case cmp.Or(before, after) == "":
+		return "absent"
+	case before == "":
+		return "added"
+	case after == "":
+		return "removed"
+	case before == after:
+		return "same"
+	}
+	return "changed"
+}
+
+// Changes counts the files in which a version differs from the one before. It returns false for
+// the oldest version, and if the data could not be read.
+func (c *Cluster) Changes(ctx context.Context, p pinset.Pin) (pinset.FileChanges, bool) {
+	versions, err := c.Versions(ctx, p.CID, &p.Owner, 0)
+	i := slices.IndexFunc(versions, func(v Version) bool { return sameCID(v.Pin.CID, p.CID) })
+	if err != nil || i < 1 {
+		return pinset.FileChanges{}, false
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	changes, err := dagwalk.Diff(ctx, c.tree(ctx, baseOf(versions, i).Pin), c.tree(ctx, p))
+	return changes, err == nil
+}

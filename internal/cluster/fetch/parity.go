@@ -1,0 +1,258 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
+
+	"github.com/pinfold/pinfold/internal/dag/parts"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A reader rebuilds only the block that it lacks, and stores nothing. It asks for the spans with the
+// same kind of request as for the block, so the members apply the same limits and permissions.
+
+// Limits of the blocks that are rebuilt for readers.
+const (
+	memberMemory   = 64 << 20 // bytes of the spans that are in memory for members at the same time
+	strangerMemory = 16 << 20 // the same for strangers
+	strangerRate   = 8 << 20  // bytes per second that are rebuilt for all strangers together
+	strangerBlock  = 16 << 10 // a smaller block counts as this many bytes towards strangerRate
+)
+
+// missedTime is how long a shard that nobody has sent is tried last.
+const missedTime = 30 * time.Second
+
+// parityLimits bounds what readers can cause.
+type parityLimits struct {
+	members, strangers *semaphore.Weighted
+	rate               *rate.Limiter
+}
+
+func newParityLimits() parityLimits {
+	return parityLimits{semaphore.NewWeighted(memberMemory), semaphore.NewWeighted(strangerMemory), newLimiter(strangerRate)}
+}
+
+// take waits until a block of the given size may be rebuilt.
+func (l parityLimits) take(ctx context.Context, w wanted, size uint32, raid pinset.Raid) (release func(), err error) {
+	memory := l.members
+	if w.kind != blockRequest {
+		memory = l.strangers
+		if err := l.rate.WaitN(ctx, max(int(size), strangerBlock)); err != nil {
+			return nil, err
+		}
+	}
+	bytes := min(int64(size)*int64(raid.Shards()), strangerMemory)
+	return func() { memory.Release(bytes) }, memory.Acquire(ctx, bytes)
+}
+
+// GetOrRebuild is like Get without a root. If nobody sends a block of a coded pin, it computes
+// the block from the other shards. It never starts a repair.
+func (b *Blocks) GetOrRebuild(ctx context.Context, k cid.Cid) ([]byte, error) {
+	if data, err := b.stored(ctx, cid.Undef, k); err == nil {
+		return data, nil
+	}
+	return b.remoteOrRebuilt(ctx, wanted{cid: k, kind: blockRequest})
+}
+
+func (b *Blocks) remoteOrRebuilt(ctx context.Context, w wanted) ([]byte, error) {
+	data, err := b.remoteFor(ctx, cid.Undef, w)
+	if err == nil || ctx.Err() != nil {
+		return data, err
+	}
+	// Only the cluster's IPFS node takes CIDs that no pin leads to.
+	if data, ok := b.rebuild(ctx, w, scope{isInPin: w.kind != publicBlockRequest}); ok {
+		return data, nil
+	}
+	return nil, err
+}
+
+// Replacement returns a block that this peer's copy of root has lost. If no member sends the block
+// and root is a shard, it computes the block. It stores nothing.
+func (ft *Fetcher) Replacement(ctx context.Context, root, k cid.Cid) ([]byte, error) {
+	data, notSent := ft.blocks.Get(ctx, cid.Undef, k)
+	pin, isShard := ft.shardPin(ctx, root)
+	if notSent == nil || !isShard {
+		return data, notSent
+	}
+
+	shards, err := ft.shardsBeside(ctx, pin)
+	if err != nil {
+		return nil, err
+	}
+	described, err := ft.describe(ctx, pin.CID)
+	if err != nil {
+		return nil, err
+	}
+
+	own := slices.IndexFunc(shards, func(s *knownShard) bool { return s.pin.CID == pin.CID })
+	for _, b := range described.Blocks() {
+		if own >= 0 && b.CID == k {
+			at := position{shards[own], span{uint32(b.Offset), uint32(b.Size)}}
+			return ft.rebuildBlock(ctx, wanted{cid: k, kind: blockRequest}, at)
+		}
+	}
+	return nil, notSent
+}
+
+// fromParity rebuilds a block that no member has sent, if it is in a shard.
+func (ft *Fetcher) fromParity(ctx context.Context, w wanted, in scope) ([]byte, bool) {
+	if ft.stripes.splitPins == nil {
+		return nil, false
+	}
+	tried := map[*knownShard]bool{}
+	for {
+		at, ok := ft.findBlock(ctx, w, in, tried)
+		if !ok {
+			return nil, false
+		}
+		tried[at.shard] = true
+		data, err := ft.rebuildBlock(ctx, w, at)
+		if err == nil {
+			ft.blocks.remember(w, cached{data: data})
+			return data, true
+		}
+		ft.log.Debug("cannot rebuild a block for a reader", "cid", w.cid, "shard", at.shard.pin.CID, "err", err)
+	}
+}
+
+// rebuildBlock computes a block from the other shards of its stripe, and checks it against its CID.
+func (ft *Fetcher) rebuildBlock(ctx context.Context, w wanted, at position) ([]byte, error) {
+	label, err := ft.labelOf(ctx, at.shard)
+	if err != nil {
+		return nil, err
+	}
+
+	release, err := ft.stripes.limits.take(ctx, w, at.span.Length, label.raid)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+
+	var spans, blocks, heldBlocks []parts.Source
+	for _, other := range ft.otherShards(ctx, at.shard, label) {
+		spans = append(spans, ft.spanSource(ctx, w, other))
+		source := ft.blockSource(ctx, w, other)
+		blocks = append(blocks, source)
+		if len(ft.holdersInReach(other.pin)) > 0 {
+			heldBlocks = append(heldBlocks, source)
+		}
+	}
+
+	// Spans cause the least traffic. But a holder sends no span that touches a bad block, although
+	// the blocks beside it can be needed.
+	block := []parts.Block{{Entry: parts.Entry{CID: w.cid, Size: uint64(at.span.Length)}, Offset: uint64(at.span.Offset)}}
+	rebuilt, err := parts.Rebuild(label.raid, label.number, block, append(spans, heldBlocks...))
+
+	// A span cannot be checked on its own. If the result is wrong, whole blocks show which shard is.
+	if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
+		rebuilt, err = parts.Rebuild(label.raid, label.number, block, blocks)
+	}
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
+	}
+	return rebuilt[0].Data, nil
+}
+
+// otherShard is a shard of the stripe that a block is rebuilt from.
+type otherShard struct {
+	*knownShard
+	shardLabel
+	rank int // shards with a lower one are read first
+}
+
+// otherShards returns the rest of a stripe. This peer's own shard is first, and those that nobody
+// has sent lately are last.
+func (ft *Fetcher) otherShards(ctx context.Context, lost *knownShard, of shardLabel) (out []otherShard) {
+	for _, shard := range ft.stripes.at(lost.pin.Place) {
+		label, err := ft.labelOf(ctx, shard)
+		if err != nil || label.stripe != of.stripe || label.raid != of.raid {
+			continue
+		}
+
+		isRepeated := slices.ContainsFunc(out, func(o otherShard) bool { return o.number == label.number })
+		if label.number == of.number || isRepeated {
+			continue
+		}
+
+		other := otherShard{shard, label, label.number}
+		if time.Since(time.Unix(0, shard.missed.Load())) < missedTime {
+			other.rank += of.raid.Shards()
+		} else if shard.sender.Load() == ft.self {
+			other.rank = 0
+		}
+		out = append(out, other)
+	}
+
+	slices.SortFunc(out, func(a, b otherShard) int { return cmp.Compare(a.rank, b.rank) })
+	return out
+}
+
+// spanSource returns a source that asks the holder of a shard for spans.
+func (ft *Fetcher) spanSource(ctx context.Context, w wanted, shard otherShard) parts.Source {
+	read := func(spans []parts.Span) (pieces []parts.Piece) {
+		for _, s := range spans {
+			data, err := ft.spanFromHolder(ctx, w, shard.knownShard, span{uint32(s.Start), uint32(s.End - s.Start)})
+			if err == nil {
+				pieces = append(pieces, parts.Piece{Offset: s.Start, Data: data})
+			} else if ctx.Err() == nil {
+				shard.missed.Store(time.Now().UnixNano())
+			}
+		}
+		return pieces
+	}
+	return parts.Source{Number: shard.number, Size: shard.size, Read: read}
+}
+
+// spanFromHolder gets a span from the member that has the shard. Nothing checks the bytes.
+func (ft *Fetcher) spanFromHolder(ctx context.Context, w wanted, shard *knownShard, s span) ([]byte, error) {
+	b, w := ft.blocks, wanted{shard.pin.CID, w.kind, s}
+	if sender, _ := shard.sender.Load().(peer.ID); sender == "" || sender == ft.self {
+		if data, err := b.own(ctx, w); err == nil {
+			return data, nil
+		}
+	}
+	if data, ok := b.search(ctx, cid.Undef, w, &shard.sender); ok {
+		return data, nil
+	}
+	return b.own(ctx, w) // the shard may have moved here
+}
+
+// blockSource returns a source that asks the members for whole blocks of a shard.
+func (ft *Fetcher) blockSource(ctx context.Context, w wanted, shard otherShard) parts.Source {
+	load := func(entries []parts.Entry) {
+		var loading errgroup.Group
+		loading.SetLimit(parallelReads)
+		for i, e := range entries {
+			loading.Go(func() error {
+				block := wanted{cid: e.CID, kind: w.kind}
+				data, err := ft.blocks.own(ctx, block)
+				if err != nil || !e.Matches(data) {
+					data, err = ft.blocks.remoteFor(ctx, cid.Undef, block)
+				}
+				entries[i].Data = data
+				return err
+			})
+		}
+
+		if loading.Wait() != nil && ctx.Err() == nil {
+			shard.missed.Store(time.Now().UnixNano())
+		}
+	}
+
+	read := func(spans []parts.Span) []parts.Piece {
+		described, err := ft.describe(ctx, shard.pin.CID)
+		if err != nil {
+			return nil
+		}
+		return described.Source(load).Read(spans)
+	}
+	return parts.Source{Number: shard.number, Size: shard.size, Read: read}
+}

@@ -1,0 +1,271 @@
+package fetch
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// How long a read waits for a block that no connected member has.
+const (
+	pinnedTimeout   = 20 * time.Second // for a block of a pin, so that a member has time to connect
+	unpinnedTimeout = 2 * time.Minute  // for other blocks, which the IPFS node searches in the public network
+	shortTimeout    = 2 * time.Second  // for a block of a pin, if a read has given up within the last minute
+)
+
+const parallelReads = 16 // maximum number of blocks of one file that are read at the same time
+
+// Blocks returns the store of the blocks that the members have.
+func (ft *Fetcher) Blocks() *Blocks { return ft.blocks }
+
+// Reader returns a read-only DAG service for the DAG below root, which works until ctx ends.
+// It reads from this peer's IPFS node and from the members, and stores nothing of that. The
+// IPFS node fetches only the blocks that no connected member has. If such a block does not
+// arrive in time, the error is KindNotFound. Only for a root that is not pinned, the service
+// waits until ctx ends. It does not wait at all for what the holders have searched for in vain.
+// If ctx marks a listing (see package browse), it does not wait for data without a copy online.
+func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
+	return unixfs.NewReader(parallelReads, ft.newReading(ctx, root).block)
+}
+
+// CountingReader is like Reader, but also searches for what the holders have not found. It calls
+// fetched, from any goroutine, with the size of each block that the IPFS node has fetched and stored.
+// An error of fetched fails the read. fetched can be nil.
+func (ft *Fetcher) CountingReader(ctx context.Context, root cid.Cid, fetched func(bytes int) error) ipld.DAGService {
+	r := ft.newReading(ctx, root)
+	r.onFetch, r.searches = fetched, true
+	return unixfs.NewReader(parallelReads, r.block)
+}
+
+func (ft *Fetcher) newReading(ctx context.Context, root cid.Cid) *reading {
+	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root)}
+	r.network = sync.OnceValue(func() ipld.DAGService {
+		ft.ConnectForReading(ctx, root)
+		return ft.node.Reader(ctx)
+	})
+	r.isSkipped = sync.OnceValue(func() bool { return r.pinned && ft.listingSkips(ctx, root) })
+
+	own, _ := ft.nodeOf(ctx, ft.self) // after an error, the members can still send the data
+	r.linked = isLink(own)
+	return r
+}
+
+// OnMembers reports whether a CID is pinned, or whether only other members have its block.
+func (ft *Fetcher) OnMembers(ctx context.Context, k cid.Cid) bool {
+	if ft.isPinned(ctx, k) {
+		return true
+	}
+	if _, err := ft.blocks.stored(ctx, cid.Undef, k); err == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
+	defer cancel()
+	_, err := ft.blocks.remote(ctx, cid.Undef, k)
+	return err == nil
+}
+
+func (ft *Fetcher) isPinned(ctx context.Context, k cid.Cid) bool {
+	pins, err := ft.state.PinsOf(ctx, k)
+	return err == nil && len(pins) > 0
+}
+
+// wasSearchedInVain reports whether no member has ever had all of a pinned DAG, and the holders have
+// searched for it. A holder that is not connected can have some blocks, so it is worth waiting for.
+func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
+	if pinset.IsRowCID(root) {
+		return true
+	}
+	pins, err := ft.state.PinsOf(ctx, root)
+	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Split }); i >= 0 {
+		return ft.stripes.splitPins != nil && ft.stripes.splitPins.LacksOnlyHoles(ctx, pins[i])
+	}
+	if err != nil {
+		return false
+	}
+	if had, err := pinset.EverHad(ctx, ft.state, root, pins...); err != nil || had {
+		return false
+	}
+
+	connected := ft.members.Connected()
+	searchers := slices.DeleteFunc(slices.Clone(ft.members.IDs()), func(id peer.ID) bool { return !ft.reports.HasNotFound(root, id) })
+	isApart := func(id peer.ID) bool { return id != ft.self && !connected[id] }
+	return len(searchers) > 0 && !slices.ContainsFunc(searchers, isApart)
+}
+
+// listingSkips reports whether ctx marks a listing, and the status reports show no copy of a
+// pinned DAG online.
+func (ft *Fetcher) listingSkips(ctx context.Context, root cid.Cid) bool {
+	listed := browse.In(ctx)
+	if listed == browse.Nothing || ft.stripes.splitPins == nil {
+		return false
+	}
+	s, err := ft.stripes.splitPins.ReportedCopies(ctx, root)
+	if err != nil {
+		return false
+	}
+
+	connected := ft.members.Answering()
+	if len(connected) == 0 && len(ft.members.IDs()) > 1 && ft.members.Starting() {
+		return false // this peer does not know yet who is online
+	}
+
+	switch {
+	case s.Split != nil:
+		return s.Split.Online == 0 || s.Split.Gaps > 0
+	case s.Copies > 0:
+		return !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool {
+			return h.Status == pinset.StatusPinned && (h.Peer == ft.self || connected[h.Peer])
+		})
+	}
+
+	wasSearched := slices.ContainsFunc(ft.members.IDs(), func(id peer.ID) bool { return ft.reports.HasNotFound(root, id) })
+	return s.Had || wasSearched || listed == browse.Items
+}
+
+// reading is one read of a DAG.
+type reading struct {
+	ft        *Fetcher
+	root      cid.Cid
+	pinned    bool
+	linked    bool                   // whether the IPFS node is another cluster
+	searches  bool                   // whether the read also waits for what the holders have searched for in vain
+	network   func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
+	isSkipped func() bool            // see listingSkips
+	onFetch   func(bytes int) error  // can be nil
+	missed    atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
+}
+
+func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
+	if !r.linked { // a cluster needs a long time to find out that it lacks a block, so fetch asks it
+		if data, err := r.ft.blocks.stored(ctx, r.root, k); err == nil {
+			return data, nil
+		}
+	}
+	return r.fetch(ctx, k)
+}
+
+type fetched struct {
+	data []byte
+	err  error
+}
+
+// fetch gets a block that this peer lacks. It keeps asking the members. Once they have
+// failed, the IPFS node searches for the block, too.
+func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	results, missed := make(chan fetched, 2), make(chan struct{})
+	running.Go(func() { r.askMembers(ctx, k, sync.OnceFunc(func() { close(missed) }), results) })
+	slow := time.NewTimer(slowSource)
+	defer slow.Stop()
+
+	askNode := sync.OnceFunc(func() { running.Go(func() { results <- r.askNode(ctx, r.network(), k) }) })
+	var giveUp <-chan time.Time
+	for unanswered := missed; ; {
+		select {
+		case f := <-results:
+			return f.data, f.err
+		case <-unanswered:
+			if r.pinned && !r.linked && !r.searches && (r.isSkipped() || r.ft.wasSearchedInVain(ctx, r.root)) {
+				return nil, r.ft.errMissing(k) // further searches are the job of package tracker
+			}
+			unanswered, giveUp = nil, r.timeout(k)
+			askNode()
+		case <-slow.C:
+			if !r.pinned || r.linked { // a member that hangs must not block data that may not need it
+				askNode()
+			}
+		case <-giveUp:
+			r.ft.gaveUp.Store(time.Now().UnixNano())
+			return nil, r.ft.errMissing(k)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// askMembers asks the members until one sends the block. It calls missed after each round in
+// which none has.
+func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), results chan<- fetched) {
+	// If the members lack data that is not pinned, they probably lack the next blocks, too.
+	skip := !r.pinned && time.Since(time.Unix(0, r.missed.Load())) < retryInterval
+	for ; ; skip = false {
+		if !skip {
+			data, err := r.ft.blocks.remote(ctx, r.root, k)
+			if err != nil {
+				if rebuilt, ok := r.ft.fromParity(ctx, wanted{cid: k, kind: blockRequest}, r.scope()); ok {
+					data, err = rebuilt, nil
+				}
+			}
+			if err == nil {
+				results <- fetched{data: data}
+			}
+			if err == nil || ctx.Err() != nil {
+				return
+			}
+			r.missed.Store(time.Now().UnixNano())
+		}
+
+		missed()
+		if wait.Sleep(ctx, retryInterval) != nil {
+			return
+		}
+	}
+}
+
+func (r *reading) scope() scope {
+	if r.pinned {
+		return scope{root: r.root, isInPin: true}
+	}
+	return scope{}
+}
+
+func (r *reading) askNode(ctx context.Context, network ipld.NodeGetter, k cid.Cid) fetched {
+	nd, err := network.Get(ctx, k)
+	switch {
+	case err == nil && r.onFetch != nil:
+		return fetched{nd.RawData(), r.onFetch(len(nd.RawData()))}
+	case err == nil:
+		return fetched{data: nd.RawData()}
+	case ipfsclient.IsLost(err):
+		err = r.ft.errMissing(k)
+	}
+	return fetched{err: err}
+}
+
+// timeout returns a channel that receives when the read should give up on a block.
+func (r *reading) timeout(k cid.Cid) <-chan time.Time {
+	switch {
+	case !r.pinned && k.Equals(r.root):
+		return nil
+	case !r.pinned:
+		return time.After(unpinnedTimeout)
+	case r.isSkipped(), !r.linked && time.Since(time.Unix(0, r.ft.gaveUp.Load())) < time.Minute:
+		return time.After(shortTimeout)
+	}
+	return time.After(pinnedTimeout)
+}
+
+func (ft *Fetcher) errMissing(k cid.Cid) error {
+	err := pinset.NotFound("%w: no member that is online has block %s", pinset.ErrMissing, k)
+	if len(ft.members.Offline()) == 0 {
+		return err.WithHint("all members are online. If you have a copy of the data, add it. Otherwise try again later")
+	}
+	return err.WithHint("try again when more members are online; to see who is: %s", pinset.DoPeers)
+}

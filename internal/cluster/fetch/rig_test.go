@@ -1,0 +1,77 @@
+package fetch_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+
+	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// rig is a cluster whose members have a Fetcher.
+type rig struct {
+	*memberstest.Rig
+	Peers []*member
+}
+
+type member struct {
+	*memberstest.Peer
+	*fetch.Fetcher
+}
+
+func newRig(t *testing.T, n int) *rig {
+	r := &rig{Rig: memberstest.New(t, n)}
+	for _, p := range r.Rig.Peers {
+		r.Peers = append(r.Peers, withFetcher(p))
+	}
+	return r
+}
+
+func withFetcher(p *memberstest.Peer) *member {
+	return &member{p, fetch.New(p.Members, fetch.Config{State: p.State, Node: p.Node, Network: p.Net})}
+}
+
+// Open returns a new instance of member i, as after a restart with the given store.
+func (r *rig) Open(i int, store ds.Datastore) *member { return withFetcher(r.Rig.Open(i, store)) }
+
+// Run runs the fetchers of some members until stop is called.
+func (r *rig) Run(t *testing.T, members ...int) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	for _, i := range members {
+		running.Go(func() {
+			err := r.Peers[i].Run(ctx)
+			if ctx.Err() == nil {
+				t.Errorf("the fetcher has stopped: %v", err)
+			}
+		})
+	}
+
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// add stores a file on the member's IPFS node, and pins it.
+func (m *member) add(t *testing.T, content []byte) cid.Cid {
+	return m.addNode(t, files.NewBytesFile(content), pinset.AddOptions{CIDVersion: 1})["d"]
+}
+
+// addNode is like add, for a file or a directory with the name "d". It returns the CID of each path.
+func (m *member) addNode(t *testing.T, node files.Node, opts pinset.AddOptions) map[string]cid.Cid {
+	t.Helper()
+	cids := map[string]cid.Cid{}
+	for added, err := range m.Node.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"d": node}), opts, "test") {
+		cids[added.Path] = memberstest.Must(t, added.CID, err)
+	}
+
+	m.WritePin(pinset.Pin{CID: cids["d"]})
+	return cids
+}

@@ -1,0 +1,505 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	gopath "path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Folders lists, previews and changes the files inside the items of a cluster. It is safe for
+// concurrent use.
+type Folders struct {
+	cluster *Cluster
+	browser *unixfs.Browser
+	editing [64]sync.Mutex // one of them, chosen by the item's ID, is held while a folder is changed
+}
+
+// NewFolders returns the folders of a cluster. Call it once for each cluster, so that changes of the
+// same item wait for each other.
+func NewFolders(c *Cluster) *Folders { return &Folders{cluster: c, browser: unixfs.NewBrowser()} }
+
+// ListFolder returns one page of a folder, or of a search in it. It reads as Cluster.Open does.
+func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error) {
+	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Files))
+	defer cancel()
+	page, err := f.browser.Page(ctx, f.cluster.fetcher.Reader(ctx, q.CID), q.CID.String()+"/"+cleanPath(q.Path),
+		unixfs.PageQuery{Offset: q.Offset, Limit: cmp.Or(q.Limit, 100), At: q.At, Search: q.Search, SearchTime: cmp.Or(q.SearchTime, 5*time.Second)})
+	out := api.FolderPage{Entries: []api.Link{}, Offset: page.Offset, Total: page.Total, Incomplete: page.Incomplete}
+	for _, l := range page.Entries {
+		out.Entries = append(out.Entries, api.NewLink(l))
+	}
+	return out, err
+}
+
+// Preview is like Cluster.Open, but does not count as a read for the rules on demand.
+func (f *Folders) Preview(ctx context.Context, path string) (files.Node, error) {
+	return unixfs.Open(ctx, f.cluster.fetcher.Reader(ctx, rootOf(path)), path)
+}
+
+// A change to a folder makes a new version of its item, and the older ones stay pinned. The change
+// applies to the newest version that this peer knows, whichever one the user has seen. If the item
+// has conflicts, a version that merges them comes first. Like all added data, the new version is
+// whole on this peer's IPFS node before its pin is written.
+
+// CheckChangeable returns an error of KindRefused if the files of a pin cannot be changed in the
+// name of an owner. The error says what to do instead.
+func CheckChangeable(p pinset.Pin, owner string) error {
+	refuse := func(hint pinset.Todo, format string, a ...any) error {
+		return pinset.Errorf(pinset.KindRefused, format, a...).WithHint("%s", hint)
+	}
+	switch source, isFollowed := pinset.RoleSource.NameOf(p.Owner); {
+	case isFollowed:
+		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
+	case p.Type().Role == pinset.RoleList:
+		list, _ := pinset.RoleList.NameOf(p.Owner)
+		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this folder is in the list %q, whose addresses always lead to the same files", list)
+	case pinset.UserOf(p.Owner) != pinset.UserOf(owner):
+		return refuse(pinset.Advise("change it there, or download it and add it as a new item"), "this folder belongs to another program or cluster")
+	case p.IsRow():
+		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this item stands for an address, which always leads to the same files")
+	case p.Split:
+		return refuse(pinset.Advise("change the folder on your disk, and add it again"), "this folder is kept in parts, so its files cannot be changed one by one")
+	case p.Mode != pinset.Recursive:
+		return refuse(pinset.Advise("pin all of it: %s", pinset.DoPinAdd.With(p.CID)), "only the first block of this folder is pinned")
+	case p.Name == "":
+		return refuse(pinset.Advise("give it a name first"), "an item without a name cannot have versions")
+	}
+	return nil
+}
+
+// AddToFolder adds the entries of dir to a folder of an item, and returns once the new version is
+// pinned. It overwrites nothing; see unixfs.Editor.Add. If this peer does not hold the item, it
+// first fetches all of it. The error is KindRefused if that does not fit, or if CheckChangeable
+// refuses.
+func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error) {
+	path, err := pathToChange(at.Path)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
+
+	var added cid.Cid
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (_ cid.Cid, err error) {
+		if !added.Defined() {
+			if added, err = storeFiles(ctx, e.uploads, f.cluster.node, dir, int(at.CID.Version())); err != nil {
+				return cid.Undef, err
+			}
+		}
+		return e.Add(ctx, item.Newest().CID, path, added, cid.Undef)
+	})
+}
+
+// RemoveFromFolder makes a new version without one file or folder, as AddToFolder does. The error
+// is KindConflict if the entry differs between the given version and the newest one.
+func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
+	path, err := pathToChange(at.Path)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
+	if path == "" {
+		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(at.CID))
+	}
+
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+		seen, err := f.entryOf(ctx, at.CID, path)
+		if err != nil {
+			return cid.Undef, err
+		}
+		return e.Remove(ctx, item.Newest().CID, path, seen.CID)
+	})
+}
+
+// RestoreFile makes a new version from the newest one and one file or folder of an older version.
+// Otherwise it works as AddToFolder does.
+func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
+	path, err := pathToChange(at.Path)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
+	if path == "" {
+		return api.NewVersion{}, pinset.Invalid("path: missing")
+	}
+
+	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+		old, err := f.entryOf(ctx, at.CID, path)
+		if err != nil {
+			return cid.Undef, err
+		}
+		return e.Put(ctx, item.Newest().CID, path, old.CID)
+	})
+}
+
+// MergeVersion makes a new version from the newest one and the files that were added in the
+// versions that conflict with it. k is any version. It removes no file. Otherwise it works as
+// AddToFolder does.
+func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error) {
+	return f.changeFolder(ctx, by, k, nil)
+}
+
+// mergeConflicts is the folderEdit that adds the new files of all conflicts to the newest version.
+func mergeConflicts(ctx context.Context, e folderEditor, item pinset.Item) (root cid.Cid, err error) {
+	root = item.Newest().CID
+	for _, i := range item.Conflicts {
+		if root, err = e.Add(ctx, root, "", item.Versions[i].CID, item.CommonBase(i)); err != nil {
+			return cid.Undef, err
+		}
+	}
+	return root, nil
+}
+
+// RestoreVersion makes an older version the newest one again, with the copies that the newest one
+// has now. The error is KindConflict unless over is that version, so that nobody undoes a change
+// that they have not seen. For the same reason, the item must have no conflicts.
+func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error) {
+	item, unlock, err := f.lockItem(ctx, by, k)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
+	defer unlock()
+
+	last := item.Newest()
+	if !sameCID(last.CID, over) {
+		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
+			WithHint("look at that version, and try again")
+	}
+	if len(item.Conflicts) > 0 {
+		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "two members have changed %q at the same time", last.Name).
+			WithHint("first keep the files of both: %s", pinset.DoPinMerge.With(last.CID))
+	}
+
+	owner := by.Owner
+	if i := slices.IndexFunc(item.Versions, func(v pinset.Pin) bool { return sameCID(v.CID, k) }); i >= 0 {
+		owner = item.Versions[i].Owner
+	}
+
+	_, _, err = f.cluster.ChangePin(ctx, k, owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+		if !exists {
+			return old, pinset.NotFound("this version was removed in the meantime")
+		}
+		p := old.After(item.Versions, f.cluster.self, f.cluster.members.Now())
+		p.Place = allocation.PlaceOf(last)
+		p.ExpireAt = last.ExpireAt
+		if !p.Split { // the copies of a split pin are those of its parts
+			p.Replication, p.Tags, p.Include = last.Replication, last.Tags, f.cluster.withoutFormerMembers(last).Include
+		}
+		return overOlder(p, old), nil
+	})
+	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner}, err
+}
+
+// overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
+// it. The data stays at least as long as before.
+func overOlder(p, older pinset.Pin) pinset.Pin {
+	if older.ExpireAt.IsZero() || !p.ExpireAt.IsZero() && older.ExpireAt.After(p.ExpireAt) {
+		p.ExpireAt = older.ExpireAt
+	}
+	return p
+}
+
+// lockItem returns the item that a client wants to change. Other
+// changes of the item on this peer wait until unlock is called.
+func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item pinset.Item, unlock func(), err error) {
+	pins, err := f.cluster.state.PinsOf(ctx, k)
+	if err != nil {
+		return item, nil, err
+	}
+
+	pins = by.VisiblePins(pins)
+	p, own := pinBy(pins, by.Owner)
+	if len(pins) == 0 || !own && pinset.IsFurtherOwner(by.Owner) {
+		return item, nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+	}
+	if !own {
+		p = append(pinset.DefaultPins(pins), pins...)[0]
+	}
+	if !strings.HasPrefix(p.Name, by.NamePrefix) {
+		return item, nil, pinset.Forbidden("%s may only change items whose name starts with %q", by.Name, by.NamePrefix)
+	}
+	if err := f.cluster.members.CheckWriter(); err != nil {
+		return item, nil, err
+	}
+
+	lock := &f.editing[uint64(p.ID())%uint64(len(f.editing))]
+	lock.Lock()
+	item, err = f.changeableItem(ctx, p, by.Owner)
+	if err != nil {
+		lock.Unlock()
+		return item, nil, err
+	}
+	return item, lock.Unlock, nil
+}
+
+// changeableItem returns a pin's item, if an owner can change the newest version.
+func (f *Folders) changeableItem(ctx context.Context, p pinset.Pin, owner string) (pinset.Item, error) {
+	if p.IsPlaceholder() || p.IsDerived() {
+		return pinset.Item{}, CheckChangeable(p, "")
+	}
+	item, err := pinset.FindItem(ctx, f.cluster.state, p.ItemKey())
+	if err != nil {
+		return item, err
+	}
+	if len(item.Versions) == 0 {
+		return item, pinset.NotFound("%q was removed in the meantime", p.Name)
+	}
+	return item, CheckChangeable(item.Newest(), owner)
+}
+
+// folderEditor makes one version of a folder.
+type folderEditor struct {
+	*unixfs.Editor
+	uploads *pinset.PendingUploads // what all attempts of the change have sent to the IPFS node
+}
+
+// folderEdit returns the root of the next version. It is called again if another member has made a
+// version in the meantime.
+type folderEdit func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error)
+
+// errOvertaken means that an item has got another version while an edit was made.
+var errOvertaken = pinset.Errorf(pinset.KindConflict, "somebody has made another version in the meantime").WithHint("try again")
+
+// maxAttempts limits how often one change of a folder merges, or begins again.
+const maxAttempts = 20
+
+// changeFolder pins the result of an edit as the newest version of the item that k belongs to. A
+// new version counts as including all older ones, so changeFolder first merges the conflicts. The
+// merge is a version of its own, which stays if somebody undoes the edit.
+//
+// If edit is nil, changeFolder only merges.
+func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit) (api.NewVersion, error) {
+	item, unlock, err := f.lockItem(ctx, by, k)
+	if err != nil {
+		return api.NewVersion{}, err
+	}
+	defer unlock()
+
+	// Blocks that an attempt has stored must stay for the next one.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	uploads := new(pinset.PendingUploads)
+	var pinned uint64
+	defer func() { uploads.Done(pinned) }()
+
+	var renamed []string
+	for range maxAttempts {
+		step, isLast := edit, true
+		if len(item.Conflicts) > 0 {
+			step, isLast = mergeConflicts, edit == nil
+		} else if edit == nil {
+			return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "the newest version of %q already contains the changes of all others", item.Name)
+		}
+
+		made, size, err := f.applyEdit(ctx, uploads, item, step)
+		if err != nil && !errors.Is(err, errOvertaken) {
+			return api.NewVersion{}, f.cluster.addError(err)
+		}
+
+		pinned += size
+		renamed = append(renamed, made.Renamed...)
+		if err == nil && isLast {
+			made.Renamed = renamed
+			return made, nil
+		}
+		if item, err = f.changeableItem(ctx, item.Newest(), by.Owner); err != nil {
+			return api.NewVersion{}, err
+		}
+	}
+	return api.NewVersion{}, errOvertaken
+}
+
+// applyEdit pins the result of an edit as the version after those of an item. It also returns the
+// size of the new version in bytes. The error is errOvertaken if the item has changed meanwhile.
+func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
+	last := item.Newest()
+	e := folderEditor{unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID)), uploads}
+	root, err := edit(ctx, e, item)
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+
+	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, Renamed: e.Renamed}
+	if root.Equals(last.CID) && len(item.Conflicts) == 0 {
+		return result, 0, nil
+	}
+
+	model := f.cluster.withoutFormerMembers(last)
+	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.members.Now())
+	size, err := f.storeVersion(ctx, e, next, item)
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+	next.Size = size.LikelySize()
+
+	now, err := pinset.FindItem(ctx, f.cluster.state, item.Key)
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+	if !sameCID(now.Newest().CID, last.CID) || len(now.Conflicts) != len(item.Conflicts) {
+		return api.NewVersion{}, 0, errOvertaken
+	}
+
+	if result.Owner, err = f.pinVersion(ctx, next, size.Distinct); err != nil {
+		return api.NewVersion{}, 0, err
+	}
+	return result, next.Size, nil
+}
+
+// storeFiles puts a folder on the IPFS node without pinning it, and returns its CID.
+func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
+	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion}, func(pinset.Added) error { return nil })
+	if err != nil {
+		return cid.Undef, err
+	}
+
+	var root pinset.Added
+	read := make(chan error, 1)
+	car := ipfsclient.EncodeCAR(pinset.PlaceholderCID(""), func(yield func(blocks.Block, error) bool) {
+		var err error
+		closed := false
+		root, err = im.Import(ctx, unixfs.NewSink(func(nd ipld.Node) error {
+			if closed = closed || !yield(nd, nil); closed {
+				return io.ErrClosedPipe
+			}
+			return nil
+		}), "", dir)
+		read <- err
+		if err != nil && !closed {
+			yield(nil, err)
+		}
+	})
+
+	err = node.ImportCAR(ctx, car, pinset.CAROptions{Pending: uploads})
+	_ = car.Close() // Close always returns nil
+	if readErr := <-read; readErr != nil && (err == nil || !errors.Is(readErr, io.ErrClosedPipe)) {
+		err = pinset.Wrap(pinset.KindInvalid, readErr, "read the files")
+	}
+	return root.CID, err
+}
+
+// storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
+// bytes.
+func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.Pin, item pinset.Item) (pinset.Added, error) {
+	car := ipfsclient.EncodeCAR(next.CID, e.Blocks())
+	defer car.Close()
+	if err := f.cluster.node.ImportCAR(ctx, car, pinset.CAROptions{Pending: e.uploads}); err != nil {
+		return pinset.Added{}, err
+	}
+
+	size, err := f.cluster.Measure(ctx, next.CID, next.Place)
+	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
+		return size, err
+	}
+	if err := f.fetchRest(ctx, e.uploads, next, item); err != nil {
+		return pinset.Added{}, err
+	}
+	return f.cluster.Measure(ctx, next.CID, next.Place)
+}
+
+// fetchRest copies the blocks of a new version that only the holders of the older ones have.
+func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads, next pinset.Pin, item pinset.Item) error {
+	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.Place)}
+	last, room := item.Newest(), f.cluster.Room(false)
+	published, err := f.cluster.state.Size(ctx, last.CID)
+	if err != nil {
+		return err
+	}
+
+	last.Size = cmp.Or(published, last.Size)
+	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left of the space that it lends",
+		last.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
+		WithHint("make the change on a member that has the item, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))
+	isHere := func(v pinset.Pin) bool { return f.cluster.holds(ctx, v.CID) }
+	if last.Size > room && !slices.ContainsFunc(item.Versions, isHere) {
+		return noRoom
+	}
+
+	var from []peer.ID
+	for _, v := range item.Versions {
+		if item.IsInConflict(v) || v.Key() == last.Key() {
+			members, _ := f.cluster.fetcher.CopySources(ctx, v.CID, opts, f.cluster.Allocate(v))
+			from = append(from, members...)
+		}
+	}
+
+	err = pinset.NotFound("no member has it")
+	slices.Sort(from)
+	if len(from) > 0 {
+		opts.Reserve = func(bytes uint64) bool { return bytes <= room }
+		err = f.cluster.fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true, Pending: uploads})
+	}
+
+	switch {
+	case err == nil:
+		return nil
+	case pinset.KindOf(err) == pinset.KindRefused:
+		return noRoom
+	case pinset.KindOf(err) == pinset.KindNotFound:
+		return pinset.Errorf(pinset.KindUnavailable, "no member that is online has all of %q, so nothing was changed", last.Name).
+			WithHint("try again when a member that has it is online")
+	}
+	return err
+}
+
+// pinVersion protects and pins a new version whose blocks are all on the IPFS node. It returns
+// the owner of the pin. size is what counts towards the disk quota, in bytes.
+func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, err error) {
+	check := func(old pinset.Pin, exists bool) error { // an owner has only one pin for each CID
+		if exists && old.ItemKey() != p.ItemKey() {
+			return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
+				WithHint("remove one of the two items instead")
+		}
+		return nil
+	}
+
+	existing, err := f.cluster.state.PinsOf(ctx, p.CID)
+	if err == nil {
+		p.Owner, err = f.cluster.versionOwner(p, existing)
+	}
+	if err == nil {
+		err = check(pinBy(existing, p.Owner))
+	}
+
+	name := f.cluster.tracker.PinName(p.Name)
+	if err == nil {
+		err = f.cluster.node.PinAdded(ctx, p.CID, name, f.cluster.tracker.BaseOf(p.CID, p.Place))
+	}
+	if err != nil {
+		return "", err
+	}
+
+	settled, err := f.cluster.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, Place: p.Place})
+	if err != nil {
+		return "", err
+	}
+	defer settled()
+
+	if err := f.cluster.node.Sync(ctx); err != nil {
+		return "", err
+	}
+	_, _, err = f.cluster.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+		if !exists {
+			return p, nil
+		}
+		return overOlder(p, old), check(old, exists)
+	})
+	return p.Owner, err
+}
+
+func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

@@ -1,0 +1,188 @@
+package members
+
+import (
+	"context"
+	"errors"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/ask"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// changeRequest asks a member to change its record. Only admins may send it.
+const changeRequest ask.Kind[recordChange, ask.None] = "change"
+
+// recordChange contains the arguments of changeRequest.
+type recordChange struct {
+	Command string  `cbor:"c"`           // "drain", "undrain" or "replace"
+	Peer    peer.ID `cbor:"p,omitempty"` // member whose pins the receiver of "replace" takes over
+}
+
+// Check returns an error if the change is unknown or incomplete.
+func (rc recordChange) Check() error {
+	if rc.Command == "drain" || rc.Command == "undrain" || rc.Command == "replace" && rc.Peer != "" {
+		return nil
+	}
+	return errors.New("the change is unknown, or the peer to replace is missing")
+}
+
+func (rc recordChange) apply(r *identity.Record) error {
+	switch rc.Command {
+	case "drain":
+		r.State = identity.Draining
+	case "undrain":
+		r.State = identity.Active
+	case "replace":
+		r.Replaces = rc.Peer
+	}
+	return nil
+}
+
+// changeMember asks another member to change its record, because only it can sign that.
+func (ms *Members) changeMember(ctx context.Context, id peer.ID, r recordChange) error {
+	if id == ms.self {
+		return ms.cfg.Record.change(ctx, r.apply)
+	}
+	if err := ms.CheckAdmin(id); err != nil {
+		return err
+	}
+	if !ms.Connected()[id] {
+		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and only they can change their record", ms.NameOf(id)).
+			WithHint("if they are gone for good: %s", pinset.DoPeersEvict.With(ms.NameOf(id)))
+	}
+	_, err := Ask(ctx, ms, id, changeRequest, r)
+	return err
+}
+
+func (ms *Members) answerChange(ctx context.Context, from peer.ID, r recordChange) (ask.None, error) {
+	a := ms.state.Authority()
+	if !a.IsMember(from) || a.Role(from) != identity.RoleAdmin {
+		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
+	}
+	ms.cfg.Log.Info("an admin has run a command for this peer", "peer", from, "command", r.Command)
+	return ask.None{}, ms.cfg.Record.change(ctx, r.apply)
+}
+
+// Drain makes a member hand over its data to others. Only admins can drain other members.
+func (ms *Members) Drain(ctx context.Context, id peer.ID) error {
+	return ms.changeMember(ctx, id, recordChange{Command: "drain"})
+}
+
+// Undrain makes a draining member take pins again.
+func (ms *Members) Undrain(ctx context.Context, id peer.ID) error {
+	return ms.changeMember(ctx, id, recordChange{Command: "undrain"})
+}
+
+// Replace makes one member take over the pins of another. The old member then drains, if
+// it has not left yet. The new member is confirmed, and gets the old role if both have the same name.
+// An offline namesake is removed as for its absence, so its key can return.
+func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
+	a := ms.state.Authority()
+	if err := ms.CheckAdmin(by); err != nil {
+		return err
+	}
+
+	switch {
+	case old == by:
+		return pinset.Invalid("cannot replace %s with itself", ms.NameOf(old))
+	case !a.EverMember(old):
+		return pinset.NotFound("%s was never a member", old).WithHint("%s", pinset.DoPeers)
+	}
+
+	original := old
+	if m, ok := a.Member(old); ok && m.Replaces != "" {
+		original = m.Replaces // if B replaced A, and C now replaces B, then C's record names A
+	}
+	if err := ms.changeMember(ctx, by, recordChange{Command: "replace", Peer: original}); err != nil {
+		return err
+	}
+	if _, err := ms.Change(ctx, Change{Action: Confirm, Member: by}); err != nil {
+		return err
+	}
+	if err := ms.passOnRole(ctx, old, by); err != nil || !a.IsMember(old) {
+		return err
+	}
+	if old != ms.self && !ms.Connected()[old] {
+		return ms.removeNamesake(ctx, old, by)
+	}
+	if err := ms.Drain(ctx, old); err != nil {
+		return pinset.Errorf(pinset.KindOf(err), "%s now gets the items of %s, but the old member does not hand over their data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
+			WithHint("try again: %s", pinset.DoDrain.With(ms.NameOf(old)))
+	}
+	return nil
+}
+
+// CheckAdmin returns an error unless this peer is an admin and target is a member.
+func (ms *Members) CheckAdmin(target peer.ID) error {
+	a := ms.state.Authority()
+	if ms.IsEvicted() {
+		return ms.removedError()
+	}
+	return ms.leadToClaim(membership.CheckAdmin(a, ms.self, target))
+}
+
+// Policy returns the keys of the cluster's policy with their values.
+func (ms *Members) Policy(context.Context) ([]pinset.Rule, error) {
+	return membership.ListPolicy(ms.state.Authority().Policy()), nil
+}
+
+// SetPolicy changes several keys of the policy, or none if one change is invalid.
+func (ms *Members) SetPolicy(ctx context.Context, changes map[string]string) error {
+	_, err := ms.Change(ctx, Change{Action: ChangePolicy, Policy: changes})
+	return err
+}
+
+// raiseLevelFor raises the cluster's feature level if a policy needs that.
+func (ms *Members) raiseLevelFor(ctx context.Context, p identity.Policy) error {
+	if p.Min != pinset.PerRegion || !ms.state.Authority().IsAdmin(ms.self) {
+		return nil
+	}
+	return ms.raiseLevel(ctx, identity.RegionLevel)
+}
+
+// raiseLevel raises the cluster's feature level, if all members' versions support it.
+func (ms *Members) raiseLevel(ctx context.Context, level uint64) error {
+	a := ms.state.Authority()
+	if a.Level() >= level {
+		return nil
+	}
+
+	for _, m := range a.Members() {
+		if m.State == identity.Active && m.Level < level {
+			return pinset.Errorf(pinset.KindConflict, "%s has an older version of pinfold, which does not support this setting", m.Name).
+				WithHint("update pinfold on that computer and start it, then try again")
+		}
+	}
+
+	value, err := identity.EncodeFormat(level)
+	if err == nil {
+		_, err = ms.state.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: value})
+	}
+	return err
+}
+
+// SetRole changes a member's role. Only the steward can change who is an admin.
+func (ms *Members) SetRole(ctx context.Context, id peer.ID, role string) error {
+	_, err := ms.Change(ctx, Change{Action: GiveRole, Member: id, Role: role})
+	return err
+}
+
+// removedError explains why the other members refuse this peer.
+func (ms *Members) removedError() error {
+	if ms.network.Excluded() == identity.Dropped {
+		return membership.DroppedError()
+	}
+	return membership.RemovedError(ms.state.Authority(), ms.self)
+}
+
+// CheckWriter returns an error unless this peer may change pins.
+func (ms *Members) CheckWriter() error {
+	a := ms.state.Authority()
+	if ms.IsEvicted() {
+		return ms.removedError()
+	}
+	return ms.leadToClaim(membership.CheckWriter(a, ms.self))
+}

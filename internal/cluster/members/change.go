@@ -1,0 +1,457 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A change of rights can reach further than its author thinks: guests lose their place with the
+// member who let them in, and a former admin's entries count again when it gets the role back.
+// So each change is first computed, and is made only if the user has answered for these effects.
+
+// ChangeRights is the endpoint for all changes of rights.
+var ChangeRights = api.Endpoint[api.Body[Change], Outcome]{Method: "POST", Path: "/rights", Scope: pinset.ScopeAdmin,
+	Doc: "Evict or confirm a member, or change a role, the policy or the steward. With dry_run, only show what would change."}
+
+// Action is a kind of Change.
+type Action string
+
+const (
+	Evict         Action = "evict"   // remove Member for good
+	GiveRole      Action = "role"    // give Role to Member
+	Confirm       Action = "confirm" // let the guest Member stay, whatever becomes of the one who let it in
+	ChangePolicy  Action = "policy"  // change the keys in Policy
+	GiveSteward   Action = "give"    // hand the steward's role over to Member
+	ClaimSteward  Action = "claim"   // make this peer the steward; the old one gets Role, or is evicted if that is ""
+	AcceptSteward Action = "accept"  // make this peer obey Member, who has claimed the role
+)
+
+// Answers for Change.Guests.
+const (
+	KeepGuests = "keep"
+	DropGuests = "drop"
+)
+
+// Change is a change of rights, with the user's answers to the questions that it raises.
+type Change struct {
+	Action Action            `json:"action"` // evict, role, confirm, policy, give, claim or accept
+	Member peer.ID           `json:"member,omitempty"`
+	Role   string            `json:"role,omitempty"`
+	Policy map[string]string `json:"policy,omitempty"`
+
+	// Since undoes the changes of rights that have arrived at this peer within this time: those of
+	// Member for evict and role, and those of the old steward's key for claim. In nanoseconds.
+	Since time.Duration `json:"since,omitempty"`
+
+	Guests string `json:"guests,omitempty"`  // keep or drop; needed if Outcome.Guests is not empty
+	Revive bool   `json:"revive,omitempty"`  // needed if Outcome.Revived is not empty
+	DryRun bool   `json:"dry_run,omitempty"` // only compute the Outcome
+}
+
+// Outcome is what a Change does.
+type Outcome struct {
+	Changes []string       `json:"changes"`           // one sentence for each difference, such as "bob is evicted"
+	Guests  []Guest        `json:"guests,omitempty"`  // guests who lose their place, unless they are kept
+	Revived []string       `json:"revived,omitempty"` // a former admin's changes that count again, as commands
+	Undone  []peer.ID      `json:"undone,omitempty"`  // keys whose changes `since` undoes; the client should restore the pins that they have removed in that time
+	Leaving []Leaver       `json:"leaving,omitempty"` // who loses its place, with the guests only if they are dropped; the client should name the items that only these members have
+	Costs   []string       `json:"costs,omitempty"`   // what stops working, such as share links
+	Notes   []string       `json:"notes,omitempty"`   // what else the user should know
+	Invite  *pinset.Invite `json:"invite,omitempty"`  // after a claim: for `pinfold join --again` on peers that were cut off
+}
+
+// Guest is a member that no admin has confirmed.
+type Guest struct {
+	ID        peer.ID `json:"id"`
+	Name      string  `json:"name"`
+	InvitedBy string  `json:"invited_by"` // name of the member who has made its invite
+}
+
+// plan is a Change as a block.
+type plan struct {
+	now      *identity.Authority
+	base     *identity.Authority // now, without what Change.Since undoes
+	elems    []identity.Element
+	newKey   bool
+	promoted peer.ID // peer that becomes an admin, or ""
+	notes    []string
+}
+
+// Change makes a change of rights. The error has KindConflict if an answer is missing.
+func (ms *Members) Change(ctx context.Context, c Change) (Outcome, error) {
+	if c.Guests != "" && c.Guests != KeepGuests && c.Guests != DropGuests {
+		return Outcome{}, pinset.Invalid("guests is %q: want keep or drop", c.Guests)
+	}
+	if c.Since < 0 || c.Since > 0 && !slices.Contains([]Action{Evict, GiveRole, ClaimSteward}, c.Action) {
+		return Outcome{}, pinset.Invalid("since needs a time such as 2d, and works only with evict, role and claim")
+	}
+
+	switch c.Action {
+	case AcceptSteward:
+		return ms.accept(ctx, c)
+	case ClaimSteward:
+		return ms.claim(ctx, c)
+	case GiveSteward:
+		return ms.handOver(ctx, c)
+	}
+	return ms.change(ctx, c)
+}
+
+// change computes a Change, and commits it as one block.
+func (ms *Members) change(ctx context.Context, c Change) (Outcome, error) {
+	ms.changing.Lock()
+	defer ms.changing.Unlock()
+	p, err := newPlan(ms, c)
+	if err != nil {
+		return Outcome{}, err
+	}
+
+	out := p.outcome(ms.self, c)
+	if c.DryRun {
+		return out, nil
+	}
+	if err := checkAnswers(c, out); err != nil {
+		return out, err
+	}
+	if err := ms.raiseLevelFor(ctx, p.now.After(ms.self, p.elems...).Policy()); err != nil {
+		return out, err
+	}
+	if p.newKey {
+		return out, ms.commitWithNewKey(ctx, p.elems...)
+	}
+	return out, ms.commit(ctx, p.elems...)
+}
+
+func (ms *Members) commit(ctx context.Context, elems ...identity.Element) error {
+	if len(elems) == 0 {
+		return nil
+	}
+	ops := make([]pinset.Op, len(elems))
+	for i, e := range elems {
+		ops[i] = pinset.Op{Key: e.Key, Value: e.Value}
+	}
+	_, err := ms.state.Commit(ctx, ops...)
+	return err
+}
+
+func newPlan(ms *Members, c Change) (*plan, error) {
+	a := ms.state.Authority()
+	p := &plan{now: a, base: a}
+	if c.Since > 0 {
+		p.undoSince(ms, c)
+	}
+
+	switch c.Action {
+	case Evict:
+		return p, p.evict(ms, c)
+	case GiveRole:
+		return p, p.giveRole(ms, c)
+	case Confirm:
+		return p, p.confirm(ms, c.Member)
+	case ChangePolicy:
+		return p, p.changePolicy(ms, c.Policy)
+	case GiveSteward:
+		return p, p.handOver(ms, c.Member)
+	case ClaimSteward:
+		return p, p.claim(ms, c.Role)
+	}
+	return nil, pinset.Invalid("unknown action %q: want evict, role, confirm, policy, give, claim or accept", c.Action)
+}
+
+// undoSince sets p.base. A thief can have appointed any admin, so a claim goes back for all authors.
+func (p *plan) undoSince(ms *Members, c Change) {
+	from := ms.Now().Add(-c.Since)
+	p.base = p.now.Without(func(id identity.EntryID, author peer.ID) bool {
+		isSuspect := c.Action == ClaimSteward || author == c.Member
+		return isSuspect && ms.arrivals.isSince(id, from)
+	})
+	if first := ms.arrivals.firstSync(); first.After(from) && ms.self != p.now.Founding().Founder() {
+		p.notes = append(p.notes, "this peer has known the cluster only since "+first.Local().Format("2006-01-02 15:04")+", so it cannot undo earlier changes")
+	}
+}
+
+// outcome adds the confirmations of the guests that the user keeps, and describes the result.
+func (p *plan) outcome(self peer.ID, c Change) Outcome {
+	out := Outcome{Notes: p.notes}
+	for _, id := range p.base.Stranded(p.now.After(self, p.elems...)) {
+		out.Guests = append(out.Guests, Guest{ID: id, Name: lastName(p.now, id), InvitedBy: lastName(p.now, p.base.InvitedBy(id))})
+		if c.Guests == KeepGuests {
+			p.elems = append(p.elems, p.base.Confirm(id))
+		}
+	}
+
+	for _, v := range p.now.Void() {
+		if v.Author == p.promoted {
+			out.Revived = append(out.Revived, commandFor(p.now, v).String())
+		}
+	}
+
+	after := p.now.After(self, p.elems...)
+	out.Changes = differences(p.now, after)
+	if p.now.HasOpenSecret() && (p.newKey || !after.HasOpenSecret()) {
+		out.Notes = append(out.Notes, closedSecretNote)
+	} else {
+		out.Notes = append(out.Notes, openSecretNote(p.now, after)...)
+	}
+	if c.Action == ClaimSteward {
+		out.Notes = append(out.Notes, mustAcceptNote(after)...)
+	}
+	if c.Guests == "" {
+		out.addCosts(p.now, after, out.Guests)
+	} else {
+		out.addCosts(p.now, after, nil)
+	}
+	if c.Since > 0 {
+		out.Undone = p.undone(self, c, after)
+	}
+	return out
+}
+
+// undone returns the keys at which Change.Since aims, and those that lose rights together with
+// them, such as a thief's guests.
+func (p *plan) undone(self peer.ID, c Change, after *identity.Authority) []peer.ID {
+	return slices.DeleteFunc(p.now.EverMembers(), func(id peer.ID) bool {
+		wasSteward := c.Action == ClaimSteward && (id == p.now.Steward() || id == p.base.Steward())
+		losesPlace := p.now.HasPlace(id) && !after.HasPlace(id)
+		isDemoted := after.Role(id) < p.now.Role(id)
+		cameAndWent := !p.base.HasPlace(id) && !p.base.IsEvicted(id) && !after.HasPlace(id)
+		isSuspect := id == c.Member || wasSteward || losesPlace || isDemoted || cameAndWent
+		return id == self || !isSuspect
+	})
+}
+
+func checkAnswers(c Change, out Outcome) error {
+	if len(out.Guests) > 0 && c.Guests == "" {
+		var names []string
+		for _, g := range out.Guests {
+			names = append(names, g.Name)
+		}
+		return pinset.Errorf(pinset.KindConflict, "no admin has confirmed these guests, so they would lose their place: %s", strings.Join(names, ", ")).
+			WithHint("repeat the command with --guests keep or --guests drop. To keep only some of them, first run: %s", pinset.DoPeersConfirm.With("NAME"))
+	}
+	if len(out.Revived) > 0 && !c.Revive {
+		return pinset.Errorf(pinset.KindConflict, "changes that this member made as an admin would count again: %s", strings.Join(out.Revived, "; ")).
+			WithHint("if you want that, %s", pinset.DoConfirmRole)
+	}
+	return nil
+}
+
+func (p *plan) evict(ms *Members, c Change) error {
+	a, id := p.now, c.Member
+	if a.IsMember(id) && !(a.IsMember(ms.self) && a.IsAdmin(ms.self)) {
+		votes, voters, _ := a.AbsenceVotes(id, ms.self)
+		return ms.leadToClaim(pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
+			WithHint("ask an admin. Without an admin, %s is evicted when they have been offline for %s and more than half of the members have voted for that. So far: offline for %s, votes of %d of %d members",
+				ms.NameOf(id), pinset.FormatDuration(a.Policy().Absent), pinset.FormatRoughly(ms.presence.of(id).offline), votes, voters))
+	}
+	if err := p.checkTarget(ms, c); err != nil {
+		return err
+	}
+	p.newKey = true
+	return p.takeRights(ms, c, identity.RoleWriter, identity.Eviction(id, ms.self))
+}
+
+// checkTarget returns an error unless this peer is an admin, and the member is or was one whose
+// rights can still change.
+func (p *plan) checkTarget(ms *Members, c Change) error {
+	target := c.Member
+	if p.now.IsEvicted(target) && c.Since == 0 {
+		return pinset.NotFound("%s has been evicted", lastName(p.now, target)).
+			WithHint("that person can join again with a new key and a new invite")
+	}
+	if p.now.EverMember(target) {
+		target = ms.self // CheckAdmin wants a current member
+	}
+	return ms.CheckAdmin(target)
+}
+
+// takeRights adds an eviction or a role below admin. An admin also needs a new charter, and so
+// does a former one whose kept changes are undone.
+func (p *plan) takeRights(ms *Members, c Change, stays identity.Role, e identity.Element) error {
+	a, id := p.now, c.Member
+	p.elems = append(p.elems, e)
+	if !a.IsAdmin(id) && (c.Since == 0 || a.Steward() != ms.self) {
+		return nil
+	}
+	if id == ms.self && id == a.Steward() {
+		return ms.handOverFirstError()
+	}
+	if a.IsAdmin(id) {
+		p.elems = append(p.elems, identity.Confirmation(id, stays))
+	}
+
+	admins := slices.DeleteFunc(a.AllAdmins(), func(admin peer.ID) bool { return admin == id })
+	return p.setAdmins(ms, admins, a.NextSteward())
+}
+
+// setAdmins adds a charter for the current term. next counts only if it is one of the admins.
+func (p *plan) setAdmins(ms *Members, admins []peer.ID, next peer.ID) error {
+	if err := ms.checkSteward(p.now); err != nil {
+		return err
+	}
+	if !slices.Contains(admins, next) {
+		next = ""
+	}
+	e, err := p.base.NewCharter(p.now.SignedLine(), admins, next)
+	p.elems = append(p.elems, e)
+	return charterError(err)
+}
+
+// charterError explains the only way in which a charter of this peer can be invalid.
+func charterError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return pinset.Errorf(pinset.KindConflict, "cannot keep all changes of former admins: %w", err).
+		WithHint("if one of them has flooded the cluster with changes, undo these with --since")
+}
+
+func (p *plan) giveRole(ms *Members, c Change) error {
+	if err := p.checkTarget(ms, c); err != nil {
+		return err
+	}
+	role, err := identity.ParseRole(c.Role)
+	if err != nil {
+		return pinset.Invalid("%v", err).Suggest(c.Role, []string{"admin", "writer", "keeper", "observer", "default"})
+	}
+	if role != identity.RoleAdmin {
+		return p.takeRights(ms, c, role, identity.RoleChange(c.Member, role))
+	}
+	if c.Since > 0 {
+		return pinset.Invalid("all changes of an admin count, so they cannot be undone").WithHint("leave out --since, or give another role")
+	}
+	if err := ms.CheckAdmin(c.Member); err != nil || p.now.IsAdmin(c.Member) {
+		return err
+	}
+
+	p.promoted = c.Member
+	return p.setAdmins(ms, append(p.now.AllAdmins(), c.Member), p.now.NextSteward())
+}
+
+// confirm also works for a guest that has lost its place, which it then gets back.
+func (p *plan) confirm(ms *Members, id peer.ID) error {
+	if err := p.checkTarget(ms, Change{Member: id}); err != nil || p.now.IsConfirmed(id) {
+		return err
+	}
+	p.elems = append(p.elems, p.now.Confirm(id))
+	return nil
+}
+
+func (p *plan) changePolicy(ms *Members, changes map[string]string) error {
+	if err := ms.CheckAdmin(ms.self); err != nil {
+		return err
+	}
+	policy, err := membership.ChangePolicy(p.now.Policy(), changes)
+	if err != nil {
+		return err
+	}
+	value, err := policy.Encode()
+	p.elems = append(p.elems, identity.Element{Key: identity.PolicyKey, Value: value})
+	return pinset.Wrap(pinset.KindInvalid, err, "change policy")
+}
+
+// differences describes what changes between two states, in sentences for users.
+func differences(before, after *identity.Authority) []string {
+	out := []string{}
+	if before.Steward() != after.Steward() {
+		out = append(out, lastName(after, after.Steward())+" becomes the steward")
+	}
+
+	for _, id := range after.EverMembers() {
+		if text := difference(before, after, id); text != "" {
+			out = append(out, nameAmongAll(after, id)+" "+text)
+		}
+	}
+
+	for _, r := range changedRules(before.Policy(), after.Policy()) {
+		out = append(out, "the policy's "+r.Key+" becomes "+r.Value)
+	}
+	for _, l := range after.Links() {
+		if old, ok := before.Link(l.Peer); !ok || old.Removed {
+			out = append(out, "another cluster can use this one through the link "+l.Name)
+		}
+	}
+
+	for _, l := range before.Links() {
+		if now, ok := after.Link(l.Peer); !ok || now.Removed {
+			out = append(out, "the link "+l.Name+" ends")
+		}
+	}
+	return out
+}
+
+// nameAmongAll adds the end of the peer ID to a name that another peer has or had.
+func nameAmongAll(a *identity.Authority, id peer.ID) string {
+	name := lastName(a, id)
+	if slices.ContainsFunc(a.EverMembers(), func(other peer.ID) bool { return other != id && lastName(a, other) == name }) {
+		return name + " (" + endOf(id) + ")"
+	}
+	return name
+}
+
+// difference returns what changes for one peer, or "".
+func difference(before, after *identity.Authority, id peer.ID) string {
+	had := before.EverMember(id) && before.HasPlace(id)
+	switch has := after.HasPlace(id); {
+	case after.IsEvicted(id) && !before.IsEvicted(id):
+		return "is evicted"
+	case had && !has:
+		return "is no longer a member"
+	case !has:
+		return ""
+	case !had:
+		return "becomes a member, with the role " + after.Role(id).String()
+	case before.Role(id) != after.Role(id):
+		return "gets the role " + after.Role(id).String()
+	case before.IsGuest(id) && !after.IsGuest(id):
+		return "is confirmed"
+	case !before.IsGuest(id) && after.IsGuest(id):
+		return "is a guest again"
+	}
+	return ""
+}
+
+// changedRules returns the keys of a policy that differ from an earlier one.
+func changedRules(before, after identity.Policy) []pinset.Rule {
+	old := membership.ListPolicy(before)
+	return slices.DeleteFunc(membership.ListPolicy(after), func(r pinset.Rule) bool { return slices.Contains(old, r) })
+}
+
+// commandFor returns the action that repeats a change.
+func commandFor(a *identity.Authority, v identity.VoidChange) pinset.Action {
+	name := cmp.Or(v.Evicts, v.Confirms, v.RoleOf).String()
+	if id := cmp.Or(v.Evicts, v.Confirms, v.RoleOf); a.IsMember(id) {
+		name = membership.Ref(a, id)
+	}
+
+	switch {
+	case v.Evicts != "":
+		return pinset.DoPeersEvict.With(name)
+	case v.Confirms != "":
+		return pinset.DoPeersConfirm.With(name)
+	case v.RoleOf != "":
+		return pinset.DoPeersRole.With(name, v.Role)
+	case v.Closes != "":
+		return pinset.DoInviteRm.With(identity.InviteID(v.Closes))
+	case v.Link != nil && v.Link.Removed:
+		return pinset.DoLinkRm.With(v.Link.Name)
+	case v.Link != nil:
+		return pinset.DoLinkInvite.With(v.Link.Name)
+	}
+
+	command := pinset.DoPolicySet.With()
+	for _, r := range changedRules(a.Policy(), *v.Policy) {
+		command.Args = append(command.Args, r.Key+"="+r.Value)
+	}
+	return command
+}

@@ -1,0 +1,206 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// newTerms checks that this peer may create an invite, and returns the change that does so.
+func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e identity.Element, err error) {
+	if !ms.IsMember(ms.self) || ms.IsEvicted() {
+		return t, e, ms.CheckWriter()
+	}
+	t = identity.Terms{Uses: uint64(o.Uses), Note: o.Note}
+	if t.Role, err = identity.ParseRole(cmp.Or(o.Role, "default")); err != nil || t.Role == identity.RoleAdmin {
+		return t, e, pinset.Invalid("an invite cannot give the role %q", o.Role).
+			WithHint("choose writer, keeper or observer. To make a member an admin after they have joined: %s", pinset.DoPeersRole.With("NAME", "admin"))
+	}
+	if o.Uses < 0 || o.ExpireIn < 0 {
+		return t, e, pinset.Invalid("the limits of an invite cannot be negative").WithHint("0 means no limit")
+	}
+	if o.ExpireIn > 0 {
+		t.Expire = ms.Now().Add(o.ExpireIn).Add(time.Second - 1).Truncate(time.Second).UTC()
+	}
+	if err := ms.state.Authority().CheckInviter(ms.self, t.Role); errors.Is(err, identity.ErrGuest) {
+		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin to run: %s", pinset.DoPeersConfirm.With(ms.NameOf(ms.self)).Elsewhere())
+	} else if err != nil {
+		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: %s", pinset.DoPeers)
+	}
+
+	e, err = t.Element(key)
+	return t, e, pinset.Wrap(pinset.KindInvalid, err, "invite")
+}
+
+// roleGiven returns the role of those who join with an invite now.
+func roleGiven(a *identity.Authority, t identity.Terms) string {
+	return cmp.Or(t.Role, a.Role("")).String()
+}
+
+// waitForWriter waits up to five seconds until another writer has the given delta of this peer.
+func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+		a, own := ms.state.Authority(), ms.state.Summary().Heads
+		var writers []peer.ID
+		for _, s := range ms.network.Peers() {
+			if !s.Connected || !a.MayAdmit(s.ID) {
+				continue
+			}
+			writers = append(writers, s.ID)
+			if slices.Contains(s.Heads, delta) || slices.Equal(s.Heads, own) {
+				return true
+			}
+		}
+
+		if len(writers) == 0 {
+			return false
+		}
+		ms.network.Refresh(writers[rand.IntN(len(writers))]) // its next heartbeat can be seconds away
+		if wait.Sleep(ctx, pause) != nil {
+			return false
+		}
+	}
+}
+
+// InviteList contains all invites of the cluster.
+type InviteList struct {
+	Invites []ListedInvite `json:"invites"` // oldest first
+	Roles   []string       `json:"roles"`   // roles with which this peer may invite, the default first; empty if it may not invite
+
+	SecretOpen bool `json:"secret_open,omitempty"` // whether peers can join with a shared secret, which an eviction would close
+
+	Former   []FormerMember `json:"former,omitempty"`   // those who need no invite to return, unless an admin evicts them
+	Excluded []FormerMember `json:"excluded,omitempty"` // those who were evicted, and guests who have lost their place
+}
+
+// FormerMember is a peer that was a member.
+type FormerMember struct {
+	ID        peer.ID `json:"id"`
+	Name      string  `json:"name"`
+	InvitedBy peer.ID `json:"invited_by,omitempty"` // empty for the founder
+}
+
+// ListedInvite describes an invite without its secret text.
+type ListedInvite struct {
+	ID       string    `json:"id"`
+	By       string    `json:"by"`               // name of the member who has made the invite
+	Role     string    `json:"role"`             // role of those who join
+	Uses     uint64    `json:"uses"`             // how many peers can join, or 0 for any number
+	Expires  time.Time `json:"expires,omitzero"` // zero if the invite does not expire
+	Note     string    `json:"note,omitempty"`
+	State    string    `json:"state"`     // open, used up, expired or closed
+	Joined   []string  `json:"joined"`    // names of the peers that were admitted with the invite
+	MayClose bool      `json:"may_close"` // whether this peer may close the invite
+}
+
+var inviteStates = map[error]string{nil: "open", identity.ErrInviteUsedUp: "used up", identity.ErrInviteExpired: "expired", identity.ErrInviteClosed: "closed"}
+
+// Invites returns all invites, including those that have ended.
+func (ms *Members) Invites(context.Context) (InviteList, error) {
+	a, out := ms.state.Authority(), InviteList{Invites: []ListedInvite{}, Roles: []string{}}
+	out.SecretOpen = a.HasOpenSecret()
+	member := a.IsMember(ms.self) && !ms.IsEvicted()
+	for _, s := range a.Invites() {
+		i := ListedInvite{
+			ID: identity.InviteID(s.Key), By: lastName(a, s.Maker), Role: roleGiven(a, s.Terms), Uses: s.Uses, Expires: s.Expire, Note: s.Note,
+			State: inviteStates[s.Check(ms.Now())], Joined: []string{}, MayClose: member && (s.Maker == ms.self || a.Role(ms.self) == identity.RoleAdmin),
+		}
+		for _, id := range s.Joined {
+			i.Joined = append(i.Joined, lastName(a, id))
+		}
+		slices.Sort(i.Joined)
+		out.Invites = append(out.Invites, i)
+	}
+
+	for _, m := range a.FormerMembers() {
+		out.Former = append(out.Former, FormerMember{ID: m.Peer, Name: m.Name, InvitedBy: a.InvitedBy(m.Peer)})
+	}
+	for _, id := range a.EverMembers() {
+		if !a.HasPlace(id) {
+			out.Excluded = append(out.Excluded, FormerMember{ID: id, Name: lastName(a, id), InvitedBy: a.InvitedBy(id)})
+		}
+	}
+
+	for _, role := range []identity.Role{a.Role(""), identity.RoleWriter, identity.RoleKeeper, identity.RoleObserver} {
+		if member && a.CheckInviter(ms.self, role) == nil && !slices.Contains(out.Roles, role.String()) {
+			out.Roles = append(out.Roles, role.String())
+		}
+	}
+	return out, nil
+}
+
+// lastName returns the name of a current or former member, and otherwise the end of the peer ID.
+func lastName(a *identity.Authority, id peer.ID) string {
+	if m, ok := a.LastRecord(id); ok {
+		return m.Name
+	}
+	return endOf(id)
+}
+
+// endOf returns the end of a peer ID, which users can type in place of a name.
+func endOf(id peer.ID) string {
+	text := id.String()
+	return text[max(0, len(text)-6):]
+}
+
+// CloseInvite closes the invite with the given ID for good. Members who came with it stay.
+func (ms *Members) CloseInvite(ctx context.Context, id string) error {
+	a := ms.state.Authority()
+	if !a.IsMember(ms.self) || ms.IsEvicted() {
+		return ms.CheckWriter()
+	}
+
+	var ops []pinset.Op
+	refusal := pinset.NotFound("there is no invite with the ID %q", id).WithHint("%s", pinset.DoInviteLs)
+	for _, s := range a.Invites() { // IDs are short, so two invites can have the same one
+		switch {
+		case identity.InviteID(s.Key) != id:
+		case s.Maker != ms.self && a.Role(ms.self) != identity.RoleAdmin:
+			refusal = pinset.Forbidden("only its maker or an admin can close invite %s", id).WithHint("ask %s or an admin", lastName(a, s.Maker))
+		default:
+			e := identity.CloseInvite(s.Key)
+			ops = append(ops, pinset.Op{Key: e.Key, Value: e.Value})
+		}
+	}
+
+	if len(ops) == 0 {
+		return refusal
+	}
+	_, err := ms.state.Commit(ctx, ops...)
+	return err
+}
+
+// checkInvites reports invites with which too many members have joined. This happens if writers
+// that cannot reach each other both accept the last use.
+func (ms *Members) checkInvites() (out []health.Finding) {
+	a := ms.state.Authority()
+	for _, s := range a.Invites() {
+		joined := slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return !a.IsMember(id) })
+		if s.Removed || s.Uses == 0 || uint64(len(joined)) <= s.Uses {
+			continue
+		}
+		id := identity.InviteID(s.Key)
+		out = append(out, health.Finding{
+			Code: "invite-overused", Severity: ms.forAdmins(),
+			Title:  fmt.Sprintf("%d members have joined with an invite for %d: %s", len(joined), s.Uses, membership.Names(a, joined)),
+			Detail: fmt.Sprintf("%s made invite %s, and members who could not reach each other have accepted it", lastName(a, s.Maker), id),
+			Todo:   pinset.Advise("if one of them should not be a member: %s. If all are welcome: %s", pinset.DoPeersEvict.With("NAME"), pinset.DoInviteRm.With(id)),
+		})
+	}
+	return out
+}

@@ -1,0 +1,78 @@
+package members_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestLeave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := memberstest.New(t, 3)
+		isLeft := func(p *memberstest.Peer) bool {
+			select {
+			case <-p.Left():
+				return true
+			default:
+				return false
+			}
+		}
+
+		leave := func(name string, p *memberstest.Peer, atLeast, atMost time.Duration) {
+			t.Helper()
+			began := time.Now()
+			if err := p.Leave(t.Context()); err != nil || !isLeft(p) || r.Shared.Current.IsMember(p.ID()) {
+				t.Errorf("%s: %v, left %v", name, err, isLeft(p))
+			}
+			if took := time.Since(began); took < atLeast || took > atMost {
+				t.Errorf("%s: took %s", name, took)
+			}
+		}
+		if err := r.Peers[0].Leave(t.Context()); pinset.KindOf(err) != pinset.KindConflict || isLeft(r.Peers[0]) || !r.Shared.Current.IsMember(r.Peers[0].ID()) {
+			t.Errorf("the only admin: %v", err)
+		}
+
+		r.Shared.Fail = errors.New("disk full")
+		if err := r.Peers[2].Leave(t.Context()); err == nil || isLeft(r.Peers[2]) {
+			t.Errorf("not on disk: %v", err)
+		}
+
+		r.Shared.Fail = nil
+		leave("others hear it", r.Peers[2], 0, 100*time.Millisecond)
+		leave("again", r.Peers[2], 0, 0)
+		r.Peers[1].Net.Said[0], r.Peers[1].Net.Said[2] = pinset.PeerState{Connected: true, Digest: [32]byte{1}}, pinset.PeerState{}
+		leave("nobody hears it", r.Peers[1], 10*time.Second, 10*time.Second)
+		if err := r.Peers[0].Leave(t.Context()); pinset.KindOf(err) != pinset.KindConflict || isLeft(r.Peers[0]) || pinset.HintOf(err) == "" {
+			t.Errorf("the last member: %v", err)
+		}
+	})
+}
+
+func TestRemove(t *testing.T) {
+	for _, tc := range []struct {
+		name     string
+		by, whom int
+		kind     pinset.Kind
+		ok       bool
+	}{
+		{"an admin removes", 0, 1, 0, true},
+		{"a member removes", 1, 2, pinset.KindForbidden, false},
+		{"removing a peer that is not a member", 0, -1, pinset.KindNotFound, false},
+	} {
+		r := memberstest.New(t, 3)
+		id := peer.ID("stranger")
+		if tc.whom >= 0 {
+			id = r.IDs.ID(tc.whom)
+		}
+		err := r.Peers[tc.by].Remove(t.Context(), id)
+		if (err == nil) != tc.ok || !tc.ok && pinset.KindOf(err) != tc.kind || tc.ok && r.Shared.Current.IsMember(id) {
+			t.Errorf("%s: %v", tc.name, err)
+		}
+	}
+}

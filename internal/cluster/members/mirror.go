@@ -1,0 +1,63 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// AddMirror makes this peer also hold what another member holds or has added. It takes a name or a peer
+// id. With pinset.MirrorAll, it holds the whole pinset.
+func (ms *Members) AddMirror(ctx context.Context, of string) error {
+	a, setting := ms.state.Authority(), of
+	if of != pinset.MirrorAll {
+		m, err := membership.Find(a, of)
+		if err != nil {
+			return err
+		}
+		if m.Peer == ms.self {
+			return pinset.Invalid("mirror %q: that is this peer", of).WithHint("%s", pinset.DoPeers)
+		}
+		setting = cmp.Or(m.Replaces, m.Peer).String() // all later replacements name the first member, too
+	}
+	if a.Role(ms.self) == identity.RoleObserver {
+		return pinset.Errorf(pinset.KindForbidden, "mirror %q: this peer is an observer, which stores nothing", of).
+			WithHint("ask an admin of the cluster for the role keeper. If all admins are gone, a member can become the steward: %s", pinset.DoStewardClaim)
+	}
+
+	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {
+		mirrors := append(slices.Clone(r.Mirrors), setting)
+		slices.Sort(mirrors)
+		r.Mirrors = slices.Compact(mirrors)
+		return nil
+	})
+}
+
+// RemoveMirror undoes AddMirror.
+func (ms *Members) RemoveMirror(ctx context.Context, of string) error {
+	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {
+		setting, err := membership.FindMirror(ms.state.Authority(), r.Mirrors, of)
+		if err != nil {
+			return err
+		}
+		r.Mirrors = slices.DeleteFunc(slices.Clone(r.Mirrors), func(m string) bool { return m == setting })
+		return nil
+	})
+}
+
+// AsAdder returns what the field By of a pin gains when a user or a source adds the pin here.
+func (ms *Members) AsAdder() pinset.Adders {
+	self, _ := ms.state.Authority().Member(ms.self)
+	return pinset.AddersOf(ms.self, self.Replaces)
+}
+
+// IsMirrorOf reports whether this peer mirrors a member by name, and not only as part of all pins.
+func (ms *Members) IsMirrorOf(m identity.Record) bool {
+	self, _ := ms.state.Authority().Member(ms.self)
+	of := membership.MirroredMembers(self.Mirrors)
+	return slices.Contains(of, m.Peer) || slices.Contains(of, m.Replaces)
+}

@@ -1,0 +1,123 @@
+package members
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A host that has lost its disk returns with its old name and a new key. So an offline member is in
+// doubt if a namesake has come after it: its copies stop counting, and the others make temporary
+// ones. Anybody can take a sleeper's name, so doubt justifies no deletion, vote or right.
+
+// namesakes are two members with one name. by may have taken the place of old.
+type namesakes struct{ old, by identity.Record }
+
+// namesakesIn returns each pair in both orders.
+func namesakesIn(a *identity.Authority) (out []namesakes) {
+	called := map[string][]identity.Record{}
+	for _, m := range a.Members() {
+		for _, other := range called[m.Name] {
+			out = append(out, namesakes{m, other}, namesakes{other, m})
+		}
+		called[m.Name] = append(called[m.Name], m)
+	}
+	return out
+}
+
+// unmetNamesakes returns the pairs in which old has not been shown to outlive the arrival of by. Its
+// own signed report would show that, to every member and without a clock.
+func (ms *Members) unmetNamesakes() []namesakes {
+	return slices.DeleteFunc(namesakesIn(ms.state.Authority()), func(n namesakes) bool {
+		return n.old.Peer == ms.self || ms.hasHeardOf(n.old.Peer, n.by.Peer)
+	})
+}
+
+// doubts returns the members that are in doubt. Only a connection counts as a sign of life here,
+// because the last heartbeats of a dead member can still be on their way.
+func (ms *Members) doubts() map[peer.ID]bool {
+	doubted, unmet := map[peer.ID]bool{}, ms.unmetNamesakes()
+	if len(unmet) == 0 {
+		return doubted
+	}
+
+	answering := ms.Answering()
+	answering[ms.self] = true
+	for _, n := range unmet {
+		old, by := n.old.Peer, n.by.Peer
+		if doubted[old] || answering[old] {
+			continue
+		}
+		if answering[by] || ms.hasHeardOf(by, old) {
+			doubted[old] = true
+		}
+	}
+	return doubted
+}
+
+// hasHeardOf reports whether a member's latest report covers a change of another one.
+func (ms *Members) hasHeardOf(member, other peer.ID) bool {
+	report := ms.reports.Latest(member)
+	return report != nil && report.Vector[other].Seq > 0
+}
+
+// mayDoubtMore reports whether a member that is not in doubt has a namesake that it has not met.
+func (ms *Members) mayDoubtMore() bool {
+	doubted := ms.Doubted()
+	return slices.ContainsFunc(ms.unmetNamesakes(), func(n namesakes) bool { return !doubted[n.old.Peer] })
+}
+
+// checkNamesakes reports offline members that may have joined again under the same name.
+func (ms *Members) checkNamesakes() (out []health.Finding) {
+	a, offline, doubted := ms.state.Authority(), ms.Offline(), ms.Doubted()
+	for _, n := range namesakesIn(a) {
+		old := n.old.Peer
+		if !slices.Contains(offline, old) || slices.Contains(offline, n.by.Peer) {
+			continue
+		}
+
+		f := health.Finding{
+			Code: "same-name", Severity: health.Note, Since: ms.LastSeen(old),
+			Title:  fmt.Sprintf("there are two members called %s, and one of them is offline", n.old.Name),
+			Detail: "its copies still count, because both have run at the same time. If both stay, rename one",
+			Todo:   pinset.Advise("if the online member has replaced the offline one, and should have the role %s, run this as an admin: %s", a.Role(old), n.advice(a)),
+		}
+		if doubted[old] || a.HasOpenSecret() { // hosts overlap when they are moved
+			f.Severity = ms.forAdmins()
+		}
+		if doubted[old] {
+			f.Detail = "its disk may be lost, so its copies do not count until it returns"
+		}
+		if doubted[old] && slices.Equal(a.AllAdmins(), []peer.ID{old}) {
+			f.Todo = pinset.Advise("it was the only admin, so first follow the advice about the steward")
+		}
+		out = append(out, f)
+	}
+	return out
+}
+
+// advice returns the commands that end the old membership. An eviction would close an open secret.
+func (n namesakes) advice(a *identity.Authority) pinset.Todo {
+	old := membership.Ref(a, n.old.Peer)
+	replace := pinset.DoPeersReplace.With(old, membership.Ref(a, n.by.Peer))
+	switch {
+	case a.HasOpenSecret():
+		return pinset.Advise("%s", replace)
+	case n.by.Replaces == n.old.Peer && !lacksRole(a, n.old.Peer, n.by.Peer):
+		return pinset.Advise("%s", pinset.DoPeersEvict.With(old))
+	}
+	return pinset.Advise("%s; then %s", replace, pinset.DoPeersEvict.With(old))
+}
+
+// isReplacedHost reports whether a former member has a namesake in a cluster that uses a shared secret. That is
+// routine there, and nobody should be advised to evict it.
+func isReplacedHost(a *identity.Authority, former identity.Record) bool {
+	usesSecret := slices.ContainsFunc(a.Invites(), func(i identity.InviteState) bool { return i.IsSecret() })
+	return usesSecret && slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == former.Name })
+}

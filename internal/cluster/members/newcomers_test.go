@@ -1,0 +1,25 @@
+package members_test
+
+import (
+	"testing"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestNoTokenCanVouch(t *testing.T) {
+	for _, r := range members.Routes(new(members.Members)) {
+		if r.Path != members.Vouch.Path {
+			continue
+		}
+		_, err := r.Call(api.WithCaller(t.Context(), api.Caller{Admin: true}), api.BodyOf([]peer.ID{}))
+		if pinset.KindOf(err) != pinset.KindForbidden {
+			t.Errorf("an admin's token: %v", err)
+		}
+		return
+	}
+	t.Fatal("the route is missing")
+}

@@ -1,0 +1,293 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Connected returns the members to which this peer has a connection.
+func (ms *Members) Connected() map[peer.ID]bool {
+	out := map[peer.ID]bool{}
+	for _, id := range ms.connectedPeers() {
+		if ms.IsMember(id) {
+			out[id] = true
+		}
+	}
+	return out
+}
+
+// Answering is like Connected, without the members that have fallen silent. A frozen computer stays
+// connected for a while after it counts as offline, and no view should wait for it.
+func (ms *Members) Answering() map[peer.ID]bool {
+	out := ms.Connected()
+	limit := ms.Now().Add(-ms.cfg.OnlineTimeout)
+	if ms.presence.awakeSince().After(limit) { // this peer has not listened for long enough
+		return out
+	}
+
+	for id, s := range ms.States() {
+		if !s.LastSeen.IsZero() && s.LastSeen.Before(limit) {
+			delete(out, id)
+		}
+	}
+	return out
+}
+
+// IsMember reports whether a peer is a member now.
+func (ms *Members) IsMember(id peer.ID) bool { return ms.state.Authority().IsMember(id) }
+
+// NameOf returns the name of a member, as users type it in a command.
+func (ms *Members) NameOf(id peer.ID) string { return membership.Ref(ms.state.Authority(), id) }
+
+// LastNameOf is like NameOf, but also knows the names of former members.
+func (ms *Members) LastNameOf(id peer.ID) string { return ms.uniqueName(ms.state.Authority(), id) }
+
+// DiskAway reports whether a member's latest report says that its IPFS node or its disk does not work.
+func (ms *Members) DiskAway(id peer.ID) bool {
+	r := ms.reports.Latest(id)
+	return r != nil && r.DiskAway
+}
+
+// States returns what the network knows about each other peer.
+func (ms *Members) States() map[peer.ID]pinset.PeerState {
+	out := map[peer.ID]pinset.PeerState{}
+	for _, s := range ms.peerStates() {
+		out[s.ID] = s
+	}
+	return out
+}
+
+// IDs returns all members, and this peer even if it is not a member.
+func (ms *Members) IDs() []peer.ID {
+	var ids []peer.ID
+	for _, m := range ms.state.Authority().Members() {
+		ids = append(ids, m.Peer)
+	}
+	if !slices.Contains(ids, ms.self) {
+		ids = append(ids, ms.self)
+		slices.Sort(ids)
+	}
+	return ids
+}
+
+// LastSeen returns the time of a member's last message, or zero if there was none.
+func (ms *Members) LastSeen(id peer.ID) time.Time {
+	at := ms.presence.of(id).lastSeen
+	if s := ms.States()[id]; s.LastSeen.After(at) {
+		at = s.LastSeen
+	}
+	if s := ms.reports.Latest(id); s != nil && s.At.After(at) {
+		at = s.At
+	}
+	return at
+}
+
+// isOnline reports whether a member is online, even if it is not connected to this peer
+// directly.
+func (ms *Members) isOnline(s pinset.PeerState, anyConnected bool) bool {
+	return !s.LastSeen.IsZero() && ms.Now().Sub(s.LastSeen) <= ms.cfg.OnlineTimeout &&
+		(s.Connected || anyConnected && s.LastSeen.After(ms.presence.of(s.ID).unlinked) && !ms.Doubted()[s.ID])
+}
+
+// Count returns which members are online and have the same pinset. It is faster than
+// Agreement, and leaves out the groups.
+func (ms *Members) Count() pinset.Agreement {
+	sum, states, members := ms.state.Summary(), ms.States(), ms.state.Authority().Members()
+	connected := slices.ContainsFunc(members, func(m identity.Record) bool { return states[m.Peer].Connected })
+	out := pinset.Agreement{Count: sum.Count, Digest: hex.EncodeToString(sum.Digest[:]), Members: len(members)}
+	for _, m := range members {
+		s := states[m.Peer]
+		switch {
+		case m.Peer != ms.self && !ms.isOnline(s, connected):
+			out.Offline = append(out.Offline, m.Peer)
+			continue
+		case m.Peer == ms.self, s.Digest == sum.Digest:
+			out.Agree++
+		default:
+			out.Behind = append(out.Behind, m.Peer)
+		}
+		out.Online++
+	}
+	return out
+}
+
+// Offline returns the members that have sent no message for Config.OnlineTimeout, or none since
+// this peer has lost its connection to them.
+func (ms *Members) Offline() []peer.ID { return ms.Count().Offline }
+
+// Agreement groups the members by their pinset. This peer's group comes first, and
+// offline members come last.
+func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
+	out, states := ms.Count(), ms.States()
+	for _, s := range states { // look at all peers, because a peer that is joining does not have the list of members yet
+		if s.Sync != nil {
+			out.Sync = s.Sync.String()
+		}
+	}
+
+	own := pinset.AgreeingGroup{Online: true, Count: out.Count, Digest: out.Digest}
+	for _, m := range ms.state.Authority().Members() {
+		if !slices.Contains(out.Offline, m.Peer) && !slices.Contains(out.Behind, m.Peer) {
+			own.Members = append(own.Members, m.Peer)
+		}
+	}
+
+	var others []pinset.AgreeingGroup
+	for _, id := range out.Behind {
+		s := states[id]
+		digest := hex.EncodeToString(s.Digest[:])
+		i := slices.IndexFunc(others, func(g pinset.AgreeingGroup) bool { return g.Digest == digest })
+		if i < 0 {
+			i = len(others)
+			others = append(others, pinset.AgreeingGroup{Online: true, Since: ms.presence.of(id).behind, Count: s.Count, Digest: digest})
+			for _, head := range s.Heads {
+				known, err := ms.state.Known(ctx, head)
+				if err != nil {
+					return out, err
+				}
+				if !known {
+					others[i].Unknown++
+				}
+			}
+		}
+
+		others[i].Members = append(others[i].Members, id)
+		others[i].Behind = max(others[i].Behind, ms.UnconfirmedChanges(id))
+	}
+
+	slices.SortFunc(others, func(a, b pinset.AgreeingGroup) int {
+		return cmp.Or(cmp.Compare(len(b.Members), len(a.Members)), cmp.Compare(a.Digest, b.Digest))
+	})
+	out.Groups = append([]pinset.AgreeingGroup{own}, others...)
+	for _, id := range out.Offline {
+		out.Groups = append(out.Groups, pinset.AgreeingGroup{Members: []peer.ID{id}, Since: ms.LastSeen(id), Count: states[id].Count})
+	}
+	return out, nil
+}
+
+// SyncLag returns the longest time for which an online member has had a different pinset
+// than this peer.
+func (ms *Members) SyncLag() (longest time.Duration) {
+	for _, id := range ms.Count().Behind {
+		if since := ms.presence.of(id).behind; !since.IsZero() {
+			longest = max(longest, ms.Now().Sub(since))
+		}
+	}
+	return longest
+}
+
+// UnconfirmedChanges returns how many known changes are missing in another member's
+// latest status report.
+func (ms *Members) UnconfirmedChanges(id peer.ID) (n uint64) {
+	s := ms.reports.Latest(id)
+	if s == nil {
+		return 0
+	}
+	for author, p := range ms.state.Vector() {
+		if s.Vector[author].Seq <= p.Seq { // a member that is ahead of this peer lacks nothing
+			n += p.Seq - ms.reports.KnownUpTo(s, author)
+		}
+	}
+	return n
+}
+
+// OfflineSince returns the offline members with the time of their last message. isolated
+// is true if probably only this peer is offline. While this peer is starting, the result leaves
+// out the members that it has not heard from yet, unless they are in doubt.
+func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool) {
+	a := ms.Count()
+	if len(a.Offline) > 0 && ms.Starting() {
+		awake, doubted := ms.presence.awakeSince(), ms.Doubted()
+		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !doubted[id] && !ms.LastSeen(id).After(awake) })
+	}
+	if len(a.Offline) == 0 {
+		return nil, false
+	}
+	if ms.isAlone(a) {
+		return nil, true
+	}
+
+	offline = make(map[peer.ID]time.Time, len(a.Offline))
+	for _, id := range a.Offline {
+		offline[id] = ms.LastSeen(id)
+	}
+	return offline, false
+}
+
+// IsAlone reports whether this peer hears no other member, and cannot tell whether they or this
+// computer are offline. Unlike OfflineSince, it also does so just after a start.
+func (ms *Members) IsAlone() bool { return ms.isAlone(ms.Count()) }
+
+func (ms *Members) isAlone(a pinset.Agreement) bool {
+	if a.Online != 1 || len(a.Offline) == 0 {
+		return false
+	}
+	return len(a.Offline) > 1 || !ms.network.Connectivity().Online
+}
+
+// startTime is how long a peer connects to the others before it reports them as offline.
+const startTime = 30 * time.Second
+
+// Starting reports whether this peer has just started or woken up, and still connects to the
+// others.
+func (ms *Members) Starting() bool { return ms.Now().Sub(ms.presence.awakeSince()) < startTime }
+
+// Diverged reports whether a member is out of sync, or was so in the last few minutes.
+func (ms *Members) Diverged(id peer.ID) bool { return ms.presence.diverged(id, ms.Now()) }
+
+// clockAhead returns how far this machine's clock is ahead of the median clock of the
+// online members, or 0 if no other member is online.
+func (ms *Members) clockAhead() time.Duration {
+	offsets := []time.Duration{0} // the median includes this machine, which is 0 ahead of itself
+	for _, s := range ms.network.Peers() {
+		if s.ID != ms.self && ms.IsMember(s.ID) && !s.LastSeen.IsZero() && ms.Now().Sub(s.LastSeen) < ms.cfg.OnlineTimeout {
+			offsets = append(offsets, s.ClockAhead)
+		}
+	}
+	return -lowerMedian(offsets)
+}
+
+func lowerMedian(offsets []time.Duration) time.Duration {
+	slices.Sort(offsets)
+	return offsets[(len(offsets)-1)/2]
+}
+
+// CorrectedNow returns the current time, or the members' median if this machine's clock
+// is ahead. Use it only to decide whether a deadline has passed. Set deadlines with Now, or a
+// member with a slow clock could shorten them.
+func (ms *Members) CorrectedNow() time.Time { return ms.Now().Add(-max(0, ms.clockAhead())) }
+
+// AwakeSince returns when this peer has started, or its computer has last woken up.
+func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince() }
+
+// CannotWrite returns the members that can store nothing new, according to their last heartbeats, each
+// with the reason. It includes this peer. Do not modify the map.
+func (ms *Members) CannotWrite() map[peer.ID]pinset.Reason {
+	if known := ms.cannotWrite.Load(); known != nil {
+		return *known
+	}
+	return nil
+}
+
+func (ms *Members) noteWhoCannotWrite(states map[peer.ID]pinset.PeerState) {
+	all := map[peer.ID]pinset.Reason{}
+	if ms.cfg.CannotWrite != nil {
+		all[ms.self] = ms.cfg.CannotWrite()
+	}
+	for id, s := range states {
+		all[id] = s.CannotWrite
+	}
+
+	maps.DeleteFunc(all, func(_ peer.ID, why pinset.Reason) bool { return why == pinset.NoReason })
+	ms.cannotWrite.Store(&all)
+}

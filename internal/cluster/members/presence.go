@@ -1,0 +1,419 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/storage/stored"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Away returns the members that have been offline, or unable to serve their copies, for longer
+// than Config.Outage. The second map contains those whose copies no longer count, because they are
+// Absent or Doubted. They are in the first one, too. The channel is closed
+// when the caller should check its pins again. Do not modify the maps.
+func (ms *Members) Away() (away, uncounted map[peer.ID]bool, changed <-chan struct{}) {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.away, ms.presence.uncounted, ms.presence.changed
+}
+
+// Absent returns the members that have been offline for the policy's time `absent`. Do not modify the map.
+func (ms *Members) Absent() map[peer.ID]bool {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.absent
+}
+
+// Doubted returns the offline members whose name a later member has taken. Do not modify the map.
+func (ms *Members) Doubted() map[peer.ID]bool {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.doubted
+}
+
+// outages lists the members on whom the others cannot rely. The methods of Members with the same names describe the maps.
+type outages struct {
+	away, absent, doubted, unable map[peer.ID]bool
+	uncounted                     map[peer.ID]bool // absent or doubted
+	asleep                        map[peer.ID]time.Time
+}
+
+func (o outages) equal(p outages) bool {
+	return maps.Equal(o.away, p.away) &&
+		maps.Equal(o.absent, p.absent) &&
+		maps.Equal(o.doubted, p.doubted) &&
+		maps.Equal(o.unable, p.unable) &&
+		maps.Equal(o.asleep, p.asleep)
+}
+
+// presence records when members were last seen, and for how long they have been offline.
+type presence struct {
+	stored stored.Value[presenceRecord]
+	outage time.Duration // time offline after which other members make temporary copies of the member's pins
+
+	mu      sync.Mutex
+	members map[peer.ID]memberPresence
+	awake   time.Time // time at which this peer started or its machine last woke up
+	saved   time.Time
+
+	outages
+	changed chan struct{} // closed when the outages change, or when a member starts or stops refusing a pin
+
+	notifiedVersion uint64    // value of Store.RefusalVersion when the tracker was last notified
+	settled         time.Time // last time at which the tracker knew which pins each member refuses
+}
+
+type memberPresence struct {
+	lastSeen time.Time     // time of the member's last message; stored on disk, so that it is known after a restart
+	offline  time.Duration // how long the member has been offline while this peer was online
+	unlinked time.Time     // time at which this peer noticed that it is not connected to the member, zero if it is connected
+	differs  time.Time     // time since which the member has been offline or has had a different pinset than this peer, or zero
+	behind   time.Time     // like differs, but without the time for which one of the two was offline
+	returned time.Time     // last time at which the member got back in sync, after it had been offline or out of sync for longer than settleTime
+	unable   time.Time     // time since which the member reports that it cannot serve its copies, or zero
+
+	stewards  identity.Line // stewards that the member had accepted when this peer last heard from it; stored on disk
+	signed    bool          // whether the last of them had signed that line; stored on disk
+	otherLine time.Time     // time since which these differ from this peer's, or zero
+}
+
+// disagrees reports whether the member has obeyed other stewards than this peer for some time.
+func (m memberPresence) disagrees(now time.Time, longerThan time.Duration) bool {
+	return !m.otherLine.IsZero() && now.Sub(m.otherLine) > longerThan
+}
+
+// noteStewards records the line in a member's latest message, if there is one.
+func (m *memberPresence) noteStewards(now time.Time, s pinset.PeerState, own identity.Line) {
+	if s.Stewards != nil {
+		m.stewards, m.signed = s.Stewards, s.StewardsSigned
+	}
+	if m.stewards == nil || slices.Equal(m.stewards, own) {
+		m.otherLine = time.Time{}
+	} else if m.otherLine.IsZero() {
+		m.otherLine = now
+	}
+}
+
+const (
+	// After a pause of sleepGap between two updates, this machine was probably asleep.
+	sleepGap = 2 * time.Minute
+
+	// savePresence is the time between two writes of the offline times to disk.
+	savePresence = 10 * time.Minute
+
+	settleTime = 90 * time.Second // maximum time that a change normally takes to reach all members
+
+	// recentReturn is how long a returned member normally needs to send its changes.
+	recentReturn = 5 * time.Minute
+)
+
+func presenceKey() ds.Key { return ds.NewKey("/presence") }
+
+type presenceRecord struct {
+	Rows []presenceRow `cbor:"rows"`
+}
+
+type presenceRow struct {
+	Peer     peer.ID `cbor:"peer"`
+	Seconds  uint64  `cbor:"s"`
+	LastSeen uint64  `cbor:"at,omitempty"` // time of the member's last message, in Unix seconds
+
+	Stewards identity.Line `cbor:"o,omitempty"`
+	Signed   bool          `cbor:"signed,omitempty"`
+}
+
+// openPresence reads the stored offline times, and ignores damaged ones.
+func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration, now time.Time) (*presence, error) {
+	p := &presence{stored: stored.CBOR[presenceRecord](store, presenceKey()), outage: outage, members: map[peer.ID]memberPresence{}, awake: now, saved: now, settled: now, changed: make(chan struct{})}
+	rec, err := p.stored.Load(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read offline times: %w", err)
+	}
+
+	for _, r := range rec.Rows {
+		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards, signed: r.Signed}
+		if r.LastSeen > 0 {
+			m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
+		}
+		p.members[r.Peer] = m
+	}
+	return p, nil
+}
+
+func (p *presence) noteConnections(now time.Time, states map[peer.ID]pinset.PeerState) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, s := range states {
+		m := p.members[id]
+		if s.Connected {
+			m.unlinked = time.Time{}
+		} else if m.unlinked.IsZero() {
+			m.unlinked = now
+		}
+		p.members[id] = m
+	}
+}
+
+// noteUnable records whether a member reports that it cannot serve its copies.
+func (p *presence) noteUnable(now time.Time, id peer.ID, unable bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.members[id]
+	if !unable {
+		m.unable = time.Time{}
+	} else if m.unable.IsZero() {
+		m.unable = now
+	}
+	p.members[id] = m
+}
+
+// update processes the latest state of the other members. The copies of a member that has
+// been offline for absentAfter no longer count. If absentAfter is 0, they always count.
+//
+// states also contains the former members that can return. Their offline times go on, because an
+// admin's peer confirms their absence, and because one of them can be the steward.
+func (p *presence) update(ctx context.Context, now time.Time, passed time.Duration, a pinset.Agreement, doubted map[peer.ID]bool, states map[peer.ID]pinset.PeerState, authority *identity.Authority) error {
+	absentAfter := authority.Policy().Absent
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if a.Online < 2 {
+		passed = 0 // if all other members seem to be offline, probably only this peer is offline
+	}
+
+	members, away, absent := map[peer.ID]memberPresence{}, maps.Clone(doubted), map[peer.ID]bool{}
+	asleep, unable := map[peer.ID]time.Time{}, map[peer.ID]bool{}
+	save := now.Sub(p.saved) >= savePresence
+	for id, s := range states {
+		m, isOffline := p.members[id], slices.Contains(a.Offline, id) || !authority.IsMember(id)
+		if s.LastSeen.After(m.lastSeen) {
+			m.lastSeen = s.LastSeen
+		}
+
+		wasOffline := m.offline > 0
+		m.offline += passed
+		if !isOffline {
+			m.offline = 0
+		}
+
+		hasNewLine := s.Stewards != nil && (!slices.Equal(m.stewards, s.Stewards) || m.signed != s.StewardsSigned)
+		save = save || wasOffline != (m.offline > 0) || hasNewLine
+		m.noteStewards(now, s, authority.Line())
+		m.noteSync(now, isOffline || slices.Contains(a.Behind, id))
+		if !slices.Contains(a.Behind, id) {
+			m.behind = time.Time{}
+		} else if m.behind.Before(p.awake) {
+			m.behind = now
+		}
+		members[id] = m
+		if !authority.IsMember(id) {
+			continue
+		}
+		if m.disagrees(now, p.outage) { // the member does not hear of new pins
+			away[id] = true
+		}
+		if !m.unable.IsZero() {
+			unable[id] = true
+		}
+		if unable[id] && now.Sub(m.unable) > p.outage-p.outage/10 { // the member has waited before it reported that
+			away[id] = true
+		}
+
+		// After a sleep or a start, this peer must first have had the chance to hear the member.
+		hasListened := now.Sub(p.awake) > p.outage || m.offline >= p.outage/10 && a.Online >= 2
+		if now.Sub(m.lastSeen) > p.outage && hasListened {
+			away[id] = true
+			if absentAfter > 0 && m.offline >= absentAfter && now.Sub(p.awake) > p.outage {
+				absent[id] = true
+			}
+		}
+
+		hasMissed := m.lastSeen.After(p.awake) || now.Sub(p.awake) > startTime
+		if isOffline && !away[id] && hasMissed && a.Online >= 2 && now.Sub(m.lastSeen) <= p.outage+sleepGap {
+			asleep[id] = m.lastSeen
+		}
+	}
+
+	p.members = members
+	found := outages{away: away, absent: absent, doubted: doubted, unable: unable, uncounted: maps.Clone(doubted), asleep: asleep}
+	maps.Copy(found.uncounted, absent)
+	if !found.equal(p.outages) {
+		p.outages = found
+		p.notify()
+	}
+	if !save {
+		return nil
+	}
+
+	p.saved = now
+	return p.save(ctx)
+}
+
+// noteSync records when a member's pinset begins or ceases to differ from this peer's.
+func (m *memberPresence) noteSync(now time.Time, outOfSync bool) {
+	switch {
+	case outOfSync && m.differs.IsZero():
+		m.differs = now
+	case !outOfSync && m.isLong(now):
+		m.differs, m.returned = time.Time{}, now
+	case !outOfSync:
+		m.differs = time.Time{}
+	}
+}
+
+// isLong reports whether a member is out of sync for longer than changes normally take.
+func (m *memberPresence) isLong(now time.Time) bool {
+	return !m.differs.IsZero() && now.Sub(m.differs) > settleTime
+}
+
+// save writes the offline times to disk. p.mu must be held.
+func (p *presence) save(ctx context.Context) error {
+	var rec presenceRecord
+	for _, id := range slices.Sorted(maps.Keys(p.members)) {
+		m := p.members[id]
+		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards, m.signed})
+	}
+	if err := p.stored.Save(ctx, rec); err != nil {
+		return fmt.Errorf("write offline times: %w", err)
+	}
+	return nil
+}
+
+func (p *presence) of(id peer.ID) memberPresence {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.members[id]
+}
+
+// diverged reports whether a member is out of sync, or was so in the last few minutes.
+func (p *presence) diverged(id peer.ID, now time.Time) bool {
+	m := p.of(id)
+	return m.isLong(now) || !m.returned.IsZero() && now.Sub(m.returned) <= recentReturn
+}
+
+func (p *presence) woke(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.awake = now
+}
+
+func (p *presence) awakeSince() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.awake
+}
+
+// updateRefusals makes the tracker check all pins after members have started or stopped
+// refusing pins. It first waits for a minute or longer, so that one check covers many
+// changes.
+func (p *presence) updateRefusals(now time.Time, version uint64, scanTime time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if version == p.notifiedVersion {
+		p.settled = now
+	} else if now.Sub(p.settled) >= max(p.outage/10, 30*scanTime) {
+		p.notifiedVersion, p.settled = version, now
+		p.notify()
+	}
+}
+
+// checkAgain makes the tracker check all pins.
+func (p *presence) checkAgain() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.notify()
+}
+
+// notify closes the channel that Away has returned. p.mu must be held.
+func (p *presence) notify() {
+	close(p.changed)
+	p.changed = make(chan struct{})
+}
+
+// Unable returns the other members that report that they cannot serve their copies. Do not modify the map.
+func (ms *Members) Unable() map[peer.ID]bool {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.unable
+}
+
+// Asleep returns the members that are offline, but not for long enough for Away, each with the time of its
+// last message. It is empty while this peer hears nobody. Do not modify the map.
+func (ms *Members) Asleep() map[peer.ID]time.Time {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	return ms.presence.asleep
+}
+
+const monitorInterval = 10 * time.Second
+
+// Run records which members are offline, votes to evict absent ones, and keeps the rendezvous key up to
+// date.
+func (ms *Members) Run(ctx context.Context) error {
+	defer ms.tasks.Stop()
+	loop := wait.Loop{Wake: ms.wake, Failed: func(err error) {
+		if !errors.Is(err, errReturning) { // the health check reports that
+			ms.cfg.Log.Warn("cannot record which members are offline, will retry", "err", err)
+		}
+	}}
+	last := ms.Now()
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		now := ms.Now()
+		passed := max(now.Sub(last), 0)
+		last = now
+		if passed > sleepGap {
+			ms.presence.woke(now)
+			passed = 0
+		}
+
+		err := ms.Monitor(ctx, passed)
+		interval := min(monitorInterval, ms.cfg.Outage/4)
+		if limit := ms.state.Authority().Policy().Absent; limit > 0 {
+			interval = min(interval, max(limit/10, time.Second))
+		}
+		if ms.mayDoubtMore() { // the connection to a lost host can stay open for a minute
+			ms.Probe(ctx)
+			interval = min(interval, pingInterval)
+		}
+		return interval, err
+	})
+}
+
+// scanTimePerPin is a rough estimate of how long the tracker needs to check one pin.
+const scanTimePerPin = 10 * time.Microsecond
+
+// Monitor is one round of Run. passed is the time for which this peer has run since the last
+// round.
+func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
+	a, all, states := ms.state.Authority(), ms.States(), map[peer.ID]pinset.PeerState{}
+	for _, m := range slices.Concat(a.Members(), a.FormerMembers()) {
+		if m.Peer != ms.self {
+			states[m.Peer] = all[m.Peer]
+			ms.presence.noteUnable(ms.Now(), m.Peer, ms.DiskAway(m.Peer))
+		}
+	}
+
+	ms.noteWhoCannotWrite(states)
+	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
+	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
+	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), ms.doubts(), states, a); err != nil {
+		return err
+	}
+	if err := ms.followEvictions(ctx); err != nil {
+		return err
+	}
+	if err := ms.voteOnAbsence(ctx); err != nil {
+		return err
+	}
+	return errors.Join(ms.doDuties(ctx), ms.followRendezvousKey(ctx))
+}

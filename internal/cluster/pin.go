@@ -1,0 +1,322 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+	"github.com/multiformats/go-multibase"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/network/trustless"
+	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Pin adds or replaces one owner's pin, and returns once it is on this peer's disk.
+func (c *Cluster) Pin(ctx context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID, error) {
+	return c.ChangePin(ctx, p.CID, p.Owner, func(pinset.Pin, bool) (pinset.Pin, error) { return p, nil })
+}
+
+// ChangePin replaces one owner's pin of a CID with the result of edit, and returns once
+// the new pin is on this peer's disk. It is for a user's request, so this member has then added the pin.
+func (c *Cluster) ChangePin(ctx context.Context, k cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
+	return c.ChangePinWith(ctx, k, owner, nil, edit)
+}
+
+// ChangePinWith is like ChangePin, and stores a few records in the same delta. So a member has
+// either the pin and the records, or neither.
+func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, records []pinset.Op, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (p pinset.Pin, change pinset.ChangeID, err error) {
+	if !k.Defined() {
+		return p, change, pinset.Invalid("cid: missing")
+	}
+	if err := checkNotDerived(owner); err != nil {
+		return p, change, err
+	}
+
+	change, err = c.changePins(ctx, []pinset.Pin{{CID: k, Owner: owner}}, func(_ int, existing []pinset.Pin) (op pinset.Op, err error) {
+		current, exists := pinBy(existing, owner)
+		if p, err = edit(current.NotReplaced(), exists); err != nil {
+			return op, err
+		}
+		p.CID, p.Owner = k, owner
+		if n := p.Replication.Max; n > 0 && len(p.Include) > n {
+			return op, pinset.Invalid("pin %s: it names %d members but asks for at most %d copies", p.CID, len(p.Include), n).
+				WithHint("name fewer members, or ask for more copies")
+		}
+		if p.Notes == nil && !current.Expired(c.members.Now()) { // a request replaces only the options
+			p.Notes = current.NotReplaced().Notes
+		}
+		op, p, err = c.pinOp(p.AddedBy(c.members.AsAdder()), existing)
+		return op, err
+	}, records...)
+	if err != nil {
+		return pinset.Pin{}, change, err
+	}
+	return p, change, nil
+}
+
+// ChangePins is like ChangePin for many pins, of which only the CID and the owner matter. For
+// each one, edit receives its index and the current pin. If edit returns false, the pin stays as
+// it is. No pin may occur twice. After an error, some pins may have changed. Maintenance uses it
+// too, so it adds nobody to the field By.
+func (c *Cluster) ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error {
+	for first := 0; first < len(pins); first += maxOps {
+		group := pins[first:min(first+maxOps, len(pins))]
+		_, err := c.changePins(ctx, group, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
+			current, exists := pinBy(existing, group[i].Owner)
+			if p, change := edit(first+i, current, exists); change {
+				p.CID, p.Owner = group[i].CID, group[i].Owner
+				op, _, err = c.pinOp(c.withoutFormerMembers(p), existing)
+			}
+			return op, err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNotDerived returns an error if a user cannot make pins for an owner. No list would show such
+// a pin, and the cluster would soon remove it, without history or trash.
+func checkNotDerived(owner string) error {
+	if pinset.IsDerivedOwner(owner) {
+		return pinset.ValidateUserOwner(owner)
+	}
+	return nil
+}
+
+// pinLocks makes changes of the same pin wait for each other.
+type pinLocks [1 << 14]sync.Mutex
+
+var hashSeed = maphash.MakeSeed()
+
+func (l *pinLocks) lock(keys ...string) (unlock func()) {
+	var chosen []uint64
+	for _, k := range keys {
+		chosen = append(chosen, maphash.String(hashSeed, k)%uint64(len(l)))
+	}
+
+	slices.Sort(chosen) // all callers lock in the same order, so they cannot wait for each other
+	chosen = slices.Compact(chosen)
+	for _, i := range chosen {
+		l[i].Lock()
+	}
+
+	return func() {
+		for _, i := range chosen {
+			l[i].Unlock()
+		}
+	}
+}
+
+func pinBy(pins []pinset.Pin, owner string) (p pinset.Pin, exists bool) {
+	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Owner == owner }); i >= 0 {
+		return pins[i], true
+	}
+	return p, false
+}
+
+// pinOp validates a pin and returns the change that stores it. The caller must hold the
+// pin's lock, and commit even an unchanged pin. This protects the pin from a concurrent
+// removal.
+func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stored pinset.Pin, err error) {
+	if err := c.members.CheckWriter(); err != nil {
+		return op, p, err
+	}
+	now := c.members.Now()
+	old, exists := pinBy(existing, p.Owner)
+	if exists && old.Mode == pinset.Recursive && p.Mode == pinset.Direct && !old.Expired(now) {
+		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already pinned recursively", p.CID).
+			WithHint("to keep only its root block, unpin it first: %s", pinset.DoPinRm.With(p.CID))
+	}
+	if exists && old.Split && p.Raid != 0 && p.Raid != old.Raid && p.Manifest == "" {
+		return op, p, pinset.Errorf(pinset.KindConflict, "%s is already kept in parts, and their erasure code cannot change", p.CID).
+			WithHint("pin it again with another --owner, and then remove the old item")
+	}
+	if exists && p.Item == 0 && old.Expired(now) && old.Name != "" && p.Name != old.Name {
+		p = p.AsNewItem(newItemID()) // users no longer see the old pin, so this is no version of its item
+	}
+	if exists {
+		p = p.InPlaceOf(old)
+	} else {
+		p = p.NotReplaced() // a restored pin must not be removed again
+	}
+
+	if p.IsRow() { // the state has both for the target
+		p.Size, p.Resolution = 0, nil
+	}
+
+	isNew := p.Created.IsZero() // restored and imported pins keep their time and salt
+	if isNew {
+		p.Created = now
+	}
+
+	p.Normalise()
+	if err := c.checkPin(p, old.Include, now); err != nil {
+		return op, p, err
+	}
+	if p.Split && p.Raid != old.Raid && p.Manifest == "" { // a restored pin has its shards already
+		if err := c.fetcher.CheckCode(p); err != nil {
+			return op, p, err
+		}
+	}
+	if isNew {
+		p.Salt = c.chooseSalt(p, existing)
+	}
+
+	op.Key = p.Key()
+	op.Value, err = p.Encode()
+	return op, p, err
+}
+
+// changePins commits the changes that edit returns. For pins[i], edit receives i and the
+// existing pins of the same CID. The records are committed together with the first pin.
+func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i int, existing []pinset.Pin) (pinset.Op, error), records ...pinset.Op) (change pinset.ChangeID, err error) {
+	keys := make([]string, len(pins))
+	for i, p := range pins {
+		keys[i] = pinset.Key(p.CID, pinset.UserOf(p.Owner)) // edit can choose a further owner
+	}
+
+	ops := slices.Clone(records)
+	var parents, written []pinset.Op
+	defer func() { // runs after the locks are released
+		if err == nil {
+			err = errors.Join(rewriteParts(ctx, c.splitter, parents), c.rewritePaths(ctx, written))
+		}
+	}()
+	defer c.changing.lock(keys...)()
+
+	for i, p := range pins {
+		existing, err := c.state.PinsOf(ctx, p.CID)
+		if err != nil {
+			return change, err
+		}
+
+		op, err := edit(i, existing)
+		if err != nil {
+			return change, err
+		}
+		if op.Value != nil {
+			ops = append(ops, op)
+		}
+
+		wasSplit := func(old pinset.Pin) bool { return old.IsSplit() && old.Key() == op.Key }
+		if op.Value != nil && slices.ContainsFunc(existing, wasSplit) {
+			parents = append(parents, op)
+		}
+	}
+
+	written = ops
+	for len(ops) > 0 {
+		n, bytes := 0, 0
+		for n < min(len(ops), maxOps) && bytes < maxBytes {
+			bytes += len(ops[n].Key) + len(ops[n].Value)
+			n++
+		}
+		if change, err = c.state.Commit(ctx, ops[:n]...); err != nil {
+			return change, err
+		}
+		ops = ops[n:]
+	}
+	return change, nil
+}
+
+const (
+	maxOps   = 500       // maximum number of changes in one call of State.Commit
+	maxBytes = 512 << 10 // size of the changes after which changePins begins a new call, in bytes
+)
+
+// chooseSalt returns the salt for a new pin, which influences who holds the pin. All pins
+// of a CID get the same salt. Different CIDs are spread evenly over the members.
+func (c *Cluster) chooseSalt(p pinset.Pin, existing []pinset.Pin) uint8 {
+	if len(existing) > 0 {
+		return existing[0].Salt
+	}
+	return c.salts.ChooseSalt(c.reports.View(), allocation.ItemOf(p, 0))
+}
+
+// checkPin validates a pin. Former members may stay in p.Include, but cannot be added to
+// it.
+func (c *Cluster) checkPin(p pinset.Pin, alreadyIncluded []peer.ID, now time.Time) error {
+	if err := p.Validate(); err != nil {
+		return err
+	}
+	if p.CID.Type() == cid.Libp2pKey {
+		name, _ := p.CID.StringOfBase(multibase.Base36) // cannot fail, because Base36 is a valid base
+		return pinset.Invalid("pin %s: this is an IPNS name, and only data can be pinned", name).
+			WithHint("to see what the name points to now: ipfs name resolve %s", name)
+	}
+	if err := c.checkGateway(p.Gateway); err != nil {
+		return err
+	}
+	if p.Expired(now) {
+		return pinset.Invalid("pin %s: it would have expired already, at %s", p.CID, p.ExpireAt.Format(time.RFC3339))
+	}
+
+	for _, id := range p.Include {
+		if !c.members.IsMember(id) && !slices.Contains(alreadyIncluded, id) {
+			return pinset.Invalid("pin %s: %s is not a member", p.CID, id).WithHint("%s", pinset.DoPeers)
+		}
+	}
+
+	for _, o := range p.Origins {
+		a, err := ma.NewMultiaddr(o)
+		if err == nil {
+			_, err = peer.AddrInfoFromP2pAddr(a)
+		}
+		if err != nil {
+			return pinset.Invalid("pin %s: origin %q: %w", p.CID, o, err).
+				WithHint("an origin looks like /ip4/203.0.113.7/tcp/4001/p2p/12D3Koo…")
+		}
+	}
+	return nil
+}
+
+// checkGateway returns an error if a pin may not name a gateway. An empty address names none.
+func (c *Cluster) checkGateway(address string) error {
+	if address == "" {
+		return nil
+	}
+	if c.members.Authority().Policy().Isolated {
+		return pinset.Isolated("fetch from a gateway")
+	}
+	_, err := trustless.ParseURL(address)
+	return err
+}
+
+// PinOf returns one owner's pin, or an error with KindNotFound.
+func (c *Cluster) PinOf(ctx context.Context, k cid.Cid, owner string) (pinset.Pin, error) {
+	if !k.Defined() {
+		return pinset.Pin{}, pinset.Invalid("cid: missing")
+	}
+	if err := pinset.ValidateOwner(owner); err != nil {
+		return pinset.Pin{}, err
+	}
+	return c.state.Pin(ctx, k, owner)
+}
+
+// Pins yields all owners' pins, sorted by key. It leaves out derived pins.
+func (c *Cluster) Pins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
+	return stream.Ahead(api.Filter(c.state.Pins(ctx, ""), func(p *pinset.Pin) bool { return p.Type().Listed() }))
+}
+
+// QueryPins yields the pins that match a query. It may miss pins that change meanwhile.
+func (c *Cluster) QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error] {
+	return c.state.QueryPins(ctx, q)
+}
+
+// Allocate returns the members that should hold a pin, first those that the pin names. It leaves out
+// mirrors and the off-site copy.
+func (c *Cluster) Allocate(p pinset.Pin) []peer.ID {
+	return c.reports.View().Allocate(allocation.ItemOf(p, 0)).Chosen()
+}

@@ -1,0 +1,126 @@
+package remnants
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/ask"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/remnant"
+	"github.com/pinfold/pinfold/internal/tracker"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Node is this peer's IPFS node.
+type Node interface {
+	remnant.Node
+	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
+}
+
+// Prepare is for tracker.Config.PrepareRemnant.
+func (k *Keeper) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, error) {
+	s, err := k.cfg.Copies(ctx, item)
+	if err != nil {
+		return remnant.Found{}, err
+	}
+	wasRemoved := len(s.Pins) == 0 // during the fetch, so the remnant is for the trash
+	if !k.needsRemnant(s) && !wasRemoved {
+		return remnant.Found{}, pinset.NotFound("%s needs no remnant", item)
+	}
+
+	found, err := remnant.Find(ctx, k.cfg.Node, item)
+	if err == nil {
+		k.prepared.Add(pinset.V1(item), offerFor(item, found))
+	}
+	isHeld := slices.ContainsFunc(k.cfg.Tracker.Remnants(item), func(r tracker.Remnant) bool { return r.CID == found.Root })
+	if err != nil || isHeld {
+		return found, err
+	}
+
+	car := ipfsclient.EncodeCAR(found.Root, func(yield func(blocks.Block, error) bool) {
+		for _, b := range found.Blocks {
+			if !yield(b, nil) {
+				return
+			}
+		}
+	})
+	defer car.Close()
+	return found, k.cfg.Node.ImportCAR(ctx, struct{ io.Reader }{car}, pinset.CAROptions{NotUpload: true})
+}
+
+// offerRequest asks a writer to pin the remnant of a member who may not write.
+const offerRequest ask.Kind[offer, ask.None] = "remnant"
+
+// maxOffered is the number of an item's remnants from which a writer accepts no more.
+const maxOffered = 16
+
+// offer describes a remnant.
+type offer struct {
+	Item cid.Cid     `cbor:"item"`
+	CID  cid.Cid     `cbor:"c"`
+	Size uint64      `cbor:"size"`
+	Kept pinset.Kept `cbor:"kept"`
+}
+
+func offerOf(item cid.Cid, p pinset.Pin) offer {
+	return offer{Item: item, CID: p.CID, Size: p.Size, Kept: p.Kept()}
+}
+
+func offerFor(item cid.Cid, found remnant.Found) offer {
+	return offer{Item: pinset.V1(item), CID: found.Root, Size: found.Bytes, Kept: found.Kept}
+}
+
+// Check returns an error if a CID is missing.
+func (o offer) Check() error {
+	if !o.Item.Defined() || !o.CID.Defined() {
+		return errors.New("a CID is missing")
+	}
+	return nil
+}
+
+// sendOffer asks the connected writers, until one has pinned a remnant.
+func (k *Keeper) sendOffer(ctx context.Context, o offer) error {
+	var failed error = pinset.Errorf(pinset.KindUnavailable, "no member who may write is online")
+	for id := range k.members.Connected() {
+		if !k.members.Authority().CanWrite(id) {
+			continue
+		}
+		if _, failed = members.AskSlow(ctx, k.members, id, offerRequest, o); failed == nil {
+			break
+		}
+	}
+	return failed
+}
+
+// answerOffer pins a member's remnant. It first checks that the remnant links only to blocks of
+// the item, because the member could otherwise pin anything. It also corrects the size and the count.
+func (k *Keeper) answerOffer(ctx context.Context, from peer.ID, o offer) (ask.None, error) {
+	o.Item, o.CID = pinset.V1(o.Item), pinset.V1(o.CID)
+	if err := k.members.CheckWriter(); err != nil {
+		return ask.None{}, err
+	}
+
+	f, err := k.familyOf(ctx, o.Item)
+	switch {
+	case err != nil || !k.needsRemnant(f.item) || f.lists(o.CID):
+		return ask.None{}, err
+	case !k.members.Reports().View().Has(from):
+		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "only members who hold pins can offer remnants")
+	case len(f.listed) >= maxOffered:
+		return ask.None{}, pinset.Errorf(pinset.KindRefused, "%s has too many remnants", o.Item)
+	}
+
+	checked, err := remnant.Check(ctx, k.block, o.CID, o.Item, remnant.Figures{Bytes: o.Size, Kept: o.Kept})
+	if err != nil {
+		return ask.None{}, err
+	}
+	o.Size, o.Kept = checked.Bytes, checked.Kept
+	return ask.None{}, k.pin(ctx, o)
+}

@@ -1,0 +1,305 @@
+// Package remnants keeps the pins of remnants in step with their parents; see pinset.RoleRemnant.
+//
+// The tracker pins a remnant on the IPFS node when an attempt ends with holes. For each item with
+// remnants, every peer then follows the same rules:
+//
+//   - If nobody has the whole item, this peer joins all that it has into one remnant, and pins that if
+//     it is new. A peer that may not write asks a writer to do so.
+//   - If a remnant has its copies and contains every block of another one, the other one goes.
+//   - If the item has its copies, or its parts have all that exists, its remnants go.
+//   - If a parent is gone, its remnants go. Otherwise they get its options.
+//
+// Remnants only grow, so no leader is needed. The copies of guests justify no removal. A remnant whose
+// pin was removed by mistake is in the trash, and the first rule pins it again.
+package remnants
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/cluster/ask"
+	"github.com/pinfold/pinfold/internal/cluster/derived"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/remnant"
+	"github.com/pinfold/pinfold/internal/tracker"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Keeper uses.
+type Config struct {
+	State   State
+	Feed    derived.Feed
+	Tracker Tracker
+	Node    Node
+	// Copies counts the copies of a CID from the status reports; see package status.
+	Copies func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
+	// Replaces reports whether the parts of an item have all that some remnants have; see package status.
+	Replaces func(ctx context.Context, item cid.Cid, remnants []cid.Cid) bool
+	// GapsInParts returns what the parts of a split pin lack; see package split.
+	GapsInParts func(ctx context.Context, item cid.Cid) ([]remnant.Gap, error)
+	// Block reads a block from this peer's IPFS node or from a member; see package fetch.
+	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
+}
+
+// State is the replicated state.
+type State interface {
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+}
+
+// Tracker pins remnants on this peer's IPFS node; see package tracker.
+type Tracker interface {
+	Remnants(item cid.Cid) []tracker.Remnant
+	ItemsWithRemnants(ctx context.Context) ([]cid.Cid, error)
+	MakeRemnant(ctx context.Context, item cid.Cid) (remnant.Found, error)
+	Subscribe(changed func(cid.Cid))
+}
+
+// Keeper applies the rules of this package. It is safe for concurrent use.
+type Keeper struct {
+	members *members.Members
+	cfg     Config
+	loop    *derived.Loop
+
+	prepared *lru.Cache[cid.Cid, offer] // the latest results of Prepare, by item
+
+	mu   sync.Mutex       // guards held
+	held map[cid.Cid]bool // CIDs whose status on this peer has changed
+
+	// Only the loop uses the following fields.
+	children map[cid.Cid][]child // the remnants in the pinset, by the CID of their parent
+	parentOf map[cid.Cid]cid.Cid // for each remnant in the pinset
+	watched  map[cid.Cid]*watch  // items that have remnants, in the pinset or on this peer
+}
+
+// child names the pin of a remnant.
+type child struct {
+	cid   cid.Cid
+	owner string
+}
+
+// watch is what the loop remembers about an item with remnants.
+type watch struct {
+	due   time.Time     // when to look at the item again, because copies come and go without an event
+	pause time.Duration // time before that
+
+	joined []cid.Cid           // this peer's remnants when it last joined them
+	own    offer               // the result; zero if unknown
+	apart  map[[2]cid.Cid]bool // pairs of remnants of which the first does not contain the second
+}
+
+// New returns a Keeper. Call Run to apply the rules.
+func New(ms *members.Members, cfg Config) *Keeper {
+	k := &Keeper{
+		members: ms, cfg: cfg, held: map[cid.Cid]bool{},
+		children: map[cid.Cid][]child{}, parentOf: map[cid.Cid]cid.Cid{}, watched: map[cid.Cid]*watch{},
+	}
+	k.prepared, _ = lru.New[cid.Cid, offer](maxPrepared) // fails only if the size is not positive
+	k.loop = derived.NewLoop(ms, k, derived.Config{
+		State: cfg.State, Feed: cfg.Feed, Stagger: stagger, Pause: stagger, PauseFactor: 1,
+		Failed: func(err error) { ms.Log().Warn("cannot update the pins of incomplete data, will retry", "err", err) },
+	})
+
+	ask.Handle(ms.Mux(), offerRequest, k.answerOffer)
+	cfg.Tracker.Subscribe(func(c cid.Cid) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.held[pinset.V1(c)] = true
+		k.loop.Wake()
+	})
+	return k
+}
+
+const (
+	stagger    = 200 * time.Millisecond // average time between the turns of two writers
+	firstPause = 2 * time.Second        // the pauses between two looks at an item double from this to maxPause
+	maxPause   = 5 * time.Minute
+
+	maxPrepared = 1024 // more than the number of fetches that run at the same time
+)
+
+// Run applies the rules until ctx ends or the feed fails.
+func (k *Keeper) Run(ctx context.Context) error { return k.loop.Run(ctx) }
+
+// Affected implements derived.Controller.
+func (k *Keeper) Affected(ctx context.Context, changes pinset.Changes) (derived.Parents, error) {
+	changed, err := k.readChanges(ctx, changes)
+	if err != nil || len(changed) == 0 {
+		return nil, err
+	}
+	return func(yield func(cid.Cid, error) bool) {
+		for parent := range changed {
+			if !yield(parent, nil) {
+				return
+			}
+		}
+	}, nil
+}
+
+// Reconcile implements derived.Controller. It removes the remnants whose parents are gone,
+// and gives the others the options of their parents.
+func (k *Keeper) Reconcile(ctx context.Context, parent cid.Cid) (set, remove []pinset.Pin, err error) {
+	children, err := k.childrenOf(ctx, parent)
+	if err != nil {
+		return nil, nil, err
+	}
+	pins, err := k.cfg.State.PinsOf(ctx, parent)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	// A part gets another owner when its options change, and must not lose its remnants by that.
+	set, remove = follow(pins, children)
+	heirs := family{item: pinset.Summary{Pins: pins}, pins: children}
+	for _, orphan := range remove {
+		if orphan.IsRemnant() {
+			set = heirs.appendMissing(set, offerOf(parent, orphan))
+		}
+	}
+	return set, remove, nil
+}
+
+// Recheck implements derived.Controller. It settles the items that are due. That can read many
+// blocks, so each item commits its own changes while its count of copies is fresh.
+func (k *Keeper) Recheck(ctx context.Context) time.Duration {
+	next := maxPause
+	for item, w := range k.watched {
+		if time.Until(w.due) < w.pause/4 { // items that are nearly due share a round
+			if err := k.settle(ctx, item, w); err != nil && ctx.Err() == nil {
+				k.members.Log().Debug("cannot update the remnants of incomplete data, will retry", "cid", item, "err", err)
+			}
+			w.pause = min(max(2*w.pause, firstPause), maxPause)
+			w.due = time.Now().Add(w.pause)
+		}
+		next = min(next, time.Until(w.due))
+	}
+	return max(next, stagger)
+}
+
+// readChanges updates the indexes. It returns the parents whose pins or whose children's pins have changed.
+func (k *Keeper) readChanges(ctx context.Context, changes pinset.Changes) (changed map[cid.Cid]bool, err error) {
+	k.mu.Lock()
+	held := k.held
+	k.held = map[cid.Cid]bool{}
+	k.mu.Unlock()
+
+	changed = map[cid.Cid]bool{}
+	if changes.Rescan {
+		return changed, k.readAll(ctx, changed)
+	}
+
+	hasRemnants := pinset.HasAny(ctx, k.cfg.State, pinset.RemnantPins)
+	for _, c := range changes.CIDs {
+		var pins []pinset.Pin
+		if hasRemnants {
+			if pins, err = k.cfg.State.PinsOf(ctx, c); err != nil {
+				return nil, err
+			}
+		}
+		for _, p := range pins {
+			if p.IsRemnant() && k.index(p) {
+				changed[p.ParentCID()] = true
+			}
+		}
+
+		if len(k.children[c]) > 0 {
+			changed[c] = true
+		}
+		if parent, isRemnant := k.parentOf[c]; isRemnant {
+			changed[parent] = true
+		}
+		held[c] = true
+	}
+
+	for c := range held {
+		if parent, isRemnant := k.parentOf[c]; isRemnant {
+			k.watch(parent)
+		}
+		if k.watched[c] != nil || len(k.cfg.Tracker.Remnants(c)) > 0 {
+			k.watch(c)
+		}
+	}
+	return changed, nil
+}
+
+// readAll indexes all remnants, and marks all parents as changed.
+func (k *Keeper) readAll(ctx context.Context, changed map[cid.Cid]bool) error {
+	items, err := k.cfg.Tracker.ItemsWithRemnants(ctx)
+	if err != nil {
+		return err
+	}
+	for _, item := range items {
+		isNew := k.watched[item] == nil
+		if w, held := k.watch(item), k.cfg.Tracker.Remnants(item); isNew && len(held) == 1 {
+			w.joined = cidsOf(held) // there is nothing to join, so a start need not read its blocks
+		}
+	}
+
+	for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
+		if err != nil {
+			return err
+		}
+		k.index(p)
+	}
+	for parent := range k.children {
+		changed[parent] = true
+	}
+	return nil
+}
+
+// index notes the pin of a remnant, and reports whether it is new.
+func (k *Keeper) index(p pinset.Pin) bool {
+	parent, c := p.ParentCID(), child{pinset.V1(p.CID), p.Owner}
+	if !parent.Defined() || slices.Contains(k.children[parent], c) {
+		return false
+	}
+	k.children[parent] = append(k.children[parent], c)
+	if p.IsRemnant() {
+		k.parentOf[c.cid] = parent
+		k.watch(parent)
+	}
+	return true
+}
+
+// watch has the loop look at an item's remnants in this round.
+func (k *Keeper) watch(item cid.Cid) *watch {
+	w := k.watched[item]
+	if w == nil {
+		w = &watch{apart: map[[2]cid.Cid]bool{}}
+		k.watched[item] = w
+	}
+	w.due, w.pause = time.Time{}, 0
+	return w
+}
+
+// childrenOf returns the pins of an item's remnants, and forgets those that are gone.
+func (k *Keeper) childrenOf(ctx context.Context, item cid.Cid) (pins []pinset.Pin, err error) {
+	var left []child
+	for _, c := range k.children[item] {
+		p, err := k.cfg.State.Pin(ctx, c.cid, c.owner)
+		if err == nil {
+			pins, left = append(pins, p), append(left, c)
+		} else if pinset.KindOf(err) != pinset.KindNotFound {
+			return nil, err
+		}
+	}
+
+	for _, c := range k.children[item] {
+		if !slices.ContainsFunc(left, func(o child) bool { return o.cid == c.cid }) {
+			delete(k.parentOf, c.cid)
+		}
+	}
+	k.children[item] = left
+	if len(left) == 0 {
+		delete(k.children, item)
+	}
+	return pins, nil
+}

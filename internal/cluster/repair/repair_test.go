@@ -1,0 +1,189 @@
+package repair_test
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	dssync "github.com/ipfs/go-datastore/sync"
+
+	"github.com/pinfold/pinfold/internal/cluster/repair"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// rig is a node that holds one file of several blocks.
+type rig struct {
+	t          *testing.T
+	fake       *ipfsclienttest.Fake
+	store      ds.Datastore
+	root, leaf cid.Cid
+	more       []cid.Cid            // further pins
+	change     func(*repair.Config) // can be nil
+}
+
+func newRig(t *testing.T) *rig {
+	r := &rig{t: t, fake: new(ipfsclienttest.World).Node(), store: dssync.MutexWrap(ds.NewMapDatastore())}
+	r.add()
+	data, err := r.fake.LocalBlock(t.Context(), r.root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	links, err := dagwalk.Links(r.root, data)
+	if err != nil || len(links) == 0 {
+		t.Fatal(links, err)
+	}
+	r.leaf = links[0].CID
+	return r
+}
+
+// add stores all blocks of the file.
+func (r *rig) add() {
+	dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte(strings.Repeat("data ", 10)))})
+	for e, err := range r.fake.Add(r.t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-16"}, "ours") {
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.root = e.CID
+	}
+}
+
+func (r *rig) open() *repair.Node {
+	cfg := repair.Config{
+		Node: r.fake, Store: r.store, Log: slog.New(slog.DiscardHandler),
+		Pins: func(context.Context, string) iter.Seq2[pinset.Pin, error] {
+			return func(yield func(pinset.Pin, error) bool) {
+				for _, c := range append([]cid.Cid{r.root}, r.more...) {
+					if !yield(pinset.Pin{CID: c, Place: 1}, nil) {
+						return
+					}
+				}
+			}
+		},
+		Local: func(_ context.Context, c cid.Cid) (pinset.Local, error) {
+			return pinset.Local{CID: c, Status: pinset.StatusPinned}, nil
+		},
+		Recover:     func(context.Context, cid.Cid) error { return nil },
+		Block:       func(context.Context, cid.Cid, cid.Cid) ([]byte, error) { return nil, pinset.NotFound("nobody has it") },
+		DiskChanged: func(context.Context) {},
+	}
+	if r.change != nil {
+		r.change(&cfg)
+	}
+
+	n, err := repair.New(r.t.Context(), cfg)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return n
+}
+
+func (r *rig) wantDamaged(when string, n *repair.Node, want bool) {
+	r.t.Helper()
+	pin, err := n.PinOf(r.t.Context(), r.root)
+	findings := n.Health()
+	if warns := len(findings) > 0 && findings[0].Code == "damaged-copies"; err != nil || pin.Incomplete != want || warns != want {
+		r.t.Errorf("%s: %+v, %+v, %v", when, pin, findings, err)
+	}
+}
+
+func TestDamageOutlastsARestart(t *testing.T) {
+	r := newRig(t)
+	r.fake.Lose(r.leaf)
+	for range r.open().Verify(t.Context()) {
+	}
+	n := r.open()
+	r.wantDamaged("after a restart", n, true)
+	r.add()
+	if err := n.Pin(t.Context(), r.root, pinset.PinOptions{Name: "ours"}); err != nil {
+		t.Fatal(err)
+	}
+	r.wantDamaged("after the repair", n, false)
+	r.wantDamaged("after the repair and a restart", r.open(), false)
+}
+
+func TestIntactRootBlockSaysNothingAboutItsDAG(t *testing.T) {
+	r := newRig(t)
+	block := pinset.BlockCID(r.root)
+	r.more = []cid.Cid{block}
+	r.fake.Lose(r.leaf)
+	n := r.open()
+	for range n.Verify(t.Context()) {
+	}
+	if !n.LastRead(t.Context(), r.root).IsZero() {
+		t.Error("the DAG counts as read")
+	}
+
+	if err := n.Pin(t.Context(), block, pinset.PinOptions{Name: "ours"}); err != nil {
+		t.Fatal(err)
+	}
+	r.wantDamaged("after a pin of the root block", n, true)
+}
+
+func TestBackgroundCheckFindsLostBlocks(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
+	for _, atStart := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			if atStart {
+				r.fake.Lose(r.leaf)
+			}
+			n := r.open()
+			go func() { _ = n.Run(t.Context()) }()
+			time.Sleep(time.Minute)
+			r.wantDamaged("after the start", n, atStart)
+			time.Sleep(2 * time.Hour)
+			r.fake.Lose(r.leaf)
+			time.Sleep(31 * 24 * time.Hour)
+			r.wantDamaged("later", n, true)
+		})
+	}
+}
+
+// baseNoter notes the base of the last pin.
+type baseNoter struct {
+	ipfsclient.Node
+	base cid.Cid
+}
+
+func (b *baseNoter) Pin(_ context.Context, _ cid.Cid, opts pinset.PinOptions) error {
+	b.base = opts.Base.CID
+	return nil
+}
+
+func (b *baseNoter) PinAdded(_ context.Context, _ cid.Cid, _ string, base pinset.Base) error {
+	b.base = base.CID
+	return nil
+}
+
+func TestDamagedCopyIsNoBase(t *testing.T) {
+	r := newRig(t)
+	node := &baseNoter{Node: r.fake}
+	r.change = func(cfg *repair.Config) { cfg.Node = node }
+	n, next, base := r.open(), pinset.PlaceholderCID("next"), pinset.Base{CID: r.root}
+	wantBase := func(want cid.Cid) {
+		t.Helper()
+		if err := n.Pin(t.Context(), next, pinset.PinOptions{Base: base}); err != nil || node.base != want {
+			t.Errorf("Pin has used the base %s, %v; want %s", node.base, err, want)
+		}
+		if err := n.PinAdded(t.Context(), next, "", base); err != nil || node.base != want {
+			t.Errorf("PinAdded has used the base %s, %v; want %s", node.base, err, want)
+		}
+	}
+
+	wantBase(r.root)
+	r.fake.Lose(r.leaf)
+	for range n.Verify(t.Context()) {
+	}
+	wantBase(cid.Undef)
+}

@@ -1,0 +1,265 @@
+package overview
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// maxWait is how long a request waits for the count.
+const maxWait = 2 * time.Second
+
+// The pause between two updates for which nobody has asked. Within these limits, they take 1 % of the time.
+const (
+	minPause = 20 * time.Second
+	maxPause = time.Minute
+)
+
+// Run keeps the counts up to date while nobody asks for them, until ctx ends.
+func (sv *Surveyor) Run(ctx context.Context) error {
+	defer sv.tasks.Stop()
+	loop := wait.Loop{Failed: func(err error) { sv.log.Warn("cannot count the copies, will retry", "err", err) }}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		began := time.Now()
+		s, err := sv.await(ctx)
+		if err == nil && s.short > 0 { // only the members know whether they are fetching, or fail
+			sv.withFetches(ctx, s, time.Minute)
+		}
+		return min(max(minPause, 100*time.Since(began)), maxPause), err
+	})
+}
+
+// latest returns a snapshot that includes all events before the call. After maxWait it returns the
+// last one, which can be empty, and isCounting is true. Nothing may then be called safe.
+func (sv *Surveyor) latest(ctx context.Context, fetchesAge time.Duration) (s *snapshot, isCounting bool, err error) {
+	limited, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+
+	s, err = sv.await(limited)
+	switch {
+	case err == nil:
+		return sv.withFetches(limited, s, fetchesAge), false, nil
+	case limited.Err() == nil || ctx.Err() != nil:
+		return nil, false, err
+	}
+
+	return sv.last(), true, nil
+}
+
+// last returns the last snapshot, or an empty one.
+func (sv *Surveyor) last() *snapshot {
+	if s := sv.snapshot.Load(); s != nil {
+		return s
+	}
+	return newSnapshot(sv.self, new(catalog.Snapshot[entry]), newVersions(), time.Time{}, time.Time{})
+}
+
+// withFetches returns a snapshot that includes what the members are fetching, or s if that takes too
+// long. maxAge is the maximum age of their answers.
+func (sv *Surveyor) withFetches(ctx context.Context, s *snapshot, maxAge time.Duration) *snapshot {
+	if s.lacking == 0 {
+		return s
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+
+	before := sv.status.KnownFetches()
+	if reflect.DeepEqual(before, sv.status.Fetches(ctx, maxAge)) {
+		return s
+	}
+	if next, err := sv.await(ctx); err == nil {
+		return next
+	}
+	return s
+}
+
+// age returns how long ago the snapshot was last known to be current, or 0 if there is none.
+func (sv *Surveyor) age() time.Duration {
+	at := sv.confirmed.Load()
+	if at == nil {
+		return 0
+	}
+	return max(0, sv.members.Now().Sub(*at)).Round(time.Second)
+}
+
+// rounds queues the requests for an update. All that arrive during one update share the next.
+type rounds struct {
+	mu        sync.Mutex
+	next      *round // nil if nobody waits
+	isRunning bool   // whether countAll runs
+}
+
+type round struct {
+	done chan struct{}
+	err  error
+}
+
+// await returns a snapshot that includes all events before the call. If ctx ends, the update goes on.
+func (sv *Surveyor) await(ctx context.Context) (*snapshot, error) {
+	q := &sv.rounds
+	q.mu.Lock()
+	if q.next == nil {
+		q.next = &round{done: make(chan struct{})}
+	}
+	r := q.next
+	if !q.isRunning {
+		q.isRunning = true
+		sv.tasks.Go(sv.tasks.Context(), sv.countAll)
+	}
+	q.mu.Unlock()
+
+	select {
+	case <-r.done:
+		return sv.snapshot.Load(), r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-sv.tasks.Context().Done():
+		return nil, pinset.Errorf(pinset.KindUnavailable, "count the copies: the peer is stopping")
+	}
+}
+
+// countAll is the loop that owns the catalog. It runs while somebody waits.
+func (sv *Surveyor) countAll(ctx context.Context) {
+	q := &sv.rounds
+	for {
+		q.mu.Lock()
+		r := q.next
+		q.next, q.isRunning = nil, r != nil
+		q.mu.Unlock()
+		if r == nil {
+			return
+		}
+
+		r.err = sv.update(ctx, &sv.counter)
+		close(r.done)
+	}
+}
+
+// counter is the state of countAll.
+type counter struct {
+	watcher  *catalog.Watcher
+	catalog  *catalog.Catalog[entry]
+	versions *versions
+	waiting  waitRecord
+
+	// These are from the last update.
+	members   judge.Circumstances
+	fetches   judge.Fetches
+	manifests uint64
+	wasAlone  bool
+}
+
+// update brings the catalog up to date, and publishes a snapshot if it has changed.
+func (sv *Surveyor) update(ctx context.Context, c *counter) error {
+	now, last := sv.members.Now(), sv.snapshot.Load()
+	isAlone := len(sv.state.Authority().Members()) == 1
+	c.noteEvents(sv.status.CircumstancesNow(), sv.status.KnownFetches(), sv.status.LateManifests())
+
+	sv.readFeed()
+	changed, all, batch := sv.changed.list()
+	changes := pinset.Changes{CIDs: slices.Collect(maps.Keys(changed)), Rescan: all || last == nil}
+	if changes.Rescan {
+		c.versions = newVersions()
+	}
+
+	if last == nil {
+		c.waiting.load(ctx)
+	}
+
+	l := &lookups{sv: sv, waited: c.waiting.saved, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
+	rows, err := c.catalog.Update(ctx, changes, func(ctx context.Context, pins []pinset.Pin, old *entry) (entry, catalog.Found, error) {
+		if l.scan == nil { // it must not be older than the events
+			l.scan = sv.newScan(ctx, sv.circumstancesOfCatalog(c))
+		}
+		if changes.Rescan || old == nil || changed[pinset.V1(pins[0].CID)] > 0 {
+			c.versions.note(pins)
+		}
+		return l.entryOf(ctx, pins, old)
+	})
+	if err != nil {
+		return err
+	}
+	if err := c.versions.update(ctx, sv.state, changes.CIDs); err != nil {
+		return err
+	}
+
+	awake := sv.members.AwakeSince()
+	if last == nil || rows != last.rows || last.stalls.isOutdated(now, awake) {
+		sv.snapshot.Store(newSnapshot(sv.self, rows, c.versions, now, awake))
+		sv.snapshots.Add(1)
+	}
+	if now.Sub(awake) > judge.MaxLate { // before that, reports can be missing
+		c.waiting.save(ctx, &sv.snapshot.Load().stalls, now)
+	}
+	c.wasAlone = isAlone
+	sv.changed.forget(batch)
+	sv.confirmed.Store(&now)
+	return nil
+}
+
+// circumstancesOfCatalog describes the members as far as the catalog has heard of their changes. Whether
+// this peer is cut off concerns all rows alike, so readers of a snapshot apply that.
+func (sv *Surveyor) circumstancesOfCatalog(c *counter) judge.Circumstances {
+	now := sv.status.CircumstancesNow()
+	now.Offline, now.CutOff = c.watcher.Offline(), false
+	now.Silent, now.CannotWrite = c.members.Silent, c.members.CannotWrite
+	return now
+}
+
+// noteEvents tells the catalog about the events that it cannot see by itself.
+func (c *counter) noteEvents(now judge.Circumstances, fetches judge.Fetches, manifests uint64) {
+	before := c.members
+	hasPassed := func(limit time.Duration, since time.Time) bool {
+		return (now.Now.Sub(since) < limit) != (before.Now.Sub(since) < limit)
+	}
+	for id, lastSeen := range c.watcher.Offline() {
+		if hasPassed(judge.MaxOffline, lastSeen) {
+			c.catalog.TouchMember(id)
+		}
+	}
+	for _, id := range slices.Concat(differingKeys(before.Silent, now.Silent), differingKeys(before.CannotWrite, now.CannotWrite)) {
+		c.catalog.TouchMember(id)
+	}
+
+	for k, members := range fetches {
+		for id, l := range members {
+			if hasPassed(judge.MaxFailing, l.Since) || !reflect.DeepEqual(l, c.fetches[k][id]) {
+				c.catalog.Touch(k)
+			}
+		}
+	}
+	for k, members := range c.fetches {
+		if len(fetches[k]) != len(members) {
+			c.catalog.Touch(k)
+		}
+	}
+
+	if manifests != c.manifests {
+		c.catalog.TouchParents()
+	}
+	c.members = now
+	c.fetches = fetches
+	c.manifests = manifests
+}
+
+// differingKeys returns the keys whose values differ in two maps. A key can appear twice.
+func differingKeys[V comparable](a, b map[peer.ID]V) (ids []peer.ID) {
+	for _, m := range []map[peer.ID]V{a, b} {
+		for id := range m {
+			if a[id] != b[id] {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
+}

@@ -1,0 +1,314 @@
+package overview
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// entry is what the catalog keeps of a CID. It is small, because a million CIDs can lack copies.
+type entry struct {
+	size    uint64
+	created int64 // in Unix seconds
+	*class
+	details *details // nil if the CID has all its copies, and no remarks
+}
+
+// class is what many CIDs have in common. They share one value, which is never modified.
+type class struct {
+	owners        string // of the listed pins, each followed by ownerEnd
+	pins          int    // number of these
+	items         int    // see rowsOf; older versions are included
+	inLists       bool   // whether a list has one of the pins
+	isPlain       bool   // whether it is one row in the list of items, and follows no other version
+	isDerivedHere bool   // whether it has only derived pins, and this peer has it
+	worst         worst
+	lacksCopy     bool // whether a holder lacks it, or no copy can be reached; it can be safe all the same
+
+	state         pinset.State
+	hasMinimum    bool // see judge.Answer.HasMinimum
+	isSought      bool // see judge.Answer.IsSought
+	isStalled     bool // see judge.Answer.IsStalled
+	isShort       bool // whether it has too few copies, although it was added completely, and more can be had
+	isPlaceholder bool
+	want          int
+	had           bool
+	firstOwner    string // see firstItem
+}
+
+const ownerEnd = "\x00"
+
+// allOwners yields the owners of the listed pins.
+func (c *class) allOwners(yield func(string) bool) {
+	for rest := c.owners; rest != ""; {
+		var owner string
+		owner, rest, _ = strings.Cut(rest, ownerEnd)
+		if !yield(owner) {
+			return
+		}
+	}
+}
+
+func (c *class) hasOwner(owner string) bool {
+	return strings.Contains(ownerEnd+c.owners, ownerEnd+owner+ownerEnd)
+}
+
+// isOnlyInLists is like AreRows.
+func (c *class) isOnlyInLists() bool { return c.inLists && c.items == 0 }
+
+// details says what a CID lacks.
+type details struct {
+	since   int64  // since when it is short, in Unix nanoseconds; for a placeholder, when it last grew
+	moved   int64  // when it last made progress, or else like since
+	size    uint64 // see Item.Size
+	holders []peer.ID
+	missing []*judge.MissingCopy // shared like a class
+	whole   *Item                // set if the fields above are not enough for the overview
+	remarks *remarks             // can be nil
+}
+
+// remarks is what can be said about a CID even if it has all its copies.
+type remarks struct {
+	risk      *householdRisk
+	until     time.Time // see judge.Answer
+	omitted   int
+	isDropped bool // whether only sources have pinned it, and no longer have it
+}
+
+// remarksOf returns nil for most CIDs.
+func remarksOf(view *allocation.View, pins []pinset.Pin, it *Item) *remarks {
+	r := remarks{risk: riskOf(view, pins, it), until: it.Until, omitted: it.Omitted}
+	if pins[0].Notes != nil && pins[0].Notes.List { // an archive's list only goes when a newer one has come
+		r.until = time.Time{}
+	}
+
+	isHeld := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Notes != nil && p.Notes.Held != "" })
+	if r == (remarks{}) && !isHeld {
+		return nil
+	}
+
+	isOtherItem := func(p pinset.Pin) bool { return p.Type().Listed() && p.Type().Role != pinset.RoleSource }
+	r.isDropped = (isHeld || !r.until.IsZero()) && !slices.ContainsFunc(pins, isOtherItem)
+	return new(r)
+}
+
+func (e *entry) remarks() remarks {
+	if e.details == nil || e.details.remarks == nil {
+		return remarks{}
+	}
+	return *e.details.remarks
+}
+
+// since returns details.since, or zero.
+func (e *entry) since() time.Time {
+	if e.details == nil || e.details.since == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, e.details.since)
+}
+
+// sizeOnDisk returns the size of what the members have of a CID, in bytes.
+func (e *entry) sizeOnDisk() uint64 {
+	if e.worst.count.Copies > 0 {
+		return e.size
+	}
+	if e.lacksCopy && e.details.whole != nil {
+		if r := e.details.whole.Remnant; r != nil && r.Copies > 0 {
+			return r.Size
+		}
+	}
+	return 0
+}
+
+func (e *entry) lacksFor(cause judge.Cause) bool {
+	return e.lacksCopy && slices.ContainsFunc(e.details.missing, func(m *judge.MissingCopy) bool { return m.Cause == cause })
+}
+
+// item returns what the sums need of a CID that lacks a copy. Its pin may have only a CID and an owner.
+func (e *entry) item(k cid.Cid) Item {
+	d := e.details
+	if d.whole != nil {
+		return *d.whole
+	}
+
+	it := Item{Pin: pinset.Pin{CID: k, Owner: e.firstOwner}}
+	it.Answer = judge.Answer{
+		State: e.state, IsStalled: e.isStalled, Omitted: e.remarks().omitted, Size: d.size, Holders: d.holders, Had: e.had,
+		Copies: e.worst.count.Copies, Online: e.worst.count.Online, Want: e.want, MembersNeeded: e.worst.members,
+		Missing: make([]judge.MissingCopy, len(d.missing)),
+	}
+	for i, m := range d.missing {
+		it.Missing[i] = *m
+	}
+	return it
+}
+
+// waitsFor reports whether a CID is not safe, and lacks a member's copy. e can be nil.
+func (e *entry) waitsFor(id peer.ID) bool {
+	return e != nil && e.lacksCopy && !e.hasMinimum && slices.ContainsFunc(e.details.missing, func(m *judge.MissingCopy) bool { return m.Peer == id })
+}
+
+// shared gives equal values the same address.
+type shared[T comparable] map[T]*T
+
+func (s shared[T]) of(value T) *T {
+	p := s[value]
+	if p == nil {
+		p = new(value)
+		s[value] = p
+	}
+	return p
+}
+
+// lookups makes the entries of one update of the catalog.
+type lookups struct {
+	sv       *Surveyor
+	scan     *scan
+	fetches  judge.Fetches
+	waited   longestWait // as stored, perhaps before a restart
+	wasAlone bool        // whether this peer was the only member at the last update, so that no item could have enough copies
+
+	classes shared[class]
+	missing shared[judge.MissingCopy]
+}
+
+// entryOf is a catalog.Lookup.
+func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e entry, found catalog.Found, err error) {
+	c := classOf(pins)
+	e.size = pins[0].Size
+	if !pins[0].Created.IsZero() {
+		e.created = pins[0].Created.Unix()
+	}
+
+	c.worst, found.Have = l.scan.copies(ctx, pins)
+	if len(pins) == 1 && pins[0].IsRow() {
+		c.worst = l.sv.rowCopies(ctx, l.scan, pins[0])
+	}
+	var it *judge.Facts
+	if !c.worst.exists {
+		if it, err = l.inspect(ctx, pins); err != nil {
+			return e, found, err
+		}
+		if it == nil { // the pins were removed a moment ago
+			return entry{class: l.classes.of(classOf(nil))}, catalog.Found{}, nil
+		}
+		found = catalog.FoundIn(&it.Summary)
+	}
+
+	switch {
+	case c.pins == 0:
+		var local pinset.Local
+		local, err = l.sv.tracker.Local(ctx, pins[0].CID)
+		c.isDerivedHere = local.Status == pinset.StatusPinned
+	case it == nil:
+		complete := Item{Answer: judge.Complete(pins)}
+		complete.Holders = found.Have
+		e.details = l.withAllCopies(&c, pins, &complete)
+	default:
+		e.details = l.judged(&c, it, old)
+	}
+	e.class = l.classes.of(c)
+	return e, found, err
+}
+
+func (l *lookups) inspect(ctx context.Context, pins []pinset.Pin) (*judge.Facts, error) {
+	if it := l.sv.inspectQuickly(ctx, l.scan, pins); it != nil {
+		return it, nil
+	}
+	return l.sv.inspect(ctx, pins[0].CID, l.scan.now.Offline)
+}
+
+// classOf returns the class of a CID, without its state.
+func classOf(pins []pinset.Pin) class {
+	c := class{items: rowsOf(pins, nil), isPlain: true}
+	for _, p := range pins {
+		if p.Type().Listed() {
+			c.pins++
+			c.owners += p.Owner + ownerEnd
+		}
+		c.inLists = c.inLists || isRow(p)
+		if p.MayFollowAnother() || pinset.IsFurtherOwner(p.Owner) || c.inLists {
+			c.isPlain = false
+		}
+	}
+	return c
+}
+
+// withAllCopies writes the state of a CID that lacks no copy into its class, and returns the details.
+func (l *lookups) withAllCopies(c *class, pins []pinset.Pin, it *Item) *details {
+	c.state, c.hasMinimum, c.isSought = it.State, true, it.IsSought()
+	if r := remarksOf(l.scan.view, pins, it); r != nil {
+		return &details{remarks: r}
+	}
+	return nil
+}
+
+// judged writes the judge's answer for a CID into its class, and returns the details.
+func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
+	it := itemOf(f.Pins, judge.Item(f, l.scan.now, l.fetches))
+	c.worst = worstOf(&it, l.sv.self)
+	if it.HasMinimum() && len(it.Missing) == 0 {
+		return l.withAllCopies(c, f.Pins, &it)
+	}
+
+	c.lacksCopy = true
+	c.state, c.hasMinimum = it.State, it.HasMinimum()
+	c.isSought, c.isStalled = it.IsSought(), it.IsStalled
+	c.isPlaceholder = f.IsPlaceholder()
+	lacksData := it.State == pinset.StatePartlyFound || c.isSought && c.isOnlyInLists()
+	c.isShort = f.Short > 0 && !c.isPlaceholder && !lacksData
+	c.want = it.Want
+	c.had = it.Had
+	c.firstOwner = it.Pin.Owner
+
+	d := &details{size: it.Size, holders: it.Holders, remarks: remarksOf(l.scan.view, f.Pins, &it)}
+	l.setTimes(d, c, old)
+	if old == nil && c.isShort && l.waited.CID == pinset.V1(f.CID) {
+		d.since, d.moved = l.waited.Since.UnixNano(), l.waited.Since.UnixNano()
+	}
+	isFetching := false
+	for _, m := range it.Missing {
+		d.missing = append(d.missing, l.missing.of(m))
+		isFetching = isFetching || m.Cause == judge.CauseFetching
+	}
+	if it.Split != nil || it.Remnant != nil || isFetching {
+		d.whole = new(it)
+	}
+	if a := it.Split; a != nil { // these would take memory for each part of each version
+		a.Each, a.Thin = nil, nil
+	}
+	return d
+}
+
+// setTimes sets details.since and details.moved.
+func (l *lookups) setTimes(d *details, c *class, old *entry) {
+	if !c.isShort && !c.isPlaceholder {
+		return
+	}
+
+	now := l.scan.now.Now.UnixNano()
+	d.since, d.moved = now, now
+	if old == nil {
+		return
+	}
+
+	hasNotGrown := c.isPlaceholder && old.isPlaceholder && old.details.size == d.size
+	isStillShort := c.isShort && old.isShort && !l.wasAlone
+	if hasNotGrown || isStillShort {
+		d.since = old.details.since
+	}
+
+	wasWaiting := old.state == pinset.StateWaiting && !old.lacksFor(judge.CauseQueued)
+	if isStillShort && wasWaiting && c.worst.count.Copies <= old.worst.count.Copies {
+		d.moved = old.details.moved
+	}
+}

@@ -1,0 +1,117 @@
+package overview
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Figures is what the catalog must have in common with a full count.
+type Figures struct {
+	CIDs                      map[string]string
+	Counts                    map[pinset.State]int
+	Obstacles                 map[string]int
+	Short                     int
+	Bytes, Missing, NeedSpace uint64
+}
+
+func (f *Figures) addSums(t *tally) {
+	f.Counts = t.Counts
+	f.Missing, f.NeedSpace = t.Missing, t.NeedSpace
+	f.Obstacles = map[string]int{}
+	for _, o := range t.Obstacles {
+		f.Obstacles[fmt.Sprint(o.Cause, " ", o.Reason, " ", o.Name)] = o.Items
+	}
+}
+
+func (f *Figures) addLacking(k cid.Cid, it Item) {
+	f.CIDs[pinset.V1(k).String()] = fmt.Sprint(it.State, it.Copies, it.Online, it.Want, it.Size, it.Holders, it.Missing)
+}
+
+// CatalogCount returns the figures of the latest snapshot.
+func (sv *Surveyor) CatalogCount(ctx context.Context) (Figures, error) {
+	s, err := sv.await(ctx)
+	if err != nil {
+		return Figures{}, err
+	}
+
+	f := Figures{CIDs: map[string]string{}, Short: s.short, Bytes: s.bytes}
+	for k, e := range s.rows.All {
+		if e.lacksCopy {
+			f.addLacking(k, e.item(k))
+		}
+	}
+	f.addSums(s.sum)
+	return f, nil
+}
+
+// FullCount inspects each pin, without the catalog and without shortcuts.
+func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
+	f := Figures{CIDs: map[string]string{}}
+	newest := pinset.Newest{}
+	for item, err := range pinset.Items(sv.state.QueryPins(ctx, pinset.PinQuery{})) {
+		if err != nil {
+			return f, err
+		}
+		newest[item.Key] = item.Newest()
+	}
+
+	t, lists := newTally(sv.self), listItems{}
+	now := sv.status.CircumstancesNow()
+	now.CutOff = false // applies when an answer is read
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err != nil {
+			return f, err
+		}
+		if areParts(pins) {
+			continue
+		}
+		facts, err := sv.inspect(ctx, pins[0].CID, now.Offline)
+		if err != nil {
+			return f, err
+		}
+
+		it := itemOf(facts.Pins, judge.Item(facts, now, nil))
+		isSought := it.IsSought() && AreRows(pins)
+		if !it.HasMinimum() || len(it.Missing) > 0 {
+			f.addLacking(facts.CID, it)
+		}
+		lacksData := isSought || it.State == pinset.StatePartlyFound || it.State == pinset.StateNotFound
+		if facts.Short > 0 && !facts.IsPlaceholder() && !lacksData {
+			f.Short++
+		}
+		if rowsOf(pins, newest) > 0 || !slices.ContainsFunc(pins, newest.Replaces) {
+			f.Bytes += pins[0].Size
+		}
+
+		if items := pinset.GroupItems(pins); len(items) == 1 && len(items[0].Versions) == 1 {
+			t.sizes.items[pinset.V1(facts.CID)] = items[0].Key
+		}
+		t.addFetches(it)
+		if !isSought {
+			t.addCopies(it)
+		}
+		if it.HasMinimum() {
+			t.count(it.State, rowsOf(pins, newest))
+		} else {
+			t.count(it.State, rowsOf(pins, nil))
+		}
+		for _, p := range pins {
+			if isRow(p) {
+				lists.add(p.Owner, &entry{size: p.Size, class: &class{state: it.State, isSought: it.IsSought()}})
+			}
+		}
+	}
+
+	for _, list := range lists {
+		t.count(list.State, 1)
+	}
+	f.addSums(t)
+	return f, nil
+}

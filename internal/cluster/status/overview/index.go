@@ -1,0 +1,364 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multibase"
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// index keeps the most important fields of all pins in memory, to search them and to
+// add up their sizes. A million pins need about 190 MB.
+type index struct {
+	changed changedItems // changed pins whose rows are out of date
+
+	mu   sync.Mutex  // guards the fields below
+	rows []pinRow    // one for each pin, unsorted
+	idle *time.Timer // calls drop after indexIdle; nil if there are no rows
+}
+
+type pinRow struct {
+	cid     string // binary CID, converted to CIDv1
+	hash    uint64 // hash of the CID (see hashOf)
+	key     catalog.Key
+	name    string // name of the pin, converted by fold
+	owner   string
+	size    uint64
+	created int64         // in Unix seconds
+	item    pinset.ItemID // 0 if the pin is no version
+	number  uint64        // see pinset.Pin.Number
+	typ     pinset.Type
+	follows bool // see pinset.Pin.MayFollowAnother; an item with several versions has such a pin
+	here    bool // whether this peer has the data
+	further bool // whether an earlier row contains another owner's pin of the same CID
+	hidden  bool // whether the list leaves the row out, because an earlier one stands for it
+}
+
+// furtherOwner returns an owner if it is a further one, and otherwise "".
+func furtherOwner(owner string) string {
+	if pinset.IsFurtherOwner(owner) {
+		return owner
+	}
+	return ""
+}
+
+func (r *pinRow) furtherOwner() string { return furtherOwner(r.owner) }
+
+// versionKey is like itemKey, with the hash of the CID.
+type versionKey struct {
+	hash    uint64
+	further string
+}
+
+func (r *pinRow) versionKey() versionKey { return versionKey{r.hash, r.furtherOwner()} }
+
+// appendRow adds a row after those of the same CID. The list shows each further pin, and one row for
+// the pins of all other owners.
+func appendRow(rows []pinRow, r pinRow) []pinRow {
+	r.hidden = !r.typ.Listed()
+	for i := len(rows) - 1; i >= 0 && rows[i].cid == r.cid; i-- {
+		r.further = true
+		if rows[i].typ.Role == pinset.RoleList && r.typ.Role != pinset.RoleList && r.typ.Listed() { // a list must not hide an item
+			rows[i].hidden = true
+		}
+		r.hidden = r.hidden || !rows[i].hidden && rows[i].furtherOwner() == r.furtherOwner()
+		if rows[i].owner == "" && rows[i].name == "" && r.typ.Role == pinset.RoleList {
+			rows[i].name = r.name
+		}
+	}
+	return append(rows, r)
+}
+
+// indexIdle is the time without a query after which the index is dropped.
+const indexIdle = 10 * time.Minute
+
+// pinRows brings the index up to date, and returns its rows. The caller must hold
+// sv.index.mu until it no longer needs the rows.
+func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
+	t := &sv.index
+	if t.idle == nil {
+		t.idle = time.AfterFunc(indexIdle, t.drop)
+	}
+
+	t.idle.Reset(indexIdle)
+	sv.readFeed()
+	changed, all, count := t.changed.list()
+	switch {
+	case t.rows == nil || all:
+		rows, err = sv.readRows(sv.tasks.Context()) // finish even if the request is cancelled, because the next one needs the rows, too
+	case len(changed) > 0:
+		rows, err = sv.replaceRows(ctx, changed)
+	default:
+		return t.rows, nil
+	}
+
+	if err != nil {
+		return nil, err
+	}
+	t.rows = rows
+	t.changed.forget(count)
+	return rows, nil
+}
+
+func (t *index) drop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rows, t.idle = nil, nil
+}
+
+func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
+	here := map[uint64]bool{}
+	for l, err := range sv.tracker.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if l.Status == pinset.StatusPinned {
+			here[hashOf(l.CID)] = true
+		}
+	}
+
+	rows := make([]pinRow, 0, sv.state.Summary().Count)
+	for p, err := range sv.state.SizedPins(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		if isPart(p) {
+			continue
+		}
+		r := sv.newRow(&p)
+		data, err := pinset.DataOf(ctx, sv.state, p.CID)
+		if err != nil {
+			return nil, err
+		}
+		r.here = here[hashOf(data)]
+		rows = appendRow(rows, r)
+	}
+	return rows, ctx.Err()
+}
+
+// replaceRows returns all rows of the index, with new rows for the given CIDs.
+func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([]pinRow, error) {
+	hashes := make(map[uint64]bool, len(cids))
+	var rows []pinRow
+	for todo := slices.Collect(maps.Keys(cids)); len(todo) > 0; todo = todo[1:] {
+		k := todo[0]
+		if hashes[hashOf(k)] {
+			continue
+		}
+		hashes[hashOf(k)] = true
+		pins, err := sv.state.PinsOf(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range pins {
+			if p.Type().Role == pinset.RoleTarget { // its row shows its size
+				todo = append(todo, p.At().Row())
+			}
+		}
+		if pins = slices.DeleteFunc(slices.Clone(pins), isPart); len(pins) == 0 {
+			continue
+		}
+
+		size, err := sv.state.Size(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+
+		data, err := pinset.DataOf(ctx, sv.state, k)
+		if err != nil {
+			return nil, err
+		}
+		l, err := sv.tracker.Local(ctx, data)
+		if err != nil {
+			return nil, err
+		}
+
+		for _, p := range pins {
+			p.Size = cmp.Or(size, p.Size)
+			r := sv.newRow(&p)
+			r.here = l.Status == pinset.StatusPinned
+			rows = appendRow(rows, r)
+		}
+	}
+	return append(slices.DeleteFunc(sv.index.rows, func(r pinRow) bool { return hashes[r.hash] }), rows...), nil
+}
+
+func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
+	r := pinRow{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
+	if !p.Created.IsZero() {
+		r.created = p.Created.Unix()
+	}
+	if p.Type().Listed() && !p.IsPlaceholder() {
+		r.item, r.number, r.follows = p.ID(), p.Number, p.MayFollowAnother()
+	}
+	return r
+}
+
+// countVersions returns the number of versions for the CID of each newest version, and 0 for CIDs
+// that are only older versions. It leaves out most items that have only
+// one version.
+func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
+	ids := map[pinset.ItemID]bool{}
+	for i := range rows {
+		if rows[i].follows {
+			ids[rows[i].item] = true
+		}
+	}
+
+	if len(ids) == 0 {
+		return nil
+	}
+	counts := func(r *pinRow) bool {
+		if q.Owned {
+			return r.owner == q.Owner && r.typ.Listed()
+		}
+		return r.typ.Listed() && r.typ.Role != pinset.RoleList
+	}
+	var pins []pinset.Pin
+	for i := range rows {
+		if r := &rows[i]; ids[r.item] && counts(r) {
+			k, _ := cid.Cast([]byte(r.cid)) // the row was made from a valid CID
+			pins = append(pins, pinset.Pin{CID: k, Owner: r.owner, Item: r.item, Number: r.number})
+		}
+	}
+
+	out := map[versionKey]int{}
+	for _, it := range pinset.GroupItems(pins) {
+		for i, p := range it.Versions {
+			n := 0
+			if i == len(it.Versions)-1 {
+				n = len(it.Versions)
+			}
+			key := versionKey{hashOf(p.CID), furtherOwner(p.Owner)}
+			out[key] = max(out[key], n)
+		}
+	}
+
+	for i := range rows { // another owner can have pinned an older version as an item of its own
+		r := &rows[i]
+		if n, ok := out[r.versionKey()]; ok && n == 0 && !ids[r.item] && counts(r) {
+			out[r.versionKey()] = 1
+		}
+	}
+	return out
+}
+
+var hashSeed = maphash.MakeSeed()
+
+// hashOf returns a short hash of a CID. After a restart of the program, the same CID has
+// a different hash.
+func hashOf(k cid.Cid) uint64 { return maphash.String(hashSeed, pinset.V1(k).KeyString()) }
+
+func (r *pinRow) compare(o *pinRow, order ItemOrder) int {
+	result := 0
+	switch order {
+	case ItemsOldest:
+		result = cmp.Compare(r.created, o.created)
+	case ItemsByName:
+		result = strings.Compare(r.name, o.name)
+	case ItemsLargest:
+		result = cmp.Compare(o.size, r.size)
+	default:
+		result = cmp.Compare(o.created, r.created)
+	}
+	return cmp.Or(result, strings.Compare(r.cid, o.cid), strings.Compare(r.owner, o.owner))
+}
+
+// fold converts a text for a search that ignores upper and lower case.
+func fold(s string) string {
+	if strings.IndexFunc(s, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
+		return strings.ToLower(s) // for ASCII texts, ToLower does the same as the slower Fold
+	}
+	return cases.Fold().String(norm.NFC.String(s))
+}
+
+// search returns a function that reports whether a row's name contains all words of the
+// text, or its CID begins with the text.
+func search(text string) func(*pinRow) bool {
+	words, hasCID := strings.Fields(fold(text)), cidPrefix(text)
+	return func(r *pinRow) bool {
+		for _, word := range words {
+			if !strings.Contains(r.name, word) {
+				return hasCID(r.cid)
+			}
+		}
+		return true
+	}
+}
+
+// minCIDPrefix is long, because the first characters are the same for most CIDs.
+const minCIDPrefix = 8
+
+// cidPrefix returns a function that reports whether a CID of version 1 begins with text.
+func cidPrefix(text string) func(cid string) bool {
+	if a, err := pinset.ParseAddress(text); err == nil && a.Path == "" {
+		text = a.Root.String()
+	}
+	text = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(text), "ipfs://"), "/ipfs/")
+	first, last := text, text // smallest and largest CID that begin with the text
+	if n := len(text); n >= minCIDPrefix && n < 46 && strings.HasPrefix(text, "Qm") {
+		first, last = text+strings.Repeat("1", 46-n), text+strings.Repeat("z", 46-n)
+	}
+
+	from, err := cid.Decode(first)
+	to, err2 := cid.Decode(last)
+	if err == nil && err2 == nil {
+		from, to = pinset.V1(from), pinset.V1(to)
+		return func(c string) bool { return c >= from.KeyString() && c <= to.KeyString() }
+	}
+	if len(text) < minCIDPrefix || text[0] != multibase.Base32 {
+		return func(string) bool { return false }
+	}
+
+	_, raw, _ := multibase.Decode(text[:1+(len(text)-1)/8*8]) // 8 characters encode 5 bytes; invalid text matches no CID below
+	begin := string(raw)
+	return func(c string) bool {
+		if !strings.HasPrefix(c, begin) {
+			return false
+		}
+		k, err := cid.Cast([]byte(c))
+		return err == nil && strings.HasPrefix(pinset.CIDText(k), text)
+	}
+}
+
+// Owned returns the number and size of the pins that use an owner's quota, and the size of all pins.
+func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error) {
+	sv.index.mu.Lock()
+	defer sv.index.mu.Unlock()
+	rows, err := sv.pinRows(ctx)
+	for _, r := range rows {
+		if r.owner == owner && r.typ.Quota() == pinset.OwnersQuota {
+			own.Add(r.size)
+			if r.typ.Form == pinset.FormRow { // its target counts below, and only once
+				own.Bytes -= r.size
+			}
+		}
+		if !r.further {
+			all += r.size
+		}
+	}
+
+	counted := cid.NewSet()
+	for p, err := range sv.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.PathPins, Family: pinset.FamilyOf(owner), Sized: true}) {
+		if err != nil {
+			return own, all, err
+		}
+		if counted.Visit(p.CID) {
+			own.Bytes += p.Size
+		}
+	}
+	return own, all, err
+}

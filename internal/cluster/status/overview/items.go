@@ -1,0 +1,291 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"weak"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Items returns one page of the list of items, and counts the items that match the query.
+func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
+	s, isCounting, err := sv.latest(ctx, judge.MaxFetchesAge)
+	if err != nil {
+		return ItemPage{}, err
+	}
+
+	now := sv.status.CircumstancesNow()
+	isCurrent := !isCounting && !now.CutOff
+	page, keys, ok := sv.firstPage(q, s)
+	page.Counts = proven(page.Counts, isCurrent)
+	if ok { // people often search after they have seen the first page, so prepare the index
+		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
+			sv.index.mu.Lock()
+			defer sv.index.mu.Unlock()
+			_, _ = sv.pinRows(ctx) // after an error, the search tries again
+		})
+	} else if page, keys, err = sv.findItems(ctx, q, s, isCurrent); err != nil {
+		return page, err
+	}
+
+	fetches := sv.status.KnownFetches()
+	page.Counting = isCounting
+	for _, key := range keys {
+		if key.list != nil {
+			key.list.prove(isCurrent)
+			page.Items = append(page.Items, *key.list)
+			continue
+		}
+
+		k := key.cid
+		found, err := sv.inspect(ctx, k, now.Offline)
+		if err != nil {
+			return page, err
+		}
+		if found == nil {
+			continue // the pin was removed in the meantime
+		}
+
+		it := itemOf(found.Pins, judge.Item(found, now, fetches))
+		if owner := cmp.Or(key.further, q.Owner); (q.Owned || key.further != "") && it.Pin.Owner != owner {
+			if it.Pin, err = sv.state.Pin(ctx, k, owner); err != nil {
+				continue
+			}
+		}
+		if n, ok := page.versions[versionKey{hashOf(k), key.further}]; ok && n != 1 {
+			it.Versions, it.Older = n, n == 0
+			item, err := pinset.FindItem(ctx, sv.state, it.Pin.ItemKey())
+			if err != nil {
+				return page, err
+			}
+			it.Conflict = item.IsInConflict(it.Pin)
+		}
+		page.Items = append(page.Items, it)
+	}
+
+	page.versions = nil
+	return page, nil
+}
+
+// itemKey names a row of the list.
+type itemKey struct {
+	cid     cid.Cid
+	further string // owner of the pin if it is a further one, otherwise ""
+	list    *Item  // set in place of the others for a list of addresses
+}
+
+// findItems returns the items on one page, and counts all items that match the query.
+// For isCurrent, see judge.Proven.
+func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isCurrent bool) (page ItemPage, keys []itemKey, err error) {
+	var held map[uint64]bool
+	if q.Only && q.Holder != "" {
+		held, err = sv.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...))
+	} else {
+		held, err = sv.itemsHeldBy(ctx, q.Holder, s)
+	}
+	if err != nil {
+		return page, nil, err
+	}
+
+	sv.index.mu.Lock()
+	defer sv.index.mu.Unlock()
+	rows, err := sv.pinRows(ctx)
+	if err != nil {
+		return page, nil, err
+	}
+
+	anyState, before, matches := len(q.States) == 0, q.Before.Add(time.Second-1).Unix(), search(q.Search)
+	compare := func(a, b *pinRow) int { return a.compare(b, q.Order) }
+	var found []*pinRow // matching rows; complete up to the end of the requested page
+	var last *pinRow    // rows that sort after this one are on later pages
+	end := q.Offset + max(q.Limit, 1)
+	page.Counts, page.versions = map[pinset.State]int{}, countVersions(rows, &q)
+	hasCID := cidPrefix(q.Search)
+	lists := s.lists.clone()
+	for r := range lists.group(rows, &q) {
+		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Holder != "" && !held[r.hash] || !matches(r) {
+			continue
+		}
+
+		e := s.rows.Find(r.key, r.cid)
+		if q.Peer != "" && !e.waitsFor(q.Peer) {
+			continue
+		}
+
+		var state pinset.State // unknown if the pin is newer than the snapshot
+		hasMinimum := false
+		if r.isList() {
+			state = lists[r.owner].State
+		} else if e != nil && e.pins > 0 {
+			state, hasMinimum = e.state, e.hasMinimum
+		}
+		state = judge.Proven(state, isCurrent)
+
+		// An older version is listed only if it lacks copies, or if the query is about a CID or a member.
+		if n, ok := page.versions[r.versionKey()]; ok && n == 0 && hasMinimum && q.Holder == "" && !hasCID(r.cid) {
+			continue
+		}
+		if !q.Before.IsZero() && r.created >= before {
+			page.Newer++
+			continue
+		}
+
+		page.All++
+		page.Counts[state]++
+		if r.here {
+			page.Here++
+		}
+		if !anyState && !slices.Contains(q.States, state) || q.Here && !r.here {
+			continue
+		}
+
+		page.Total++
+		if last == nil || compare(r, last) < 0 {
+			found = append(found, r)
+		}
+		if len(found) > 2*end+1000 { // sorting all rows would take long
+			slices.SortFunc(found, compare)
+			found, last = found[:end], found[end-1]
+		}
+	}
+
+	slices.SortFunc(found, compare)
+	found = found[min(q.Offset, len(found)):min(q.Offset+max(q.Limit, 0), len(found))]
+	for _, r := range found {
+		if r.isList() {
+			keys = append(keys, itemKey{list: lists[r.owner]})
+			continue
+		}
+
+		k, err := cid.Cast([]byte(r.cid))
+		if err != nil {
+			return page, nil, err
+		}
+		keys = append(keys, itemKey{cid: k, further: r.furtherOwner()})
+	}
+	return page, keys, nil
+}
+
+// itemsHeldBy returns hashes of the items that a member holds. A temporary copy counts while a holder lacks the item.
+func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (map[uint64]bool, error) {
+	out := map[uint64]bool{}
+	if id == "" {
+		return out, nil
+	}
+	if last := sv.held.Load(); last != nil && last.peer == id && last.snapshot.Value() == s {
+		return last.hashes, nil
+	}
+
+	for k, e := range s.rows.All {
+		if e.lacksCopy && slices.Contains(e.details.holders, id) {
+			out[hashOf(k)] = true
+		}
+	}
+
+	scan := sv.newScan(ctx, sv.status.CircumstancesNow())
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err != nil {
+			return nil, err
+		}
+		if areParts(pins) {
+			continue
+		}
+		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split || p.IsRow() }) {
+			found, err := sv.inspect(ctx, pins[0].CID, scan.now.Offline)
+			if err != nil {
+				return nil, err
+			}
+			if found != nil && slices.Contains(judge.Item(found, scan.now, nil).Holders, id) {
+				out[hashOf(pins[0].CID)] = true
+			}
+			continue
+		}
+
+		isAssigned := func(p pinset.Pin) bool { return scan.view.Holds(id, allocation.ItemOf(p, 0)) }
+		if !slices.ContainsFunc(pins, isAssigned) {
+			continue
+		}
+		if len(pins) == 1 && scan.reports.AllHold(ctx, &pins[0], []peer.ID{id}) || sv.reports.CoversAll(ctx, copies.Assignment{Pins: pins, Size: pins[0].Size}, id) {
+			out[hashOf(pins[0].CID)] = true
+		}
+	}
+
+	sv.held.Store(&heldItems{id, weak.Make(s), out})
+	return out, nil
+}
+
+// heldItems caches the last result of itemsHeldBy for the next page of the same list.
+type heldItems struct {
+	peer     peer.ID
+	snapshot weak.Pointer[snapshot]
+	hashes   map[uint64]bool
+}
+
+// newestItems contains the newest items, for the first page of a list.
+type newestItems struct {
+	items []newItemKey // the latest first
+	last  newItemKey   // items that are older than this one may be missing; undefined if the list is complete
+
+	versions bool // whether some items may be older versions of others, have the same CID, or be rows of lists
+}
+
+type newItemKey struct {
+	created int64 // in Unix seconds
+	cid     cid.Cid
+}
+
+const maxNewest = 100
+
+func (a newItemKey) compare(b newItemKey) int {
+	if a.created != b.created {
+		return cmp.Compare(b.created, a.created)
+	}
+	return strings.Compare(a.cid.KeyString(), b.cid.KeyString())
+}
+
+func (n *newestItems) add(c cid.Cid, e *entry) {
+	n.versions = n.versions || !e.isPlain
+	k := newItemKey{e.created, c}
+	if n.last.cid.Defined() && k.compare(n.last) > 0 {
+		return
+	}
+
+	i, _ := slices.BinarySearchFunc(n.items, k, newItemKey.compare)
+	if n.items = slices.Insert(n.items, i, k); len(n.items) > maxNewest {
+		n.items = n.items[:maxNewest]
+		n.last = n.items[maxNewest-1]
+	}
+}
+
+// firstPage returns the newest items without reading the index. It returns false if the
+// caller must use the index.
+func (sv *Surveyor) firstPage(q ItemQuery, s *snapshot) (page ItemPage, keys []itemKey, ok bool) {
+	isPlain := reflect.DeepEqual(q, ItemQuery{Order: q.Order, Limit: q.Limit}) && (q.Order == "" || q.Order == ItemsNewest)
+	if !isPlain || int(s.pins) < fewPins || s.newest.versions {
+		return page, nil, false
+	}
+
+	t := sv.tally(s)
+	n := min(q.Limit, t.Items)
+	if n > len(s.newest.items) {
+		return page, nil, false
+	}
+
+	for _, k := range s.newest.items[:n] {
+		keys = append(keys, itemKey{cid: k.cid})
+	}
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere(s)}, keys, true
+}

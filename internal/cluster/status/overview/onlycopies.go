@@ -1,0 +1,72 @@
+package overview
+
+import (
+	"context"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// itemsOnlyOn returns the hashes of the items that would be lost without some members.
+func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
+	out, now := map[uint64]bool{}, sv.status.CircumstancesNow()
+	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+		if err != nil {
+			return nil, err
+		}
+		if areParts(pins) {
+			continue
+		}
+
+		found, err := sv.inspect(ctx, pins[0].CID, now.Offline)
+		if err == nil && found != nil && len(ids) > 1 {
+			err = sv.status.AddEachPart(ctx, found.Summary)
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		wouldGo := func(f *judge.Facts) bool { return isOnlyOn(itemOf(pins, judge.Item(f, now, nil)), ids) }
+		if found != nil && slices.ContainsFunc(append(found.PathPins, found), wouldGo) {
+			out[hashOf(pins[0].CID)] = true
+		}
+	}
+	return out, nil
+}
+
+// isOnlyOn reports whether no other member has reported the item, and one of the given members
+// has it or may have it without having reported it.
+func isOnlyOn(it Item, ids []peer.ID) bool {
+	if len(it.Keepers) > 0 {
+		return areAmong(it.Keepers, ids)
+	}
+	if it.Split != nil {
+		return isSplitOnlyOn(it, ids)
+	}
+	if len(it.Holders) > 0 {
+		return areAmong(it.Holders, ids)
+	}
+	return slices.ContainsFunc(ids, it.mayBeOn)
+}
+
+// mayBeOn reports whether a member may have an item of which nobody has reported a copy. A holder
+// and the uploader may, unless they have said otherwise.
+func (it Item) mayBeOn(id peer.ID) bool {
+	denials := []judge.Cause{judge.CauseNoProvider, judge.CauseNoNetwork, judge.CauseFull}
+	for _, m := range it.Missing {
+		if m.Peer == id {
+			return !slices.Contains(denials, m.Cause)
+		}
+	}
+
+	hasUploaded := it.Pin.Size > 0 && it.Pin.By.Overlaps(pinset.AddersOf(id))
+	return hasUploaded && it.State != pinset.StateLost
+}
+
+func areAmong(some, all []peer.ID) bool {
+	return !slices.ContainsFunc(some, func(id peer.ID) bool { return !slices.Contains(all, id) })
+}

@@ -1,0 +1,356 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const maxFetching = 10
+
+// fewPins is a number of pins that this peer can read and compare without a noticeable delay.
+var fewPins = 20_000
+
+// Overview returns the verdict, and whether all items have their copies according to the latest reports.
+// It fails only if ctx ends.
+func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
+	return sv.overview(ctx, judge.MaxFetchesAge)
+}
+
+// overview is Overview with a maximum age of what the members say about their fetches.
+func (sv *Surveyor) overview(ctx context.Context, fetchesAge time.Duration) (Overview, error) {
+	s, count, err := sv.count(ctx, fetchesAge)
+	if err != nil {
+		return Overview{}, err
+	}
+
+	t := sv.tally(s)
+	t.Here = sv.itemsHere(s)
+	return sv.finishOverview(t, count, slices.Concat(sv.checkItems(s), sv.checks(), sv.probe(ctx))), nil
+}
+
+// countResult says why a snapshot is not current. It is zero if the snapshot is.
+type countResult struct {
+	isRunning bool
+	err       error
+}
+
+// count is like latest, but a count that fails is a result, too.
+func (sv *Surveyor) count(ctx context.Context, fetchesAge time.Duration) (*snapshot, countResult, error) {
+	if sv.isJoining() {
+		return sv.last(), countResult{isRunning: true}, nil
+	}
+
+	s, isCounting, err := sv.latest(ctx, fetchesAge)
+	if err != nil {
+		return sv.last(), countResult{err: err}, ctx.Err()
+	}
+	return s, countResult{isRunning: isCounting}, nil
+}
+
+func (sv *Surveyor) isJoining() bool {
+	return !sv.members.IsMember(sv.self) && !sv.members.IsOut()
+}
+
+func (sv *Surveyor) itemsHere(s *snapshot) int {
+	if r := sv.reports.Latest(sv.self); r != nil {
+		return max(0, int(r.Items)-s.derivedHere)
+	}
+	return 0
+}
+
+// tally returns the sums of a snapshot. The state of newer pins is unknown.
+func (sv *Surveyor) tally(s *snapshot) *tally {
+	t := s.sum.clone()
+	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 {
+		t.count(pinset.StateUnknown, added)
+	}
+	return t
+}
+
+// Totals sums up the items for other features. It returns false while counting them takes too long.
+func (sv *Surveyor) Totals() (pinset.Totals, bool) {
+	s, isCounting, err := sv.latest(sv.tasks.Context(), time.Minute)
+	if err != nil {
+		return pinset.Totals{}, false
+	}
+	t := sv.tally(s)
+	return pinset.Totals{Items: t.Items, Safe: t.Counts[pinset.StateSafe], Lost: t.Lost(), Bytes: s.bytes}, !isCounting
+}
+
+// ShortItems returns the number of items that have too few copies, without those that no member has ever had.
+func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
+	s, err := sv.await(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return s.short, nil
+}
+
+// OverviewOf is like Overview, but only looks at the pins of one owner.
+func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, error) {
+	t := newTally(sv.self)
+	s, count, err := sv.count(ctx, judge.MaxFetchesAge)
+	if err != nil {
+		return t.Overview, err
+	}
+
+	t.sizes.items = s.sum.sizes.items
+	stalled := s.stalls
+	for k, e := range s.rows.All {
+		if e.details == nil || !e.hasOwner(owner) {
+			continue
+		}
+		if until := e.remarks().until; !until.IsZero() {
+			t.Ending.add(1, until)
+		}
+		if !e.lacksCopy {
+			continue
+		}
+
+		it := e.item(k)
+		it.Pin = pinset.Pin{CID: k, Owner: owner}
+		t.add(it)
+		if e.isShort && stalled.add(it, e) {
+			t.Stalled++
+		}
+	}
+	for i := range t.Fetching {
+		it := &t.Fetching[i]
+		if p, err := sv.state.Pin(ctx, it.Pin.CID, owner); err == nil { // it may have just been removed
+			it.Pin = p
+		}
+	}
+
+	page, _, err := sv.findItems(ctx, ItemQuery{Owner: owner, Owned: true}, s, true)
+	if err != nil {
+		return t.Overview, err
+	}
+	if page.All > t.Items { // also count the items that have all their copies
+		t.worst.add(s.rest)
+	}
+
+	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
+	return sv.finishOverview(t, count, append(sv.checks(), sv.probe(ctx)...)), nil
+}
+
+// finishOverview adds the proofs and the verdict.
+func (sv *Surveyor) finishOverview(t *tally, count countResult, findings []health.Finding) Overview {
+	t.finish()
+	t.Volunteer = sv.isVolunteer()
+	t.New = len(sv.state.Authority().EverMembers()) == 1
+	t.At, t.Copies = sv.members.Now().UTC(), sv.reports.View().Replication().Min
+
+	p := sv.proofs(count)
+	t.Counts = proven(t.Counts, p.AreCurrent())
+	t.Counting = !p.Counted.Holds
+	if t.Counting {
+		t.Age = sv.age()
+	}
+	t.Reading = count.isRunning && p.Counted.Age == 0 || !p.Heard.Holds && sv.mayStillFindOthers()
+	t.CutOff = !p.Heard.Holds && !t.Reading
+	if t.CutOff {
+		t.At = sv.lastContact()
+	}
+
+	t.AllHere = !t.Counting && !t.worst.elsewhere
+	t.Findings = sv.members.Present(append(findings, sv.checkProofs(p, t.counts(), count.err)...))
+	t.Conclude(p.Proofs)
+	return t.Overview
+}
+
+// Conclude asks the judge for State and Verdict, and puts them into words. It reads the counts and the findings.
+func (o *Overview) Conclude(p judge.Proofs) {
+	o.State = judge.Worst(o.counts(), p)
+	o.Verdict = judge.Cluster(o.counts(), o.Findings, p)
+	o.setTitle()
+}
+
+func (o *Overview) counts() judge.Counts {
+	return judge.Counts{States: o.Counts, Stalled: o.Stalled, AllHere: o.AllHere, NeverShared: o.New}
+}
+
+// mayStillFindOthers reports whether this peer hears nobody only because it has just started.
+func (sv *Surveyor) mayStillFindOthers() bool {
+	offline, isolated := sv.members.OfflineSince()
+	lacksSender := sv.isIncomplete() && len(offline) == len(sv.members.IDs())-1 // nobody can send what is missing
+	return !isolated && !lacksSender && !sv.members.IsOut()
+}
+
+// isIncomplete reports whether items can be missing from the state, as after a restore from a backup.
+func (sv *Surveyor) isIncomplete() bool { return sv.state.SigningPaused() != nil }
+
+func (sv *Surveyor) lastContact() (last time.Time) {
+	for _, id := range sv.members.IDs() {
+		if at := sv.members.LastSeen(id); id != sv.self && at.After(last) {
+			last = at
+		}
+	}
+	return last.UTC()
+}
+
+// tally is an overview that is being computed.
+type tally struct {
+	Overview
+	self  peer.ID
+	worst worst
+	sizes sharedSizes // clones share it, so they may only count items
+}
+
+func newTally(self peer.ID) *tally {
+	return &tally{self: self, sizes: newSharedSizes(), Overview: Overview{
+		Counts: map[pinset.State]int{}, Reasons: map[pinset.Reason]Affected{}, Obstacles: []Obstacle{}, Fetching: []Item{},
+	}}
+}
+
+func (t *tally) clone() *tally {
+	c := *t
+	c.Counts = maps.Clone(t.Counts)
+	c.Obstacles = slices.Clone(t.Obstacles)
+	c.Fetching = slices.Clone(t.Fetching)
+	c.NeedAt = slices.Clone(t.NeedAt)
+	return &c
+}
+
+// count adds n items in a state.
+func (t *tally) count(state pinset.State, n int) {
+	if n > 0 {
+		t.Items += n
+		t.Counts[state] += n
+	}
+}
+
+func (t *tally) add(it Item) {
+	t.count(it.State, 1)
+	t.addFetches(it)
+	t.addHoles(it)
+	t.addCopies(it)
+}
+
+func (t *tally) addHoles(it Item) {
+	isPartlyFound := it.Remnant != nil && it.Copies == 0
+	t.Holes = t.Holes || isPartlyFound || it.State == pinset.StateNotFound
+}
+
+func (t *tally) addFetches(it Item) {
+	isFetching := false
+	for _, m := range it.Missing {
+		switch m.Cause {
+		case judge.CauseFetching, judge.CauseUnconfirmed, judge.CauseQueued:
+			t.Missing += t.sizes.growth(sumKey{field: "Missing", member: m.Peer}, it.Pin.CID, it.toFetch(m))
+			isFetching = isFetching || m.Cause == judge.CauseFetching
+			t.Left = max(t.Left, m.Left)
+		}
+	}
+
+	if isFetching && it.Missing[0].Cause != judge.CauseUnfinished {
+		t.Fetching = append(t.Fetching, it)
+	}
+}
+
+func (t *tally) addCopies(it Item) {
+	t.worst.add(worstOf(&it, t.self))
+	if it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound {
+		t.addObstacles(it)
+	}
+}
+
+func (t *tally) addObstacles(it Item) {
+	needsHelp := it.State == pinset.StateShortOfCopies || it.State == pinset.StateRefused || it.IsStalled
+	if needsHelp && mayNeedSpace(it.Missing[0]) {
+		t.NeedSpace += t.sizes.growth(sumKey{field: "NeedSpace"}, it.Pin.CID, it.lacking())
+		t.addNeeds(it)
+	}
+
+	missing := it.Missing
+	if it.State == pinset.StateNotFound || it.State.IsOutOfReach() { // no member can make a copy, and missing[0] contains the reason
+		missing = missing[:1]
+	}
+
+	var counted []pinset.Reason
+	for _, m := range missing {
+		switch m.Cause {
+		case judge.CauseFetching, judge.CauseUnconfirmed, judge.CauseQueued, judge.CauseUnfinished:
+			continue
+		case judge.CauseNoProvider: // nobody has the data, so list this once and not for each member
+			m.Peer, m.Name = "", ""
+			if m.Reason == pinset.ReasonSearching || m.Reason == pinset.ReasonNoNetwork {
+				m.Reason = pinset.ReasonNotFound
+			}
+		}
+
+		i := slices.IndexFunc(t.Obstacles, func(o Obstacle) bool { return o.Cause == m.Cause && o.Reason == m.Reason && o.Peer == m.Peer })
+		if i < 0 {
+			i, m.Progress, m.Left = len(t.Obstacles), pinset.Progress{}, 0
+			t.Obstacles = append(t.Obstacles, Obstacle{MissingCopy: m})
+		}
+
+		o := &t.Obstacles[i]
+		if m.Since.Before(o.Since) {
+			o.Since, o.Error = m.Since, m.Error
+		}
+		if !m.Retry.IsZero() && (o.Retry.IsZero() || m.Retry.Before(o.Retry)) {
+			o.Retry = m.Retry
+		}
+
+		o.Items++
+		o.Bytes += t.sizes.growth(sumKey{field: "Obstacles", cause: m.Cause, reason: m.Reason, member: m.Peer}, it.Pin.CID, it.Size)
+		if isRow(it.Pin) {
+			o.Rows++
+		}
+		if !slices.Contains(counted, m.Reason) {
+			counted = append(counted, m.Reason)
+			t.Reasons[m.Reason] = t.Reasons[m.Reason].with(it)
+		}
+	}
+}
+
+// mayNeedSpace reports whether more lent space can make up for a missing copy.
+func mayNeedSpace(m judge.MissingCopy) bool {
+	return m.Cause != judge.CauseTooFew && m.Cause != judge.CauseDiskAway && !m.RefusesAnyway()
+}
+
+// addNeeds counts an item for the members that would make a copy of it if they had space. These
+// are the ones that refuse it. If none does, this peer can help, unless it has a copy already.
+func (t *tally) addNeeds(it Item) {
+	var helpers []judge.MissingCopy
+	for _, m := range it.Missing {
+		if m.Cause == judge.CauseFull && !m.RefusesAnyway() {
+			helpers = append(helpers, m)
+		}
+	}
+
+	if len(helpers) == 0 && !slices.Contains(it.Holders, t.self) {
+		helpers = []judge.MissingCopy{{Peer: t.self}}
+	}
+	for _, m := range helpers {
+		i := slices.IndexFunc(t.NeedAt, func(n SpaceNeed) bool { return n.Peer == m.Peer })
+		if i < 0 {
+			i = len(t.NeedAt)
+			t.NeedAt = append(t.NeedAt, SpaceNeed{Peer: m.Peer, Self: m.Peer == t.self})
+		}
+		t.NeedAt[i].Name = cmp.Or(t.NeedAt[i].Name, m.Name)
+		t.NeedAt[i].Bytes += t.sizes.growth(sumKey{field: "NeedAt", member: m.Peer}, it.Pin.CID, cmp.Or(it.Share(m.Peer).Refused, it.Size))
+	}
+}
+
+func (t *tally) finish() {
+	t.Fewest, t.FewestOnline = t.worst.count.Copies, t.worst.count.Online
+	t.Coded, t.MembersNeeded = t.worst.coded, t.worst.members
+	slices.SortFunc(t.NeedAt, func(a, b SpaceNeed) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Peer, b.Peer)) })
+	slices.SortFunc(t.Obstacles, func(a, b Obstacle) int {
+		return cmp.Or(cmp.Compare(b.Items, a.Items), cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Peer, b.Peer))
+	})
+	slices.SortFunc(t.Fetching, func(a, b Item) int { // oldest first, so that a new fetch does not move the others in the list
+		return cmp.Or(a.Missing[0].Since.Compare(b.Missing[0].Since), pinset.CompareCIDs(a.Pin.CID, b.Pin.CID))
+	})
+	t.Fetching = t.Fetching[:min(len(t.Fetching), maxFetching)]
+}

@@ -1,0 +1,205 @@
+package overview
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// snapshot is the catalog at one time, with its sums. It is never modified, only replaced.
+type snapshot struct {
+	rows *catalog.Snapshot[entry]
+
+	sum    *tally
+	lists  listItems
+	newest newestItems
+	rest   worst  // the least safe of the items that have all their copies
+	pins   uint64 // number of pins, without derived ones
+	bytes  uint64 // total size of the items, without those of unknown size
+
+	// Numbers of CIDs.
+	lacking     int // see class.lacksCopy
+	short       int // those with fewer copies than their minimum, unless they were not found
+	derivedHere int
+
+	unsafe  map[pinset.State]Affected // the short CIDs, and all that have no copy online
+	stalls  stalls
+	dropped Ending // the items that their sources have dropped, and that will go
+	held    int    // those that stay, because the loss was large
+
+	firstOffline oldest // the CID without a copy online whose last holder has gone first
+	longestAlarm oldest // the CID in a state of alarm, or stalled, that has been short for the longest time
+
+	longestShort      oldest // without those that were not found
+	longestUnfinished oldest
+	conflicts         []pinset.Item // sorted by name
+	oneHousehold      []health.Finding
+}
+
+// oldest is the CID that has had a problem for the longest time. Its entry is nil if there is none.
+type oldest struct {
+	cid cid.Cid
+	*entry
+	began time.Time
+}
+
+func (o *oldest) add(k cid.Cid, e *entry, began time.Time) {
+	if o.entry == nil || began.Before(o.began) {
+		*o = oldest{k, e, began}
+	}
+}
+
+// newSnapshot adds up the catalog. It reads nothing from the state.
+func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions, now, awake time.Time) *snapshot {
+	s := &snapshot{rows: rows, sum: newTally(self), lists: listItems{}, unsafe: map[pinset.State]Affected{}, conflicts: v.conflicts()}
+	s.stalls = stalls{now: now, awake: awake}
+	households := newHouseholdCount()
+	kept := make([]int, len(pinset.States())) // items that have their minimum, by state
+	for k, e := range rows.All {
+		if e.isDerivedHere {
+			s.derivedHere++
+		}
+		if e.pins == 0 {
+			continue
+		}
+
+		s.pins += uint64(e.pins)
+		s.bytes += e.size
+		s.newest.add(k, e)
+		if e.inLists {
+			s.lists.addRows(e)
+		}
+		if e.details != nil && e.details.remarks != nil {
+			households.add(e.details.remarks.risk)
+			s.addEnding(e.details.remarks, v.currentItems(k, e))
+		}
+
+		if e.hasMinimum {
+			kept[e.state] += e.items
+		}
+		if e.lacksCopy {
+			if keys := v.keys[k]; len(keys) == 1 && e.pins == 1 {
+				s.sum.sizes.items[k] = keys[0]
+			}
+			s.addLacking(k, e)
+		} else {
+			s.rest.add(e.worst)
+		}
+	}
+
+	// An older version counts as an item only while it lacks copies, as in the list of items.
+	for k, items := range v.older {
+		e := rows.Get(k)
+		if e == nil || e.pins == 0 {
+			continue
+		}
+		if items == 0 {
+			s.bytes -= e.size
+		}
+		if e.hasMinimum {
+			kept[e.state] -= e.items - v.currentItems(k, e)
+		}
+	}
+
+	for _, state := range pinset.States() {
+		s.sum.count(state, kept[state])
+	}
+	s.sum.worst.add(s.rest)
+	for _, list := range s.lists {
+		s.sum.count(list.State, 1)
+		s.sum.Ending.add(min(list.List.ending.Items, 1), list.List.ending.First)
+	}
+	s.sum.Short, s.sum.Stalled = s.short, s.stalls.count.Items
+	s.oneHousehold = households.findings()
+	return s
+}
+
+func (s *snapshot) addEnding(r *remarks, items int) {
+	if !r.until.IsZero() {
+		s.sum.Ending.add(items, r.until)
+	}
+	if r.isDropped && r.until.IsZero() {
+		s.held += items
+	} else if r.isDropped {
+		s.dropped.add(items, r.until)
+	}
+}
+
+func (s *snapshot) addLacking(k cid.Cid, e *entry) {
+	it := e.item(k)
+	s.lacking++
+	s.sum.addFetches(it)
+	s.sum.addHoles(it)
+	if !e.isOnlyInLists() || !e.isSought {
+		s.sum.addCopies(it)
+	}
+	if !e.hasMinimum {
+		s.sum.count(e.state, e.items)
+	}
+
+	isShort := e.isShort && e.state != pinset.StateNotFound
+	if isShort || e.state.IsOutOfReach() {
+		s.unsafe[e.state] = s.unsafe[e.state].with(it)
+	}
+	if isShort {
+		s.short++
+		s.longestShort.add(k, e, e.since())
+	}
+
+	switch {
+	case e.isPlaceholder:
+		s.longestUnfinished.add(k, e, e.since())
+	case e.state == pinset.StateNoCopyOnline:
+		s.firstOffline.add(k, e, it.Missing[0].Since)
+	case e.state == pinset.StateShortOfCopies, e.state == pinset.StateRefused, isShort && s.stalls.add(it, e):
+		s.longestAlarm.add(k, e, e.since())
+	}
+}
+
+// Deficit yields the CIDs that have too few copies. It asks no other members. It waits until all
+// pins are counted, because an empty list says that they are safe.
+func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error] {
+	return func(yield func(pinset.Summary, error) bool) {
+		last, err := sv.await(ctx)
+		if err != nil {
+			yield(pinset.Summary{}, err)
+			return
+		}
+
+		var cids []cid.Cid
+		for k, e := range last.rows.All {
+			if e.lacksCopy && !e.hasMinimum {
+				cids = append(cids, k)
+			}
+		}
+		slices.SortFunc(cids, pinset.CompareCIDs)
+
+		offline := sv.members.Offline()
+		for _, k := range cids {
+			s, err := sv.status.ReportedCopies(ctx, k)
+			if err != nil {
+				yield(s, err)
+				return
+			}
+			if s.Short == 0 {
+				continue
+			}
+
+			e := last.rows.Get(k)
+			s.State, s.Since = e.state, e.since()
+			s.Until, s.Omitted = e.remarks().until, e.remarks().omitted
+			sv.status.ExplainCopies(&s, offline)
+			if !yield(s, nil) {
+				return
+			}
+		}
+	}
+}

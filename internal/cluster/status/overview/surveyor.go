@@ -1,0 +1,197 @@
+// Package overview tells whether everything is all right. It keeps the judge's answer for each
+// pin in a catalog (see package catalog), of which requests read snapshots. Its index
+// lets people search and sort the items.
+//
+// An item counts as safe only if enough members have reported that they hold it.
+package overview
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/metrics"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Surveyor uses.
+type Config struct {
+	State   State
+	Feed    Feed
+	Tracker Tracker
+	Status  Status
+	Sizes   Sizes
+	Store   ds.Datastore // for the longest wait
+
+	// Checks returns the findings of all other parts of the peer. Probe returns those for which it has
+	// to ask somebody, so only a request for the overview calls it.
+	Checks func() []health.Finding
+	Probe  func(context.Context) []health.Finding
+
+	// Observe returns a text that changes with everything else that people see, such as the
+	// members. Revision calls it. It may be nil.
+	Observe func(context.Context) string
+
+	// IsVolunteer reports whether the peer keeps a part of another cluster's list. It may be nil.
+	IsVolunteer func() bool
+}
+
+// Surveyor counts the copies of all items. It is safe for concurrent use.
+type Surveyor struct {
+	members      *members.Members
+	helpsArchive func() bool // Config.IsVolunteer
+	reports      *members.Reports
+	self         peer.ID
+	log          *slog.Logger
+	state        State
+	feed         Feed
+	tracker      Tracker
+	status       Status
+	sizes        Sizes
+	checks       func() []health.Finding
+	probe        func(context.Context) []health.Finding
+	observe      func(context.Context) string
+	tasks        *wait.Tasks
+
+	reading   sync.Mutex   // held by readFeed
+	changed   changedItems // changes that the catalog does not contain yet
+	rounds    rounds
+	counter   counter
+	snapshot  atomic.Pointer[snapshot]  // nil until the first count
+	confirmed atomic.Pointer[time.Time] // when the snapshot was last found to be current
+	snapshots atomic.Uint64             // number of snapshots so far
+	index     index
+	held      atomic.Pointer[heldItems]
+}
+
+// New returns a Surveyor. Call Run to keep its results up to date.
+func New(ms *members.Members, cfg Config) *Surveyor {
+	sv := &Surveyor{
+		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
+		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
+	}
+	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
+	sv.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher), waiting: newWaitRecord(cfg.Store)}
+
+	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.index.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
+	return sv
+}
+
+// Metrics returns the verdict, and the metrics about the collection.
+func (sv *Surveyor) Metrics() []metrics.Metric {
+	current := func() Overview {
+		o, _ := sv.overview(sv.tasks.Context(), time.Minute) // if the peer is stopping, the verdict is unknown
+		return o
+	}
+
+	return []metrics.Metric{
+		{Name: "verdict", Help: "1 for the current verdict, and 0 for the others. Nobody has to act if it is ok, noted or busy.", Labels: []string{"verdict"},
+			Read: func(add metrics.Add) {
+				counts := map[pinset.Verdict]uint64{current().Verdict: 1}
+				for _, v := range pinset.Verdicts() {
+					add(counts[v], v.String())
+				}
+			}},
+		{Name: "health", Help: "Health findings by severity.", Labels: []string{"severity"},
+			Read: func(add metrics.Add) {
+				counts := map[health.Severity]uint64{}
+				for _, f := range current().Findings {
+					counts[f.Severity]++
+				}
+				for _, s := range health.Severities() {
+					add(counts[s], string(s))
+				}
+			}},
+		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. " +
+			"Items are unknown, and not safe, while this peer hears no other member or is counting them.", Labels: []string{"state"},
+			Read: func(add metrics.Add) {
+				counts := current().Counts
+				for _, s := range pinset.States() {
+					add(uint64(counts[s]), s.String())
+				}
+			}},
+		{Name: "cluster_items_next_expiry_timestamp_seconds", Help: "When the next item will go, in Unix seconds. Older versions do not count. Missing if no item has a date.",
+			Read: func(add metrics.Add) {
+				if e := sv.last().sum.Ending; e.Items > 0 {
+					add(uint64(max(e.First.Unix(), 0)))
+				}
+			}},
+		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It grows beyond two seconds only while this peer is counting.",
+			Read: func(add metrics.Add) { add(uint64(sv.age().Seconds())) }},
+		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
+			Read: func(add metrics.Add) { add(sv.last().bytes) }},
+	}
+}
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	pinset.RecordReader
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	// Pins yields all pins with a higher key than the given one, sorted by key.
+	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
+	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	// Size returns the published size of a CID in bytes, or 0 if there is none.
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	pinset.SizeKeys
+	// Vector returns which changes of each member are known.
+	Vector() pinset.Vector
+	Authority() *identity.Authority // members, roles and policy
+	Summary() pinset.StateSummary
+	// SigningPaused returns an error while this peer may lack some of its own changes.
+	SigningPaused() error
+}
+
+// Feed reports changes of the replicated state.
+type Feed interface {
+	Pending() pinset.Changes
+}
+
+// Tracker pins content on this peer's IPFS node.
+type Tracker interface {
+	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
+	// All yields the status of this peer's CIDs, in the order of the pinset.
+	All(ctx context.Context) iter.Seq2[pinset.Local, error]
+	// Subscribe calls a function whenever the status or the measured size of a CID changes.
+	Subscribe(changed func(cid.Cid))
+}
+
+// Status tells which members have a copy of a CID; see package status.
+type Status interface {
+	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
+	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
+	AddEachPart(ctx context.Context, s pinset.Summary) error
+	ExplainCopies(s *pinset.Summary, offline []peer.ID)
+	FetchReports(ctx context.Context)
+	NodeOf(id peer.ID) peer.ID
+	LateManifests() uint64
+
+	// What the judge needs
+	IsCutOff() bool
+	CircumstancesNow() judge.Circumstances
+	Facts(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (*judge.Facts, error)
+	Spares(s pinset.Summary, size uint64, offline map[peer.ID]time.Time) int
+	Fetches(ctx context.Context, maxAge time.Duration) judge.Fetches
+	KnownFetches() judge.Fetches
+	Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error)
+}
+
+// Sizes knows the sizes that this peer has measured; see package fetch.
+type Sizes interface {
+	UnpublishedSize(c cid.Cid) uint64
+}

@@ -1,0 +1,323 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Version is one version of an item.
+type Version struct {
+	Pin     pinset.Pin          `json:"pin"`
+	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
+	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version that it was made from; missing for the first one, and if the data could not be read in time
+
+	// Conflict is true if a newer version was made at the same time, and so lacks the changes of this one.
+	Conflict bool `json:"conflict,omitempty"`
+}
+
+// Versions returns all versions of the item that a pin belongs to, the oldest first. If owner is
+// nil, it uses the first pin of the CID. For at most the given time, it compares each version with
+// the one before, beginning with the newest.
+func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error) {
+	item, _, err := c.itemOfCID(ctx, k, owner)
+	if err != nil {
+		return nil, err
+	}
+
+	versions := make([]Version, len(item.Versions))
+	for i, p := range item.Versions {
+		size, err := c.state.Size(ctx, p.CID)
+		if err != nil {
+			return nil, err
+		}
+		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size), Conflict: slices.Contains(item.Conflicts, i)}
+	}
+
+	compareVersions(ctx, c.fetcher, versions, compare)
+	return versions, nil
+}
+
+// itemOfCID returns an owner's pin of a CID, and its item. If owner is nil, it uses the first pin.
+func (c *Cluster) itemOfCID(ctx context.Context, k cid.Cid, owner *string) (item pinset.Item, p pinset.Pin, err error) {
+	pins, err := c.state.PinsOf(ctx, k)
+	if err != nil {
+		return item, p, err
+	}
+
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return owner == nil || p.Owner == *owner })
+	if i < 0 {
+		return item, p, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+	}
+
+	item, err = c.itemOf(ctx, pins[i])
+	return item, pins[i], err
+}
+
+// itemOf returns the item of which a pin is a version. A placeholder, a derived pin, and a pin whose
+// item has just been removed stand alone.
+func (c *Cluster) itemOf(ctx context.Context, p pinset.Pin) (pinset.Item, error) {
+	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())
+	if p.IsPlaceholder() || len(item.Versions) == 0 {
+		item = pinset.Item{Key: p.ItemKey(), Name: p.Name, Versions: []pinset.Pin{p}}
+	}
+	return item, err
+}
+
+// NextVersion returns a pin of another CID with the options and the holders of an old pin, as the
+// newest version of its item. It does not store the pin.
+func (c *Cluster) NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
+	item, err := c.itemOf(ctx, old)
+	return allocation.NextVersion(old, to, item.Versions, c.self, c.members.Now()), err
+}
+
+func sameCID(a, b cid.Cid) bool {
+	return a.Defined() && b.Defined() && pinset.V1(a).Equals(pinset.V1(b))
+}
+
+// baseOf returns the version from which version i was made. Beside a version that was made at the
+// same time, it would seem to have removed the files of that one. i must be at least 1.
+func baseOf(versions []Version, i int) Version {
+	for _, v := range slices.Backward(versions[:i]) {
+		if versions[i].Pin.Includes(v.Pin) {
+			return v
+		}
+	}
+	return versions[i-1]
+}
+
+// compareVersions sets the field Changes. One comparison gets at most half of the time, so that a
+// version whose data is missing leaves time for the others.
+func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Version, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for i := len(versions) - 1; i > 0 && ctx.Err() == nil; i-- {
+		ctx, cancel := context.WithTimeout(ctx, limit/2)
+		tree := func(v Version) dagwalk.Tree {
+			return dagwalk.Tree{DAG: fetcher.Reader(browse.Mark(ctx, browse.Items), v.Pin.CID), Root: v.Pin.CID}
+		}
+		if changes, err := dagwalk.Diff(ctx, tree(baseOf(versions, i)), tree(versions[i])); err == nil {
+			versions[i].Changes = &changes
+		}
+		cancel()
+	}
+}
+
+// namedItems are items with the same name.
+type namedItems []pinset.Item
+
+// itemsNamed returns the items with a name to which an owner can add versions.
+func itemsNamed(ctx context.Context, state State, owner, name string) (namedItems, error) {
+	if name == "" {
+		return nil, nil
+	}
+	canContinue := func(p pinset.Pin) bool {
+		user := pinset.UserOf(owner)
+		isOwned := pinset.UserOf(p.Owner) == user || user == "" && p.IsFollowedFolder()
+		return isOwned && p.Name == name && p.Mode == pinset.Recursive // a name that ends in * matches others, too
+	}
+
+	items, err := pinset.FindItems(ctx, state, pinset.PinQuery{Name: name})
+	return slices.DeleteFunc(items, func(it pinset.Item) bool { return !slices.ContainsFunc(it.Versions, canContinue) }), err
+}
+
+// with returns an item that has a version for which has returns true. Of several, it returns the
+// one that has changed last.
+func (items namedItems) with(has func(pinset.Pin) bool) (item pinset.Item, found bool) {
+	for _, it := range items {
+		isLater := !found || it.Newest().Created.After(item.Newest().Created)
+		if isLater && slices.ContainsFunc(it.Versions, has) {
+			item, found = it, true
+		}
+	}
+	return item, found
+}
+
+// NewName is the name of something that a user is about to add.
+type NewName struct {
+	Name string `json:"name"`
+	From string `json:"from"` // value of the parameter from of POST /add
+
+	// Own asks for the newest version of the item that the data will continue, instead of a conflict.
+	Own bool `json:"own,omitempty"`
+}
+
+// NameConflicts returns the newest pin of each name that only other members or other folders have
+// used. Add keeps the new data apart from such a pin, unless AddOptions.VersionOf names the pin.
+func (c *Cluster) NameConflicts(ctx context.Context, owner string, names []NewName) ([]pinset.Pin, error) {
+	conflicts := []pinset.Pin{}
+	for _, n := range names {
+		from, err := hashFrom(c.cfg.Key, n.From)
+		if err != nil {
+			return nil, err
+		}
+
+		items, err := itemsNamed(ctx, c.state, owner, n.Name)
+		if err != nil {
+			return nil, err
+		}
+
+		own, isOwn := items.with(func(p pinset.Pin) bool { return isFrom(&p, from) })
+		other, taken := items.with(func(pinset.Pin) bool { return true })
+		switch {
+		case n.Own && isOwn:
+			conflicts = append(conflicts, own.Newest())
+		case !n.Own && !isOwn && taken:
+			conflicts = append(conflicts, other.Newest())
+		}
+	}
+	return conflicts, nil
+}
+
+// HashPaths returns a short text that stands for local paths, and keeps them out of logs.
+func HashPaths(kind string, paths ...string) string {
+	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(kind+"\x00"+strings.Join(paths, "\x00"))))
+}
+
+// NameAt returns the NewName of the data at an absolute path.
+func NameAt(name, path string) NewName {
+	if name == filepath.Base(path) { // files from one folder can share a request
+		return NewName{Name: name, From: HashPaths("folder", filepath.Dir(path))}
+	}
+	return NewName{Name: name, From: HashPaths("path", path)}
+}
+
+// AddedFrom returns the hash that stands for a path on this computer in pinset.Notes.From. It also
+// returns the newest version of the item that was added from there under a name, or zero.
+func (c *Cluster) AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error) {
+	if from, err = hashFrom(c.cfg.Key, NameAt(name, path).From); err != nil {
+		return "", newest, err
+	}
+	items, err := itemsNamed(ctx, c.state, "", name)
+	item, _ := items.with(func(p pinset.Pin) bool { return isFrom(&p, from) })
+	return from, item.Newest(), err
+}
+
+// hashFrom returns the hash that stands for this peer and a folder in pinset.Notes.From. It
+// depends on the private key, so other members cannot test a guess of the folder's path.
+func hashFrom(key identity.Key, from string) (string, error) {
+	secret, err := key.Private().Raw()
+	mac := hmac.New(sha256.New, secret)
+	mac.Write([]byte("pinfold from " + from))
+	return hex.EncodeToString(mac.Sum(nil)[:8]), err
+}
+
+func isFrom(p *pinset.Pin, hash string) bool {
+	return strings.Contains(p.AddedFrom(), hash)
+}
+
+// maxFrom is the number of hashes in pinset.Notes.From that a new version keeps.
+const maxFrom = 16
+
+// withFrom returns a pin whose pinset.Notes.From contains the hashes in the given lists.
+func withFrom(p pinset.Pin, lists ...string) pinset.Pin {
+	var hashes []string
+	for hash := range strings.FieldsSeq(strings.Join(lists, " ")) {
+		if len(hashes) < maxFrom && !slices.Contains(hashes, hash) {
+			hashes = append(hashes, hash)
+		}
+	}
+
+	if len(hashes) > 0 {
+		p = p.WithNotes(func(n *pinset.Notes) { n.From = strings.Join(hashes, " ") })
+	}
+	return p
+}
+
+// findVersions finds the items of which an added root with a name can be a new version. It looks
+// only once for each name, so that roots of the same request are not versions of each other.
+func (a *adder) findVersions(ctx context.Context, name string) (err error) {
+	if _, known := a.items[name]; known || a.opts.From == "" {
+		return nil
+	}
+	if a.items == nil {
+		if a.from, err = hashFrom(a.c.cfg.Key, a.opts.From); err != nil {
+			return err
+		}
+		a.items = map[string]namedItems{}
+	}
+
+	items, err := itemsNamed(ctx, a.c.state, a.template.Owner, name)
+	if err != nil {
+		return err
+	}
+
+	isFromHere := func(p pinset.Pin) bool { return isFrom(&p, a.from) }
+	a.items[name] = slices.DeleteFunc(items, func(it pinset.Item) bool {
+		return a.template.Name == "" && !slices.ContainsFunc(it.Versions, isFromHere)
+	})
+	return nil
+}
+
+// itemToContinue returns the item of which a root is the next version.
+func (a *adder) itemToContinue(name string) (item pinset.Item, found bool) {
+	if a.opts.NoVersion {
+		return item, false
+	}
+	return a.items[name].with(func(v pinset.Pin) bool {
+		if a.opts.VersionOf.Defined() {
+			return sameCID(v.CID, a.opts.VersionOf)
+		}
+		return isFrom(&v, a.from)
+	})
+}
+
+// overtake returns a new version with a number above those that were made while its data was read.
+// It does not include their changes, so those of other members become conflicts.
+func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
+	known, found := a.itemToContinue(p.Name)
+	if !found || p.Item == 0 {
+		return p, nil
+	}
+	now, err := pinset.FindItem(ctx, a.c.state, known.Key)
+	if err != nil || now.Newest().Number <= known.Newest().Number {
+		return p, err
+	}
+
+	unseen := pinset.Pin{Item: known.Key.ID, Number: now.Newest().Number}
+	return p.After(append(slices.Clone(known.Versions), unseen), a.c.self, a.c.members.Now()), nil
+}
+
+// asVersion makes a new pin the newest version of its item, if there is one. old is the owner's
+// existing pin of the same CID, or zero.
+func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
+	item, found := a.itemToContinue(p.Name)
+	if !found {
+		if from := old.AddedFrom(); old.Name == p.Name && from != "" {
+			return withFrom(p, from) // somebody else has added the same data, and the item stays theirs
+		}
+		return withFrom(p, a.from)
+	}
+
+	last := item.Newest()
+	if last.Key() != p.Key() {
+		p = p.After(item.Versions, a.c.self, a.c.members.Now())
+		p.Place = allocation.PlaceOf(last)
+	}
+
+	// These options also decide which members hold a pin.
+	p.Replication = cmp.Or(a.template.Replication, last.Replication, p.Replication)
+	if len(p.Tags) == 0 {
+		p.Tags = last.Tags
+	}
+	if len(p.Include) == 0 {
+		p.Include = a.c.withoutFormerMembers(last).Include
+	}
+	return withFrom(p, a.from, last.AddedFrom())
+}

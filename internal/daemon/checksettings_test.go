@@ -1,0 +1,114 @@
+package daemon
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func initialised(t *testing.T, flags map[string]string) Options {
+	t.Helper()
+	o := Options{Dir: datadir.Dir(filepath.Join(disktest.ShortDir(t), "p")), Flags: map[string]string{"give": "10MB", "ipfs.node": "embedded"}}
+	maps.Copy(o.Flags, flags)
+	if _, err := Init(t.Context(), o, "test"); err != nil {
+		t.Fatal(err)
+	}
+
+	o.Flags = nil
+	return o
+}
+
+func TestFlagsAndCommandsGetTheSameChecks(t *testing.T) {
+	o := initialised(t, nil)
+	for key, value := range map[string]string{
+		"give": "1000PB", "api.listen": "0.0.0.0:0", "metrics.listen": "8888", "proxy.certificate": "missing", "peers": "a b", "secret": "abc",
+	} {
+		o.Flags = nil
+		asCommand := ChangeConfig(t.Context(), o, api.ConfigChange{Set: map[string]string{key: value}})
+		o.Flags = map[string]string{key: value}
+		_, asFlag := Init(t.Context(), o, "")
+
+		if asFlag == nil || asCommand == nil || pinset.KindOf(asFlag) != pinset.KindOf(asCommand) {
+			t.Errorf("%s: as a flag: %v; as a command: %v", key, asFlag, asCommand)
+		}
+	}
+}
+
+func TestZeroAndChosenPortsAreSaved(t *testing.T) {
+	usual := config.Defaults().API.Listen
+	o := initialised(t, map[string]string{"give": "0", "api.listen": usual})
+	if cfg, err := o.configure(t.Context()); err != nil || cfg.Give != config.SizeOf(0) {
+		t.Errorf("lends %+v: %v", cfg.Give, err)
+	}
+	if file, err := config.ReadFile(o.Dir.Config()); file["api.listen"] != usual {
+		t.Errorf("the file has %v: %v", file, err)
+	}
+
+	t.Setenv("PINFOLD_GIVE", "1000PB")
+	if _, err := o.configure(t.Context()); err != nil {
+		t.Errorf("a variable with too much space stops the start: %v", err)
+	}
+}
+
+func TestGroupLosesItsRightsButOthersAreRefused(t *testing.T) {
+	if !disktest.HasPermissions {
+		t.Skip("needs permissions")
+	}
+
+	for rights, starts := range map[fs.FileMode]bool{0o060: true, 0o066: false} {
+		o := initialised(t, nil)
+		var log strings.Builder
+		o.Log = slog.New(slog.NewTextHandler(&log, nil))
+		err := filepath.Walk(string(o.Dir), func(path string, info fs.FileInfo, _ error) error { return os.Chmod(path, info.Mode()|rights) })
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		err = SaveSettings(t.Context(), o)
+		_, keyErr := o.Dir.LoadKey()
+		_, _, clusterErr := o.Dir.LocalClusters()[0].Load()
+		if (errors.Join(err, keyErr, clusterErr) == nil) != starts || strings.Contains(log.String(), "group's rights") != starts {
+			t.Errorf("with the rights %03o: %v, %v, %v\n%s", rights, err, keyErr, clusterErr, &log)
+		}
+	}
+}
+
+func TestOwnChoicesLeaveTheFileAlone(t *testing.T) {
+	const mine = "ipfs.node = 'kubo'\nipfs.public = true\napi.anonymous = ['read']"
+	var log strings.Builder
+	o := Options{Dir: datadir.Dir(disktest.ShortDir(t)), Isolated: true, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	if err := os.WriteFile(o.Dir.Config(), []byte(mine), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	_, err := Init(t.Context(), o, "test")
+	if err := errors.Join(err, o.keepIsolatedData()); err != nil {
+		t.Fatal(err)
+	}
+	if text, _ := os.ReadFile(o.Dir.Config()); string(text) != mine {
+		t.Errorf("the file has changed:\n%s", text)
+	}
+
+	cfg, err := o.Dir.LoadConfig(nil)
+	if err != nil || !cfg.Give.IsSet {
+		t.Fatalf("lends %+v: %v", cfg.Give, err)
+	}
+	d := Daemon{opts: o, cfg: cfg, log: o.Log}
+	d.warnOfOverruled()
+	for _, key := range []string{"ipfs.node", "ipfs.public", "api.anonymous"} {
+		if !strings.Contains(log.String(), "ignores "+key+" in config.toml") {
+			t.Errorf("%s is not overruled:\n%s", key, &log)
+		}
+	}
+}

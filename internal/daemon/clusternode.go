@@ -1,0 +1,98 @@
+package daemon
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"golang.org/x/time/rate"
+
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/ipfsnode"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// openClusterNode returns the part that offers the cluster as one IPFS node.
+func (d *Daemon) openClusterNode() (part, error) {
+	key, err := d.rendezvousKeys.First().NodeKey()
+	if err != nil {
+		return part{}, err
+	}
+	n, err := gateway.NewNode(d.members, gateway.NodeConfig{
+		Key: key.Private(), Listen: config.AddrsIn(d.cfg.Node.Listen), Announce: config.AddrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
+	})
+	if err != nil {
+		return part{}, err
+	}
+	return part{name: "cluster's IPFS node", run: n.Run, routes: gateway.NodeRoutes(n.Info), health: n.Health}, nil
+}
+
+// servesStrangers reports whether strangers may have blocks of this peer's IPFS node. They
+// get no more through the cluster than the node would give them itself.
+func (d *Daemon) servesStrangers(ctx context.Context) bool {
+	// Another cluster would search the public network for a missing block, and has data of its own.
+	if !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public || d.node.Remote {
+		return false
+	}
+	kubo, isKubo := d.node.kubo()
+	return !isKubo || d.cfg.Node.PrivateKubo || d.node.exposure.isPublic(ctx, kubo)
+}
+
+// checkAnnouncements warns if strangers cannot find the files of a public cluster on this peer's Kubo.
+func (d *Daemon) checkAnnouncements() []health.Finding {
+	kubo, isKubo := d.node.kubo()
+	if !isKubo || !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second) // the other findings must not wait for a Kubo that hangs
+	defer cancel()
+	exposure, err := kubo.Exposure(ctx)
+	if err != nil || exposure.SilencedBy == "" { // another finding reports a Kubo that does not answer
+		return nil
+	}
+	return []health.Finding{{
+		Code: "ipfs-silent", Severity: health.Warning,
+		Title:  "Kubo announces none of the cluster's files",
+		Detail: "the cluster is public, but strangers cannot find the copies on this computer",
+		Todo:   pinset.Advise("run ipfs config --json %s null, and restart Kubo", exposure.SilencedBy),
+	}}
+}
+
+// isOffered reports whether a block on this peer's IPFS node belongs to a pin, and not only to the trash.
+func (d *Daemon) isOffered(ctx context.Context, k cid.Cid) bool {
+	return d.ready.Load() && d.pinned.Has(ctx, k)
+}
+
+// kuboExposure remembers for a moment whether Kubo is in the public network.
+type kuboExposure struct {
+	mu      sync.Mutex
+	public  bool
+	checked time.Time
+}
+
+func (e *kuboExposure) isPublic(ctx context.Context, kubo *ipfsclient.Client) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Since(e.checked) > 5*time.Second {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), members.NodeTimeout) // other requests use the result, too
+		defer cancel()
+		exposure, _ := kubo.Exposure(ctx) // not public after an error
+		e.public = exposure.Public
+		e.checked = time.Now()
+	}
+	return e.public
+}
+
+// sendLimits returns the upload limits of the embedded node, or nil for other IPFS nodes.
+func (n *ipfsNode) sendLimits() (all, strangers *rate.Limiter) {
+	if e, ok := n.Node.(*ipfsnode.Node); ok {
+		return e.SendLimits()
+	}
+	return nil, nil
+}

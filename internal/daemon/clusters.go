@@ -1,0 +1,120 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Program runs the peers of all clusters of a computer. See package program.
+type Program interface {
+	// Peer returns the state of the peer in a directory.
+	Peer(dir datadir.Dir) PeerState
+
+	// StartAll starts the peers that do not run, and returns once each has started or failed.
+	StartAll(ctx context.Context) error
+
+	// Stop stops all peers. It does not wait for them.
+	Stop()
+}
+
+// PeerState says how one peer of a Program is doing.
+type PeerState struct {
+	Daemon    *Daemon // nil unless the peer runs
+	Err       error   // why the peer has failed; nil while it starts or runs
+	Known     bool    // false if the program has not started the peer
+	HasFailed bool    // the user was told of a failure, in this attempt or an earlier one
+}
+
+// peer returns the state of the peer in a directory, or the zero value if no Program runs the peers.
+func (o Options) peer(dir datadir.Dir) PeerState {
+	if o.Program == nil {
+		return PeerState{}
+	}
+	return o.Program.Peer(dir)
+}
+
+// otherClusters returns a finding if another cluster of this computer has failed. Tokens
+// with few rights can read findings, so it says nothing about the cluster.
+func (d *Daemon) otherClusters() (out []health.Finding) {
+	for _, dir := range d.opts.Dir.PeerDirs() {
+		if r := d.opts.peer(dir); r.Err != nil || r.Daemon == nil && r.HasFailed {
+			return []health.Finding{{Code: "other-cluster", Severity: health.Warning, Title: "another cluster of this computer does not run",
+				Todo: pinset.Advise("to see which one, and why: %s", pinset.DoClusterLs)}}
+		}
+	}
+	return nil
+}
+
+// ListClusters implements httpapi.Clusters.
+func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
+	all := a.d.opts.Dir.Clusters()
+	for i := range all {
+		c := &all[i]
+		c.Current = datadir.Dir(c.Directory) == a.d.opts.Dir
+		r := a.d.opts.peer(datadir.Dir(c.Directory))
+		if c.Current {
+			r.Daemon, c.FirstStart = a.d, a.d.isFirstStart(ctx)
+		}
+
+		switch d := r.Daemon; {
+		case d != nil:
+			o, err := d.overview.Overview(ctx)
+			if err != nil {
+				return nil, err
+			}
+			c.State, c.Title = o.Verdict.String(), o.Title
+			c.Running, c.Lends = true, d.settings.lent()
+			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
+			c.Volunteer = d.keeper.IsVolunteer()
+		case r.Err != nil:
+			c.State, c.Error, c.Todo = "failed", pinset.Message(r.Err), pinset.TodoOf(r.Err)
+		case r.Known:
+			c.State = "starting"
+		}
+	}
+	return all, nil
+}
+
+// StartClusters returns once each cluster has started or failed.
+func (a apiDaemon) StartClusters(ctx context.Context) ([]api.Cluster, error) {
+	if p := a.d.opts.Program; p != nil {
+		if err := p.StartAll(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return a.ListClusters(ctx)
+}
+
+func (a apiDaemon) RenameCluster(_ context.Context, in api.Rename) error {
+	return a.d.opts.Dir.Rename(in.Cluster, in.Name)
+}
+
+func (a apiDaemon) DefaultCluster(_ context.Context, in api.ByCluster) error {
+	return a.d.opts.Dir.SetDefault(in.Cluster)
+}
+
+func (a apiDaemon) ClusterLogin(ctx context.Context, in api.ByCluster) ([]string, error) {
+	c, err := a.d.opts.Dir.Find(in.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	r := a.d.opts.peer(c.Dir)
+	if r.Daemon == nil {
+		return nil, pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", c.Name).WithHint("%s", pinset.TodoOf(r.Err).Or("try again in a few seconds"))
+	}
+	return r.Daemon.web.LoginLinks(ctx), nil
+}
+
+// clusterNames implements web.Config.Clusters.
+func (d *Daemon) clusterNames() ([]api.Cluster, string) {
+	all := d.opts.Dir.Clusters()
+	for i := range all {
+		all[i].Current = datadir.Dir(all[i].Directory) == d.opts.Dir
+		all[i].FirstStart = all[i].Current && d.isFirstStart(context.Background())
+	}
+	return all, d.opts.Dir.Program()
+}

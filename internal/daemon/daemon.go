@@ -1,0 +1,364 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	manet "github.com/multiformats/go-multiaddr/net"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/gossip"
+	"github.com/pinfold/pinfold/httpproxy"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/paths"
+	"github.com/pinfold/pinfold/internal/cluster/remnants"
+	"github.com/pinfold/pinfold/internal/cluster/repair"
+	"github.com/pinfold/pinfold/internal/cluster/split"
+	"github.com/pinfold/pinfold/internal/cluster/status"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/link"
+	"github.com/pinfold/pinfold/internal/features/publish"
+	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/frontend/httpapi"
+	"github.com/pinfold/pinfold/internal/frontend/web"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/network/publicnodes"
+	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/tracker"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/metrics"
+)
+
+// Options says which peer to run, and what differs from its saved configuration.
+type Options struct {
+	Dir     datadir.Dir
+	Flags   map[string]string // maps keys of settings to their values on the command line
+	Version string
+	Node    ipfsclient.Node  // IPFS node to use in tests; if nil, the daemon opens the node in the configuration
+	Clock   func() time.Time // wrong clock to use in tests, for the dates of pins and messages; time.Now if nil
+	Log     *slog.Logger
+	Ask     func(question string) bool // asks the user a yes-or-no question; nil if the daemon cannot ask the user
+	Event   func(text string)          // called with messages for the user, for example when another member goes offline; may be nil
+
+	// AskText asks the user for a line of text, and returns the suggestion if they only press
+	// Enter. It is nil if the daemon cannot ask the user.
+	AskText func(question, suggestion string) string
+
+	ClusterName string // name for a cluster that is created or joined; "" for the usual one
+
+	// These fields matter only when the peer creates its cluster.
+	Public    bool     // let everyone on the Internet fetch the files
+	Isolated  bool     // keep CIDs and data among the members
+	Volunteer string   // name of a published archive, of which the cluster keeps a part for everyone
+	Only      []string // for a volunteer; see volunteer.Settings
+	Nickname  string   // likewise
+
+	Autostart Autostart // nil if the program cannot install a service for itself
+
+	savedKey []byte // contents of the key file with which the peer joins; nil for its own key
+
+	undone error // why the peer could not start with the last change of its settings, or nil
+
+	daemon *Daemon // whose options these are, or were copied from; nil for a peer that does not run
+
+	Program Program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
+
+	// Tests use these fields to replace the network and the listener of the API.
+	Network func(*gossip.Config)
+	API     interface {
+		net.Listener
+		Dial(ctx context.Context, network, addr string) (net.Conn, error)
+	}
+
+	// KeepTrying makes Join try until a writer is online, instead of giving up after joinTimeout.
+	KeepTrying bool
+}
+
+// Logger returns o.Log, or a logger that discards everything.
+func (o Options) Logger() *slog.Logger {
+	if o.Log == nil {
+		return slog.New(slog.DiscardHandler)
+	}
+	return o.Log
+}
+
+// StartInfo is the information that `pinfold up` prints when the daemon has started.
+type StartInfo struct {
+	Name        string   `json:"name"`
+	Peer        string   `json:"peer"`
+	Cluster     string   `json:"cluster"`
+	ClusterName string   `json:"cluster_name"`
+	Directory   string   `json:"directory"`
+	Node        string   `json:"ipfs_node"`
+	Readers     string   `json:"readers"` // describes who can fetch the data on this peer
+	Give        uint64   `json:"give"`
+	Addresses   []string `json:"addresses"`
+	Web         string   `json:"web,omitempty"` // link that opens the web page; it works once
+	API         []string `json:"api"`
+	Proxy       []string `json:"proxy,omitempty"`   // addresses at which Kubo's clients can use this peer
+	Gateway     string   `json:"gateway,omitempty"` // address with which share links begin
+	Notes       []string `json:"notes,omitempty"`
+}
+
+// Daemon contains all parts of a peer, such as its network and its IPFS node.
+type Daemon struct {
+	opts     Options
+	cfg      config.Config
+	settings *liveSettings
+	log      *slog.Logger
+	closers  []func() error // functions that close the open parts, in the order in which the parts were opened
+	key      identity.Key
+	node     *ipfsNode
+
+	publicNodes *publicnodes.List  // nil if this peer stays out of the public IPFS network
+	movedPorts  []config.MovedPort // by this start
+	ownPins     *ownPins
+
+	dir            datadir.Cluster
+	founding       *identity.Founding
+	rendezvousKeys *identity.RendezvousKeys
+	state          *crdtstate.State
+	stewards       *identity.Stewards
+	timed          *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
+	record         *members.Record
+	store          ds.Batching // stores status reports, offline times, events and the history
+	network        *gossip.Network
+	members        *members.Members
+	fetcher        *fetch.Fetcher
+	repair         *repair.Node
+	tracker        *tracker.Tracker
+	pinned         *gateway.PinnedBlocks
+	ready          atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
+
+	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
+	paths    *paths.Keeper
+
+	status    *status.Reporter
+	remnants  *remnants.Keeper
+	cluster   *cluster.Cluster
+	splitter  *split.Splitter
+	folders   *cluster.Folders
+	overview  *overview.Surveyor
+	history   *history.History
+	links     *link.Linker
+	sources   *follow.Follower
+	keeper    *volunteer.Keeper
+	publisher *publish.Publisher
+	gateway   *gateway.Gateway
+	disk      *diskWatch
+	parts     []part
+
+	metrics  *metrics.Metrics
+	password apiPassword
+	tokens   *identity.TokenStore
+	api      *httpapi.Server
+	web      *web.Server
+	proxy    *httpproxy.Server // nil if the IPFS proxy is off
+	stop     context.CancelCauseFunc
+
+	phone     sync.Mutex // held while web.listen changes
+	replacing sync.Mutex // held while another cluster replaces this one, and for good once it has, or once a restart is due
+
+	change atomic.Pointer[api.ConfigChange] // the settings for which the peer restarts, or nil
+}
+
+func (d *Daemon) closeAll() error {
+	var errs []error
+	for _, closePart := range slices.Backward(d.closers) {
+		errs = append(errs, closePart())
+	}
+	return errors.Join(errs...)
+}
+
+// New opens all parts of a peer. The caller must then call Run, which also closes them.
+func New(ctx context.Context, o Options) (_ *Daemon, err error) {
+	d := &Daemon{opts: o, log: o.Logger()}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, d.closeAll())
+		}
+	}()
+
+	if d.password, err = readPassword(o.Dir); err != nil {
+		return nil, err
+	}
+	lock, err := o.lock()
+	if err != nil {
+		return nil, err
+	}
+
+	d.closers = append(d.closers, lock.Unlock)
+	if d.cfg, err = o.configure(ctx); err != nil {
+		return nil, err
+	}
+	if err := o.checkNodeChange(ctx, d.cfg); err != nil {
+		return nil, err
+	}
+	if err := d.choosePorts(); err != nil {
+		return nil, err
+	}
+	if err := o.findClusterBySecret(ctx, &d.cfg); err != nil {
+		return nil, err
+	}
+
+	d.settings = &liveSettings{dir: o.Dir, cfg: d.cfg}
+	if d.key, err = o.loadKey(d.cfg); err != nil {
+		return nil, err
+	}
+
+	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openGateway, d.openMetrics, d.openAPI, d.openProxy} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	d.warnOfOverruled()
+	d.opts.daemon = d
+	d.recordNode()
+	return d, nil
+}
+
+// choosePorts returns an error if ports are in use. The first start replaces those that the user has not chosen.
+func (d *Daemon) choosePorts() (err error) {
+	if !d.opts.Dir.Has(nodeFile) { // no start has succeeded yet
+		if d.movedPorts, err = d.opts.Dir.ReplaceBusyPorts(&d.cfg); err != nil {
+			return err
+		}
+	}
+	return d.cfg.CheckPorts(d.opts.Dir.Program())
+}
+
+func movedPortsNote(moved []config.MovedPort) string {
+	var each []string
+	for _, m := range moved {
+		each = append(each, fmt.Sprintf("%d in place of %d (%s)", m.To, m.From, m.Key))
+	}
+	return "some of the usual ports are in use, so this peer keeps these: " + strings.Join(each, ", ")
+}
+
+// StartInfo describes this peer and the problems that were found when it started.
+func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	g := StartInfo{
+		Name: d.cfg.Name, Peer: d.key.ID().String(), Cluster: string(d.founding.ID()), ClusterName: d.dir.LocalName(), Directory: string(d.opts.Dir),
+		Node: d.node.description, Readers: d.node.readers(d.cfg, d.state.Authority().Policy()), Give: d.settings.lent(), API: d.api.Addrs(), Notes: d.node.notes,
+	}
+	if d.proxy != nil {
+		g.Proxy = d.proxy.Addrs()
+	}
+
+	g.Gateway = d.gateway.URL()
+	if links := d.web.LoginLinks(ctx); len(links) > 0 {
+		g.Web = links[0]
+	}
+
+	repo, _ := d.node.RepoStat(ctx)                           // ignore the error, because checkLent accepts an unknown disk size
+	if err := checkLent(d.cfg.Give.Bytes, repo); err != nil { // the disk can have less space than at the last start, because of other programs
+		g.Notes = append(g.Notes, fmt.Sprintf("%v. The cluster stores the rest of the data on other members", err))
+	}
+
+	if len(d.movedPorts) > 0 {
+		g.Notes = append(g.Notes, movedPortsNote(d.movedPorts))
+	}
+
+	d.ownPins.update(ctx)
+	for _, h := range d.ownPins.health() {
+		g.Notes = append(g.Notes, h.Title+"\n  "+h.Advice)
+	}
+	for _, h := range d.members.Present(d.findings()) {
+		if h.Severity == health.Error {
+			g.Notes = append(g.Notes, fmt.Sprintf("problem: %s\n  what to do: %s", h.Title, h.Advice))
+		}
+	}
+
+	addrs := members.WithoutIP(d.network.Addrs(), config.ContainerIP())
+	if other := slices.DeleteFunc(slices.Clone(addrs), manet.IsIPLoopback); len(other) > 0 {
+		addrs = other // leave out loopback addresses, because other computers cannot use them
+	}
+
+	for _, a := range addrs {
+		g.Addresses = append(g.Addresses, a.String())
+	}
+	return g
+}
+
+// Run runs the peer until ctx ends or a part of the daemon fails. If it returns
+// ErrRestart, the caller must open a new Daemon.
+func (d *Daemon) Run(ctx context.Context) error {
+	return errors.Join(d.Serve(ctx), d.Close())
+}
+
+// Close closes all parts after Serve has returned. If the peer has left its cluster, Close first
+// unpins the data that other members hold.
+func (d *Daemon) Close() error { return errors.Join(d.unpinAfterLeave(), d.closeAll()) }
+
+// Serve is like Run, but leaves the parts open. The caller must then call Close.
+func (d *Daemon) Serve(ctx context.Context) error {
+	ctx, d.stop = context.WithCancelCause(ctx)
+	defer d.stop(nil)
+	g, ctx := errgroup.WithContext(ctx)
+	parts := map[string]func(context.Context) error{
+		"API": d.api.Run, "leaving": d.leave, "testnet": d.runControl,
+		"announcements": d.announce, "address book": d.saveAddresses, "public nodes": d.askKuboForNodes,
+	}
+	for _, p := range d.parts {
+		if p.run != nil {
+			parts[p.name] = p.run
+		}
+	}
+
+	if d.proxy != nil {
+		parts["proxy"] = d.proxy.Run
+	}
+	for name, run := range parts {
+		g.Go(func() error {
+			if err := run(ctx); err != nil && ctx.Err() == nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			return nil
+		})
+	}
+
+	err := g.Wait()
+	if errors.Is(context.Cause(ctx), ErrRestart) {
+		return errors.Join(err, ErrRestart)
+	}
+	return err
+}
+
+// leave waits until this peer has left its cluster, and then stops the daemon. The file
+// "leaving" exists if the peer had already left when the daemon started.
+func (d *Daemon) leave(ctx context.Context) error {
+	if !d.dir.Has("leaving") {
+		select {
+		case <-d.members.Left():
+		case <-ctx.Done():
+			return nil
+		}
+		if err := disk.WriteFile(d.dir.Path("leaving"), nil); err != nil { // stopping the daemon can take long, so first record that the peer has left
+			return err
+		}
+	}
+	d.stopWith(errLeft)
+	return nil
+}

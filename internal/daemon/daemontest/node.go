@@ -1,0 +1,55 @@
+package daemontest
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+	"time"
+
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+)
+
+// AnyPort is a multiaddress that selects a free port on loopback.
+const AnyPort = "/ip4/127.0.0.1/tcp/0"
+
+// AwaitNode returns the addresses of the cluster's IPFS node, once the peer knows so many.
+func (p *Peer) AwaitNode(t *testing.T, addrs int) []string {
+	t.Helper()
+	var info gateway.NodeInfo
+	kubotest.Eventually(t, time.Minute, fmt.Sprintf("the cluster's IPFS node has %d addresses", addrs), func() (err error) {
+		if info, err = client.Get(t.Context(), p, gateway.GetNode); err == nil && (len(info.Addresses) != addrs || addrs == 0 && info.Here) {
+			err = fmt.Errorf("%+v", info)
+		}
+		return err
+	})
+	return info.Addresses
+}
+
+// HostPort returns the HOST:PORT of a multiaddress.
+func HostPort(t *testing.T, addr string) string {
+	_, at, err := manet.DialArgs(ma.StringCast(addr))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return at
+}
+
+// KuboCat is `ipfs cat`. It gives up after the timeout.
+func KuboCat(t *testing.T, kubo *kubotest.Daemon, root string, timeout time.Duration, progress io.Writer) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	req, _ := http.NewRequestWithContext(ctx, "POST", "http://"+HostPort(t, kubo.API)+"/api/v0/cat?arg="+root, nil)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return io.ReadAll(io.TeeReader(resp.Body, progress))
+}

@@ -1,0 +1,333 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/gossip"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// ErrRestart means that the peer has joined another cluster, so it must be opened again.
+var ErrRestart = errors.New("the daemon must be started again")
+
+// joinTimeout is how long a joining peer tries to reach a member.
+const joinTimeout = 90 * time.Second
+
+// Join prepares a stopped peer to join the cluster in an invite. The peer becomes a
+// member at its next start. If its present cluster has pins or other members, Join does what
+// JoinFurther does.
+func Join(ctx context.Context, o Options, invite string) (api.Joined, error) {
+	if o.Dir.BelongsElsewhere(invite) {
+		return JoinFurther(ctx, o, invite)
+	}
+	joined, err := joinStopped(ctx, o, invite)
+	if errors.Is(err, errInUse) {
+		return JoinFurther(ctx, o, invite)
+	}
+	return joined, err
+}
+
+// joinStopped joins with the peer in o.Dir, and with no other.
+func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, error) {
+	lock, err := o.lock()
+	if err != nil {
+		return api.Joined{}, err
+	}
+	defer lock.Unlock()
+
+	old, err := o.Dir.CurrentClusters()
+	if err != nil {
+		return api.Joined{}, err
+	}
+
+	joined, err := o.joinAs(ctx, invite, old, func(c datadir.Cluster) error { return checkStoppedEmpty(ctx, c, o.Logger()) })
+	if err != nil && len(old) == 0 { // leave a file, so that the next start returns an error and does not create a new cluster
+		return joined, errors.Join(err, disk.WriteFile(o.Dir.JoinFailedFile(), nil))
+	}
+	return joined, err
+}
+
+// join replaces this peer's old clusters with the one in the invite, and fetches the
+// founding record of the new cluster from a member. If checkEmpty returns an error for an
+// old cluster, join returns this error and changes nothing.
+func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, checkEmpty func(datadir.Cluster) error) (api.Joined, error) {
+	invite, err := identity.ParseInvite(text)
+	if err != nil {
+		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole long line from your friend’s message")
+	}
+
+	joined := api.Joined{Cluster: string(invite.Cluster), Name: invite.Name}
+	var replaced []byte
+	for _, c := range old {
+		if c.Has("leaving") { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
+			return joined, pinset.Errorf(pinset.KindConflict, "this peer has left a cluster, but the cluster's pins are still on the IPFS node").
+				WithHint("make sure that the IPFS node runs, then start pinfold, which removes these pins: %s up", o.Dir.Program())
+		}
+		if c.ID == invite.Cluster {
+			joined.Known = true
+			if cfg, err := o.Dir.LoadConfig(o.Flags); err == nil { // the start reports wrong settings
+				o.publicNodesWith(cfg, invite) // saves the nodes
+			}
+			return joined, c.SaveInvitePeers(invite)
+		}
+		if err := checkEmpty(c); err != nil {
+			return joined, err
+		}
+		replaced = fmt.Appendln(replaced, c.ID)
+	}
+
+	if err := o.keepIsolatedData(); err != nil {
+		return joined, err
+	}
+	cfg, err := o.configure(ctx)
+	if err != nil {
+		return joined, err
+	}
+
+	key, err := o.joinKey(cfg)
+	if err != nil {
+		return joined, err
+	}
+
+	record, err := newJoinRecord(cfg, key, invite.Cluster)
+	if err != nil {
+		return joined, err
+	}
+	if o.Event != nil && o.KeepTrying {
+		o.Event(fmt.Sprintf("looking for a member of cluster %q", invite.Name))
+	} else if o.Event != nil {
+		o.Event(fmt.Sprintf("looking for a member of cluster %q; this takes up to %d seconds", invite.Name, int(joinTimeout.Seconds())))
+	}
+
+	var f *gossip.Welcome
+	err = o.RetryJoin(ctx, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+		defer cancel()
+		f, err = gossip.FetchFounding(ctx, o.network(cfg, key, o.publicNodesWith(cfg, invite)), invite, record)
+		return err
+	})
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return joined, ctx.Err()
+	}
+	if err != nil {
+		return joined, joinError(err, invite.Name)
+	}
+
+	peers, err := json.Marshal(append(invite.Peers, f.From)) // also save the address of the member that has answered, because those in the invite can be out of date
+	if err != nil {
+		return joined, err
+	}
+
+	files, err := datadir.InviteFiles(f.Founding, invite)
+	if err != nil {
+		return joined, err
+	}
+
+	files["joining"], files["peers"], files[datadir.TicketFile], files["replaces"] = nil, peers, f.Ticket, replaced
+	if o.savedKey != nil {
+		files[datadir.RestoredKeyFile] = o.savedKey
+	}
+	if f.Namesake != "" && o.askReplace(cfg.Name, f, key.ID()) {
+		joined.Replaced = idEnd(f.Namesake)
+		files[replacedMember] = []byte(f.Namesake.String())
+	}
+
+	_, err = o.createClusterDir(f.Founding, identity.NewRendezvousKeys(f.RendezvousKeys[0], f.RendezvousKeys[1:]...), files)
+	return joined, err
+}
+
+// RetryJoin calls join. With KeepTrying, it repeats this while no member who can let this peer
+// in is online, until ctx ends. The errors of join may have passed through the API.
+func (o Options) RetryJoin(ctx context.Context, join func() error) error {
+	for pause := time.Second; ; pause = min(2*pause, 15*time.Second) {
+		err := join()
+		if err == nil || !o.KeepTrying ||
+			!strings.Contains(err.Error(), gossip.ErrUnreachable.Error()) && !strings.Contains(err.Error(), gossip.ErrNoWriter.Error()) {
+			return err
+		}
+		if pause == time.Second && o.Event != nil {
+			o.Event(pinset.Message(err) + "\ntrying again until a member who can let you in is online; Ctrl-C stops")
+		}
+		if wait.Sleep(ctx, pause) != nil {
+			return err
+		}
+	}
+}
+
+// replacedMember is a file with the ID of the member that this peer replaces.
+const replacedMember = "replaced-member"
+
+// askReplace asks whether this computer replaces an offline member with the same name.
+func (o Options) askReplace(name string, w *gossip.Welcome, self peer.ID) bool {
+	text := fmt.Sprintf("The cluster already has a member called %s, which is offline", name)
+	if !w.NamesakeSeen.IsZero() {
+		text += " since " + w.NamesakeSeen.Format("2006-01-02 15:04")
+	}
+	if o.Ask != nil {
+		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
+	}
+	o.Logger().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold peers replace %s %s",
+		text, idEnd(w.Namesake), idEnd(self)))
+	return false
+}
+
+func idEnd(id peer.ID) string {
+	text := id.String()
+	return text[max(0, len(text)-6):]
+}
+
+func joinError(err error, name string) error {
+	if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), identity.ErrEvicted.Error()) { // the other member sends its error only as text
+		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrEvicted).
+			WithHint("join as a new member: %s", pinset.DoWithDir.With("OTHER", "join"))
+	}
+
+	if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), identity.ErrFull.Error()) {
+		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrFull)
+	}
+
+	for _, ended := range []error{identity.ErrInviteClosed, identity.ErrInviteUsedUp, identity.ErrInviteExpired} {
+		if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), ended.Error()) {
+			return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, ended).WithHint("ask a member for a new one")
+		}
+	}
+
+	e := pinset.Errorf(pinset.KindUnavailable, "join cluster %q: %w", name, err)
+	if errors.Is(err, gossip.ErrNoWriter) {
+		return e.WithHint("ask your friend to start pinfold, and try again")
+	}
+	if errors.Is(err, gossip.ErrUnreachable) {
+		return e.WithHint("check the Internet connection of this computer, and whether the member who has invited you is online; or ask for a new invite")
+	}
+	return e
+}
+
+// checkStoppedEmpty returns an error if the cluster has pins or other members.
+func checkStoppedEmpty(ctx context.Context, c datadir.Cluster, log *slog.Logger) error {
+	s, err := c.OpenState(ctx, log)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return checkEmpty(s)
+}
+
+// errInUse means that another cluster must not replace this one.
+var errInUse = errors.New("the cluster has items or other members")
+
+func checkEmpty(s *crdtstate.State) error {
+	if s.Summary().Count > 0 || len(s.Authority().Members()) > 1 {
+		return errInUse
+	}
+	return nil
+}
+
+// newJoinRecord returns the signed record with which this peer asks members to let it
+// join. Its very high sequence number makes it replace all earlier ones.
+func newJoinRecord(cfg config.Config, key identity.Key, cluster identity.ClusterID) ([]byte, error) {
+	r := memberRecord(cfg, key, identity.Record{}, "")
+	r.Seq, r.Incarnation = identity.LastIncarnation-1, identity.LastIncarnation-1
+	return r.Seal(key, cluster)
+}
+
+// memberRecord returns the given record with the settings in the configuration.
+func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipfs peer.ID) identity.Record {
+	r := have
+	r.Peer, r.Name = key.ID(), cfg.Name
+	r.Lent, r.Tags = cfg.Give.Bytes, cfg.Tags
+	r.Region, r.Household = cfg.Region, strings.ToLower(cfg.Household)
+	r.Level = identity.OwnLevel
+	r.OpenNode = cfg.NodeKind().IgnoresPolicy
+	limits, _ := cfg.TrafficLimits() // there is no error, because the configuration was validated
+	r.InPerDay = limits.PerDay()
+	if ipfs != "" {
+		r.IPFSPeer = ipfs
+	}
+
+	r.Seq, r.State = max(1, r.Seq), cmp.Or(r.State, identity.Active)
+	return r
+}
+
+// Leave removes this peer from the cluster. It first asks the other holders to confirm their
+// copies, because nobody answers a former member. The trash is deleted only if byOwner is true.
+func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
+	d := a.d
+	d.tracker.ConsentToLeave(byOwner)
+	if members := d.state.Authority().Members(); len(members) == 1 && members[0].Peer == d.key.ID() && !d.joining() && d.opts.Dir.Selector() != "" {
+		return d.endCluster()
+	}
+	if !d.fetcher.MayAsk() {
+		if err := disk.WriteFile(d.dir.Path(datadir.EvictedFile), nil); err != nil {
+			return err
+		}
+	} else if err := os.Remove(d.dir.Path(datadir.EvictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	} else if _, err := d.tracker.PreviewLeave(ctx); err != nil {
+		return err
+	}
+	return d.members.Leave(ctx)
+}
+
+func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
+	w, err := a.d.tracker.PreviewLeave(ctx)
+	if w.Needed.Copies > 0 {
+		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
+	}
+	return w, err
+}
+
+// unpinAfterLeave unpins the data of a cluster that this peer has left, if enough other
+// members hold it. If this is interrupted, the next start continues.
+func (d *Daemon) unpinAfterLeave() error {
+	if !d.dir.Has("leaving") {
+		return nil
+	}
+	if err := d.keepPrivate(); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	defer cancel()
+	w, err := d.tracker.Leave(ctx, d.dir.Has(datadir.EvictedFile))
+	if err != nil {
+		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
+			WithHint("%s. When you start pinfold again, it continues to leave the cluster", pinset.TodoOf(err).Or("make sure that the IPFS node runs"))
+	}
+	if err := disk.WriteFile(d.dir.Path("left"), nil); err != nil {
+		return err
+	}
+
+	d.log.Info("removed pins from the IPFS node, because enough other members have the data", "items", w.Unpinned.Copies)
+	if w.Needed.Copies > 0 {
+		d.log.Warn("some pins stay on the IPFS node, because too few other members hold them", "items", w.Needed.Copies,
+			"bytes", pinset.FormatSize(w.Needed.Bytes), "do", d.node.cleanupAdvice(d.opts.Dir, d.cfg).Advice)
+	}
+	return nil
+}
+
+// keepPrivate sets ipfs.public to false if the peer has left a private cluster, so that
+// strangers cannot fetch the cluster's files.
+func (d *Daemon) keepPrivate() error {
+	if d.node.IgnoresPolicy || d.state.Authority().Policy().Public {
+		return nil
+	}
+	return d.opts.Dir.KeepPrivate()
+}

@@ -1,0 +1,108 @@
+package daemon
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/metrics"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func (d *Daemon) metricList() []metrics.Metric {
+	return []metrics.Metric{
+		{Name: "build_info", Help: "Constant 1, labeled with the version of pinfold.", Labels: []string{"version"},
+			Read: func(add metrics.Add) { add(1, d.opts.Version) }},
+		{Name: "pins", Help: "Pins in the cluster, of all owners.",
+			Read: func(add metrics.Add) { add(d.state.Summary().Count) }},
+		{Name: "items", Help: "CIDs on this peer by status.", Labels: []string{"status"},
+			Read: func(add metrics.Add) {
+				items := d.tracker.Stats().Items
+				for s := pinset.StatusPinned; s <= pinset.StatusClusterError; s++ {
+					add(items[s], s.String())
+				}
+			}},
+		{Name: "queue", Help: "CIDs to fetch, by state: ready, waiting for a retry, or being fetched.", Labels: []string{"queue"},
+			Read: func(add metrics.Add) {
+				s := d.tracker.Stats()
+				add(uint64(s.Queued), "ready")
+				add(uint64(s.Postponed), "retry")
+				add(uint64(s.Fetching), "fetching")
+			}},
+		{Name: "fetches_total", Help: "Attempts of this peer to fetch a CID, by result.", Counter: true, Labels: []string{"result"},
+			Read: func(add metrics.Add) {
+				s := d.tracker.Stats()
+				add(s.Fetched, "pinned")
+				add(s.Failed, "failed")
+			}},
+		{Name: "lent_bytes", Help: "Disk space that this peer lends.",
+			Read: func(add metrics.Add) { add(d.tracker.Stats().Lent) }},
+		{Name: "used_bytes", Help: "Disk space that this peer uses for pins of the cluster.",
+			Read: func(add metrics.Add) { add(d.tracker.Stats().Used) }},
+		{Name: "reserved_bytes", Help: "Disk space reserved for fetches that are running.",
+			Read: func(add metrics.Add) { add(d.tracker.Stats().Reserved) }},
+		{Name: "network_bytes_total", Help: "Bytes sent to and received from other members. Pinned data does not count.", Counter: true, Labels: []string{"direction"},
+			Read: func(add metrics.Add) {
+				in, out := d.network.Traffic()
+				add(in, "in")
+				add(out, "out")
+			}},
+		{Name: "blocks_bytes_total", Help: "Bytes that the embedded IPFS node exchanged with members and others. Missing with Kubo.", Counter: true, Labels: []string{"with", "direction"},
+			Read: func(add metrics.Add) {
+				if x := d.node.exchanged(); x != nil {
+					add(x.FromMembers, "members", "in")
+					add(x.FromOthers, "others", "in")
+					add(x.ToMembers, "members", "out")
+					add(x.ToOthers, "others", "out")
+				}
+			}},
+	}
+}
+
+func (d *Daemon) openMetrics(context.Context) error {
+	list := d.metricList()
+	for _, p := range d.parts {
+		list = append(list, p.metrics...)
+	}
+	d.metrics = metrics.New(list)
+	d.timed.measure = d.metrics.Committed
+	return nil
+}
+
+// timedState measures how long each commit takes, and can refuse commits.
+type timedState struct {
+	*crdtstate.State
+	returning *members.Return
+	measure   func(time.Duration) // called with the duration of each commit; set before the daemon runs
+
+	mu      sync.RWMutex // each commit holds a read lock, so that refuseCommits waits for running commits
+	refused error        // if set, every commit fails with this error
+}
+
+// refuseCommits makes all later changes of the cluster's pins fail with the given error.
+// It first waits for the running ones. If the error is nil, changes are allowed again.
+func (t *timedState) refuseCommits(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.refused = err
+}
+
+func (t *timedState) Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if t.refused != nil {
+		return pinset.ChangeID{}, t.refused
+	}
+	if err := t.returning.Check(ops); err != nil {
+		return pinset.ChangeID{}, err
+	}
+
+	start := time.Now()
+	receipt, err := t.State.Commit(ctx, ops...)
+	if err == nil && t.measure != nil {
+		t.measure(time.Since(start))
+	}
+	return receipt, err
+}

@@ -1,0 +1,290 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+
+	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/ipfsnode"
+	"github.com/pinfold/pinfold/internal/tracker"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// ipfsNode is the IPFS node that stores this peer's data.
+type ipfsNode struct {
+	ipfsclient.Node
+	config.NodeKind
+	description string                      // name and address of the node, shown when the daemon has started
+	address     string                      // of Kubo's API; empty for other nodes
+	link        *linkedCluster              // connection to another cluster, if this peer uses that as its IPFS node; otherwise nil
+	run         func(context.Context) error // background work; can be nil
+	notes       []string                    // messages for the user, shown when the daemon has started
+	health      func() []health.Finding     // can be nil
+	exposure    kuboExposure
+}
+
+// kubo returns the client of a node that claims to be a Kubo. A linked cluster has the same kind
+// of client, but none of Kubo's needs.
+func (n *ipfsNode) kubo() (*ipfsclient.Client, bool) {
+	client, ok := n.Node.(*ipfsclient.Client)
+	return client, ok && !n.Remote
+}
+
+func (n *ipfsNode) addrs(ctx context.Context) ([]ma.Multiaddr, error) {
+	id, err := n.Identity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return config.ParseAddrs("address of the IPFS node", id.Addresses)
+}
+
+// collectGarbage returns a function that deletes unpinned data on the IPFS node, or nil
+// if pinfold may not or need not delete it.
+func (d *Daemon) collectGarbage() func(context.Context) error {
+	if d.node.BuiltIn || !d.cfg.IPFS.GC {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		for _, err := range d.repair.GC(ctx) {
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func (n *ipfsNode) readers(cfg config.Config, p identity.Policy) string {
+	switch {
+	case n.link != nil:
+		return fmt.Sprintf("everyone who can fetch data from cluster %q, because this peer stores its data there", n.link.invite.Name)
+	case n.Node == nil || n.IgnoresPolicy:
+		return "everyone on the Internet who knows the CID, because Kubo gives data to everybody"
+	case p.Isolated:
+		return "members of the cluster, which is isolated"
+	case !p.Public:
+		return "members of the cluster"
+	case !cfg.IPFS.Public:
+		return "members of the cluster, because ipfs.public is false"
+	case len(cfg.Network.Bootstrap) == 0:
+		return "everyone who can reach this computer; the data is not announced, because network.bootstrap is empty"
+	}
+	return "everyone on the Internet"
+}
+
+// cleanupAdvice says how to delete the data of a cluster that this peer has left.
+func (n *ipfsNode) cleanupAdvice(dir datadir.Dir, cfg config.Config) pinset.Todo {
+	if n.BuiltIn {
+		remove := dir.IPFS()
+		if cfg.IPFS.Path != "" {
+			remove += " and " + dir.Blocks(cfg)
+		}
+		return pinset.Advise("to delete the data, remove %s; to keep it for a cluster, join again", remove)
+	}
+	return pinset.Advise("list the pins with ipfs pin ls --names, and remove those that you do not need with ipfs pin rm")
+}
+
+// Keep protects the blocks of a copy from the embedded node's garbage collection. Other nodes
+// cannot do that.
+func (n *ipfsNode) Keep() (keep func(cid.Cid), end func()) {
+	if e, ok := n.Node.(*ipfsnode.Node); ok {
+		return e.Keep()
+	}
+	return func(cid.Cid) {}, func() {}
+}
+
+// IsLeaf reports whether a block is known to have no links. Only the embedded node knows more than the CID says.
+func (n *ipfsNode) IsLeaf(c cid.Cid) bool {
+	if e, ok := n.Node.(*ipfsnode.Node); ok {
+		return e.IsLeaf(c)
+	}
+	return c.Type() == cid.Raw
+}
+
+// openNode opens the IPFS node that is set in the configuration. If an external node such
+// as Kubo does not answer, openNode still succeeds. The daemon then informs the user, and
+// continues when the node is back.
+func (d *Daemon) openNode(ctx context.Context) (err error) {
+	d.publicNodes = d.opts.publicNodes(d.cfg)
+	prefix := tracker.PinName(pinPrefix(d.key.ID()), "")
+	switch {
+	case d.opts.Node != nil:
+		d.node = &ipfsNode{Node: d.opts.Node, NodeKind: config.NodeKinds["kubo"], description: "given"}
+	case d.cfg.IPFS.Node == "kubo":
+		var client *ipfsclient.Client
+		if d.node, client, err = openKubo(ctx, d.cfg, prefix); err == nil {
+			d.closers = append(d.closers, client.Close)
+		}
+	case d.cfg.IPFS.Node == "link":
+		d.node, err = d.openLink(ctx, prefix)
+	default:
+		d.node, err = d.openEmbedded(ctx)
+	}
+	return err
+}
+
+func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
+	cfg, dir := d.cfg, d.opts.Dir
+	isolated, err := d.opts.isIsolated()
+	if err != nil {
+		return nil, err
+	}
+
+	nodes := d.publicNodes
+	if isolated {
+		nodes = nil // only for the node; the members still find each other in the public network
+	}
+
+	var records ds.Batching
+	if nodes != nil {
+		if records, err = d.openStore(dir.Path("ipfs", "dht"), "The embedded IPFS node then announces its files again"); err != nil {
+			return nil, err
+		}
+	}
+
+	node, err := ipfsnode.New(ipfsnode.Config{
+		Nodes: nodes, FewConnections: cfg.Network.FewConnections, Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
+		Dir: dir.IPFS(), Blocks: dir.Blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: config.AddrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
+		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
+		MakeRoom: func(ctx context.Context) {
+			if d.ready.Load() {
+				d.tracker.MakeMoreRoom(ctx)
+			}
+		},
+		LacksRoom: func() bool { return d.ready.Load() && d.tracker.LacksRoom() },
+		BeforeGC: func(ctx context.Context) error {
+			if !d.ready.Load() {
+				return errors.New("the peer has not started yet")
+			}
+			return d.tracker.KeepFetched(ctx)
+		},
+		Public: func() bool {
+			return d.ready.Load() && cfg.IPFS.Public && d.state.Authority().Policy().Public
+		},
+		Offers:    d.isOffered,
+		Announces: func(ctx context.Context, c cid.Cid) bool { return d.ready.Load() && d.pinned.IsPinned(ctx, c) },
+		Allowed:   d.isMembersNode, // members' IPFS nodes get blocks even if Public returns false
+		BlockLost: d.readFailed,
+		PinsLost: func() {
+			if d.ready.Load() {
+				_ = d.tracker.RecoverAll(context.Background()) // fetches the lost pins again; never returns an error
+			}
+		},
+	})
+	if err != nil {
+		kind := pinset.KindUnavailable
+		if errors.Is(err, pinset.ErrDiskFull) {
+			kind = pinset.KindRefused
+		}
+		return nil, pinset.Wrap(kind, err, "open embedded IPFS node")
+	}
+
+	d.closers = append(d.closers, node.Close)
+	n := &ipfsNode{Node: node, NodeKind: config.NodeKinds["embedded"], run: node.Run, health: node.Health, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
+	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
+		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
+			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
+	}
+	return n, nil
+}
+
+// isMembersNode reports whether an IPFS node is that of a member.
+func (d *Daemon) isMembersNode(id peer.ID) bool {
+	return d.ready.Load() && slices.ContainsFunc(d.state.Authority().Members(), func(m identity.Record) bool { return m.IPFSPeer == id })
+}
+
+// networkCheck returns tracker.Config.LacksNetwork. It is nil if the IPFS node is another cluster.
+func (d *Daemon) networkCheck() func(context.Context) bool {
+	node, ok := d.node.Node.(interface {
+		LacksNetwork(ctx context.Context, isMember func(peer.ID) bool) bool
+	})
+	if !ok || d.node.Remote {
+		return nil
+	}
+	return func(ctx context.Context) bool { return node.LacksNetwork(ctx, d.isMembersNode) }
+}
+
+// startTimeout is how long the start waits for an IPFS node that does not answer.
+const startTimeout = 10 * time.Second
+
+// noteUnavailable reports whether the IPFS node does not answer. In this case, it also
+// adds a note to those that `pinfold up` prints.
+func (n *ipfsNode) noteUnavailable(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	_, err := n.Identity(ctx)
+	if err != nil {
+		n.description += " (unavailable)"
+		n.notes = append(n.notes, fmt.Sprintf("the IPFS node is unavailable: %v\n  pinfold continues as soon as the node is back\n  what to do: %s",
+			err, cmp.Or(pinset.HintOf(err), "restart the IPFS node")))
+	}
+	return err != nil
+}
+
+func kuboAddress(ctx context.Context, cfg config.Config) string {
+	if cfg.IPFS.API != "" {
+		return cfg.IPFS.API
+	}
+	found, _ := ipfsclient.Detect(ctx, cfg.IPFS.Auth) // ignore the error: if Kubo is not running now, the user can start it later
+	return cmp.Or(found.API, ipfsclient.DefaultAPI)
+}
+
+func openKubo(ctx context.Context, cfg config.Config, prefix string) (*ipfsNode, *ipfsclient.Client, error) {
+	at := ipfsclient.Config{API: kuboAddress(ctx, cfg), Auth: cfg.IPFS.Auth, PinPrefix: prefix}
+	client, err := ipfsclient.New(at)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	checks := &kuboChecks{client: client}
+	n := &ipfsNode{Node: client, NodeKind: config.NodeKinds["kubo"], address: at.API, description: "Kubo at " + at.API, run: checks.run, health: checks.health}
+	if n.noteUnavailable(ctx) {
+		return n, client, nil
+	}
+
+	checks.update(ctx)
+	for _, f := range checks.health() {
+		if f.IsAlarm() {
+			n.notes = append(n.notes, f.Title+"\n  what to do: "+f.Advice)
+		}
+	}
+	return n, client, nil
+}
+
+// exchanged returns how much data the embedded IPFS node has exchanged with others, or
+// nil for other IPFS nodes.
+func (n *ipfsNode) exchanged() *pinset.Exchange {
+	e, ok := n.Node.(*ipfsnode.Node)
+	if !ok {
+		return nil
+	}
+	x := e.Exchanged()
+	return &x
+}
+
+// openStore opens a database. If this fails, the error tells the user to move damaged
+// files away. The argument consequence says what happens then.
+func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
+	store, err := crdtstate.OpenStore(dir)
+	if err == nil {
+		d.closers = append(d.closers, store.Close)
+	} else if pinset.HintOf(err) == "" {
+		err = pinset.Errorf(pinset.KindUnavailable, "open %s: %w", dir, err).
+			WithOpenHint("check the disk. If the files are damaged, move %s away and start pinfold again. %s", dir, consequence)
+	}
+	return store, err
+}

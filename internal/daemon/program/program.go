@@ -1,0 +1,272 @@
+// Package program runs the peers of all clusters of a computer in one process. It restarts a peer
+// that has new settings or another cluster, and keeps the others running if one fails.
+package program
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// retryInterval is the time between two attempts to start a peer that has failed.
+const retryInterval = 30 * time.Second
+
+// program runs the peers of all clusters in a home directory.
+type program struct {
+	ctx     context.Context
+	stop    func()         // ends ctx
+	opts    daemon.Options // the flags are only for the peer in opts.Dir
+	started func(daemon.StartInfo)
+	running sync.WaitGroup
+	output  sync.Mutex // held during the calls of started and opts.Event
+
+	mu    sync.Mutex
+	peers map[datadir.Dir]*runningPeer
+	over  bool // no peer runs any more, so Up returns
+}
+
+// runningPeer is the state of one peer of a program, whose mutex protects the fields.
+type runningPeer struct {
+	daemon *daemon.Daemon // nil unless the peer runs
+	err    error          // why the peer has failed; nil while it starts or runs
+	tried  chan struct{}  // closed once this attempt to start has succeeded or failed
+	told   string         // the last error that the user was told
+}
+
+// Up runs the peers of all clusters in o.Dir's home directory, and calls started whenever one
+// of them has started. If there is no cluster, it creates one. o.Flags change only the peer in
+// o.Dir, and Up fails if that peer cannot start with them.
+//
+// A peer restarts when it joins another cluster or gets new settings. A peer that fails is tried
+// again for as long as another one runs.
+// Up returns when ctx ends or no peer runs, with the errors of those that failed.
+func Up(ctx context.Context, o daemon.Options, started func(daemon.StartInfo)) error {
+	unlock, err := lockHome(o)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	limitMemory(o.Logger())
+
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	p := &program{ctx: ctx, stop: stop, opts: o, started: started, peers: map[datadir.Dir]*runningPeer{}}
+	if len(o.Flags) > 0 || len(o.Dir.LocalClusters()) == 0 {
+		p.mu.Lock()
+		first := p.start(o.Dir, o.Flags)
+		p.mu.Unlock()
+		<-first.tried
+		if p.isOver() {
+			p.running.Wait()
+			return p.failures(false)
+		}
+	}
+
+	p.startAll()
+	retries := make(chan struct{})
+	go func() {
+		defer close(retries)
+		for wait.Sleep(ctx, retryInterval) == nil {
+			p.startAll()
+		}
+	}()
+
+	p.running.Wait()
+	interrupted := ctx.Err() != nil
+	stop()
+	<-retries
+	return p.failures(interrupted)
+}
+
+// lockHome locks the home directory, unless its format or the settings would keep the peers from starting.
+func lockHome(o daemon.Options) (unlock func(), err error) {
+	if err := o.Dir.RefuseNewer(); err != nil {
+		return nil, err
+	}
+	if len(o.Flags) > 0 || len(o.Dir.LocalClusters()) < 2 { // a mistake in the file of one peer must not stop the others
+		if _, err := o.Dir.LoadConfig(o.Flags); err != nil {
+			return nil, err
+		}
+	}
+	return o.Dir.LockHome()
+}
+
+func (p *program) isOver() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.over
+}
+
+// startAll starts the peers that do not run. It returns channels that are closed once each
+// peer has started or failed.
+func (p *program) startAll() (tried []chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over || p.ctx.Err() != nil {
+		return nil
+	}
+
+	for _, c := range p.opts.Dir.LocalClusters() {
+		r := p.peers[c.Dir]
+		if r == nil || r.err != nil {
+			r = p.start(c.Dir, nil)
+		}
+		tried = append(tried, r.tried)
+	}
+	return tried
+}
+
+// start runs the peer in a directory. p.mu must be held.
+func (p *program) start(dir datadir.Dir, flags map[string]string) *runningPeer {
+	r := &runningPeer{tried: make(chan struct{})}
+	if last := p.peers[dir]; last != nil {
+		r.told = last.told
+	}
+
+	p.peers[dir] = r
+	o := p.opts
+	o.Dir, o.Flags, o.Program = dir, flags, p
+	if len(p.peers) > 1 {
+		o.Ask, o.AskText = nil, nil // other peers print to the terminal
+	}
+	if dir != p.opts.Dir {
+		o.API, o.ClusterName = nil, ""
+	}
+	if dir != dir.Home() {
+		o.Log = o.Logger().With("peer", filepath.Base(string(dir)))
+	}
+	if o.Event != nil {
+		o.Event = func(text string) { p.tell(dir, text) }
+	}
+
+	tried := sync.OnceFunc(func() { close(r.tried) })
+	p.running.Go(func() {
+		defer tried()
+		p.ended(dir, r, p.run(o, r, tried))
+	})
+	return r
+}
+
+// run runs a peer until it stops or fails, and restarts it when it joins another cluster
+// or gets new settings.
+func (p *program) run(o daemon.Options, r *runningPeer, online func()) error {
+	var change *api.ConfigChange
+	for restarts := false; ; restarts = true {
+		d, err := daemon.NewAfter(p.ctx, o, change)
+		if restarts && p.ctx.Err() != nil && errors.Is(err, context.Canceled) || errors.Is(err, daemon.ErrStoppedWaiting) {
+			return nil // the user has stopped a running peer, and cannot know that it was restarting or waiting
+		}
+		if err != nil {
+			return err
+		}
+
+		info := d.StartInfo(p.ctx)
+		p.output.Lock()
+		p.started(info)
+		p.output.Unlock()
+		p.setDaemon(r, d)
+		online()
+		err = d.Serve(p.ctx)
+		p.setDaemon(r, nil)
+		if err = errors.Join(err, d.Close()); !errors.Is(err, daemon.ErrRestart) {
+			return err
+		}
+
+		change = d.PendingChange()
+		o.Flags = nil // use the configuration file instead, where `pinfold join` can have changed these settings
+	}
+}
+
+func (p *program) setDaemon(r *runningPeer, d *daemon.Daemon) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.daemon = d
+}
+
+// ended records that a peer has stopped. It tells the user of a new error if other peers go on.
+func (p *program) ended(dir datadir.Dir, r *runningPeer, err error) {
+	p.mu.Lock()
+	r.err = err
+	if err == nil {
+		delete(p.peers, dir)
+	}
+
+	p.over = true
+	for _, other := range p.peers {
+		p.over = p.over && other.err != nil
+	}
+
+	news := err != nil && !p.over && p.ctx.Err() == nil && err.Error() != r.told
+	if news {
+		r.told = err.Error()
+	}
+
+	p.mu.Unlock()
+	if news {
+		p.opts.Logger().Error("a cluster does not run; the others go on, and pinfold tries again", "cluster", dir.ClusterName(), "err", err, "do", pinset.HintOf(err))
+	}
+}
+
+// tell passes on a message for the user. With several clusters, it says which one is meant.
+func (p *program) tell(dir datadir.Dir, text string) {
+	if dir.Selector() != "" {
+		text = dir.ClusterName() + ": " + text
+	}
+	p.output.Lock()
+	defer p.output.Unlock()
+	p.opts.Event(text)
+}
+
+// failures returns the errors of the peers that have failed. No peer may be running. If the
+// user has stopped the program, it leaves out the errors that they already know.
+func (p *program) failures(interrupted bool) error {
+	var errs []error
+	for _, dir := range slices.Sorted(maps.Keys(p.peers)) {
+		err := p.peers[dir].err
+		if dir.Selector() != "" {
+			if interrupted && err.Error() == p.peers[dir].told {
+				continue
+			}
+			err = fmt.Errorf("cluster %q: %w", dir.ClusterName(), err)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// Peer implements daemon.Program.
+func (p *program) Peer(dir datadir.Dir) daemon.PeerState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.peers[dir]
+	if r == nil {
+		return daemon.PeerState{}
+	}
+	return daemon.PeerState{Daemon: r.daemon, Err: r.err, Known: true, HasFailed: r.told != ""}
+}
+
+// StartAll implements daemon.Program.
+func (p *program) StartAll(ctx context.Context) error {
+	for _, tried := range p.startAll() {
+		select {
+		case <-tried:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// Stop implements daemon.Program.
+func (p *program) Stop() { p.stop() }

@@ -1,0 +1,140 @@
+package daemon
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// RestoreFurtherKey is like RestoreKey, for a cluster called o.ClusterName that the computer is
+// not in yet. If the computer has other clusters, which may be running, the key goes to a further
+// peer, which joins the next new cluster. The error has KindConflict if another peer has this key,
+// or if another restored key still awaits its invite.
+func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
+	key, err := datadir.ReadSavedKey(path)
+	if err != nil {
+		return "", err
+	}
+
+	clusters := o.Dir.LocalClusters()
+	if len(clusters) == 0 {
+		return o.Dir.RestoreKey(path)
+	}
+	if err := o.Dir.CheckKeyUnused(key); err != nil {
+		return "", err
+	}
+	if dir := o.Dir.RestoredPeer(); dir != "" {
+		if there, err := identity.ReadKeyCopy(dir.KeyFile()); err == nil && there.ID() != key.ID() {
+			return "", pinset.Errorf(pinset.KindConflict, "the key that you restored before has not joined its cluster yet").
+				WithHint("first run: %s join. If that was the wrong key, remove %s", o.Dir.Home().Command(), dir)
+		}
+		return dir.RestoreKey(path)
+	}
+	if o, err = o.further(o.ClusterName, datadir.AwaitsInvite); err == nil {
+		err = o.Dir.ForgetIdentity()
+	}
+	if err == nil {
+		_, err = o.Dir.RestoreKey(path)
+	}
+	if err != nil && o.Dir != "" {
+		o.Dir.Discard()
+	}
+	return key.ID(), err
+}
+
+// joinKey returns the key with which the peer joins a cluster.
+func (o Options) joinKey(cfg config.Config) (identity.Key, error) {
+	if o.savedKey != nil {
+		return identity.ParseKey(o.savedKey)
+	}
+	return o.loadKey(cfg)
+}
+
+// downloadKey returns the contents of the key file, and notes that the user has a copy.
+func (d *Daemon) downloadKey() ([]byte, error) {
+	text, err := os.ReadFile(d.dir.KeyFile())
+	if err != nil {
+		return nil, err
+	}
+	return text, disk.WriteFile(d.dir.KeySavedFile(), nil)
+}
+
+// checkSteward tells the steward how its role can survive this computer. A founder without
+// other members has nobody to appoint, and nobody to rejoin with the key.
+func (d *Daemon) checkSteward() (found []health.Finding) {
+	a := d.state.Authority()
+	if a.Steward() != d.key.ID() || len(a.Members()) < 2 {
+		return nil
+	}
+
+	if !d.opts.keyOutlivesDisk(d.settings.config(), d.key) {
+		found = append(found, health.Finding{
+			Code: "key-not-saved", Severity: health.Info,
+			Title:  "only you can appoint admins, and your key has no copy",
+			Detail: "whoever has it can hand over your role. Without it, somebody must accept a new steward on every computer",
+			Todo:   pinset.Advise("save your key on another disk: %s", pinset.DoKeySave.With("FILE")),
+		})
+	}
+	if len(a.AllAdmins()) == 1 {
+		found = append(found, health.Finding{
+			Code: "only-admin", Severity: health.Info,
+			Title:  "you are the only admin",
+			Detail: "while this computer is off, nobody can confirm or evict a member",
+			Todo:   pinset.Advise("appoint a second admin: %s", pinset.DoPeersRole.With("NAME", "admin")),
+		})
+	}
+	return found
+}
+
+// placeTaken is a file that exists once this peer has taken the place of the member that it replaces.
+const placeTaken = "place-taken"
+
+// recallSettings gives a new computer the name, place and tags of the one that has died. A peer
+// that joins with a restored key finds them in its own last record. A peer with a new key finds
+// them in the record of the namesake that it replaces.
+func (d *Daemon) recallSettings(have identity.Record) error {
+	a := d.state.Authority()
+	if own, ok := a.LastRecord(d.key.ID()); ok && d.joining() {
+		return d.fillSettings(own)
+	}
+
+	old, ok := a.LastRecord(have.Replaces)
+	if !ok || old.Name != have.Name {
+		return nil
+	}
+	if _, err := os.Stat(d.dir.Path(placeTaken)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := d.fillSettings(old); err != nil {
+		return err
+	}
+	return disk.WriteFile(d.dir.Path(placeTaken), nil)
+}
+
+// fillSettings copies the settings that the user has not chosen from an earlier record.
+func (d *Daemon) fillSettings(old identity.Record) error {
+	cfg, changes := d.settings.config(), map[string]string{}
+	if cfg.Name == config.Defaults().Name && cfg.Name != old.Name {
+		changes["name"] = old.Name
+	}
+	if cfg.Region == "" && cfg.Household == "" && old.Domains() != nil {
+		changes["region"], changes["household"] = old.Region, old.Household
+	}
+	if len(cfg.Tags) == 0 && len(old.Tags) > 0 {
+		changes["tags"] = strings.Join(old.Tags, ",")
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return d.settings.choose(changes)
+}

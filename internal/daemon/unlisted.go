@@ -1,0 +1,19 @@
+package daemon
+
+import (
+	"github.com/pinfold/pinfold/internal/features/unlisted"
+	"github.com/pinfold/pinfold/internal/ipfsnode"
+)
+
+// openUnlisted returns the part that looks after data without a pin.
+func (d *Daemon) openUnlisted() part {
+	cfg := unlisted.Config{
+		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Dir: string(d.opts.Dir), Log: d.log,
+		SplitPins: d.status.SplitPins, ChangePins: d.cluster.ChangePins, AsAdder: d.members.AsAdder, GC: d.cluster.GC,
+	}
+	if node, ok := d.node.Node.(*ipfsnode.Node); ok {
+		cfg.Folder, cfg.Dir = node, d.opts.Dir.Blocks(d.cfg)
+	}
+	keeper := unlisted.New(cfg)
+	return part{name: "unlisted", run: keeper.Run, routes: unlisted.Routes(keeper), health: keeper.Health}
+}

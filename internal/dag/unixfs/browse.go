@@ -1,0 +1,220 @@
+package unixfs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	gopath "path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/ipfs/boxo/ipld/unixfs"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	keptFolders    = 4        // number of large folders whose names a Browser remembers
+	maxKeptSize    = 20 << 20 // size in bytes of about 100,000 names, above which it does not remember a folder
+	maxFound       = 1000     // number of results at which a search ends
+	maxSearchPath  = 4096     // length in bytes above which a search leaves out a path
+	maxSortedName  = 1024     // number of bytes of a name that decide about its place
+	maxSearchDepth = 64       // number of folders inside each other that a search opens
+)
+
+// Browser lists folders page by page, in an order for people. It is safe for concurrent use.
+type Browser struct {
+	names *lru.Cache[cid.Cid, []*ipld.Link]
+}
+
+// NewBrowser returns a Browser that remembers the names in the latest large folders.
+func NewBrowser() *Browser {
+	names, _ := lru.New[cid.Cid, []*ipld.Link](keptFolders) // fails only for a size below 1
+	return &Browser{names}
+}
+
+// PageQuery selects a page.
+type PageQuery struct {
+	Offset, Limit int    // Limit must be positive
+	At            string // if there is an entry with this name, its page replaces Offset
+
+	// Search selects the entries at any depth whose names contain all of its words. The results
+	// have their path below the folder as their name. The search ends after SearchTime.
+	Search     string
+	SearchTime time.Duration
+}
+
+// Page is a part of a folder, or of the results of a search.
+type Page struct {
+	Entries       []pinset.Link
+	Offset, Total int
+	Incomplete    bool // whether blocks were missing, or the search has ended early
+}
+
+// Page returns some entries of the folder at a path. It reads the blocks of the folder itself, and
+// the first block of the entries that it returns. The error is KindInvalid for a file.
+func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q PageQuery) (p Page, err error) {
+	dir, err := Resolve(ctx, dag, path)
+	if err != nil {
+		return p, err
+	}
+	if !isDir(dir) {
+		return p, pinset.Invalid("%s is not a folder", path)
+	}
+
+	links, err := b.sortedLinks(ctx, dag, dir)
+	if p.Incomplete = errors.Is(err, pinset.ErrMissing); err != nil && !p.Incomplete {
+		return p, fmt.Errorf("list %s: %w", path, err)
+	}
+	if words := strings.Fields(fold(q.Search)); len(words) > 0 {
+		searching, cancel := context.WithTimeout(ctx, q.SearchTime)
+		s := search{browser: b, dag: dag, words: words}
+		s.folder(searching, "", links, 0, 0)
+		cancel()
+		links, p.Incomplete = s.found, p.Incomplete || s.incomplete
+	}
+
+	p.Offset, p.Total = min(q.Offset, len(links)), len(links)
+	if i := slices.IndexFunc(links, func(l *ipld.Link) bool { return l.Name == q.At }); i >= 0 && q.At != "" {
+		p.Offset = i - i%q.Limit
+	}
+
+	p.Entries, err = readEntries(ctx, dag, links[p.Offset:min(p.Offset+q.Limit, len(links))], readEntry)
+	return p, err
+}
+
+// readEntries calls readEntry for several links at the same time.
+func readEntries(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Link, read entryReader) ([]pinset.Link, error) {
+	entries := make([]pinset.Link, len(links))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readAhead)
+	for i, l := range links {
+		g.Go(func() (err error) {
+			entries[i], err = read(ctx, dag, l)
+			return err
+		})
+	}
+	return entries, g.Wait()
+}
+
+func isDir(nd ipld.Node) bool {
+	fsn, err := unixfs.ExtractFSNode(nd)
+	return err == nil && fsn.IsDir()
+}
+
+// sortedLinks is like EntriesOf. The caller must not change the result.
+func (b *Browser) sortedLinks(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node) ([]*ipld.Link, error) {
+	if links, ok := b.names.Get(dir.Cid()); ok {
+		return links, nil
+	}
+	links, err := EntriesOf(ctx, dag, dir)
+	keys := make(map[*ipld.Link]string, len(links))
+	for _, l := range links {
+		keys[l] = sortKey(l.Name)
+	}
+
+	links = slices.SortedFunc(slices.Values(links), func(a, b *ipld.Link) int {
+		return cmp.Or(strings.Compare(keys[a], keys[b]), strings.Compare(a.Name, b.Name))
+	})
+	size, _ := dagblock.Held(0).AddLinks(links) // EntriesOf has checked that
+	if inSeveralBlocks := len(links) > len(dir.Links()); inSeveralBlocks && err == nil && size <= maxKeptSize {
+		b.names.Add(dir.Cid(), links)
+	}
+	return links, err
+}
+
+var (
+	digits       = regexp.MustCompile(`[0-9]+`)
+	anyExtension = regexp.MustCompile(`^\.[a-z][a-z0-9]{0,4}$`)
+)
+
+// sortKey ignores case, and puts 9 before 10. Only an entry's own block says whether it is a
+// folder, so names without an extension come first instead.
+func sortKey(name string) string {
+	name, group := fold(name[:min(len(name), maxSortedName)]), "0"
+	if anyExtension.MatchString(gopath.Ext(name)) {
+		group = "1"
+	}
+	return group + digits.ReplaceAllStringFunc(name, func(n string) string {
+		n = strings.TrimLeft(n, "0")
+		return "0" + string(rune(min(len(n), unicode.MaxASCII))) + n // the longer number is the greater one
+	})
+}
+
+func fold(text string) string { return cases.Fold().String(norm.NFC.String(text)) }
+
+// mediaExtensions are the extensions of entries that a search takes for files without reading
+// them. Otherwise it would read a block of every photo.
+var mediaExtensions = strings.Fields(".arw .avif .cr2 .cr3 .dng .flac .gif .heic .jpeg .jpg .m4a .mkv .mov .mp3 .mp4 .nef .pdf .png .tif .tiff .webp")
+
+// search is the state of one search for names.
+type search struct {
+	browser    *Browser
+	dag        ipld.DAGService
+	words      []string
+	found      []*ipld.Link
+	incomplete bool
+}
+
+// folder searches the entries of a folder, and then the folders among them.
+func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, depth int, held dagblock.Held) {
+	held, err := held.AddLinks(links)
+	if err != nil {
+		s.incomplete = true
+		return
+	}
+
+	var unknown []*ipld.Link
+	for _, l := range links {
+		if len(path)+len(l.Name) > maxSearchPath {
+			s.incomplete = true
+			continue
+		}
+
+		name := fold(l.Name)
+		if !slices.ContainsFunc(s.words, func(word string) bool { return !strings.Contains(name, word) }) {
+			if len(s.found) == maxFound {
+				s.incomplete = true
+				return
+			}
+			s.found = append(s.found, &ipld.Link{Name: path + l.Name, Size: l.Size, Cid: l.Cid})
+		}
+		if l.Cid.Type() == cid.DagProtobuf && !slices.Contains(mediaExtensions, gopath.Ext(name)) {
+			unknown = append(unknown, l)
+		}
+	}
+
+	for part := range slices.Chunk(unknown, readAhead) {
+		entries, err := readEntries(ctx, s.dag, part, readEntry)
+		if err != nil || ctx.Err() != nil || depth == maxSearchDepth || len(s.found) == maxFound {
+			s.incomplete = true
+			return
+		}
+		for _, e := range entries {
+			if e.Missing || e.Dir && s.open(ctx, path+e.Name+"/", e.CID, depth+1, held) != nil {
+				s.incomplete = true
+			}
+		}
+	}
+}
+
+func (s *search) open(ctx context.Context, path string, k cid.Cid, depth int, held dagblock.Held) error {
+	dir, err := s.dag.Get(ctx, k)
+	if err != nil {
+		return err
+	}
+	links, err := s.browser.sortedLinks(ctx, s.dag, dir)
+	s.folder(ctx, path, links, depth, held)
+	return err
+}

@@ -1,0 +1,91 @@
+// Package events keeps a history of events for people, and one sample an hour of the
+// collection's size. It sends the events to the user's webhook or command.
+//
+// Each peer records what it has seen itself. Nothing here is replicated.
+package events
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/storage/journal"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Log uses.
+type Config struct {
+	Store    ds.Datastore
+	Pin      func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	PinsOf   func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	Changes  func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
+	Findings func() []health.Finding                                      // returns the current problems of all parts; only Run calls it
+	Urgent   func() []health.Finding                                      // returns at least the findings that problemKey calls urgent; must be cheap
+	Totals   func() (pinset.Totals, bool)                                 // returns false if the copies have not been counted yet
+	Space    func() (used, lent uint64)                                   // returns the disk space of all members in bytes
+	Notify   func() Notify                                                // returns the settings, which can change at any time
+	Print    func(text string)                                            // called when a member joins, leaves, comes online or goes offline; may be nil
+}
+
+// Notify says where to send events.
+type Notify struct {
+	Webhook  string // URL, or ""
+	Command  string // shell command, or ""
+	Severity string // least severity of the events to send
+}
+
+// Log records events and sends notifications. It is safe for concurrent use.
+type Log struct {
+	cfg       Config
+	members   *members.Members
+	self      peer.ID
+	log       *slog.Logger
+	recorder  *Recorder
+	findings  findings // only recordEvents uses it
+	samples   *journal.Journal[Sample]
+	notifiers []*notifier
+	versions  chan newVersion // those that wait for their comparison
+}
+
+// New reads the stored events. Call Run to record new ones.
+func New(ctx context.Context, ms *members.Members, cfg Config) (_ *Log, err error) {
+	ev := &Log{cfg: cfg, members: ms, self: ms.ID(), log: ms.Log(), notifiers: []*notifier{{send: callWebhook}, {send: runCommand}}}
+	ev.versions = make(chan newVersion, maxWaitingVersions)
+	if ev.recorder, err = openRecorder(ctx, cfg.Store, ms.Now()); err == nil {
+		ev.samples, err = journal.Open[Sample](ctx, cfg.Store, "/samples", maxSamples)
+	}
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored events")
+	}
+	return ev, nil
+}
+
+// Run records events and sends notifications until ctx ends.
+func (ev *Log) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return ev.recordEvents(ctx) })
+	g.Go(func() error { return ev.recordVersions(ctx) })
+	for _, n := range ev.notifiers {
+		g.Go(func() error { return ev.runNotifier(ctx, n) })
+	}
+	if ev.cfg.Print != nil {
+		g.Go(func() error { return ev.watchMembers(ctx) })
+	}
+	err := g.Wait()
+	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Now(), ev.members.LastNameOf, true) // if the disk fails now, these events are lost
+	return err
+}
+
+// Health reports notifications that cannot be sent.
+func (ev *Log) Health() (out []health.Finding) {
+	for _, n := range ev.notifiers {
+		out = append(out, n.Health()...)
+	}
+	return out
+}

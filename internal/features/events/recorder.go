@@ -1,0 +1,272 @@
+package events
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/storage/journal"
+	"github.com/pinfold/pinfold/internal/storage/stored"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	maxEvents = 1000
+	maxItems  = 10 // maximum length of health.Event.Items
+
+	quiet    = 3 * time.Second  // changes of pins become an event when their author has changed nothing for this long
+	maxDelay = 10 * time.Minute // maximum time between a change and its event
+)
+
+// State contains what a Recorder compares to find events: which members are offline, and
+// which health problems exist.
+type State struct {
+	Members  []Member // all other members; nil if this peer is not a member
+	Rights   *Rights  // nil until this peer has the state of the cluster
+	Findings []health.Finding
+	Repairs  []Repairs
+	Awake    time.Time // see members.AwakeSince
+}
+
+// Member describes another member of the cluster.
+type Member struct {
+	ID   peer.ID
+	Name string
+	Away bool // whether the member is offline, and not just restarting
+
+	// Offline is also true for a member that has not sent a message yet since this peer started
+	// or its machine woke up.
+	Offline bool
+	Doubted bool // a later member has taken its name
+}
+
+// Recorder finds out what has happened, and stores the events. It is safe for concurrent
+// use, except that only one goroutine may call Flush and Update.
+type Recorder struct {
+	stored stored.Value[lastState]
+	*journal.Journal[health.Event]
+	last   lastState
+	opened time.Time
+
+	mu      sync.Mutex
+	changes []Change // changes of the pinset for which there is no event yet
+}
+
+// Change describes how one member has changed the pinset, or which copies it has repaired.
+type Change struct {
+	Code  health.EventCode // EventAdded, EventRemoved, EventRestored, EventExpired or EventRepaired
+	By    peer.ID          // member that made the change
+	Items []health.EventItem
+	Count int                 // number of pins; Items may list fewer
+	Files *pinset.FileChanges // what a single new version has changed; nil for other changes
+
+	Followed bool // whether the expired pins are versions of followed folders
+
+	Of []pinset.ItemKey // the item of each entry in Items; can be nil
+
+	began, ended time.Time
+
+	seen    map[pinset.ItemKey]bool
+	firsts  []health.EventItem // like Items, but with one version of each item
+	repeats int                // number of pins whose item was seen before
+}
+
+// maxSeen limits Change.seen. Beyond it, each version counts as an item.
+const maxSeen = 10_000
+
+// include adds the pins of a later change.
+func (c *Change) include(later Change) {
+	c.Count += later.Count
+	c.Items = append(c.Items, later.Items[:min(len(later.Items), maxItems-len(c.Items))]...)
+
+	for i, key := range later.Of {
+		if c.seen[key] {
+			c.repeats++
+			continue
+		}
+		if len(c.seen) < maxSeen {
+			c.seen[key] = true
+		}
+		if len(c.firsts) < maxItems {
+			c.firsts = append(c.firsts, later.Items[i])
+		}
+	}
+}
+
+// list names the items of a change. The versions of an item count once.
+func (c Change) list() string {
+	switch items := c.Count - c.repeats; {
+	case c.repeats == 0:
+		return listItems(c.Items, c.Count)
+	case items == 1:
+		return fmt.Sprintf("%d versions of %s", c.Count, listItems(c.firsts, 1))
+	default:
+		return listItems(c.firsts, items)
+	}
+}
+
+func stateKey() ds.Key { return ds.NewKey("/events-state") }
+
+// openRecorder reads the stored events.
+func openRecorder(ctx context.Context, store ds.Datastore, now time.Time) (*Recorder, error) {
+	j, err := journal.Open[health.Event](ctx, store, "/events", maxEvents)
+	if err != nil {
+		return nil, fmt.Errorf("read events: %w", err)
+	}
+
+	r := &Recorder{stored: stored.JSON[lastState](store, stateKey()), Journal: j, opened: now}
+	r.last, err = r.stored.Load(ctx) // begin without a previous state at the first start, or if the stored one is damaged
+	if err != nil {
+		return nil, fmt.Errorf("read events: %w", err)
+	}
+
+	for _, p := range r.last.Problems {
+		p.began, p.seen = now, now // treat known problems as if they had just been seen, because after a start the health checks need some time to find them again
+	}
+	return r, nil
+}
+
+// Changed records a change of the pinset. Changes that the same member makes shortly after
+// each other become a single event.
+func (r *Recorder) Changed(now time.Time, c Change) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if c.Files != nil {
+		c.began, c.ended = now, now
+		r.changes = append(r.changes, c)
+		return
+	}
+
+	i := slices.IndexFunc(r.changes, func(o Change) bool {
+		isSameKind := o.Code == c.Code && o.Followed == c.Followed
+		return isSameKind && o.By == c.By && o.Files == nil
+	})
+	if i < 0 {
+		i, c.began = len(r.changes), now
+		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, Followed: c.Followed, began: now, seen: map[pinset.ItemKey]bool{}})
+	}
+
+	r.changes[i].include(c)
+	r.changes[i].ended = now
+}
+
+// Flush stores recorded changes as events. Unless all is set, it keeps the latest changes
+// for later, because similar ones may follow.
+func (r *Recorder) Flush(ctx context.Context, now time.Time, name func(peer.ID) string, all bool) error {
+	r.mu.Lock()
+	var due []Change
+	r.changes = slices.DeleteFunc(r.changes, func(c Change) bool {
+		isDue := all || now.Sub(c.ended) >= quiet || now.Sub(c.began) >= maxDelay
+		if isDue {
+			due = append(due, c)
+		}
+		return isDue
+	})
+
+	r.mu.Unlock()
+	var err error
+	for _, c := range due {
+		err = errors.Join(err, r.add(ctx, c.ended, c.event(name(c.By))))
+	}
+	return err
+}
+
+func (c Change) event(author string) health.Event {
+	e := health.Event{Code: c.Code, Severity: health.Info, Peer: c.By, Name: author, Items: c.Items, Count: c.Count}
+	switch list := c.list(); c.Code {
+	case health.EventAdded:
+		e.Text = author + " added " + list
+		if c.Files != nil {
+			e.Text = versionText(author, list, *c.Files)
+		}
+	case health.EventRemoved:
+		e.Text = author + " removed " + list
+	case health.EventRestored:
+		e.Text = author + " restored " + list
+	case health.EventRepaired:
+		e.Text = repairText(author, c)
+		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", ">", "report.html"))
+	default:
+		e.Text, e.Peer, e.Name = expiredText(list, c), "", ""
+	}
+	return e
+}
+
+// expiredText does not say that a followed folder has expired when only a version of it has.
+func expiredText(list string, c Change) string {
+	switch {
+	case !c.Followed || areVersionsOfOneItem(c.Items, c.Count):
+		return list + " expired"
+	case c.Count == 1:
+		return "a version of " + list + " expired"
+	}
+	return fmt.Sprintf("%d versions of followed folders expired", c.Count)
+}
+
+// Update compares the state of the cluster with the state at the last call, and stores an
+// event for each difference.
+func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
+	isFirst := r.last.Members == nil && s.Members != nil
+	hasNewRights := s.Rights != nil && !sameAdmins(r.last.Rights, s.Rights)
+	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), r.last.updateProblems(now, s.Awake, s.Findings))
+	var errs error
+	for _, e := range found {
+		errs = errors.Join(errs, r.add(ctx, now, e))
+	}
+
+	repairs, hasNewRepairs := r.last.updateRepairs(s.Repairs, r.opened)
+	for _, c := range repairs {
+		r.Changed(now, c)
+	}
+
+	hasChanged := len(found) > 0 || isFirst || hasNewRights || hasNewRepairs
+	if errs != nil || !hasChanged {
+		return errs
+	}
+	return r.stored.Save(ctx, r.last)
+}
+
+func (r *Recorder) add(ctx context.Context, now time.Time, e health.Event) error {
+	e.ID, e.Time = r.Latest().ID+1, now.UTC().Truncate(time.Second)
+	for _, text := range []*string{&e.Text, &e.Detail, &e.Name} { // replace control characters, because names of members and pins can contain them
+		*text = strings.Join(strings.FieldsFunc(*text, unicode.IsControl), " ")
+	}
+	return r.Add(ctx, e)
+}
+
+// areVersionsOfOneItem reports whether items lists all of several pins, and they have one name.
+func areVersionsOfOneItem(items []health.EventItem, count int) bool {
+	return count > 1 && len(items) == count && !slices.ContainsFunc(items, func(i health.EventItem) bool { return i.Name == "" || i.Name != items[0].Name })
+}
+
+// listItems names one or two items, and counts the others.
+func listItems(items []health.EventItem, count int) string {
+	if areVersionsOfOneItem(items, count) {
+		return fmt.Sprintf("%d versions of “%s”", count, items[0].Name)
+	}
+	var names []string
+	for _, i := range items[:min(2, len(items))] {
+		if i.Name == "" {
+			names = append(names, i.CID)
+		} else {
+			names = append(names, "“"+i.Name+"”")
+		}
+	}
+
+	switch others := count - len(names); {
+	case others == 1:
+		return strings.Join(names, ", ") + " and 1 other item"
+	case others > 0:
+		return fmt.Sprintf("%s and %d other items", strings.Join(names, ", "), others)
+	}
+	return strings.Join(names, " and ")
+}

@@ -1,0 +1,105 @@
+package events
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The changes with which somebody takes over a cluster. They are warnings, even if this peer has
+// made them, because a thief can have one of its tokens.
+const (
+	EventSteward health.EventCode = "steward-changed"
+	EventAdmin   health.EventCode = "admin-added"
+	EventPolicy  health.EventCode = "policy-changed" // only for the keys trash and public
+)
+
+// Rights contains what every member should hear of at once when it changes.
+type Rights struct {
+	Steward string            `json:"steward"` // peer ID
+	Admins  map[string]string `json:"admins"`  // names by peer ID, with the steward
+	Trash   time.Duration     `json:"trash"`
+	Public  bool              `json:"public"`
+}
+
+// rightsOf returns nil until this peer has the state of its cluster.
+func rightsOf(ms *members.Members) *Rights {
+	a := ms.Authority()
+	if !a.EverMember(ms.ID()) {
+		return nil
+	}
+	r := &Rights{Steward: a.Steward().String(), Admins: map[string]string{}, Trash: a.Policy().Trash, Public: a.Policy().Public}
+	for _, id := range a.AllAdmins() {
+		r.Admins[id.String()] = id.String()
+		if record, ok := a.LastRecord(id); ok {
+			r.Admins[id.String()] = record.Name
+		}
+	}
+	return r
+}
+
+var askAdmins = pinset.Advise("no action is needed if you expected this. Otherwise ask the admins; a key may have been stolen. To see who they are: %s", pinset.DoSteward)
+
+func (l *lastState) updateRights(now *Rights) (out []health.Event) {
+	before := l.Rights
+	if now == nil {
+		return nil
+	}
+
+	l.Rights = now
+	if before == nil {
+		return nil
+	}
+
+	warn := func(code health.EventCode, id, text string) {
+		about, _ := peer.Decode(id) // "" for a change of the policy
+		out = append(out, health.Event{Code: code, Severity: health.Warning, Text: text, Todo: askAdmins, Peer: about, Name: now.Admins[id]})
+	}
+	for _, id := range slices.Sorted(maps.Keys(now.Admins)) {
+		_, wasAdmin := before.Admins[id]
+		if id == now.Steward && id != before.Steward {
+			warn(EventSteward, id, now.Admins[id]+" is now the steward, who appoints the admins")
+		} else if !wasAdmin {
+			warn(EventAdmin, id, now.Admins[id]+" is now an admin")
+		}
+	}
+
+	if now.Trash != before.Trash {
+		warn(EventPolicy, "", "the policy's time for the trash is now "+pinset.FormatDuration(now.Trash)+", and was "+pinset.FormatDuration(before.Trash))
+	}
+	if now.Public && !before.Public {
+		warn(EventPolicy, "", "the cluster is now public: everybody on the Internet can fetch its files")
+	} else if before.Public && !now.Public {
+		warn(EventPolicy, "", "the cluster is no longer public")
+	}
+	return out
+}
+
+// sameAdmins notices one admin less, which is no event. before may be nil.
+func sameAdmins(before, now *Rights) bool {
+	return before != nil && maps.Equal(before.Admins, now.Admins)
+}
+
+// urgent is the time after which a finding about rights becomes an event. A peer that catches up
+// can take a handover for a claim, but only for a moment.
+const urgent = eventInterval
+
+// problemKey returns what tells a finding from others, and how long it must last to become an event.
+func problemKey(f health.Finding) (key string, delay time.Duration) {
+	switch f.Code {
+	case "steward-claim", "steward-rival", "steward-unconfirmed", "change-void", "late-change":
+		return f.Code + " " + f.Title, urgent // the title names the member, and one must not hide the next
+	case "steward-not-accepted":
+		return f.Code, urgent
+	}
+	if f.Severity == health.Unknown {
+		return f.Code, unproven
+	}
+	return f.Code, lasting
+}

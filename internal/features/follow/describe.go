@@ -1,0 +1,365 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/metrics"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Sources describes all sources, sorted by name.
+func (f *Follower) Sources(ctx context.Context) ([]Source, error) {
+	defs, err := f.definitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]Source, len(defs))
+	for i, name := range slices.Sorted(maps.Keys(defs)) {
+		if out[i], err = f.source(name, defs[name]).describe(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+func (s source) observed() observation {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.seen
+}
+
+func (s source) describe(ctx context.Context) (Source, error) {
+	pins, err := s.pins(ctx)
+	if err != nil {
+		return Source{}, err
+	}
+
+	d := Source{Name: s.name, Kind: s.def.kind(), Source: s.def.Source, Peer: s.def.Peer, Pins: len(pins), Looked: s.observed().looked}
+	if s.members.IsMember(d.Peer) {
+		d.Source += " at " + s.members.NameOf(d.Peer)
+	}
+	if api.CallerOf(ctx).Local && d.Kind != KindNode {
+		d.Path = s.at.Path
+	}
+	if len(pins) > 0 {
+		last := pins[len(pins)-1]
+		if !s.def.hasVersions() {
+			last = slices.MaxFunc(pins, func(a, b pinset.Pin) int { return a.Created.Compare(b.Created) })
+		}
+		d.Changed, d.RecordEnds = last.Created, recordEnd(last)
+	}
+	if len(pins) > 0 && d.Peer != "" && s.def.hasVersions() {
+		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])
+	}
+
+	d.Omitted = s.omitted()
+	d.OnRequest = s.def.Every == Never
+	d.ReadsAll = s.observed().readsAll
+	if s.def.hasVersions() {
+		d.Keep, d.Keeps = s.def.retention().last, s.def.retention().String()
+		good := slices.IndexFunc(pins, isLastGood)
+		for i, v := range slices.Backward(pins) {
+			measured, err := s.cfg.State.Size(ctx, v.CID) // the version of a name is pinned before its size is known
+			if err != nil {
+				return Source{}, err
+			}
+			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Noted().Held, LastGood: i == good})
+		}
+	}
+	if problems := s.problems(ctx); len(problems) > 0 {
+		d.State, d.Detail, d.Todo = problems[0].state, problems[0].Detail, problems[0].Todo
+		return d, nil
+	}
+
+	d.State, d.Detail, err = s.progress(ctx, pins)
+	return d, err
+}
+
+// expiryOf returns when a version will go, or zero.
+func (s source) expiryOf(v pinset.Pin) time.Time {
+	if !v.ExpireAt.IsZero() || s.abandoned() != "" {
+		return v.ExpireAt
+	}
+	return endOf(v)
+}
+
+// overdueAfter is how long after a pass was due other members stop calling a source safe.
+const overdueAfter = 48 * time.Hour
+
+// progress returns the state of a source that has no problem.
+func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, string, error) {
+	switch {
+	case slices.Contains(s.members.Offline(), s.def.Peer):
+		return StateOffline, "changes arrive when " + s.members.NameOf(s.def.Peer) + " is online again", nil
+	case !s.def.hasVersions():
+		return StateFollowed, "", nil
+	case len(pins) == 0 && s.def.Every == Never:
+		return StateCopying, "it has no version yet, and is looked at only on request", nil
+	case len(pins) == 0:
+		return StateCopying, "it has no version yet", nil
+	case s.isOthers() && s.members.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:
+		return StateOverdue, s.members.NameOf(s.def.Peer) + " has not saved it for days; the list of problems on that computer says why", nil
+	}
+
+	switch newest, err := s.cfg.Answer(ctx, pins[len(pins)-1].CID, false); {
+	case err != nil:
+		return "", "", err
+	case newest.State == pinset.StateSafe:
+		return StateSafe, "", nil
+	case newest.State == pinset.StateUnknown:
+		return StateUnknown, "this peer hears no other member", nil
+	case newest.State == pinset.StateShortOfCopies && newest.Shortage != pinset.NoReason:
+		return StateShort, "the cluster has too few members for all copies", nil
+	case newest.State.IsAlarm():
+		return StateShort, "the state of the newest version is: " + newest.State.Words(), nil
+	case newest.Copies > 0, s.def.Peer != "": // the member that has read the source has the data before it reports its copy
+		return StateCopying, "the newest version has not reached all its holders", nil
+	}
+	return StateCopying, "no member has the newest version yet", nil
+}
+
+type problem struct {
+	health.Finding
+	state SourceState
+}
+
+func (s source) reviveAdvice() pinset.Todo {
+	remove := pinset.DoFollowRm.With(pinset.Quote(s.name))
+	if s.def.kind() == KindName {
+		return pinset.Advise("%s", remove)
+	}
+	advice := pinset.Advise("run %q on the computer that has the source", s.addAgain())
+	if s.def.kind() == KindNode {
+		advice = pinset.Advise("%s (for another Kubo than the peer's own, write node:ADDRESS)", advice)
+	}
+	if s.checkMayStop() != nil {
+		return advice
+	}
+	return pinset.Advise("%s, or remove it: %s", advice, remove)
+}
+
+// addAgain returns the command that goes on with the source under its name.
+func (s source) addAgain() pinset.Action {
+	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"}[s.def.kind()], "SOURCE")
+	return pinset.DoFollowAdd.With(what, "--name", pinset.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions())
+}
+
+// takeOverAdvice says how this member, with its role, can go on with the source of another one.
+func (s source) takeOverAdvice() pinset.Todo {
+	stop := pinset.DoFollowRm.With(pinset.Quote(s.name))
+	first := pinset.Advise("first stop it: %s", stop)
+	if s.members.CheckWriter() != nil {
+		first = pinset.Advise("ask an admin to make you a writer, and to run: %s", stop.Elsewhere())
+	} else if s.checkMayStop() != nil {
+		first = pinset.Advise("ask an admin to run: %s", stop.Elsewhere())
+	}
+	return pinset.Advise("To take the source over from %s, %s\nIts versions stay. Then add it here, and repeat options such as --ignore or --chunker if it had any: %s",
+		s.members.NameOf(s.def.Peer), first, s.addAgain())
+}
+
+// problems returns what is wrong with a source, the most urgent problem first.
+func (s source) problems(ctx context.Context) (out []problem) {
+	add := func(state SourceState, severity health.Severity, title, detail string, advice pinset.Todo, since time.Time) {
+		f := health.Finding{Code: health.SourceCode + string(state), Severity: severity,
+			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Todo: advice, Since: since}
+		if s.isOthers() {
+			f.Peer = s.def.Peer
+		}
+		out = append(out, problem{f, state})
+	}
+
+	quoted := pinset.Quote(s.name)
+	seen := s.observed()
+	why := s.abandoned()
+	if s.def.StoppedBy != "" && s.isOthers() {
+		add(StateStopped, health.Note, "is no longer saved", why, pinset.Todo{}, time.Time{})
+	} else if s.def.StoppedBy != "" {
+		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
+	} else if why != "" {
+		add(StateInactive, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
+	} else if stalled := s.work.Findings(); len(stalled) > 0 {
+		add(StateOverdue, health.Warning, "is not saved now, because the look at it has stopped", stalled[0].Detail, stalled[0].Todo, stalled[0].Since)
+	} else if seen.err != nil && s.isWatchedHere() {
+		advice := pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(quoted))
+		add(StateFailed, health.Error, "cannot be followed, and its items stay as they are", pinset.Message(seen.err), advice, seen.failing)
+	} else if s.wasRemoved(ctx, seen.savedAs) {
+		add(StateOverdue, health.Warning, "is not saved now", "somebody has removed its newest version. The next look at the source saves it again",
+			pinset.Advise("to save it now: %s\nTo stop following it: %s", pinset.DoFollowSync.With(quoted), pinset.DoFollowRm.With(quoted)), time.Time{})
+	}
+
+	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
+		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
+	}
+
+	if detail, advice := s.describeOmitted(ctx); detail != "" {
+		add(StateIncomplete, health.Warning, "is not saved completely", detail, advice, time.Time{})
+	}
+	return out
+}
+
+// describeOmitted says what the newest version lacks, and what to do. The texts are empty if it lacks
+// nothing. All members know the number of entries, but only the pass knows their names.
+func (s source) describeOmitted(ctx context.Context) (detail string, advice pinset.Todo) {
+	if s.def.kind() != KindFolder {
+		return "", advice
+	}
+	if i := slices.IndexFunc(s.omitted(), folder.Omission.IsFault); i >= 0 {
+		return s.omitted()[i].Text, s.omitted()[i].Todo
+	}
+
+	versions, _ := s.pins(ctx) // other checks report a state that cannot be read
+	if len(versions) == 0 || versions[len(versions)-1].Omitted() == 0 {
+		return "", advice
+	}
+
+	sync := pinset.DoFollowSync.With(pinset.Quote(s.name))
+	sync.Remote = s.isOthers()
+	detail = english.Plural(versions[len(versions)-1].Omitted(), "entry", "entries") + " of the folder could not be read properly"
+	return detail, pinset.Advise("to see which, and to try again, run on %s: %s", s.members.NameOf(s.def.Peer), sync)
+}
+
+// describeLoss says what a source has lost, and what to do. held contains the pins that were held
+// at the last count. The texts are empty if somebody has dealt with all of them since then.
+func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string, advice pinset.Todo) {
+	sync := pinset.DoFollowSyncForce.With(pinset.Quote(s.name))
+	sync.Remote = s.isOthers()
+	accept := pinset.Advise("run on %s: %s", s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), sync)
+	for _, k := range held {
+		p, err := s.cfg.State.Pin(ctx, k, s.owner())
+		if err != nil || !isHeld(p) {
+			continue
+		}
+		if !s.def.hasVersions() {
+			return p.Noted().Held + "; the cluster keeps what was lost", pinset.Advise("this ends when the source has it again. If the loss was intended, %s", accept)
+		}
+
+		versions, _ := s.pins(ctx) // after an error, p stands for the held versions
+		detail, advice = describeHeld(p, versions)
+		return detail, pinset.Advise("%s\nIf you have all that you need, or the change was intended, %s", advice, accept)
+	}
+	return "", pinset.Todo{}
+}
+
+// describeHeld names the last good version, and says how to get its files. If none of the versions
+// is held as such, it describes the held version p, and does not advise restoring it.
+func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pinset.Todo) {
+	const minute = "2 Jan 15:04"
+	advice = pinset.Advise("to list the removed files: %s", pinset.DoPinDeleted.With(pinset.Quote(p.Name)))
+	listAll := pinset.DoPinVersions.With(pinset.Quote(p.Name))
+	good := slices.IndexFunc(versions, isLastGood)
+	if good < 0 {
+		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Noted().Held, p.Created.Local().Format(minute))
+		return detail, pinset.Advise("%s\nTo list the versions: %s", advice, listAll)
+	}
+
+	p = versions[good]
+	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Noted().Held, p.Created.Local().Format(minute))
+	advice = pinset.Advise("%s\nTo get the files back: %s", advice, pinset.DoGet.With(p.CID))
+	if slices.ContainsFunc(versions[good+1:], isHeld) {
+		advice = pinset.Advise("%s\nLater versions stay, too. They have newer files, but can be damaged: %s", advice, listAll)
+	}
+	return detail, advice
+}
+
+// omitted returns what the last good pass has left out, if this peer has made it since its start.
+func (s source) omitted() []folder.Omission {
+	if s.def.kind() != KindFolder || !s.isWatchedHere() {
+		return nil
+	}
+	return slices.Clone(s.observed().omitted)
+}
+
+// leftOut returns a note for each kind of entry that a folder's rules leave out, unless the user
+// has asked for that.
+func (s source) leftOut() (out []health.Finding) {
+	for _, o := range s.omitted() {
+		if !o.IsFault() && o.Reason != folder.Ignored {
+			out = append(out, health.Finding{Code: "source-omits-" + string(o.Reason), Severity: health.Info,
+				Title: fmt.Sprintf("source %q leaves something out", s.name), Detail: o.Text, Todo: o.Todo})
+		}
+	}
+	return out
+}
+
+// wasRemoved reports whether a version that this peer has saved is no longer pinned.
+func (s source) wasRemoved(ctx context.Context, version cid.Cid) bool {
+	if !version.Defined() || !s.isWatchedHere() {
+		return false
+	}
+	_, err := s.cfg.State.Pin(ctx, version, s.owner())
+	return err != nil && pinset.KindOf(err) == pinset.KindNotFound
+}
+
+var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateIncomplete}
+
+// defined returns the sources, sorted by name. It reads the state, because Run can be behind a
+// command that has returned.
+func (f *Follower) defined() (out []source) {
+	defs, _ := f.definitions(context.Background()) // Run reports the error
+	names := slices.Sorted(maps.Keys(defs))
+	for _, name := range names[:min(len(names), maxSources)] {
+		out = append(out, f.source(name, defs[name]))
+	}
+	return out
+}
+
+// Health returns the problems of all sources.
+func (f *Follower) Health() (out []health.Finding) {
+	for _, s := range f.defined() {
+		for _, p := range s.problems(context.Background()) {
+			out = append(out, p.Finding)
+		}
+		out = append(out, s.leftOut()...)
+		if old := s.observed().old; old.count > 0 && s.isWatchedHere() {
+			out = append(out, old.finding(s.name))
+		}
+	}
+	return append(out, f.orphans(context.Background())...)
+}
+
+// Count is what the metrics say about one source.
+type Count struct {
+	Problem SourceState // the most urgent one, or ""
+	Pins    int
+}
+
+// Metrics returns the metrics about sources. further returns those that another package follows.
+func (f *Follower) Metrics(further func() []Count) []metrics.Metric {
+	return []metrics.Metric{
+		{Name: "sources", Help: "Followed sources, by their most urgent problem on this peer.", Labels: []string{"problem"},
+			Read: func(add metrics.Add) {
+				count := map[SourceState]uint64{}
+				for _, s := range f.defined() {
+					count[append(s.problems(context.Background()), problem{state: "none"})[0].state]++
+				}
+				for _, c := range further() {
+					count[cmp.Or(c.Problem, "none")]++
+				}
+				for _, state := range append([]SourceState{"none"}, problemStates...) {
+					add(count[state], string(state))
+				}
+			}},
+		{Name: "source_pins", Help: "Pins of followed sources, at the last count.",
+			Read: func(add metrics.Add) {
+				var pins uint64
+				for _, s := range f.defined() {
+					pins += uint64(s.observed().pins)
+				}
+				for _, c := range further() {
+					pins += uint64(c.Pins)
+				}
+				add(pins)
+			}},
+	}
+}

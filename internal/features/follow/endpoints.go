@@ -1,0 +1,138 @@
+package follow
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of this package.
+var (
+	List = api.Endpoint[api.None, []Source]{Method: "GET", Path: "/sources", Scope: pinset.ScopeRead,
+		Doc: "List the sources that the cluster follows."}
+	Add = api.Endpoint[api.Body[SourceRequest], Source]{Method: "POST", Path: "/sources", Scope: pinset.ScopeAdmin,
+		Doc: "Follow a source, and make the first pass. All sources but IPNS names need the peer's unix socket."}
+	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
+		Doc: "Look at a source now."}
+	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
+		Doc: "Stop following a source. Only an admin can stop that of another member."}
+)
+
+// SourceRequest describes a source to follow. Zero values stand for the defaults.
+type SourceRequest struct {
+	Source  string            `json:"source"`                  // /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS, or list:/ipns/NAME
+	Name    string            `json:"name,omitempty"`          // name of the source and of its versions
+	Keep    uint32            `json:"keep,omitempty"`          // number of newest versions that do not expire
+	Hold    uint32            `json:"hold_seconds,omitempty"`  // how long a pin stays after the source no longer needs it
+	Every   uint32            `json:"every_seconds,omitempty"` // time between two passes; 4294967295 means that only requests start one
+	Options map[string]string `json:"options,omitempty"`       // options of new pins, named like the query parameters of POST /pins
+	Auth    string            `json:"auth,omitempty"`          // secret for the API of a node
+	Once    bool              `json:"once,omitempty"`          // make one pass, and do not store the source
+	Force   bool              `json:"force,omitempty"`         // let the pins that a node has lost expire, however many they are
+
+	Schedule Schedule `json:"schedule,omitzero"` // further versions that do not expire; the default applies only without this and keep
+
+	Folder FolderOptions `json:"folder,omitzero"` // only for a folder
+}
+
+// SyncQuery contains the parameters of Sync.
+type SyncQuery struct {
+	Name  string `path:"name"`   // name of the source
+	Force bool   `query:"force"` // accept what the source has lost, or an IPNS record with a lower number
+
+	Reread bool `query:"reread"` // read all files of a folder, also those that seem unchanged
+}
+
+// RemoveQuery contains the parameters of Remove.
+type RemoveQuery struct {
+	Name  string `path:"name"`   // name of the source
+	Unpin bool   `query:"unpin"` // also remove its pins
+	Force bool   `query:"force"` // remove them even if they are a large part of the pinset
+}
+
+// Source describes a followed source and its pins.
+type Source struct {
+	Name     string          `json:"name"`
+	Kind     string          `json:"kind"`           // name, folder, mfs, node or list
+	Source   string          `json:"source"`         // what is followed, for people
+	Path     string          `json:"path,omitempty"` // path of a folder or in the MFS; only on the unix socket of the peer that watches it
+	Peer     peer.ID         `json:"peer,omitempty"` // the member that watches the source; all writers watch a name
+	Keep     int             `json:"keep,omitempty"`
+	Pins     int             `json:"pins"`               // number of versions, or of a node's pins
+	Versions []SourceVersion `json:"versions,omitempty"` // the newest first
+	Changed  time.Time       `json:"changed,omitzero"`   // when the newest pin was made
+	Looked   time.Time       `json:"looked,omitzero"`    // when this peer last looked at the source
+
+	Keeps string    `json:"keeps,omitempty"` // which versions stay, or how much of a list, for people
+	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late
+
+	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it, and not after a restart
+
+	OnRequest bool   `json:"on_request,omitempty"` // whether only requests start a pass
+	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
+
+	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
+
+	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
+
+	State  SourceState `json:"state"`
+	Detail string      `json:"detail,omitempty"` // explains the state
+	pinset.Todo
+}
+
+// SourceVersion is one version of a source.
+type SourceVersion struct {
+	CID     cid.Cid   `json:"cid"`
+	Created time.Time `json:"created"`
+	Size    uint64    `json:"size,omitempty"`
+	Expires time.Time `json:"expires,omitzero"` // the version goes in the first good pass after this time
+	Held    string    `json:"held,omitempty"`   // what the next version has lost, if this one stays because of that
+
+	LastGood bool `json:"last_good,omitempty"` // whether this is the version to restore after a loss that nobody has accepted
+}
+
+// SourceState says in a word how a source is doing.
+type SourceState string
+
+const (
+	StateSafe     SourceState = "safe"     // the newest version has enough copies
+	StateUnknown  SourceState = "unknown"  // this peer cannot tell whether it has
+	StateCopying  SourceState = "copying"  // the newest version has not reached its holders
+	StateShort    SourceState = "short"    // the newest version lacks copies, and somebody has to act
+	StateFollowed SourceState = "followed" // the cluster has the pins of a node, or its share of a list
+	StateHeld     SourceState = "held"     // the source has lost much at once
+	StateOffline  SourceState = "offline"  // the member that watches the source is offline
+	StateFailed   SourceState = "failed"   // the last pass on this peer has failed
+	StateInactive SourceState = "inactive" // no member watches the source
+	StateStopped  SourceState = "stopped"  // an admin has stopped the source of another member
+	StateOverdue  SourceState = "overdue"  // the member that watches the source has not saved it for days, its pass has stopped, or its newest version was removed
+
+	StateIncomplete SourceState = "incomplete" // the last pass could not read some entries of a folder properly
+)
+
+// service contains the methods of Follower that the endpoints use.
+type service interface {
+	Sources(ctx context.Context) ([]Source, error)
+	AddSource(ctx context.Context, r SourceRequest) (Source, error)
+	SyncSource(ctx context.Context, q SyncQuery) (Source, error)
+	RemoveSource(ctx context.Context, q RemoveQuery) error
+}
+
+// Routes returns the endpoints of this package with their handlers.
+func Routes(s service) []api.Route {
+	return []api.Route{api.Answer(List, s.Sources), api.Handle(Sync, s.SyncSource), api.Act(Remove, s.RemoveSource),
+		api.Handle(Add, func(ctx context.Context, in api.Body[SourceRequest]) (Source, error) {
+			if (Definition{Source: in.Value.Source}).kind() != KindName && !api.CallerOf(ctx).Local {
+				return Source{}, pinset.Forbidden("%s may follow only names that begin with /ipns/", api.CallerOf(ctx).Name).
+					WithHint("to follow a folder or a node, run %q on the peer's own computer, without --api", pinset.DoFollowAdd)
+			}
+			return s.AddSource(ctx, in.Value)
+		}),
+	}
+}

@@ -1,0 +1,487 @@
+package follow
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// FolderOptions say how a folder is read. They mean the same as the options of `pinfold add`, and
+// the last two as those of restic.
+type FolderOptions struct {
+	Hidden      bool     `json:"hidden,omitempty"`               // include names that begin with a dot
+	Dereference bool     `json:"dereference_symlinks,omitempty"` // store the data behind symbolic links
+	Ignore      []string `json:"ignore,omitempty"`               // what to leave out, with the syntax of .gitignore
+	NoMtime     bool     `json:"no_mtime,omitempty"`             // do not store when entries were last changed
+	NoMode      bool     `json:"no_mode,omitempty"`              // do not store permissions
+	CIDVersion  *int     `json:"cid_version,omitempty"`
+	RawLeaves   *bool    `json:"raw_leaves,omitempty"` // true needs no_mtime and no_mode
+	Chunker     string   `json:"chunker,omitempty"`
+
+	IgnoreCtime bool `json:"ignore_ctime,omitempty"` // do not read a file again only because its ctime or its permissions have changed
+	IgnoreInode bool `json:"ignore_inode,omitempty"` // like ignore_ctime, and also if the inode has changed
+}
+
+// addOptions returns the options of the import, without those that come from Kubo's settings.
+func (o FolderOptions) addOptions() (pinset.AddOptions, error) {
+	opts := pinset.AddOptions{Chunker: o.Chunker, RawLeaves: o.RawLeaves, NodeDefaults: true}
+	if o.CIDVersion != nil {
+		opts.CIDVersion, opts.Given.CIDVersion = *o.CIDVersion, true
+	}
+
+	opts.Layout.KeepMtime, opts.Layout.KeepMode = !o.NoMtime, !o.NoMode
+	if o.NoMtime && o.NoMode {
+		return opts, nil
+	}
+	if o.RawLeaves != nil && *o.RawLeaves {
+		return opts, pinset.Invalid("raw blocks cannot store times and permissions").
+			WithHint("leave out --raw-leaves, or add --preserve-mtime=false --preserve-mode=false")
+	}
+
+	opts.RawLeaves = new(false)
+	return opts, nil
+}
+
+// folderPass is one look at a folder.
+type folderPass struct {
+	source
+	tree     *folder.Tree
+	opts     pinset.AddOptions
+	versions []pinset.Pin
+	last     index
+	stale    staleFiles
+	base     cid.Cid // the version from which unreadable entries keep their content; can be undefined
+
+	hasSpared atomic.Bool // whether the index has saved reading a file
+}
+
+// readFolder makes sure that the present content of a folder is a version.
+func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content, error) {
+	s.observe(s.watcher, func(o *observation) { o.readsAll = "" })
+	p, err := s.scanFolder(ctx, versions)
+	if err != nil {
+		return content{}, err
+	}
+	defer p.last.close()
+
+	isMending := p.planMending(ctx)
+	p.tree.Recheck(ctx, p.last.Unreadable)
+	hasReread, err := p.rereadSome(ctx)
+	if err != nil {
+		return content{}, err
+	}
+
+	next, isUnchanged := p.last, p.isUnchanged()
+	if !isUnchanged {
+		if next, err = p.storeWithRetries(ctx); err != nil {
+			return content{}, err
+		}
+	}
+	if hasReread || !isUnchanged {
+		s.saveIndex(next)
+	}
+	if isMending {
+		p.finishMending(ctx)
+	}
+
+	omitted := p.report()
+	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
+	return content{root: next.Root, omitted: countFaults(omitted)}, nil
+}
+
+// countFaults returns the number of entries that the user has to expect in a version, and that it may lack.
+func countFaults(omitted []folder.Omission) (n int) {
+	for _, o := range omitted {
+		if o.IsFault() {
+			n += o.Count
+		}
+	}
+	return n
+}
+
+const mountHint = "if the folder is on another disk, mount that disk"
+
+func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folderPass, err error) {
+	p = &folderPass{source: s, versions: versions}
+	if p.opts, err = s.at.addOptions(); err == nil {
+		p.opts, err = ipfsclient.WithImportSettings(ctx, s.cfg.Node, p.opts)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	p.opts.NodeDefaults = false // the index must describe the options that the import uses
+	p.tree, err = folder.Scan(ctx, s.at.Path, folder.Options{
+		Hidden: s.at.Hidden, Dereference: s.at.Dereference, Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
+		IgnoreCtime: s.at.IgnoreCtime, IgnoreInode: s.at.IgnoreInode,
+	})
+	if err == nil {
+		err = p.tree.Err()
+	}
+
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, pinset.NotFound("%w", err).WithHint(mountHint)
+	case err != nil:
+		return nil, pinset.Wrap(pinset.KindInvalid, err, "read the folder")
+	case !p.tree.IsDir():
+		return nil, pinset.Invalid("%s is not a folder", s.at.Path).WithHint("follow the folder that contains it")
+	}
+
+	if files, _ := p.tree.Count(); files == 0 {
+		return nil, p.emptyError()
+	}
+
+	p.base = p.newest().CID
+	if len(versions) == 0 {
+		var added pinset.Pin
+		_, added, err = s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
+		p.base = added.CID
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	p.loadIndex(ctx)
+	return p, nil
+}
+
+func (p *folderPass) emptyError() error {
+	text := ""
+	hint := pinset.Advise(mountHint)
+	for _, o := range p.report() {
+		text += "; " + o.Text
+		if o.Advice != "" {
+			hint = pinset.Advise("%s, or %s", hint, o.Todo)
+		}
+	}
+	return pinset.NotFound("the folder %s %w%s", p.at.Path, errEmpty, text).WithHint("%s", hint)
+}
+
+func (p *folderPass) report() []folder.Omission {
+	return folder.Report(func(*folder.Tree) string { return p.name }, p.tree)
+}
+
+func (p *folderPass) isUnchanged() bool {
+	isVersion := slices.ContainsFunc(p.versions, func(v pinset.Pin) bool { return isRoot(v, p.last.Root) })
+	return isVersion && p.last.Listing != nil && bytes.Equal(p.last.Listing, p.tree.Listing())
+}
+
+// storeWithRetries calls store until it succeeds, or until another attempt would fail in the same way.
+func (p *folderPass) storeWithRetries(ctx context.Context) (index, error) {
+	p.tree.Retry() // errors from before the import do not count
+	for {
+		stale := p.stale.count()
+		next, err := p.store(ctx)
+		switch {
+		case err == nil:
+			p.checkIndexHasHelped()
+			next.Listing, next.Unreadable = p.tree.Listing(), p.tree.Unreadable()
+			return next, nil
+		case p.tree.Retry(), p.stale.count() > stale:
+		case pinset.KindOf(err) == pinset.KindNotFound && p.last.Root.Defined():
+			p.distrustIndex("the IPFS node has lost blocks of the last version")
+		default:
+			return index{}, err
+		}
+	}
+}
+
+// store imports the folder, and pins its root as a version.
+func (p *folderPass) store(ctx context.Context) (index, error) {
+	template, err := p.planSplit()
+	if err != nil {
+		return index{}, err
+	}
+
+	p.checkIndexHelps(template.Split)
+	if template.Split {
+		return p.storeSplit(ctx, template)
+	}
+	next, err := p.storeWhole(ctx)
+	if err != nil {
+		return next, err
+	}
+	return next, p.adopt(ctx, next.Root, p.versions)
+}
+
+// planSplit returns the options of the next version, which say whether it is kept in parts.
+func (p *folderPass) planSplit() (pinset.Pin, error) {
+	template, err := p.template(false)
+	if err != nil {
+		return template, err
+	}
+	if newest := p.newest(); newest.Split && cmp.Or(template.Raid, newest.Raid) == newest.Raid {
+		template.Split, template.Raid, template.Scale = true, newest.Raid, newest.Scale
+	}
+	if split, err := strconv.ParseBool(p.def.Options["split"]); err == nil && !split && template.Raid == 0 {
+		template.Split = false
+		return template, nil
+	}
+
+	plan := func(size uint64) (bool, error) { // the pins of a whole folder name this peer, so it must fit here
+		return p.cfg.PlanSplit(template, size, size <= p.cfg.Room(len(p.versions) > 0))
+	}
+	_, atMost := p.tree.Count()
+	split, err := plan(uint64(atMost))
+	if err != nil || split && !template.Split { // the better estimate opens all large files
+		split, err = plan(p.tree.Size())
+	}
+
+	template.Split = split
+	return template, err
+}
+
+// newest returns the newest version, or zero.
+func (p *folderPass) newest() pinset.Pin {
+	if len(p.versions) == 0 {
+		return pinset.Pin{}
+	}
+	return p.versions[len(p.versions)-1]
+}
+
+// lastVersion opens p.base.
+func (p *folderPass) lastVersion(ctx context.Context) (*folder.Version, ipld.DAGService) {
+	root := p.base
+	if !root.Defined() {
+		return &folder.Version{Root: func() (cid.Cid, error) { return root, nil }}, nil
+	}
+
+	dag := p.cfg.Reader(ctx, root)
+	return &folder.Version{
+		Root: func() (cid.Cid, error) { return root, nil },
+		List: func(dir cid.Cid) iter.Seq2[pinset.Link, error] { return unixfs.List(ctx, dag, "/ipfs/"+dir.String()) },
+		Read: func(file cid.Cid) (io.ReadCloser, error) {
+			node, err := unixfs.Open(ctx, dag, "/ipfs/"+file.String())
+			if f := files.ToFile(node); f != nil || err != nil {
+				return f, err
+			}
+			return nil, pinset.Invalid("%s is not a file", file)
+		},
+	}, dag
+}
+
+// storeSplit hands the folder to the members in parts, as a version. Of an unchanged file, it
+// reads only the blocks that a member asks for, or that are in a changed stripe.
+func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	const name = "folder"
+	template, err := p.asNextVersion(ctx, template, p.versions)
+	if err != nil {
+		return index{}, err
+	}
+
+	next, opts := p.newIndexer(), p.opts
+	next.Split, opts.RenameExisting = true, true
+	next.Recorded = opts.Layout.Inline == 0
+	version, _ := p.lastVersion(ctx)
+	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next)})
+	if err != nil {
+		return index{}, err
+	}
+
+	dir := files.NewMapDirectory(map[string]files.Node{name: root})
+	for a, err := range p.cfg.Pins.Add(ctx, dir, opts, template) {
+		if err != nil {
+			return index{}, err
+		}
+		if at, isInside := strings.CutPrefix(a.Path, name+"/"); isInside {
+			next.imported(at, a)
+		} else if a.CID.Defined() {
+			next.Root = a.CID
+		}
+	}
+	return next.index, nil
+}
+
+// replayer returns a function for folder.Import.Known. A block of the last version stays in its part
+// only if it comes again, so a link to an unchanged file is not enough.
+func (p *folderPass) replayer(ctx context.Context, next *indexer) func(string, folder.Stamp) files.Node {
+	last := p.last
+	return func(at string, stamp folder.Stamp) files.Node {
+		known, ok := last.Files[at]
+		if !ok || !p.tree.HasSameContent(known.Stamp, stamp) || !last.Recorded || p.stale.has(at) {
+			return nil
+		}
+		if p.needsNewRoot(known, stamp) {
+			known = new(*known) // a retry needs the last index as it was
+			if _, err := p.setMode(known, stamp.Mode, known.recordedRoot); err != nil {
+				return nil
+			}
+		}
+
+		inner, err := known.loadInner()
+		if err != nil {
+			return nil
+		}
+
+		next.add(at, known)
+		p.hasSpared.Store(true)
+		return unixfs.Replayed(unixfs.Recording{
+			Root: known.CID, Size: known.DAGSize, Inner: inner,
+			Open:   func() (unixfs.DiskFile, error) { return p.tree.OpenFile(ctx, at) },
+			Failed: func() { p.stale.add(at) },
+		})
+	}
+}
+
+// staleFiles contains the paths of files that differ from the index, although their stamps did not.
+type staleFiles struct {
+	mu    sync.Mutex
+	paths []string
+}
+
+// maxStale is the number of stale files from which a pass no longer trusts the index.
+const maxStale = 4
+
+func (s *staleFiles) add(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.paths, path) {
+		s.paths = append(s.paths, path)
+	}
+}
+
+func (s *staleFiles) has(path string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.paths) >= maxStale || slices.Contains(s.paths, path)
+}
+
+func (s *staleFiles) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.paths)
+}
+
+// storeWhole stores the blocks of the folder in the IPFS node, without pinning them. It reads only
+// the files that have changed since the last import.
+func (p *folderPass) storeWhole(ctx context.Context) (index, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	next := p.newIndexer()
+	importer, err := unixfs.NewImporter(p.opts, func(a pinset.Added) error {
+		next.imported(a.Path, a)
+		return nil
+	})
+	if err != nil {
+		return index{}, err
+	}
+
+	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next)})
+	if err != nil {
+		return index{}, err
+	}
+
+	next.Root, err = importInto(ctx, p.cfg.Node, importer, root)
+	return next.index, err
+}
+
+// linker returns a function for folder.Import.Known, which links to the files that the IPFS node has.
+func (p *folderPass) linker(ctx context.Context, next *indexer) func(string, folder.Stamp) files.Node {
+	dag := sync.OnceValue(func() ipld.DAGService { return p.cfg.Reader(ctx, p.last.Root) })
+	return func(at string, stamp folder.Stamp) files.Node {
+		known, ok := p.last.Files[at]
+		if !ok || !p.tree.HasSameContent(known.Stamp, stamp) || p.last.Split {
+			return nil
+		}
+
+		node := unixfs.Imported(known.CID, known.DAGSize)
+		if p.needsNewRoot(known, stamp) {
+			known = new(*known) // a retry needs the last index as it was
+			root, err := p.setMode(known, stamp.Mode, func() (ipld.Node, error) { return dag().Get(ctx, known.CID) })
+			if err != nil {
+				return nil
+			}
+			node = unixfs.NewRoot(root)
+		}
+
+		next.add(at, known)
+		p.hasSpared.Store(true)
+		return node
+	}
+}
+
+// keepLast returns a function for folder.Import.Last. If the IPFS node has the newest version in
+// the present format, the result only links to its entries.
+func (p *folderPass) keepLast(ctx context.Context) func(string) (files.Node, error) {
+	version, dag := p.lastVersion(ctx)
+	if p.last.Split || !isRoot(p.newest(), p.last.Root) {
+		return version.Open
+	}
+
+	return func(at string) (files.Node, error) {
+		l, err := version.Find(at)
+		if !l.CID.Defined() {
+			return nil, err
+		}
+		node, err := dag.Get(ctx, l.CID)
+		if err != nil {
+			return version.Open(at) // explains the error
+		}
+		size, err := node.Size()
+		return unixfs.Imported(l.CID, size), err
+	}
+}
+
+// importInto sends the new blocks of a directory to an IPFS node, and returns its CID.
+func importInto(ctx context.Context, node ipfsclient.Adder, importer *unixfs.Importer, dir files.Node) (cid.Cid, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var root pinset.Added
+	done := make(chan error, 1)
+	car := ipfsclient.EncodeCAR(cid.NewCidV1(cid.Raw, []byte{0, 0}), func(yield func(blocks.Block, error) bool) { // the root is not known yet
+		closed, previous := false, cid.Undef
+		sink := unixfs.NewSink(func(n ipld.Node) error {
+			if !closed && !unixfs.IsImported(n) && n.Cid() != previous { // a run of zeros has one block
+				closed, previous = !yield(n, nil), n.Cid()
+			}
+			if closed {
+				return io.ErrClosedPipe
+			}
+			return nil
+		})
+
+		var err error
+		root, err = importer.Import(ctx, sink, "", dir)
+		if closed {
+			done <- io.ErrClosedPipe
+			return
+		}
+
+		done <- err
+		if err != nil {
+			yield(nil, err)
+		}
+	})
+
+	err := node.ImportCAR(ctx, car, pinset.CAROptions{})
+	car.Close()
+	if err != nil {
+		cancel()
+	}
+	if readErr := <-done; readErr != nil && (err == nil || !errors.Is(readErr, io.ErrClosedPipe) && !errors.Is(readErr, context.Canceled)) {
+		err = pinset.Wrap(pinset.KindInvalid, readErr, "read the folder")
+	}
+	return root.CID, err
+}

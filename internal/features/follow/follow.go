@@ -1,0 +1,284 @@
+// Package follow keeps pins in step with sources that change: an IPNS name, a folder, a path in
+// the MFS, or all pins of an IPFS node.
+//
+// The definition of a source is a record in the replicated state. A pass reads the source,
+// compares it with the pins of the owner "follow:NAME", and commits the difference. Every writer
+// watches a name. Only the peer in the definition watches the other kinds.
+//
+// The package guarantees:
+//
+//   - A pass never removes a pin. It only sets the time at which the pin expires.
+//   - Pins expire only after a good pass, so they stay while a source is stopped or its computer is off.
+//   - A source that is missing or unreadable changes nothing.
+//   - What a mass loss took stays until a person accepts it, or it returns; see departures.go.
+//   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
+//   - Paths and addresses of APIs never come from the replicated state; see local.go.
+package follow
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the parts of the program that a Follower uses.
+type Config struct {
+	Dir     string // directory for what is not replicated
+	DataDir string // the peer's data directory, which is never stored
+
+	State State
+	Feed  members.Feed
+	Pins  Pins
+	Node  ipfsclient.Node
+
+	// Status asks the members for their copies of a CID; see package status.
+	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// Answer is like Status, with the state that people see. Nothing that lets a version go may use it.
+	Answer func(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
+	// Recover makes the members try again to fetch a CID; see package status.
+	Recover func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
+	// PlanSplit decides whether data is kept in parts; see cluster.Splitter.
+	PlanSplit func(p pinset.Pin, size uint64, fitsHere bool) (bool, error)
+	// Room returns how large data may be on this peer; see cluster.Cluster.Room.
+	Room func(isVersion bool) uint64
+	// Reader reads a DAG from the members; see package fetch.
+	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
+	// EndStaleLinks ends the share links that an earlier item with the same key has left; see package gateway.
+	EndStaleLinks func(ctx context.Context, key pinset.ItemKey) error
+}
+
+// State is the replicated state. Its errors have a pinset.Kind.
+type State interface {
+	Records(ctx context.Context, prefix string) (map[string][]byte, error)
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
+	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
+	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
+}
+
+// Pins changes the pinset; see package cluster.
+type Pins interface {
+	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
+	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
+	Measure(ctx context.Context, root cid.Cid, place pinset.Place) (pinset.Added, error)
+	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	Allocate(p pinset.Pin) []peer.ID
+	AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error)
+	Disks() []pinset.Peer
+	Replication() pinset.Replication
+	Stat(ctx context.Context, path string) (pinset.Link, error)
+}
+
+// Follower watches the sources of a cluster. It is safe for concurrent use.
+type Follower struct {
+	cfg     Config
+	members *members.Members
+	local   *localFile
+
+	defining sync.Mutex // held while the definitions and the local file are changed or compared
+
+	mu       sync.Mutex
+	watchers map[string]*watcher // by the name of the source
+	stopping <-chan struct{}     // closed when the peer stops; nil before Run
+}
+
+// New returns a Follower. Call Run to watch the sources.
+func New(ms *members.Members, cfg Config) (*Follower, error) {
+	local, err := openLocal(cfg.Dir)
+	return &Follower{cfg: cfg, members: ms, local: local, watchers: map[string]*watcher{}}, err
+}
+
+// watcher is what this peer remembers about a source while it runs.
+type watcher struct {
+	turn chan struct{} // held during a pass
+	wake chan struct{}
+	work stall.Watch
+
+	// These fields belong to the holder of turn.
+	next        time.Time // when the next pass is due
+	failures    int       // number of passes in a row that have failed
+	current     cid.Cid   // what the source had in the last pass; undefined after a failure
+	settleAt    time.Time // when to look again whether new versions have reached their holders; zero if none is awaited
+	renewed     time.Time // when this peer last announced the IPNS record
+	mended      time.Time // when a folder was last stored again because of lost data; zero once its version has a copy
+	repoSize    uint64    // size of a followed node before its pins were last listed
+	nextListing time.Time // when its pins may be listed again
+
+	reread bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
+
+	measured map[[2]cid.Cid]uint64 // results of ownBytes; also belongs to the holder of turn
+
+	seen observation // guarded by Follower.mu
+}
+
+// observation is what health checks and lists know about a source.
+type observation struct {
+	looked  time.Time
+	err     error     // why the last pass has failed
+	failing time.Time // since when passes fail
+	pins    int
+	held    []cid.Cid
+	saved   time.Time   // when a pass has last succeeded
+	savedAs cid.Cid     // the newest version after that pass
+	old     oldVersions // zero unless space is short
+
+	omitted []folder.Omission // see Source.Omitted
+
+	readsAll string // see Source.ReadsAll
+}
+
+func (f *Follower) watcherOf(name string) *watcher {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.watchers[name] == nil {
+		f.watchers[name] = &watcher{turn: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	}
+	return f.watchers[name]
+}
+
+func (f *Follower) observe(w *watcher, change func(*observation)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change(&w.seen)
+}
+
+// lock waits until no other pass of the source runs.
+func (w *watcher) lock(ctx context.Context) (unlock func(), err error) {
+	select {
+	case w.turn <- struct{}{}:
+		return func() { <-w.turn }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Run watches the sources until ctx ends.
+func (f *Follower) Run(ctx context.Context) error {
+	type worker struct {
+		def  Definition
+		stop context.CancelFunc
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+
+	f.mu.Lock()
+	f.stopping = ctx.Done()
+	f.mu.Unlock()
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	workers := map[string]worker{}
+	for {
+		defs, err := f.reload(ctx)
+		if err != nil {
+			return err
+		}
+
+		for name, w := range workers {
+			if def, ok := defs[name]; !ok || !reflect.DeepEqual(def, w.def) {
+				w.stop()
+				delete(workers, name)
+			}
+		}
+
+		for name, def := range defs {
+			if _, ok := workers[name]; !ok {
+				ctx, stop := context.WithCancel(ctx)
+				workers[name] = worker{def, stop}
+				running.Go(func() { f.watch(ctx, name, def) })
+			}
+		}
+
+		if err := f.awaitRecords(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// isStopping reports whether the peer is stopping, which also cancels all requests.
+func (f *Follower) isStopping() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	select {
+	case <-f.stopping:
+		return true
+	default:
+		return false
+	}
+}
+
+// awaitRecords returns when records or roles have changed. It also returns after surveyInterval, so
+// that reload can repeat what has failed.
+func (f *Follower) awaitRecords(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, surveyInterval)
+	defer cancel()
+	for {
+		c, err := f.cfg.Feed.Next(limited)
+		if limited.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil || c.Records || c.Authority || c.Rescan {
+			return err
+		}
+	}
+}
+
+// maxSources limits the work that a writer can cause on other members.
+const maxSources = 1000
+
+// definitions returns the sources by their names. It leaves out those with invalid names.
+func (f *Follower) definitions(ctx context.Context) (map[string]Definition, error) {
+	entries, err := f.cfg.State.Records(ctx, Records.Prefix())
+	defs := Records.Decode(entries)
+	maps.DeleteFunc(defs, func(name string, _ Definition) bool { return checkName(name) != nil })
+	return defs, err
+}
+
+// reload returns the sources to watch, after it has restored those of this peer.
+func (f *Follower) reload(ctx context.Context) (map[string]Definition, error) {
+	f.defining.Lock()
+	defer f.defining.Unlock()
+	defs, err := f.definitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.restoreDefinitions(ctx, defs)
+	for _, name := range slices.Sorted(maps.Keys(defs))[min(len(defs), maxSources):] {
+		delete(defs, name)
+	}
+	return defs, nil
+}
+
+// watch looks after one source until ctx ends. It begins after a random time, so that the members
+// do not all look at a name at once.
+func (f *Follower) watch(ctx context.Context, name string, def Definition) {
+	w := f.watcherOf(name)
+	loop := wait.Loop{Delay: rand.N(min(def.every(), 10*time.Second)), Wake: w.wake}
+	_ = loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		unlock, err := w.lock(ctx)
+		if err != nil {
+			return 0, err
+		}
+		defer unlock()
+		return f.source(name, def).step(ctx), nil
+	})
+}

@@ -1,0 +1,242 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// index remembers the last import of a folder, so that the next one reads only changed files.
+type index struct {
+	Folder     string
+	Format     string // the options that decide the CIDs
+	Root       cid.Cid
+	Split      bool                    // whether the version is kept in parts; the IPFS node then lacks its files
+	Recorded   bool                    // whether the files have their inner blocks
+	Listing    []byte                  // see folder.Tree.Listing; nil if a file must be read again
+	Files      map[string]*indexedFile // by their paths in the folder
+	Unreadable map[string]bool         // see folder.Tree.Unreadable
+	Records    int                     // only in the file; see indexfile.go
+
+	file *os.File // contains inner blocks; can be nil
+}
+
+// indexedFile describes a file as it was imported. If it is unchanged, the next index shares it.
+type indexedFile struct {
+	Stamp   folder.Stamp
+	CID     cid.Cid
+	DAGSize uint64
+	ReadAt  int64    // when the file was last read, in Unix seconds
+	Inner   [][]byte // only in an index of an earlier version of pinfold
+
+	inner []disk.Extent // see unixfs.Recorded
+}
+
+func (f *indexedFile) loadInner() (blocks [][]byte, err error) {
+	blocks = make([][]byte, len(f.inner))
+	for i, at := range f.inner {
+		if blocks[i], err = at.Load(); err != nil {
+			return nil, err
+		}
+	}
+	return blocks, nil
+}
+
+// needsNewRoot reports whether the root of an unchanged file contains permissions that it no longer has.
+func (p *folderPass) needsNewRoot(f *indexedFile, now folder.Stamp) bool {
+	return p.opts.Layout.KeepMode && f.Stamp.Mode != now.Mode
+}
+
+// setMode gives a file other permissions without reading it, and returns its new root. After an
+// error, the file must be read.
+func (p *folderPass) setMode(f *indexedFile, mode fs.FileMode, oldRoot func() (ipld.Node, error)) (ipld.Node, error) {
+	if p.opts.Layout.Inline > 0 {
+		return nil, errors.New("the size of the root decides the kind of its CID")
+	}
+	root, err := oldRoot()
+	if err != nil {
+		return nil, err
+	}
+	if root, err = unixfs.WithMode(root, mode); err != nil {
+		return nil, err
+	}
+
+	if n := len(f.inner); n > 0 {
+		f.inner = append(slices.Clone(f.inner[:n-1]), disk.InMemory(root.RawData()))
+	}
+	f.CID, f.Stamp.Mode = root.Cid(), mode
+	f.DAGSize, err = root.Size()
+	return root, err
+}
+
+// recordedRoot returns the root of a file from its inner blocks.
+func (f *indexedFile) recordedRoot() (ipld.Node, error) {
+	if len(f.inner) == 0 {
+		return nil, errors.New("the file has only one block, which is not recorded")
+	}
+	block, err := f.inner[len(f.inner)-1].Load()
+	if err != nil {
+		return nil, err
+	}
+	return dagblock.Decode(f.CID, block)
+}
+
+func (p *folderPass) format() string {
+	text, _ := json.Marshal([]any{p.opts.CIDVersion, p.opts.RawLeaves, p.opts.Chunker, p.opts.Layout}) // these types cannot fail
+	return string(text)
+}
+
+// loadIndex sets p.last to the index of the last import, if the pass can rely on it.
+func (p *folderPass) loadIndex(ctx context.Context) {
+	if p.reread {
+		return
+	}
+
+	var err error
+	p.last, err = openIndex(p.local.indexPath(p.name))
+	switch {
+	case err != nil:
+		p.distrustIndex("this computer has no record of an earlier look")
+	case p.last.Folder != p.at.Path:
+		p.distrustIndex("the folder has another path")
+	case p.last.Format != p.format():
+		p.distrustIndex("options that decide the CIDs have changed")
+	case !p.last.Split:
+		if pin, err := p.cfg.Node.PinOf(ctx, p.last.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
+			p.distrustIndex("the IPFS node does not have the last version")
+		}
+	}
+}
+
+func (s source) saveIndex(next index) {
+	if err := next.save(s.local.indexPath(s.name)); err != nil {
+		s.members.Log().Warn("cannot save the index of a folder, so the next pass reads more files", "source", s.name, "err", err)
+	}
+}
+
+// indexer fills an index during an import.
+type indexer struct {
+	index
+	mu     sync.Mutex // guards Files, because the results of a split import arrive on another goroutine
+	now    int64
+	stamps sync.Map // of the files that were read, by path, until their CIDs are known
+	inner  sync.Map // likewise, their inner blocks
+
+	scratch disk.Scratch // keeps the inner blocks of those files until the index is saved
+}
+
+// scratchReserve is the number of bytes that an indexer leaves free on the disk, as tracker.reserve does by default.
+const scratchReserve = 1 << 30
+
+func (p *folderPass) newIndexer() *indexer {
+	return &indexer{
+		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, file: p.last.file},
+		now:     p.members.Now().Unix(),
+		scratch: disk.Scratch{Dir: p.local.dir, Reserve: scratchReserve},
+	}
+}
+
+func (x *indexer) read(path string, stamp folder.Stamp) { x.stamps.Store(path, stamp) }
+
+func (x *indexer) record(path string, f files.File) files.Node {
+	return unixfs.Recorded(f, func(inner [][]byte) {
+		stored := make([]disk.Extent, len(inner))
+		for i, block := range inner {
+			stored[i] = x.scratch.Put(block)
+		}
+		x.inner.Store(path, stored)
+	})
+}
+
+func (x *indexer) imported(path string, a pinset.Added) {
+	recorded, _ := x.inner.LoadAndDelete(path)
+	inner, _ := recorded.([]disk.Extent)
+	if stamp, ok := x.stamps.LoadAndDelete(path); ok {
+		x.add(path, &indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now, inner: inner})
+	}
+}
+
+func (x *indexer) add(path string, f *indexedFile) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.Files[path] = f
+}
+
+// Some file systems and programs change a file without a trace in its stamp. So each pass reads a
+// few of the files that were not read for a long time.
+const (
+	rereadAfter = 30 * 24 * time.Hour
+	rereadRound = 10 * 24 * time.Hour // the passes of this time together read the whole folder
+	rereadLeast = 16 << 20            // bytes that each pass may read
+	costOfFile  = 16 << 10            // opening a file takes as long as reading this many bytes
+)
+
+// dueFiles returns the files that a pass reads again, if passes are the given time apart.
+func (x index) dueFiles(now time.Time, every time.Duration) map[string]bool {
+	var due []string
+	var total int64
+	for path, f := range x.Files {
+		total += f.Stamp.Size + costOfFile
+		if now.Sub(time.Unix(f.ReadAt, 0)).Abs() > rereadAfter {
+			due = append(due, path)
+		}
+	}
+
+	slices.SortFunc(due, func(a, b string) int {
+		return cmp.Or(cmp.Compare(x.Files[a].ReadAt, x.Files[b].ReadAt), cmp.Compare(a, b))
+	})
+	budget := max(rereadLeast, int64(float64(total)*min(1, every.Seconds()/rereadRound.Seconds())))
+	chosen := map[string]bool{}
+	for _, path := range due {
+		if budget <= 0 {
+			break
+		}
+		chosen[path] = true
+		budget -= x.Files[path].Stamp.Size + costOfFile
+	}
+	return chosen
+}
+
+// rereadSome compares the files that are due with the index, and removes those from it that differ.
+// It stores nothing, and reports whether it has changed the index.
+func (p *folderPass) rereadSome(ctx context.Context) (bool, error) {
+	now := p.members.Now()
+	every := p.def.every()
+	if p.def.Every == Never {
+		every = now.Sub(p.lastSaved(ctx, p.newest()))
+	}
+
+	due := p.last.dueFiles(now, every)
+	importer, err := unixfs.NewImporter(p.opts, func(pinset.Added) error { return nil })
+	if err != nil {
+		return false, err
+	}
+
+	for path, file := range p.tree.Files(ctx, due) {
+		known := p.last.Files[path]
+		found, err := importer.Import(ctx, unixfs.NewSink(func(ipld.Node) error { return nil }), path, file)
+		if err == nil && found.CID == known.CID {
+			known.ReadAt = now.Unix()
+			continue
+		}
+		delete(p.last.Files, path)
+		p.last.Listing = nil
+	}
+	return len(due) > 0, ctx.Err()
+}

@@ -1,0 +1,54 @@
+package follow
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/cluster/clustertest"
+	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// hangingImports is an IPFS node that takes no data until resume is closed.
+type hangingImports struct {
+	ipfsclient.Node
+	resume chan struct{}
+}
+
+func (n hangingImports) ImportCAR(ctx context.Context, car io.Reader, opts pinset.CAROptions) error {
+	<-n.resume
+	return n.Node.ImportCAR(ctx, car, opts)
+}
+
+func TestSourceWhosePassHangsIsNotSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMember(t, clustertest.New(t, 1).Peers[0])
+		dir := newFolder(t, "photo")
+		m.add(dir)
+		memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "new"), []byte("new"), 0o600))
+		resume := make(chan struct{})
+		m.cfg.Node = hangingImports{m.cfg.Node, resume}
+		ended := make(chan error)
+		go func() {
+			_, err := m.SyncSource(m.ctx, SyncQuery{Name: "Photos"})
+			ended <- err
+		}()
+
+		time.Sleep(stallTime + time.Minute)
+		if got := m.warnings(); got != "source-overdue" {
+			t.Errorf("while it hangs: %q", got)
+		}
+
+		close(resume)
+		err := <-ended
+		if got := m.warnings(); got != "" || err != nil {
+			t.Errorf("after it has ended: %q, %v", got, err)
+		}
+	})
+}

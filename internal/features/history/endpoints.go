@@ -1,0 +1,148 @@
+package history
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of this package.
+var (
+	ListRemoved = api.Stream[Query, Removed]{Method: "GET", Path: "/removed", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List removed pins that can be restored, the latest removal first."}
+	Restore = api.Stream[RestoreQuery, Restored]{Method: "POST", Path: "/removed/restore", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Pin removed pins again, and undo changes that have left a pin only one holder."}
+	EmptyTrash = api.Endpoint[EmptyQuery, Emptied]{Method: "POST", Path: "/trash/empty", Scope: pinset.ScopeAdmin,
+		Doc: "Ask the members that are online to delete the data of removed pins. Each does so when its owner accepts, or when its tracker.keep is over. " +
+			"Through the unix socket, this peer deletes its data at once. This cannot be undone. This peer must be an admin."}
+	AcceptEmptying = api.Endpoint[api.None, pinset.Amount]{Method: "POST", Path: "/trash/accept", Scope: pinset.ScopeAdmin,
+		Doc: "Delete the data in this peer's trash that an admin has asked to delete. This works only through the unix socket."}
+	ListMassRemovals = api.Endpoint[api.None, []MassRemoval]{Method: "GET", Path: "/removed/mass", Scope: pinset.ScopeRead,
+		Doc: "List the removals of a large part of the pins that nobody has undone, the oldest first."}
+	ListMerges = api.Endpoint[api.None, []Merge]{Method: "GET", Path: "/merges", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List merges of concurrent changes, the latest first."}
+)
+
+// Query selects removed pins. The zero value selects all that the client may see.
+type Query struct {
+	CIDs  []cid.Cid `query:"cids"`  // only these CIDs, separated by commas
+	Keys  []string  `query:"keys"`  // like cids, but with the keys of single pins, because several items can have the same CID
+	Name  string    `query:"name"`  // name of the pins, or its beginning followed by an asterisk
+	Since time.Time `query:"since"` // only pins that were removed since this time, such as 2027-01-31T12:00:00Z, or 2h for the last two hours
+	By    peer.ID   `query:"by"`    // only pins that the member with this peer ID has removed
+	Owner *string   `query:"owner"` // owner of the pins; empty for the default owner
+}
+
+// RestoreQuery contains the parameters of Restore.
+type RestoreQuery struct {
+	All bool `query:"all"` // restore all removed pins; required if no other parameter selects pins
+	Query
+}
+
+// EmptyQuery contains the parameters of EmptyTrash.
+type EmptyQuery struct {
+	All bool `query:"all"` // empty the whole trash; required if no other parameter selects pins
+	Ask bool `query:"ask"` // only ask this peer, like the others; for a request with a token, this is always so
+	Query
+}
+
+func (q Query) selects() bool {
+	return len(q.CIDs)+len(q.Keys) > 0 || q.Name != "" || !q.Since.IsZero() || q.By != ""
+}
+
+// service contains the methods of History that the endpoints use.
+type service interface {
+	Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Removed, error]
+	Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restored, error]
+	Merges(ctx context.Context) ([]Merge, error)
+	WithData(ctx context.Context, list iter.Seq2[Removed, error]) iter.Seq2[Removed, error]
+	EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool) (Emptied, error)
+	AcceptEmptying(ctx context.Context) (pinset.Amount, error)
+	MassRemovals(ctx context.Context) ([]MassRemoval, error)
+}
+
+// Routes returns the endpoints of this package with their handlers.
+func Routes(s service) []api.Route {
+	h := handlers{s}
+	return []api.Route{
+		api.HandleStream(ListRemoved, h.removed), api.HandleStream(Restore, h.restore), api.Answer(ListMerges, h.merges),
+		api.Handle(EmptyTrash, h.empty), api.Answer(AcceptEmptying, h.accept), api.Answer(ListMassRemovals, s.MassRemovals),
+	}
+}
+
+type handlers struct{ service }
+
+func (q Query) filter(c api.Caller) (f RemovedFilter, err error) {
+	f.CIDs, f.Name, f.Prefix, f.Since, f.By = q.CIDs, q.Name, c.NamePrefix, q.Since, q.By
+	f.Keys = q.Keys
+	f.Owner, f.Owned, err = c.Listed(q.Owner)
+	return f, err
+}
+
+func (h handlers) removed(ctx context.Context, q Query) iter.Seq2[Removed, error] {
+	f, err := q.filter(api.CallerOf(ctx))
+	if err != nil {
+		return api.Failed[Removed](err)
+	}
+
+	return h.WithData(ctx, h.Removed(ctx, f))
+}
+
+func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
+	f, err := q.filter(api.CallerOf(ctx))
+	byOwner := api.CallerOf(ctx).Local && !q.Ask
+	switch everything := !q.selects() && !f.Owned && f.Prefix == ""; {
+	case err != nil:
+		return Emptied{}, err
+	case everything && !q.All:
+		return Emptied{}, pinset.Invalid("the request does not say which data to delete").WithHint("select pins with the parameter cids, name, since, by or owner, or all of them with all=true")
+	case everything:
+		return h.EmptyTrash(ctx, nil, byOwner)
+	}
+	return h.EmptyTrash(ctx, &f, byOwner)
+}
+
+func (h handlers) accept(ctx context.Context) (pinset.Amount, error) {
+	if !api.CallerOf(ctx).Local {
+		return pinset.Amount{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer of that peer, type: %s", pinset.DoTrashAccept)
+	}
+	return h.AcceptEmptying(ctx)
+}
+
+// restore restores removed pins. The request needs a filter or all=true, so that nobody
+// restores all of them by accident.
+func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[Restored, error] {
+	c := api.CallerOf(ctx)
+	f, err := q.filter(c)
+	if err == nil && !q.All && !q.selects() {
+		err = pinset.Invalid("the request does not say which pins to restore").WithHint("select them with the parameter cids, name or since, or all of them with all=true")
+	}
+	if err == nil {
+		_, err = c.Changed(q.Owner) // fails if the client may not change pins of this owner
+	}
+	if err != nil {
+		return api.Failed[Restored](err)
+	}
+	if !f.Owned && !c.Admin { // the token may see all pins, but it may restore only those of its own owner
+		f.User = &c.Owner
+	}
+	return h.Restore(ctx, f)
+}
+
+func (h handlers) merges(ctx context.Context) ([]Merge, error) {
+	merges, err := h.Merges(ctx)
+	if owner, only := api.CallerOf(ctx).Bound(); only {
+		merges = slices.Clone(merges)
+		for i, m := range merges {
+			merges[i].Contested = slices.DeleteFunc(slices.Clone(m.Contested), func(o ContestedPin) bool { return o.Owner != owner })
+		}
+	}
+	return merges, err
+}

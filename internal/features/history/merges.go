@@ -1,0 +1,159 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/storage/journal"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	maxMerges         = 100
+	maxContested      = 200     // maximum number of pins that a merge lists; further pins are only counted
+	maxRecentRemovals = 100_000 // when recentRemovals has more entries, findRepinned clears it, and can miss conflicts
+
+	mergeIdle = time.Minute // a merge is complete if no log entry has arrived for this long
+)
+
+// mergeLog records merges. A merge is a period in which this peer receives changes that
+// other members have made while they were not connected to it.
+type mergeLog struct {
+	finished       *journal.Journal[Merge]
+	recentRemovals map[string]recentRemoval // maps the key of each recently removed pin to its removal; only readLog uses this map
+
+	mu       sync.Mutex
+	current  *Merge
+	diverged bool // true if the current merge contains a change by a member that was offline or out of sync
+}
+
+type recentRemoval struct {
+	by peer.ID
+	at uint64 // position in the log
+}
+
+// add adds a change to the current merge if its author was disconnected or out of date.
+func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time, diverged bool) {
+	if !e.Concurrent && !diverged {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	now = now.UTC().Truncate(time.Millisecond)
+	if m.current == nil {
+		m.current, m.diverged = &Merge{Began: now}, false
+	}
+
+	c := m.current
+	c.Ended, m.diverged = now, m.diverged || diverged
+	i := slices.IndexFunc(c.From, func(f MergeSource) bool { return f.Author == e.Author })
+	if i < 0 {
+		i = len(c.From)
+		c.From = append(c.From, MergeSource{Author: e.Author})
+	}
+
+	c.From[i].Deltas++
+	c.From[i].Pinned += uint64(len(e.Set))
+	c.From[i].Removed += uint64(len(e.Removed))
+	for _, r := range e.Conflicts {
+		addContestedPin(c, newContestedPin(r.Key, false, r.Author, r.Others))
+	}
+
+	for _, r := range e.Restored {
+		addContestedPin(c, newContestedPin(r.Key, true, r.Author, []peer.ID{e.Author}))
+	}
+	for _, k := range keptPins {
+		addContestedPin(c, k)
+	}
+}
+
+// findRepinned returns the pins that a log entry changes although another member removed
+// them at the same time. It also remembers the removals in this entry for later calls.
+func (h *History) findRepinned(ctx context.Context, e pinset.LogEntry) ([]ContestedPin, error) {
+	m := h.merges
+	var out []ContestedPin
+	for _, k := range e.Set {
+		removed, ok := m.recentRemovals[k]
+		if !ok || !e.Concurrent || removed.by == e.Author {
+			continue
+		}
+		follows, err := h.state.DescendsFrom(ctx, e.Block, removed.at)
+		if err != nil {
+			return nil, err
+		}
+		if !follows {
+			out = append(out, newContestedPin(k, true, e.Author, []peer.ID{removed.by}))
+		}
+	}
+
+	if len(m.recentRemovals) > maxRecentRemovals {
+		clear(m.recentRemovals)
+	}
+	for _, g := range e.Removed {
+		m.recentRemovals[g.Key] = recentRemoval{e.Author, e.Block}
+	}
+	return out, nil
+}
+
+// finish ends the current merge if its last change is older than the given time.
+func (m *mergeLog) finish(ctx context.Context, before time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.current == nil || m.current.Ended.After(before) {
+		return nil
+	}
+	if m.isNotable() {
+		if err := m.finished.Add(ctx, *m.current); err != nil {
+			return fmt.Errorf("store merge: %w", err)
+		}
+	}
+	m.current = nil
+	return nil
+}
+
+// isNotable reports whether users should see the current merge. m.mu must be held.
+func (m *mergeLog) isNotable() bool {
+	return m.current != nil && (m.diverged || len(m.current.Contested) > 0)
+}
+
+// Merges returns reports about changes by members that had been disconnected. The latest
+// comes first.
+func (h *History) Merges(context.Context) ([]Merge, error) {
+	m := h.merges
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	finished, _ := m.finished.Records()
+	out := append([]Merge{}, finished...)
+	if m.isNotable() {
+		last := *m.current
+		last.From, last.Contested = slices.Clone(last.From), slices.Clone(last.Contested)
+		out = append(out, last)
+	}
+	slices.Reverse(out)
+	return out, nil
+}
+
+func newContestedPin(key string, kept bool, winner peer.ID, others []peer.ID) ContestedPin {
+	id, owner, _ := pinset.ParseKey(key) // cannot fail, because keys in the log are valid
+	return ContestedPin{CID: pinset.CIDText(id), Owner: owner, Kept: kept, Winner: winner, Others: others}
+}
+
+// addContestedPin adds a conflict to a merge, or replaces an earlier conflict about the
+// same pin.
+func addContestedPin(m *Merge, c ContestedPin) {
+	same := func(o ContestedPin) bool { return o.CID == c.CID && o.Owner == c.Owner && o.Kept == c.Kept }
+	switch i := slices.IndexFunc(m.Contested, same); {
+	case i >= 0:
+		m.Contested[i] = c
+	case len(m.Contested) < maxContested:
+		m.Contested = append(m.Contested, c)
+	default:
+		m.More++
+	}
+}

@@ -1,0 +1,304 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/ipfs/go-datastore/query"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/cluster/ask"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	maxRemovedPins = 1_000_000
+	maxRemovals    = 100_000 // maximum number of records; each record contains the pins that one change removed
+)
+
+const removedPrefix = "/history/removed/"
+
+// removedPins stores one record for each change that removed pins.
+type removedPins struct {
+	store ds.Datastore
+
+	mu    sync.Mutex
+	index []removal // sorted by key, so the oldest removal comes first
+	count int       // number of pins in all records
+}
+
+type removal struct {
+	key  string
+	at   int64 // time of the removal in Unix seconds
+	pins int
+}
+
+type removalRecord struct {
+	Author []byte              `cbor:"by"`
+	Seq    uint64              `cbor:"seq"`
+	At     int64               `cbor:"at"`
+	Pins   []pinset.RemovedKey `cbor:"pins"`
+	Kind   Change              `cbor:"kind,omitempty"` // if set, the pins were only changed, and the values are the old ones
+}
+
+func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, error) {
+	p := &removedPins{store: store}
+	rows, err := store.Query(ctx, query.Query{Prefix: removedPrefix})
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	for row := range rows.Next() {
+		if row.Error != nil {
+			return nil, row.Error
+		}
+		var r removalRecord
+		if cbor.Unmarshal(row.Value, &r) == nil { // skip damaged records
+			p.index = append(p.index, removal{row.Key, r.At, len(r.Pins)})
+			p.count += len(r.Pins)
+		}
+	}
+
+	slices.SortFunc(p.index, func(a, b removal) int { return strings.Compare(a.key, b.key) })
+	return p, nil
+}
+
+// add stores a record. The names of later records must sort after those of earlier ones.
+func (p *removedPins) add(ctx context.Context, name string, rec removalRecord) error {
+	if len(rec.Pins) == 0 {
+		return nil
+	}
+	key := removedPrefix + name
+	raw, err := cbor.Marshal(rec)
+	if err == nil {
+		err = p.store.Put(ctx, ds.NewKey(key), raw)
+	}
+	if err != nil {
+		return fmt.Errorf("store removed pins: %w", err)
+	}
+
+	p.mu.Lock()
+	if i, exists := slices.BinarySearchFunc(p.index, key, func(r removal, k string) int { return strings.Compare(r.key, k) }); !exists {
+		p.index = slices.Insert(p.index, i, removal{key, rec.At, len(rec.Pins)})
+		p.count += len(rec.Pins)
+	}
+
+	// Deleting records is slow, so do it only when a limit is exceeded by 1/64.
+	tooMany := p.count > maxRemovedPins+maxRemovedPins/64 || len(p.index) > maxRemovals+maxRemovals/64
+	p.mu.Unlock()
+	if tooMany {
+		return p.prune(ctx, time.Time{})
+	}
+	return nil
+}
+
+// prune deletes all removals before the given time, and the oldest if there are too many.
+func (p *removedPins) prune(ctx context.Context, before time.Time) error {
+	p.mu.Lock()
+	n, left := 0, p.count
+	for n < len(p.index) && (p.index[n].at < before.Unix() || left > maxRemovedPins || len(p.index)-n > maxRemovals) {
+		left -= p.index[n].pins
+		n++
+	}
+
+	expired := slices.Clone(p.index[:n])
+	p.mu.Unlock()
+	for _, r := range expired {
+		if err := p.store.Delete(ctx, ds.NewKey(r.key)); err != nil {
+			return fmt.Errorf("delete removed pins: %w", err)
+		}
+	}
+
+	if n == 0 {
+		return nil
+	}
+	p.mu.Lock()
+	p.index, p.count = slices.Delete(p.index, 0, n), left
+	p.mu.Unlock()
+	if g, ok := p.store.(ds.GCDatastore); ok {
+		return g.CollectGarbage(ctx)
+	}
+	return nil
+}
+
+// latest returns the newest removals, sorted from old to new.
+func (p *removedPins) latest(limit int) []removal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.index[max(0, len(p.index)-limit):])
+}
+
+// contains reports whether a pin was removed after the given time. It searches only the
+// latest 50 removals.
+func (p *removedPins) contains(ctx context.Context, key string, since time.Time) bool {
+	for _, row := range slices.Backward(p.latest(50)) {
+		if row.at < since.Unix() {
+			return false
+		}
+		rec, err := p.read(ctx, row.key)
+		if err == nil && slices.ContainsFunc(rec.Pins, func(k pinset.RemovedKey) bool { return k.Key == key }) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *removedPins) read(ctx context.Context, key string) (rec removalRecord, err error) {
+	raw, err := p.store.Get(ctx, ds.NewKey(key))
+	if err == nil {
+		err = cbor.Unmarshal(raw, &rec)
+	}
+	return rec, err
+}
+
+// Removed yields the removed pins that can be restored, the latest removal first.
+func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Removed, error] {
+	return func(yield func(Removed, error) bool) {
+		_ = h.readLog(ctx) // before the first result, record the latest removals; ignore the error, because recordHistory logs it and retries
+		retention := h.retention()
+		oldest, seen, p := h.members.Now().Add(-retention).Unix(), map[string]bool{}, h.removed
+		for _, row := range slices.Backward(p.latest(maxRemovals)) {
+			if row.at < oldest {
+				return
+			}
+			rec, err := p.read(ctx, row.key)
+			if errors.Is(err, ds.ErrNotFound) {
+				continue // prune has deleted the record in the meantime
+			}
+			if err != nil {
+				yield(Removed{}, pinset.Wrap(pinset.KindUnavailable, err, "list removed pins"))
+				return
+			}
+
+			for _, g := range rec.Pins {
+				if seen[g.Key] {
+					continue
+				}
+				seen[g.Key] = true
+				r := Removed{By: peer.ID(rec.Author), At: time.Unix(rec.At, 0).UTC(), Change: rec.Kind}
+				r.RestorableUntil = r.At.Add(retention)
+				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
+					continue
+				}
+				if h.isStillRemoved(ctx, &r) && !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// isStillRemoved reports whether nobody has undone a removal.
+func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
+	pins, err := h.state.PinsOf(ctx, r.Pin.CID)
+	if err != nil {
+		return false
+	}
+
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Owner == r.Pin.Owner })
+	switch {
+	case r.Change == "":
+	case i < 0:
+		return false
+	case expiresEarlier(r.Pin, pins[i]):
+		r.Change, r.DataUntil = EarlierExpiry, pins[i].ExpireAt
+		return true
+	default:
+		r.Change, r.DataUntil = OneCopy, r.At.Add(h.trashTime())
+		return isCut(h.reports.View(), r.Pin, pins[i])
+	}
+	return i < 0
+}
+
+// Restore adds removed pins again, with the same options, and gives changed pins their old
+// holders back. A pin that has expired as announced returns without its expiry, and only if the
+// filter names it. Restore yields each pin once it is on this peer's disk.
+func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restored, error] {
+	return func(yield func(Restored, error) bool) {
+		var removed []Removed
+		for r, err := range h.Removed(ctx, f) {
+			if err != nil {
+				yield(Restored{}, err)
+				return
+			}
+			if named := len(f.CIDs)+len(f.Keys) > 0 || f.Name != ""; r.Pin.Expired(r.At) && !named {
+				continue
+			}
+			if r.Pin.Expired(h.members.Now()) {
+				r.Pin.ExpireAt = time.Time{}
+			}
+			removed = append(removed, r)
+		}
+
+		for group := range slices.Chunk(removed, ask.BatchStatuses) {
+			restored, err := h.restoreGroup(ctx, group)
+			if err != nil {
+				yield(Restored{}, err)
+				return
+			}
+			for _, r := range restored {
+				if !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// restoreGroup restores some pins together, and says for each one whether its data is there.
+func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Restored, err error) {
+	h.findAllData(ctx, group) // afterwards, the members would no longer say what is in their trash
+	var gone, cut []pinset.Pin
+	byKey := map[string]*Removed{}
+	for i, r := range group {
+		byKey[r.Pin.Key()] = &group[i]
+		if r.Change != "" {
+			cut = append(cut, r.Pin)
+		} else {
+			gone = append(gone, r.Pin)
+		}
+	}
+
+	restored, err := h.pins.Repin(ctx, gone)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, p := range restored {
+		r := byKey[p.Key()].restored(p)
+		if r.Missing && h.wasNeverFound(ctx, p) {
+			r.Warning, r.Missing = "no member has ever had all of the data; the members keep searching", false
+		}
+		out = append(out, r)
+	}
+	err = h.pins.ChangePins(ctx, cut, func(i int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
+		old := cut[i]
+		p.Replication, p.Include, p.Tags, p.ExpireAt = old.Replication, old.Include, old.Tags, old.ExpireAt
+		if exists {
+			out = append(out, Restored{Pin: api.Pin{Pin: p}})
+		}
+		return p, exists
+	})
+	return out, err
+}
+
+// wasNeverFound reports whether a pin is a lookup, or a hole or an address in a list that no member has ever had.
+func (h *History) wasNeverFound(ctx context.Context, p pinset.Pin) bool {
+	mayBeDead := p.Type().Role == pinset.RoleList || p.IsHole() || p.IsRow()
+	if !mayBeDead {
+		return false
+	}
+	p = h.dataPin(ctx, p)
+	had, err := pinset.EverHad(ctx, h.state, p.CID, p)
+	return err == nil && !had
+}

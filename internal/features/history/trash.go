@@ -1,0 +1,295 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/ask"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Trash is this peer's trash, which keeps the data of removed pins; see package tracker.
+type Trash interface {
+	// EmptyTrash frees the data of the given removed pins, or of all if cids is nil.
+	EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (pinset.EmptiedTrash, error)
+	// InTrash says what this peer has of the data of a removed pin.
+	InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error)
+	Usage() pinset.Usage
+}
+
+// The requests of this package.
+const (
+	// trashRequest returns for each CID what the member has of its data.
+	trashRequest ask.Kind[ask.Items, []pinset.Trashed] = "trash"
+
+	// emptyRequest asks the member to delete data in its trash. Only admins may send it.
+	emptyRequest ask.Kind[emptyArgs, pinset.EmptiedTrash] = "empty"
+)
+
+type emptyArgs struct {
+	ask.Items
+	All bool `cbor:"all,omitempty"`
+
+	After    uint64 `cbor:"after,omitempty"` // sequence number of a change by the sender that must have arrived first
+	splitPin string // key of the split pin whose parts the CIDs are; it is not sent
+	byOwner  bool   // whether the person at this computer asks; it is not sent
+}
+
+func (h *History) answerTrash(ctx context.Context, _ peer.ID, items ask.Items) (out []pinset.Trashed, err error) {
+	out = make([]pinset.Trashed, len(items.CIDs))
+	for i, k := range items.CIDs {
+		if out[i], err = h.cfg.Trash.InTrash(ctx, k); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// WithData adds to removed pins which members still have their data. It asks the connected
+// members.
+func (h *History) WithData(ctx context.Context, list iter.Seq2[Removed, error]) iter.Seq2[Removed, error] {
+	return func(yield func(Removed, error) bool) {
+		var batch []Removed
+		flush := func() bool {
+			h.findAllData(ctx, batch)
+			defer func() { batch = nil }()
+			return !slices.ContainsFunc(batch, func(r Removed) bool { return !yield(r, nil) })
+		}
+
+		for r, err := range list {
+			if err != nil {
+				yield(r, err)
+				return
+			}
+			if batch = append(batch, r); len(batch) == ask.BatchStatuses && !flush() {
+				return
+			}
+		}
+		flush()
+	}
+}
+
+func (h *History) findAllData(ctx context.Context, batch []Removed) {
+	pins := make([]pinset.Pin, len(batch))
+	for i := range batch {
+		pins[i] = batch[i].Pin
+		batch[i].Pin = h.dataPin(ctx, pins[i])
+	}
+
+	h.findData(ctx, batch)
+	for i := range batch {
+		h.findParts(ctx, &batch[i])
+		batch[i].Pin = pins[i]
+	}
+}
+
+// dataPin returns the pin that has kept the data of a removed pin. For a row, that is its target.
+func (h *History) dataPin(ctx context.Context, p pinset.Pin) pinset.Pin {
+	k, err := pinset.DataOf(ctx, h.state, p.CID)
+	if err != nil || k == p.CID {
+		return p
+	}
+
+	p.CID, p.Owner = k, pinset.OwnerOfTargets(p.Owner)
+	if shared, err := h.state.Pin(ctx, p.CID, p.Owner); err == nil {
+		return shared
+	}
+	p, _ = p.WithLayout(ctx, h.state) // after an error, it counts as whole
+	return p
+}
+
+func (h *History) findData(ctx context.Context, batch []Removed) {
+	if len(batch) == 0 {
+		return
+	}
+	var items ask.Items
+	for _, r := range batch {
+		items.CIDs = append(items.CIDs, r.Pin.CID)
+	}
+
+	answers := members.AskAnswering(ctx, h.members, trashRequest, items)
+	answers[h.self], _ = h.answerTrash(ctx, h.self, items) // after an error, this peer counts as not asked
+	for _, id := range h.members.IDs() {
+		for i := range batch {
+			switch r := &batch[i]; {
+			case r.Change != "": // the pin still has its holders
+			case len(answers[id]) != len(batch):
+				r.NotAsked++
+			case answers[id][i].Garbage:
+				r.Garbage++
+			case answers[id][i].Until > 0:
+				r.Fresh = answers[id][i].Fresh && (r.Fresh || len(r.Holders) == 0)
+				r.Holders = append(r.Holders, id)
+				if until := time.Unix(min(answers[id][i].Until, r.RestorableUntil.Unix()), 0).UTC(); until.After(r.DataUntil) {
+					r.DataUntil = until
+				}
+			}
+		}
+	}
+}
+
+// EmptyTrash asks all connected members to delete the data of the removed pins that a filter
+// selects, or everything in their trash if it is nil. Only an admin can do that. A member deletes
+// the data when its owner accepts, or when its tracker.keep is over. This peer deletes it at once
+// if byOwner is true. Members that are offline keep their data until its time is over.
+func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool) (out Emptied, err error) {
+	if err := h.members.CheckAdmin(h.self); err != nil {
+		return out, err
+	}
+	requests := []emptyArgs{{All: true}}
+	if f != nil {
+		if requests, err = h.emptyRequests(ctx, *f); err != nil {
+			return out, err
+		}
+	}
+
+	ofParts, err := h.discardParts(ctx, f)
+	if err != nil {
+		return out, err
+	}
+
+	requests = append(ofParts, requests...)
+	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
+	defer cancel()
+	ids := h.members.IDs()
+	out.Members = make([]EmptiedAt, len(ids))
+	var asking sync.WaitGroup
+	for i, id := range ids {
+		asking.Go(func() { out.Members[i] = h.emptyAt(ctx, id, requests, byOwner) })
+	}
+
+	asking.Wait()
+	return out, nil
+}
+
+func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emptyArgs, err error) {
+	var cids []cid.Cid
+	for r, err := range h.Removed(ctx, f) {
+		if err != nil {
+			return nil, err
+		}
+		cids = append(cids, r.Pin.CID)
+
+		for _, at := range r.Pin.Addresses() {
+			found, err := pinset.ResolutionOf(ctx, h.state, at.Row())
+			if err != nil {
+				return nil, err
+			}
+			for _, k := range found.FolderCIDs() {
+				cids = append(cids, pinset.BlockCID(k))
+			}
+			if found.Target != "" {
+				cids = append(cids, found.TargetCID())
+			}
+		}
+	}
+
+	if len(cids) == 0 {
+		return nil, pinset.NotFound("this peer knows no removed item that matches").WithHint("list them with: %s", pinset.DoTrash)
+	}
+	slices.SortFunc(cids, pinset.CompareCIDs)
+	for part := range slices.Chunk(slices.Compact(cids), ask.BatchStatuses) {
+		out = append(out, emptyArgs{Items: ask.Items{CIDs: part}})
+	}
+	return out, nil
+}
+
+func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs, byOwner bool) EmptiedAt {
+	out := EmptiedAt{Peer: id, Name: h.members.NameOf(id)}
+	freed, waiting := map[string]bool{}, map[string]bool{}
+	for _, r := range requests {
+		var done pinset.EmptiedTrash
+		var err error
+		switch {
+		case id == h.self:
+			r.byOwner = byOwner
+			done, err = h.answerEmpty(ctx, id, r)
+		case h.members.Connected()[id]:
+			done, err = members.AskSlow(ctx, h.members, id, emptyRequest, r)
+		default:
+			err = errors.New("it is offline")
+		}
+
+		if err != nil {
+			out.Error = pinset.Message(err)
+			break
+		}
+
+		addEmptied(&out.Freed, done.Freed, r.splitPin, freed)
+		addEmptied(&out.Waiting, done.Waiting, r.splitPin, waiting)
+	}
+	return out
+}
+
+// addEmptied adds the answer to one request to a total. counted contains the split pins in the total.
+func addEmptied(total *pinset.Amount, more pinset.Amount, splitPin string, counted map[string]bool) {
+	total.Bytes += more.Bytes
+	switch {
+	case splitPin == "":
+		total.Copies += more.Copies
+	case more.Copies > 0 && !counted[splitPin]: // all parts together count as one pin
+		total.Copies++
+		counted[splitPin] = true
+	}
+}
+
+func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyArgs) (done pinset.EmptiedTrash, err error) {
+	if a := h.state.Authority(); !a.IsMember(from) || a.Role(from) != identity.RoleAdmin {
+		return done, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
+	}
+	if !r.All && len(r.CIDs) == 0 {
+		return done, nil
+	}
+	if r.All {
+		r.CIDs = nil
+	}
+	if err := h.awaitChange(ctx, from, r.After); err != nil {
+		return done, err
+	}
+	if err := h.readLog(ctx); err != nil {
+		return done, err
+	}
+
+	choice := pinset.AdminRequests
+	if r.byOwner {
+		choice = pinset.OwnerDeletes
+	}
+
+	done, err = h.cfg.Trash.EmptyTrash(ctx, r.CIDs, choice)
+	h.log.Info("an admin has asked to empty the trash", "peer", from, "deleted", pinset.FormatSize(done.Freed.Bytes), "kept", pinset.FormatSize(done.Waiting.Bytes))
+	if err == nil && done.Waiting.Copies == 0 { // otherwise the owner must see the warning before deciding
+		err = h.endWarnings(ctx, r.CIDs)
+	}
+	return done, err
+}
+
+// AcceptEmptying deletes the data in this peer's trash that an admin has asked to delete. Call it
+// only for the person at this computer.
+func (h *History) AcceptEmptying(ctx context.Context) (pinset.Amount, error) {
+	done, err := h.cfg.Trash.EmptyTrash(ctx, nil, pinset.OwnerAccepts)
+	if err != nil || done.Freed.Copies == 0 {
+		return done.Freed, err
+	}
+	h.log.Info("emptied the trash, as an admin had asked", "bytes", pinset.FormatSize(done.Freed.Bytes))
+	if h.cfg.Trash.Usage().Trash == 0 {
+		err = h.endWarnings(ctx, nil)
+	}
+	return done.Freed, err
+}
+
+// endWarnings ends the warnings about the removal of the given CIDs, or of all if cids is nil.
+func (h *History) endWarnings(ctx context.Context, cids []cid.Cid) error {
+	h.mass.accept(cids)
+	wait.Signal(h.wake)
+	return h.notePolicy(ctx, cids == nil)
+}

@@ -1,0 +1,60 @@
+package lists_test
+
+import (
+	"iter"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func rowsOf(rows ...lists.Row) iter.Seq2[lists.Row, error] {
+	return func(yield func(lists.Row, error) bool) {
+		for _, r := range rows {
+			if !yield(r, nil) {
+				return
+			}
+		}
+	}
+}
+
+func TestReportHasNoFormulas(t *testing.T) {
+	formula := regexp.MustCompile(`[,;\t\r\n][ "]*[=+@-]`)
+	for _, text := range []string{"=1+1", " @x", "\t=1", "a;=1+1;", "a\n-1", `a;"+1`} {
+		var out strings.Builder
+		err := lists.WriteCSV(&out, rowsOf(lists.Row{Address: cidA + "/" + text, Name: text, Note: text}))
+		if err != nil || formula.MatchString(out.String()) {
+			t.Errorf("got %q, %v", &out, err)
+		}
+	}
+}
+
+func TestReportAgainstAFile(t *testing.T) {
+	rows := rowsOf(lists.Row{Address: cidA, State: pinset.StateSafe, Copies: 3}, lists.Row{Address: "ipfs://" + cidB + "/1", State: pinset.StateNotFound})
+	for _, tc := range []struct {
+		name, input string
+		filter      string
+		want        string
+	}{
+		{"columns", "name;metadata;image\n=one;$A\ntwo;$A;$B/1\none;$A;\nthree;$B;\n", "", `name;metadata;image;state;copies;note
+'=one;$A;;safe;3;
+two;$A;$B/1;not_found;0;image: not found
+one;$A;;safe;3;
+three;$B;;not_added;0;
+`},
+		{"no titles", "one,$A", "", ",,state,copies,note\none,$A,safe,3,\n"},
+		{"JSON with a filter", "{\"one\":\"$B\",\n\"two\":\"$A\"}", "safe", "line,name,address,state,copies,note\n2,two,$A,safe,3,\n"},
+		{"no address", "oops", "", "line,name,address,state,copies,note\n" + `1,oops,,left_out,0,"""oops"" has no address on IPFS"` + "\n"},
+	} {
+		var out strings.Builder
+		report, err := lists.Against(read(tc.input, lists.Choice{}), rows, tc.filter)
+		if err == nil {
+			err = report.WriteCSV(&out)
+		}
+		if err != nil || out.String() != withCIDs.Replace(tc.want) {
+			t.Errorf("%s: got %v and\n%s", tc.name, err, &out)
+		}
+	}
+}

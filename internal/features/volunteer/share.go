@@ -1,0 +1,148 @@
+package volunteer
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of a volunteer. To look at the list now, or to stop, use those of the sources.
+var (
+	GetShare = api.Endpoint[api.None, Share]{Method: "GET", Path: "/volunteer", Scope: pinset.ScopeRead,
+		Doc: "Show what this peer keeps of another cluster as a volunteer."}
+	Change = api.Endpoint[api.Body[Settings], api.None]{Method: "POST", Path: "/volunteer", Scope: pinset.ScopeAdmin,
+		Doc: "Replace the settings of a volunteer, and keep its data. Only through the unix socket."}
+)
+
+// keeperService contains the methods of Keeper that the endpoints use.
+type keeperService interface {
+	Share(ctx context.Context) (Share, error)
+	Change(ctx context.Context, s Settings) error
+}
+
+// KeeperRoutes returns the endpoints of a volunteer with their handlers.
+func KeeperRoutes(s keeperService) []api.Route {
+	change := func(ctx context.Context, in api.Body[Settings]) error {
+		if !api.CallerOf(ctx).Local {
+			return pinset.Forbidden("only the person at this computer can choose which archive it helps")
+		}
+		return s.Change(ctx, in.Value)
+	}
+	return []api.Route{api.Answer(GetShare, s.Share), api.Act(Change, change)}
+}
+
+// Share is what a volunteer has chosen to keep of an archive. Each version, and each part of a
+// split pin, counts as an item.
+type Share struct {
+	Settings
+	Source  string `json:"source"`  // name of the archive among the sources
+	Archive string `json:"archive"` // name of the cluster that has published the list
+	Items   int    `json:"items"`
+	Bytes   uint64 `json:"bytes"` // only the largest version of an item counts
+	Total   int    `json:"total"` // number of items in the archive; 0 before the list was read
+
+	Held      int       `json:"held,omitempty"`      // further items, which stay until a person accepts that the list has lost them
+	Changed   time.Time `json:"changed,omitzero"`    // when this peer first read the present list
+	CheckedIn time.Time `json:"checked_in,omitzero"` // when the archive last answered
+}
+
+// Share describes the volunteer's pins. The error is KindNotFound if the peer never was a volunteer.
+func (k *Keeper) Share(ctx context.Context) (Share, error) {
+	m := k.remembered()
+	if m.Address == "" {
+		return Share{}, errNoVolunteer()
+	}
+	pins, err := k.pins(ctx)
+
+	s := Share{Settings: m.Settings, Source: m.Name, Items: k.observed().later, CheckedIn: m.Standing.Answered}
+	type version struct {
+		place  pinset.Place
+		number uint64
+	}
+	versions := map[version]uint64{} // a version can have several shards
+	for _, p := range pins {
+		switch notes := p.Noted(); {
+		case isHeld(p):
+			s.Held++
+		case !p.ExpireAt.IsZero() || notes.Ends != 0:
+		case notes.Items > 0:
+			s.Archive = notes.Archive
+			s.Total = int(notes.Items)
+			s.Changed = p.Created
+		case !notes.List:
+			s.Items++
+			versions[version{p.Place, p.Number}] += p.Size
+		}
+	}
+
+	largest := map[pinset.Place]uint64{}
+	for v, size := range versions {
+		s.Bytes += less(size, largest[v.place])
+		largest[v.place] = max(size, largest[v.place])
+	}
+	return s, err
+}
+
+// Health returns the problems of a volunteer, the most urgent first.
+func (k *Keeper) Health() []health.Finding {
+	if !k.IsVolunteer() {
+		return nil
+	}
+	out := k.problems()
+	seen := k.observed()
+
+	if seen.unread > 0 {
+		out = append(out, health.Finding{
+			Code: "volunteer-unread", Severity: health.Info, Title: "nobody has sent the list of parts of some split items",
+			Detail: "you keep the parts that you have, and your peer keeps searching",
+		})
+	}
+	if seen.checkInErr != nil {
+		out = append(out, health.Finding{
+			Code: "volunteer-no-answer", Severity: health.Info, Title: "the archive has not said which items it needs most",
+			Detail: pinset.Message(seen.checkInErr) + ". You keep what you have, and fill free space at random",
+		})
+	}
+	if n := k.cfg.Network.Connectivity(); n.PublicNetwork && n.Online && !n.Reachable {
+		out = append(out, health.Finding{
+			Code: "volunteer-closed-port", Severity: health.Info, Title: "this computer seems to have no open port",
+			Detail: "behind some routers, you then cannot exchange data with members who have none either",
+			Todo: pinset.Advise("turn on UPnP in your router, or forward port %d and that of your IPFS node (TCP and UDP). The embedded node's is in ipfs.listen: %s",
+				n.Port, pinset.DoConfigShow),
+		})
+	}
+	return out
+}
+
+// problems returns the findings that any source can have.
+func (k *Keeper) problems() (out []health.Finding) {
+	name := k.remembered().Name
+	seen := k.observed()
+	add := func(state follow.SourceState, severity health.Severity, title string, f health.Finding) {
+		f.Code = health.SourceCode + string(state)
+		f.Severity = severity
+		f.Title = fmt.Sprintf("source %q %s", name, title)
+		out = append(out, f)
+	}
+
+	if stalled := k.work.Findings(); len(stalled) > 0 {
+		add(follow.StateOverdue, health.Warning, "is not followed now, because the look at it has stopped", stalled[0])
+	} else if seen.err != nil {
+		add(follow.StateFailed, health.Error, "cannot be followed, and its items stay as they are", health.Finding{
+			Detail: pinset.Message(seen.err), Since: seen.failing,
+			Todo: pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(pinset.Quote(name))),
+		})
+	}
+	if seen.held > 0 {
+		add(follow.StateHeld, health.Warning, "has lost much at once", health.Finding{
+			Detail: fmt.Sprintf("the published list no longer has %d of your items; you keep them", seen.held),
+			Todo:   pinset.Advise("if that was intended, run: %s", pinset.DoFollowSyncForce.With(pinset.Quote(name))),
+		})
+	}
+	return out
+}

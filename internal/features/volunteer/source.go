@@ -1,0 +1,157 @@
+package volunteer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Kind is the kind that an archive has among the sources.
+const Kind = "list"
+
+// AllSources shows a volunteer's archive among the followed sources. So people look at it, accept
+// a loss and stop it with the same commands and buttons.
+type AllSources struct {
+	Others *follow.Follower
+	Keeper *Keeper
+}
+
+// Sources describes the archive, and then the other sources.
+func (a AllSources) Sources(ctx context.Context) ([]follow.Source, error) {
+	others, err := a.Others.Sources(ctx)
+	if err != nil || !a.Keeper.IsVolunteer() {
+		return others, err
+	}
+	archive, err := a.Keeper.asSource(ctx)
+	return append([]follow.Source{archive}, others...), err
+}
+
+// isArchive reports whether a name stands for the archive. Another source with that name comes first.
+func (a AllSources) isArchive(ctx context.Context, name string) bool {
+	if name == "" || name != a.Keeper.remembered().Name {
+		return false
+	}
+	others, err := a.Others.Sources(ctx)
+	return err == nil && !slices.ContainsFunc(others, func(s follow.Source) bool { return s.Name == name })
+}
+
+// AddSource makes the peer a volunteer if the source is list:/ipns/NAME.
+func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (follow.Source, error) {
+	address, isList := strings.CutPrefix(r.Source, Kind+":")
+	if !isList {
+		return a.Others.AddSource(ctx, r)
+	}
+
+	k := a.Keeper
+	def := sourceOptions{Hold: r.Hold, Every: r.Every, Options: r.Options}
+	if _, err := def.template(); err != nil {
+		return follow.Source{}, err
+	}
+	if !reflect.ValueOf(r.Folder).IsZero() {
+		return follow.Source{}, pinset.Invalid("options such as --hidden, --ignore and --chunker work only for a folder")
+	}
+	if k.members.Authority().Policy().Isolated {
+		return follow.Source{}, pinset.Isolated("follow a name or another IPFS node")
+	}
+
+	wasActive := k.IsVolunteer()
+	err := k.edit(ctx, func(m *memory) error {
+		if m.isActive() && m.Address != address {
+			return pinset.Errorf(pinset.KindConflict, "this peer already helps %s", m.Address).
+				WithHint("help the other archive in a cluster of its own: %s", pinset.DoWithCluster.With("NAME", "volunteer", address, "--give", "SIZE"))
+		}
+		m.Name = cleanName(r.Name)
+		m.Source = def
+		return k.apply(m, Settings{Address: address, Only: m.Only, Nickname: m.Nickname})
+	})
+	if err != nil {
+		return follow.Source{}, err
+	}
+
+	added, err := k.syncSource(ctx, r.Force)
+	if !wasActive && (r.Once || err != nil) {
+		err = cmp.Or(err, k.Stop(context.WithoutCancel(ctx), false, false))
+	}
+	return added, err
+}
+
+// SyncSource makes a pass now.
+func (a AllSources) SyncSource(ctx context.Context, q follow.SyncQuery) (follow.Source, error) {
+	if a.isArchive(ctx, q.Name) {
+		return a.Keeper.syncSource(ctx, q.Force)
+	}
+	return a.Others.SyncSource(ctx, q)
+}
+
+// RemoveSource stops following a source.
+func (a AllSources) RemoveSource(ctx context.Context, q follow.RemoveQuery) error {
+	if a.isArchive(ctx, q.Name) {
+		return a.Keeper.Stop(ctx, q.Unpin, q.Force)
+	}
+	return a.Others.RemoveSource(ctx, q)
+}
+
+// Counts returns what the metrics of the sources need of the archive, if there is one.
+func (k *Keeper) Counts() (out []follow.Count) {
+	if !k.IsVolunteer() {
+		return nil
+	}
+	count := follow.Count{Pins: k.observed().pins}
+	if problems := k.problems(); len(problems) > 0 {
+		count.Problem = stateOf(problems[0])
+	}
+	return []follow.Count{count}
+}
+
+func stateOf(problem health.Finding) follow.SourceState {
+	return follow.SourceState(strings.TrimPrefix(problem.Code, health.SourceCode))
+}
+
+func (k *Keeper) syncSource(ctx context.Context, force bool) (follow.Source, error) {
+	if err := k.Sync(ctx, force); err != nil {
+		return follow.Source{}, err
+	}
+	return k.asSource(ctx)
+}
+
+func (k *Keeper) asSource(ctx context.Context) (follow.Source, error) {
+	share, err := k.Share(ctx)
+	seen := k.observed()
+	s := follow.Source{
+		Name: share.Source, Kind: Kind, Source: share.Address, Peer: k.members.ID(), State: follow.StateFollowed,
+		Pins: seen.pins, Changed: share.Changed, Looked: seen.looked, OnRequest: k.remembered().Source.Every == follow.Never,
+	}
+
+	if share.Total == 0 {
+		s.State, s.Detail = follow.StateCopying, "the published list has not been read yet"
+	} else {
+		s.Keeps = share.text()
+	}
+	if len(seen.unmatched) > 0 {
+		s.Detail = pinset.Message(errUnmatched(seen.unmatched))
+	}
+	if problems := k.problems(); len(problems) > 0 {
+		s.State = stateOf(problems[0])
+		s.Detail, s.Todo = problems[0].Detail, problems[0].Todo
+	}
+	return s, err
+}
+
+func (s Share) text() string {
+	noun := "items"
+	if s.Total == 1 {
+		noun = "item"
+	}
+	text := fmt.Sprintf("%d of the %d %s of %q (%s)", s.Items, s.Total, noun, s.Archive, pinset.FormatSize(s.Bytes))
+	if len(s.Only) > 0 {
+		text += ", only " + strings.Join(s.Only, " and ")
+	}
+	return text
+}

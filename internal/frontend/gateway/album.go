@@ -1,0 +1,287 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	gopath "path"
+	"strings"
+	"time"
+
+	"github.com/ipfs/boxo/path"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
+	"github.com/pinfold/pinfold/internal/storage/zipfile"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// An album has no addresses of its own. It adds the parameter "album" to the path of a file or
+// folder, so route authorises each of its requests like any other. These are the values.
+const (
+	partThumbnail = "thumbnail"
+	partPicture   = "picture" // a JPEG copy of a TIFF file
+	partZIP       = "zip"
+	partFile      = "file" // the file itself, although a browser would get a page
+)
+
+const (
+	albumTime      = time.Minute // maximum time for a page or a picture
+	thumbnailCache = 32 << 20    // memory for thumbnails in bytes, which is enough for about 2000
+	maxZIPMemory   = 32 << 20    // memory for the names in a ZIP file in bytes, which is enough for about 100,000
+)
+
+// albums is what all albums have in common. It is apart from the web page, so that strangers do not delay that.
+type albums struct {
+	folders  *unixfs.Browser
+	pictures *thumbnail.Maker
+}
+
+func newAlbums() albums {
+	return albums{unixfs.NewBrowser(), thumbnail.NewLimitedMaker(thumbnailCache)}
+}
+
+// album answers one request for a shared file or folder.
+type album struct {
+	albums
+	v     *visit
+	share madeShare
+	title string   // name of the share; "" if it has none
+	below []string // the path inside the share
+
+	resolved []string // the same path, after symbolic links were followed
+}
+
+func (g *Gateway) newAlbum(v *visit, share madeShare, below []string) *album {
+	return &album{albums: g.albums, v: v, share: share, title: titleOf(share.Name), below: below, resolved: below}
+}
+
+// routeAlbum returns the handler for a request that may read p. That is boxo's, unless p begins
+// with a share, and the request is for a part of its album.
+func (g *Gateway) routeAlbum(v *visit, r *http.Request, p path.ImmutablePath) http.Handler {
+	share, found := g.workingShare(v.ctx, p.RootCid())
+	if !found || v.root != p.RootCid() || v.onlyRoot {
+		return g.handler
+	}
+	return g.newAlbum(v, share, p.Segments()[2:]).route(r)
+}
+
+// route returns the handler for a request. It leaves to boxo what is no part of the album.
+func (a *album) route(r *http.Request) http.Handler {
+	g := a.v.g
+	a.v.Header().Add("Vary", "Accept")
+	serve := a.handlerFor(r)
+	if serve == nil {
+		return g.handler
+	}
+
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // reads blocks only when it is the request's turn
+		err := a.checkNoWebsite(r.Context(), a.root())
+		if err == nil {
+			err = serve(r)
+		}
+		if errors.Is(err, errNoAlbum) {
+			g.handler.ServeHTTP(w, r)
+		} else if err != nil {
+			a.fail(err)
+		}
+	})
+}
+
+// workingShare returns a share that makes the link to a CID work now.
+func (g *Gateway) workingShare(ctx context.Context, c cid.Cid) (_ madeShare, found bool) {
+	shares, err := g.sharesOf(ctx, c, false)
+	if err != nil || g.isolated() {
+		return madeShare{}, false
+	}
+	for _, s := range shares {
+		if root, _ := g.keptIn(ctx, s, searchTime); root.Defined() {
+			return s, true
+		}
+	}
+	return madeShare{}, false
+}
+
+// titleOf returns the last part of a share's name, because the folders around it are not shared.
+// It returns "" for a pin without a name.
+func titleOf(name string) string {
+	title := gopath.Base(name)
+	if _, err := cid.Decode(title); err == nil {
+		return ""
+	}
+	return title
+}
+
+// errNoAlbum means that boxo has to answer a request.
+var errNoAlbum = errors.New("this is no part of an album")
+
+// handlerFor returns the method that answers a request, or nil.
+func (a *album) handlerFor(r *http.Request) func(*http.Request) error {
+	query := r.URL.Query()
+	switch query.Get("album") {
+	case partThumbnail:
+		return a.serveThumbnail
+	case partPicture:
+		return a.servePicture
+	case partZIP:
+		return a.serveZIP
+	case partFile:
+		return nil
+	}
+
+	switch {
+	case !wantsPage(r), query.Has("format"), query.Has("download"):
+		return nil
+	case strings.HasSuffix(r.URL.Path, "/"):
+		return a.serveFolder
+	case len(a.below) == 0 && isMedia(a.title):
+		return a.serveSingle
+	}
+	return nil
+}
+
+func isMedia(name string) bool {
+	return fileview.IsPictureOrVideo(name) || strings.HasPrefix(fileview.MediaType(name), "audio/")
+}
+
+func (a *album) root() string { return a.v.root.String() }
+
+// path returns the path of the request, in the form CID/name/name.
+func (a *album) path() string { return gopath.Join(a.root(), gopath.Join(a.resolved...)) }
+
+// name returns the name of the file or folder at the path of the request.
+func (a *album) name() string {
+	if len(a.below) > 0 {
+		return a.below[len(a.below)-1]
+	}
+	return cmp.Or(a.title, untitled)
+}
+
+const untitled = "Shared files"
+
+// checkNoWebsite returns errNoAlbum if there is a folder with an index.html at a path.
+func (a *album) checkNoWebsite(ctx context.Context, at string) error {
+	_, err := unixfs.Resolve(ctx, a.newReader(errAway, maxPageLinks), at+"/index.html")
+	switch {
+	case err == nil:
+		return errNoAlbum
+	case pinset.KindOf(err) == pinset.KindNotFound:
+		return nil
+	}
+	return err
+}
+
+// serveThumbnail responds with an icon if there is no thumbnail, so that the browser shows no broken picture.
+func (a *album) serveThumbnail(r *http.Request) error {
+	err := a.serveCopy(r, partThumbnail, a.pictures.Get)
+	if err == nil {
+		return nil
+	}
+	a.setType("image/svg+xml")
+	if !errors.Is(err, thumbnail.ErrUnusable) {
+		status, _ := explain(err)
+		a.v.WriteHeader(status)
+	}
+	_, _ = a.v.Write(fileview.NoPicture)
+	return nil
+}
+
+// servePicture leaves a file that it cannot convert to boxo, because some browsers can show it.
+func (a *album) servePicture(r *http.Request) error {
+	if fileview.MediaType(a.name()) != fileview.TIFFType {
+		return errNoAlbum
+	}
+	err := a.serveCopy(r, partPicture, a.pictures.Large)
+	if errors.Is(err, thumbnail.ErrUnusable) {
+		return errNoAlbum
+	}
+	return err
+}
+
+// serveCopy responds with a JPEG copy of a picture.
+func (a *album) serveCopy(r *http.Request, part string, convert func(context.Context, thumbnail.File) ([]byte, error)) error {
+	ctx, cancel := context.WithTimeout(r.Context(), albumTime)
+	defer cancel()
+	file, err := a.newReader(errAway, maxPageLinks).picture(ctx, a.path())
+	if err != nil {
+		return err
+	}
+
+	etag := `"` + file.Key + "." + part + `"`
+	if r.Header.Get("If-None-Match") == etag {
+		a.v.WriteHeader(http.StatusNotModified)
+		return nil
+	}
+
+	data, err := convert(ctx, file)
+	if err != nil {
+		return err
+	}
+
+	a.setType("image/jpeg")
+	a.v.Header().Set("Etag", etag)
+	_, _ = a.v.Write(data)
+	return nil
+}
+
+// serveZIP sends a folder as a ZIP file. If data is missing, the download fails.
+func (a *album) serveZIP(r *http.Request) error {
+	ctx, cancel := context.WithTimeout(r.Context(), maxAnswer)
+	defer cancel()
+	source := a.newReader(errAway, maxZIPLinks)
+	folder, err := source.folder(ctx, a.path())
+	if err != nil {
+		return err
+	}
+
+	name := cmp.Or(zipfile.FileName(a.name()), untitled)
+	zipfile.Attach(a.v, name+".zip")
+	a.setType("application/zip")
+	if r.Method == http.MethodHead {
+		a.v.WriteHeader(http.StatusOK)
+		return nil
+	}
+
+	z := zipfile.NewWriter(ctx, a.v, source)
+	z.ByCID = true // otherwise each file would read its folder again
+	if !a.v.local {
+		z.MaxMemory = maxZIPMemory
+	}
+	if err := z.Add(z.FreeName(name), zipfile.Item{Link: folder, At: folder.CID}); err != nil {
+		return err
+	}
+	return z.Close()
+}
+
+// setType sets the content type of a response. No cache may keep it after the link has ended.
+func (a *album) setType(contentType string) {
+	h := a.v.Header()
+	h.Set("Content-Type", contentType)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cache-Control", "private, no-cache")
+}
+
+// fail responds with a page that explains an error.
+func (a *album) fail(err error) {
+	a.v.g.cfg.Log.Debug("the gateway cannot serve an album", "err", err)
+	if a.v.begun.Load() {
+		panic(http.ErrAbortHandler) // closes the connection, so that the browser reports that the file is incomplete
+	}
+	a.v.Header().Del("Content-Disposition")
+	status, text := explain(err)
+	a.render(status, albumPage{Title: cmp.Or(a.title, untitled), Problem: text})
+}
+
+// explain returns a status and a text for visitors. The error itself can contain CIDs and the names of members.
+func explain(err error) (status int, text string) {
+	switch kind := pinset.KindOf(err); {
+	case errors.Is(err, errTooMany), errors.Is(err, zipfile.ErrTooMany):
+		return http.StatusForbidden, "This folder has too many files. Ask for links to smaller parts of it."
+	case kind == pinset.KindNotFound, kind == pinset.KindInvalid:
+		return http.StatusNotFound, "This link has no such file or folder."
+	}
+	return http.StatusGatewayTimeout, "No computer that has these files has sent them in time. Try again later."
+}

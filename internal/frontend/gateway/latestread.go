@@ -1,0 +1,163 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	gopath "path"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const (
+	maxSteps  = 255  // number of names that one request may look up, including those in symbolic links
+	maxTarget = 4096 // length of a symbolic link, in bytes
+)
+
+var errNoSuchPath = pinset.NotFound("the path leads to nothing inside the shared folder")
+
+// routeLatest returns the handler for a path that begins with latestPrefix.
+func (g *Gateway) routeLatest(v *visit, r *http.Request) http.Handler {
+	text, below, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, latestPrefix), "/")
+	key, err := cid.Decode(text)
+	if err != nil || g.isolated() {
+		return refuse(http.StatusNotFound, notServed)
+	}
+
+	var version cid.Cid
+	shares, err := g.sharesOf(v.ctx, key, true)
+	if len(shares) > 0 {
+		version, err = g.newestOf(v.ctx, shares[0])
+	}
+	if err != nil {
+		return g.refuseUnread(err)
+	}
+	if !version.Defined() {
+		return refuse(http.StatusNotFound, notServed)
+	}
+
+	v.access = forLink
+	v.byAddress = true
+	a := g.newAlbum(v, shares[0], namesIn(below))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // reads blocks only when it is the request's turn
+		found, err := a.locate(r.Context(), version)
+		if err != nil {
+			g.cfg.Log.Debug("the gateway cannot find a path in the newest version", "err", err)
+			refuse(explain(err)).ServeHTTP(w, r)
+			return
+		}
+
+		r = a.requestFor(r, found)
+		a.route(r).ServeHTTP(w, r)
+	})
+}
+
+// locate finds the share and the path of the request in a version, and points the album at them.
+func (a *album) locate(ctx context.Context, version cid.Cid) (pinset.Link, error) {
+	ctx, cancel := context.WithTimeout(ctx, albumTime)
+	defer cancel()
+	dag := a.newReader(errAway, maxPageLinks)
+
+	// The path of a record is cleaned, because ".." in it could name another CID.
+	top, err := entryAt(ctx, dag, version, gopath.Clean("/"+a.share.Path))
+	if err != nil {
+		return top, err
+	}
+	if top.Target != "" {
+		return top, errNoSuchPath
+	}
+
+	way, err := followLinks(ctx, dag, top, a.below)
+	if err != nil {
+		return top, err
+	}
+
+	a.v.root = top.CID
+	a.resolved = nil
+	for _, entry := range way[1:] {
+		a.resolved = append(a.resolved, entry.Name)
+	}
+	return way[len(way)-1], nil
+}
+
+// followLinks returns the entries from top to the end of a path, none of which is a symbolic link.
+// It never leaves top.
+func followLinks(ctx context.Context, dag ipld.DAGService, top pinset.Link, names []string) ([]pinset.Link, error) {
+	way := []pinset.Link{top}
+	for steps := 0; len(names) > 0; steps++ {
+		name := names[0]
+		names = names[1:]
+		leavesTop := name == ".." && len(way) == 1
+		if leavesTop || steps == maxSteps {
+			return nil, errNoSuchPath
+		}
+		if name == ".." {
+			way = way[:len(way)-1]
+			continue
+		}
+
+		entry, err := entryAt(ctx, dag, way[len(way)-1].CID, name)
+		switch {
+		case err != nil:
+			return nil, err
+		case entry.Target == "":
+			way = append(way, entry)
+		case gopath.IsAbs(entry.Target), len(entry.Target) > maxTarget:
+			return nil, errNoSuchPath
+		default:
+			names = append(namesIn(entry.Target), names...)
+		}
+	}
+	return way, nil
+}
+
+// entryAt describes what is at a path in a folder. Unlike unixfs.Stat, it accepts any kind of block.
+func entryAt(ctx context.Context, dag ipld.DAGService, folder cid.Cid, path string) (pinset.Link, error) {
+	node, err := unixfs.Resolve(ctx, dag, gopath.Join(folder.String(), path))
+	if err != nil {
+		return pinset.Link{}, err
+	}
+
+	entry := pinset.Link{Name: gopath.Base(path), CID: node.Cid()}
+	unixfs.Describe(&entry, node)
+	return entry, nil
+}
+
+func namesIn(path string) []string {
+	return slices.DeleteFunc(strings.Split(path, "/"), func(name string) bool { return name == "" || name == "." })
+}
+
+// requestFor returns a request for the result of locate, with a path below /ipfs/. boxo takes the
+// addresses in its listings and redirects from RequestURI, which stays.
+func (a *album) requestFor(original *http.Request, found pinset.Link) *http.Request {
+	r := original.Clone(original.Context())
+	r.URL.RawPath = ""
+	r.URL.Path = "/ipfs/" + found.CID.String()
+	if found.Dir {
+		r.URL.Path = "/ipfs/" + a.path()
+	}
+	if found.Dir && strings.HasSuffix(original.URL.Path, "/") {
+		r.URL.Path += "/"
+	}
+
+	// The name decides the content type.
+	if query := r.URL.Query(); !found.Dir && !query.Has("filename") && !query.Has("format") {
+		query.Set("filename", a.name())
+		r.URL.RawQuery = query.Encode()
+	}
+
+	// boxo expects that a path never changes. But a newer file can have an older date, and a download
+	// must not go on in the middle of another file.
+	r.Header.Del("If-Modified-Since")
+	sameFile := []string{"", `"` + found.CID.String() + `"`, found.ModTime.UTC().Format(http.TimeFormat)}
+	if !slices.Contains(sameFile, r.Header.Get("If-Range")) {
+		r.Header.Del("Range")
+	}
+	r.Header.Del("If-Range")
+	return r
+}

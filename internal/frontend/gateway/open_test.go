@@ -1,0 +1,123 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/network/portmap"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// withSharePort gives a site a share port on this computer, whose setting is in saved.
+func withSharePort(saved *string) func(*Config) {
+	return func(c *Config) {
+		c.SharePort = SharePortConfig{Listen: *saved, FreeAddress: func() string { return "127.0.0.1:0" }, Save: func(addr string) error {
+			*saved = addr
+			return nil
+		}}
+	}
+}
+
+// statusOf returns the status of a response, or 0 if there is none.
+func statusOf(url string) int {
+	resp, err := http.Get(url)
+	if err != nil {
+		return 0
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode
+}
+
+func TestSharePortServesOnlyLinks(t *testing.T) {
+	var saved string
+	s := newSite(t, withSharePort(&saved))
+	own := s.URL()
+	reach, err := s.OpenSharePort(t.Context())
+	if err != nil || !reach.Open || saved == "" || reach.URL == own || s.URL() != own {
+		t.Fatalf("got %+v (%v), and saved %q", reach, err, saved)
+	}
+
+	link := s.share(s.holiday.String()+"/beach.txt", 0)
+	if !strings.HasPrefix(link.URL, reach.URL) || statusOf(link.URL) != 200 {
+		t.Errorf("the link %s does not work at %s", link.URL, reach.URL)
+	}
+	if got := statusOf(reach.URL + at(s.holiday, "/diary.txt")); got != 404 {
+		t.Errorf("a file that is not shared has the status %d", got)
+	}
+
+	s.expect(member, at(s.holiday, "/diary.txt"), 200, "dear diary")
+	reach, err = s.CloseSharePort(t.Context())
+	if err != nil || reach.Open || saved != "" || statusOf(link.URL) != 0 {
+		t.Errorf("after closing: %+v (%v), and saved %q", reach, err, saved)
+	}
+}
+
+func TestSharePortThatCannotBeSavedStaysClosed(t *testing.T) {
+	s := newSite(t, withSharePort(new(string)))
+	s.cfg.SharePort.Save = func(string) error { return errors.New("the disk is full") }
+	if _, err := s.OpenSharePort(t.Context()); err == nil || s.reach().Open {
+		t.Errorf("got %+v (%v)", s.reach(), err)
+	}
+}
+
+func TestTakenSharePortIsAWarning(t *testing.T) {
+	other, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+
+	saved := other.Addr().String()
+	s := newSite(t, withSharePort(&saved), func(c *Config) { c.Listen = "" })
+	s.restoreSharePort()
+	if r := s.reach(); len(s.SharePortHealth()) != 1 || !strings.Contains(r.Missing, "another program") {
+		t.Errorf("got %+v and the findings %+v", r, s.SharePortHealth())
+	}
+
+	r, err := s.OpenSharePort(t.Context())
+	if err != nil || s.SharePortHealth() != nil || statusOf(r.URL) != 404 {
+		t.Errorf("the advice does not help: %+v (%v)", r, err)
+	}
+}
+
+func TestTokenCannotSwitchTheSharePort(t *testing.T) {
+	ctx := api.WithCaller(t.Context(), api.Caller{Admin: true})
+	_, err := onlyLocal(func(context.Context) (Reach, error) { return Reach{}, nil })(ctx)
+	if pinset.KindOf(err) != pinset.KindForbidden {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestSharePortSaysWhoCanOpenALink(t *testing.T) {
+	const home, inNetwork = "192.168.1.5", "http://192.168.1.5:8082"
+	forwarded := func(addr string) *portmap.Forwarding {
+		return &portmap.Forwarding{HasRouter: true, Outside: netip.MustParseAddrPort(addr)}
+	}
+	for _, row := range []struct {
+		host         string
+		router       *portmap.Forwarding
+		want         Audience
+		url, missing string
+	}{
+		{"127.0.0.1", nil, Computer, "http://127.0.0.1:8082", "no address"},
+		{"11.0.0.7", nil, Internet, "http://11.0.0.7:8082", ""},
+		{home, nil, Network, inNetwork, "not answered yet"},
+		{home, &portmap.Forwarding{}, Network, inNetwork, "does not forward"},
+		{home, &portmap.Forwarding{HasRouter: true}, Network, inNetwork, "refused"},
+		{home, forwarded("100.70.1.1:8082"), Network, inNetwork, "behind another router"},
+		{home, forwarded("192.168.0.2:8082"), Network, inNetwork, "behind another router"},
+		{home, forwarded("192.0.0.2:8082"), Network, inNetwork, "behind another router"},
+		{home, forwarded("11.0.0.7:18082"), Internet, "http://11.0.0.7:18082", ""},
+	} {
+		r := sharePortReach(row.host, 8082, row.router, true)
+		if r.Audience != row.want || r.URL != row.url || !strings.Contains(r.Missing, row.missing) {
+			t.Errorf("%+v: got %+v", row, r)
+		}
+	}
+}

@@ -1,0 +1,444 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"iter"
+	"net/http"
+	gopath "path"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/boxo/verifcid"
+	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// addOptions reads the options for adding files from the query parameters. The request
+// fails if it contains an option of ipfs-cluster or Kubo that pinfold does not support.
+func (p params) addOptions() pinset.AddOptions {
+	o := pinset.AddOptions{
+		CIDVersion: p.integer("cid-version", 0, 0, 1), Chunker: p.Get("chunker"), Wrap: p.flag("wrap-with-directory"),
+		Progress: p.flag("progress"), OnlyHash: p.flag("only-hash"), Name: p.Get("name"),
+	}
+	if p.Get("raw-leaves") != "" {
+		raw := p.flag("raw-leaves")
+		o.RawLeaves = &raw
+	}
+
+	o.Layout.KeepMode, o.Layout.KeepMtime = p.flag("preserve-mode"), p.flag("preserve-mtime")
+	if o.Layout.KeepMode || o.Layout.KeepMtime {
+		if p.flag("raw-leaves") {
+			p.bad("raw-leaves", "false, because raw blocks cannot store times and permissions")
+		}
+		o.RawLeaves = new(bool)
+	}
+	if name := p.Get("pin-name"); name != "" {
+		o.Name = name
+	}
+
+	o.From, o.NoVersion = p.Get("from"), p.flag("no-version")
+	if text := p.Get("size"); text != "" {
+		var err error
+		if o.Size, err = strconv.ParseUint(text, 10, 64); err != nil {
+			p.bad("size", "a number of bytes")
+		}
+	}
+	if text := p.Get("version-of"); text != "" {
+		var err error
+		if o.VersionOf, err = cid.Decode(text); err != nil || o.From == "" || o.Name == "" {
+			p.bad("version-of", "the CID of a pin, and from and name as well")
+		}
+	}
+
+	o.Layout.Trickle = p.oneOf("layout", "balanced", "trickle") == "trickle"
+	if name := strings.ToLower(p.Get("hash")); name != "" && name != "sha2-256" {
+		code, known := multihash.Names[name]
+		if !known || !verifcid.DefaultAllowlist.IsAllowed(code) || code == multihash.IDENTITY {
+			p.bad("hash", "a secure hash function, such as sha2-256 or blake3")
+		}
+		o.Layout.Hash, o.CIDVersion = code, 1 // CIDs of version 0 support only sha2-256
+	}
+
+	o.RenameExisting = p.flag("merge")
+	o.Unnamed = p.flag("unnamed")
+	o.ReportWaits = p.flag("report-waits")
+	o.NodeDefaults = p.flag("node-defaults")
+	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = p.Get("cid-version") != "", p.Get("hash") != "", p.Get("layout") != ""
+	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)
+	if p.oneOf("format", "unixfs", "car") == "car" && (o.Wrap || o.OnlyHash) {
+		p.bad("format", "unixfs with wrap-with-directory or only-hash")
+	}
+
+	p.oneOf("encoding", "json")
+	for _, name := range []string{"shard", "nocopy"} {
+		if p.flag(name) {
+			p.bad(name, "false, because pinfold does not support it")
+		}
+	}
+
+	for _, name := range []string{"local", "recursive", "quiet", "quieter", "silent"} {
+		p.flag(name) // pinfold accepts these options of ipfs-cluster, but ignores them
+	}
+	return o
+}
+
+// add adds the uploaded files to the cluster and pins them. It reports each file while
+// the client still sends the next ones, so that the client can show the progress.
+func (s *Server) add(c *call) error {
+	opts := c.params.addOptions()
+	stream := c.params.flagOr("stream-channels", true)
+	if c.params.Get("wait") != "" {
+		c.params.bad("wait", "no value, because pinfold always waits until this peer has pinned the data")
+	}
+
+	template, err := c.withOptions(pinset.Pin{})
+	if err != nil {
+		return err
+	}
+
+	template.Name, template.Owner, opts.NamePrefix = opts.Name, c.requestOwner(), c.grant.NamePrefix
+	check := template
+	check.CID = cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn") // Validate needs a CID, so use any valid one until the real CID is known
+	if err := cmp.Or(c.grant.CheckName(template.Name), check.Validate()); err != nil {
+		return err
+	}
+
+	c.w.Header().Set("Connection", "close") // the connection cannot be used again, because the body was not read to its end
+	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
+	if err != nil {
+		return err
+	}
+	if err := http.NewResponseController(c.w).EnableFullDuplex(); err != nil {
+		return pinset.Wrap(pinset.KindInternal, err, "begin the response before the whole request was read")
+	}
+
+	dir = httpserver.NewUpload(dir, &opts)
+	add := c.daemon.Add
+	if c.params.Get("format") == "car" {
+		add = c.daemon.AddCARs
+	}
+
+	added := httpserver.AfterUpload(c.r, add(c.ctx(), dir, opts, template))
+	object := func(a pinset.Added) api.Added {
+		o := api.NewAdded(a)
+		if opts.IsRoot(a) {
+			if p, err := c.daemon.PinOf(c.ctx(), a.CID, template.Owner); err == nil { // the pin can already have been removed again
+				o.Allocations = c.daemon.Allocate(p)
+			}
+		}
+		return o
+	}
+	if !stream {
+		all := []api.Added{} // leave out progress reports, as ipfs-cluster does
+		for a, err := range added {
+			if err != nil {
+				return err
+			}
+			if a.CID.Defined() {
+				all = append(all, object(a))
+			}
+		}
+		return c.json(all, nil)
+	}
+
+	c.w.Header().Set("X-Chunked-Output", "1")
+	return jsonLines(c, added, object)
+}
+
+// addToFolder adds the uploaded files to a folder, as a new version of its item.
+func (s *Server) addToFolder(c *call) error {
+	at := api.FolderChange{CID: c.cid(), Path: c.params.Get("path"), Owner: c.params.Get("owner")}
+	c.w.Header().Set("Connection", "close") // see add
+	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
+	if err != nil {
+		return err
+	}
+	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller().ForItem(at.Owner), at, dir))
+}
+
+// existingReading returns the first reading of an address whose names exist, or else the address.
+func (c *call) existingReading(at pinset.Address) pinset.Address {
+	if !strings.ContainsAny(at.Path, "%?#") {
+		return at
+	}
+	for _, a := range at.Readings() {
+		_, err := c.daemon.Stat(c.ctx(), "/ipfs/"+a.String())
+		if pinset.KindOf(err) != pinset.KindNotFound || errors.Is(err, pinset.ErrMissing) {
+			return a
+		}
+	}
+	return at
+}
+
+// data responds with the bytes of a file, a tar archive, or the entries of a directory.
+func (s *Server) data(c *call) error {
+	format, media := c.params.oneOf("format", "raw", "tar", "car", "list", "links", "stat"), c.params.Get("type")
+	offset, err := strconv.ParseInt(cmp.Or(c.params.Get("offset"), "0"), 10, 64)
+	if err != nil || offset < 0 || offset > 0 && (media != "" || cmp.Or(format, "raw") != "raw") {
+		c.params.bad("offset", "a number of bytes, and only with the format raw")
+	}
+	if media != "" && !mediaType.MatchString(media) {
+		c.params.bad("type", "the content type of an image, audio or video, such as image/png")
+	}
+
+	entry, err := cid.Decode(c.params.Get("entry"))
+	if err != nil && c.params.Get("entry") != "" {
+		c.params.bad("entry", "a CID")
+	}
+
+	at, err := parseAddress(c.arg)
+	if err != nil {
+		return err
+	}
+
+	if c.params.flag("browse") || format == "list" && !entry.Defined() {
+		c.r = c.r.WithContext(browse.Mark(c.ctx(), browse.Files))
+	}
+	if !entry.Defined() {
+		at = c.existingReading(at)
+	}
+
+	path := "/ipfs/" + at.String()
+	if format == "car" {
+		return c.car(path)
+	}
+	if format == "links" {
+		return jsonLines(c, c.daemon.BlockLinks(c.ctx(), path), api.NewLink)
+	}
+	if format == "list" && entry.Defined() {
+		return jsonLines(c, c.daemon.ListEntry(c.ctx(), path, entry), api.NewLink)
+	}
+	if format == "list" {
+		return jsonLines(c, c.daemon.List(c.ctx(), path), api.NewLink)
+	}
+	if format == "stat" {
+		l, err := c.daemon.Stat(c.ctx(), path)
+		return c.json(api.NewLink(l), err)
+	}
+
+	node, err := c.open(path, entry)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+
+	switch n := node.(type) {
+	case files.File:
+		if content, canSeek := n.(io.ReadSeeker); canSeek && media != "" {
+			return c.media(content, media)
+		}
+		if format != "tar" {
+			return c.file(n, path, offset)
+		}
+	case files.Directory:
+		if format != "tar" {
+			return pinset.Invalid("%s is a directory, but only files can be sent as raw data", path).WithHint("add ?format=tar or ?format=list")
+		}
+	}
+	return c.tar(node, gopath.Base(path), path)
+}
+
+func (c *call) open(path string, entry cid.Cid) (files.Node, error) {
+	switch {
+	case c.params.flag("preview"):
+		return c.daemon.Preview(c.ctx(), path)
+	case entry.Defined():
+		return c.daemon.OpenEntry(c.ctx(), path, entry)
+	}
+	return c.daemon.Open(c.ctx(), path)
+}
+
+// mediaType matches the content types that browsers display without running scripts.
+var mediaType = regexp.MustCompile(`^(image|audio|video)/[a-z0-9.-]+$`)
+
+// media responds with a file that a web page shows. Browsers request videos in parts.
+func (c *call) media(f io.ReadSeeker, kind string) error {
+	c.protectData(kind)
+	c.code = http.StatusOK
+	http.ServeContent(c.w, c.r, "", time.Time{}, f)
+	return nil
+}
+
+// protectData keeps browsers from displaying data of users as a page of this API.
+func (c *call) protectData(kind string) {
+	h := c.w.Header()
+	h.Set("Content-Type", kind)
+	h.Set("Content-Security-Policy", "sandbox; default-src 'none'")
+	h.Set("Content-Disposition", "attachment")
+}
+
+// beginData sends the headers of a download, and reports whether the client accepts
+// trailers.
+func (c *call) beginData(kind string, size int64) (trailers bool) {
+	c.protectData(kind)
+	h := c.w.Header()
+	if size >= 0 {
+		h.Set("X-Content-Length", strconv.FormatInt(size, 10))
+	}
+	if trailers = strings.EqualFold(c.r.Header.Get("TE"), "trailers"); trailers {
+		h.Set("Trailer", api.TrailerError+", "+api.TrailerProblem)
+	} else if size >= 0 {
+		h.Set("Content-Length", strconv.FormatInt(size, 10))
+	}
+
+	c.code = http.StatusOK
+	c.w.WriteHeader(http.StatusOK)
+	return trailers
+}
+
+// endData ends a download. It reports an error in the trailer, or by closing the
+// connection early if the client does not accept trailers.
+func (c *call) endData(trailers bool, err error) error {
+	switch {
+	case trailers:
+		c.setTrailer(err)
+	case err != nil:
+		c.s.cfg.Log.Debug("download interrupted", "path", c.r.URL.Path, "err", err)
+		panic(http.ErrAbortHandler)
+	}
+	return nil
+}
+
+func (c *call) file(f files.File, path string, offset int64) error {
+	size, err := f.Size()
+	if err != nil {
+		size = -1
+	}
+	if offset > 0 {
+		content, canSeek := f.(io.Seeker)
+		if !canSeek || offset > size {
+			return pinset.Invalid("read %s: the file has no offset %d", path, offset)
+		}
+		if _, err := content.Seek(offset, io.SeekStart); err != nil {
+			return pinset.Wrap(pinset.KindOf(err), err, "read %s", path)
+		}
+		size -= offset
+	}
+
+	trailers := c.beginData("application/octet-stream", size)
+	_, err = io.Copy(c.w, f)
+	return c.endData(trailers, pinset.Wrap(pinset.KindOf(err), err, "read %s", path))
+}
+
+func (c *call) tar(node files.Node, name, path string) error {
+	trailers := c.beginData("application/x-tar", -1)
+	w, err := files.NewTarWriter(c.w)
+	if err == nil {
+		err = w.WriteFile(node, name)
+	}
+	if err == nil {
+		err = w.Close()
+	}
+	return c.endData(trailers, pinset.Wrap(pinset.KindOf(err), err, "read %s", path))
+}
+
+func (c *call) car(path string) error {
+	file, err := c.daemon.OpenCAR(c.ctx(), path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+
+	trailers := c.beginData("application/vnd.ipld.car", -1)
+	_, err = io.Copy(c.w, file)
+	return c.endData(trailers, pinset.Wrap(pinset.KindOf(err), err, "read %s", path))
+}
+
+func (s *Server) gc(c *call) error {
+	c.params.flag("local")
+	before, err := c.daemon.RepoStat(c.ctx())
+	if err != nil {
+		return err
+	}
+	return s.listBlocks(c, Daemon.GC, func() string {
+		after, err := c.daemon.RepoStat(c.ctx())
+		if err != nil || after.Used >= before.Used { // the freed space is unknown, for example because the node has fetched other data in the meantime
+			return ""
+		}
+		return `,"freed":` + strconv.FormatUint(before.Used-after.Used, 10)
+	})
+}
+
+func (s *Server) verify(c *call) error {
+	return s.listBlocks(c, Daemon.Verify, func() string {
+		fields := `,"time":` + quote(s.now().UTC().Format(time.RFC3339))
+		if stat, err := c.daemon.RepoStat(c.ctx()); err == nil {
+			fields += `,"bytes":` + strconv.FormatUint(stat.Used, 10)
+		}
+		return fields
+	})
+}
+
+// listBlocks runs the function list and responds with the CIDs that it yields. The JSON
+// has the format in which ipfs-cluster lists the blocks that a garbage collection has
+// removed.
+func (s *Server) listBlocks(c *call, list func(Daemon, context.Context) iter.Seq2[cid.Cid, error], extraFields func() string) error {
+	self := c.daemon.Self(c.ctx())
+	id, name := quote(self.ID.String()), quote(self.Name)
+	st := c.stream("application/json")
+	_ = st.Append(func(b []byte) []byte {
+		return append(b, `{"peer_map":{`+id+`:{"peer":`+id+`,"peername":`+name+`,"keys":[`...)
+	})
+	comma, failed := "", error(nil)
+	for key, err := range list(c.daemon, c.ctx()) {
+		if err == nil {
+			err = st.Append(func(b []byte) []byte { return append(b, comma+`{"key":"`+key.String()+`"}`...) })
+		}
+		if err != nil {
+			failed = err
+			break
+		}
+		comma = ","
+	}
+
+	end := `]` + extraFields() + `}}}`
+	if failed != nil {
+		end = `],"error":` + quote(failed.Error()) + `}}}`
+	}
+
+	_ = st.Append(func(b []byte) []byte { return append(b, end+"\n"...) })
+	st.end(failed)
+	return nil
+}
+
+func quote(s string) string {
+	q, _ := json.Marshal(s) // cannot fail for a string
+	return string(q)
+}
+
+// upload returns the body of the request. Each read has a time limit, but the whole
+// upload can take any time.
+func (c *call) upload() io.Reader {
+	// Do not replace r.Body, because net/http uses it to find out whether the body was read
+	// to its end.
+	return &uploadBody{c.r.Body, http.NewResponseController(c.w)}
+}
+
+type uploadBody struct {
+	io.Reader
+	rc *http.ResponseController
+}
+
+func (b *uploadBody) Read(p []byte) (int, error) {
+	if err := b.rc.SetReadDeadline(time.Now().Add(httpserver.StallTime)); err != nil {
+		return 0, err
+	}
+	n, err := b.Reader.Read(p)
+	if err == io.EOF {
+		_ = b.rc.SetReadDeadline(time.Time{}) // remove the deadline after the end of the body
+		return n, err
+	}
+	return n, pinset.Wrap(pinset.KindInvalid, err, "read the request")
+}

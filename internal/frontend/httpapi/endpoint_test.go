@@ -1,0 +1,82 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A new endpoint must not show the pins of other owners because somebody forgot a filter.
+func TestOwnersNeedAnEndpointThatAdmitsThem(t *testing.T) {
+	for _, forOwners := range []bool{false, true} {
+		e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new", Scope: pinset.ScopeRead, ForOwners: forOwners}
+		s, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{api.Answer(e, func(context.Context) (string, error) { return "pins", nil })}})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for token, allowed := range map[string]bool{"reader": true, "admin": true, "alice": forOwners} {
+			r, w := httptest.NewRequest("GET", "http://127.0.0.1/new", nil), httptest.NewRecorder()
+			r.Header.Set("Authorization", "Bearer "+token)
+			handler{s, httpserver.Rules{}}.ServeHTTP(w, r)
+			if allowed != (w.Code == http.StatusOK) {
+				t.Errorf("ForOwners %v, token %s: %d %s", forOwners, token, w.Code, w.Body)
+			}
+		}
+	}
+}
+
+// A route without a scope needs no token, which must not happen by accident.
+func TestEndpointNeedsAScope(t *testing.T) {
+	e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new"}
+	if _, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{api.Answer(e, func(context.Context) (string, error) { return "secret", nil })}}); err == nil {
+		t.Error("the server accepts an endpoint that everybody can use")
+	}
+}
+
+// The command line turns "query parameter NAME" into the name of its flag.
+func TestErrorsNameTheQueryParameter(t *testing.T) {
+	s := serve(t, Config{})
+	c := client.New(s.tcp, "admin")
+	_, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"a,b"}})
+	if want := `query parameter if: "a,b": commas are not allowed`; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+	_, err = client.Call(t.Context(), c, overview.ListItems, overview.ItemQuery{Order: "x"})
+	if want := `query parameter sort: "x": want newest, oldest, name or largest`; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestNameInThePath(t *testing.T) {
+	type byName struct {
+		Name string `path:"name"`
+	}
+	e := api.Endpoint[byName, string]{Method: "GET", Path: "/new/{name...}", Scope: pinset.ScopeRead}
+	echo := api.Handle(e, func(_ context.Context, in byName) (string, error) { return in.Name, nil })
+	s, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{echo}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	server := httptest.NewServer(handler{s, httpserver.Rules{}})
+	defer server.Close()
+	c := client.New(server.URL, "admin")
+	for _, name := range []string{"a/b c", "a.b"} {
+		if got, err := client.Call(t.Context(), c, e, byName{name}); err != nil || got != name {
+			t.Errorf("name %q: got %q, %v", name, got, err)
+		}
+	}
+
+	if _, err := client.Call(t.Context(), c, e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("an empty name: %v", err)
+	}
+}

@@ -1,0 +1,266 @@
+package pinningapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/pinfold/pinfold/internal/network/publicaddr"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The statuses of a request.
+const (
+	queued  = "queued"
+	pinning = "pinning"
+	pinned  = "pinned"
+	failed  = "failed"
+)
+
+// pinStatus is a request as its client sees it.
+type pinStatus struct {
+	RequestID string            `json:"requestid"`
+	Status    string            `json:"status"`
+	Created   time.Time         `json:"created"`
+	Pin       pinObject         `json:"pin"`
+	Delegates []string          `json:"delegates"`
+	Info      map[string]string `json:"info"`
+}
+
+// progress says how far a request is.
+type progress struct {
+	status  string
+	details string
+	holders []peer.ID // assigned members that are online
+
+	mayReplace bool // see Members.MayReplace
+}
+
+// pinDelay is how long a request may be without its pin, which reaches other members a moment later.
+const pinDelay = 10 * time.Second
+
+// progressOf returns how far a request is. With ask, it asks the members. Otherwise it uses their
+// latest reports. It checks the quota, so that a request that exceeds it is never pinned.
+func (s *Service) progressOf(ctx context.Context, r request, ask bool) (progress, error) {
+	if r.Failed != "" {
+		return progress{status: failed, details: r.Failed}, nil
+	}
+	p, exists, err := s.pinOf(ctx, r.cid, r.Owner)
+	switch {
+	case err != nil:
+		return progress{}, err
+	case !exists:
+		return s.withoutPin(ctx, r)
+	}
+
+	var status pinset.Summary
+	if ask {
+		status, err = s.cfg.Status.Status(ctx, r.cid, false)
+	} else {
+		status, err = s.cfg.Status.ReportedCopies(ctx, r.cid)
+		offline := s.cfg.Members.Offline()
+		for i, h := range status.Holdings {
+			status.Holdings[i].Offline = slices.Contains(offline, h.Peer)
+		}
+	}
+	if err != nil {
+		return progress{}, err
+	}
+
+	at := describe(status)
+	at.mayReplace = s.cfg.Members.MayReplace(status)
+	if at.status == failed && status.Split == nil && s.cfg.Pins.WillSplit(ctx, p) {
+		at.status, at.details = queued, "the data is about to be split into parts"
+	}
+	return s.withQuota(ctx, r, status, at)
+}
+
+// withoutPin returns the progress of a request that has no pin.
+func (s *Service) withoutPin(ctx context.Context, r request) (progress, error) {
+	defer s.lock(r.Owner).Unlock() // the request may be in the middle of being refused
+	latest, _, err := s.record(ctx, r.Owner, r.id)
+	if latest.Failed == "" && time.Since(r.created()).Abs() < pinDelay {
+		return progress{status: queued}, err
+	}
+	return progress{status: failed, details: cmp.Or(latest.Failed, "the pin was removed from the cluster. Pin the CID again")}, err
+}
+
+// withQuota corrects the progress of a request that waits for the check of its quota, or has just
+// failed it.
+func (s *Service) withQuota(ctx context.Context, r request, status pinset.Summary, at progress) (progress, error) {
+	checks, err := s.unchecked(ctx, r.Owner, r.id)
+	if err != nil {
+		return at, err
+	}
+
+	switch {
+	case len(checks) == 0:
+		r, _, err = s.record(ctx, r.Owner, r.id)
+	case s.cfg.Members.CheckWriter() == nil:
+		r.Failed, err = s.checkQuota(ctx, r, status)
+	case at.status == pinned:
+		at.status, at.details = pinning, "another member still has to check the quota"
+	}
+
+	if r.Failed != "" {
+		at = progress{status: failed, details: r.Failed}
+	}
+	return at, err
+}
+
+// maxReasons is the maximum number of members whose errors a client is told.
+const maxReasons = 3
+
+// describe translates the status of a CID. A request is pinned, and fails, in the same cases in which
+// `pin add` of the IPFS proxy succeeds and fails.
+func describe(s pinset.Summary) progress {
+	at := progress{status: queued}
+	var reasons []string
+	assigned, refused := 0, 0
+	for _, h := range s.Holdings {
+		if h.Status == pinset.StatusPinning || h.Status == pinset.StatusPinned {
+			at.status = pinning
+		}
+		if !h.Assigned {
+			continue
+		}
+
+		assigned++
+		if h.Status == pinset.StatusRefused {
+			refused++
+		}
+		if !h.Offline {
+			at.holders = append(at.holders, h.Peer)
+		}
+		if h.Status != pinset.StatusPinned && h.Error != "" && len(reasons) < maxReasons {
+			reasons = append(reasons, h.Name+": "+h.Error)
+		}
+	}
+
+	at.details = strings.Join(append([]string{fmt.Sprintf("copies: %d", s.Copies)}, reasons...), "; ")
+	switch {
+	case isOutOfReach(s):
+		at.status, at.details = pinning, at.details+". No member that has the data is online"
+	case s.Stored():
+		at.status = pinned
+	case len(s.Pins) == 0:
+	case s.Split != nil && !s.Split.Complete:
+		at.status = pinning
+	case len(s.Allocation) == 0:
+		at.status, at.details = failed, "no member has enough space. A member will fetch the data when it has"
+	case assigned > 0 && refused == assigned:
+		at.status, at.details = failed, at.details+". The members will try again"
+	}
+	return at
+}
+
+// isOutOfReach reports whether the members have had the data, but none that answers has it now.
+func isOutOfReach(s pinset.Summary) bool {
+	if s.Copies == 0 {
+		return s.Had && slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return !h.Answers() })
+	}
+	if s.Split != nil && len(s.Split.Whole) == 0 {
+		return s.Split.Online == 0
+	}
+	return !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned && h.Answers() })
+}
+
+const (
+	maxAddresses     = 20 // maximum number of origins and of delegates, according to the specification
+	addressesPerNode = 4  // Kubo tries one delegate after the other, and waits for each
+	addressTimeout   = time.Second
+)
+
+// delegates contains the addresses of the members' IPFS nodes during one response.
+type delegates map[peer.ID][]string
+
+// present returns a request as its client sees it.
+func (s *Service) present(ctx context.Context, r request, at progress, known delegates) pinStatus {
+	out := pinStatus{
+		RequestID: r.id, Status: at.status, Created: r.created(), Pin: pinObject{r.CID, r.Name, r.Origins, r.Meta},
+		Delegates: s.delegatesOf(ctx, at.holders, known), Info: map[string]string{},
+	}
+	if len(out.Delegates) == 0 { // the specification requires one
+		out.Delegates = s.delegatesOf(ctx, []peer.ID{s.cfg.Self}, known)
+	}
+	if len(out.Delegates) == 0 {
+		out.Delegates = []string{"/p2p/" + s.cfg.Self.String()}
+	}
+	if at.details != "" {
+		out.Info["status_details"] = at.details
+	}
+	return out
+}
+
+// delegatesOf returns addresses of the IPFS nodes of the given members. If a client connects to these,
+// they can fetch from it even if it is behind a router.
+func (s *Service) delegatesOf(ctx context.Context, members []peer.ID, known delegates) (out []string) {
+	members = members[:min(len(members), maxAddresses/addressesPerNode)]
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	defer cancel()
+	found := make([][]string, len(members))
+	var asking sync.WaitGroup
+	for i, id := range members {
+		var ok bool
+		if found[i], ok = known[id]; !ok {
+			asking.Go(func() { found[i] = bestAddresses(s.cfg.NodeAddresses(ctx, id), addressesPerNode) })
+		}
+	}
+
+	asking.Wait()
+	for i, id := range members {
+		known[id] = found[i]
+		for _, a := range found[i] {
+			if !slices.Contains(out, a) {
+				out = append(out, a)
+			}
+		}
+	}
+	return out
+}
+
+// bestAddresses returns at most n different multiaddresses. If it must choose, it takes turns between
+// public, private and loopback addresses, because any of these may be the only way. Transports for
+// browsers come last.
+func bestAddresses(all []string, n int) (out []string) {
+	var groups [4][]string
+	for i, text := range all {
+		if a, err := ma.NewMultiaddr(text); err == nil && !slices.Contains(all[:i], text) {
+			g := addressGroup(a)
+			groups[g], out = append(groups[g], text), append(out, text)
+		}
+	}
+
+	if len(out) <= n {
+		return out
+	}
+	out = nil
+	for i := range all {
+		for _, g := range groups[:3] {
+			if i < len(g) {
+				out = append(out, g[i])
+			}
+		}
+	}
+	return append(out, groups[3]...)[:n]
+}
+
+func addressGroup(a ma.Multiaddr) int {
+	switch {
+	case slices.ContainsFunc(a, func(c ma.Component) bool { return c.Code() == ma.P_WEBRTC_DIRECT || c.Code() == ma.P_WEBTRANSPORT }):
+		return 3
+	case publicaddr.Is(a):
+		return 0
+	case manet.IsIPLoopback(a):
+		return 2
+	}
+	return 1
+}

@@ -1,0 +1,141 @@
+//go:build secondtier
+
+package web_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/rules"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestOnlyAdminAppointsSecondOne(t *testing.T) {
+	a := harbourStreet()
+	a.members[1].Role, a.findings = "writer", []health.Finding{{Code: "only-admin", Severity: health.Info}}
+	b := open(t, a, "/", desktop)
+	b.sees("You are the only admin")
+	b.views("only-admin")
+	if text := b.text("main"); strings.Index(text, "Added last") > strings.Index(text, "You are the only admin") {
+		t.Errorf("a chore comes before the archive:\n%s", text)
+	}
+
+	b.choose("[name=admin]", "attic")
+	b.press("Make admin")
+	b.sees("now has a second admin")
+	if got := a.lastRequest(); got != "POST /peers/"+testPeer("attic").String()+"/role?role=admin" {
+		t.Error(got)
+	}
+}
+
+// The reminder does not depend on the number of admins.
+func TestStewardIsRemindedToSaveTheKey(t *testing.T) {
+	a := harbourStreet()
+	a.members[1].Role, a.findings = "admin", []health.Finding{{Code: "key-not-saved", Severity: health.Info}}
+	b := open(t, a, "/", desktop)
+	b.sees("Whoever has it can hand over your role.")
+	if key := eval[string](b, "{const r = new XMLHttpRequest(); r.open('POST', document.querySelector('#key-not-saved [data-plain]').action, false); r.send(); r.responseText}"); key != "the key" {
+		t.Errorf("the download is %q", key)
+	}
+}
+
+func TestWriterRenamesItself(t *testing.T) {
+	a := harbourStreet()
+	a.members[0].Role = "writer"
+	b := open(t, a, "/web/members", desktop)
+	b.press("Actions for study-pc")
+	b.press("Rename")
+	b.sees("All members see this name")
+	b.enter("[name=to]", "den")
+	b.press("Save name")
+	b.sees("Changed the name")
+	a.change(func() {
+		if a.settings["name"] != "den" {
+			t.Errorf("the name is %q", a.settings["name"])
+		}
+	})
+}
+
+func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
+	a := harbourStreet()
+	a.removed, a.items = a.items[:massRemoval], a.items[massRemoval:]
+	a.versions = []cluster.Version{{Pin: a.items[0].Pin}, {Pin: a.items[1].Pin}}
+	a.sources, a.rules = []follow.Source{{Name: "docs", Kind: "name", State: "safe"}}, []rules.Listed{{ID: "news"}}
+	b := open(t, a, "/", desktop)
+
+	// The script lists the targets of all forms and links that change the archive.
+	// The port for share links belongs to this computer, so every role may open it.
+	const script = `['/', '/web/items', '/web/items?state=removed', '/web/items/CID', '/web/add', '/web/sources', '/web/rules', '/web/members',
+			'/web/members?do=role&member=PEER', '/web/plan', '/web/computer'].flatMap((path) => {
+		const r = new XMLHttpRequest(); r.open('GET', prefix + path, false); r.send()
+		if (r.status !== 200) return [path + ' fails']
+		return [...new DOMParser().parseFromString(r.responseText, 'text/html').querySelectorAll('form[method=post], a[href*="do="], a[href*="invite"], a[href$="/web/add"], a[href$="/web/follow"]')]
+			.map((e) => (e.getAttribute('action') ?? e.getAttribute('href')).slice(prefix.length))
+	}).filter((to) => !/^.web.(computer|logout)|do=rename|do=mirror|reach$/.test(to)).join(' ')`
+
+	offers := func(role string) string {
+		a.change(func() { a.members[0].Role = role })
+		return eval[string](b, strings.NewReplacer("CID", a.items[0].Pin.CID.String(), "PEER", a.members[2].ID.String()).Replace(script))
+	}
+	admin, writer := offers("admin"), offers("writer")
+	for _, to := range []string{"/web/add", "/web/undo", "/web/items/remove", "/web/items/restore", "/remove-version", "/web/sources/change", "/web/rules"} {
+		if !strings.Contains(writer, to) {
+			t.Errorf("a writer lacks %s: %s", to, writer)
+		}
+	}
+
+	for _, to := range []string{"/web/items/empty", "/web/members/change", "do=remove"} {
+		if !strings.Contains(admin, to) || strings.Contains(writer, to) {
+			t.Errorf("%s is not for admins only", to)
+		}
+	}
+
+	for _, role := range []string{"keeper", "observer"} {
+		if got := offers(role); got != "" {
+			t.Errorf("the role %s sees: %s", role, got)
+		}
+	}
+
+	a.change(func() { a.items, a.removed = nil, nil }) // the overview of an empty archive suggests an invite
+	for _, reserved := range []bool{false, true} {
+		a.change(func() { a.members[0].Role, a.onlyAdminsInvite = "writer", reserved })
+		page := eval[string](b, "{const r = new XMLHttpRequest(); r.open('GET', prefix + '/', false); r.send(); r.responseText}")
+		if offered := strings.Contains(page, "?invite"); offered == reserved {
+			t.Errorf("only admins invite: %t, and a writer is offered an invite: %t", reserved, offered)
+		}
+	}
+}
+
+func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
+	for name, hasLeft := range map[string]bool{"offline": false, "former": true} {
+		t.Run(name, func(t *testing.T) {
+			a := harbourStreet()
+			a.findings = []health.Finding{{Code: "same-name", Severity: health.Warning}}
+			old := testPeer("dead")
+			a.former = []members.FormerMember{{ID: old, Name: "attic"}} // at the latest after the confirmation
+			if hasLeft {
+				a.findings[0].Code = "successor"
+			} else {
+				a.members = append(a.members, pinset.Peer{ID: old, Name: "attic", Role: "writer"})
+				a.offline = append(a.offline, old)
+			}
+
+			b := open(t, a, "/", desktop)
+			b.sees("A new computer has joined as attic")
+			b.views("successor")
+			b.press("Confirm")
+			b.sees("Keep attic out of the archive?")
+
+			a.change(func() {
+				if want := "POST /peers/" + old.String() + "/replace?by=" + testPeer("attic").String(); !slices.Contains(a.requests, want) {
+					t.Errorf("the page has sent %q, want %q", a.requests, want)
+				}
+			})
+		})
+	}
+}

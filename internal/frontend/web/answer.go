@@ -1,0 +1,334 @@
+package web
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// answer is the verdict as the page shows it, with what to do.
+type answer struct {
+	Tone    tone
+	Icon    string
+	Title   string   // such as "All 1,204 items are safe"
+	Text    string   // explanation below the title
+	Short   string   // short form of Title, for the top of all pages except the overview
+	Actions []action // what the user can do, the best action first
+
+	AllRemoved bool // whether there are no items because all were removed
+}
+
+// tone is the colour of an answer. It is a class in style.css, and the name of the tab's icon.
+type tone string
+
+const (
+	toneSafe    tone = "safe"    // green
+	toneBusy    tone = "busy"    // blue
+	toneShort   tone = "short"   // amber
+	toneLost    tone = "lost"    // red
+	toneUnknown tone = "unknown" // grey
+)
+
+var tones = map[pinset.Verdict]tone{
+	pinset.VerdictDanger: toneLost, pinset.VerdictAlone: toneBusy, pinset.VerdictAttention: toneShort, pinset.VerdictUnknown: toneUnknown,
+	pinset.VerdictBusy: toneBusy, pinset.VerdictNoted: toneSafe, pinset.VerdictOK: toneSafe,
+}
+
+type action struct{ Text, URL string }
+
+var (
+	inviteSomeone = action{"Invite someone", "/web/members?invite"}
+	lendMore      = action{"Lend more disk", "/web/computer"}
+	addFiles      = action{"Add files", "/web/add"}
+)
+
+// answer explains the verdict in v.Overview. Whatever words it chooses, the colour is that of the verdict.
+func (s *Server) answer(r *http.Request, v *view) (answer, error) {
+	o := &v.Overview
+	a := answerTo(o, v.Now, v.DiskIsFull())
+	if o.Items == 0 && o.Verdict != pinset.VerdictUnknown && !o.CutOff {
+		for last, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
+			if err != nil {
+				return answer{}, err
+			}
+			if !last.Pin.IsPlaceholder() {
+				a = allRemoved(&last)
+				break
+			}
+		}
+	}
+
+	if o.Counting && o.Age > 0 {
+		a.Text = strings.TrimSpace(a.Text + " Still counting: these figures are from " + pinset.FormatRoughly(o.Age) + " ago.")
+	}
+	a = a.withSources(o, s.inactiveFolder(r.Context(), v.Findings, v.replaced()), v.Now).withRemoval(v)
+	if o.Items == 0 && v.unlistedData() != nil {
+		a = onlyUnlisted
+	}
+
+	a.Tone = tones[o.Verdict]
+	return a, nil
+}
+
+// withRemoval replaces the answer of a peer that was removed, and so knows nothing of the copies.
+func (a answer) withRemoval(v *view) answer {
+	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return f.Title == members.RemovedTitle })
+	if i < 0 {
+		return a
+	}
+	return answer{
+		Icon: "triangle-alert", Title: "This computer was removed from the archive", Short: "Removed",
+		Text: v.Say(v.Findings[i].Detail) + " " + v.plainAdvice(v.Findings[i].Todo),
+	}
+}
+
+// isUrgent reports whether the title must stay, because items need help or nothing is known about them.
+func isUrgent(o *overview.Overview) bool { return o.IsAboutAlarm() || o.Reading || o.CutOff }
+
+// withSources names a source that is not saved or has lost much at once, unless the answer is more urgent.
+func (a answer) withSources(o *overview.Overview, inactive *inactiveFolder, now time.Time) answer {
+	if inactive != nil && isReadable(&inactive.item) {
+		return a.withInactive(o, inactive, now)
+	}
+	i := slices.IndexFunc(o.Findings, health.Finding.IsSourceAlarm)
+	if i < 0 || isUrgent(o) {
+		return a
+	}
+
+	f, next := o.Findings[i], action{"Show sources", "/web/sources"}
+	if f.Code == "source-"+string(follow.StateStopped) { // the list of sources may lack it
+		next = action{"Show what to do", "/web/computer"}
+	}
+
+	return answer{
+		Icon: "triangle-alert", Title: strings.TrimSuffix(message(f.Title), "."), Short: "Check a source",
+		Text: message(f.Detail), Actions: []action{next},
+	}
+}
+
+// allRemoved is the answer after the last item was removed. It warns while that can be undone.
+func allRemoved(last *history.Removed) answer {
+	a := answer{
+		Icon: "trash-2", Title: "All items were removed", Short: "All removed", AllRemoved: true,
+		Text:    "No member who is online has the last one in the trash.",
+		Actions: []action{{"Show removed items", "/web/items?state=removed"}, addFiles},
+	}
+	if len(last.Holders) > 0 {
+		a.Icon = "triangle-alert"
+		a.Text = "If that was a mistake, restore them before the members delete the data."
+	}
+	return a
+}
+
+// answerTo adds the page's explanation and buttons to the verdict.
+func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
+	a := answer{Tone: tones[o.Verdict], Title: pageWords(o.Title)}
+	counted := 0
+	for _, state := range o.About {
+		counted += o.Counts[state]
+	}
+	show := []action{{"Show " + these(counted), itemsURL(o.About...)}}
+
+	switch {
+	case o.Verdict == pinset.VerdictDanger:
+		a.Icon = "octagon-x"
+		a.Text, a.Actions = whyLost(o, now), show
+	case o.Reading:
+		a.Icon, a.Short = "clock", "Reading"
+		a.Text = "This takes a few seconds after a start."
+	case o.CutOff:
+		a.Icon, a.Short = "wifi-off", "No member answers"
+		a.Text = fmt.Sprintf("Either they are offline, or this computer is. At %s, %s. This page updates itself when one answers.", o.At.Local().Format("15:04"), lastKnown(o))
+	case o.Verdict == pinset.VerdictAlone:
+		a.Icon, a.Short = "users", "Only your copy"
+		a.Text, a.Actions = "Next, invite someone who keeps another copy.", []action{inviteSomeone}
+	case o.IsAboutAlarm():
+		a.Icon = "triangle-alert"
+		a.Text, a.Actions = whatHelps(o, diskIsFull)
+	case o.Verdict == pinset.VerdictAttention:
+		a.Icon, a.Short, a.Text = "triangle-alert", "Needs attention", firstProblem(o)
+	case o.Verdict == pinset.VerdictUnknown:
+		a.Icon, a.Short, a.Text = "circle-question-mark", "Not known", firstProblem(o)
+	case o.Verdict == pinset.VerdictBusy && counted > 0:
+		a.Icon, a.Text = "circle-arrow-down", howBusy(o, counted)
+	case o.State == pinset.StateUnknown:
+		a.Icon, a.Short = "clock", "Counting"
+		a.Text = "This page updates itself."
+	case o.Items == 0:
+		a.Icon, a.Short = "folder-open", "Empty"
+		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}
+	case counted > 0 && !o.Holes:
+		a.Icon = "clock"
+		a.Text, a.Actions = "Some files of a followed folder could not be read. The others have their copies.", show
+	case counted > 0:
+		a.Icon = "clock"
+		a.Text, a.Actions = "What exists has its copies. The rest is added when it turns up.", show
+	case o.Volunteer:
+		a.Icon, a.Short = "circle-check", "Share arrived"
+		a.Text = "You keep one copy of each item for a public archive."
+		a.Actions = []action{{"Show your share", "/web/sources"}}
+	case o.Fewest == 1:
+		a = oneCopy(a, o.Items)
+	default:
+		a.Icon, a.Short, a.Text = "circle-check", "All safe", howSafe(o.Items, o)
+	}
+
+	if a.Short == "" {
+		a.Short = a.Title
+	}
+	if o.Ending.Items > 0 {
+		a.Text = strings.TrimSpace(a.Text + " " + sentence(o.Ending.Text(now)))
+	}
+	return a
+}
+
+// firstProblem returns the most severe finding as a sentence.
+func firstProblem(o *overview.Overview) string {
+	if len(o.Findings) == 0 {
+		return ""
+	}
+	return message(o.Findings[0].Title)
+}
+
+// howBusy says how far the members are with some items.
+func howBusy(o *overview.Overview, busy int) (text string) {
+	if safe := o.Counts[pinset.StateSafe]; safe > 0 && safe+busy == o.Items {
+		text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
+	}
+	if o.Left > 0 {
+		text += "About " + left(o.Left) + "."
+	} else if len(o.Obstacles) > 0 {
+		text += reasonAndCure(o.Obstacles[0].MissingCopy)
+	}
+	return text
+}
+
+// oneCopy explains an answer if no copy is missing, but some items are meant to have only one.
+func oneCopy(a answer, items int) answer {
+	a.Icon, a.Short = "triangle-alert", "Only one copy"
+	a.Text = "Each depends on a single member. They are set to one copy. To keep more, open an item and choose “Change”."
+	a.Actions = []action{{"Show items", "/web/items"}}
+	if items == 1 {
+		a.Text = "It depends on a single member. It is set to one copy. To keep more, open it and choose “Change”."
+	}
+	return a
+}
+
+// items returns a number of items with the right form of the verb, as in "12 items are".
+func items(n int, one, many string) string {
+	if n == 1 {
+		return "1 item " + one
+	}
+	return count(n) + " items " + many
+}
+
+func these(n int) string {
+	if n == 1 {
+		return "the item"
+	}
+	return fmt.Sprintf("the %s items", count(n))
+}
+
+// lastKnown counts the items that would be safe if this computer heard the others.
+func lastKnown(o *overview.Overview) string {
+	if safe := o.Counts[pinset.StateUnknown]; safe < o.Items {
+		return fmt.Sprintf("%s of %s items were safe", count(safe), count(o.Items))
+	}
+	return fmt.Sprintf("all %s items were safe", count(o.Items))
+}
+
+func howSafe(items int, o *overview.Overview) string {
+	it, worst, copies := "Each has at least", "the least safe item", o.Fewest
+	if items == 1 {
+		it, worst = "It has", "it"
+	}
+
+	switch {
+	case o.FewestOnline < copies:
+		return fmt.Sprintf("With the members that are online, %s %s. It survives %d when all are back.", worst, pinset.SurvivesMore(o.FewestOnline), copies-1)
+	case o.Coded: // shards are no copies
+		return sentence(worst + " " + pinset.Survives(copies))
+	case copies == 0: // not counted yet
+		return ""
+	case copies == 2:
+		return it + " 2 copies. If any one disk breaks, nothing is lost."
+	}
+	return fmt.Sprintf("%s %d copies. If any %d members lose their disks, nothing is lost.", it, copies, copies-1)
+}
+
+func whyLost(o *overview.Overview, now time.Time) string {
+	for _, b := range o.Obstacles {
+		switch b.Cause {
+		case judge.CauseOffline:
+			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask them to switch their computer on.", b.Name, offline(b.MissingCopy, now))
+		case judge.CauseDiskAway:
+			return reasonAndCure(b.MissingCopy)
+		case judge.CauseNoProvider:
+			return "Nobody who is online has the data. If you have the files, add them again. The members keep searching."
+		}
+	}
+	return "The members keep trying to find the data."
+}
+
+// whatIsLeft says how bad it is that items lack copies.
+func whatIsLeft(o *overview.Overview) string {
+	each, copies := "each", "a copy"
+	if o.Items-o.Counts[pinset.StateSafe] == 1 {
+		each = "it"
+	}
+	if o.Fewest > 1 {
+		copies = fmt.Sprintf("%d copies", o.Fewest)
+	}
+
+	switch {
+	case o.Fewest == 0:
+		return "Some data has no confirmed copy at all. "
+	case o.Coded || o.FewestOnline < o.Fewest:
+		return "Nothing is lost. The least safe item " + pinset.SurvivesMore(o.FewestOnline) + ". "
+	}
+	return fmt.Sprintf("Nothing is lost: %s still has %s. ", each, copies)
+}
+
+// whatHelps says how the missing copies can be made, and returns the matching actions.
+func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
+	text := whatIsLeft(o)
+	if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == judge.CauseDiskAway }); i >= 0 {
+		return text + reasonAndCure(o.Obstacles[i].MissingCopy), []action{{"Show items", itemsURL(o.About...)}}
+	}
+
+	for _, b := range o.Obstacles {
+		if b.Cause == judge.CauseTooFew {
+			return text + reasonAndCure(b.MissingCopy), []action{inviteSomeone}
+		}
+	}
+
+	if o.NeedSpace > 0 {
+		help, actions := "or invite someone", []action{inviteSomeone}
+		other := slices.IndexFunc(o.NeedAt, func(n overview.SpaceNeed) bool { return !n.Self })
+		if o.NeedHere() > 0 && !diskIsFull {
+			help, actions = "lend "+size(o.NeedHere())+" more, "+help, []action{lendMore, inviteSomeone}
+		} else if other >= 0 {
+			help = "ask " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, " + help
+		}
+		if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == judge.CauseOffline }); i >= 0 {
+			help = "ask " + isolate(o.Obstacles[i].Name) + " to switch their computer on, " + help
+		}
+		return text + sentence(strings.TrimPrefix(help, "or ")), actions
+	}
+
+	if len(o.Obstacles) > 0 {
+		text += reasonAndCure(o.Obstacles[0].MissingCopy)
+	}
+	return text, []action{{"Show items", itemsURL(o.About...)}}
+}

@@ -1,0 +1,92 @@
+package web
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// addClusters adds what the layout needs for the switch between the clusters of this computer.
+func (s *Server) addClusters(v *view) {
+	if s.Clusters == nil {
+		return
+	}
+	v.Clusters, v.Program = s.Clusters()
+	for _, c := range v.Clusters {
+		if c.Current {
+			v.Cluster = c.Name
+		} else {
+			v.LentToOthers += c.Lends
+		}
+	}
+}
+
+func (s *Server) clusterPage(r *http.Request, v *view) (_ string, err error) {
+	v.Title = "Your archives"
+	v.Data, err = client.Get(r.Context(), s.API, api.ListClusters)
+	return "clusters", err
+}
+
+// openCluster sends the browser to the page of another cluster, with a link that logs it in
+// there. It answers a link and not a form, because forms may only lead to this server. Other
+// websites cannot use that link, because they do not know the session's prefix.
+func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
+	ctx := api.WithCaller(r.Context(), api.Caller{Local: s.mayReadFolders(r)}) // the new login may do no more than this one
+	links, err := s.ClusterLogin(ctx, api.ByCluster{Cluster: r.URL.Query().Get("cluster")})
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+
+	scheme, setting := "http://", "api.listen"
+	if r.TLS != nil {
+		scheme, setting = "https://", "web.listen"
+	}
+	if origin := httpserver.PublicURLOf(r).Origin; origin != "" {
+		scheme, setting = origin[:strings.Index(origin, "://")+len("://")], "api.url"
+	}
+
+	for _, link := range links {
+		if strings.HasPrefix(link, scheme) {
+			http.Redirect(w, r, link, http.StatusSeeOther)
+			return
+		}
+	}
+
+	if setting == "web.listen" {
+		s.fail(w, r, pinset.Errorf(pinset.KindConflict, "phones cannot open the page of that archive").
+			WithHint("on the computer, switch to that archive, and choose “Open on your phone” under “This computer”"))
+		return
+	}
+
+	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that archive is off, because its setting %s is empty", setting).
+		WithHint("type: %s", pinset.DoWithCluster.With("NAME", "config", "set", setting, "ADDRESS")))
+}
+
+func (s *Server) changeCluster(r *http.Request) (*notice, error) {
+	which := api.ByCluster{Cluster: r.PostForm.Get("cluster")}
+	if r.PostForm.Get("do") == "default" {
+		return &notice{Text: "Commands now use this archive."}, client.Do(r.Context(), s.API, api.DefaultCluster, which)
+	}
+	name := strings.TrimSpace(r.PostForm.Get("name"))
+	return &notice{Text: fmt.Sprintf("The archive is now called “%s” on this computer.", name)},
+		client.Do(r.Context(), s.API, api.RenameCluster, api.Rename{ByCluster: which, Name: name})
+}
+
+func (s *Server) joinCluster(r *http.Request) (*notice, error) {
+	joined, err := s.join(r)
+	if joined.Known {
+		return &notice{Text: fmt.Sprintf("You are already in “%s”.", joined.Name)}, err
+	}
+	return &notice{Text: fmt.Sprintf("You have joined “%s”.", joined.Name)}, err
+}
+
+func (s *Server) newCluster(r *http.Request) (*notice, error) {
+	made, err := s.createCluster(r)
+	return &notice{Text: fmt.Sprintf("You have created “%s”.", made.Name)}, err
+}

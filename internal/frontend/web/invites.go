@@ -1,0 +1,117 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+type invitesData struct {
+	Open    []inviteRow
+	Roles   []inviteRole // empty if this peer may not invite
+	Form    bool         // whether to show the form for a new invite
+	Problem *problem
+
+	Former []members.FormerMember // those who can return without an invite; only for admins
+	Evict  *members.FormerMember  // the one that the dialog asks about, or nil
+	Plan   rightsPlan             // what else evicting it would do
+
+	Invite  *pinset.Invite // the new invite, if the page shows it
+	Message string         // text with which the user invites a friend
+}
+
+type inviteRow struct {
+	members.ListedInvite
+	RoleName, Used, Ends string
+}
+
+type inviteRole struct{ Value, Name, Text string }
+
+func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
+	list, err := client.Get(r.Context(), s.API, members.ListInvites)
+	if err != nil {
+		return nil, err
+	}
+
+	d := &invitesData{Problem: v.Problem}
+	if v.IsAdmin() {
+		d.Former = list.Former
+	}
+	if i := slices.IndexFunc(d.Former, func(m members.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 {
+		d.Evict = &d.Former[i]
+		d.Plan, _ = s.planRights(r, members.Change{Action: members.Evict, Member: d.Evict.ID}) // if that fails, sending the form says why
+	}
+
+	for _, id := range list.Roles {
+		d.Roles = append(d.Roles, inviteRoleOf(id))
+	}
+	if len(d.Roles) > 0 {
+		d.Roles[0].Value, d.Form = "", r.FormValue("form") == "invite" || r.Form.Has("invite") // without a role, the policy decides
+	}
+
+	for _, i := range slices.Backward(list.Invites) {
+		if i.State != "open" {
+			continue
+		}
+		row := inviteRow{i, inviteRoleOf(i.Role).Name, count(len(i.Joined)), "No end"}
+		if i.Uses > 0 {
+			row.Used += " of " + count(int(i.Uses))
+		}
+
+		row.Used += " joined"
+		if len(i.Joined) > 0 {
+			row.Used += ": " + strings.Join(i.Joined, ", ")
+		}
+		if !i.Expires.IsZero() {
+			row.Ends = "Until " + i.Expires.In(v.Now.Location()).Format("2 Jan 2006 15:04")
+		}
+
+		d.Open = append(d.Open, row)
+		if made := s.invite.Load(); made != nil && made.ID == i.ID && r.Form.Has("invited") {
+			d.Invite, d.Message = made, inviteMessage(v.Cluster, made.Text)
+		}
+	}
+	return d, nil
+}
+
+// mayInvite reports whether this peer may invite. For a writer, that depends on the policy.
+func (s *Server) mayInvite(r *http.Request, v *view) (bool, error) {
+	if v.IsAdmin() || !v.Writes() {
+		return v.IsAdmin(), nil
+	}
+	list, err := client.Get(r.Context(), s.API, members.ListInvites)
+	return len(list.Roles) > 0, err
+}
+
+func inviteRoleOf(id string) inviteRole {
+	for _, r := range memberRoles {
+		if r.ID == id {
+			return inviteRole{id, r.Name, r.Text}
+		}
+	}
+	return inviteRole{Value: id, Name: id}
+}
+
+func (s *Server) createInvite(r *http.Request) (*notice, error) {
+	uses, err1 := strconv.Atoi(r.PostForm.Get("uses"))
+	expireIn, err2 := pinset.ParseDuration(r.PostForm.Get("expire"))
+	if err1 != nil || err2 != nil {
+		return nil, pinset.Invalid("say how many people can join, and for how long")
+	}
+	invite, err := client.Call(r.Context(), s.API, members.Invite, members.InviteOptions{
+		Uses: uses, ExpireIn: expireIn, Role: r.PostForm.Get("role"), Note: r.PostForm.Get("note"),
+	})
+	if err == nil {
+		s.invite.Store(&invite)
+	}
+	return nil, err
+}
+
+func (s *Server) closeInvite(r *http.Request) (*notice, error) {
+	return &notice{Text: "Closed the invite"}, client.Do(r.Context(), s.API, members.CloseInvite, members.ByInvite{ID: r.PostForm.Get("id")})
+}

@@ -1,0 +1,467 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const pageSize = 50
+
+type itemsData struct {
+	Search, State, Sort   string // values from the address of the page
+	Peer                  string // ID of a member, if the page lists only items that this member lacks
+	Holder                string // ID of a member, if the page lists only items that this member has
+	Member                string // name of this member
+	Orders                []itemOrder
+	Filters               []filter
+	Rows                  []itemRow
+	Removed               []removedRow
+	InTrash               int    // number of removed items whose data a member still has
+	Shown                 string // time of the list; it does not contain items that were added later
+	Newer                 string // text of the link to the list with the later items, such as "3 new items"
+	Address, Query        string // address of this list, and the part of it that begins with "?"
+	Range, Previous, Next string // "1 to 50 of 1,204", and the addresses of the pages before and after this one
+}
+
+type itemOrder struct{ Order, Text string }
+
+type filter struct {
+	Text, URL, Count string
+	Current          bool
+}
+
+type itemRow struct {
+	CID, Name, Size, Added, Icon string
+	Ref                          string // see itemRef
+	Cover                        string // address of a picture, or ""
+	Note                         string // such as "3 versions"
+	Copies                       copiesBar
+	Reason                       *itemReason
+	Selected                     bool
+}
+
+type removedRow struct {
+	Ref, Name, Size, Icon, Text string
+	Cover                       string   // address of a picture, or ""
+	Versions                    []string // see removedRef
+}
+
+// usualFilters are shown even if they select nothing.
+var usualFilters = []pinset.State{pinset.StateSafe, pinset.StateFetching, pinset.StateShortOfCopies, pinset.StateNoCopyOnline}
+
+// itemsURL returns the address of the list of items in some states.
+func itemsURL(states ...pinset.State) string {
+	var slugs []string
+	for _, w := range states {
+		slugs = append(slugs, w.Slug())
+	}
+	return "/web/items?state=" + strings.Join(slugs, ",")
+}
+
+func (s *Server) items(r *http.Request, v *view) (string, error) {
+	v.Title = "Items"
+	q := r.URL.Query()
+	d := &itemsData{Search: q.Get("search"), State: q.Get("state"), Sort: q.Get("sort"), Peer: q.Get("peer"), Holder: q.Get("holder"),
+		Orders: []itemOrder{{"", "Newest first"}, {"oldest", "Oldest first"}, {"name", "By name"}, {"largest", "Largest first"}}}
+	d.Address = d.link("offset", q.Get("offset"))
+	d.Query = strings.TrimPrefix(d.Address, "/web/items")
+	v.Data = d
+	ask, err := itemQuery(r, d)
+	if err != nil {
+		return "", err
+	}
+
+	page, err := client.Call(r.Context(), s.API, overview.ListItems, ask)
+	if err != nil {
+		return "", err
+	}
+
+	for _, m := range v.Members {
+		if m.ID == d.Peer || m.ID == d.Holder {
+			d.Member = m.Name
+		}
+	}
+
+	removed, err := s.addFilters(r, d, &page)
+	if err != nil {
+		return "", err
+	}
+	if d.State == "removed" {
+		page.Items, page.Total = nil, len(removed)
+		d.addRemoved(removed[min(ask.Offset, len(removed)):min(ask.Offset+pageSize, len(removed))], v.Members, v.Now)
+	}
+
+	d.addRows(&page, ask.Before, v)
+	d.addPages(ask.Offset, page.Total)
+	return "items", nil
+}
+
+func (d *itemsData) addRows(page *overview.ItemPage, cutoff time.Time, v *view) {
+	shown := cmp.Or(cutoff, v.Now.Add(time.Second))
+	for _, it := range page.Items {
+		row := newItemRow(&it, v.Members, v.Now)
+		row.Selected = slices.Contains(v.Form["cid"], row.Ref)
+		d.Rows = append(d.Rows, row)
+		if cutoff.IsZero() && !it.Added().Before(shown) { // the item seems to come from the future, because the clock of another member is ahead
+			shown = it.Added().Add(time.Second)
+		}
+	}
+
+	d.Shown = shown.UTC().Format(time.RFC3339)
+	if page.Newer > 0 && d.State != "removed" {
+		d.Newer = plural(page.Newer, "new item")
+	}
+}
+
+// itemQuery returns the query for the requested page. When an open page is updated, the
+// query leaves out newer items, so that no row moves.
+func itemQuery(r *http.Request, d *itemsData) (ask overview.ItemQuery, err error) {
+	ask = overview.ItemQuery{Search: d.Search, Order: overview.ItemOrder(d.Sort), Limit: pageSize}
+	ask.Before, _ = time.Parse(time.RFC3339, r.Header.Get("Shown"))
+	ask.Offset, _ = strconv.Atoi(r.URL.Query().Get("offset"))
+	ask.Offset = max(0, ask.Offset)
+	if d.Peer != "" {
+		ask.Peer, err = peer.Decode(d.Peer)
+	}
+	if d.Holder != "" && err == nil {
+		ask.Holder, err = peer.Decode(d.Holder)
+	}
+	if err != nil {
+		return ask, pinset.Invalid("the address of this page contains an invalid peer ID: %v", err)
+	}
+
+	switch d.State {
+	case "here":
+		ask.Here = true
+	case "removed":
+		ask.Limit = 0
+	case "":
+	default:
+		for name := range strings.SplitSeq(d.State, ",") {
+			state, err := pinset.ParseState(name)
+			if err != nil {
+				return ask, err
+			}
+			ask.States = append(ask.States, state)
+		}
+	}
+	return ask, nil
+}
+
+// link returns the address of this list with one parameter changed.
+func (d *itemsData) link(name, value string) string {
+	q := url.Values{}
+	for key, v := range map[string]string{"search": d.Search, "state": d.State, "sort": d.Sort, "peer": d.Peer, "holder": d.Holder, name: value} {
+		if v != "" {
+			q.Set(key, v)
+		}
+	}
+	if len(q) == 0 {
+		return "/web/items"
+	}
+	return "/web/items?" + q.Encode()
+}
+
+// addFilters adds the filters, each with its number of items. It returns the removed
+// items, because it has loaded them to count them.
+func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPage) (removed []removedItem, err error) {
+	if d.State == "removed" || d.Search != "" {
+		if removed, err = s.removedItems(r, d.Search); err != nil {
+			return nil, err
+		}
+	}
+
+	add := func(text, state, count string) {
+		d.Filters = append(d.Filters, filter{Text: text, URL: d.link("state", state), Count: count, Current: state == d.State})
+	}
+	add("All", "", count(page.All))
+	for _, w := range pinset.States() {
+		if page.Counts[w] > 0 || w.Slug() == d.State || slices.Contains(usualFilters, w) {
+			add(strings.TrimSuffix(sentence(w.Words()), "."), w.Slug(), count(page.Counts[w]))
+		}
+	}
+
+	// These are no states of items, and exist only on this page.
+	inTrash := "" // the page reads the removed items only if it needs them
+	if len(removed) > 0 {
+		inTrash = count(len(removed))
+	}
+	add("On this computer", "here", count(page.Here))
+	add("Trash", "removed", inTrash)
+	return removed, nil
+}
+
+func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, error) {
+	var out []history.Removed
+	q := overview.ItemQuery{Search: search}
+	for it, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
+		if err != nil {
+			return nil, err
+		}
+		if q.Finds(&it.Pin) {
+			out = append(out, it)
+		}
+	}
+	return groupRemoved(out), nil
+}
+
+func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now time.Time) {
+	for _, r := range removed {
+		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
+		row.Text = strings.TrimSuffix(sentence(r.Done()), ".") + strings.TrimPrefix(row.Text, "Removed")
+		if r.Pin.Size > 0 {
+			row.Size = size(r.Pin.Size)
+		}
+		if len(r.Holders) > 0 {
+			row.Cover = coverAddress(&r.Pin)
+		}
+
+		for _, m := range members {
+			if m.Peer.ID == r.By {
+				row.Text += " by " + m.Name
+			}
+		}
+
+		switch {
+		case len(r.Holders) > 0 && r.Partial:
+			row.Text += ". " + sentence(r.Data())
+			d.InTrash++
+		case len(r.Holders) > 0:
+			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
+			if r.Fresh && r.Pin.Rescued {
+				row.Text += " It was new, so it stays only for one hour if its space is needed."
+			} else if r.Fresh {
+				row.Text += " It was new, so it goes earlier if its space is needed."
+			}
+			d.InTrash++
+		case r.Change != "":
+			row.Text += ". " + sentence(r.Data()) + " Restoring undoes the change."
+		case r.Garbage > 0 || r.Unknown:
+			row.Text += ". " + sentence(r.Data())
+		default:
+			row.Text += ". No member that is online keeps it in the trash. Restoring works only if the data is still on some computer."
+		}
+		d.Removed = append(d.Removed, row)
+	}
+}
+
+func (d *itemsData) addPages(offset, total int) {
+	if total == 0 {
+		return
+	}
+	last := min(offset+pageSize, total)
+	d.Range = fmt.Sprintf("%s to %s of %s", count(min(offset+1, total)), count(last), count(total))
+	if offset > 0 {
+		d.Previous = d.link("offset", strings.TrimPrefix(strconv.Itoa(max(0, offset-pageSize)), "0"))
+	}
+	if last < total {
+		d.Next = d.link("offset", strconv.Itoa(last))
+	}
+}
+
+func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
+	if it.List != nil {
+		return newListRow(it, when(it.Added(), now))
+	}
+
+	row := itemRow{CID: it.Pin.CID.String(), Ref: refOf(&it.Pin), Name: nameOf(&it.Pin), Added: when(it.Added(), now), Icon: itemIcon(it.Pin.Name, it.Size),
+		Copies: newCopiesBar(it), Reason: whyUnsafe(it, members, now)}
+	if it.Size > 0 {
+		row.Size = size(it.Size)
+	}
+	if isReadable(it) {
+		row.Cover = coverAddress(&it.Pin)
+	}
+
+	if it.Older {
+		row.Note = "older version"
+	} else if it.Versions > 1 {
+		row.Note = plural(it.Versions, "version")
+	}
+	if it.Conflict {
+		row.Note += ", changed by two members at once"
+	}
+	if !it.Until.IsZero() {
+		row.Note = strings.TrimPrefix(row.Note+", "+pinset.FormatUntil(it.Until, now), ", ")
+	}
+	return row
+}
+
+// isReadable reports whether members who are online have all data of an item.
+func isReadable(it *overview.Item) bool { return it.Online > 0 }
+
+// itemIcon returns the name of the icon for an item. If the item's name has no file
+// extension, the icon is a folder, or a question mark while the size is unknown.
+func itemIcon(name string, size uint64) string {
+	if icon := fileview.FileIcon(name); icon != "folder" || size > 0 {
+		return icon
+	}
+	return "circle-question-mark"
+}
+
+func (s *Server) removeItems(r *http.Request) (*notice, error) {
+	pins, err := s.selectedPins(r)
+	if err != nil {
+		return nil, err
+	}
+
+	var all []pinset.Pin
+	isWhole := map[pinset.ItemKey]bool{}
+	for _, p := range pins {
+		if err := s.checkNotFollowed(r, p); err != nil {
+			return nil, err
+		}
+		versions, err := s.withOlderVersions(r, p)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, versions...)
+		isWhole[p.ItemKey()] = isWhole[p.ItemKey()] || len(versions) > 1
+	}
+
+	names, removed, err := s.removeLists(r)
+	if err != nil {
+		return nil, err
+	}
+	if len(names)+len(all) == 0 {
+		return nil, pinset.NotFound("these items were removed already")
+	}
+
+	hasLists := len(names) > 0
+	for i, p := range all {
+		removal := pinset.Removal{CID: p.CID, Owner: p.Owner, AllVersions: isWhole[p.ItemKey()]}
+		if i == 0 {
+			removal.Batch = uint64(len(all)) // the peer compares this number with its limit for removals before it removes the first pin
+		}
+		_, err := s.API.Unpin(r.Context(), removal)
+		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+			return nil, fmt.Errorf("remove %s: %w", nameOf(&p), err)
+		}
+		removed = append(removed, removedRef(&p))
+	}
+
+	pins = slices.CompactFunc(pins, func(a, b pinset.Pin) bool { return refOf(&a) == refOf(&b) }) // an item can be in several lists
+	for _, p := range pins {
+		names = append(names, nameOf(&p))
+	}
+	text := "Removed " + plural(len(names), "item")
+	if len(names) == 1 {
+		text = "Removed " + names[0]
+	}
+	if hasLists || slices.ContainsFunc(all, func(p pinset.Pin) bool { return p.IsNewRescue(time.Now()) }) {
+		text += ". " + pinset.UndoNote
+	}
+	return &notice{Text: text, Undo: "/web/items/restore", With: map[string]string{"form": "restore", "cid": strings.Join(removed, " ")}}, nil
+}
+
+// selectedPins returns the pins of the items that the user wants to remove. That includes
+// their rows in lists. If another owner has pinned one of these items, too, it returns an error and no pins.
+func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
+	for _, text := range r.PostForm["cid"] {
+		if _, isList := listfolder.ListOf(text); isList {
+			continue
+		}
+		ref, err := parseRef(text)
+		if err != nil {
+			return nil, err
+		}
+
+		status, err := s.API.Status(r.Context(), ref.CID, true)
+		if err != nil {
+			return nil, err
+		}
+
+		listed := slices.DeleteFunc(status.Pins, func(p pinset.Pin) bool { return !p.Type().Listed() })
+		for _, p := range listed {
+			isOnlyOfSource := len(listed) == 1 && p.Type().Role == pinset.RoleSource
+			switch {
+			case p.Owner == ref.Owner || ref.Owner == "" && (isInList(&p) || isOnlyOfSource):
+				out = append(out, p)
+			case ref.Owner == "" && pinset.UserOf(p.Owner) != "":
+				return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(&p), p.Owner).
+					WithHint("to remove that item, too, type: %s", pinset.DoPinRm.With("--owner", p.Owner, ref.CID))
+			}
+		}
+	}
+	return out, nil
+}
+
+func (s *Server) restoreItems(r *http.Request) (*notice, error) {
+	var q history.Query
+	var queries []history.Query
+	selected := strings.Fields(strings.Join(r.PostForm["cid"], " "))
+	for _, text := range selected {
+		if list, ok := removedList(text); ok {
+			queries = append(queries, list)
+			continue
+		}
+
+		id, escaped, _ := strings.Cut(text, "~")
+		k, err := cid.Decode(id)
+		owner, ownerErr := url.QueryUnescape(escaped)
+		if err != nil || ownerErr != nil {
+			return nil, pinset.Invalid("%q is not a CID", text)
+		}
+		q.Keys = append(q.Keys, pinset.Key(k, owner))
+	}
+	if len(q.Keys) > 0 || len(queries) == 0 {
+		queries = append(queries, q)
+	}
+
+	var texts []string
+	for _, q := range queries {
+		n, err := s.restore(r, q)
+		if err != nil {
+			return nil, err
+		}
+		texts = append(texts, n.Text)
+	}
+	return &notice{Text: strings.Join(texts, ". ")}, nil
+}
+
+func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
+	var restored []string
+	var worst history.Restored
+	for back, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
+		if err != nil {
+			return nil, err
+		}
+		restored = append(restored, nameOf(&back.Pin.Pin))
+		if back.Warning != "" && !worst.Missing {
+			worst = back
+		}
+	}
+
+	text := "Restored " + plural(len(restored), "item")
+	switch names := slices.Compact(slices.Clone(restored)); len(names) { // versions have the same name
+	case 0:
+		return nil, pinset.NotFound("these items can no longer be restored")
+	case 1:
+		text = "Restored " + restored[0]
+	}
+	if q.Owner != nil {
+		list, _ := pinset.RoleList.NameOf(*q.Owner)
+		text = "Restored the list " + list + " with " + plural(len(restored), "item")
+	}
+
+	if worst.Warning != "" {
+		text += ". " + nameOf(&worst.Pin.Pin) + ": " + worst.Warning
+	}
+	return &notice{Text: text}, nil
+}

@@ -1,0 +1,183 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/plan"
+)
+
+type planData struct {
+	Who     string // ID of a member, "new" for a new member, or "copies" for a different number of copies
+	Does    string // what the member would do: "leave", "drain", or "give" to lend a different amount of disk space
+	Size    string // disk space in TB that the member would lend
+	Copies  string
+	Members []memberBar
+	Answer  answer
+	Moved   string // amount of data that members would fetch
+	Rows    []planRow
+}
+
+// planRow shows how a change affects one member.
+type planRow struct {
+	Name, Holds, Fetches string
+	Away                 bool
+	Lent, Keeps, Gets    float64 // lengths in the bar that shows the member's disk space, in percent of the longest bar
+}
+
+func (s *Server) plan(r *http.Request, v *view) (string, error) {
+	v.Title = "Plan"
+	d := newPlanData(r.URL.Query(), v.Members)
+	v.Data = d
+	p, err := s.plans.get(d.change()+v.membersKey(), 10*time.Minute, func() (plan.Plan, error) {
+		return client.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
+	})
+	if err != nil {
+		v.Problem = v.problem("plan", err)
+		return "plan", nil
+	}
+
+	d.Answer = d.answer(&p, v)
+	d.addRows(&p)
+	return "plan", nil
+}
+
+// newPlanData reads the user's question from the address of the page. Without a question, the
+// page shows what happens if the member with the largest disk leaves.
+func newPlanData(q url.Values, all []memberBar) *planData {
+	d := &planData{Who: q.Get("who"), Does: cmp.Or(q.Get("does"), "leave"), Size: cmp.Or(q.Get("size"), "2"), Copies: cmp.Or(q.Get("copies"), "3"), Members: all}
+	if d.Who == "" {
+		d.Who = "new"
+		var largest uint64
+		for _, m := range all {
+			if !m.Self && m.Peer.Lent > largest {
+				d.Who, largest = m.ID, m.Peer.Lent
+			}
+		}
+	}
+	return d
+}
+
+func (d *planData) change() string {
+	switch {
+	case d.Who == "new":
+		return "join:" + d.Size + "TB"
+	case d.Who == "copies":
+		return "replication=" + d.Copies
+	case d.Does == "give":
+		return "give:" + d.Who + "=" + d.Size + "TB"
+	}
+	return d.Does + ":" + d.Who
+}
+
+func nameOfMember(id string, all []memberBar) string {
+	for _, m := range all {
+		if m.ID == id {
+			return m.Name
+		}
+	}
+	return id
+}
+
+func (d *planData) answer(p *plan.Plan, v *view) answer {
+	name := nameOfMember(d.Who, d.Members)
+	lacking := lackingSpace(p)
+	risk, short := int(p.AtRisk), int(p.Short.After)
+	a := answer{Tone: toneSafe, Icon: "circle-check", Title: "All items would stay safe", Text: d.room(p, &v.Overview)}
+	switch {
+	case p.Lost > 0:
+		a.Tone, a.Icon, a.Title = toneLost, "octagon-x", items(int(p.Lost), "would be lost", "would be lost")
+		a.Text = "No other member has them. Let " + name + " hand over their copies before they leave."
+	case d.hasTooFewMembers(p):
+		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", "There are too few members for "+d.Copies+" copies"
+		a.Text = "Each copy needs a member of its own. Invite someone, or keep fewer copies."
+	case short > int(p.Short.Before):
+		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", items(short, "would", "would")+" have too few copies"
+		a.Text = "Nothing would be lost, but the archive needs more members for this number of copies."
+	case lacking > 0:
+		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", "The members would need "+size(lacking)+" more disk space"
+		a.Text = fmt.Sprintf("Nothing would be lost. The members have room for %s of the %s that they would have to copy.", size(p.Moved.Bytes-min(p.Moved.Bytes, lacking)), size(p.Moved.Bytes))
+	case risk > 0:
+		a.Tone, a.Icon, a.Title = toneBusy, "circle-arrow-down", items(risk, "would", "would")+" get a new copy"
+		a.Text = "Nothing would be lost, and the other members have room for all copies. " + a.Text
+	case v.Answer.Tone != toneSafe:
+		a.Tone, a.Title, a.Text = toneUnknown, "Nothing would get worse", v.Answer.Title+" now. "+a.Text
+	}
+
+	if p.Older > 0 {
+		a.Text += " Sizes are a minimum, because each item counts with its largest version only."
+	} else if p.Unsized > 0 {
+		a.Text += " Sizes are a minimum, because the size of some items is not known yet."
+	}
+	return a
+}
+
+// hasTooFewMembers reports whether the user asks for more copies than the members can
+// hold. The plan covers only up to five copies.
+func (d *planData) hasTooFewMembers(p *plan.Plan) bool {
+	n, _ := strconv.Atoi(d.Copies)
+	isPossible := slices.ContainsFunc(p.Usable, func(u plan.Usable) bool { return u.Copies == n && u.Bytes.After > 0 })
+	return d.Who == "copies" && (n > len(d.Members) || n <= 5 && !isPossible)
+}
+
+func lackingSpace(p *plan.Plan) (sum uint64) {
+	for _, m := range p.Members {
+		if m.Lent.After > 0 {
+			sum += m.After.Bytes - min(m.After.Bytes, m.Lent.After)
+		}
+	}
+	return sum
+}
+
+func (d *planData) room(p *plan.Plan, o *overview.Overview) string {
+	copies := o.Copies
+	if d.Who == "copies" {
+		copies, _ = strconv.Atoi(d.Copies)
+	}
+	for _, u := range p.Usable {
+		if u.Copies == copies && u.Bytes.After > p.Bytes {
+			return "Afterwards, there would be room for " + size(u.Bytes.After-p.Bytes) + " of new items."
+		}
+	}
+	return "Afterwards, there would be no room for new items."
+}
+
+func (d *planData) addRows(p *plan.Plan) {
+	var largest uint64
+	fetching := 0
+	for _, m := range p.Members {
+		largest = max(largest, m.Lent.Before, m.Lent.After, m.Before.Bytes, m.After.Bytes)
+		if m.In.Bytes > 0 {
+			fetching++
+		}
+	}
+
+	members := slices.Clone(p.Members)
+	slices.SortStableFunc(members, func(a, b plan.PlannedMember) int {
+		return cmp.Or(cmp.Compare(b.Note, a.Note), cmp.Compare(max(b.Lent.Before, b.Lent.After), max(a.Lent.Before, a.Lent.After)))
+	})
+	for _, m := range members {
+		row := planRow{Name: m.Name, Holds: size(m.Before.Bytes), Fetches: size(m.In.Bytes), Away: m.Note == "leaves" || m.Note == "draining",
+			Lent: percent(m.Lent.After, largest), Keeps: percent(m.After.Bytes-m.In.Bytes, largest), Gets: percent(m.In.Bytes, largest)}
+		switch {
+		case m.Note == "joins":
+			row.Name, row.Holds = "New member", "–"
+		case row.Away:
+			row.Fetches, row.Lent, row.Keeps = "Leaves", percent(m.Lent.Before, largest), percent(m.Before.Bytes, largest)
+		case m.In.Bytes == 0:
+			row.Fetches = "–"
+		}
+		d.Rows = append(d.Rows, row)
+	}
+
+	if fetching > 0 {
+		d.Moved = size(p.Moved.Bytes) + " to " + plural(fetching, "member")
+	}
+}

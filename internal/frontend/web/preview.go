@@ -1,0 +1,117 @@
+package web
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/storage/zipfile"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const previewTime = 2 * time.Second // maximum time to wait for data that another member may have to send
+
+// preview shows a file of an item, the folder that contains it, or both.
+type preview struct {
+	fileview.Content
+	Path string // path of the file in the form CID/name/name; empty if no file is open
+	Top  string // address of the item's page, if the path of this page leads nowhere
+
+	Folder *folderData // nil if the item is a single file
+	Viewer *viewerData // nil unless a file in a folder is open
+
+	cid cid.Cid // CIDv1 of the open file or folder
+}
+
+// preview returns the file or folder that the query parameter "file" selects.
+func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
+	hasNoData := len(it.Holders) == 0 && it.Remnant == nil
+	if hasNoData || it.Pin.IsPlaceholder() {
+		return &preview{Content: fileview.Content{Away: true}}
+	}
+	ctx, cancel := context.WithTimeout(browse.Mark(r.Context(), browse.Files), previewTime)
+	defer cancel()
+
+	root, file, d := it.Pin.CID.String(), cleanPath(r.URL.Query().Get("file")), new(preview)
+	l, err := s.API.Stat(ctx, path.Join(root, file))
+	if err != nil {
+		d.Away = pinset.KindOf(err) != pinset.KindInvalid
+		if file != "" {
+			d.Top = fileAddress(refOf(&it.Pin), "")
+		}
+		return d
+	}
+	if id, err := cid.Decode(l.CID); err == nil {
+		d.cid = pinset.V1(id)
+	}
+	if !l.Dir {
+		d.Name, d.Path = it.Pin.Name, path.Join(root, file)
+		if file != "" {
+			d.Name = path.Base(file)
+		} else if isInList(&it.Pin) {
+			d.Name = s.fileNameOfRow(ctx, &it.Pin, l)
+		}
+		d.Away = s.addContent(ctx, d) != nil
+	}
+	if l.Dir || file != "" {
+		d.Away = s.addFolder(r, &it.Pin, d, l.Dir) != nil || d.Away
+	}
+	return d
+}
+
+func cleanPath(file string) string { return strings.Trim(path.Clean("/"+file), "/") }
+
+func parent(file string) string { return strings.Trim(path.Dir("/"+file), "/") }
+
+// fileAddress returns the address of the page that shows a file or folder of an item. more contains
+// the names and values of further parameters. Empty values are left out.
+func fileAddress(root, file string, more ...string) string {
+	query := url.Values{}
+	for pair := range slices.Chunk(append([]string{"file", file}, more...), 2) {
+		if pair[1] != "" {
+			query.Set(pair[0], pair[1])
+		}
+	}
+	return (&url.URL{Path: "/web/items/" + root, RawQuery: query.Encode()}).String()
+}
+
+// mediaAddress returns the address of the image, audio or video at a path of the form CID/name/name.
+func mediaAddress(at, kind string) string {
+	return (&url.URL{Path: "/data/" + at, RawQuery: url.Values{"type": {kind}}.Encode()}).String()
+}
+
+// addContent adds the text of a file, or the address at which the browser gets it.
+func (s *Server) addContent(ctx context.Context, d *preview) error {
+	kind := fileview.MediaType(d.Name)
+	d.Kind, _, _ = strings.Cut(kind, "/")
+	switch {
+	case kind == "":
+		return nil
+	case kind == fileview.PDFType:
+		d.Kind, d.URL = "pdf", "/web/pdf/"+url.PathEscape(zipfile.FileName(d.Name))+"?"+url.Values{"of": {d.Path}}.Encode()
+		return nil
+	case kind == fileview.TIFFType:
+		d.URL = "/web/picture?" + url.Values{"of": {d.Path}}.Encode()
+		return nil
+	case d.Kind != "text":
+		d.URL = mediaAddress(d.Path, kind)
+		s.checkPicture(ctx, d)
+		return nil
+	}
+
+	body, _, err := s.API.Read(ctx, d.Path)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	return d.ReadText(body)
+}

@@ -1,0 +1,214 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A browser on another device may change all rights. The owner of a computer without a screen has
+// no other page, and such a browser can download this peer's key anyway.
+
+// dryRun returns what a change of rights would do.
+func (s *Server) dryRun(r *http.Request, c members.Change) (members.Outcome, error) {
+	c.DryRun = true
+	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
+}
+
+// rightsPlan is what a change of rights would do, with the items that it would lose.
+type rightsPlan struct {
+	members.Outcome
+	Loss           loss // through those who lose their place in any case
+	LossWithGuests loss // if the user also drops the guests; zero unless that loses more
+}
+
+// loss contains the first of the items that would be lost without some members.
+type loss struct {
+	overview.ItemPage
+	Holders []members.Leaver
+}
+
+// planRights returns what a change would do and cost.
+func (s *Server) planRights(r *http.Request, c members.Change) (p rightsPlan, err error) {
+	if p.Outcome, err = s.dryRun(r, c); err != nil {
+		return p, err
+	}
+
+	p.Loss, _ = s.lossOf(r, p.Leaving) // changeRights checks this again, and a claim must work without it
+	if len(p.Guests) > 0 {
+		if more, _ := s.lossOf(r, p.LeavingWithGuests()); more.Total > p.Loss.Total {
+			p.LossWithGuests = more
+		}
+	}
+	return p, nil
+}
+
+func (s *Server) lossOf(r *http.Request, leaving []members.Leaver) (loss, error) {
+	if len(leaving) == 0 {
+		return loss{}, nil
+	}
+	q := overview.ItemQuery{Holder: leaving[0].ID, Only: true, Limit: 5}
+	for _, m := range leaving[1:] {
+		q.With = append(q.With, m.ID)
+	}
+	page, err := client.Call(r.Context(), s.API, overview.ListItems, q)
+	return loss{page, leaving}, err
+}
+
+// checkLoss refuses a change that would lose items, unless the user has ticked the box. A change
+// of the steward may be urgent, so it only shows them.
+func (s *Server) checkLoss(r *http.Request, c members.Change, leaving []members.Leaver) error {
+	if r.PostForm.Has("lose") || c.Action == members.ClaimSteward || c.Action == members.AcceptSteward {
+		return nil
+	}
+	lost, err := s.lossOf(r, leaving)
+	if err != nil || lost.Total == 0 {
+		return err
+	}
+	return pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("move the copies to others first, or tick the box")
+}
+
+// changeRights makes a change with the answers from the template "questions". If one is missing,
+// the dialog appears again and asks for it.
+func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcome, error) {
+	c.Guests, c.Revive = r.PostForm.Get("guests"), r.PostForm.Has("revive") || c.Action == members.ClaimSteward
+	plan, err := s.dryRun(r, c)
+	if err != nil {
+		return plan, err
+	}
+	lacksGuests, lacksRevive := len(plan.Guests) > 0 && c.Guests == "", len(plan.Revived) > 0 && !c.Revive
+	if lacksGuests || lacksRevive {
+		return plan, pinset.Errorf(pinset.KindConflict, "nothing has changed yet").WithHint("answer the question above first")
+	}
+	if err := s.checkLoss(r, c, plan.Leaving); err != nil {
+		return plan, err
+	}
+	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
+}
+
+func (s *Server) confirmGuest(r *http.Request) (*notice, error) {
+	id, err := peer.Decode(r.PostForm.Get("guest"))
+	if err != nil {
+		return nil, pinset.Invalid("the form is incomplete")
+	}
+	_, err = s.changeRights(r, members.Change{Action: members.Confirm, Member: id})
+	return &notice{Text: "The guest is now a confirmed member"}, err
+}
+
+// stewardDialog asks about a change of the steward.
+type stewardDialog struct {
+	Do      string // give, claim, claimed, accept or again
+	Steward members.Steward
+	Member  members.Claim  // the next steward, for give and accept
+	Old     string         // for claim: evict or writer; "" until the user has chosen
+	Since   string         // for claim: how far to go back, as the user has typed it
+	Plan    *rightsPlan    // nil if there is none yet, or if Problem says why not
+	Invite  *pinset.Invite // for claimed
+	Problem *problem
+}
+
+func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err error) {
+	d := &stewardDialog{Do: r.FormValue("steward"), Old: r.FormValue("old"), Since: r.FormValue("since"), Problem: v.Problem.In("steward")}
+	if !slices.Contains([]string{"give", "claim", "claimed", "accept", "again"}, d.Do) {
+		return nil, nil
+	}
+	if d.Steward, err = client.Get(r.Context(), s.API, members.GetSteward); err != nil {
+		return nil, err
+	}
+
+	d.Member, d.Invite = nextSteward(r.FormValue("next"), d.Steward, v.Members), s.claimInvite.Load()
+	if hasPlan := d.Do == "give" || d.Do == "accept" || d.Old != ""; !hasPlan {
+		return d, nil
+	}
+
+	var plan rightsPlan
+	change, err := stewardChange(r)
+	if err == nil {
+		plan, err = s.planRights(r, change)
+	}
+	if err != nil {
+		d.Problem = v.problem("", err)
+	} else {
+		d.Plan = &plan
+	}
+	return d, nil
+}
+
+// nextSteward finds a peer among the claims or else among the members.
+func nextSteward(id string, s members.Steward, all []memberBar) members.Claim {
+	if i := slices.IndexFunc(s.Claims, func(c members.Claim) bool { return c.ID.String() == id }); i >= 0 {
+		return s.Claims[i]
+	}
+	if i := slices.IndexFunc(all, func(m memberBar) bool { return m.ID == id }); i >= 0 {
+		return members.Claim{ID: all[i].Peer.ID, Name: all[i].Name}
+	}
+	return members.Claim{Name: "this member"}
+}
+
+// stewardChange reads the fields of the template "steward".
+func stewardChange(r *http.Request) (c members.Change, err error) {
+	switch c.Action = members.Action(r.FormValue("steward")); c.Action {
+	case members.GiveSteward, members.AcceptSteward:
+		c.Member, err = peer.Decode(r.FormValue("next"))
+		return c, pinset.Wrap(pinset.KindInvalid, err, "choose a member")
+	case members.ClaimSteward:
+		if r.FormValue("old") == "writer" {
+			c.Role = "writer"
+		}
+		if text := strings.TrimSpace(r.FormValue("since")); text != "" {
+			c.Since, err = pinset.ParseDuration(text)
+		}
+		return c, pinset.Wrap(pinset.KindInvalid, err, "read the time")
+	}
+	return c, pinset.Invalid("the form is incomplete")
+}
+
+func (s *Server) changeSteward(r *http.Request) (*notice, error) {
+	if r.PostForm.Get("steward") == "again" {
+		_, err := client.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
+		return &notice{Text: "pinfold restarts, and fetches the archive’s list anew"}, err
+	}
+
+	change, err := stewardChange(r)
+	if err != nil {
+		return nil, err
+	}
+
+	from := time.Now().Add(-change.Since).Truncate(time.Second)
+	out, err := s.changeRights(r, change)
+	if err != nil {
+		return nil, err
+	}
+	if change.Action == members.ClaimSteward {
+		s.claimInvite.Store(out.Invite)
+	}
+	if err := s.restoreRemovedBy(r, out.Undone, from); err != nil {
+		return &notice{Text: "You are the steward, but must restore the removed items yourself: " + pageWords(err.Error())}, nil
+	}
+	if len(out.Notes) > 0 {
+		return &notice{Text: sentence(out.Notes[0])}, nil
+	}
+	return &notice{Text: "The archive has a new steward"}, nil
+}
+
+// restoreRemovedBy brings back the items that some keys have removed since a time.
+func (s *Server) restoreRemovedBy(r *http.Request, keys []peer.ID, from time.Time) error {
+	for _, id := range keys {
+		for _, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: history.Query{By: id, Since: from}}) {
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,17 @@
+package web
+
+import (
+	"net/http"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+)
+
+func (s *Server) rotateSecret(r *http.Request) (*notice, error) {
+	rotated, err := client.Get(r.Context(), s.API, members.RotateSecret)
+	text := "The archive has a new rendezvous key"
+	if rotated.Secret != "" {
+		text += ", and the shared secret is " + string(rotated.Secret)
+	}
+	return &notice{Text: text}, err
+}

@@ -1,0 +1,134 @@
+package web
+
+import (
+	"net/http"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// sharesData describes the links to an item, and to files in it.
+type sharesData struct {
+	Open *openData // the file or folder that the page shows
+
+	Links []shareRow
+	reachData
+}
+
+type shareRow struct {
+	gateway.Share
+	Ends string
+}
+
+// openData is what the button Share shares.
+type openData struct {
+	Path, Name string // the path is empty for the whole item
+	IsFolder   bool
+	Link       string // URL of a link to it that works, or ""
+
+	cid cid.Cid
+}
+
+func newOpenData(p *pinset.Pin, shown *preview) *openData {
+	switch {
+	case shown.Viewer != nil:
+		return &openData{Path: shown.Viewer.File, Name: shown.Name, cid: shown.cid}
+	case shown.Folder != nil:
+		return &openData{Path: shown.Folder.Path, Name: shown.Folder.Name, IsFolder: true, cid: shown.cid}
+	}
+	return &openData{Name: nameOf(p), IsFolder: shown.Away} // it may be a folder if its data is away
+}
+
+// sharesOf returns the links into all versions of an item.
+func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []cluster.Version, now time.Time) (*sharesData, error) {
+	list, err := client.Get(r.Context(), s.API, gateway.ListShares)
+	d := &sharesData{Open: open, reachData: s.newReachData(r, list.Reach)}
+	isVersion := map[cid.Cid]bool{pinset.V1(item.CID): true}
+	for _, v := range versions {
+		isVersion[pinset.V1(v.Pin.CID)] = true
+	}
+
+	for _, share := range list.Shares {
+		// After its version was removed, only the name says to which item a link belonged.
+		hasLostVersion := share.Unpinned && strings.HasPrefix(share.Name+"/", item.Name+"/")
+		if !isVersion[share.Root] && !isVersion[share.CID] && !hasLostVersion {
+			continue
+		}
+		followsOpen := share.Latest && share.Root == pinset.V1(item.CID) && share.Name == path.Join(item.Name, open.Path)
+		if (share.CID == open.cid || followsOpen) && !share.Unpinned {
+			open.Link = share.URL
+		}
+
+		row := shareRow{share, "No end"}
+		if share.Unpinned && share.Latest {
+			row.Ends = "Does not work any more, because its item was removed."
+		} else if share.Unpinned {
+			row.Ends = "Does not work any more, because no version has exactly this content. Share it again to get a new share link."
+		} else if !share.Expires.IsZero() {
+			row.Ends = "Until " + share.Expires.In(now.Location()).Format("2 Jan 2006 15:04")
+		}
+		d.Links = append(d.Links, row)
+	}
+	return d, err
+}
+
+// changeShares makes or ends a link. The parameter "file" is the open file or folder, and the field
+// "path" can name something inside it.
+func (s *Server) changeShares(r *http.Request) (*notice, error) {
+	if r.PostForm.Has("end") {
+		id, err := cid.Decode(r.PostForm.Get("end"))
+		if err != nil {
+			return nil, pinset.Wrap(pinset.KindInvalid, err, "end the share link")
+		}
+		_, err = client.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
+		return &notice{Text: "Ended the share link for others. This computer may still open it"}, err
+	}
+
+	days, err := strconv.ParseUint(r.PostForm.Get("days"), 10, 15)
+	if err != nil {
+		return nil, pinset.Invalid("%q is not a number of days", r.PostForm.Get("days"))
+	}
+
+	ref, err := parseRef(r.PathValue("cid"))
+	if err != nil {
+		return nil, err
+	}
+
+	open, typed := cleanPath(r.URL.Query().Get("file")), cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
+	q := gateway.ShareRequest{Path: path.Join(ref.CID.String(), open, typed), ExpireIn: uint32(days) * 24 * 60 * 60}
+	if r.PostForm.Get("shows") == "latest" {
+		it, err := s.shownItem(r)
+		if err != nil {
+			return nil, err
+		}
+		q.Latest = true
+		q.Owner = &it.Pin.Owner
+	}
+
+	_, err = client.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
+	return &notice{Text: "Made the share link"}, err
+}
+
+// stillReadable continues the notice of an eviction. It names the links through which that member
+// can read future versions, or returns "".
+func (s *Server) stillReadable(r *http.Request) string {
+	list, _ := client.Get(r.Context(), s.API, gateway.ListShares) // the member is evicted even if this fails
+	names := list.NamesOfLatest()
+	if len(names) == 0 {
+		return ""
+	}
+
+	for i, name := range names {
+		names[i] = isolate(name)
+	}
+	return ". They can still read new versions of " + strings.Join(names, ", ") + ", until you end those share links"
+}

@@ -1,0 +1,119 @@
+package web
+
+import (
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// followed lets sourceRow embed a source without hiding its field Source.
+type followed = follow.Source
+
+type sourceRow struct {
+	followed
+	Share volunteer.Share // zero unless the source is a volunteer's archive
+}
+
+func (s *Server) sources(r *http.Request, v *view) (string, error) {
+	all, err := client.Get(r.Context(), s.API, follow.List)
+	rows := make([]sourceRow, len(all))
+	for i, source := range all {
+		rows[i].followed = source
+		if source.Kind == volunteer.Kind {
+			rows[i].Share, err = client.Get(r.Context(), s.API, volunteer.GetShare)
+		}
+	}
+
+	v.Title, v.Data = "Sources", rows
+	return "sources", err
+}
+
+// followName follows an IPNS name. s.API may also follow folders and nodes, so the source must
+// begin with /ipns/, whatever the browser has sent.
+func (s *Server) followName(r *http.Request) (*notice, error) {
+	keep, err := strconv.ParseUint(r.PostForm.Get("keep"), 10, 31)
+	if err != nil || keep == 0 {
+		return nil, pinset.Invalid("keep at least one version")
+	}
+	request := follow.SourceRequest{Source: "/ipns/" + parseName(r.PostForm.Get("address")), Name: strings.TrimSpace(r.PostForm.Get("name")), Keep: uint32(keep)}
+	added, err := client.Call(r.Context(), s.API, follow.Add, api.BodyOf(request))
+	if err != nil {
+		return nil, err
+	}
+	return &notice{Text: "Following " + isolate(added.Name)}, nil
+}
+
+// parseName returns what follows /ipns/ in a name, a path, or the address of a page.
+func parseName(text string) string {
+	text = strings.TrimSpace(text)
+	if u, err := url.Parse(text); err == nil && u.Host != "" {
+		label, domain, _ := strings.Cut(u.Hostname(), ".")
+		switch {
+		case strings.HasPrefix(u.Path, "/ipns/"):
+			text = u.Path
+		case strings.HasPrefix(domain, "ipns."):
+			text = strings.NewReplacer("--", "-", "-", ".").Replace(label) + u.Path // as gateways encode a domain
+		default:
+			text = u.Hostname() + u.Path
+		}
+	}
+	return strings.TrimPrefix(text, "/ipns/")
+}
+
+// checkNotFollowed returns an error if the next look at a source would bring a removed pin back.
+func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
+	name, isOfSource := pinset.RoleSource.NameOf(p.Owner)
+	if !isOfSource {
+		return nil
+	}
+
+	all, err := client.Get(r.Context(), s.API, follow.List)
+	for _, source := range all {
+		savesIt := source.Name == name
+		if len(source.Versions) > 0 {
+			savesIt = source.Versions[0].CID.Equals(p.CID)
+		}
+		if savesIt && isWatched(source) {
+			return pinset.Errorf(pinset.KindRefused, "%s would come back, because the archive follows its source", nameOf(&p)).
+				WithHint("%s, and then remove it", pinset.DoFollowRm.With(pinset.Quote(source.Name)))
+		}
+	}
+	return err
+}
+
+// isWatched reports whether some computer looks at a source, or will when it is online again.
+func isWatched(source follow.Source) bool {
+	return source.State != follow.StateInactive && source.State != follow.StateStopped
+}
+
+// changeSource looks at a source now, or stops following it.
+func (s *Server) changeSource(r *http.Request) (*notice, error) {
+	name := r.PostForm.Get("source")
+	if r.PostForm.Get("do") == "remove" {
+		return &notice{Text: "No longer following " + isolate(name) + ". Its items stay"}, client.Do(r.Context(), s.API, follow.Remove, follow.RemoveQuery{Name: name})
+	}
+	_, err := client.Call(r.Context(), s.API, follow.Sync, follow.SyncQuery{Name: name})
+	return &notice{Text: "Looked at " + isolate(name)}, err
+}
+
+// volunteerSettings reads the fields that all forms for volunteers have.
+func volunteerSettings(form url.Values) volunteer.Settings {
+	s := volunteer.Settings{Address: strings.TrimSpace(form.Get("archive")), Nickname: strings.TrimSpace(form.Get("nickname"))}
+	for pattern := range strings.SplitSeq(form.Get("only"), ",") {
+		if pattern := strings.TrimSpace(pattern); pattern != "" {
+			s.Only = append(s.Only, pattern)
+		}
+	}
+	return s
+}
+
+func (s *Server) changeVolunteer(r *http.Request) (*notice, error) {
+	return &notice{Text: "Saved your choice"}, client.Do(r.Context(), s.API, volunteer.Change, api.BodyOf(volunteerSettings(r.PostForm)))
+}

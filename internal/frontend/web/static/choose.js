@@ -1,0 +1,169 @@
+// This file decides which files of a folder are uploaded, and estimates their size. It has the
+// rules and the words of the Go package internal/storage/folder.
+'use strict'
+
+const ignoreFile = '.pinfoldignore'
+
+// ownMarks contains, for each kind of directory that is never stored, two names by which it is known.
+const ownMarks = [['identity.key', 'config.toml'], ['owner.json', 'owner.lock'], ['datastore_spec', 'config'], ['SHARDING', '_README']]
+
+// isSavedKey reports whether a file is a copy of a peer's key, under any name.
+const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ')
+
+const omissions = {
+	unreadable: (n) => `Could not read ${n('entry', 'entries')}`,
+	hidden: (n) => `Left out ${n('hidden entry', 'hidden entries')}`,
+	own: (n) => `Left out ${n('entry', 'entries')} with the data or keys of pinfold or IPFS`,
+	ignored: (n) => `Ignored ${n('entry', 'entries')}`,
+}
+
+// uploadOptions returns what the user has chosen on the page Add, or the defaults on other pages.
+function uploadOptions() {
+	const field = (name) => document.getElementById('upload-' + name)
+	return {
+		hidden: field('hidden')?.checked, dates: field('dates')?.checked, split: field('split')?.checked,
+		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '',
+	}
+}
+
+// An entry has a name, and either a function file that returns a File, or a function list that
+// returns the entries of a folder. Both can fail.
+
+function droppedEntry(entry) {
+	if (entry.isFile) return { name: entry.name, file: () => new Promise((done, fail) => entry.file(done, fail)) }
+	const list = async () => {
+		const reader = entry.createReader(), all = []
+		for (;;) {
+			const more = await new Promise((done, fail) => reader.readEntries(done, fail))
+			if (!more.length) return all.map(droppedEntry)
+			all.push(...more)
+		}
+	}
+	return { name: entry.name, list }
+}
+
+// chosenEntries returns the entries for the files from the browser's dialog.
+function chosenEntries(files, depth = 0) {
+	const groups = new Map(), namesOf = (file) => (file.webkitRelativePath || file.name).split('/')
+	for (const file of files) {
+		const name = namesOf(file)[depth]
+		if (!groups.has(name)) groups.set(name, [])
+		groups.get(name).push(file)
+	}
+	return [...groups].flatMap(([name, group]) => namesOf(group[0]).length === depth + 1 ?
+		group.map((file) => ({ name, file: async () => file })) : { name, list: async () => chosenEntries(group, depth + 1) })
+}
+
+// choose returns the files to upload, each with its path, and a note about the rest.
+async function choose(roots, options) {
+	const files = [], folders = [], left = { unreadable: [], hidden: [], own: [], ignored: [] }
+	const visit = async (entry, path, rules, flags) => {
+		if (entry.file) {
+			const file = await entry.file()
+			await file.slice(0, 1).arrayBuffer() // a file that fails later would end the whole upload
+			return await isSavedKey(file) ? left.own.push(path) : files.push({ path, file })
+		}
+		const entries = (await entry.list()).sort((a, b) => a.name < b.name ? -1 : 1), named = new Map(entries.map((e) => [e.name, e]))
+		if (entry.name === 'pinfold-blocks' || ownMarks.some((mark) => mark.every((name) => named.has(name)))) return left.own.push(path)
+		if (named.has(ignoreFile)) rules = rules.concat(parseRules(path, await (await named.get(ignoreFile).file()).text()))
+		if (!entries.length) folders.push(path)
+		for (const e of entries) {
+			const below = path + '/' + e.name, isHidden = e.name[0] === '.' && !options.hidden
+			if (isIgnored([...rules, ...flags], below, !e.file) || isHidden && e.name === ignoreFile) left.ignored.push(below)
+			else if (isHidden) left.hidden.push(below)
+			else await visit(e, below, rules, flags).catch(() => left.unreadable.push(below))
+		}
+	}
+	for (const root of withDistinctNames(roots)) await visit(root, root.name, [], parseRules(root.name, options.ignore)).catch(() => left.unreadable.push(root.name))
+	return { files, folders, note: noteAbout(left) }
+}
+
+// withDistinctNames numbers entries that have the same name. Some phones call every photo image.jpg.
+function withDistinctNames(entries) {
+	const given = new Set(entries.map((e) => e.name)), used = new Set()
+	return entries.map((entry) => {
+		let name = entry.name
+		for (let n = 2; used.has(name) || name !== entry.name && given.has(name); n++) name = entry.name.replace(/(\.[^.]*)?$/, ` (${n})$1`)
+		used.add(name)
+		return { ...entry, name }
+	})
+}
+
+function noteAbout(left) {
+	const sentences = Object.entries(left).filter(([, paths]) => paths.length).map(([reason, paths]) => {
+		const counted = (one, many) => `${paths.length} ${paths.length > 1 ? many : one}`
+		const shown = paths.slice(0, reason === 'unreadable' ? 20 : 3), more = paths.length - shown.length
+		return `${omissions[reason](counted)}: ${shown.map((p) => `“${p}”`).join(', ')}${more ? ` and ${more} more` : ''}.`
+	})
+	if (left.hidden.length) sentences.push('To include hidden files, open Options on the page Add.')
+	return sentences.join(' ')
+}
+
+// formOf returns the body of a request with the result of choose.
+function formOf({ files, folders }, withDates) {
+	const parts = [...files, ...folders.map((path) => ({ path, file: new Blob([], { type: 'application/x-directory' }) }))]
+	const body = new FormData(), key = (part) => part.path.replaceAll('/', '\0') // the server needs the files of a folder in a row
+	for (const { path, file } of parts.sort((a, b) => key(a) < key(b) ? -1 : 1)) {
+		const seconds = Math.floor(file.lastModified / 1000)
+		const date = withDates && file.lastModified ? `?mtime=${seconds}&mtime-nsecs=${(file.lastModified - seconds * 1000) * 1e6}` : ''
+		body.append('file' + date, file, encodeURIComponent(path))
+	}
+	return body
+}
+
+const isIgnored = (rules, path, isFolder) =>
+	rules.findLast((r) => (isFolder || !r.onlyFolder) && r.pattern.test(path.slice(r.folder.length + 1)))?.include === false
+
+// parseRules reads patterns with the syntax of .gitignore, for the entries below a folder.
+function parseRules(folder, text) {
+	return text.replace(/^\ufeff/, '').split(/\r?\n/).flatMap((line) => {
+		line = line.replace(/(^|[^\\]) +$/, '$1')
+		if (!line || line[0] === '#') return []
+		const include = line[0] === '!', onlyFolder = line.endsWith('/')
+		line = line.slice(include ? 1 : 0, onlyFolder ? -1 : undefined)
+		const names = (line.includes('/') ? line.replace(/^\//, '') : '**/' + line).split('/')
+		const source = names.map((name, i) => {
+			const isLast = i === names.length - 1
+			if (name === '**') return isLast ? '.+' : '(?:.*/)?'
+			return name.replace(/\\.|\[[!^]?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|./gsu, translateToken) + (isLast ? '' : '/')
+		})
+		try {
+			return [{ folder, include, onlyFolder, pattern: new RegExp(`^${source.join('')}$`, 'su') }]
+		} catch {
+			return [] // as in git, an invalid pattern matches nothing
+		}
+	})
+}
+
+const characterClasses = { alnum: 'A-Za-z0-9', alpha: 'A-Za-z', digit: '0-9', lower: 'a-z', upper: 'A-Z', space: '\\s', blank: ' \\t', xdigit: '0-9A-Fa-f' }
+
+function translateToken(token) {
+	const literal = (text) => `\\u{${text.codePointAt(0).toString(16)}}`
+	if (token === '*') return '[^/]*'
+	if (token === '?') return '[^/]'
+	if (token[0] !== '[') return literal(token.replace(/^\\(?=.)/s, ''))
+	return token.replace(/^\[[!^]/, '[^/').replace(/\[:(\w+):\]|\\(.)|(\])(?=.)/gsu, (_, name, escaped, bracket) => characterClasses[name] ?? literal(escaped ?? bracket ?? name))
+}
+
+// storedSize estimates how many bytes files take in the archive. Large files that are probably
+// equal count once, and long runs of zeros do not count.
+async function storedSize(files) {
+	const large = 1 << 20, chunk = 256 << 10, seen = new Set(), sizes = new Map()
+	const read = async (file, at, bytes) => new Uint8Array(await file.slice(at, at + bytes).arrayBuffer().catch(() => [1]))
+	const isZero = (bytes) => bytes.every((b) => b === 0)
+	for (const { file } of files) sizes.set(file.size, sizes.has(file.size))
+	let total = 0
+	for (const { file } of files) {
+		const mayRepeat = file.size >= large && sizes.get(file.size)
+		const samples = Math.max(Math.min(Math.floor(file.size / (16 * large)), 128), mayRepeat ? 1 : 0)
+		let stored = file.size, sum = 0
+		for (let i = 0; i < samples; i++) {
+			const step = Math.floor(file.size / samples), at = i * step + Math.floor(step / 2), piece = await read(file, at, 4096)
+			sum = piece.reduce((s, b) => (s * 31 + b) | 0, sum)
+			if (isZero(piece) && isZero(await read(file, at - at % chunk, chunk))) stored -= step
+		}
+		if (!mayRepeat || !seen.has(file.size + ' ' + sum)) total += stored
+		seen.add(file.size + ' ' + sum)
+	}
+	return total
+}

@@ -1,0 +1,104 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// massRemovals returns the mass removals that nobody has undone. It sends a request only if the
+// health findings show that there is one.
+func (s *Server) massRemovals(r *http.Request, v *view) ([]history.MassRemoval, error) {
+	if !slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == history.MassRemovalCode }) {
+		return nil, nil
+	}
+	return client.Get(r.Context(), s.API, history.ListMassRemovals)
+}
+
+// undoRemoval restores all pins that a member has removed since a certain time.
+func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
+	if old := r.PostForm.Get("replication"); old != "" {
+		_, err := client.Call(r.Context(), s.API, members.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
+		return &notice{Text: "Items get as many copies as before"}, err
+	}
+	by, err := peer.Decode(r.PostForm.Get("by"))
+	since, timeErr := strconv.ParseInt(r.PostForm.Get("since"), 10, 64)
+	if err != nil || timeErr != nil {
+		return nil, pinset.Invalid("the form does not say which removal to undo")
+	}
+	return s.restore(r, history.Query{By: by, Since: time.Unix(since, 0)})
+}
+
+// emptyTrash deletes the data of all removed items.
+func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
+	emptied, err := client.Call(r.Context(), s.API, history.EmptyTrash, history.EmptyQuery{All: true, Ask: isRemote(r)})
+	if err != nil {
+		return nil, err
+	}
+
+	var freed uint64
+	var missed, asked []string
+	for _, m := range emptied.Members {
+		freed += m.Freed.Bytes
+		if m.Error != "" {
+			missed = append(missed, m.Name)
+		} else if m.Waiting.Copies > 0 {
+			asked = append(asked, m.Name)
+		}
+	}
+
+	text := "Freed " + size(freed)
+	if len(asked) > 0 {
+		text += ". Asked " + names(asked) + " to delete the rest"
+	}
+	if len(missed) > 0 {
+		text += ". No answer from " + names(missed) + ", so try again later"
+	}
+	return &notice{Text: text}, nil
+}
+
+// acceptEmptying deletes the data on this computer that an admin has asked to delete.
+func (s *Server) acceptEmptying(r *http.Request) (*notice, error) {
+	if isRemote(r) {
+		return nil, errRemote()
+	}
+	freed, err := client.Get(r.Context(), s.API, history.AcceptEmptying)
+	return &notice{Text: "Freed " + size(freed.Bytes)}, err
+}
+
+// trashRequest returns the finding about an admin's request to empty the trash, or nil.
+func trashRequest(findings []health.Finding) *health.Finding {
+	i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == pinset.TrashRequestCode })
+	if i < 0 {
+		return nil
+	}
+	return new(findings[i])
+}
+
+// removedItem is the newest of the versions that were removed together.
+type removedItem struct {
+	history.Removed
+	Refs []string // of all these versions; see removedRef
+}
+
+// groupRemoved returns the rows of the list of removed items.
+func groupRemoved(all []history.Removed) (items []removedItem) {
+	for _, versions := range history.GroupRemoved(all) {
+		item := removedItem{Removed: versions[0]}
+		for _, r := range versions {
+			item.Refs = append(item.Refs, removedRef(&r.Pin))
+		}
+		items = append(items, item)
+	}
+	return items
+}

@@ -1,0 +1,86 @@
+//go:build secondtier
+
+package web_test
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/tiertest/keytest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestVersionsOfAnItem(t *testing.T) {
+	a := harbourStreet()
+	a.versions = []cluster.Version{{Pin: a.items[11].Pin, Size: gb}, {Pin: a.items[10].Pin, Size: gb, Changes: &pinset.FileChanges{Added: 2, Removed: 1}}}
+	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
+	b.sees("2 files added, 1 removed")
+	b.accessible()
+	b.picture("item-versions")
+	b.press("Version 1")
+	b.sees("This is an older version.")
+	b.press("Remove") // the last of these buttons is that of version 1
+	b.sees("Removed one version")
+}
+
+func TestUploadAsksAboutAName(t *testing.T) {
+	a := harbourStreet()
+	_, long := folder(t)
+	a.items[0].Pin.Name = filepath.Base(long)
+	b := open(t, a, "/web/add", desktop)
+	b.drop(long)
+	b.sees("There is already an item with this name")
+	b.accessible()
+	b.press("Add as new version")
+	b.sees(`Added, but the new version lacks "bob.jpg".`)
+	b.sees("bilal-nas is fetching it")
+}
+
+func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
+	a := harbourStreet()
+	a.items[10].Pin.Created = time.Now()
+	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
+	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
+	b.do(keytest.Type(kb.Enter))
+	b.sees("Removed one version")
+}
+
+func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
+	a := harbourStreet()
+	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	a.onlyFiles = cluster.OnlyFiles{Paths: []string{"dog.jpg"}, Count: 1}
+	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
+	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
+	b.do(keytest.Type(kb.Enter))
+	b.sees("dog.jpg")
+	b.expectError("422")
+	b.focus(`document.querySelector('[aria-label="Remove anyway: version 2"]')`)
+	b.do(keytest.Type(kb.Enter))
+	b.sees("Removed one version")
+}
+
+func TestRemovedVersionsReturnTogether(t *testing.T) {
+	a := harbourStreet()
+	for range 3 {
+		a.items[0].Pin.Name, a.items[0].Pin.Item = "Summer", 7
+		a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
+	}
+	b := open(t, a, "/web/items?state=removed", desktop)
+	b.sees("3 versions")
+	b.sees("1 to 1 of 1")
+	b.press("Restore")
+	b.sees("Restored Summer")
+	b.sees("There are no removed items")
+}
+
+func TestOverviewDoesNotCountOlderVersions(t *testing.T) {
+	a := harbourStreet()
+	a.items = a.items[:3]
+	a.items[1].Older, a.items[2].Older = true, true
+	open(t, a, "/", desktop).sees("Your item is safe")
+}

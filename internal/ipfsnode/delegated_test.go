@@ -1,0 +1,59 @@
+package ipfsnode
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	dssync "github.com/ipfs/go-datastore/sync"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/network/publicnodes"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestDelegatedRouterFindsProvider(t *testing.T) {
+	t.Parallel()
+	provider, bootstrap := testNode(t), testNode(t)
+	root := add(t, provider, file(noise(1, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
+	router := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/routing/v1/providers/"+root.String() {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		fmt.Fprintln(w, `{"Schema":"peer"}`) // must not crash the node
+		err := json.NewEncoder(w).Encode(map[string]any{
+			"Schema": "peer", "ID": provider.swarm.host.ID(), "Addrs": provider.swarm.host.Addrs(), "Protocols": []string{"transport-bitswap"},
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	}))
+	defer router.Close()
+
+	broken := httptest.NewServer(http.NotFoundHandler())
+	defer broken.Close()
+
+	n := testNode(t, func(c *Config) {
+		c.Nodes = publicnodes.New(peer.AddrInfo{ID: bootstrap.swarm.host.ID(), Addrs: bootstrap.swarm.host.Addrs()})
+		c.Records, c.Delegated = dssync.MutexWrap(ds.NewMapDatastore()), []string{broken.URL, router.URL}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+
+	if !n.LacksNetwork(ctx, n.cfg.Allowed) || provider.LacksNetwork(ctx, n.cfg.Allowed) {
+		t.Error("at first, only the node that is set to use the public network must lack it")
+	}
+	if err := n.Pin(ctx, root, pinset.PinOptions{}); err != nil {
+		t.Error(err)
+	}
+	if n.LacksNetwork(ctx, n.cfg.Allowed) {
+		t.Error("the router's answer does not count as the public network")
+	}
+}

@@ -1,0 +1,286 @@
+// Package folder reads a folder on this computer, for `pinfold add` and `pinfold follow`.
+//
+// Scan lists a folder, and Tree.Open turns the list into files for an importer. The package
+// guarantees:
+//
+//   - Everything that is left out, or that could not be read properly, is in the result of Report.
+//   - An entry that cannot be read costs only itself, and keeps its content from the last version.
+//   - The data and the keys of pinfold and of IPFS nodes are never read.
+//
+// internal/frontend/web/static/choose.js applies the same rules to what a browser uploads.
+package folder
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pinfold/pinfold/internal/stall"
+)
+
+// Options say which entries of a folder are read.
+type Options struct {
+	Hidden      bool     // include names that begin with a dot
+	Dereference bool     // read the data behind symbolic links, instead of the links
+	Ignore      []string // patterns with the syntax of .gitignore
+	DataDir     string   // the peer's data directory, or ""
+
+	// As in restic, these say what is no sign of new content; see Tree.HasSameContent.
+	IgnoreCtime bool // a new ctime, or new permissions
+	IgnoreInode bool // also a new inode
+}
+
+// Tree lists a file, or a folder with everything in it. It is safe for concurrent use.
+type Tree struct {
+	path  string
+	opts  Options
+	flags rules // the patterns of opts.Ignore
+	own   ownData
+	root  *entry
+
+	openFile func(path string) (diskFile, error)
+
+	mu        sync.Mutex // guards the fields below, and err and changed of all entries
+	unsettled bool       // whether a file that was read may have changed without a new Stamp
+	broken    bool       // whether a read has failed in the middle of a file since the last Retry
+	careful   bool       // whether each file is read once before the importer gets it
+}
+
+type entry struct {
+	path    string      // in the folder, with slashes; "" for the root
+	info    fs.FileInfo // nil if it is not known
+	target  string      // of a symbolic link
+	entries []*entry
+	leftOut Reason // "" if the rules include the entry
+	err     error  // why the entry cannot be read
+	changed bool   // whether the file has changed while it was read
+
+	leadsInside bool // whether a symbolic link leads to an entry that is stored, too
+}
+
+func (e *entry) isFile() bool {
+	return e.leftOut == "" && e.info != nil && e.info.Mode().IsRegular()
+}
+
+// Scan lists the file or folder at a path, which can be a symbolic link. If the path exists but
+// cannot be read, Scan succeeds, and Tree.Err returns the reason.
+func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
+	flags, err := parseFlags(opts.Ignore)
+	if err != nil {
+		return nil, err
+	}
+
+	info, err := os.Stat(at)
+	if err != nil {
+		return nil, err
+	}
+
+	t := &Tree{path: at, opts: opts, flags: flags, own: findOwnData(opts.DataDir), root: &entry{info: info}, openFile: openOnDisk}
+	if t.own.contains(at) {
+		t.root.leftOut = Own
+		return t, nil
+	}
+
+	t.visit(ctx, t.root, nil, nil)
+	for e := range t.all() {
+		if e.target != "" {
+			hops := maxHops
+			e.leadsInside = t.resolve(t.root, e.path, &hops) != nil
+		}
+	}
+
+	if t.root.isFile() {
+		t.probe(ctx, t.root, false)
+	}
+	return t, ctx.Err()
+}
+
+// Err returns why nothing at all can be read, or nil.
+func (t *Tree) Err() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch t.root.leftOut {
+	case Own:
+		return fmt.Errorf("%s belongs to pinfold or to an IPFS node, whose data and keys are never stored", t.path)
+	case Special:
+		return fmt.Errorf("%s is neither a file nor a folder", t.path)
+	}
+	return t.root.err
+}
+
+// IsDir reports whether the root is a folder.
+func (t *Tree) IsDir() bool { return t.root.info.IsDir() }
+
+func (t *Tree) onDisk(at string) string { return filepath.Join(t.path, filepath.FromSlash(at)) }
+
+// visit completes an entry whose info is known. parents are the folders above it.
+func (t *Tree) visit(ctx context.Context, e *entry, ignored rules, parents []fs.FileInfo) {
+	switch mode := e.info.Mode(); {
+	case t.own.is(t.onDisk(e.path), e.info):
+		e.leftOut = Own
+	case mode.IsDir():
+		e.entries, e.err = t.list(ctx, e, ignored, parents)
+	case mode&fs.ModeSymlink != 0:
+		e.target, e.err = os.Readlink(t.onDisk(e.path))
+	case !mode.IsRegular():
+		e.leftOut = Special
+	default:
+		e.info = compact(path.Base(e.path), e.info)
+	}
+}
+
+// maxHops is the number of symbolic links that one path may lead through.
+const maxHops = 40
+
+// resolve returns the entry to which a path leads from a folder, or nil if the path leaves what is
+// stored. Each symbolic link uses up one of the hops.
+func (t *Tree) resolve(from *entry, at string, hops *int) *entry {
+	for name := range strings.SplitSeq(at, "/") {
+		switch {
+		case from == nil, name == ".." && from == t.root:
+			return nil
+		case name == "..":
+			from = t.resolve(t.root, path.Dir(from.path), hops)
+		case name != "" && name != ".":
+			from = t.resolveName(from, name, hops)
+		}
+	}
+	return from
+}
+
+// resolveName is like resolve for one name in a folder.
+func (t *Tree) resolveName(dir *entry, name string, hops *int) *entry {
+	i, found := slices.BinarySearchFunc(dir.entries, name, func(e *entry, name string) int { return strings.Compare(path.Base(e.path), name) })
+	if !found || dir.entries[i].leftOut != "" {
+		return nil
+	}
+
+	e := dir.entries[i]
+	if e.target == "" {
+		return e
+	}
+
+	*hops--
+	if *hops < 0 {
+		return nil
+	}
+	if !filepath.IsAbs(e.target) {
+		return t.resolve(dir, filepath.ToSlash(e.target), hops)
+	}
+
+	top, _ := filepath.Abs(t.path) // after an error, Rel fails
+	below, err := filepath.Rel(top, e.target)
+	if err != nil {
+		return nil
+	}
+	return t.resolve(t.root, filepath.ToSlash(below), hops)
+}
+
+var errLoop = errors.New("the symbolic link points to a folder that contains it")
+
+func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs.FileInfo) ([]*entry, error) {
+	if t.opts.Dereference && slices.ContainsFunc(parents, func(p fs.FileInfo) bool { return os.SameFile(p, dir.info) }) {
+		return nil, errLoop
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+
+	names, err := os.ReadDir(t.onDisk(dir.path))
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(names, func(d fs.DirEntry) bool { return d.Name() == IgnoreFile }) {
+		more, err := readRules(t.onDisk(dir.path), dir.path)
+		if err != nil { // without the rules, private files could be stored
+			return nil, err
+		}
+		ignored = slices.Concat(ignored, more)
+	}
+
+	entries := make([]*entry, len(names))
+	for i, d := range names {
+		e := &entry{path: path.Join(dir.path, d.Name())}
+		entries[i] = e
+		t.describe(e, d, ignored)
+		stall.Progress(ctx)
+		if e.leftOut == "" && e.err == nil {
+			t.visit(ctx, e, ignored, append(parents, dir.info))
+		}
+	}
+	return entries, nil
+}
+
+// describe sets the info of an entry, and applies the rules that depend on its name.
+func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
+	isDir, follows := d.IsDir(), t.opts.Dereference && d.Type()&fs.ModeSymlink != 0
+	if follows {
+		e.info, e.err = os.Stat(t.onDisk(e.path))
+		isDir = e.err == nil && e.info.IsDir()
+	} else {
+		e.info, e.err = d.Info()
+	}
+
+	isHidden := d.Name()[0] == '.' && !t.opts.Hidden
+	switch {
+	case t.flags.ignores(e.path, isDir, ignored.ignores(e.path, isDir, false)), isHidden && d.Name() == IgnoreFile:
+		e.leftOut = Ignored
+	case isHidden:
+		e.leftOut = Hidden
+	case follows && t.own.contains(t.onDisk(e.path)):
+		e.leftOut = Own
+	}
+}
+
+// all yields the entries in the order of the import, and holds t.mu meanwhile.
+func (t *Tree) all() iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.root.walk(yield)
+	}
+}
+
+func (e *entry) walk(yield func(*entry) bool) bool {
+	return yield(e) && !slices.ContainsFunc(e.entries, func(child *entry) bool { return !child.walk(yield) })
+}
+
+// Count returns the number and the total size of the files that can be read.
+func (t *Tree) Count() (files int, bytes int64) {
+	for e := range t.all() {
+		if e.isFile() && e.err == nil {
+			files++
+			bytes += e.info.Size()
+		}
+	}
+	return files, bytes
+}
+
+// Listing returns a hash that changes whenever an import would give another result. It is nil if a
+// file may have changed unnoticed while it was read.
+func (t *Tree) Listing() []byte {
+	sum := sha256.New()
+	for e := range t.all() {
+		switch {
+		case t.unsettled:
+			return nil
+		case e.leftOut != "":
+		case e.err != nil:
+			fmt.Fprintf(sum, "%q unreadable\n", e.path)
+		case e.isFile():
+			fmt.Fprintf(sum, "%q %v\n", e.path, t.opts.trusted(stampOf(e.info)))
+		default:
+			fmt.Fprintf(sum, "%q %q %d %d\n", e.path, e.target, e.info.Mode(), e.info.ModTime().UnixNano())
+		}
+	}
+	return sum.Sum(nil)
+}

@@ -1,0 +1,131 @@
+package tracker
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/dag/remnant"
+	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
+	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
+	"github.com/pinfold/pinfold/internal/tracker/internal/node"
+	"github.com/pinfold/pinfold/internal/tracker/internal/planner"
+	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config configures a Tracker. All fields are required, unless their comments say
+// otherwise.
+type Config struct {
+	Self      peer.ID
+	Cluster   string // ID of the cluster
+	PinPrefix string // 16 characters of the daemon's peer ID
+
+	Lent          func() uint64        // returns how many bytes pinfold may use on the node; the result can change at any time
+	Reserve       uint64               // bytes that must stay free on the node's disk
+	TrafficLimits func() TrafficLimits // returns the traffic limits, which can change at any time
+	// NodeID is the setting ipfs.id: the peer ID with which the user confirms a new IPFS
+	// node. It can be empty.
+	NodeID string
+	// Stale tells that the node's blocks have been used without this ledger and this state, which
+	// may both come from a backup.
+	Stale bool
+	// KeepsUnpinned tells that the node keeps unpinned data until the next garbage
+	// collection, as Kubo does.
+	KeepsUnpinned bool
+	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
+	// has not allowed this.
+	CollectGarbage func(context.Context) error
+	// ConfirmSplit reports whether the holders confirm all parts of a split pin, so that a
+	// whole copy can be deleted. If it is nil, such a copy stays.
+	ConfirmSplit func(context.Context, pinset.Pin) bool
+	// Restored is called when a copy comes back from the trash, where nothing has checked its
+	// blocks. It must not block, and can be nil.
+	Restored func(cid.Cid)
+	// CopyChanged is called when the result of Tracker.HasCopy may have changed. It must not block, and can be nil.
+	CopyChanged func(cid.Cid)
+
+	// Suspect has a copy checked soon, because it may have lost blocks. It must not block, and may be nil.
+	Suspect func(cid.Cid)
+	// AwaitsParts reports whether a split pin lacks pins of its parts, for example because it was
+	// just restored. No part leaves the trash meanwhile. It can be nil.
+	AwaitsParts func(context.Context) bool
+	// UnneededParts returns the pins of parts that no split pin is known to list. It can be nil.
+	UnneededParts func(context.Context) (map[string][]pinset.UnneededPart, error)
+	// Readable returns those of this peer's copies that it has shown it can read, and with
+	// StatusQueued those that it is still reading. If it is nil, the node's pins are enough.
+	Readable func(context.Context, []pinset.Local) []pinset.Local
+	// PrepareRemnant finds the remnant of what the node has of a DAG, and stores the remnant's own
+	// blocks. The error is KindNotFound if the DAG has or needs none. If it is nil, this peer makes none.
+	PrepareRemnant func(context.Context, cid.Cid) (remnant.Found, error)
+	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
+	// called. It can be nil.
+	KeepCopies func(root cid.Cid) (end func())
+	// AwaitsRemnant reports whether nobody has a DAG that is pinned, or a remnant of it that is pinned.
+	// This peer's largest one does not leave the trash meanwhile. It can be nil.
+	AwaitsRemnant func(context.Context, cid.Cid) bool
+	// DiskError returns pinset.ErrDiskAway while the node's disk is away. It can be nil.
+	DiskError func() error
+	// LacksNetwork reports whether the node is set to use the public IPFS network, and reaches none of
+	// it. It can be nil.
+	LacksNetwork func(context.Context) bool
+
+	Fetches         int           // maximum number of concurrent downloads
+	ResyncInterval  time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later
+	RecheckInterval time.Duration // time until the first check whether an unassigned copy can be removed; later checks are less frequent
+
+	GracePeriod func() time.Duration // returns how long an unassigned copy stays once enough other members hold the CID
+	TrashPeriod func() time.Duration // returns how long the data of a removed pin stays in the trash
+	Keep        time.Duration        // how long it stays there at least, counted only while this peer runs
+
+	Log *slog.Logger
+}
+
+// State is the replicated pinset.
+type State interface {
+	holders.Pinset
+	// SizedPins streams all pins after the given key, sorted by key, with their sizes.
+	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
+	// Vector returns which changes of each member are known.
+	Vector() pinset.Vector
+	// Summary returns the heads of the deltas.
+	Summary() pinset.StateSummary
+	// Known reports whether this peer has merged a delta.
+	Known(ctx context.Context, delta cid.Cid) (bool, error)
+	// LastDownload changes together with the pins whenever this peer installs a downloaded
+	// snapshot. It is "" before the first one.
+	LastDownload() string
+}
+
+// Node is everything that the tracker needs from the IPFS node.
+type Node = node.Client
+
+// Deps are the parts of the program that the tracker uses. All fields are required.
+type Deps struct {
+	State     State
+	Feed      planner.Feed
+	Views     holders.Views
+	Node      Node
+	Coverage  holders.Coverage
+	Holders   holders.Members
+	Absence   holders.Absence
+	Connector attempt.Connector
+	Sizes     planner.Sizes
+	Ledger    ds.Batching
+
+	// CaughtUp is closed once State has the complete pinset. Until then, a missing pin does
+	// not mean that a copy can be removed.
+	CaughtUp <-chan struct{}
+}
+
+// TrafficLimits are the traffic limits per day and month, and the hours for large
+// downloads.
+type TrafficLimits = quota.TrafficLimits
+
+// ParseSchedule parses a schedule such as "22:00-07:00,12:00-13:30".
+func ParseSchedule(s string) (quota.Schedule, error) { return quota.ParseSchedule(s) }

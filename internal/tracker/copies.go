@@ -1,0 +1,36 @@
+package tracker
+
+import (
+	"context"
+	"iter"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// WholeCopies yields the CIDs whose whole DAG the node has pinned for the cluster, also in the trash.
+func (t *Tracker) WholeCopies(ctx context.Context) iter.Seq2[cid.Cid, error] {
+	return func(yield func(cid.Cid, error) bool) {
+		for it, err := range t.account.All(ctx) {
+			if err == nil && it.Entry.Held() != ledger.WholeDAG {
+				continue
+			}
+			if !yield(it.CID, err) {
+				return
+			}
+		}
+	}
+}
+
+// HasCopy reports whether this peer holds or should hold a CID, and whether WholeCopies yields it.
+func (t *Tracker) HasCopy(ctx context.Context, c cid.Cid) (exists, whole bool, err error) {
+	e, err := t.account.Get(ctx, pinset.V1(c))
+	return e.Exists(), e.Held() == ledger.WholeDAG, err
+}
+
+// LacksRoom reports whether a copy or an upload waits for disk space.
+func (t *Tracker) LacksRoom() bool {
+	return t.account.Totals().Items[pinset.StatusRefused] > 0 || t.account.Demand.Bytes() > 0
+}

@@ -1,0 +1,420 @@
+package reconciler
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
+	"github.com/pinfold/pinfold/internal/tracker/internal/retention"
+	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// facts is the input of the function decide.
+type facts struct {
+	cid             cid.Cid // always a CIDv1
+	assigned        holders.Assignment
+	pinCount        int          // number of pins of the CID in the pinset, by all owners
+	entry           ledger.Entry // the CID's ledger entry; zero if there is none
+	node            nodePin      // the node's direct or recursive pin of the CID; zero if there is none, or if it is incomplete
+	incomplete      nodePin      // the node's pin if some of its blocks are missing; otherwise zero
+	sharedPin       bool         // pinfold made the pin on the node for a cluster that this peer has left
+	heldElsewhere   bool         // a cluster that this peer has left still needs the copy
+	pinnedByOthers  bool         // this peer has no wrapper, but the node has another pin of the CID
+	importing       bool         // the DAG was just imported, and its pin is not in the pinset yet
+	neededByParent  bool         // the DAG is the largest remnant of a DAG that this peer is fetching
+	covered         bool         // this peer can remove data that is not assigned to it, because enough other members hold it
+	unconfirmed     bool         // too few of these members have confirmed their copies yet
+	untrusted       bool         // the copy has moved to guests or newcomers, who cannot cover it
+	pinned          ledger.Depth // largest part of the DAG that a pin in the pinset needs
+	broken          bool         // pinfold has counted the blocks of its pin, and some are missing
+	fetched         bool         // the worker has just fetched the CID, and the node has confirmed the pin
+	latePinDeadline time.Time    // a cancelled or failed request can still create a pin until this time
+	baseSize        uint64       // size in bytes of an earlier version that the node holds, or 0
+	space           quota.Space
+	traffic         quota.Decision // whether the traffic limits allow a fetch
+	prefix          ledger.PinPrefix
+	grace           time.Duration
+	periods         retention.Periods
+	holders         int  // number of members that have confirmed their copies
+	possibleHolders int  // number of members that should have a copy
+	awaited         bool // the CID is a part or a remnant, and a restored pin may need it
+	keepsUnpinned   bool // the node keeps unpinned data until the next garbage collection
+	collected       bool // the node no longer has the DAG's root block
+}
+
+// nodePin is a direct or recursive pin on the IPFS node. The zero value means that there
+// is none.
+type nodePin struct {
+	depth ledger.Depth
+	name  string
+}
+
+type verb uint8
+
+const (
+	actNothing verb = iota // the CID needs no action
+	actKeep                // keep the copy and decide again at action.at
+	actFetch               // pin the CID on the node
+	actUnpin               // unpin the CID on the node, then decide again
+	actForget              // delete the ledger entry
+	actRefuse              // the CID cannot be held for now; the reason is in the ledger entry
+)
+
+func (v verb) String() string {
+	return [...]string{"nothing", "keep", "fetch", "unpin", "forget", "refuse"}[v]
+}
+
+// action is what the tracker does next with a CID.
+type action struct {
+	verb  verb
+	entry ledger.Entry     // new ledger entry of the CID; stored before the IPFS node is asked to pin or unpin
+	mode  pinset.Mode      // mode of the pin to add or remove; only used with actFetch and actUnpin
+	at    time.Time        // when to decide again; only used with actKeep
+	why   deletion.Verdict // only used with actUnpin
+	kept  pinset.Reason    // why a copy stays that is not assigned to this peer; only used with actKeep
+	ended bool             // fetching or unpinning failed; the reason is in the ledger entry
+}
+
+func (a *action) done() bool {
+	switch a.verb {
+	case actFetch, actUnpin:
+		return a.ended
+	}
+	return true
+}
+
+// decide returns what the tracker does next with a CID. The result depends only on the
+// arguments.
+func decide(now time.Time, f facts) action {
+	e := &f.entry
+	known := e.Exists()
+	f.assigned.Record(e, f.pinCount)
+	ours := f.isOurs(f.node)
+	target, st, why := keepDepth(now, &f, ours)
+	if e.Retention.IsDamaged() {
+		recordMissing(now, &f, ledger.Nothing, ours)
+		e.Handoff = ledger.Nothing
+		return st.keep(*e)
+	}
+	if target == f.assigned.Depth && !ours {
+		e.Handoff = ledger.Nothing // pinfold has no pin on the node, so there is no handoff replica
+	}
+	if target == ledger.Nothing && f.isOurs(f.incomplete) {
+		f.node, ours = f.incomplete, true // the CID is no longer needed, so remove its incomplete pin
+	}
+
+	switch {
+	case target == ledger.Nothing && !ours && e.Held() == ledger.Nothing && now.Before(f.latePinDeadline):
+		kept := ledger.Entry{Name: e.Name, V0: e.V0, Wrapped: e.Wrapped, Seen: e.Seen, Partial: e.UsedBytes()}
+		kept.Apply(retention.Provisional{})
+		kept.SetState(pinset.StatusUnpinQueued, now)
+		return action{verb: actKeep, entry: kept, at: f.latePinDeadline}
+	case target == ledger.Nothing && (!ours || f.heldElsewhere || !known):
+		return action{verb: actForget, entry: garbageEntry(now, &f)}
+	case target == ledger.Nothing:
+		return unpinOurs(now, &f, why)
+	case ours && f.node.depth >= target && !f.broken:
+		return useOurPin(now, &f, target, st, why)
+	case !ours && f.node.depth >= target:
+		return useExternalPin(now, &f, st)
+	case !ours && f.assigned.Depth > ledger.Nothing && f.node.depth >= f.assigned.Depth:
+		e.Handoff = ledger.Nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
+		return useExternalPin(now, &f, st)
+	}
+
+	recordMissing(now, &f, target, ours)
+	if f.node.depth > ledger.Nothing && !ours {
+		return refuse(now, &f, pinset.ReasonOwnerPin, externalPinInTheWay)
+	}
+	return fetchMissing(now, &f, target)
+}
+
+func (f *facts) isOurs(p nodePin) bool {
+	return p.depth > ledger.Nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
+}
+
+// garbage is the verdict on data that has never counted as a copy, such as a fetch that does not fit.
+func garbage() deletion.Verdict { return deletion.Decide(deletion.Facts{Claim: deletion.Garbage}) }
+
+// garbageEntry returns the new ledger entry of a CID that this peer no longer holds. The
+// CID's data counts towards the disk quota until the IPFS node has deleted it.
+func garbageEntry(now time.Time, f *facts) ledger.Entry {
+	bytes := f.entry.UsedBytes()
+	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.depth > ledger.Nothing || f.pinnedByOthers {
+		return ledger.Entry{}
+	}
+	if f.entry.IsGarbage() {
+		now = time.UnixMilli(f.entry.Since)
+	}
+	return ledger.GarbageEntry(f.entry.V0, bytes, now).WithBaseOf(f.entry)
+}
+
+// keepDepth returns which part of the DAG this peer should keep now. A copy that is no
+// longer assigned to this peer stays until enough other members have one, and then for a
+// grace period. The second result is the period that is running, if any. The third says
+// why the rest of the copy may be deleted.
+func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion.Verdict) {
+	e := &f.entry
+	e.Apply(retention.Inspected{})
+	var onNode ledger.Depth // pinfold's own pin; after a crash, the ledger perhaps does not list it
+	if ours {
+		onNode = f.node.depth
+	}
+
+	damaged := f.isOurs(f.incomplete)
+	if damaged {
+		onNode = f.incomplete.depth // the node still has some blocks, and other members could need them
+	}
+
+	held, why := max(e.Held(), e.Handoff, onNode), garbage()
+
+	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
+	// In another cluster, an incomplete pin is one that has too few copies so far.
+	isRemoved := e.Exists() && onNode > f.pinned && (!damaged || f.space.Cluster == "")
+	isKept := f.importing || f.neededByParent
+	awaitsFirstPin := isKept && !e.Retention.WasSeen() && !e.Retention.IsUnlisted()
+	if isRemoved && !awaitsFirstPin {
+		e.Apply(retention.Removed{At: f.periods.At(now)})
+		removal := e.Retention.Removal(now, f.periods)
+		removal.Awaited = f.awaited
+		if why = deletion.Decide(removal); !why.Allowed() {
+			if damaged && f.pinCount == 0 {
+				e.Apply(retention.Damaged{})
+			}
+			return held, undoTime(now, why.Wait), why
+		}
+	}
+
+	switch {
+	case held <= f.assigned.Depth:
+		e.Handoff = ledger.Nothing
+		e.Apply(retention.Needed{})
+		return f.assigned.Depth, stay{}, why
+	case e.Unpinning() && onNode == ledger.Nothing && f.assigned.Handoff == ledger.Nothing: // pinfold has already removed the pin that is no longer needed
+		return f.assigned.Depth, stay{}, why
+	case isKept:
+		return held, stay{}, deletion.Verdict{}
+	case f.pinCount == 0 && (e.Seen || e.Handoff == ledger.Nothing):
+		return f.assigned.Depth, stay{}, why
+	case f.pinCount > 0 && !f.covered:
+		e.Apply(retention.Needed{})
+		if f.untrusted {
+			return held, stay{why: pinset.ReasonNewMembers}, deletion.Verdict{}
+		}
+		return held, stay{}, deletion.Verdict{}
+	case f.pinCount > 0 && f.node.depth == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
+		return f.assigned.Depth, stay{}, why
+	}
+
+	st, why := judgeExcess(now, f, why)
+	if !why.Allowed() {
+		return held, st, why
+	}
+	return f.assigned.Depth, stay{}, why
+}
+
+// judgeExcess decides about a copy that enough other members report, or an import that was never
+// pinned. If the copy stays, it returns the period that is running, if any. unpinned is the verdict on
+// the part of the copy that no pin needs.
+func judgeExcess(now time.Time, f *facts, unpinned deletion.Verdict) (stay, deletion.Verdict) {
+	e := &f.entry
+	e.Apply(retention.Covered{At: now})
+
+	othersHoldIt := f.pinned > f.assigned.Depth
+	if best := deletion.Decide(e.Retention.Excess(now, f.periods, f.possibleHolders)); othersHoldIt && !best.Allowed() {
+		if best.Wait > 0 && f.isOurs(f.node) && f.assigned.Depth == ledger.Nothing {
+			e.Apply(retention.Cut{})
+		}
+		return undoTime(now, best.Wait), best
+	}
+	if end, _ := e.Retention.GraceEnd(f.grace); now.Before(end) {
+		return stay{pinset.ReasonGrace, end}, deletion.Verdict{}
+	}
+	if f.pinCount == 0 {
+		return stay{}, unpinned
+	}
+
+	excess := e.Retention.Excess(now, f.periods, f.holders)
+	excess.Confirmed, excess.Changed = !f.unconfirmed, excess.Changed && othersHoldIt
+	return stay{}, deletion.Decide(excess)
+}
+
+// stay is a period for which a copy is kept. In the zero value, the copy waits for other members and not for a time.
+type stay struct {
+	why pinset.Reason
+	end time.Time
+}
+
+// undoTime returns the stay during which a removal or a change can be undone.
+func undoTime(now time.Time, wait time.Duration) stay {
+	if wait == 0 {
+		return stay{}
+	}
+	return stay{pinset.ReasonUndo, now.Add(wait)}
+}
+
+func (st stay) keep(e ledger.Entry) action {
+	return action{verb: actKeep, entry: e, at: st.end, kept: cmp.Or(st.why, pinset.ReasonAwaitsCopies)}
+}
+
+func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deletion.Verdict) action {
+	e := &f.entry
+	due := target == f.assigned.Depth
+
+	// If the ledger does not know the end of a fetch, other members can still rely on the copy: the
+	// ledger was restored, or a crash has lost that record. So keep it, unless it is larger than expected.
+	unrecorded := due && e.Actual == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
+	fresh := f.fetched && (due || e.Actual < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
+	if fresh && !f.sharedPin && f.space.Over(e.Size) {
+		e.Expected, e.Partial, e.MaxPartial = max(e.Expected, e.Size), max(e.Partial, e.Size), 0
+		if e.Growth > 0 {
+			e.Growth = max(e.Growth, e.Size-e.Overlap)
+		}
+		e.SetState(pinset.StatusRefused, now)
+		e.Explain(pinset.ReasonLentSpace, f.space.Reason(e.Expected))
+		return unpinOurs(now, f, garbage())
+	}
+
+	requested := f.fetched || f.latePinDeadline.UnixMilli() > 0            // a cancelled fetch can still have made the pin
+	if e.Actual == ledger.Nothing && !requested && f.space.Cluster == "" { // the pin was there before this ledger entry
+		e.Apply(retention.Protected{})
+	}
+
+	e.Actual, e.Name, e.External, e.ExternalName = f.node.depth, f.node.name, ledger.Nothing, ""
+	clearFailure(e)
+	if target == f.assigned.Depth && f.node.depth > target && !f.heldElsewhere && !f.sharedPin {
+		return unpinOurs(now, f, why) // only the root block is assigned, but the whole DAG is pinned
+	}
+
+	e.SetState(pinset.StatusPinned, now)
+	if target > f.assigned.Depth {
+		return st.keep(*e)
+	}
+
+	e.Handoff = ledger.Nothing
+	return action{verb: actNothing, entry: *e}
+}
+
+// useExternalPin records in the ledger entry that the node's owner has pinned the CID.
+// It returns an action that changes nothing on the node, because pinfold needs no pin of
+// its own.
+func useExternalPin(now time.Time, f *facts, st stay) action {
+	e := &f.entry
+	recordExternalPin(e, f.node)
+	clearFailure(e)
+	e.SetState(pinset.StatusPinned, now)
+	if f.assigned.Depth == ledger.Nothing {
+		return st.keep(*e)
+	}
+	return action{verb: actNothing, entry: *e}
+}
+
+func recordExternalPin(e *ledger.Entry, by nodePin) {
+	e.Actual, e.Size, e.External, e.ExternalName = ledger.Nothing, 0, by.depth, by.name
+	e.Apply(retention.Protected{}) // the node's owner had the data without pinfold
+}
+
+func clearFailure(e *ledger.Entry) {
+	e.Garbage, e.Growth = false, 0
+	e.Attempts, e.Retry, e.Error, e.Expected, e.Partial, e.MaxPartial, e.TrafficWait = 0, 0, "", 0, 0, 0, false
+	e.Claimed = 0
+	e.Reason = pinset.NoReason
+}
+
+// recordMissing updates the ledger entry of a CID that the IPFS node no longer pins.
+func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
+	e := &f.entry
+	placed, external := f.node.depth, ledger.Nothing
+	if !ours {
+		placed, external = ledger.Nothing, f.node.depth
+	}
+	if target > f.assigned.Depth {
+		e.Handoff = target
+	}
+
+	switch {
+	case e.Held() <= f.node.depth && e.Actual <= placed:
+	case e.Actual > placed && !e.Unpinning() && f.incomplete.depth == ledger.Nothing:
+		e.SetState(pinset.StatusUnexpected, now)
+		e.Explain(pinset.ReasonUnpinned, "another program removed the pin from the IPFS node")
+	default:
+		e.SetState(pinset.StatusQueued, now) // pinfold has unpinned the CID, the node has lost blocks of it, or the node's owner has removed the pin that held it
+		e.Explain(pinset.NoReason, "")
+	}
+
+	if e.Actual > placed {
+		if !f.collected {
+			e.Partial = max(e.Partial, e.Size) // the data stays on the disk until the next garbage collection
+		}
+		e.Expected, e.Size = max(e.Expected, e.Size), 0
+	}
+
+	e.Actual, e.External, e.ExternalName = min(e.Actual, placed), external, ""
+	if external > ledger.Nothing {
+		e.ExternalName = f.node.name
+	}
+}
+
+const externalPinInTheWay = "the owner of the IPFS node has pinned only the first block of this data. Before pinfold can pin all of it, remove that pin: ipfs pin rm CID"
+
+func refuse(now time.Time, f *facts, why pinset.Reason, details string) action {
+	return action{verb: actRefuse, entry: scheduler.Refuse(now, f.cid, f.entry, why, details)}
+}
+
+func unpinOurs(now time.Time, f *facts, why deletion.Verdict) action {
+	e := &f.entry
+	e.Name = f.node.name
+	if e.State != pinset.StatusRefused {
+		e.SetState(pinset.StatusUnpinQueued, now)
+	}
+	return action{verb: actUnpin, entry: *e, mode: f.node.depth.Mode(), why: why}
+}
+
+func fetchMissing(now time.Time, f *facts, target ledger.Depth) action {
+	e := &f.entry
+	switch e.State {
+	case pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusUnexpected, pinset.StatusRefused:
+	default:
+		e.SetState(pinset.StatusQueued, now)
+		e.Explain(pinset.NoReason, "")
+	}
+
+	e.NoteClaim(f.assigned.Size)
+	if why, details := f.space.Refusal(e.Need()); why != pinset.NoReason {
+		return refuse(now, f, why, details)
+	}
+	if f.traffic.Reason != "" {
+		return action{verb: actRefuse, entry: scheduler.WaitForTraffic(now, f.cid, *e, f.traffic)}
+	}
+	if e.State == pinset.StatusRefused {
+		e.SetState(pinset.StatusQueued, now)
+		e.Explain(pinset.NoReason, "")
+	}
+
+	e.TrafficWait, e.Garbage = false, false
+	if e.Name == "" {
+		// Keep the name if the entry already has one. An earlier fetch can still succeed and
+		// create a pin with this name.
+		e.Name, e.V0 = f.assigned.Name, f.assigned.V0
+	}
+	return action{verb: actFetch, entry: *e, mode: target.Mode()}
+}
+
+// growth returns the least number of bytes that a DAG adds to its earlier version, or 0 if the
+// DAG must fit in full.
+func growth(f *facts) uint64 {
+	if f.node.depth == ledger.WholeDAG {
+		return f.entry.Growth
+	}
+	size := max(f.entry.Expected, f.assigned.Size)
+	if f.baseSize == 0 || f.space.Cluster != "" || size > 0 && f.entry.UsedBytes() >= size {
+		return 0
+	}
+	return max(f.entry.Growth, size-min(size, f.baseSize), 1)
+}

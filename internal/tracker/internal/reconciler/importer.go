@@ -1,0 +1,172 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/internal/tracker/internal/node"
+	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
+	"github.com/pinfold/pinfold/internal/tracker/internal/retention"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Room finds disk space for data that is already on the node.
+type Room interface {
+	// ReserveImport reserves the bytes for the CID with the given entry, and reports whether they fit.
+	ReserveImport(ctx context.Context, r *quota.Reservation, e ledger.Entry, bytes uint64) bool
+	// RefusedAddHint tells the user how to make space.
+	RefusedAddHint() pinset.Todo
+}
+
+// Importer makes copies of data that has come to the node without a fetch. It is safe for concurrent use.
+type Importer struct {
+	rc   *Reconciler
+	room Room
+}
+
+// NewImporter returns an Importer.
+func NewImporter(rc *Reconciler, room Room) *Importer { return &Importer{rc, room} }
+
+// Protect pins a DAG that was just imported, and keeps it until enough members hold it.
+// See the tracker's method of this name.
+func (im *Importer) Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error) {
+	if !im.rc.prefix.Matches(dag.Name) {
+		dag.Name = im.rc.prefix.PinName(dag.Name)
+	}
+	settled = im.rc.markImporting(pinset.V1(dag.CID))
+	protect := func(g *inspection) error { return im.protect(ctx, g, dag) }
+	if err = im.rc.pinLocalData(ctx, dag.CID, protect); errors.Is(err, pinset.ErrPinnedByOwner) {
+		err = im.rc.pinLocalData(ctx, dag.CID, protect) // try again to record the owner's pin, which an ipfs-cluster lists only after a moment
+	}
+	if err != nil {
+		settled()
+		return nil, pinset.Wrap(pinset.KindOf(err), err, "pin the imported data %s", dag.CID)
+	}
+	return settled, nil
+}
+
+func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.ImportedDAG) error {
+	e := &g.entry
+	if e.Held() == ledger.Nothing {
+		e.Name = dag.Name
+	}
+	if err := errors.Join(g.inspectNode(ctx), g.checkFormerClusters(ctx)); err != nil {
+		return err
+	}
+
+	ours := g.node.name == dag.Name || g.lease.Entry().Actual > ledger.Nothing && g.node.name == g.lease.Entry().Name
+	switch {
+	case g.node.depth == ledger.WholeDAG && ours:
+		e.Name, e.External, e.ExternalName = g.node.name, ledger.Nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
+	case g.node.depth == ledger.WholeDAG:
+		recordExternalPin(e, g.node)
+	case g.node.depth == ledger.OneBlock && !ours:
+		return pinset.Errorf(pinset.KindConflict, "%s", externalPinInTheWay)
+	default:
+		e.Name = dag.Name
+	}
+
+	if e.Actual == ledger.Nothing {
+		e.Apply(retention.Provisional{})
+	}
+	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
+	if g.incomplete.name != dag.Name || !im.rc.node.IsCluster() {
+		g.incomplete = nodePin{}
+	}
+
+	isNew := e.External == ledger.Nothing && e.Actual < ledger.WholeDAG
+	if dag.Place != 0 && isNew {
+		e.PlacementKey = uint64(dag.Place)
+		im.rc.account.NoteOverlap(&g.lease.Space, im.rc.account.MeasureOverlap(ctx, g.cid, e, dag.Size))
+	}
+
+	err := im.pinAs(ctx, g, ledger.WholeDAG, dag.Size, g.node.depth < ledger.WholeDAG && g.incomplete.depth < ledger.WholeDAG)
+	if pinset.KindOf(err) != pinset.KindRefused || g.sharedPin {
+		return err
+	}
+	if g.node.depth == ledger.WholeDAG {
+		_ = im.rc.node.Unpin(ctx, g.cid, *e, pinset.Recursive, garbage()) // if the node cannot unpin the data, it only uses more disk space
+	}
+	if !g.lease.Entry().Exists() && im.rc.node.KeepsUnpinned() {
+		err = errors.Join(err, g.lease.Write(ctx, ledger.GarbageEntry(e.V0, dag.Size, time.Now())))
+	}
+	return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("%s", im.room.RefusedAddHint())
+}
+
+// Adopt turns a pin that the node's owner made into a pin by pinfold.
+// See the tracker's method of this name.
+func (im *Importer) Adopt(ctx context.Context, c cid.Cid) error {
+	err := im.rc.pinLocalData(ctx, c, func(g *inspection) error { return im.adopt(ctx, g) })
+	return pinset.Wrap(pinset.KindOf(err), err, "adopt %s", c)
+}
+
+func (im *Importer) adopt(ctx context.Context, g *inspection) error {
+	if err := errors.Join(g.readPins(ctx), g.inspectNode(ctx)); err != nil {
+		return err
+	}
+	if g.node.depth == ledger.Nothing || im.rc.prefix.Matches(g.node.name) {
+		return nil
+	}
+
+	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
+	defer cancel()
+	size, err := im.rc.node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.depth.Mode())
+	switch {
+	case pinset.KindOf(err) == pinset.KindNotFound && err != nil: // to rename a pin, Kubo pins the DAG again, which needs all blocks
+		return pinset.Errorf(pinset.KindConflict, "the IPFS node does not have all blocks of the data").WithHint("list the missing blocks: ipfs pin verify")
+	case err != nil:
+		return err
+	}
+
+	e := &g.entry
+	e.Name, e.External, e.ExternalName = g.assigned.Name, ledger.Nothing, ""
+	e.Apply(retention.Protected{}) // the data is older than its pin
+	g.assigned.Record(e, len(g.pins))
+	return im.pinAs(ctx, g, g.node.depth, size.Bytes, true)
+}
+
+// pinAs records in the ledger that the node holds a CID. If pin is true, it pins the
+// CID first. size is 0 if it is unknown.
+func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, size uint64, pin bool) error {
+	e := &g.entry
+	if e.Desired < x {
+		e.Handoff = x
+	}
+	if e.External == ledger.Nothing {
+		defer im.rc.account.Release(&g.lease.Space)
+		if g.lease.Entry().Actual < x && !im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
+			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
+				WithHint("%s", im.room.RefusedAddHint())
+		}
+		if pin {
+			// Write the pin's name to the ledger first. After a crash, the tracker then knows that
+			// the pin is its own.
+			asked := *e
+			asked.SetState(pinset.StatusQueued, time.Now())
+			asked.TrafficWait = false
+			if err := g.lease.Write(ctx, asked); err != nil {
+				return err
+			}
+
+			call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
+			defer cancel()
+			if err := im.rc.node.Pin(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.depth > ledger.Nothing && !im.rc.prefix.Matches(g.node.name)}); err != nil {
+				return err
+			}
+		}
+		if g.incomplete.depth > ledger.Nothing { // this peer uses another cluster as its IPFS node, and that cluster has too few copies yet
+			e.Expected = max(e.Expected, size)
+			e.SetState(pinset.StatusQueued, time.Now())
+			return g.lease.Write(ctx, *e)
+		}
+		e.Actual, e.Size = x, max(e.Size, size)
+	}
+
+	clearFailure(e)
+	e.SetState(pinset.StatusPinned, time.Now())
+	return g.lease.Write(ctx, *e)
+}

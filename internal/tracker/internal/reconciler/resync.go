@@ -1,0 +1,107 @@
+package reconciler
+
+import (
+	"context"
+	"hash/maphash"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Listing contains the node's pins at some time. It needs eight bytes of memory for each.
+type Listing struct {
+	Guards []pinset.NodePin // see Importer.ClearGuard
+
+	seed   maphash.Seed
+	hashes []uint64 // sorted
+}
+
+// ListPins begins a resync.
+func (rc *Reconciler) ListPins(ctx context.Context) (Listing, error) {
+	l := Listing{seed: maphash.MakeSeed()}
+	for pin, err := range rc.node.Pins(ctx) {
+		if err != nil {
+			return l, rc.node.Failed(err)
+		}
+		l.hashes = append(l.hashes, maphash.Comparable(l.seed, pin))
+		if _, _, ok := rc.node.Guarded(pin); ok {
+			l.Guards = append(l.Guards, pin)
+		}
+	}
+
+	if rc.node.DiskError() != nil { // the node still lists its pins, but none of them is a copy
+		l.hashes, l.Guards = nil, nil
+	}
+	slices.Sort(l.hashes)
+	return l, nil
+}
+
+// Resync compares the node's pins with the ledger. It schedules a check of each pin that seems to be missing,
+// and of each copy whose time in the trash is over. It returns a random entry with garbage, or a zero one.
+func (rc *Reconciler) Resync(ctx context.Context, l Listing) (sample ledger.Replica, err error) {
+	candidates, periods := 0, rc.trash.Periods()
+	for it, err := range rc.account.All(ctx) {
+		if err != nil {
+			return ledger.Replica{}, err
+		}
+		e := it.Entry
+		if e.HasGarbage() {
+			candidates++
+			if rand.IntN(candidates) == 0 {
+				sample = it
+			}
+		}
+		if e.InTrash() && e.Retention.IsDue(time.Now(), periods) {
+			rc.scheduler.CheckUnassigned(it.CID)
+			continue
+		}
+		if e.Held() == ledger.Nothing {
+			continue
+		}
+
+		pin := pinset.NodePin{Name: e.NodeName()}
+		pin.CID, pin.Mode = rc.node.PinTarget(it.CID, e, e.Held().Mode())
+		switch _, found := slices.BinarySearch(l.hashes, maphash.Comparable(l.seed, pin)); {
+		case !found && (e.InTrash() || e.IsUnlisted()):
+			rc.scheduler.CheckUnassigned(it.CID)
+		case !found:
+			rc.scheduler.Check(it.CID)
+		case rc.account.LacksBase(it.CID):
+			if err := rc.renewBase(ctx, it); err != nil {
+				return ledger.Replica{}, err
+			}
+		}
+	}
+	return sample, nil
+}
+
+// renewBase gives a version another base after its own is gone.
+func (rc *Reconciler) renewBase(ctx context.Context, it ledger.Replica) error {
+	found := it.Entry
+	rc.account.MeasureOverlap(ctx, it.CID, &found, found.Size)
+	if found == it.Entry {
+		return nil
+	}
+	return rc.storeBase(ctx, it.CID, found)
+}
+
+// storeBase copies the base of the given entry to a CID's entry in the ledger.
+func (rc *Reconciler) storeBase(ctx context.Context, k cid.Cid, found ledger.Entry) error {
+	wait, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	l, err := rc.scheduler.Acquire(wait, k)
+	if err != nil {
+		return ctx.Err() // a worker is busy with the CID, so leave it to the next resync
+	}
+	defer l.ReleaseForCheck()
+
+	if l.Entry().Actual < ledger.WholeDAG {
+		return nil
+	}
+	return l.WriteBuffered(ctx, l.Entry().WithBaseOf(found))
+}

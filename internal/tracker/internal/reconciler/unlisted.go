@@ -1,0 +1,154 @@
+package reconciler
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/internal/tracker/internal/node"
+	"github.com/pinfold/pinfold/internal/tracker/internal/retention"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// An unlisted pin is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
+// because the ledger was lost or comes from a backup. The tracker never removes it by itself.
+
+// UnlistedPins returns the CIDs that have an unlisted pin.
+// See the tracker's method of this name.
+func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted, err error) {
+	// Reading the whole ledger is faster than looking up each pin.
+	seed := maphash.MakeSeed()
+	hashOf := func(c cid.Cid, name string) uint64 {
+		return maphash.Comparable(seed, pinset.NodePin{CID: pinset.V1(c), Name: name})
+	}
+	var listed []uint64
+	for it, err := range im.rc.account.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		listed = append(listed, hashOf(it.CID, it.Entry.Name))
+	}
+	slices.Sort(listed)
+
+	for pin, err := range im.rc.node.Pins(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if _, _, isGuard := im.rc.node.Guarded(pin); isGuard || !im.rc.prefix.Matches(pin.Name) {
+			continue
+		}
+
+		c := im.rc.node.Unwrap(pin.CID)
+		if _, found := slices.BinarySearch(listed, hashOf(c, pin.Name)); found {
+			continue
+		}
+		known, err := im.isInLedger(ctx, pinset.V1(c), pin.Name)
+		if err != nil {
+			return nil, err
+		}
+		if !known {
+			unlisted = append(unlisted, pinset.Unlisted{CID: c, Mode: pin.Mode, Name: im.rc.prefix.ClusterName(pin.Name)})
+		}
+	}
+	return unlisted, nil
+}
+
+// isInLedger reports whether this cluster or a former one knows the pin of a CID with this name.
+func (im *Importer) isInLedger(ctx context.Context, k cid.Cid, name string) (bool, error) {
+	e, err := im.rc.account.Get(ctx, k)
+	if err != nil || e.Name == name || im.rc.IsImporting(k) {
+		return true, err
+	}
+	others, err := im.rc.account.Others(ctx, k)
+	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Name == name }), err
+}
+
+// findUnlistedPin returns the unlisted pin of the inspected CID, and an entry that describes it.
+func (im *Importer) findUnlistedPin(ctx context.Context, g *inspection, c cid.Cid) (pin pinset.NodePin, e ledger.Entry, found bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
+	defer cancel()
+	for _, wrapped := range []bool{false, true} {
+		e = ledger.Entry{V0: c.Version() == 0, Wrapped: wrapped}
+		pin, err = im.rc.node.FindPin(ctx, g.cid, e)
+		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+			return pin, e, false, err
+		}
+		if err == nil && im.rc.prefix.Matches(pin.Name) {
+			known, err := im.isInLedger(ctx, g.cid, pin.Name)
+			return pin, e, !known, err
+		}
+	}
+	return pin, e, false, nil
+}
+
+// DeleteUnlistedPin removes the unlisted pin of a CID, if it has one.
+// See the tracker's method of this name.
+func (im *Importer) DeleteUnlistedPin(ctx context.Context, c cid.Cid, why deletion.Verdict) error {
+	return im.rc.pinLocalData(ctx, c, func(g *inspection) error {
+		pin, e, found, err := im.findUnlistedPin(ctx, g, c)
+		if err != nil || !found {
+			return err
+		}
+		return im.rc.node.Unpin(ctx, g.cid, e, pin.Mode, why)
+	})
+}
+
+// Claim makes a copy of data that is already on the IPFS node, with an unlisted pin or with none.
+// See the tracker's method of this name.
+func (im *Importer) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (held bool, err error) {
+	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
+	defer cancel()
+	size, err := im.rc.node.DAGSize(call, c, mode)
+	if err != nil {
+		return false, pinset.Wrap(pinset.KindOf(err), err, "measure %s", c)
+	}
+
+	x := ledger.DepthOf(mode)
+	err = im.rc.pinLocalData(ctx, c, func(g *inspection) error {
+		if err := g.readPins(ctx); err != nil || ledger.PinnedDepth(g.pins) < x {
+			return err
+		}
+		if g.lease.Entry().Actual == ledger.Nothing && im.rc.account.FitsStored(ctx, g.lease.Entry(), size.Bytes) {
+			if err := im.claim(ctx, g, c, x, size.Bytes); err != nil {
+				return err
+			}
+		}
+		if g.lease.Entry().Actual < x || !g.lease.Entry().Retention.WasSeen() { // the copy would not go into the trash
+			return nil
+		}
+
+		old := g.lease.Entry()
+		old.Apply(retention.Protected{}) // the data is older than its pin
+		err := g.lease.Write(ctx, old)
+		held = err == nil
+		return err
+	})
+	return held, err
+}
+
+func (im *Importer) claim(ctx context.Context, g *inspection, c cid.Cid, x ledger.Depth, size uint64) error {
+	own, as, isUnlisted, err := im.findUnlistedPin(ctx, g, c)
+	if err != nil || isUnlisted && ledger.DepthOf(own.Mode) != x {
+		return err
+	}
+
+	e := &g.entry
+	if isUnlisted {
+		e.Name, e.V0, e.Wrapped = own.Name, as.V0, as.Wrapped
+	} else if _, err := im.rc.node.PinOf(ctx, c); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
+		return err // the pin is somebody else's, or a worker is about to record it
+	} else {
+		e.Name, e.V0 = g.assigned.Name, c.Version() == 0
+	}
+
+	e.External, e.ExternalName = ledger.Nothing, ""
+	e.SetState(pinset.StatusQueued, time.Now())
+	g.assigned.Record(e, len(g.pins))
+	im.rc.trash.NotePins(e, g.view, g.pins)
+	return im.pinAs(ctx, g, x, size, !isUnlisted)
+}

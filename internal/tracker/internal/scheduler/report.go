@@ -1,0 +1,149 @@
+package scheduler
+
+import (
+	"context"
+	"maps"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/internal/tracker/internal/queue"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// report counts the jobs that this peer's status report lists.
+type report struct {
+	missing, refused, handoffs int
+
+	resynced bool   // the ledger was compared with the node's pins, or the copies do not count anyway
+	version  uint64 // increases when the result of Report changes
+}
+
+// update calls change, which modifies the job, and counts the job anew.
+func (r *report) update(j *queue.Job, change func()) {
+	missing, refused, handoff := j.Missing(), j.Refused, j.Handoff
+	change()
+	r.count(&r.missing, missing, j.Missing())
+	r.count(&r.refused, refused, j.Refused)
+	r.count(&r.handoffs, handoff, j.Handoff)
+}
+
+func (r *report) count(n *int, was, is bool) {
+	switch {
+	case is && !was:
+		*n++
+		r.version++
+	case was && !is:
+		*n--
+		r.version++
+	}
+}
+
+// Report returns which copies this peer lacks, refuses or holds for others, without the figures of the
+// account. It reads the node's status while no job can change, so the result was true at one moment.
+func (s *Scheduler) Report() pinset.HoldingReport {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := pinset.HoldingReport{
+		Ready: s.evaluated.complete && s.report.resynced, Version: s.report.version,
+		View: s.evaluated.digest, Vector: maps.Clone(s.evaluated.vector),
+		DiskAway: s.node.Status().CannotServe().Present(),
+	}
+	if !r.Ready || s.report.missing+s.report.refused+s.report.handoffs == 0 {
+		return r
+	}
+
+	now := s.conditions()
+	r.Reasons = map[cid.Cid]pinset.Reason{}
+	for j := range s.queue.All() {
+		if j.Missing() || j.Refused {
+			if why := s.reportedReason(j, &now); why != pinset.ReasonQueued {
+				r.Reasons[j.CID] = why
+			}
+		}
+		if j.Missing() {
+			r.Need += j.Need
+			r.Missing = append(r.Missing, j.CID)
+		}
+		if j.Missing() && j.NotFound {
+			r.NotFound = append(r.NotFound, j.CID)
+			if j.NoNetwork || now.lacksNetwork {
+				r.NoNetwork = append(r.NoNetwork, j.CID)
+			}
+		}
+		switch {
+		case j.Refused && j.Assigned:
+			r.Refused = append(r.Refused, j.CID)
+		case j.Refused:
+			r.RefusedTemporary = append(r.RefusedTemporary, j.CID)
+		case j.Handoff && !r.DiskAway:
+			r.Temporary = append(r.Temporary, j.CID)
+		}
+	}
+	return r
+}
+
+// NoteResync records that each copy that the node lacks has a job. There is no report before that.
+func (s *Scheduler) NoteResync() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.report.resynced {
+		s.report.resynced = true
+		s.report.version++
+	}
+}
+
+// ReportOutage reports all copies as missing if the node has been offline for too long. It never
+// calls the node, which may hang.
+func (s *Scheduler) ReportOutage(ctx context.Context) error {
+	s.mu.Lock()
+	status := s.node.Status()
+	resumes := status.Offline.Present() && status.Outage.Present() && !s.report.resynced
+	s.mu.Unlock()
+	if !status.OutageIsDue() && !resumes {
+		return nil
+	}
+
+	for it, err := range s.account.All(ctx) {
+		if err != nil {
+			return err
+		}
+		if e := it.Entry; e.Held() > ledger.Nothing && !e.InTrash() && !e.IsUnlisted() {
+			s.Check(it.CID)
+		}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.node.BeginOutage(status.Offline.Since) {
+		s.report.resynced = true // otherwise the report from before the start would go on counting
+		s.report.version++
+	}
+	return nil
+}
+
+// Stats counts the jobs.
+type Stats struct {
+	Ready, Postponed, Running int
+
+	Fetching               int // running fetches, which include the next two
+	Downloading, Searching int
+
+	Missing, Refused, Handoffs int    // as in the report
+	Version                    uint64 // of the report
+}
+
+// Stats returns the present numbers.
+func (s *Scheduler) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := Stats{
+		Ready: s.queue.Ready(), Postponed: s.queue.Later(), Running: len(s.running),
+		Downloading: s.queue.Runs(queue.Downloading), Searching: s.queue.Runs(queue.Searching),
+		Missing: s.report.missing, Refused: s.report.refused, Handoffs: s.report.handoffs, Version: s.report.version,
+	}
+	for _, c := range []queue.Class{queue.Starting, queue.Downloading, queue.Searching, queue.Asking, queue.Idle} {
+		out.Fetching += s.queue.Runs(c)
+	}
+	return out
+}

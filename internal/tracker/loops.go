@@ -1,0 +1,101 @@
+package tracker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/tracker/internal/node"
+	"github.com/pinfold/pinfold/internal/wait"
+)
+
+// resyncAlways compares the pins on the IPFS node with the ledger at regular times, and
+// when the node is back online.
+func (t *Tracker) resyncAlways(ctx context.Context) error {
+	if !t.holders.AwaitPinset(ctx) {
+		return ctx.Err()
+	}
+	return wait.Loop{Wake: t.resyncNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		began := time.Now()
+		t.trash.SaveUptime(ctx, uptimeInterval)
+		if !t.node.IsOffline() { // when the node is back, Node.NoteOnline requests a resync
+			err := t.resync(ctx)
+			if err == nil {
+				err = errors.Join(t.reclaimer.CollectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.trash.ForgetUnlisted(ctx))
+			}
+			if err != nil && !errors.Is(err, node.ErrOffline) {
+				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
+			}
+		}
+		return max(t.cfg.ResyncInterval, 50*time.Since(began)), nil
+	})
+}
+
+const uptimeInterval = 10 * time.Minute // minimum time between two saves of the uptime while the peer runs
+
+// resync notices what has changed on the node without the tracker.
+func (t *Tracker) resync(ctx context.Context) error {
+	if err := t.node.CheckIdentity(ctx); err != nil {
+		return err
+	}
+	t.account.RefreshDiskIfOld(ctx) // learn soon after the start whether the disk is full
+
+	listing, err := t.reconciler.ListPins(ctx)
+	if err != nil {
+		return err
+	}
+	for _, guard := range listing.Guards {
+		if err := t.importer.ClearGuard(ctx, guard); err != nil {
+			t.cfg.Log.Debug("cannot clean up after an interrupted take-over, will retry", "pin", guard.Name, "err", err)
+		}
+	}
+
+	garbage, err := t.reconciler.Resync(ctx, listing)
+	if err != nil {
+		return err
+	}
+	if err := t.reclaimer.NoticeCollection(ctx, garbage); err != nil {
+		return err
+	}
+
+	t.scheduler.NoteResync()
+	return nil
+}
+
+const probeInterval = 5 * time.Second
+
+// probe notices when the IPFS node goes offline or returns, and when others fill its disk.
+func (t *Tracker) probe(ctx context.Context) error {
+	for n := 1; wait.Sleep(ctx, probeInterval) == nil; n++ {
+		busy := t.scheduler.Stats().Running > 0
+		if n%6 == 0 {
+			t.scheduler.RetryStorage()
+		}
+		if busy && !t.node.IsOffline() && n%3 != 0 { // workers notice most faults, but take a node that hangs for a slow fetch
+			continue
+		}
+
+		if !t.node.Probe(ctx) || busy { // the scheduler asks for the free space while workers are busy
+			continue
+		}
+		if n%6 == 0 || t.account.OverheadIsOld() {
+			t.account.RefreshDiskIfOld(ctx)
+		}
+	}
+	return ctx.Err()
+}
+
+// watchOutages withdraws the copies of a node that has been offline for too long. Unlike probe, it
+// never calls the node, which may hang.
+func (t *Tracker) watchOutages(ctx context.Context) error {
+	if !t.holders.AwaitPinset(ctx) {
+		return ctx.Err()
+	}
+	for wait.Sleep(ctx, probeInterval) == nil {
+		_ = t.node.StoreOutage(ctx) // the next round tries again
+		if err := t.scheduler.ReportOutage(ctx); err != nil && ctx.Err() == nil {
+			t.cfg.Log.Warn("cannot report that the IPFS node does not work, will retry", "err", err)
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,172 @@
+package tracker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func (r *rig) wantTakeOver(c cid.Cid, o pinset.TakeOverOptions, outcome, reason string) {
+	r.t.Helper()
+	if got, err := r.TakeOver(context.Background(), c, o); err != nil || got.Outcome != outcome || got.Reason != reason {
+		r.t.Errorf("TakeOver: %+v, %v, want %s %q", got, err, outcome, reason)
+	}
+}
+
+func TestTakeOverLeavesOtherPinsAlone(t *testing.T) {
+	for _, tc := range []struct {
+		reason   string
+		name     string // of the pin on the node
+		options  pinset.TakeOverOptions
+		imported bool
+		lent     uint64
+	}{
+		{reconciler.LeftNamed, "mine", pinset.TakeOverOptions{}, true, gb},
+		{reconciler.LeftOtherMode, "", pinset.TakeOverOptions{Mode: pinset.Direct}, true, gb},
+		{"not allocated", "", pinset.TakeOverOptions{Objection: "not allocated"}, true, gb},
+		{reconciler.LeftNotPinned, "", pinset.TakeOverOptions{}, false, gb},
+		{reconciler.LeftNoSpace, "", pinset.TakeOverOptions{}, true, 1000},
+	} {
+		t.Run(tc.reason, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r, c := newRig(t), testCID(1)
+				r.cfg.Lent = func() uint64 { return tc.lent }
+				defer r.start().stop()
+				r.ownerPins(c, pinset.Recursive, tc.name)
+				if tc.imported {
+					r.sets.pin(pinAt(c, "x"))
+				}
+
+				settle(time.Minute)
+				r.wantTakeOver(c, tc.options, pinset.PinLeft, tc.reason)
+				if tc.imported {
+					r.wantStatus(c, pinset.StatusPinned) // the pin still counts as a copy
+				}
+
+				r.sets.unpin(c, "")
+				settle(time.Hour)
+				r.wantPinned(c, "recursive "+tc.name)
+			})
+		})
+	}
+}
+
+func TestSpareCopyThatWasTakenOverGoesByTheUsualRules(t *testing.T) {
+	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
+	bubble(t, func(t *testing.T) {
+		r := newRig(t, self, other)
+		r.cfg.TrashPeriod = func() time.Duration { return 2 * time.Hour }
+		r.cfg.GracePeriod = func() time.Duration { return time.Hour }
+		defer r.start().stop()
+
+		spare, removed := testCID(1), testCID(2)
+		for _, c := range []cid.Cid{spare, removed} {
+			r.ownerPins(c, pinset.Recursive, "")
+			r.sets.pin(pinAt(c, "x", other))
+			settle(time.Minute)
+			r.wantTakeOver(c, pinset.TakeOverOptions{DryRun: true}, pinset.PinTaken, "")
+			r.wantPinned(c, "recursive ")
+			r.wantTakeOver(c, pinset.TakeOverOptions{}, pinset.PinTaken, "")
+		}
+
+		ours := "recursive " + r.PinName("x")
+		r.sets.unpin(removed, "")
+		settle(time.Hour)
+		r.wantPinned(removed, ours) // in the trash
+		settle(4 * time.Hour)
+		r.wantPinned(removed, "")
+		r.wantPinned(spare, ours) // nobody else has it
+
+		r.sets.set(func() { r.sets.confirms = func(cid.Cid, peer.ID) (bool, error) { return false, nil } })
+		r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
+		settle(4 * time.Hour)
+		r.wantPinned(spare, ours) // the holder reports it, but does not confirm it
+		r.sets.set(func() { r.sets.confirms = nil })
+		settle(2 * time.Hour)
+		r.wantPinned(spare, "")
+	})
+}
+
+// renamingNode removes a pin before it pins the CID again, as Kubo does. It calls step before and
+// after each change, and stops there if step fails.
+type renamingNode struct {
+	Node
+	step func() error
+}
+
+func (n renamingNode) do(change func() error) error {
+	if err := n.step(); err != nil {
+		return err
+	}
+	return errors.Join(change(), n.step())
+}
+
+func (n renamingNode) Pin(ctx context.Context, c cid.Cid, o pinset.PinOptions) error {
+	if err := n.Unpin(ctx, c, o.Mode); err != nil {
+		return err
+	}
+	return n.do(func() error { return n.Node.Pin(ctx, c, o) })
+}
+
+func (n renamingNode) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
+	return n.do(func() error { return n.Node.Unpin(ctx, c, mode) })
+}
+
+func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
+	for _, holder := range []peer.ID{self, other} {
+		for crashAt := 1; crashAt <= 10; crashAt++ {
+			t.Run(fmt.Sprintf("held by %s, step %d", string(holder), crashAt), func(t *testing.T) {
+				bubble(t, func(t *testing.T) {
+					r, c, steps := newRig(t, self, other), testCID(1), 0
+					r.deps = func(d *Deps) {
+						d.Node = renamingNode{d.Node, func() error {
+							if r.pinned(c) == "" && r.pinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID) == "" {
+								t.Error("the data has no pin")
+							}
+							steps++
+							if steps >= crashAt {
+								return errKilled
+							}
+							return nil
+						}}
+					}
+
+					r.start()
+					r.ownerPins(c, pinset.Recursive, "")
+					r.sets.pin(pinAt(c, "x", holder))
+					r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
+					settle(time.Minute)
+					if _, err := r.TakeOver(t.Context(), c, pinset.TakeOverOptions{}); err == nil {
+						t.Error("no crash")
+					}
+
+					r.kill()
+					r.deps = nil
+					defer r.start().stop()
+					settle(time.Minute)
+					r.wantPinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID, "")
+					if _, err := r.TakeOver(t.Context(), c, pinset.TakeOverOptions{}); err != nil {
+						t.Error(err)
+					}
+
+					settle(5 * time.Minute)
+					r.wantPinned(c, "recursive "+r.PinName("x"))
+					r.sets.unpin(c, "")
+					settle(5 * time.Minute)
+					for pin := range r.node.Pins(t.Context()) {
+						t.Errorf("after the removal, the node still pins %+v", pin)
+					}
+				})
+			})
+		}
+	}
+}
