@@ -173,11 +173,12 @@ func (n *Network) ListedPeers(ctx context.Context) (ids []peer.ID) {
 // members whose containers have new addresses, and hosts that are no members.
 func (n *Network) watchHosts(ctx context.Context) {
 	var looked time.Time
-	backoff := minHostsInterval
+	looks := 0 // since a member was lost
 	for len(n.cfg.Hosts) > 0 && wait.Sleep(ctx, jitter(minHostsInterval)) == nil {
-		interval := backoff
+		interval := wait.Backoff{First: minHostsInterval, Max: maxHostsInterval}.After(looks)
 		if !n.hasLostMember() {
-			interval, backoff = maxHostsInterval, minHostsInterval
+			interval = maxHostsInterval
+			looks = 0
 		}
 		if n.outsiders.any() {
 			interval = min(interval, outsiderInterval)
@@ -187,7 +188,7 @@ func (n *Network) watchHosts(ctx context.Context) {
 		}
 
 		looked = time.Now()
-		backoff = min(2*backoff, maxHostsInterval)
+		looks++
 		n.noteHosts(lookAtHosts(ctx, n.cfg.Hosts))
 	}
 }

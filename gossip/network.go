@@ -24,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // Network connects this peer to the other members of a cluster. It is safe for concurrent
@@ -306,11 +307,11 @@ func (n *Network) maintain(ctx context.Context) {
 		}
 
 		n.disconnectStrangers(now)
-		wait := interval
+		pause := interval
 		if failed := n.failedTransfers.Load(); failed > 0 { // try another member after 2 seconds, and double this time after each further failure
-			wait = min(wait, time.Second<<min(failed, 10))
+			pause = wait.Backoff{First: time.Second, Max: interval}.After(int(failed))
 		}
-		if now.Sub(lastExchange) > wait {
+		if now.Sub(lastExchange) > pause {
 			lastExchange, interval = now, jitter(n.scaled(exchangeInterval))
 			if connected := n.connected(); len(connected) > 0 {
 				n.queueExchange(connected[0])

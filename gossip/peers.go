@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -170,9 +171,9 @@ func (t *peerTable) dialed(p peer.ID, err error) {
 			return
 		}
 		info.Error = describeDialError(err)
-		wait := min(minRedialTime<<min(info.failures, 20), maxRedialTime)
+		pause := wait.Backoff{First: minRedialTime, Max: maxRedialTime}.After(info.failures)
 		info.failures++
-		info.nextDial = time.Now().Add(wait/2 + rand.N(wait))
+		info.nextDial = time.Now().Add(pause/2 + rand.N(pause))
 	})
 }
 

@@ -134,13 +134,14 @@ func (n *Network) findMembers(ctx context.Context) {
 	}
 	var tried, published publication
 	var next time.Time
-	delay, lookups := minLookup, 0
+	backoff := wait.Backoff{First: minLookup, Max: maxLookup}
+	lookups := 0
 	for wait.Sleep(ctx, jitter(minLookup*5/4)) == nil {
 		own := n.publicationUnder(n.cfg.RendezvousKeys.Newest())
 		publish := own != published && n.deps.Authority().IsMember(n.ID()) // a joining peer does not know all members, so it would remove the addresses of others
 		misses := n.missesSomebody()
 		if own != tried || !publish && !misses {
-			delay = minLookup
+			backoff.Reset()
 		}
 		if !publish && !misses || own == tried && time.Now().Before(next) {
 			continue
@@ -158,7 +159,7 @@ func (n *Network) findMembers(ctx context.Context) {
 			n.findSleepers(ctx, lookups)
 			lookups++
 		}
-		next, delay = time.Now().Add(delay), min(2*delay, maxLookup)
+		next = time.Now().Add(backoff.Next())
 	}
 }
 

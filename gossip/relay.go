@@ -44,7 +44,7 @@ func (n *Network) reserveAtMembers(ctx context.Context) {
 		for _, c := range n.relayingMembers() {
 			next := due[c.ID()]
 			if time.Now().After(next.at) {
-				pause := min(max(2*next.pause, reserveInterval/2), refusedInterval)
+				pause := wait.Backoff{First: reserveInterval / 2, Max: refusedInterval}.Following(next.pause)
 				next = attempt{at: time.Now().Add(renewInterval)}
 				if _, err := client.Reserve(ctx, n.host, peer.AddrInfo{ID: c.RemotePeer()}); err != nil {
 					n.log.Debug("cannot use a member as a relay", "peer", c.RemotePeer(), "err", err)

@@ -115,11 +115,12 @@ func (n *Network) publishForSecret(ctx context.Context) {
 	}
 
 	var published publication
-	for pause := minLookup; wait.Sleep(ctx, jitter(pause)) == nil; {
+	backoff := wait.Backoff{First: minLookup, Max: maxLookup}
+	for wait.Sleep(ctx, jitter(backoff.Next())) == nil {
 		a := n.deps.Authority()
 		own := n.publicationUnder(n.cfg.Secret.RendezvousKey())
 		if own == published || !a.IsMember(n.ID()) || a.StateOf(n.cfg.Secret) != identity.SecretOpen {
-			pause = minLookup
+			backoff.Reset()
 			continue
 		}
 
@@ -128,9 +129,9 @@ func (n *Network) publishForSecret(ctx context.Context) {
 			n.log.Debug("cannot publish addresses for those who have the secret", "err", err)
 		}
 
-		pause = min(2*pause, maxLookup)
 		if found {
-			published, pause = own, minLookup
+			published = own
+			backoff.Reset()
 		}
 	}
 }

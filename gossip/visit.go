@@ -118,7 +118,8 @@ func (n *Network) Visit(ctx context.Context, to peer.ID, contact []string, proto
 // openVisit connects, and opens a stream. If the connection ends before that, it tries again until
 // ctx ends, because that can happen when visits follow each other closely.
 func (n *Network) openVisit(ctx context.Context, to peer.AddrInfo, proto protocol.ID) (network.Stream, error) {
-	for pause := time.Second; ; pause *= 2 {
+	backoff := wait.Backoff{First: time.Second}
+	for {
 		if err := connectNow(ctx, n.host, to); err != nil {
 			return nil, errors.New(describeDialError(err))
 		}
@@ -128,7 +129,7 @@ func (n *Network) openVisit(ctx context.Context, to peer.AddrInfo, proto protoco
 			return s, nil
 		}
 		hasEnded := len(n.host.Network().ConnsToPeer(to.ID)) == 0
-		if !hasEnded || wait.Sleep(ctx, pause) != nil {
+		if !hasEnded || wait.Sleep(ctx, backoff.Next()) != nil {
 			return nil, fmt.Errorf("the peer does not answer: %w", err)
 		}
 	}

@@ -90,7 +90,8 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 	}
 	defer fmt.Fprint(progress, "\r\033[K") // clears the line
 
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: time.Second}
+	for {
 		s, err := running.Status(c.Context, id, false)
 		if err != nil {
 			return s, fmt.Errorf("the files are stored, but their copies cannot be counted: %w", err)
@@ -106,7 +107,7 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 		}
 
 		fmt.Fprintf(progress, "\r%.*s\033[K", width-1, oneLine(copyProgress(s)))
-		if err := wait.Sleep(c.Context, pause); err != nil {
+		if err := wait.Sleep(c.Context, backoff.Next()); err != nil {
 			return s, err
 		}
 	}

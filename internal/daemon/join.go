@@ -157,16 +157,17 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 // RetryJoin calls join. With KeepTrying, it repeats this while no member who can let this peer
 // in is online, until ctx ends. The errors of join may have passed through the API.
 func (o Options) RetryJoin(ctx context.Context, join func() error) error {
-	for pause := time.Second; ; pause = min(2*pause, 15*time.Second) {
+	backoff := wait.Backoff{First: time.Second, Max: 15 * time.Second}
+	for isFirst := true; ; isFirst = false {
 		err := join()
 		if err == nil || !o.KeepTrying ||
 			!strings.Contains(err.Error(), gossip.ErrUnreachable.Error()) && !strings.Contains(err.Error(), gossip.ErrNoWriter.Error()) {
 			return err
 		}
-		if pause == time.Second && o.Event != nil {
+		if isFirst && o.Event != nil {
 			o.Event(pinset.Message(err) + "\ntrying again until a member who can let you in is online; Ctrl-C stops")
 		}
-		if wait.Sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, backoff.Next()) != nil {
 			return err
 		}
 	}

@@ -18,10 +18,10 @@ import (
 // A hole is a block that nobody sends. A copy goes past holes, so that it gets all the rest of a DAG.
 
 const (
-	holeTime     = 10 * time.Second // time without any block after which the node's requests count as holes
-	maxDoublings = 6                // how often the time of a request doubles when it is repeated
-	maxMisses    = 256              // number of holes in a row after which a copy counts as stalled
-	shuffled     = 64 << 10         // number of the latest links among which the node chooses at random
+	holeTime    = 10 * time.Second // time without any block after which the node's requests count as holes
+	maxHoleTime = 64 * holeTime    // the time of a request doubles up to this when it is repeated
+	maxMisses   = 256              // number of holes in a row after which a copy counts as stalled
+	shuffled    = 64 << 10         // number of the latest links among which the node chooses at random
 )
 
 var errHole = errors.New("the block has not come in time")
@@ -215,7 +215,8 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 // until it has lost its space or its purpose. It returns false if ctx ends first. The first request for a block
 // keeps the copy active, unless too many were in vain.
 func (c *copier) awaitSilence(ctx context.Context, h hole) bool {
-	began, timeout := time.Now(), holeTime<<min(h.misses, maxDoublings)
+	began := time.Now()
+	timeout := wait.Backoff{First: holeTime, Max: maxHoleTime}.After(h.misses)
 	for wait.Sleep(ctx, roomPause) == nil {
 		if h.borrowed && c.ft.isOverdrawn() {
 			return true

@@ -54,7 +54,8 @@ func roleGiven(a *identity.Authority, t identity.Terms) string {
 func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: 500 * time.Millisecond}
+	for {
 		a, own := ms.state.Authority(), ms.state.Summary().Heads
 		var writers []peer.ID
 		for _, s := range ms.network.Peers() {
@@ -71,7 +72,7 @@ func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 			return false
 		}
 		ms.network.Refresh(writers[rand.IntN(len(writers))]) // its next heartbeat can be seconds away
-		if wait.Sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, backoff.Next()) != nil {
 			return false
 		}
 	}

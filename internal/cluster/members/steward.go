@@ -269,8 +269,9 @@ const stewardTime = 15 * time.Second
 func waitUntil(ctx context.Context, limit time.Duration, condition func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for pause := 10 * time.Millisecond; !condition(); pause = min(2*pause, 250*time.Millisecond) {
-		if wait.Sleep(ctx, pause) != nil {
+	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+	for !condition() {
+		if wait.Sleep(ctx, backoff.Next()) != nil {
 			return false
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/tracker"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -176,7 +177,7 @@ func (k *Keeper) Recheck(ctx context.Context) time.Duration {
 			if err := k.settle(ctx, item, w); err != nil && ctx.Err() == nil {
 				k.members.Log().Debug("cannot update the remnants of incomplete data, will retry", "cid", item, "err", err)
 			}
-			w.pause = min(max(2*w.pause, firstPause), maxPause)
+			w.pause = wait.Backoff{First: firstPause, Max: maxPause}.Following(w.pause)
 			w.due = time.Now().Add(w.pause)
 		}
 		next = min(next, time.Until(w.due))

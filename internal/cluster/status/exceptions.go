@@ -52,17 +52,14 @@ const (
 func (rp *Reporter) keepExceptions(ctx context.Context) {
 	defer rp.saveExceptions(context.WithoutCancel(ctx), true)
 
-	pause := firstSetRetry
+	backoff := wait.Backoff{First: firstSetRetry, Max: latestSetRetry}
 	_ = wait.Loop{Wake: rp.reports.NewlyIncomplete()}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		rp.saveExceptions(ctx, false)
 		if rp.fetchAllExceptions(ctx) {
-			pause = firstSetRetry
+			backoff.Reset()
 			return latestSetRetry, nil
 		}
-
-		next := pause
-		pause = min(2*pause, latestSetRetry)
-		return next, nil
+		return backoff.Next(), nil
 	})
 }
 

@@ -59,7 +59,8 @@ func (ev *Log) runNotifier(ctx context.Context, n *notifier) error {
 
 // notify sends an event, and retries until the event is accepted, rejected or too old.
 func (n *notifier) notify(ctx context.Context, config func() Notify, e health.Event) {
-	for delay := notifyRetry; ; delay = min(2*delay, notifyMaxWait) {
+	backoff := wait.Backoff{First: notifyRetry, Max: notifyMaxWait}
+	for {
 		cfg := config() // read the settings each time, because the user can have corrected them
 		if !e.Severity.AtLeast(health.Severity(cfg.Severity)) || time.Since(e.Time) > notifyFor {
 			return
@@ -68,7 +69,7 @@ func (n *notifier) notify(ctx context.Context, config func() Notify, e health.Ev
 		err := n.send(try, cfg, e)
 		cancel()
 		n.setFailure(err)
-		if err == nil || errors.Is(err, errRejected) || wait.Sleep(ctx, delay) != nil {
+		if err == nil || errors.Is(err, errRejected) || wait.Sleep(ctx, backoff.Next()) != nil {
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -176,7 +177,8 @@ func (s source) goodPass(accepts bool) Pass {
 func (s source) noteResult(ctx context.Context, err error) {
 	now := s.members.Now()
 	if err != nil {
-		s.next = now.Add(min(s.def.every(), firstRetry<<min(s.failures, 10)))
+		retries := wait.Backoff{First: firstRetry, Max: 1024 * firstRetry}
+		s.next = now.Add(min(s.def.every(), retries.After(s.failures)))
 		s.failures, s.settleAt = s.failures+1, time.Time{}
 	} else {
 		s.failures = 0

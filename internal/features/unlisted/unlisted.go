@@ -113,7 +113,8 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 	// Listing the node's pins is expensive, and the first look finds all that a lost ledger has left there.
 	nodePins := lister(k.cfg.Tracker.UnlistedPins).pausing(latestCheck)
 
-	for interval := firstCheck; ; interval = min(2*interval, latestCheck) {
+	backoff := wait.Backoff{First: firstCheck, Max: latestCheck}
+	for {
 		began := time.Now()
 		found, isNew, err := k.check(ctx, nodePins)
 		if err != nil && ctx.Err() == nil {
@@ -123,7 +124,7 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 			return err
 		}
 		if isNew {
-			interval = firstCheck
+			backoff.Reset()
 		}
 
 		var changed <-chan struct{}
@@ -133,8 +134,8 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 
 		select {
 		case <-changed:
-			interval = firstCheck // the tracker needs a moment for the change
-		case <-time.After(interval):
+			backoff.Reset() // the tracker needs a moment for the change
+		case <-time.After(backoff.Next()):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -124,7 +124,8 @@ func (s *schedule) done(now time.Time, every time.Duration, err error) {
 		*s = schedule{last: now, pause: every}
 		return
 	}
-	*s = schedule{last: now, pause: min(every, time.Minute<<min(s.failures, 8)), failures: s.failures + 1}
+	retries := wait.Backoff{First: time.Minute, Max: 256 * time.Minute}
+	*s = schedule{last: now, pause: min(every, retries.After(s.failures)), failures: s.failures + 1}
 }
 
 // outcome is what people are told about the last pass.

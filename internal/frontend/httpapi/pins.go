@@ -18,6 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -274,13 +275,14 @@ func (c *call) waitFor(ctx context.Context, p pinset.Pin, r pinset.ChangeID, w w
 // returns "". If ctx ends before that, it returns a text such as "seen by 1 of 3 members"
 // with the error.
 func (c *call) waitSeen(ctx context.Context, r pinset.ChangeID, want int) (state string, err error) {
-	for pause := 10 * time.Millisecond; want > 0; pause = min(2*pause, 500*time.Millisecond) {
+	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: 500 * time.Millisecond}
+	for want > 0 {
 		n, err := c.daemon.Seen(ctx, r)
 		if err != nil || n >= want {
 			return "", err
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(backoff.Next()):
 		case <-ctx.Done():
 			return fmt.Sprintf("seen by %d of %d members", n, want), ctx.Err()
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,7 +39,9 @@ const (
 
 // Run checks quotas and removes replaced requests, until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	for pause := minPause; ; {
+	backoff := wait.Backoff{First: minPause, Max: maxPause}
+	for {
+		pause := backoff.Next()
 		began := time.Now()
 		waiting, err := s.settle(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -55,9 +58,8 @@ func (s *Service) Run(ctx context.Context) error {
 			return err
 		}
 
-		pause = min(2*pause, maxPause)
 		if changed {
-			pause = minPause
+			backoff.Reset()
 		}
 	}
 }

@@ -100,7 +100,7 @@ func (h *host) noteResult(err error) {
 	}
 
 	h.faultAt = time.Now()
-	h.faultPause = min(max(2*h.faultPause, time.Second), maxFaultPause)
+	h.faultPause = wait.Backoff{First: time.Second, Max: maxFaultPause}.Following(h.faultPause)
 	if h.faultPause == maxFaultPause {
 		h.pause(h.faultPause, err)
 	} else {

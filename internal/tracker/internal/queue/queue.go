@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -383,10 +384,7 @@ func (q *Queue) First(limit int) (ready, postponed []*Job) {
 // Backoff returns the delay before the next attempt, which doubles each time, up to the
 // given maximum.
 func Backoff(c cid.Cid, attempts uint64, base, most time.Duration) time.Duration {
-	d := most
-	if attempts < 16 { // with more attempts, the shift would overflow
-		d = min(most, base<<attempts)
-	}
+	d := wait.Backoff{First: base, Max: most}.After(int(attempts))
 	return Jitter(c, attempts, d)
 }
 

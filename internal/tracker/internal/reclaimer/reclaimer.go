@@ -95,7 +95,7 @@ func (r *Reclaimer) Run(ctx context.Context) error {
 	if !r.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
-	var backoff time.Duration
+	backoff := wait.Backoff{First: Interval, Max: maxBackoff}
 	var earliest, next time.Time // the earliest next search, and its time if nothing changes
 	var seen shortage
 	for last := 0; wait.Sleep(ctx, Interval) == nil; {
@@ -128,12 +128,13 @@ func (r *Reclaimer) Run(ctx context.Context) error {
 			r.cfg.Log.Debug("cannot give up extra copies, will retry", "err", err)
 		}
 
-		backoff = min(max(2*backoff, Interval), maxBackoff)
+		pause := backoff.Next()
 		if freed > 0 || changed {
-			backoff = 0
+			backoff.Reset()
+			pause = 0
 		}
 
-		last, next = refused, time.Now().Add(backoff)
+		last, next = refused, time.Now().Add(pause)
 		earliest = time.Now().Add(min(10*time.Since(began), maxBackoff))
 	}
 	return ctx.Err()
@@ -217,10 +218,11 @@ func (r *Reclaimer) reclaimUntil(ctx context.Context, bytes uint64, left func() 
 	defer cancel()
 	defer r.announceWait(ctx, timeout)()
 
-	for delay := 50 * time.Millisecond; left() < bytes; delay = min(2*delay, time.Second) {
+	backoff := wait.Backoff{First: 50 * time.Millisecond, Max: time.Second}
+	for left() < bytes {
 		freed, soon, err := r.reclaim(ctx, []uint64{bytes}, forUpload)
 		collecting := left() < r.account.LeftAfterCollection()
-		if err != nil || freed == 0 && !soon && !collecting || left() < bytes && wait.Sleep(ctx, delay) != nil {
+		if err != nil || freed == 0 && !soon && !collecting || left() < bytes && wait.Sleep(ctx, backoff.Next()) != nil {
 			break
 		}
 	}
