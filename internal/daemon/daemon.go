@@ -147,10 +147,9 @@ type Daemon struct {
 	repair         *repair.Node
 	tracker        *tracker.Tracker
 	pinned         *gateway.PinnedBlocks
-	ready          atomic.Bool // true once all fields above are set; the IPFS node and the network already run before that
+	ready          atomic.Bool // true once the core is complete; the IPFS node and the network already run before that
 
-	reporter atomic.Pointer[status.Reporter] // same as status, for the IPFS node, which runs before that is set
-	paths    *paths.Keeper
+	paths *paths.Keeper
 
 	status    *status.Reporter
 	remnants  *remnants.Keeper

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -22,10 +21,10 @@ import (
 // in the trash, and their remnants, because the pins of these parts stay for up to several days.
 type gatewayState struct {
 	*timedState
-	reporter *atomic.Pointer[status.Reporter]
+	reporter *status.Reporter
 }
 
-func (d *Daemon) gatewayState() gatewayState { return gatewayState{d.timed, &d.reporter} }
+func (d *Daemon) gatewayState() gatewayState { return gatewayState{d.timed, d.status} }
 
 func (s gatewayState) isHidden(ctx context.Context, p pinset.Pin) bool {
 	if p.IsRemnant() {
@@ -36,11 +35,7 @@ func (s gatewayState) isHidden(ctx context.Context, p pinset.Pin) bool {
 		}
 		p = parents[i]
 	}
-	if !p.IsPart() {
-		return false
-	}
-	rp := s.reporter.Load()
-	return rp == nil || !rp.IsListedPart(ctx, p)
+	return p.IsPart() && !s.reporter.IsListedPart(ctx, p)
 }
 
 func (s gatewayState) PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error) {

@@ -160,30 +160,14 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 		Nodes: nodes, FewConnections: cfg.Network.FewConnections, Delegated: cfg.Network.Delegated, Records: records, Isolated: isolated,
 		Dir: dir.IPFS(), Blocks: dir.Blocks(cfg), Member: cfg.Name, Peer: d.key.ID().String(), Listen: config.AddrsIn(cfg.IPFS.Listen), PortMap: cfg.Network.PortMap, Agent: "pinfold/" + d.opts.Version,
 		StorageMax: d.settings.lent, KeepFree: cfg.Tracker.Reserve, Log: d.log, SendRate: cfg.IPFS.SendRate, FetchRate: cfg.IPFS.FetchRate,
-		MakeRoom: func(ctx context.Context) {
-			if d.ready.Load() {
-				d.tracker.MakeMoreRoom(ctx)
-			}
-		},
-		LacksRoom: func() bool { return d.ready.Load() && d.tracker.LacksRoom() },
-		BeforeGC: func(ctx context.Context) error {
-			if !d.ready.Load() {
-				return errors.New("the peer has not started yet")
-			}
-			return d.tracker.KeepFetched(ctx)
-		},
+		Tracker: onceReady{d},
 		Public: func() bool {
 			return d.ready.Load() && cfg.IPFS.Public && d.state.Authority().Policy().Public
 		},
 		Offers:    d.isOffered,
 		Announces: func(ctx context.Context, c cid.Cid) bool { return d.ready.Load() && d.pinned.IsPinned(ctx, c) },
 		Allowed:   d.isMembersNode, // members' IPFS nodes get blocks even if Public returns false
-		BlockLost: d.readFailed,
-		PinsLost: func() {
-			if d.ready.Load() {
-				_ = d.tracker.RecoverAll(context.Background()) // fetches the lost pins again; never returns an error
-			}
-		},
+		BlockLost: onceReady{d}.ReadFailed,
 	})
 	if err != nil {
 		kind := pinset.KindUnavailable

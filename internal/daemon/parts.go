@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
@@ -31,7 +30,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -135,41 +133,42 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.fetcher = fetch.New(ms, fetch.Config{
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
 		Open: d.servesStrangers, Offers: d.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
-		Spool: spool.Get, ReadFailed: d.readFailed, Missing: d.searchFor,
+		Spool: spool.Get, Repairs: onceReady{d},
 		Room: func() uint64 { return d.tracker.Room() },
-		Suspect: func(ctx context.Context, root cid.Cid) {
-			if d.ready.Load() {
-				d.repair.Suspect(ctx, root)
-			}
-		},
 	})
 
-	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Store: d.store, Public: d.servesStrangers, Log: d.log})
-	if err := d.openRepair(ctx); err != nil {
+	later := new(laterParts)
+	if err := d.openRepair(ctx, later); err != nil {
 		return err
 	}
-	if err := d.openTracker(ctx); err != nil {
+	if err := d.openTracker(ctx, later); err != nil {
 		return err
 	}
+	later.Tracker = d.tracker
 
 	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get})
+	later.Splits = d.status
 	d.fetcher.SetSplitPins(d.status)
-	d.reporter.Store(d.status)
-	d.remnants = remnants.New(ms, remnants.Config{
-		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Copies: d.status.ReportedCopies, Block: d.fetcher.Blocks().Get,
-		Replaces:    d.status.Replaces,
-		GapsInParts: func(ctx context.Context, item cid.Cid) ([]remnant.Gap, error) { return d.splitter.Gaps(ctx, item) },
-	})
+	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Store: d.store, Public: d.servesStrangers, Log: d.log})
+
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 		Status: d.status.Status, Settings: d.node.Node,
 	})
 	d.openSplitter(spool)
+	d.remnants = remnants.New(ms, remnants.Config{
+		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Copies: d.status.ReportedCopies, Block: d.fetcher.Blocks().Get,
+		Replaces: d.status.Replaces, GapsInParts: d.splitter.Gaps,
+	})
 	d.paths = paths.New(ms, paths.Config{
 		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Block: d.fetcher.Blocks().Get, RemovedSplit: d.splitter.Removed,
 	})
 	d.cluster.SetPaths(d.paths)
 	d.folders = cluster.NewFolders(d.cluster)
+
+	later.Remnants = d.remnants
+	d.ready.Store(true)
+
 	changes, rights := d.state.SubscribeRecords(), d.state.SubscribeRecords()
 	d.parts = []part{
 		{name: "state", health: d.state.Health, isVital: true},
@@ -209,28 +208,11 @@ func (d *Daemon) openSplitter(spool *split.Spool) {
 	d.cluster.SetSplitter(d.splitter)
 }
 
-// readFailed has the copies checked, because the IPFS node cannot read a block that it has.
-func (d *Daemon) readFailed(block cid.Cid) {
-	if d.ready.Load() {
-		d.repair.ReadFailed(block)
-	}
-}
-
-// searchFor has the copies marked as damaged that should contain a block, if the IPFS node lacks it.
-func (d *Daemon) searchFor(block cid.Cid) {
-	if d.ready.Load() {
-		d.repair.SearchFor(block)
-	}
-}
-
 // openRepair creates d.repair, through which the tracker sees the IPFS node.
-func (d *Daemon) openRepair(ctx context.Context) (err error) {
+func (d *Daemon) openRepair(ctx context.Context, later *laterParts) (err error) {
 	cfg := repair.Config{
 		Node: d.node, Store: d.store, Log: d.log, Pins: d.timed.Pins, Block: d.fetcher.Replacement,
-		Recover:     func(ctx context.Context, c cid.Cid) error { return d.tracker.Recover(ctx, c) },
-		Local:       func(ctx context.Context, c cid.Cid) (pinset.Local, error) { return d.tracker.Local(ctx, c) },
-		Remote:      d.node.Remote,
-		DiskChanged: func(ctx context.Context) { _ = d.tracker.RecoverAll(ctx) }, // never returns an error
+		Tracker: later, Remote: d.node.Remote,
 	}
 	if node, ok := d.node.Node.(interface{ DropDamaged(context.Context) error }); ok {
 		cfg.DropDamaged = node.DropDamaged
@@ -248,7 +230,7 @@ func (d *Daemon) openRepair(ctx context.Context) (err error) {
 	return err
 }
 
-func (d *Daemon) openTracker(ctx context.Context) error {
+func (d *Daemon) openTracker(ctx context.Context, later *laterParts) error {
 	ledger, err := d.openStore(d.opts.Dir.Path("ledger"),
 		"The pins on your IPFS node are not lost. If the cluster no longer needs some of them, unpin them yourself")
 	if err != nil {
@@ -272,24 +254,15 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 		Reserve: reserve, TrafficLimits: d.settings.trafficLimits, Fetches: cmp.Or(d.cfg.Tracker.Concurrency, d.node.Fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(d.cfg.Tracker.Grace, d.state.Authority().Policy().Grace) }, Log: d.log,
 		TrashPeriod:    func() time.Duration { return d.state.Authority().Policy().Trash },
-		ConfirmSplit:   func(ctx context.Context, p pinset.Pin) bool { return d.status.ConfirmSplit(ctx, p) },
-		CopyChanged:    d.pinned.CopyChanged,
-		Restored:       d.repair.CheckSoon,
-		Suspect:        d.repair.CheckSoon,
+		Checks:         d.repair,
+		Splits:         later,
+		Remnants:       later,
 		Keep:           d.keep(),
 		Stale:          stale,
-		AwaitsParts:    func(ctx context.Context) bool { return d.status.AwaitsParts(ctx) },
-		Readable:       d.repair.Readable,
-		DiskError:      d.repair.DiskError,
 		LacksNetwork:   d.networkCheck(),
 		ResyncInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
-		UnneededParts: func(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
-			return d.status.UnneededParts(ctx)
-		},
-		PrepareRemnant: func(ctx context.Context, item cid.Cid) (remnant.Found, error) { return d.remnants.Prepare(ctx, item) },
-		AwaitsRemnant:  func(ctx context.Context, item cid.Cid) bool { return d.remnants.Awaits(ctx, item) },
-		KeepCopies:     d.fetcher.KeepCopies,
-		KeepsUnpinned:  d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(),
+		KeepCopies:    d.fetcher.KeepCopies,
+		KeepsUnpinned: d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(),
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,
 		Ledger: ledger, CaughtUp: d.record.CaughtUp(),
@@ -303,8 +276,6 @@ func (d *Daemon) openTracker(ctx context.Context) error {
 	if kubo, ok := d.node.kubo(); ok {
 		kubo.CountUploads(func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) })
 	}
-
-	d.ready.Store(true)
 	return nil
 }
 

@@ -43,7 +43,7 @@ func (p *pins) unpins() (count uint64, since time.Time) {
 type collector struct {
 	node      *Node
 	notBefore time.Time // see collectDelay
-	unpins    uint64    // number of removed pins at the last collection for Config.LacksRoom
+	unpins    uint64    // number of removed pins at the last collection for Tracker.LacksRoom
 }
 
 func (n *Node) collectAlways(ctx context.Context) {
@@ -73,8 +73,8 @@ func (c *collector) collectIfDue(ctx context.Context, now time.Time) error {
 		return nil
 	}
 
-	if n.cfg.BeforeGC != nil {
-		if err := n.cfg.BeforeGC(ctx); err != nil {
+	if n.cfg.Tracker != nil {
+		if err := n.cfg.Tracker.BeforeGC(ctx); err != nil {
 			return err
 		}
 	}
@@ -88,7 +88,7 @@ func (c *collector) collectIfDue(ctx context.Context, now time.Time) error {
 
 // diskHoldsDataBack reports whether the caller lacks room, and the free space of the disk can be the reason.
 func (n *Node) diskHoldsDataBack() bool {
-	if n.cfg.LacksRoom == nil || !n.cfg.LacksRoom() {
+	if n.cfg.Tracker == nil || !n.cfg.Tracker.LacksRoom() {
 		return false
 	}
 	free, err := n.store.Free()

@@ -33,12 +33,12 @@ func TestCollectsADayAfterAnUnpin(t *testing.T) {
 	expect(100*time.Hour, map[cid.Cid]bool{young: true}) // nothing was unpinned
 
 	check(t, n.Unpin(ctx, removed, pinset.Recursive))
-	n.cfg.BeforeGC = func(context.Context) error { return errors.New("cannot pin") }
+	n.cfg.Tracker = fakeTracker{beforeGC: func(context.Context) error { return errors.New("cannot pin") }}
 	if c.collectIfDue(ctx, time.Now().Add(25*time.Hour)) == nil {
 		t.Error("collected although BeforeGC has failed")
 	}
 
-	n.cfg.BeforeGC = func(ctx context.Context) error { return n.Pin(ctx, fetched, pinset.PinOptions{}) }
+	n.cfg.Tracker = fakeTracker{beforeGC: func(ctx context.Context) error { return n.Pin(ctx, fetched, pinset.PinOptions{}) }}
 	check(t, os.Chtimes(blockFile(n, young), time.Time{}, time.Now().Add(20*time.Hour)))
 	expect(23*time.Hour, map[cid.Cid]bool{removed: true})
 	expect(25*time.Hour, map[cid.Cid]bool{removed: false, young: true, fetched: true})
@@ -64,7 +64,7 @@ func TestCollectsAtOnceWithoutRoom(t *testing.T) {
 		"the disk is full": func(c *Config) { c.KeepFree = math.MaxInt64 },
 		"a copy does not fit the disk": func(c *Config) {
 			c.StorageMax = func() uint64 { return math.MaxInt64 }
-			c.LacksRoom = func() bool { return true }
+			c.Tracker = fakeTracker{lacksRoom: true}
 		},
 	} {
 		n := testNode(t)
@@ -78,4 +78,27 @@ func TestCollectsAtOnceWithoutRoom(t *testing.T) {
 			t.Errorf("%s: the garbage is still there", name)
 		}
 	}
+}
+
+// fakeTracker does nothing where it has no function.
+type fakeTracker struct {
+	lacksRoom bool
+	makeRoom  func()
+	beforeGC  func(context.Context) error
+}
+
+func (t fakeTracker) LacksRoom() bool { return t.lacksRoom }
+func (t fakeTracker) PinsLost()       {}
+
+func (t fakeTracker) MakeRoom(context.Context) {
+	if t.makeRoom != nil {
+		t.makeRoom()
+	}
+}
+
+func (t fakeTracker) BeforeGC(ctx context.Context) error {
+	if t.beforeGC == nil {
+		return nil
+	}
+	return t.beforeGC(ctx)
 }

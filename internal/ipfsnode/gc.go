@@ -209,8 +209,8 @@ func (n *Node) makeSpace(ctx context.Context) {
 // for data that a user adds, it asks the daemon to unpin something.
 func (n *Node) makeSpaceForBlock(ctx context.Context, isUpload bool) {
 	n.makeSpace(ctx)
-	if isUpload && n.cfg.MakeRoom != nil && n.isFull() {
-		n.cfg.MakeRoom(ctx)
+	if isUpload && n.cfg.Tracker != nil && n.isFull() {
+		n.cfg.Tracker.MakeRoom(ctx)
 		n.makeSpace(ctx)
 	}
 }

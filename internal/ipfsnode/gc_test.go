@@ -289,7 +289,7 @@ func TestEveryUploadAsksForRoom(t *testing.T) {
 		var asked atomic.Bool
 		n := testNode(t, func(c *Config) {
 			c.StorageMax = func() uint64 { return 100_000 }
-			c.MakeRoom = func(context.Context) { asked.Store(true) }
+			c.Tracker = fakeTracker{makeRoom: func() { asked.Store(true) }}
 		})
 
 		if err := tc.store(n); err == nil || asked.Load() != tc.asks {

@@ -40,9 +40,6 @@ type Config struct {
 	Peer       string                              // peer ID of the member; if it changes, all pins become unlisted data
 	Listen     []ma.Multiaddr                      // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
 	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take; called before each new block is stored
-	MakeRoom   func(context.Context)               // called when data from a user has reached StorageMax or KeepFree; it can unpin data, which is then collected; may be nil
-	LacksRoom  func() bool                         // reports whether the caller holds data back for lack of space; may be nil
-	BeforeGC   func(context.Context) error         // pins what must outlast a garbage collection that can wait; may be nil
 	KeepFree   uint64                              // disk space in bytes that must stay free for other programs
 	SendRate   uint64                              // limit for sending blocks, in bytes per second; 0 means no limit
 	FetchRate  uint64                              // limit for fetching blocks, in bytes per second; 0 means no limit
@@ -57,10 +54,23 @@ type Config struct {
 	Agent      string                              // libp2p agent version that other nodes see
 	PortMap    bool                                // ask the router to forward the node's ports, so that nodes on the Internet can connect
 	BlockLost  func(cid.Cid)                       // called when a block is damaged or unreadable; must return quickly; may be nil
-	PinsLost   func()                              // called when pins have lost blocks, so that the caller can pin them again
+	Tracker    Tracker                             // may be nil
 	Log        *slog.Logger
 
 	FewConnections bool // keep fewer connections to strangers, for a weak router
+}
+
+// Tracker decides what the node pins.
+type Tracker interface {
+	// MakeRoom is called when data from a user has reached StorageMax or KeepFree. It can unpin
+	// data, which is then collected.
+	MakeRoom(ctx context.Context)
+	// LacksRoom reports whether the tracker holds data back for lack of space.
+	LacksRoom() bool
+	// BeforeGC pins what must outlast a garbage collection that can wait.
+	BeforeGC(ctx context.Context) error
+	// PinsLost is called when pins have lost blocks, so that the tracker can pin them again.
+	PinsLost()
 }
 
 // Node is an IPFS node. All methods are safe for concurrent use until Close.

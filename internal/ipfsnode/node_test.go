@@ -35,7 +35,7 @@ func allowAll(peer.ID) bool { return true }
 func config(dir string) Config {
 	return Config{
 		Dir: dir, Blocks: filepath.Join(dir, "blocks"), Allowed: allowAll, Agent: "pinfold", Log: slog.New(slog.DiscardHandler),
-		StorageMax: func() uint64 { return 1 << 50 }, Public: func() bool { return false }, PinsLost: func() {},
+		StorageMax: func() uint64 { return 1 << 50 }, Public: func() bool { return false },
 	}
 }
 

@@ -127,8 +127,8 @@ func (n *Node) checkPins(ctx context.Context) error {
 
 	lost, failed := false, false
 	defer func() {
-		if lost {
-			n.cfg.PinsLost()
+		if lost && n.cfg.Tracker != nil {
+			n.cfg.Tracker.PinsLost()
 		}
 	}()
 

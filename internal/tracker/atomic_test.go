@@ -93,9 +93,7 @@ func remnantRig(t *testing.T) (r *rig, parent, kept cid.Cid) {
 	r, parent, kept = newRig(t), testCID(1), testCID(2)
 	r.node = r.world.Node()
 	r.deps = func(d *Deps) { d.Node = halfDeadNode{r.node, map[cid.Cid]uint64{parent: 2 * mb}} }
-	r.cfg.PrepareRemnant = func(context.Context, cid.Cid) (remnant.Found, error) {
-		return remnant.Found{Wrapper: remnant.Wrapper{Root: kept}, Bytes: 100_000}, nil
-	}
+	r.cfg.Remnants = oneRemnant{Wrapper: remnant.Wrapper{Root: kept}, Bytes: 100_000}
 	return r, parent, kept
 }
 
@@ -151,3 +149,11 @@ func TestOfDataThatNeverHadAPinOnlyImportsSkipTheTrash(t *testing.T) {
 		r.wantPinned(kept, "")
 	})
 }
+
+// oneRemnant finds the same remnant for each DAG.
+type oneRemnant remnant.Found
+
+func (r oneRemnant) Prepare(context.Context, cid.Cid) (remnant.Found, error) {
+	return remnant.Found(r), nil
+}
+func (oneRemnant) Awaits(context.Context, cid.Cid) bool { return false }

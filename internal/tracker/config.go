@@ -10,12 +10,13 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/tracker/internal/planner"
 	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
+	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
+	"github.com/pinfold/pinfold/internal/tracker/internal/trash"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -41,36 +42,14 @@ type Config struct {
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error
-	// ConfirmSplit reports whether the holders confirm all parts of a split pin, so that a
-	// whole copy can be deleted. If it is nil, such a copy stays.
-	ConfirmSplit func(context.Context, pinset.Pin) bool
-	// Restored is called when a copy comes back from the trash, where nothing has checked its
-	// blocks. It must not block, and can be nil.
-	Restored func(cid.Cid)
-	// CopyChanged is called when the result of Tracker.HasCopy may have changed. It must not block, and can be nil.
-	CopyChanged func(cid.Cid)
+	// These parts can be nil.
+	Checks   Checks   // without it, the node's pins are enough to confirm a copy
+	Splits   Splits   // without it, the whole copy of a split pin stays
+	Remnants Remnants // without it, this peer makes none
 
-	// Suspect has a copy checked soon, because it may have lost blocks. It must not block, and may be nil.
-	Suspect func(cid.Cid)
-	// AwaitsParts reports whether a split pin lacks pins of its parts, for example because it was
-	// just restored. No part leaves the trash meanwhile. It can be nil.
-	AwaitsParts func(context.Context) bool
-	// UnneededParts returns the pins of parts that no split pin is known to list. It can be nil.
-	UnneededParts func(context.Context) (map[string][]pinset.UnneededPart, error)
-	// Readable returns those of this peer's copies that it has shown it can read, and with
-	// StatusQueued those that it is still reading. If it is nil, the node's pins are enough.
-	Readable func(context.Context, []pinset.Local) []pinset.Local
-	// PrepareRemnant finds the remnant of what the node has of a DAG, and stores the remnant's own
-	// blocks. The error is KindNotFound if the DAG has or needs none. If it is nil, this peer makes none.
-	PrepareRemnant func(context.Context, cid.Cid) (remnant.Found, error)
 	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
 	// called. It can be nil.
 	KeepCopies func(root cid.Cid) (end func())
-	// AwaitsRemnant reports whether nobody has a DAG that is pinned, or a remnant of it that is pinned.
-	// This peer's largest one does not leave the trash meanwhile. It can be nil.
-	AwaitsRemnant func(context.Context, cid.Cid) bool
-	// DiskError returns pinset.ErrDiskAway while the node's disk is away. It can be nil.
-	DiskError func() error
 	// LacksNetwork reports whether the node is set to use the public IPFS network, and reaches none of
 	// it. It can be nil.
 	LacksNetwork func(context.Context) bool
@@ -85,6 +64,26 @@ type Config struct {
 
 	Log *slog.Logger
 }
+
+// Checks reads this peer's copies; see package repair.
+type Checks interface {
+	// CheckSoon has a copy checked, because it may have lost blocks. It must not block.
+	CheckSoon(c cid.Cid)
+	// Readable returns those of this peer's copies that it has shown it can read, and with
+	// StatusQueued those that it is still reading.
+	Readable(ctx context.Context, copies []pinset.Local) []pinset.Local
+	// DiskError returns pinset.ErrDiskAway while the node's disk is away.
+	DiskError() error
+}
+
+// Splits knows the parts of split pins; see package status.
+type Splits interface {
+	holders.Splits
+	trash.Splits
+}
+
+// Remnants knows what is kept of incomplete data; see package remnants.
+type Remnants = reconciler.Remnants
 
 // State is the replicated pinset.
 type State interface {

@@ -32,8 +32,8 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 		}
 	}
 
-	if t.cfg.Readable != nil {
-		kept = t.cfg.Readable(ctx, kept)
+	if t.cfg.Checks != nil {
+		kept = t.cfg.Checks.Readable(ctx, kept)
 	}
 	if err := t.trash.Protect(ctx, kept); err != nil {
 		return nil, err

@@ -205,13 +205,30 @@ func TestConfirmationEndsWhenThisPeerConfirms(t *testing.T) {
 func TestHolderConfirmsOnlyWhatItHasRead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r, p := keepRig(t, func(r *rig) {
-			r.cfg.Readable = func(_ context.Context, copies []pinset.Local) []pinset.Local {
-				copies[0].Status = pinset.StatusQueued
-				return copies
-			}
+			r.cfg.Checks = fakeChecks{isReading: true}
 		})
 		if kept, err := r.Kept(t.Context(), []cid.Cid{p.CID}); err != nil || len(kept) != 1 || kept[0].Status != pinset.StatusQueued {
 			t.Errorf("%+v, %v, want a copy that is still being read", kept, err)
 		}
 	})
 }
+
+type fakeChecks struct {
+	isReading bool
+	suspects  chan<- cid.Cid // can be nil
+}
+
+func (c fakeChecks) CheckSoon(k cid.Cid) {
+	if c.suspects != nil {
+		c.suspects <- k
+	}
+}
+
+func (c fakeChecks) Readable(_ context.Context, copies []pinset.Local) []pinset.Local {
+	if c.isReading {
+		copies[0].Status = pinset.StatusQueued
+	}
+	return copies
+}
+
+func (fakeChecks) DiskError() error { return nil }

@@ -30,6 +30,10 @@ func (t *Tracker) HasCopy(ctx context.Context, c cid.Cid) (exists, whole bool, e
 	return e.Exists(), e.Held() == ledger.WholeDAG, err
 }
 
+// WatchCopies sets the function that is called when the result of HasCopy may have changed. The
+// function must not block.
+func (t *Tracker) WatchCopies(changed func(cid.Cid)) { t.account.WatchCopies(changed) }
+
 // LacksRoom reports whether a copy or an upload waits for disk space.
 func (t *Tracker) LacksRoom() bool {
 	return t.account.Totals().Items[pinset.StatusRefused] > 0 || t.account.Demand.Bytes() > 0

@@ -30,7 +30,7 @@ func embeddedNodeIn(t *testing.T, dir string) *ipfsnode.Node {
 	t.Helper()
 	n, err := ipfsnode.New(ipfsnode.Config{
 		Dir: dir, Blocks: filepath.Join(dir, "blocks"), Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, Allowed: func(peer.ID) bool { return true },
-		StorageMax: func() uint64 { return 1 << 50 }, Public: func() bool { return false }, PinsLost: func() {}, Log: slog.New(slog.DiscardHandler),
+		StorageMax: func() uint64 { return 1 << 50 }, Public: func() bool { return false }, Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -337,7 +337,8 @@ func TestPartsWaitForARestoredSplitPin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var restored atomic.Bool
 		r, whole := keepRig(t, func(r *rig) {
-			r.cfg.Keep, r.cfg.AwaitsParts = time.Hour, func(context.Context) bool { return restored.Load() }
+			r.cfg.Keep = time.Hour
+			r.cfg.Splits = fakeSplits{awaitsParts: restored.Load}
 		})
 		part := pinAt(testCID(2), "x", self)
 		part.Owner = pinset.PartOwner + "1"
@@ -353,4 +354,13 @@ func TestPartsWaitForARestoredSplitPin(t *testing.T) {
 		settle(2 * time.Hour)
 		r.wantKept("the part, once no split pin waits", part.CID, false)
 	})
+}
+
+type fakeSplits struct{ awaitsParts func() bool }
+
+func (s fakeSplits) AwaitsParts(context.Context) bool            { return s.awaitsParts() }
+func (fakeSplits) ConfirmSplit(context.Context, pinset.Pin) bool { return false }
+
+func (fakeSplits) UnneededParts(context.Context) (map[string][]pinset.UnneededPart, error) {
+	return nil, nil
 }

@@ -51,22 +51,22 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	t := &Tracker{cfg: cfg, state: deps.State, resyncNow: make(chan struct{}, 1)}
 	prefix := ledger.PinPrefix(cfg.PinPrefix)
 	t.holders = holders.New(holders.Config{
-		Self: cfg.Self, Cluster: cfg.Cluster, Prefix: prefix, Keep: cfg.Keep, ConfirmSplit: cfg.ConfirmSplit,
+		Self: cfg.Self, Cluster: cfg.Cluster, Prefix: prefix, Keep: cfg.Keep, Splits: cfg.Splits,
 		State: deps.State, CaughtUp: deps.CaughtUp, Views: deps.Views, Coverage: deps.Coverage, Members: deps.Holders, Absence: deps.Absence,
 		Store: deps.Ledger,
 	})
 
 	t.node, err = node.Open(ctx, node.Config{
 		Client: deps.Node, Ledger: led, Store: deps.Ledger, Prefix: prefix, Resync: t.resyncNow,
-		NodeID: cfg.NodeID, KeepsUnpinned: cfg.KeepsUnpinned, DiskError: cfg.DiskError, Log: cfg.Log,
+		NodeID: cfg.NodeID, KeepsUnpinned: cfg.KeepsUnpinned, Checks: cfg.Checks, Log: cfg.Log,
 	})
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
 	}
 
 	t.account, err = account.Open(ctx, account.Config{
-		Ledger: led, Store: deps.Ledger, Node: t.node, MayCollect: cfg.CollectGarbage != nil, CopyChanged: cfg.CopyChanged,
-		Lent: cfg.Lent, Reserve: cfg.Reserve, TrafficLimits: cfg.TrafficLimits, Restored: cfg.Restored, Suspect: cfg.Suspect, Log: cfg.Log,
+		Ledger: led, Store: deps.Ledger, Node: t.node, MayCollect: cfg.CollectGarbage != nil,
+		Lent: cfg.Lent, Reserve: cfg.Reserve, TrafficLimits: cfg.TrafficLimits, Checks: cfg.Checks, Log: cfg.Log,
 	})
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
@@ -79,7 +79,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 
 	t.trash, err = trash.Open(ctx, trash.Config{
 		Holders: t.holders, Node: t.node, Account: t.account, Scheduler: t.scheduler, State: deps.State, History: led, Store: deps.Ledger,
-		TrashPeriod: cfg.TrashPeriod, Keep: cfg.Keep, Stale: cfg.Stale, AwaitsParts: cfg.AwaitsParts, UnneededParts: cfg.UnneededParts, Log: cfg.Log,
+		TrashPeriod: cfg.TrashPeriod, Keep: cfg.Keep, Stale: cfg.Stale, Splits: cfg.Splits, Log: cfg.Log,
 	})
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
@@ -93,7 +93,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		Holders: t.holders, Node: t.node, Account: t.account, Scheduler: t.scheduler, Trash: t.trash, Planner: t.planner,
 		Connector: deps.Connector, Sizes: deps.Sizes,
 		Self: cfg.Self, GracePeriod: cfg.GracePeriod, RecheckInterval: cfg.RecheckInterval, Log: cfg.Log,
-		PrepareRemnant: cfg.PrepareRemnant, AwaitsRemnant: cfg.AwaitsRemnant, KeepCopies: cfg.KeepCopies,
+		Remnants: cfg.Remnants, KeepCopies: cfg.KeepCopies,
 	})
 	t.reclaimer = reclaimer.New(reclaimer.Config{
 		Holders: t.holders, Node: t.node, Account: t.account, Scheduler: t.scheduler, Trash: t.trash, Reconciler: t.reconciler,

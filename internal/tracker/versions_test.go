@@ -103,7 +103,7 @@ func TestVersionDoesNotKeepABaseThatLacksABlock(t *testing.T) {
 		r := newRig(t)
 		r.world.SimulatedDAG = nil
 		suspects := make(chan cid.Cid, 100)
-		r.cfg.Suspect = func(k cid.Cid) { suspects <- k }
+		r.cfg.Checks = fakeChecks{suspects: suspects}
 		r.deps = func(d *Deps) { d.Node = &trustingNode{r.node, func() { r.storeFolder(size, 'a') }} }
 		r.start()
 		defer func() { r.stop() }()

@@ -70,9 +70,7 @@ func (a blockArgs) span() span {
 type Blocks struct {
 	members       *members.Members
 	node          Node
-	suspect       func(ctx context.Context, root cid.Cid)
-	readFailed    func(block cid.Cid)
-	onMissing     func(block cid.Cid)
+	repairs       Repairs
 	notSent       func(ctx context.Context, root, block cid.Cid) // called when no member has sent a block of a DAG
 	rebuild       func(context.Context, wanted, scope) ([]byte, bool)
 	open          func(context.Context) bool
@@ -124,7 +122,7 @@ type cached struct {
 }
 
 func newBlocks(ms *members.Members, cfg Config) *Blocks {
-	b := &Blocks{members: ms, node: cfg.Node, spool: cfg.Spool, suspect: cfg.Suspect, readFailed: cfg.ReadFailed, onMissing: cfg.Missing, open: cfg.Open, offers: cfg.Offers, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
+	b := &Blocks{members: ms, node: cfg.Node, spool: cfg.Spool, repairs: cfg.Repairs, open: cfg.Open, offers: cfg.Offers, send: cmp.Or(cfg.SendLimit, newLimiter(cfg.SendRate)), receive: newLimiter(cfg.FetchRate)}
 	b.strangers.send, b.strangers.receive = cmp.Or(cfg.StrangerLimit, newLimiter(cfg.SendRate/2)), newLimiter(cfg.FetchRate/2)
 	b.gatherer.open = map[origin]*readBatch{}
 	b.cache, _ = simplelru.NewLRU(cacheEntries, func(_ wanted, c cached) { b.cached -= len(c.data) }) // fails only if the size is not positive
@@ -180,8 +178,8 @@ func (b *Blocks) stored(ctx context.Context, root, k cid.Cid) ([]byte, error) {
 	if root.Defined() {
 		b.Suspect(ctx, root)
 	}
-	if pinset.KindOf(err) != pinset.KindNotFound && b.readFailed != nil { // other copies, such as the parts of root, can contain the block
-		b.readFailed(k)
+	if pinset.KindOf(err) != pinset.KindNotFound && b.repairs != nil { // other copies, such as the parts of root, can contain the block
+		b.repairs.ReadFailed(k)
 	}
 	return data, err
 }
@@ -215,8 +213,8 @@ func (b *Blocks) spooled(k cid.Cid) ([]byte, bool) {
 
 // Suspect has this peer's copy of a DAG checked soon, if it has one.
 func (b *Blocks) Suspect(ctx context.Context, root cid.Cid) {
-	if b.suspect != nil {
-		b.suspect(ctx, root)
+	if b.repairs != nil {
+		b.repairs.Suspect(ctx, root)
 	}
 }
 

@@ -25,6 +25,7 @@ type Config struct {
 	State   State
 	Node    Node
 	Network Network
+	Repairs Repairs // can be nil
 
 	// Spool is a source of blocks that this peer hands to their holders without storing them
 	// on its IPFS node. The function returns false if it does not have a block. It can be nil.
@@ -32,14 +33,6 @@ type Config struct {
 
 	// Room returns how many bytes of the disk quota are neither used nor reserved. If it is nil, there is no limit.
 	Room func() uint64
-
-	// Suspect is called when the IPFS node cannot read a block of a DAG. It can be nil.
-	Suspect func(ctx context.Context, root cid.Cid)
-	// ReadFailed is called when the IPFS node has a block, but cannot read it. It can be nil.
-	ReadFailed func(block cid.Cid)
-	// Missing is called when no member has a block of a split pin, although one should. It must not
-	// block, and can be nil.
-	Missing func(block cid.Cid)
 
 	// Open reports whether strangers may have blocks of the IPFS node. If it is nil, they may not.
 	Open func(ctx context.Context) bool
@@ -52,6 +45,16 @@ type Config struct {
 	StrangerLimit *rate.Limiter
 
 	SendRate, FetchRate uint64 // limits for the blocks that members read from each other, in bytes per second; 0 means no limit
+}
+
+// Repairs hears of damage that a read has found; see package repair.
+type Repairs interface {
+	// Suspect is called when the IPFS node cannot read a block of a DAG.
+	Suspect(ctx context.Context, root cid.Cid)
+	// ReadFailed is called when the IPFS node has a block, but cannot read it.
+	ReadFailed(block cid.Cid)
+	// SearchFor is called when no member has a block of a split pin, although one should. It must not block.
+	SearchFor(block cid.Cid)
 }
 
 // Fetcher connects IPFS nodes and copies data. It is safe for concurrent use.

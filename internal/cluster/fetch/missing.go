@@ -70,7 +70,7 @@ func (b *Blocks) answerMissing(_ context.Context, _ peer.ID, r ask.Item) (ask.No
 }
 
 func (b *Blocks) searchFor(block cid.Cid) {
-	if b.onMissing != nil && block.Defined() {
-		b.onMissing(block)
+	if b.repairs != nil && block.Defined() {
+		b.repairs.SearchFor(block)
 	}
 }

@@ -24,7 +24,7 @@ type Node interface {
 	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
 }
 
-// Prepare is for tracker.Config.PrepareRemnant.
+// Prepare implements tracker.Remnants.
 func (k *Keeper) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, error) {
 	s, err := k.cfg.Copies(ctx, item)
 	if err != nil {

@@ -120,7 +120,7 @@ func (k *Keeper) isReplaced(ctx context.Context, f family) bool {
 	return k.cfg.Replaces(ctx, f.item.CID, old)
 }
 
-// Awaits is for tracker.Config.AwaitsRemnant. If in doubt, it returns true.
+// Awaits implements tracker.Remnants. If in doubt, it returns true.
 func (k *Keeper) Awaits(ctx context.Context, item cid.Cid) bool {
 	f, err := k.familyOf(ctx, item)
 	return err != nil || k.needsRemnant(f.item) && !k.isKept(f)

@@ -102,7 +102,7 @@ func (n *Node) nodeError(ctx context.Context, readErr error) error {
 
 // held returns this peer's copy of a CID, and reports whether it counts.
 func (n *Node) held(ctx context.Context, root cid.Cid) (pinset.Local, bool) {
-	l, err := n.cfg.Local(ctx, root)
+	l, err := n.cfg.Tracker.Local(ctx, root)
 	return l, err == nil && l.Status == pinset.StatusPinned && !n.cfg.Remote
 }
 

@@ -105,7 +105,7 @@ func (n *Node) checkDisk(ctx context.Context) error {
 	}
 
 	n.nextGeneration()
-	n.cfg.DiskChanged(ctx)
+	_ = n.cfg.Tracker.RecoverAll(ctx) // never returns an error
 	return err
 }
 

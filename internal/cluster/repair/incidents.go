@@ -42,7 +42,7 @@ type Condition struct {
 // Condition describes this peer's copy of a CID. It reads one random path from the root to a leaf,
 // so that a disk that has lost its files since the last check does not count.
 func (n *Node) Condition(ctx context.Context, root cid.Cid) (c Condition, err error) {
-	l, err := n.cfg.Local(ctx, root)
+	l, err := n.cfg.Tracker.Local(ctx, root)
 	if err != nil {
 		return c, err
 	}

@@ -47,9 +47,10 @@ const (
 
 // Config contains the parts of the program that a Node uses.
 type Config struct {
-	Node  ipfsclient.Node
-	Store ds.Datastore
-	Log   *slog.Logger
+	Node    ipfsclient.Node
+	Tracker Tracker
+	Store   ds.Datastore
+	Log     *slog.Logger
 
 	// Remote tells that the data is on other machines, which check it themselves.
 	Remote bool
@@ -65,10 +66,6 @@ type Config struct {
 
 	// Pins yields the pins of the cluster with a higher key than the given one.
 	Pins func(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
-	// Local returns the status of this peer's copy of a CID.
-	Local func(ctx context.Context, c cid.Cid) (pinset.Local, error)
-	// Recover makes the tracker look at the node's pin of a CID.
-	Recover func(ctx context.Context, c cid.Cid) error
 	// Block returns a block of the copy of root from any member, or computes it from parity.
 	Block func(ctx context.Context, root, c cid.Cid) ([]byte, error)
 	// DropDamaged deletes the damaged blocks of the node. It is nil if the node does that itself.
@@ -82,8 +79,15 @@ type Config struct {
 	// BlocksOutside yields the blocks of the node that are in none of the chosen pins, always in the
 	// same order. The node must deal with damage itself when it reads such a block. It can be nil.
 	BlocksOutside func(ctx context.Context, chosen func(context.Context, cid.Cid) bool) iter.Seq2[cid.Cid, error]
-	// DiskChanged is called when the result of DiskError has changed.
-	DiskChanged func(ctx context.Context)
+}
+
+// Tracker keeps this peer's copies; see package tracker. New does not call it.
+type Tracker interface {
+	// Local returns the status of this peer's copy of a CID.
+	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
+	// Recover makes the tracker look at the node's pin of a CID, and RecoverAll at all pins.
+	Recover(ctx context.Context, c cid.Cid) error
+	RecoverAll(ctx context.Context) error
 }
 
 // Node is an IPFS node that knows which of its pins have lost blocks. It is safe for
@@ -204,7 +208,7 @@ func (n *Node) mark(ctx context.Context, root, block cid.Cid) {
 	n.nextGeneration()
 	n.noteDamage(ctx, root)
 	n.cfg.Log.Warn("a copy has lost a block, and does not count until it is repaired", "cid", root, "block", block)
-	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), block.Bytes()), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Recover(ctx, root))
+	err := errors.Join(n.cfg.Store.Put(ctx, ds.RawKey(key), block.Bytes()), n.cfg.Store.Sync(ctx, ds.RawKey(key)), n.cfg.Tracker.Recover(ctx, root))
 	if err != nil {
 		n.cfg.Log.Warn("cannot record a damaged copy", "cid", root, "err", err)
 	}

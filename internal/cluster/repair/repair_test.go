@@ -58,6 +58,15 @@ func (r *rig) add() {
 	}
 }
 
+type holdsEverything struct{}
+
+func (holdsEverything) Local(_ context.Context, c cid.Cid) (pinset.Local, error) {
+	return pinset.Local{CID: c, Status: pinset.StatusPinned}, nil
+}
+
+func (holdsEverything) Recover(context.Context, cid.Cid) error { return nil }
+func (holdsEverything) RecoverAll(context.Context) error       { return nil }
+
 func (r *rig) open() *repair.Node {
 	cfg := repair.Config{
 		Node: r.fake, Store: r.store, Log: slog.New(slog.DiscardHandler),
@@ -70,12 +79,8 @@ func (r *rig) open() *repair.Node {
 				}
 			}
 		},
-		Local: func(_ context.Context, c cid.Cid) (pinset.Local, error) {
-			return pinset.Local{CID: c, Status: pinset.StatusPinned}, nil
-		},
-		Recover:     func(context.Context, cid.Cid) error { return nil },
-		Block:       func(context.Context, cid.Cid, cid.Cid) ([]byte, error) { return nil, pinset.NotFound("nobody has it") },
-		DiskChanged: func(context.Context) {},
+		Tracker: holdsEverything{},
+		Block:   func(context.Context, cid.Cid, cid.Cid) ([]byte, error) { return nil, pinset.NotFound("nobody has it") },
 	}
 	if r.change != nil {
 		r.change(&cfg)

@@ -45,6 +45,7 @@ type PinnedConfig struct {
 type Copies interface {
 	WholeCopies(ctx context.Context) iter.Seq2[cid.Cid, error]
 	HasCopy(ctx context.Context, c cid.Cid) (exists, whole bool, err error)
+	WatchCopies(changed func(cid.Cid))
 }
 
 // PinnedBlocks tells which blocks on this peer's IPFS node belong to a pin of the cluster. Strangers
@@ -73,8 +74,8 @@ func NewPinnedBlocks(cfg PinnedConfig) *PinnedBlocks {
 	return x
 }
 
-// CopyChanged tells that the result of Copies.HasCopy has changed. It does not block.
-func (x *PinnedBlocks) CopyChanged(root cid.Cid) {
+// copyChanged tells that the result of Copies.HasCopy has changed. It does not block.
+func (x *PinnedBlocks) copyChanged(root cid.Cid) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.changed != nil {
@@ -141,6 +142,8 @@ func (x *PinnedBlocks) pinsOf(ctx context.Context, c cid.Cid) []pinset.Pin {
 
 // Run keeps the index in step with the copies until ctx ends.
 func (x *PinnedBlocks) Run(ctx context.Context, copies Copies) error {
+	copies.WatchCopies(x.copyChanged)
+
 	warn := rate.Sometimes{Interval: time.Hour}
 	var retry time.Time // when to look at all copies again; zero unless an update has failed
 	_ = wait.Loop{Wake: x.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {

@@ -25,7 +25,8 @@ import (
 // holder is the pinset, the node, the copies and the datastore of a PinnedBlocks.
 type holder struct {
 	ds.Batching
-	blocks *PinnedBlocks
+	blocks  *PinnedBlocks
+	changed func(cid.Cid)
 
 	mu             sync.Mutex
 	nodes          map[cid.Cid]ipld.Node
@@ -42,6 +43,7 @@ func newHolder() *holder {
 }
 
 func (h *holder) open() {
+	h.changed = func(cid.Cid) {}
 	h.blocks = NewPinnedBlocks(PinnedConfig{State: h, Node: h, Store: h, Log: slog.New(slog.DiscardHandler), Public: func(context.Context) bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -68,9 +70,11 @@ func (h *holder) block(data string, children ...cid.Cid) cid.Cid {
 
 func (h *holder) set(root cid.Cid, held bool) {
 	h.pinned[root], h.copies[root] = held, held
-	h.blocks.CopyChanged(root)
+	h.changed(root)
 	synctest.Wait()
 }
+
+func (h *holder) WatchCopies(changed func(cid.Cid)) { h.changed = changed }
 
 func (h *holder) PinsOf(_ context.Context, c cid.Cid) ([]pinset.Pin, error) {
 	if !h.pinned[c] {

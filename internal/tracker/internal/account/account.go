@@ -27,9 +27,7 @@ type Config struct {
 	Reserve       uint64
 	TrafficLimits func() quota.TrafficLimits
 	MayCollect    bool // the node's owner lets pinfold collect garbage
-	Restored      func(cid.Cid)
-	CopyChanged   func(cid.Cid)
-	Suspect       func(cid.Cid)
+	Checks        interface{ CheckSoon(cid.Cid) }
 	Log           *slog.Logger
 }
 
@@ -53,6 +51,7 @@ type Account struct {
 	node      *node.Node
 	originals originals
 	additions additions
+	watcher   atomic.Pointer[func(cid.Cid)]
 	counted   chan struct{} // closed once the disk usage of all ledger entries is known
 	uploading atomic.Uint64 // number of bytes that the running uploads have read so far
 	uploaded  chan struct{} // tells RecordUploads that there is uploaded data without a pin
@@ -79,6 +78,9 @@ func Open(ctx context.Context, cfg Config) (*Account, error) {
 		cfg: cfg, node: cfg.Node, counted: make(chan struct{}), uploaded: make(chan struct{}, 1),
 	}, nil
 }
+
+// WatchCopies is the tracker's method of this name.
+func (a *Account) WatchCopies(changed func(cid.Cid)) { a.watcher.Store(&changed) }
 
 // Count adds up the entries of the ledger, unless that was done before. It must not be called concurrently.
 func (a *Account) Count(ctx context.Context) error {
@@ -145,12 +147,12 @@ func (a *Account) Write(ctx context.Context, d Durability, changes ...ledger.Cha
 
 		a.update(c)
 		isRestored := c.Old.InTrash() && !c.New.InTrash() && c.New.State == pinset.StatusPinned
-		if isRestored && a.cfg.Restored != nil {
-			a.cfg.Restored(c.CID)
+		if isRestored && a.cfg.Checks != nil {
+			a.cfg.Checks.CheckSoon(c.CID) // nothing has checked its blocks in the trash
 		}
 		hasChanged := c.Old.Held() != c.New.Held() || c.Old.Exists() != c.New.Exists()
-		if hasChanged && a.cfg.CopyChanged != nil {
-			a.cfg.CopyChanged(c.CID)
+		if notify := a.watcher.Load(); hasChanged && notify != nil {
+			(*notify)(c.CID)
 		}
 	}
 

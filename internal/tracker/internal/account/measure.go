@@ -35,8 +35,8 @@ func (a *Account) FindBase(c cid.Cid, place pinset.Place) (base cid.Cid, size ui
 
 // SuspectBase has the base of an incomplete DAG checked. The missing block can be one that they share.
 func (a *Account) SuspectBase(c cid.Cid, place pinset.Place) {
-	if base, size := a.FindBase(c, place); size > 0 && a.cfg.Suspect != nil {
-		a.cfg.Suspect(base)
+	if base, size := a.FindBase(c, place); size > 0 && a.cfg.Checks != nil {
+		a.cfg.Checks.CheckSoon(base)
 	}
 }
 

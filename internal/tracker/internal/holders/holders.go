@@ -89,11 +89,11 @@ type Absence interface {
 
 // Config is what Holders needs. tracker.Config and tracker.Deps describe the fields.
 type Config struct {
-	Self         peer.ID
-	Cluster      string
-	Prefix       ledger.PinPrefix
-	Keep         time.Duration
-	ConfirmSplit func(context.Context, pinset.Pin) bool
+	Self    peer.ID
+	Cluster string
+	Prefix  ledger.PinPrefix
+	Keep    time.Duration
+	Splits  Splits
 
 	State    Pinset
 	CaughtUp <-chan struct{}
@@ -102,6 +102,13 @@ type Config struct {
 	Members  Members
 	Absence  Absence
 	Store    ds.Datastore // for the confirmations
+}
+
+// Splits knows who has the parts of split pins.
+type Splits interface {
+	// ConfirmSplit reports whether the holders confirm all parts of a split pin, so that a
+	// whole copy can be deleted.
+	ConfirmSplit(ctx context.Context, p pinset.Pin) bool
 }
 
 // Holders answers questions about the holders of a CID. It is safe for concurrent use.

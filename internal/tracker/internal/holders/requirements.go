@@ -67,7 +67,7 @@ func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pin
 			for _, n := range newcomers { // any of them can hold a part
 				h.newcomers.Store(n.ID, true)
 			}
-			if len(newcomers) > 0 || h.cfg.ConfirmSplit == nil || !h.cfg.ConfirmSplit(ctx, p) {
+			if len(newcomers) > 0 || h.cfg.Splits == nil || !h.cfg.Splits.ConfirmSplit(ctx, p) {
 				return nil, false, nil
 			}
 			continue

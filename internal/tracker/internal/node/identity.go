@@ -70,10 +70,10 @@ func (n *Node) CheckIdentity(ctx context.Context) error {
 
 // DiskError returns pinset.ErrDiskAway while the node's disk is away.
 func (n *Node) DiskError() error {
-	if n.cfg.DiskError == nil {
+	if n.cfg.Checks == nil {
 		return nil
 	}
-	return n.cfg.DiskError()
+	return n.cfg.Checks.DiskError()
 }
 
 // hasReplicas reports whether this peer holds a CID for this cluster or for a former one.

@@ -64,7 +64,7 @@ type Config struct {
 	Prefix        ledger.PinPrefix
 	NodeID        string
 	KeepsUnpinned bool
-	DiskError     func() error
+	Checks        interface{ DiskError() error }
 	Resync        chan struct{} // gets a signal when the node is back online
 	Log           *slog.Logger
 }

@@ -39,10 +39,19 @@ type Config struct {
 	Self            peer.ID
 	GracePeriod     func() time.Duration
 	RecheckInterval time.Duration
-	PrepareRemnant  func(context.Context, cid.Cid) (remnant.Found, error)
-	AwaitsRemnant   func(context.Context, cid.Cid) bool
+	Remnants        Remnants
 	KeepCopies      func(root cid.Cid) (end func())
 	Log             *slog.Logger
+}
+
+// Remnants knows what is kept of incomplete data.
+type Remnants interface {
+	// Prepare finds the remnant of what the node has of a DAG, and stores the remnant's own
+	// blocks. The error is KindNotFound if the DAG has or needs none.
+	Prepare(ctx context.Context, item cid.Cid) (remnant.Found, error)
+	// Awaits reports whether nobody has a DAG that is pinned, or a remnant of it that is pinned.
+	// This peer's largest one does not leave the trash meanwhile.
+	Awaits(ctx context.Context, item cid.Cid) bool
 }
 
 // Reconciler pins and unpins. It is safe for concurrent use.

@@ -107,9 +107,7 @@ func TestRemnantGoesThroughTheTrashAfterACancelledFetch(t *testing.T) {
 		cancelled.Apply(retention.Provisional{})
 		c.Put(t, c.k, cancelled)
 
-		c.rc.cfg.PrepareRemnant = func(context.Context, cid.Cid) (remnant.Found, error) {
-			return remnant.Found{Wrapper: remnant.Wrapper{Root: c.k}, Bytes: partstest.DAGSize}, nil
-		}
+		c.rc.cfg.Remnants = oneRemnant{Wrapper: remnant.Wrapper{Root: c.k}, Bytes: partstest.DAGSize}
 		_, err := c.rc.MakeRemnant(t.Context(), ipfsclienttest.CID(2))
 		partstest.Check(t, err)
 
@@ -162,3 +160,11 @@ func TestConfirmedCopyGoesAtOnceUnlessItsPinsHaveChanged(t *testing.T) {
 		c.wantDeleted(current)
 	})
 }
+
+// oneRemnant finds the same remnant for each DAG.
+type oneRemnant remnant.Found
+
+func (r oneRemnant) Prepare(context.Context, cid.Cid) (remnant.Found, error) {
+	return remnant.Found(r), nil
+}
+func (oneRemnant) Awaits(context.Context, cid.Cid) bool { return false }

@@ -25,7 +25,7 @@ import (
 
 // mayHaveRemnant reports whether a DAG is of a kind for which this peer makes remnants.
 func (rc *Reconciler) mayHaveRemnant(e ledger.Entry) bool {
-	return rc.cfg.PrepareRemnant != nil && e.Parent == "" && e.Actual == ledger.Nothing
+	return rc.cfg.Remnants != nil && e.Parent == "" && e.Actual == ledger.Nothing
 }
 
 // judgeRemnant decides whether this peer keeps a remnant for the sake of its parent.
@@ -57,7 +57,7 @@ func (g *inspection) judgeRemnant(ctx context.Context) error {
 	if e.Held() > ledger.Nothing {
 		e.Apply(retention.Orphaned{At: g.periods.At(g.now)})
 	}
-	g.awaited = isBest && g.rc.cfg.AwaitsRemnant != nil && g.rc.cfg.AwaitsRemnant(ctx, parent)
+	g.awaited = isBest && g.rc.cfg.Remnants != nil && g.rc.cfg.Remnants.Awaits(ctx, parent)
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (g *inspection) keepWhatExists(ctx context.Context) {
 // can follow.
 // See the tracker's method of this name.
 func (rc *Reconciler) KeepFetched(ctx context.Context) error {
-	if rc.cfg.PrepareRemnant == nil {
+	if rc.cfg.Remnants == nil {
 		return nil
 	}
 
@@ -151,12 +151,12 @@ func (rc *Reconciler) MakeRemnant(ctx context.Context, c cid.Cid) (remnant.Found
 func (rc *Reconciler) makeRemnant(ctx context.Context, parent *scheduler.Lease) (remnant.Found, error) {
 	k := parent.CID()
 	isCluster := rc.node.IsCluster() // that one makes its own remnants
-	if rc.cfg.PrepareRemnant == nil || isCluster {
+	if rc.cfg.Remnants == nil || isCluster {
 		return remnant.Found{}, pinset.NotFound("this peer makes no remnants")
 	}
 
 	began := time.Now()
-	found, err := rc.cfg.PrepareRemnant(ctx, k)
+	found, err := rc.cfg.Remnants.Prepare(ctx, k)
 	if err != nil {
 		return found, err
 	}

@@ -53,12 +53,20 @@ type Config struct {
 	History   History
 	Store     ds.Datastore // for the uptime
 
-	TrashPeriod   func() time.Duration
-	Keep          time.Duration
-	Stale         bool
-	AwaitsParts   func(context.Context) bool
-	UnneededParts func(context.Context) (map[string][]pinset.UnneededPart, error)
-	Log           *slog.Logger
+	TrashPeriod func() time.Duration
+	Keep        time.Duration
+	Stale       bool
+	Splits      Splits
+	Log         *slog.Logger
+}
+
+// Splits knows which parts the split pins need.
+type Splits interface {
+	// AwaitsParts reports whether a split pin lacks pins of its parts, for example because it was
+	// just restored. No part leaves the trash meanwhile.
+	AwaitsParts(ctx context.Context) bool
+	// UnneededParts returns the pins of parts that no split pin is known to list.
+	UnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error)
 }
 
 // Trash owns the clock of the trash, and knows whether a missing pin was removed. It is safe for concurrent use.
@@ -100,7 +108,7 @@ func (t *Trash) SaveUptime(ctx context.Context, growth time.Duration) {
 
 // IsAwaited reports whether a CID is a removed part that a restored split pin may need.
 func (t *Trash) IsAwaited(ctx context.Context, e ledger.Entry, pins []pinset.Pin) bool {
-	return e.Retention.IsPart() && len(pins) == 0 && t.cfg.AwaitsParts != nil && t.cfg.AwaitsParts(ctx)
+	return e.Retention.IsPart() && len(pins) == 0 && t.cfg.Splits != nil && t.cfg.Splits.AwaitsParts(ctx)
 }
 
 // Protect records on disk that this peer is about to confirm some copies to another member.

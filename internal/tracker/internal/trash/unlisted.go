@@ -115,7 +115,7 @@ func (t *Trash) markVanished(ctx context.Context) error {
 // markVanishedParts marks the copies of parts that no split pin lists. They become unlisted when
 // they lose their own pins.
 func (t *Trash) markVanishedParts(ctx context.Context) error {
-	if t.cfg.UnneededParts == nil {
+	if t.cfg.Splits == nil {
 		return nil
 	}
 	sets, err := t.awaitUnneededParts(ctx)
@@ -145,7 +145,7 @@ func (t *Trash) markVanishedParts(ctx context.Context) error {
 func (t *Trash) awaitUnneededParts(ctx context.Context) (map[string][]pinset.UnneededPart, error) {
 	isUnknown := func(parts []pinset.UnneededPart) bool { return parts[0].Held }
 	for end := time.Now().Add(manifestWait); ; {
-		sets, err := t.cfg.UnneededParts(ctx)
+		sets, err := t.cfg.Splits.UnneededParts(ctx)
 		if err != nil || time.Now().After(end) || !slices.ContainsFunc(slices.Collect(maps.Values(sets)), isUnknown) {
 			return sets, err
 		}
