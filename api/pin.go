@@ -96,7 +96,7 @@ func DecodeForeignPin(line []byte) (p pinset.Pin, err error) {
 	}
 	if a, err := pinset.ParseAddress(o.CID); err == nil && a.Path != "" {
 		o.Address = path.Clean(a.String())
-		o.CID = pinset.RowCID(o.Address).String()
+		o.CID = pinset.AliasCID(o.Address).String()
 	} else if err == nil {
 		o.CID = a.Root.String()
 	}

@@ -173,8 +173,8 @@ func changedCIDs(e *epoch.Epoch, r epoch.Result) []changedCID {
 		if id := blocklog.KeyCID(c.Key); id.Defined() {
 			sized := strings.HasPrefix(c.Key, identity.SizePrefix) && isAlwaysSmall(e, id)
 			out = append(out, changedCID{id, sized})
-		} else if row := pinset.RowOfResolution(c.Key); row.Defined() {
-			out = append(out, changedCID{cid: row})
+		} else if alias := pinset.AliasOfResolution(c.Key); alias.Defined() {
+			out = append(out, changedCID{cid: alias})
 		}
 	}
 	return out
@@ -182,7 +182,7 @@ func changedCIDs(e *epoch.Epoch, r epoch.Result) []changedCID {
 
 func changesRecords(r epoch.Result) bool {
 	for _, c := range r.Changed {
-		if strings.HasPrefix(c.Key, pinset.RecordPrefix) && !pinset.RowOfResolution(c.Key).Defined() {
+		if strings.HasPrefix(c.Key, pinset.RecordPrefix) && !pinset.AliasOfResolution(c.Key).Defined() {
 			return true
 		}
 	}

@@ -67,7 +67,7 @@ func ownerTerm(owner string) term       { return term(maphash.String(ownerSeed, 
 func itemTerm(id pinset.ItemID) term    { return term(id) }
 func kindTerm(kind pinset.PinKind) term { return term(kind) }
 
-func addressTerm(address string) term { return nameTerm(pinset.RowCID(address).KeyString()) }
+func addressTerm(address string) term { return nameTerm(pinset.AliasCID(address).KeyString()) }
 
 func familyTerm(family string, kind pinset.PinKind) term { return ownerTerm(family) + kindTerm(kind) }
 

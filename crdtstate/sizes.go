@@ -146,7 +146,7 @@ func chooseSize(a *identity.Authority, claims []sizeClaim) (size uint64) {
 }
 
 // Size returns the size of a DAG in bytes, as measured by a confirmed member, or 0 if unknown.
-// A row has the size of its target.
+// An alias has the size of its target.
 func (s *State) Size(ctx context.Context, c cid.Cid) (size uint64, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
@@ -217,7 +217,7 @@ func (s *State) addSizes(e *epoch.Epoch, pins []pinset.Pin) error {
 		return nil
 	}
 	for i := range pins {
-		if pinset.IsRowCID(pins[i].CID) {
+		if pinset.IsAliasCID(pins[i].CID) {
 			var err error
 			if pins[i].Size, err = s.sizeIn(e, pins[i].CID); err != nil {
 				return err

@@ -159,7 +159,7 @@ func (l *listing) listAll() error {
 		if p := l.c.ownPin(s.Pins); p != nil && s.Stored() && l.wants(p.Mode.String()) && strings.Contains(p.Name, l.filter) {
 			k := p.CID
 			if s.Path != nil { // Kubo's clients know only the target of a path
-				k, _ = cid.Decode(s.Path.Target) // a stored row has one
+				k, _ = cid.Decode(s.Path.Target) // a stored alias has one
 				if !targets.Visit(k) || l.c.isOwnPin(k) {
 					continue
 				}

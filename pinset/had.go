@@ -29,10 +29,10 @@ func (p Pin) IsMeasured() bool {
 		return false
 	}
 
-	switch p.Type().Role {
-	case RolePart, RoleRemnant:
+	switch p.Type().Purpose {
+	case PurposePart, PurposeRemnant:
 		return true
-	case RoleRule: // it only repeats another pin
+	case PurposeRule: // it only repeats another pin
 		return false
 	}
 	return !p.Rescued

@@ -68,7 +68,7 @@ type ItemKey struct {
 
 // ItemKey returns the key of the pin's item.
 func (p Pin) ItemKey() ItemKey {
-	if p.Type().Role == RoleSource {
+	if p.Type().Purpose == PurposeSource {
 		return ItemKey{ID: p.ID()}
 	}
 	return ItemKey{User: UserOf(p.Owner), ID: p.ID()}

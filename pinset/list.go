@@ -58,7 +58,7 @@ func (k PinKind) Includes(p *Pin) bool {
 	case ReplacedPins:
 		return p.ReplacedBy() != ""
 	case RulePins:
-		return RoleOf(p.Owner) == RoleRule
+		return PurposeOf(p.Owner) == PurposeRule
 	case PathPins:
 		return p.Type().Quota() == FamilysQuota
 	case AddressPins:

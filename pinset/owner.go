@@ -8,7 +8,7 @@ package pinset
 func (id ItemID) FurtherOwner() string { return ItemOwner + id.String() }
 
 // IsFurtherOwner reports whether an owner stands for a further pin of the default owner.
-func IsFurtherOwner(owner string) bool { return RoleOf(owner) == RoleItem }
+func IsFurtherOwner(owner string) bool { return PurposeOf(owner) == PurposeItem }
 
 // UserOf returns the owner as users and tokens know it, which is "" for further pins.
 func UserOf(owner string) string {
@@ -21,7 +21,7 @@ func UserOf(owner string) string {
 // IsFollowedFolder reports whether a pin is a version that a source has made of a folder. The
 // default owner can add versions to the same item.
 func (p Pin) IsFollowedFolder() bool {
-	return p.Type().Role == RoleSource && p.AddedFrom() != ""
+	return p.Type().Purpose == PurposeSource && p.AddedFrom() != ""
 }
 
 // DefaultPins returns the pins of the default owner, with the further ones.
@@ -36,7 +36,7 @@ func DefaultPins(pins []Pin) (own []Pin) {
 
 // IsReservedOwner reports whether pinfold itself makes the pins of an owner. Tokens and links cannot
 // have such an owner.
-func IsReservedOwner(owner string) bool { return RoleOf(owner) != RoleUser }
+func IsReservedOwner(owner string) bool { return PurposeOf(owner) != PurposeUser }
 
 // ValidateUserOwner returns an error if a token or a link cannot have this owner.
 func ValidateUserOwner(owner string) error {

@@ -14,8 +14,8 @@ import (
 	"github.com/ipfs/go-cid"
 )
 
-// An address with a path is accepted before anybody knows to which CID it leads. Its pin is a row: it
-// has the options and the Address, a CID that no data has, and no holders. Only people write rows.
+// An address with a path is accepted before anybody knows to which CID it leads. Its pin is an alias: it
+// has the options and the Address, a CID that no data has, and no holders. Only people write aliases.
 // Package internal/cluster/paths derives the rest: a pin of each folder block on the path, a pin of the target,
 // and the Resolution.
 //
@@ -76,9 +76,9 @@ func (p Pin) HasAddress(address string) bool {
 	return slices.ContainsFunc(p.Addresses(), func(a Address) bool { return slices.Contains(a.V1().Readings(), want) })
 }
 
-// validateAddress returns an error unless each address has the form ROOT/PATH, and a row has the CID of its address.
+// validateAddress returns an error unless each address has the form ROOT/PATH, and an alias has the CID of its address.
 func (p Pin) validateAddress() error {
-	if p.IsRow() && (p.Address == "" || p.CID != p.At().Row() || len(p.AlsoAt) > 0) {
+	if p.IsAlias() && (p.Address == "" || p.CID != p.At().Alias() || len(p.AlsoAt) > 0) {
 		return Invalid("cid %s: it stands for an address with a path, and names no data", p.CID).WithHint("use the address itself")
 	}
 	if p.Address == "" && len(p.AlsoAt) == 0 {
@@ -136,15 +136,15 @@ func (a Address) Readings() []Address {
 
 // FamilyOf returns the family of an owner, which can be that of a target or a folder pin.
 func FamilyOf(owner string) string {
-	if role := RoleOf(owner); role == RoleTarget || role == RoleFolder {
-		name, _ := role.NameOf(owner)
+	if purpose := PurposeOf(owner); purpose == PurposeTarget || purpose == PurposeFolder {
+		name, _ := purpose.NameOf(owner)
 		family, _, _ := strings.Cut(name, ".")
 		return family
 	}
 	return fmt.Sprintf("%.12x", sha256.Sum256([]byte(UserOf(owner))))
 }
 
-// OwnerOfTargets returns the owner of the targets of an owner's rows.
+// OwnerOfTargets returns the owner of the targets of an owner's aliases.
 func OwnerOfTargets(owner string) string { return TargetOwner + FamilyOf(owner) }
 
 // OwnerOfFolders returns the owner of the folder pins for an owner's addresses below a root.
@@ -157,7 +157,7 @@ func BlockCID(linked cid.Cid) cid.Cid { return cid.NewCidV1(cid.Raw, linked.Hash
 
 // NamesData reports whether a path may lead to a CID, or through it.
 func NamesData(k cid.Cid) bool {
-	isInternal := IsRowCID(k) || strings.HasPrefix(k.KeyString(), placeholderCIDs)
+	isInternal := IsAliasCID(k) || strings.HasPrefix(k.KeyString(), placeholderCIDs)
 	return k.Defined() && !isInternal && k.Type() != cid.Libp2pKey && k.ByteLen() <= maxCID
 }
 
@@ -170,7 +170,7 @@ type Resolution struct {
 	Wrong   string   `cbor:"wrong,omitempty" json:"wrong,omitempty"`     // why the path leads nowhere
 }
 
-// Resolutions are stored under the CID of the address's row, and never removed.
+// Resolutions are stored under the CID of the address's alias, and never removed.
 const Resolutions RecordKind[Resolution] = "path"
 
 // Exists reports whether a path is resolved, which includes that it is wrong.
@@ -207,9 +207,9 @@ type RecordReader interface {
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 }
 
-// ResolutionOf returns the resolution for the CID of a row. A malformed record counts as none.
-func ResolutionOf(ctx context.Context, state RecordReader, row cid.Cid) (Resolution, error) {
-	id := CIDText(row)
+// ResolutionOf returns the resolution for the CID of an alias. A malformed record counts as none.
+func ResolutionOf(ctx context.Context, state RecordReader, alias cid.Cid) (Resolution, error) {
+	id := CIDText(alias)
 	entries, err := state.Records(ctx, Resolutions.Key(id))
 	if r := Resolutions.Decode(entries)[id]; r.isWellFormed() {
 		return r, err
@@ -217,32 +217,32 @@ func ResolutionOf(ctx context.Context, state RecordReader, row cid.Cid) (Resolut
 	return Resolution{}, err
 }
 
-// RowOfResolution returns the CID of the row whose resolution has the given key, or cid.Undef.
-func RowOfResolution(key string) cid.Cid {
+// AliasOfResolution returns the CID of the alias whose resolution has the given key, or cid.Undef.
+func AliasOfResolution(key string) cid.Cid {
 	if !strings.HasPrefix(key, Resolutions.Prefix()) {
 		return cid.Undef
 	}
 	_, id, _ := ParseRecordKey(key) // the state has only valid keys
-	if k, err := ParseCID(id); err == nil && IsRowCID(k) {
+	if k, err := ParseCID(id); err == nil && IsAliasCID(k) {
 		return k
 	}
 	return cid.Undef
 }
 
-// Row returns the CID of the address's row.
-func (a Address) Row() cid.Cid { return RowCID(a.String()) }
+// Alias returns the CID of the address's alias.
+func (a Address) Alias() cid.Cid { return AliasCID(a.String()) }
 
-// DataOf returns the target if k is the CID of a row that has one, and otherwise k.
+// DataOf returns the target if k is the CID of an alias that has one, and otherwise k.
 func DataOf(ctx context.Context, state RecordReader, k cid.Cid) (cid.Cid, error) {
-	if !IsRowCID(k) {
+	if !IsAliasCID(k) {
 		return k, nil
 	}
 	r, err := ResolutionOf(ctx, state, k)
 	return cmp.Or(r.TargetCID(), k), err
 }
 
-// TargetLayout says how a target was cut into parts. The history has only rows, so this record stands in
-// for a split target that is not pinned, until a row is restored or imported.
+// TargetLayout says how a target was cut into parts. The history has only aliases, so this record stands in
+// for a split target that is not pinned, until an alias is restored or imported.
 type TargetLayout struct {
 	Size     uint64 `cbor:"size,omitempty"`
 	Raid     Raid   `cbor:"raid,omitempty"`
@@ -316,7 +316,7 @@ func (p Pin) targetAt(ctx context.Context, state RecordReader, want Address) (ci
 		if reading < 0 {
 			continue
 		}
-		if r, err := ResolutionOf(ctx, state, a.Row()); err != nil || int(r.Reading) == reading {
+		if r, err := ResolutionOf(ctx, state, a.Alias()); err != nil || int(r.Reading) == reading {
 			return r.TargetCID(), err
 		}
 	}

@@ -62,7 +62,7 @@ func (p Pin) Title() string {
 	if p.IsPlaceholder() {
 		return strings.TrimSpace(p.Name + UnfinishedSuffix)
 	}
-	if p.Name == "" && p.IsRow() {
+	if p.Name == "" && p.IsAlias() {
 		return p.Address
 	}
 	return p.Name

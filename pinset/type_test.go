@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryTypeHasAllAnswers(t *testing.T) {
-	for name, table := range map[string]any{"role": roleTraits, "form": formTraits} {
+	for name, table := range map[string]any{"purpose": purposeTraits, "form": formTraits} {
 		for n, row := range reflect.ValueOf(table).Seq2() {
 			for i := range row.NumField() {
 				if column := row.Type().Field(i).Name; column != "prefix" && row.Field(i).IsZero() {
@@ -21,9 +21,9 @@ func TestEveryTypeHasAllAnswers(t *testing.T) {
 }
 
 func TestEveryRoleHasItsOwnPrefix(t *testing.T) {
-	for r := range NumRoles {
-		if name, ok := r.NameOf(roleTraits[r].prefix + "x"); !ok || name != "x" {
-			t.Errorf("role %d: got %q, %t", r, name, ok)
+	for r := range NumPurposes {
+		if name, ok := r.NameOf(purposeTraits[r].prefix + "x"); !ok || name != "x" {
+			t.Errorf("purpose %d: got %q, %t", r, name, ok)
 		}
 	}
 }
@@ -32,27 +32,27 @@ func TestTypeOfPin(t *testing.T) {
 	const file = "bafkqaaa"
 	const address = file + "/a"
 	const usual = "listed trash exported published quota"
-	row, placeholder := RowCID(address), PlaceholderCID("a")
+	row, placeholder := AliasCID(address), PlaceholderCID("a")
 
 	for name, tc := range map[string]struct {
 		pin    Pin
 		want   Type
 		traits string
 	}{
-		"default owner":            {Pin{CID: cid.MustParse(file)}, Type{RoleUser, FormWhole}, "holders " + usual},
-		"token":                    {Pin{Owner: "partner"}, Type{RoleUser, FormWhole}, "holders " + usual},
-		"split second item":        {Pin{Owner: "item:1", Split: true}, Type{RoleItem, FormSplit}, usual},
-		"placeholder of a source":  {Pin{Owner: "follow:a", CID: placeholder, Split: true}, Type{RoleSource, FormPlaceholder}, usual},
-		"only a placeholder's CID": {Pin{CID: placeholder}, Type{RoleUser, FormWhole}, "holders " + usual},
-		"row in a list":            {Pin{Owner: "list:a", CID: row}, Type{RoleList, FormRow}, usual},
-		"row of a file to split":   {Pin{CID: row, Split: true}, Type{RoleUser, FormRow}, usual},
-		"published list":           {Pin{Owner: "state:a"}, Type{RoleState, FormWhole}, "holders listed trash quota"},
-		"rule":                     {Pin{Owner: "rule:a"}, Type{RoleRule, FormWhole}, "derived holders"},
-		"rule for a split pin":     {Pin{Owner: "rule:a", Split: true}, Type{RoleRule, FormSplit}, "derived"},
-		"part":                     {Pin{Owner: "part-a"}, Type{RolePart, FormWhole}, "derived fragment holders trash"},
-		"remnant":                  {Pin{Owner: "remnant:a"}, Type{RoleRemnant, FormWhole}, "derived fragment holders trash published"},
-		"target":                   {Pin{Owner: "target:a", Address: address}, Type{RoleTarget, FormWhole}, "derived fragment holders trash exported published"},
-		"folder block":             {Pin{Owner: "folder:a.b"}, Type{RoleFolder, FormWhole}, "derived fragment holders trash exported published"},
+		"default owner":            {Pin{CID: cid.MustParse(file)}, Type{PurposeUser, FormWhole}, "holders " + usual},
+		"token":                    {Pin{Owner: "partner"}, Type{PurposeUser, FormWhole}, "holders " + usual},
+		"split second item":        {Pin{Owner: "item:1", Split: true}, Type{PurposeItem, FormSplit}, usual},
+		"placeholder of a source":  {Pin{Owner: "follow:a", CID: placeholder, Split: true}, Type{PurposeSource, FormPlaceholder}, usual},
+		"only a placeholder's CID": {Pin{CID: placeholder}, Type{PurposeUser, FormWhole}, "holders " + usual},
+		"row in a list":            {Pin{Owner: "list:a", CID: row}, Type{PurposeList, FormAlias}, usual},
+		"row of a file to split":   {Pin{CID: row, Split: true}, Type{PurposeUser, FormAlias}, usual},
+		"published list":           {Pin{Owner: "state:a"}, Type{PurposeState, FormWhole}, "holders listed trash quota"},
+		"rule":                     {Pin{Owner: "rule:a"}, Type{PurposeRule, FormWhole}, "derived holders"},
+		"rule for a split pin":     {Pin{Owner: "rule:a", Split: true}, Type{PurposeRule, FormSplit}, "derived"},
+		"part":                     {Pin{Owner: "part-a"}, Type{PurposePart, FormWhole}, "derived fragment holders trash"},
+		"remnant":                  {Pin{Owner: "remnant:a"}, Type{PurposeRemnant, FormWhole}, "derived fragment holders trash published"},
+		"target":                   {Pin{Owner: "target:a", Address: address}, Type{PurposeTarget, FormWhole}, "derived fragment holders trash exported published"},
+		"folder block":             {Pin{Owner: "folder:a.b"}, Type{PurposeFolder, FormWhole}, "derived fragment holders trash exported published"},
 	} {
 		var got Type
 		if n := testing.AllocsPerRun(100, func() { got = tc.pin.Type() }); n > 0 {

@@ -33,7 +33,7 @@ func itemsOf(c *cli.Context, running *client.Client, id cid.Cid) []pinset.Pin {
 		return nil
 	}
 	items := pinset.DefaultPins(s.Pins)
-	if len(items) == 0 && s.Pins[0].Type().Role == pinset.RoleSource {
+	if len(items) == 0 && s.Pins[0].Type().Purpose == pinset.PurposeSource {
 		return s.Pins[:1]
 	}
 	return items
@@ -88,7 +88,7 @@ func findPinTarget(c *cli.Context, running *client.Client, arg string) (pinTarge
 	}
 
 	newest := versions[len(versions)-1]
-	if newest.Type().Role == pinset.RoleSource && !c.IsSet("owner") {
+	if newest.Type().Purpose == pinset.PurposeSource && !c.IsSet("owner") {
 		fmt.Fprintf(c.App.ErrWriter, "pinfold: warning: %q follows a source, so this makes a separate item that gets no new versions\n", newest.Name)
 		fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "pinfold: hint: to change the options of a source, add it again: pinfold follow add"))
 	}

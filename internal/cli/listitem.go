@@ -43,7 +43,7 @@ func findInList(c *cli.Context, running *client.Client, arg string) (string, err
 			if err != nil {
 				return "", err
 			}
-			if p.Name == name && (name != list.Name || p.Type().Role != pinset.RoleList) {
+			if p.Name == name && (name != list.Name || p.Type().Purpose != pinset.PurposeList) {
 				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q stands for the item with this name. For the list, type %s", name, listfolder.Path(list)))
 				return "", nil
 			}

@@ -260,7 +260,7 @@ func baseName(arg string) string {
 		}
 		return gopath.Base(name)
 	}
-	name, _ := pinset.RoleList.NameOf(arg)
+	name, _ := pinset.PurposeList.NameOf(arg)
 	return gopath.Base(name)
 }
 
@@ -454,7 +454,7 @@ func printPinned(c *cli.Context, p api.Pin) error {
 		state = "pinned"
 	}
 
-	if p.IsRow() && state == "accepted" && p.Changed == nil {
+	if p.IsAlias() && state == "accepted" && p.Changed == nil {
 		note += "the members look for the folders on its path\n"
 	}
 
@@ -594,7 +594,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		}
 
 		address = r.CID.String() // as the user has spelled it
-		if removed.IsRow() {
+		if removed.IsAlias() {
 			address = shownAddress(removed.Pin)
 		}
 		if c.Bool("json") {

@@ -163,7 +163,7 @@ func pinName(p pinset.Pin) string {
 
 // shownAddress returns the CID of a pin. For a row, whose CID names no data, it returns the address.
 func shownAddress(p pinset.Pin) string {
-	if p.IsRow() {
+	if p.IsAlias() {
 		return oneLine(p.Address)
 	}
 	return p.CID.String()
@@ -299,7 +299,7 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 // unknownRemovedName is like unknownName for removed pins.
 func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
 	hint := "list removed items with: pinfold pin ls --removed"
-	list, _ := pinset.RoleList.NameOf(name)
+	list, _ := pinset.PurposeList.NameOf(name)
 	owner := pinset.ListOwner + list
 	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
 		if err == nil {

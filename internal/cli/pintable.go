@@ -40,7 +40,7 @@ func (t *pinTable) add(p pinset.Pin) error {
 
 // addItem is like add, but all pins of a list share one line, because a list is one item.
 func (t *pinTable) addItem(p pinset.Pin) error {
-	name, isInList := pinset.RoleList.NameOf(p.Owner)
+	name, isInList := pinset.PurposeList.NameOf(p.Owner)
 	switch {
 	case !isInList:
 		return t.add(p)

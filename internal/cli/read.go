@@ -149,10 +149,10 @@ func download(c *cli.Context, action func(running *client.Client, path string) e
 	return withVersionsHint(err, c.Args().First(), path)
 }
 
-// checkResolved returns an error if a path begins with the CID of a row that leads to no data.
+// checkResolved returns an error if a path begins with the CID of an alias that leads to no data.
 func checkResolved(c *cli.Context, running *client.Client, path string) error {
 	at, err := parseAddress(path)
-	if err != nil || !pinset.IsRowCID(at.Root) {
+	if err != nil || !pinset.IsAliasCID(at.Root) {
 		return nil
 	}
 

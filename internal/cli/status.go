@@ -120,7 +120,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 			return printSummary(c, sum)
 		}
 
-		hasLists = hasLists || slices.ContainsFunc(sum.Pins, func(p pinset.Pin) bool { return p.Type().Role == pinset.RoleList })
+		hasLists = hasLists || slices.ContainsFunc(sum.Pins, func(p pinset.Pin) bool { return p.Type().Purpose == pinset.PurposeList })
 		if overview.AreRows(sum.Pins) {
 			listed.Rows++
 			if groupsRows {
@@ -256,7 +256,7 @@ func writeOmitted(out io.Writer, s pinset.Summary) {
 
 // addressOf returns the address that people know. The CID of a row means nothing to other programs.
 func addressOf(s pinset.Summary) string {
-	if len(s.Pins) > 0 && s.Pins[0].IsRow() {
+	if len(s.Pins) > 0 && s.Pins[0].IsAlias() {
 		return "ipfs://" + oneLine(s.Pins[0].Address)
 	}
 	return s.CID.String()

@@ -58,7 +58,7 @@ func listVersions(c *cli.Context, running *client.Client) error {
 			}
 
 			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", i+1, v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
-			if v.Conflict && versions[len(versions)-1].Pin.Type().Role == pinset.RoleSource {
+			if v.Conflict && versions[len(versions)-1].Pin.Type().Purpose == pinset.PurposeSource {
 				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; copy them to the source to keep both")
 			} else if v.Conflict {
 				fmt.Fprintln(c.App.Writer, inCluster(c.App, "     the newest version lacks these changes; to keep both: pinfold pin merge"), v.Pin.CID)
@@ -168,7 +168,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	var removals []pinset.Removal
 	for _, p := range versions {
 		r := pinset.Removal{CID: p.CID, Owner: owner, AllVersions: len(versions) > 1}
-		ofSourceOrList := p.Type().Role == pinset.RoleSource || p.Type().Role == pinset.RoleList
+		ofSourceOrList := p.Type().Purpose == pinset.PurposeSource || p.Type().Purpose == pinset.PurposeList
 		if isOwnPin(c, p) || !c.IsSet("owner") && ofSourceOrList {
 			r.Owner = p.Owner
 		}

@@ -66,15 +66,15 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	refuse := func(hint pinset.Todo, format string, a ...any) error {
 		return pinset.Errorf(pinset.KindRefused, format, a...).WithHint("%s", hint)
 	}
-	switch source, isFollowed := pinset.RoleSource.NameOf(p.Owner); {
+	switch source, isFollowed := pinset.PurposeSource.NameOf(p.Owner); {
 	case isFollowed:
 		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
-	case p.Type().Role == pinset.RoleList:
-		list, _ := pinset.RoleList.NameOf(p.Owner)
+	case p.Type().Purpose == pinset.PurposeList:
+		list, _ := pinset.PurposeList.NameOf(p.Owner)
 		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this folder is in the list %q, whose addresses always lead to the same files", list)
 	case pinset.UserOf(p.Owner) != pinset.UserOf(owner):
 		return refuse(pinset.Advise("change it there, or download it and add it as a new item"), "this folder belongs to another program or cluster")
-	case p.IsRow():
+	case p.IsAlias():
 		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this item stands for an address, which always leads to the same files")
 	case p.Split:
 		return refuse(pinset.Advise("change the folder on your disk, and add it again"), "this folder is kept in parts, so its files cannot be changed one by one")

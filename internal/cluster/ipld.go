@@ -56,10 +56,10 @@ func resolve(ctx context.Context, dag ipld.DAGService, path string) (cid.Cid, er
 const keptTimeout = 5 * time.Second
 
 // ResolveKept is like Resolve, but reads only blocks that members have, so it does not wait for a search.
-// If they lack one, or if the address has a row already, it returns the CID of the row.
+// If they lack one, or if the address has an alias already, it returns the CID of the alias.
 func (c *Cluster) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error) {
-	if rows, err := c.state.PinsOf(ctx, at.Row()); err != nil || len(rows) > 0 {
-		return at.Row(), err
+	if aliases, err := c.state.PinsOf(ctx, at.Alias()); err != nil || len(aliases) > 0 {
+		return at.Alias(), err
 	}
 	limited, cancel := context.WithTimeout(ctx, keptTimeout)
 	defer cancel()
@@ -71,7 +71,7 @@ func (c *Cluster) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, 
 		return data, err
 	}), at)
 	if isMissing {
-		return at.Row(), ctx.Err()
+		return at.Alias(), ctx.Err()
 	}
 	return k, err
 }

@@ -12,9 +12,9 @@ import (
 // Paths keeps the targets and folder pins of addresses with a path; see package paths.
 type Paths interface {
 	// Written is called after this peer has written pins that have an address.
-	Written(ctx context.Context, rows []pinset.Pin) error
+	Written(ctx context.Context, aliases []pinset.Pin) error
 	// Removing is called before this peer removes such a pin.
-	Removing(row pinset.Pin)
+	Removing(alias pinset.Pin)
 }
 
 // SetPaths must be called before the first change of a pin.
@@ -22,16 +22,16 @@ func (c *Cluster) SetPaths(p Paths) { c.paths = p }
 
 // rewritePaths tells c.paths about the pins with an address among some changes.
 func (c *Cluster) rewritePaths(ctx context.Context, written []pinset.Op) error {
-	var rows []pinset.Pin
+	var aliases []pinset.Pin
 	for _, op := range written {
 		if p, ok := pinset.AddressPinOf(op); ok {
-			rows = append(rows, p)
+			aliases = append(aliases, p)
 		}
 	}
-	if len(rows) == 0 || c.paths == nil {
+	if len(aliases) == 0 || c.paths == nil {
 		return nil
 	}
-	return c.paths.Written(ctx, rows)
+	return c.paths.Written(ctx, aliases)
 }
 
 // noteRemoval is called before a pin is removed.
@@ -41,7 +41,7 @@ func (c *Cluster) noteRemoval(p pinset.Pin) {
 	}
 }
 
-// pinOrTarget is like PinOf, but also finds the target of an owner's rows.
+// pinOrTarget is like PinOf, but also finds the target of an owner's aliases.
 func (c *Cluster) pinOrTarget(ctx context.Context, k cid.Cid, owner string) (pinset.Pin, error) {
 	p, err := c.PinOf(ctx, k, owner)
 	if pinset.KindOf(err) == pinset.KindNotFound {
@@ -52,34 +52,34 @@ func (c *Cluster) pinOrTarget(ctx context.Context, k cid.Cid, owner string) (pin
 	return p, err
 }
 
-// unpinRows removes the rows that lead to a target, because they would bring it back. Outside lists, rows
+// unpinAliases removes the aliases that lead to a target, because they would bring it back. Outside lists, aliases
 // with another name are other items, so it refuses these. It also refuses a folder pin.
-func (c *Cluster) unpinRows(ctx context.Context, target pinset.Pin, r pinset.Removal) (_ pinset.Pin, change pinset.ChangeID, err error) {
-	if target.Type().Role == pinset.RoleFolder {
+func (c *Cluster) unpinAliases(ctx context.Context, target pinset.Pin, r pinset.Removal) (_ pinset.Pin, change pinset.ChangeID, err error) {
+	if target.Type().Purpose == pinset.PurposeFolder {
 		return target, change, pinset.Errorf(pinset.KindConflict, "%s is %s, and goes with the last such path", target.CID, pinset.FolderName)
 	}
 
-	var rows []pinset.Pin
-	for row, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.AddressPins, Family: pinset.FamilyOf(target.Owner)}) {
+	var aliases []pinset.Pin
+	for alias, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.AddressPins, Family: pinset.FamilyOf(target.Owner)}) {
 		var data cid.Cid
 		if err == nil {
-			data, err = pinset.DataOf(ctx, c.state, row.CID)
+			data, err = pinset.DataOf(ctx, c.state, alias.CID)
 		}
 		switch {
 		case err != nil:
 			return target, change, err
-		case !row.IsRow() || !sameCID(data, target.CID):
-		case row.Name != target.Name && row.Type().Role != pinset.RoleList:
+		case !alias.IsAlias() || !sameCID(data, target.CID):
+		case alias.Name != target.Name && alias.Type().Purpose != pinset.PurposeList:
 			return target, change, pinset.Errorf(pinset.KindConflict, "nothing was removed: several items lead to %s", target.CID).
 				WithHint("use the address of the one you mean, as in: %s", pinset.DoPinRm.With(target.Address))
 		default:
-			rows = append(rows, row)
+			aliases = append(aliases, alias)
 		}
 	}
 
 	removed, err := target, pinset.NotFound("%s is not pinned", target.CID)
-	for _, row := range rows {
-		r.CID, r.Owner = row.CID, row.Owner
+	for _, alias := range aliases {
+		r.CID, r.Owner = alias.CID, alias.Owner
 		if removed, change, err = c.Unpin(ctx, r); err != nil {
 			break
 		}
@@ -87,20 +87,20 @@ func (c *Cluster) unpinRows(ctx context.Context, target pinset.Pin, r pinset.Rem
 	return removed, change, err
 }
 
-// dataPath replaces the CID of a row at the beginning of a path by its target.
+// dataPath replaces the CID of an alias at the beginning of a path by its target.
 func (c *Cluster) dataPath(ctx context.Context, path string) string {
 	root := rootOf(path)
 	target, err := pinset.DataOf(ctx, c.state, root)
-	if err != nil || target == root { // the read of a row without a target fails at once
+	if err != nil || target == root { // the read of an alias without a target fails at once
 		return path
 	}
 	return strings.Replace(path, root.String(), target.String(), 1)
 }
 
-// withResolution returns a pin as an export has it. A new cluster can then find the target of a row
+// withResolution returns a pin as an export has it. A new cluster can then find the target of an alias
 // even if its folders are lost.
 func withResolution(ctx context.Context, state State, p pinset.Pin) (pinset.Pin, error) {
-	if !p.IsRow() {
+	if !p.IsAlias() {
 		return p, nil
 	}
 	r, err := pinset.ResolutionOf(ctx, state, p.CID)
@@ -116,15 +116,15 @@ func withResolution(ctx context.Context, state State, p pinset.Pin) (pinset.Pin,
 	return resolved, nil
 }
 
-// importedPaths returns the records that some lines of an import contain. Their rows need them, so
+// importedPaths returns the records that some lines of an import contain. Their aliases need them, so
 // they must be committed first.
 func (c *Cluster) importedPaths(ctx context.Context, group []pinset.ImportLine) (records []pinset.Op, err error) {
 	for _, l := range group {
 		var op pinset.Op
 		switch p := l.Pin; {
-		case p.Type().Role == pinset.RoleTarget && p.Manifest != "":
+		case p.Type().Purpose == pinset.PurposeTarget && p.Manifest != "":
 			op, err = p.SaveLayout()
-		case p.IsRow() && p.Resolution != nil:
+		case p.IsAlias() && p.Resolution != nil:
 			var known pinset.Resolution
 			if known, err = pinset.ResolutionOf(ctx, c.state, p.CID); err == nil && !known.Exists() {
 				op, err = pinset.Resolutions.Set(pinset.CIDText(p.CID), *p.Resolution)

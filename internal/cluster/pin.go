@@ -152,7 +152,7 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 		p = p.NotReplaced() // a restored pin must not be removed again
 	}
 
-	if p.IsRow() { // the state has both for the target
+	if p.IsAlias() { // the state has both for the target
 		p.Size, p.Resolution = 0, nil
 	}
 

@@ -28,7 +28,7 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
 	if pinset.PathPins.Includes(&p) {
-		return c.unpinRows(ctx, p, r)
+		return c.unpinAliases(ctx, p, r)
 	}
 	c.noteRemoval(p)
 
@@ -154,7 +154,7 @@ func removalOps(ctx context.Context, state State, p pinset.Pin, before cid.Cid) 
 	for _, other := range all {
 		switch {
 		case other.Owner == p.Owner:
-		case other.Type().Role != pinset.RoleRule:
+		case other.Type().Purpose != pinset.PurposeRule:
 			return ops[:1], nil
 		case len(ops) < maxOps:
 			ops = append(ops, pinset.Op{Key: other.Key()})

@@ -269,7 +269,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 		}
 
 		showsIt := pins[i].IsMeasured() && !group[i].Foreign && len(existing) == 0
-		returns := pinset.PathPins.Includes(&pins[i]) && !o.DryRun // its rows make it again, but without its size
+		returns := pinset.PathPins.Includes(&pins[i]) && !o.DryRun // its aliases make it again, but without its size
 		if pins[i].Had && (returns || op.Value != nil && !showsIt) {
 			had = append(had, pins[i].CID)
 		}
@@ -284,7 +284,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
 func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
-	if l.Pin.IsDerived() { // its rows or its parent make it again
+	if l.Pin.IsDerived() { // its aliases or its parent make it again
 		return op, nil
 	}
 	if l.Pin.Expired(c.members.Now()) {

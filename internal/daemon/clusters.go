@@ -69,7 +69,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 			c.State, c.Title = o.Verdict.String(), o.Title
 			c.Running, c.Lends = true, d.settings.lent()
 			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
-			c.Volunteer = d.keeper.IsVolunteer()
+			c.Volunteer = d.follower.IsVolunteer()
 		case r.Err != nil:
 			c.State, c.Error, c.Todo = "failed", pinset.Message(r.Err), pinset.TodoOf(r.Err)
 		case r.Known:

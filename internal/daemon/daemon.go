@@ -149,10 +149,10 @@ type Daemon struct {
 	pinned         *gateway.PinnedBlocks
 	ready          atomic.Bool // true once the core is complete; the IPFS node and the network already run before that
 
-	paths *paths.Keeper
+	paths *paths.Controller
 
 	status    *status.Reporter
-	remnants  *remnants.Keeper
+	remnants  *remnants.Controller
 	cluster   *cluster.Cluster
 	splitter  *split.Splitter
 	folders   *cluster.Folders
@@ -160,7 +160,7 @@ type Daemon struct {
 	history   *history.History
 	links     *link.Linker
 	sources   *follow.Follower
-	keeper    *volunteer.Keeper
+	follower  *volunteer.Follower
 	publisher *publish.Publisher
 	gateway   *gateway.Gateway
 	disk      *diskWatch

@@ -292,7 +292,7 @@ func (d *Daemon) keep() time.Duration {
 // constructor and one row here.
 func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	ms := d.members
-	d.keeper, err = volunteer.NewKeeper(ms, volunteer.KeeperConfig{
+	d.follower, err = volunteer.NewFollower(ms, volunteer.FollowerConfig{
 		File: d.dir.Path(volunteerFile), Key: d.key, Headroom: d.fetchHeadroom(), State: d.timed, Pins: d.cluster, Network: d.network, Node: d.node.Node,
 		Names: ipfsclient.NamerOf(d.node.Node), Local: d.tracker.Local, Reader: d.fetcher.Reader, ClusterName: d.dir.LocalName,
 		Removed: func(ctx context.Context, f history.RemovedFilter) iter.Seq2[history.Removed, error] {
@@ -305,7 +305,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 
 	d.overview = overview.New(ms, overview.Config{
 		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Store: d.store,
-		Checks: d.findings, Probe: d.probeNode, Observe: d.observe, IsVolunteer: d.keeper.IsVolunteer,
+		Checks: d.findings, Probe: d.probeNode, Observe: d.observe, IsVolunteer: d.follower.IsVolunteer,
 	})
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
@@ -369,13 +369,13 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		d.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", routes: link.Routes(d.links)},
-		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.allSources()), health: d.sources.Health, metrics: d.sources.Metrics(d.keeper.Counts)},
-		{name: "volunteer", run: d.keeper.Run, routes: volunteer.KeeperRoutes(d.keeper), health: d.keeper.Health},
+		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.allSources()), health: d.sources.Health, metrics: d.sources.Metrics(d.follower.Counts)},
+		{name: "volunteer", run: d.follower.Run, routes: volunteer.FollowerRoutes(d.follower), health: d.follower.Health},
 	}...)
 	return nil
 }
 
-// volunteerFile is in the directory of a volunteer's cluster; see volunteer.KeeperConfig.
+// volunteerFile is in the directory of a volunteer's cluster; see volunteer.FollowerConfig.
 const volunteerFile = "volunteer"
 
 // fetchHeadroom returns the space that a fetch needs at least. Kubo stores a root block before its size is known.
@@ -387,7 +387,7 @@ func (d *Daemon) fetchHeadroom() uint64 {
 }
 
 func (d *Daemon) allSources() volunteer.AllSources {
-	return volunteer.AllSources{Others: d.sources, Keeper: d.keeper}
+	return volunteer.AllSources{Others: d.sources, Follower: d.follower}
 }
 
 // observe returns a text that changes when the members, the problems or the pause of this peer change.

@@ -14,6 +14,6 @@ func (d *Daemon) openUnlisted() part {
 	if node, ok := d.node.Node.(*ipfsnode.Node); ok {
 		cfg.Folder, cfg.Dir = node, d.opts.Dir.Blocks(d.cfg)
 	}
-	keeper := unlisted.New(cfg)
-	return part{name: "unlisted", run: keeper.Run, routes: unlisted.Routes(keeper), health: keeper.Health}
+	finder := unlisted.New(cfg)
+	return part{name: "unlisted", run: finder.Run, routes: unlisted.Routes(finder), health: finder.Health}
 }

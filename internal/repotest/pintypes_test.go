@@ -41,10 +41,10 @@ func TestDecodingOfTypesIsFound(t *testing.T) {
 		`strings.Contains(p.Owner, ":")`:         true,
 		`_ = o[:5] == "rule:"`:                   true,
 		`strings.HasSuffix(k, "pinfold-add")`:    true,
-		`_ = p.CID == pinset.RowCID(a)`:          true,
+		`_ = p.CID == pinset.AliasCID(a)`:          true,
 		`p.CID.Equals(pinset.PlaceholderCID(a))`: true,
 		`p.Owner = pinset.RuleOwner + id`:        false,
-		`p.CID = pinset.RowCID(a)`:               false,
+		`p.CID = pinset.AliasCID(a)`:               false,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+code+"}", 0)
 		if err != nil {
@@ -151,7 +151,7 @@ func inspectsOwnerOrCID(call *ast.CallExpr) bool {
 
 func isForgedCID(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
-	return ok && slices.Contains([]string{"RowCID", "PlaceholderCID"}, lastName(call.Fun))
+	return ok && slices.Contains([]string{"AliasCID", "PlaceholderCID"}, lastName(call.Fun))
 }
 
 // lastName returns "b" for the expressions b and a.b, and "" for others.

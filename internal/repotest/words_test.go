@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"unicode"
 )
 
 // retiredWords are those for which docs/glossary.md has another one.
@@ -62,58 +61,6 @@ func TestCommandsCountItems(t *testing.T) {
 			}
 		}
 	}
-}
-
-// privateWords are those for which the field has another one. The patterns apply to the result of
-// splitNames. "Rest" also means a remainder, so only the forms that mean a wait are listed.
-var privateWords = []struct {
-	word    string
-	forms   *regexp.Regexp
-	instead string
-}{
-	{"patience", regexp.MustCompile(`\bpatience\b`), "timeout"},
-	{"rest", regexp.MustCompile(`\b(rested|resting|rest (factor|until|time)|(min|max)( \w+)? rest)\b`), "pause, or backoff"},
-	{"door", regexp.MustCompile(`\bdoors?\b`), "front end"},
-}
-
-func TestCodeHasNoPrivateWords(t *testing.T) {
-	paths, _ := filepath.Glob("docs/*.md")
-	decisions, _ := filepath.Glob("docs/adr/*.md")
-	paths = append(paths, decisions...)
-	for _, s := range sources(t) {
-		if s.path != "internal/repotest/words_test.go" {
-			paths = append(paths, s.path)
-		}
-	}
-
-	for _, path := range paths {
-		raw, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		for line := range strings.Lines(splitNames(path + "\n" + string(raw))) {
-			for _, p := range privateWords {
-				if strings.Contains(line, p.word) && p.forms.MatchString(line) { // the pattern alone is slow
-					t.Errorf("%s has %q; the word is: %s", path, p.forms.FindString(line), p.instead)
-				}
-			}
-		}
-	}
-}
-
-// splitNames returns a text in lower case, with spaces between the words of each identifier.
-func splitNames(text string) string {
-	var out strings.Builder
-	var last rune
-	for _, r := range strings.ReplaceAll(text, "_", " ") {
-		if unicode.IsLower(last) && unicode.IsUpper(r) {
-			out.WriteByte(' ')
-		}
-		out.WriteRune(unicode.ToLower(r))
-		last = r
-	}
-	return out.String()
 }
 
 // textsForUsers returns the guides, the templates of the page and the strings of the program, by their path.

@@ -150,7 +150,7 @@ func TestRemovedRescueCountsAsRoomAfterItsHour(t *testing.T) {
 	})
 }
 
-// No Keeper runs, so the remnant gets no pin by itself.
+// No remnants.Controller runs, so the remnant gets no pin by itself.
 func TestRemnantIsAsFreshAsItsItem(t *testing.T) {
 	for name, tc := range map[string]struct {
 		rescued bool

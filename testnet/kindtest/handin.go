@@ -101,8 +101,8 @@ func (d *Data) pinPaths(ctx context.Context, a Author) error {
 	return d.pinAddresses(ctx, a, d.options(d.Name))
 }
 
-// pinRows leaves the paths to the members.
-func (d *Data) pinRows(ctx context.Context, a Author) error {
+// pinAliases leaves the paths to the members.
+func (d *Data) pinAliases(ctx context.Context, a Author) error {
 	options := d.options(d.Name)
 	options.Set("lookup", "true")
 	return d.pinAddresses(ctx, a, options)

@@ -34,7 +34,7 @@ var ways = []Way{
 	{Name: "added", handIn: (*Data).add},
 	{Name: "CID", handIn: (*Data).pinCID, Fetched: true, CanLack: true},
 	{Name: "path", handIn: (*Data).pinPaths, Fetched: true, CanLack: true, HasPath: true},
-	{Name: "row", handIn: (*Data).pinRows, Fetched: true, CanLack: true, HasPath: true},
+	{Name: "row", handIn: (*Data).pinAliases, Fetched: true, CanLack: true, HasPath: true},
 	{Name: "list", handIn: (*Data).addList, Fetched: true, CanLack: true, HasPath: true, NoOption: true},
 	{Name: "CAR", handIn: (*Data).importCAR, CanLack: true},
 	{Name: "followed", handIn: (*Data).follow},

@@ -195,7 +195,7 @@ func (c cell) run(t *testing.T) []pinset.Pin {
 type seenTypes struct {
 	mu    sync.Mutex
 	cells int
-	roles [pinset.NumRoles]bool
+	roles [pinset.NumPurposes]bool
 	forms [pinset.NumForms]bool
 }
 
@@ -204,7 +204,7 @@ func (s *seenTypes) add(pins []pinset.Pin) {
 	defer s.mu.Unlock()
 	s.cells++
 	for _, p := range pins {
-		s.roles[p.Type().Role] = true
+		s.roles[p.Type().Purpose] = true
 		s.forms[p.Type().Form] = true
 	}
 }

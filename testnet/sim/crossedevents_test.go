@@ -217,7 +217,7 @@ func (x *crossing) handIn() {
 func (x *crossing) pins(c *computer) (all []pinset.Pin) {
 	for p, err := range c.api.Pins(x.t.Context()) {
 		x.must(err)
-		if p.Type().Role != pinset.RoleState {
+		if p.Type().Purpose != pinset.PurposeState {
 			all = append(all, p)
 		}
 	}

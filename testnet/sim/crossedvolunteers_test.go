@@ -93,7 +93,7 @@ func (x *crossing) refillFromVolunteer() {
 	// The volunteer keeps only the current list, so the members would rightly report earlier ones as lost.
 	for p, err := range x.steward().api.Pins(x.t.Context()) {
 		x.must(err)
-		if p.Type().Role == pinset.RoleState && !slices.ContainsFunc(readDisk(volunteer).pins, p.CID.Equals) {
+		if p.Type().Purpose == pinset.PurposeState && !slices.ContainsFunc(readDisk(volunteer).pins, p.CID.Equals) {
 			x.unpin(x.steward(), []pinset.Pin{p})
 		}
 	}

@@ -41,7 +41,7 @@ func (e *RandomEvents) Next() string {
 		e.write(pin)
 		return "a pin is written again"
 	case 2:
-		if pin.Size == 0 && !pin.IsRow() {
+		if pin.Size == 0 && !pin.IsAlias() {
 			e.commit(me.State.SizeOp(pin.CID, 1000))
 		}
 		return "a size"
@@ -101,25 +101,25 @@ func (e *RandomEvents) newPins() []pinset.Pin {
 	case 2:
 		return []pinset.Pin{p, p.Remnant(memberstest.CID(100+n), 500, 1, pinset.Kept{Have: 1, Total: 2})}[e.Rand.Intn(2):]
 	case 3:
-		return e.newRow(n)
+		return e.newAlias(n)
 	case 4, 5:
 		return e.newVersion(n)
 	}
 	return []pinset.Pin{p}
 }
 
-func (e *RandomEvents) newRow(n int) []pinset.Pin {
+func (e *RandomEvents) newAlias(n int) []pinset.Pin {
 	root, target := cid.NewCidV1(cid.DagProtobuf, memberstest.CID(200).Hash()), memberstest.CID(201+n)
 	address := fmt.Sprint(root, "/", n)
-	row := pinset.Pin{CID: pinset.RowCID(address), Address: address}
+	alias := pinset.Pin{CID: pinset.AliasCID(address), Address: address}
 	if e.Rand.Intn(3) == 0 {
-		return []pinset.Pin{row}
+		return []pinset.Pin{alias}
 	}
 
 	resolution := pinset.Resolution{Folders: []string{root.String()}, Target: target.String()}
-	e.commit(pinset.Op{Key: pinset.Resolutions.Key(pinset.CIDText(row.CID)), Value: memberstest.Value(cbor.Marshal(resolution))})
+	e.commit(pinset.Op{Key: pinset.Resolutions.Key(pinset.CIDText(alias.CID)), Value: memberstest.Value(cbor.Marshal(resolution))})
 	return []pinset.Pin{
-		row,
+		alias,
 		{CID: target, Owner: pinset.OwnerOfTargets(""), Address: address},
 		{CID: pinset.BlockCID(root), Owner: pinset.OwnerOfFolders("", root)},
 	}

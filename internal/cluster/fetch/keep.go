@@ -8,8 +8,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// keeper is an IPFS node that collects garbage by itself when it is nearly full.
-type keeper interface {
+// collectingNode is an IPFS node that collects garbage by itself when it is nearly full.
+type collectingNode interface {
 	Keep() (keep func(cid.Cid), end func())
 }
 
@@ -35,7 +35,7 @@ func (ft *Fetcher) KeepCopies(root cid.Cid) (end func()) {
 	dag := k.byRoot[root]
 	if dag == nil {
 		dag = &keptDAG{keep: func(cid.Cid) {}, end: func() {}}
-		if node, ok := ft.node.(keeper); ok {
+		if node, ok := ft.node.(collectingNode); ok {
 			dag.keep, dag.end = node.Keep()
 		}
 		k.byRoot[root] = dag

@@ -85,7 +85,7 @@ func (ft *Fetcher) isPinned(ctx context.Context, k cid.Cid) bool {
 // wasSearchedInVain reports whether no member has ever had all of a pinned DAG, and the holders have
 // searched for it. A holder that is not connected can have some blocks, so it is worth waiting for.
 func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
-	if pinset.IsRowCID(root) {
+	if pinset.IsAliasCID(root) {
 		return true
 	}
 	pins, err := ft.state.PinsOf(ctx, root)

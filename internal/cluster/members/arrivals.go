@@ -25,11 +25,11 @@ type arrivals struct {
 }
 
 type arrivalsRecord struct {
-	First int64        `cbor:"first"`
-	Rows  []arrivalRow `cbor:"rows"`
+	First   int64          `cbor:"first"`
+	Entries []arrivalEntry `cbor:"rows"`
 }
 
-type arrivalRow struct {
+type arrivalEntry struct {
 	_  struct{} `cbor:",toarray"`
 	ID []byte
 	At int64
@@ -45,7 +45,7 @@ func openArrivals(ctx context.Context, store ds.Datastore) (*arrivals, error) {
 		return nil, fmt.Errorf("read arrival times: %w", err)
 	}
 	ar.first = rec.First
-	for _, r := range rec.Rows {
+	for _, r := range rec.Entries {
 		if len(r.ID) == len(identity.EntryID{}) {
 			ar.at[identity.EntryID(r.ID)] = r.At
 		}
@@ -84,7 +84,7 @@ func (ar *arrivals) note(ctx context.Context, a *identity.Authority, now time.Ti
 
 func (ar *arrivals) save(ctx context.Context, rec arrivalsRecord, at map[identity.EntryID]int64) error {
 	for id, when := range at {
-		rec.Rows = append(rec.Rows, arrivalRow{ID: id[:], At: when})
+		rec.Entries = append(rec.Entries, arrivalEntry{ID: id[:], At: when})
 	}
 	return ar.stored.SaveAndSync(ctx, rec)
 }

@@ -121,10 +121,10 @@ const (
 func presenceKey() ds.Key { return ds.NewKey("/presence") }
 
 type presenceRecord struct {
-	Rows []presenceRow `cbor:"rows"`
+	Entries []presenceEntry `cbor:"rows"`
 }
 
-type presenceRow struct {
+type presenceEntry struct {
 	Peer     peer.ID `cbor:"peer"`
 	Seconds  uint64  `cbor:"s"`
 	LastSeen uint64  `cbor:"at,omitempty"` // time of the member's last message, in Unix seconds
@@ -141,7 +141,7 @@ func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration,
 		return nil, fmt.Errorf("read offline times: %w", err)
 	}
 
-	for _, r := range rec.Rows {
+	for _, r := range rec.Entries {
 		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards, signed: r.Signed}
 		if r.LastSeen > 0 {
 			m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
@@ -281,7 +281,7 @@ func (p *presence) save(ctx context.Context) error {
 	var rec presenceRecord
 	for _, id := range slices.Sorted(maps.Keys(p.members)) {
 		m := p.members[id]
-		rec.Rows = append(rec.Rows, presenceRow{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards, m.signed})
+		rec.Entries = append(rec.Entries, presenceEntry{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards, m.signed})
 	}
 	if err := p.stored.Save(ctx, rec); err != nil {
 		return fmt.Errorf("write offline times: %w", err)

@@ -9,7 +9,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// needs contains the targets and folder pins that some rows need.
+// needs contains the targets and folder pins that some aliases need.
 type needs struct {
 	pins     map[string]*pinset.Pin // by their keys
 	policy   pinset.Replication     // copies of a pin that sets none
@@ -17,21 +17,21 @@ type needs struct {
 	isolated bool // whether pins may name no gateway
 }
 
-// add notes the pins for one address of a row, as far as it is resolved.
-func (n *needs) add(row pinset.Pin, at pinset.Address, r pinset.Resolution) {
+// add notes the pins for one address of an alias, as far as it is resolved.
+func (n *needs) add(alias pinset.Pin, at pinset.Address, r pinset.Resolution) {
 	shared := pinset.Pin{
-		Tags: row.Tags, By: row.By, Priority: row.Priority, Rescued: row.Rescued, Created: row.Created,
-		Origins: row.Origins, Gateway: row.Gateway,
+		Tags: alias.Tags, By: alias.By, Priority: alias.Priority, Rescued: alias.Rescued, Created: alias.Created,
+		Origins: alias.Origins, Gateway: alias.Gateway,
 	}
 	if n.isolated {
 		shared.Gateway = ""
 	}
-	row.Include = slices.DeleteFunc(slices.Clone(row.Include), func(id peer.ID) bool { return !n.isMember(id) })
+	alias.Include = slices.DeleteFunc(slices.Clone(alias.Include), func(id peer.ID) bool { return !n.isMember(id) })
 
 	folder := shared
-	folder.Owner = pinset.OwnerOfFolders(row.Owner, at.Root)
+	folder.Owner = pinset.OwnerOfFolders(alias.Owner, at.Root)
 	folder.Name = pinset.FolderName
-	folder.Replication, folder.Include = row.PlainCopies()
+	folder.Replication, folder.Include = alias.PlainCopies()
 	for _, linked := range r.FolderCIDs() {
 		if linked == pinset.V1(at.Root) {
 			linked = at.Root // a service may know only the user's spelling
@@ -40,15 +40,15 @@ func (n *needs) add(row pinset.Pin, at pinset.Address, r pinset.Resolution) {
 		n.put(folder)
 	}
 
-	if !row.IsRow() || r.Target == "" {
+	if !alias.IsAlias() || r.Target == "" {
 		return
 	}
 	target := shared
-	target.CID, target.Owner = r.TargetCID(), pinset.OwnerOfTargets(row.Owner)
-	target.Name, target.Address = row.Name, row.Address
-	target.Mode = row.Mode
-	target.Replication, target.Include = row.Replication, row.Include
-	target.Split, target.Raid = row.Split, row.Raid
+	target.CID, target.Owner = r.TargetCID(), pinset.OwnerOfTargets(alias.Owner)
+	target.Name, target.Address = alias.Name, alias.Address
+	target.Mode = alias.Mode
+	target.Replication, target.Include = alias.Replication, alias.Include
+	target.Split, target.Raid = alias.Split, alias.Raid
 	n.put(target)
 }
 
@@ -58,14 +58,14 @@ func (n *needs) put(p pinset.Pin) {
 	switch {
 	case other == nil:
 		n.pins[key] = new(p)
-	case p.Created.Before(other.Created): // so a further row changes neither name nor address
+	case p.Created.Before(other.Created): // so a further alias changes neither name nor address
 		*other = n.join(p, *other)
 	default:
 		*other = n.join(*other, p)
 	}
 }
 
-// join returns a pin that satisfies the rows of both. Where only one can have its way, a does.
+// join returns a pin that satisfies the aliases of both. Where only one can have its way, a does.
 func (n *needs) join(a, b pinset.Pin) pinset.Pin {
 	a.Mode = min(a.Mode, b.Mode)
 	a.Replication = n.mostCopies(a.Replication, b.Replication)

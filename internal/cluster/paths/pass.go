@@ -22,9 +22,9 @@ const (
 	maxBytes = 512 << 10 // size of the changes after which a new commit begins
 )
 
-// plan collects what some rows need.
+// plan collects what some aliases need.
 type plan struct {
-	*Keeper
+	*Controller
 	needs    needs
 	resolver *resolver
 	records  []pinset.Op // resolutions that are new, or were false
@@ -35,29 +35,29 @@ type plan struct {
 	watched    hashSet
 }
 
-func (k *Keeper) newPlan(r *resolver, checked hashSet) *plan {
+func (ct *Controller) newPlan(r *resolver, checked hashSet) *plan {
 	n := needs{
-		pins: map[string]*pinset.Pin{}, policy: k.members.Reports().View().CopiesOf(allocation.Item{}),
-		isMember: k.members.IsMember, isolated: k.members.Authority().Policy().Isolated,
+		pins: map[string]*pinset.Pin{}, policy: ct.members.Reports().View().CopiesOf(allocation.Item{}),
+		isMember: ct.members.IsMember, isolated: ct.members.Authority().Policy().Isolated,
 	}
-	return &plan{Keeper: k, needs: n, resolver: r, wasChecked: checked, checked: hashSet{}, unchecked: hashSet{}, watched: hashSet{}}
+	return &plan{Controller: ct, needs: n, resolver: r, wasChecked: checked, checked: hashSet{}, unchecked: hashSet{}, watched: hashSet{}}
 }
 
-// pass brings the derived pins of a family in step with its rows.
-func (k *Keeper) pass(ctx context.Context, name string, f *family) error {
-	pl := k.newPlan(resolverOf(k.readReported), f.checked)
-	var rows []pinset.Pin
-	for row, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: pinset.AddressPins, Family: name}) {
-		if err == nil && len(rows) == maxOps {
-			err = pl.addRows(ctx, rows)
-			rows = rows[:0]
+// pass brings the derived pins of a family in step with its aliases.
+func (ct *Controller) pass(ctx context.Context, name string, f *family) error {
+	pl := ct.newPlan(resolverOf(ct.readReported), f.checked)
+	var aliases []pinset.Pin
+	for alias, err := range ct.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: pinset.AddressPins, Family: name}) {
+		if err == nil && len(aliases) == maxOps {
+			err = pl.addAliases(ctx, aliases)
+			aliases = aliases[:0]
 		}
 		if err != nil {
 			return err
 		}
-		rows = append(rows, row)
+		aliases = append(aliases, alias)
 	}
-	if err := pl.addRows(ctx, rows); err != nil {
+	if err := pl.addAliases(ctx, aliases); err != nil {
 		return err
 	}
 
@@ -75,12 +75,12 @@ func (k *Keeper) pass(ctx context.Context, name string, f *family) error {
 	if len(pl.records) > 0 {
 		pl.endSearches(ctx)
 	}
-	return errors.Join(err, k.remove(ctx, name, unneeded))
+	return errors.Join(err, ct.remove(ctx, name, unneeded))
 }
 
-// step is one address of a row.
+// step is one address of an alias.
 type step struct {
-	row    *pinset.Pin
+	alias  *pinset.Pin
 	at     pinset.Address
 	stored pinset.Resolution
 	found  pinset.Resolution // from the folder blocks
@@ -88,19 +88,19 @@ type step struct {
 
 func checkKey(at pinset.Address, r pinset.Resolution) string { return fmt.Sprintf("%s %q", at, r) }
 
-// addRows resolves the addresses of rows, unless this peer has done that before, and notes their needs.
-func (pl *plan) addRows(ctx context.Context, rows []pinset.Pin) error {
+// addAliases resolves the addresses of aliases, unless this peer has done that before, and notes their needs.
+func (pl *plan) addAliases(ctx context.Context, aliases []pinset.Pin) error {
 	var steps []*step
-	for i, row := range rows {
-		for _, at := range row.Addresses() {
-			id := at.Row()
+	for i, alias := range aliases {
+		for _, at := range alias.Addresses() {
+			id := at.Alias()
 			stored, err := pinset.ResolutionOf(ctx, pl.cfg.State, id)
 			if err != nil {
 				return err
 			}
-			steps = append(steps, &step{row: &rows[i], at: at, stored: stored, found: stored})
+			steps = append(steps, &step{alias: &aliases[i], at: at, stored: stored, found: stored})
 			pl.watched.add(string(id.Hash()))
-			pl.watched.add(string(row.CID.Hash()))
+			pl.watched.add(string(alias.CID.Hash()))
 		}
 	}
 
@@ -127,11 +127,11 @@ func (pl *plan) addRows(ctx context.Context, rows []pinset.Pin) error {
 }
 
 func (pl *plan) addStep(s *step) error {
-	pl.needs.add(*s.row, s.at, s.found)
+	pl.needs.add(*s.alias, s.at, s.found)
 	if !s.found.Exists() { // the record may be all that is left of a lost folder
-		pl.needs.add(*s.row, s.at, s.stored)
+		pl.needs.add(*s.alias, s.at, s.stored)
 		pl.unchecked.add(s.at.V1().String())
-		pl.unchecked.add(pinset.OwnerOfFolders(s.row.Owner, s.at.Root))
+		pl.unchecked.add(pinset.OwnerOfFolders(s.alias.Owner, s.at.Root))
 		return nil
 	}
 
@@ -139,7 +139,7 @@ func (pl *plan) addStep(s *step) error {
 	if reflect.DeepEqual(s.found, s.stored) {
 		return nil
 	}
-	op, err := pinset.Resolutions.Set(pinset.CIDText(s.at.Row()), s.found)
+	op, err := pinset.Resolutions.Set(pinset.CIDText(s.at.Alias()), s.found)
 	pl.records = append(pl.records, op)
 	return err
 }
@@ -166,7 +166,7 @@ func (pl *plan) compare(ctx context.Context, family string) (unneeded []pinset.P
 	return unneeded, nil
 }
 
-// mayNeed reports whether a pin was made for a row whose resolution this peer cannot check.
+// mayNeed reports whether a pin was made for an alias whose resolution this peer cannot check.
 func (pl *plan) mayNeed(p pinset.Pin) bool {
 	return pl.unchecked.has(p.Owner) || pl.unchecked.has(p.At().V1().String())
 }
@@ -216,7 +216,7 @@ func (pl *plan) asNew(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
 		p.Salt, p.Place = others[0].Salt, others[0].Place
 	}
 
-	if p.Type().Role == pinset.RoleFolder {
+	if p.Type().Purpose == pinset.PurposeFolder {
 		p.Size = pl.resolver.sizes[p.CID]
 		return p, nil
 	}
@@ -233,14 +233,14 @@ func (pl *plan) endSearches(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) commit(ctx context.Context, ops []pinset.Op) error {
+func (ct *Controller) commit(ctx context.Context, ops []pinset.Op) error {
 	for len(ops) > 0 {
 		n, size := 0, 0
 		for n < min(len(ops), maxOps) && size < maxBytes {
 			size += len(ops[n].Key) + len(ops[n].Value)
 			n++
 		}
-		if _, err := k.cfg.State.Commit(ctx, ops[:n]...); err != nil {
+		if _, err := ct.cfg.State.Commit(ctx, ops[:n]...); err != nil {
 			return err
 		}
 		ops = ops[n:]
@@ -248,40 +248,40 @@ func (k *Keeper) commit(ctx context.Context, ops []pinset.Op) error {
 	return nil
 }
 
-// remove removes pins of a family, except those that a row has come to need during the pass.
-func (k *Keeper) remove(ctx context.Context, family string, pins []pinset.Pin) (err error) {
+// remove removes pins of a family, except those that an alias has come to need during the pass.
+func (ct *Controller) remove(ctx context.Context, family string, pins []pinset.Pin) (err error) {
 	if len(pins) == 0 {
 		return nil
 	}
-	k.removing <- struct{}{}
-	pins, err = k.stillUnneeded(ctx, family, pins)
+	ct.removing <- struct{}{}
+	pins, err = ct.stillUnneeded(ctx, family, pins)
 	if err == nil {
-		err = k.commitRemovals(ctx, pins)
+		err = ct.commitRemovals(ctx, pins)
 	}
-	<-k.removing
+	<-ct.removing
 
 	for _, p := range pins {
 		if err == nil && p.Split {
-			k.cfg.RemovedSplit(ctx, p)
+			ct.cfg.RemovedSplit(ctx, p)
 		}
 	}
 	return err
 }
 
-func (k *Keeper) stillUnneeded(ctx context.Context, family string, pins []pinset.Pin) ([]pinset.Pin, error) {
-	changes := k.cfg.Feed.Pending()
-	written, err := k.note(ctx, changes)
+func (ct *Controller) stillUnneeded(ctx context.Context, family string, pins []pinset.Pin) ([]pinset.Pin, error) {
+	changes := ct.cfg.Feed.Pending()
+	written, err := ct.note(ctx, changes)
 	if err != nil || changes.Rescan {
 		return nil, err
 	}
 
-	pl := k.newPlan(resolverOf(readNothing), nil)
+	pl := ct.newPlan(resolverOf(readNothing), nil)
 	written = slices.DeleteFunc(written, func(p pinset.Pin) bool { return pinset.FamilyOf(p.Owner) != family })
-	err = pl.addRows(ctx, written)
+	err = pl.addAliases(ctx, written)
 	return slices.DeleteFunc(pins, func(p pinset.Pin) bool { return pl.needs.pins[p.Key()] != nil || pl.mayNeed(p) }), err
 }
 
-func (k *Keeper) commitRemovals(ctx context.Context, pins []pinset.Pin) error {
+func (ct *Controller) commitRemovals(ctx context.Context, pins []pinset.Pin) error {
 	var ops []pinset.Op
 	for _, p := range pins {
 		if p.Manifest != "" {
@@ -293,26 +293,26 @@ func (k *Keeper) commitRemovals(ctx context.Context, pins []pinset.Pin) error {
 		}
 		ops = append(ops, pinset.Op{Key: p.Key()})
 	}
-	return k.commit(ctx, ops)
+	return ct.commit(ctx, ops)
 }
 
 // Written implements cluster.Paths. Writing the pins again protects them from a concurrent removal.
-// It only strengthens them, because other rows can share them.
-func (k *Keeper) Written(ctx context.Context, rows []pinset.Pin) error {
-	select { // a removal that began before the rows were written must end first
-	case k.removing <- struct{}{}:
-		<-k.removing
+// It only strengthens them, because other aliases can share them.
+func (ct *Controller) Written(ctx context.Context, aliases []pinset.Pin) error {
+	select { // a removal that began before the aliases were written must end first
+	case ct.removing <- struct{}{}:
+		<-ct.removing
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 
 	// A client that has pinned a target has just read its folders, and garbage collection could take them.
 	read := readNothing
-	if len(rows) == 1 && !rows[0].IsRow() {
-		read = k.readAny
+	if len(aliases) == 1 && !aliases[0].IsAlias() {
+		read = ct.readAny
 	}
-	pl := k.newPlan(resolverOf(read), nil)
-	if err := pl.addRows(ctx, rows); err != nil {
+	pl := ct.newPlan(resolverOf(read), nil)
+	if err := pl.addAliases(ctx, aliases); err != nil {
 		return err
 	}
 	return pl.write(ctx, func(needed, current pinset.Pin) (pinset.Pin, bool) {
@@ -324,15 +324,15 @@ func (k *Keeper) Written(ctx context.Context, rows []pinset.Pin) error {
 
 // FolderBytes returns the size of the folder blocks that an owner's pin of an address would add to its
 // quota. The members must have the blocks; otherwise the error has KindUnavailable.
-func (k *Keeper) FolderBytes(ctx context.Context, owner string, at pinset.Address) (bytes uint64, err error) {
-	r := resolverOf(k.readAny)
+func (ct *Controller) FolderBytes(ctx context.Context, owner string, at pinset.Address) (bytes uint64, err error) {
+	r := resolverOf(ct.readAny)
 	if !r.resolve(ctx, at).Exists() {
 		return 0, pinset.Errorf(pinset.KindUnavailable, "cannot read the folders on the path of %s", at)
 	}
 
 	isOwn := func(p pinset.Pin) bool { return p.Owner == pinset.OwnerOfFolders(owner, at.Root) }
 	for block, size := range r.sizes {
-		pins, err := k.cfg.State.PinsOf(ctx, block)
+		pins, err := ct.cfg.State.PinsOf(ctx, block)
 		if err != nil {
 			return 0, err
 		}

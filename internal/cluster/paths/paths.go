@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Keeper uses.
+// Config contains the parts of the program that a Controller uses.
 type Config struct {
 	State  State
 	Feed   Feed
@@ -66,18 +66,18 @@ const (
 	pauseFactor   = 3           // a family pauses this many times as long as its last pass has taken
 )
 
-// Keeper derives the pins of addresses with a path. It is safe for concurrent use.
-type Keeper struct {
+// Controller derives the pins of addresses with a path. It is safe for concurrent use.
+type Controller struct {
 	members *members.Members
 	cfg     Config
 
 	families map[string]*family // only for Run
 	leads    sync.Map           // names of the families that this peer's user has changed last
-	removing chan struct{}      // held from the last look at the rows until their pins are removed
+	removing chan struct{}      // held from the last look at the aliases until their pins are removed
 	failure  atomic.Pointer[error]
 }
 
-// family is what a Keeper remembers between two passes over a family.
+// family is what a Controller remembers between two passes over a family.
 type family struct {
 	watched hashSet   // the CIDs of its pins and resolutions
 	checked hashSet   // the resolutions that agree with their folder blocks
@@ -102,17 +102,17 @@ func (s hashSet) has(text string) bool {
 	return ok
 }
 
-// New returns a Keeper. Call Run to start it.
-func New(ms *members.Members, cfg Config) *Keeper {
-	return &Keeper{members: ms, cfg: cfg, families: map[string]*family{}, removing: make(chan struct{}, 1)}
+// New returns a Controller. Call Run to start it.
+func New(ms *members.Members, cfg Config) *Controller {
+	return &Controller{members: ms, cfg: cfg, families: map[string]*family{}, removing: make(chan struct{}, 1)}
 }
 
 // Run follows the pinset until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (ct *Controller) Run(ctx context.Context) error {
 	changes := pinset.Changes{Rescan: true}
 	for {
-		if _, err := k.note(ctx, changes); err != nil {
-			k.failure.Store(&err)
+		if _, err := ct.note(ctx, changes); err != nil {
+			ct.failure.Store(&err)
 			changes.Rescan = true
 			if err := wait.Sleep(ctx, maxLook); err != nil {
 				return err
@@ -121,17 +121,17 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 
 		var err error
-		if changes, err = k.nextChanges(ctx, k.work(ctx)); err != nil {
+		if changes, err = ct.nextChanges(ctx, ct.work(ctx)); err != nil {
 			return err
 		}
 	}
 }
 
 // nextChanges waits for changes, but not beyond a deadline.
-func (k *Keeper) nextChanges(ctx context.Context, deadline time.Time) (pinset.Changes, error) {
+func (ct *Controller) nextChanges(ctx context.Context, deadline time.Time) (pinset.Changes, error) {
 	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	changes, err := k.cfg.Feed.Next(limited)
+	changes, err := ct.cfg.Feed.Next(limited)
 	if limited.Err() != nil {
 		return changes, ctx.Err()
 	}
@@ -139,25 +139,25 @@ func (k *Keeper) nextChanges(ctx context.Context, deadline time.Time) (pinset.Ch
 }
 
 // note schedules the families that changes concern. It returns the changed pins that have an address.
-func (k *Keeper) note(ctx context.Context, changes pinset.Changes) (written []pinset.Pin, err error) {
-	for p, err := range k.changedPins(ctx, changes) {
+func (ct *Controller) note(ctx context.Context, changes pinset.Changes) (written []pinset.Pin, err error) {
+	for p, err := range ct.changedPins(ctx, changes) {
 		if err != nil {
 			return nil, err
 		}
 		name := pinset.FamilyOf(p.Owner)
 		if !p.IsDerived() && !changes.Rescan {
-			author, _, _ := k.cfg.State.Origin(ctx, p.Key()) // after an error, this peer only acts later
-			k.leads.Store(name, author == k.members.ID())
+			author, _, _ := ct.cfg.State.Origin(ctx, p.Key()) // after an error, this peer only acts later
+			ct.leads.Store(name, author == ct.members.ID())
 			written = append(written, p)
 		}
-		k.schedule(name)
+		ct.schedule(name)
 	}
 
-	for name, f := range k.families {
+	for name, f := range ct.families {
 		isWatched := func(c cid.Cid) bool { return f.watched.has(string(c.Hash())) }
 		switch {
 		case changes.Rescan, changes.Authority, slices.ContainsFunc(changes.CIDs, isWatched):
-			k.schedule(name)
+			ct.schedule(name)
 		case slices.ContainsFunc(changes.Sized, isWatched): // a report with the copy will follow
 			f.changed, f.lookAt = time.Now(), time.Now()
 		}
@@ -166,11 +166,11 @@ func (k *Keeper) note(ctx context.Context, changes pinset.Changes) (written []pi
 }
 
 // changedPins yields the pins of all families that may have changed.
-func (k *Keeper) changedPins(ctx context.Context, changes pinset.Changes) iter.Seq2[pinset.Pin, error] {
+func (ct *Controller) changedPins(ctx context.Context, changes pinset.Changes) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
-		if changes.Rescan || len(k.families) == 0 { // without families, the index answers at once
+		if changes.Rescan || len(ct.families) == 0 { // without families, the index answers at once
 			for _, kind := range []pinset.PinKind{pinset.AddressPins, pinset.PathPins} {
-				for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: kind}) {
+				for p, err := range ct.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: kind}) {
 					if !yield(p, err) {
 						return
 					}
@@ -180,7 +180,7 @@ func (k *Keeper) changedPins(ctx context.Context, changes pinset.Changes) iter.S
 		}
 
 		for _, c := range changes.CIDs {
-			pins, err := k.cfg.State.PinsOf(ctx, c)
+			pins, err := ct.cfg.State.PinsOf(ctx, c)
 			if err != nil {
 				yield(pinset.Pin{}, err)
 				return
@@ -196,15 +196,15 @@ func (k *Keeper) changedPins(ctx context.Context, changes pinset.Changes) iter.S
 }
 
 // schedule asks for a pass over a family.
-func (k *Keeper) schedule(name string) {
-	f := k.families[name]
+func (ct *Controller) schedule(name string) {
+	f := ct.families[name]
 	if f == nil {
 		f = new(family)
-		k.families[name] = f
+		ct.families[name] = f
 	}
 
 	f.changed = time.Now()
-	switch leads, _ := k.leads.Load(name); {
+	switch leads, _ := ct.leads.Load(name); {
 	case leads == true:
 		f.passAt = f.changed
 	case f.passAt.IsZero():
@@ -228,27 +228,27 @@ func (f *family) due() time.Time {
 }
 
 // work attends to the families that are due, and returns when the next one is.
-func (k *Keeper) work(ctx context.Context) (next time.Time) {
+func (ct *Controller) work(ctx context.Context) (next time.Time) {
 	next = time.Now().Add(time.Hour)
 	var failure *error
-	defer func() { k.failure.Store(failure) }()
-	if k.members.CheckWriter() != nil {
+	defer func() { ct.failure.Store(failure) }()
+	if ct.members.CheckWriter() != nil {
 		return next
 	}
 
-	for name, f := range maps.Clone(k.families) {
+	for name, f := range maps.Clone(ct.families) {
 		if !f.due().After(time.Now()) {
-			k.attend(ctx, name, f)
+			ct.attend(ctx, name, f)
 		}
 	}
 
-	for name, f := range k.families {
+	for name, f := range ct.families {
 		if f.err != nil {
 			failure = new(f.err)
 		}
 		if len(f.watched) == 0 && f.passAt.IsZero() {
-			delete(k.families, name)
-			k.leads.Delete(name)
+			delete(ct.families, name)
+			ct.leads.Delete(name)
 		} else if due := f.due(); due.Before(next) {
 			next = due
 		}
@@ -257,16 +257,16 @@ func (k *Keeper) work(ctx context.Context) (next time.Time) {
 }
 
 // attend makes a pass over a family, or else looks whether one would get further than the last.
-func (k *Keeper) attend(ctx context.Context, name string, f *family) {
+func (ct *Controller) attend(ctx context.Context, name string, f *family) {
 	began := time.Now()
 	if !f.passAt.IsZero() {
 		f.passAt = time.Time{}
-		if f.err = k.pass(ctx, name, f); f.err != nil && f.passAt.IsZero() {
+		if f.err = ct.pass(ctx, name, f); f.err != nil && f.passAt.IsZero() {
 			f.passAt = time.Now().Add(maxLook)
 		}
-	} else if slices.ContainsFunc(f.awaited, func(a awaited) bool { return k.hasCopy(ctx, a) }) {
+	} else if slices.ContainsFunc(f.awaited, func(a awaited) bool { return ct.hasCopy(ctx, a) }) {
 		changed := f.changed // a member that cannot send its copy must not keep the looks frequent
-		k.schedule(name)
+		ct.schedule(name)
 		f.changed = changed
 	}
 
@@ -277,11 +277,11 @@ func (k *Keeper) attend(ctx context.Context, name string, f *family) {
 }
 
 // Removing implements cluster.Paths.
-func (k *Keeper) Removing(p pinset.Pin) { k.leads.Store(pinset.FamilyOf(p.Owner), true) }
+func (ct *Controller) Removing(p pinset.Pin) { ct.leads.Store(pinset.FamilyOf(p.Owner), true) }
 
 // Health warns if the pins of some addresses cannot be written.
-func (k *Keeper) Health() []health.Finding {
-	err := k.failure.Load()
+func (ct *Controller) Health() []health.Finding {
+	err := ct.failure.Load()
 	if err == nil {
 		return nil
 	}

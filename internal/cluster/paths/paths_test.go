@@ -18,7 +18,7 @@ import (
 
 // rig is one member, and a folder that it can read unless isLost is set.
 type rig struct {
-	*Keeper
+	*Controller
 	t      *testing.T
 	peer   *clustertest.Peer
 	folder *merkledag.ProtoNode
@@ -34,10 +34,10 @@ func newRig(t *testing.T) *rig {
 	for name, file := range map[string]*merkledag.RawNode{"1.png": one, "same.png": one, "W#5.png": two, "W": one, "a b.png": two} {
 		r.must(r.folder.AddNodeLink(name, file))
 	}
-	r.must(r.folder.AddRawLink("row", &ipld.Link{Cid: r.row("1.png").CID}))
+	r.must(r.folder.AddRawLink("row", &ipld.Link{Cid: r.alias("1.png").CID}))
 
-	r.Keeper = New(r.peer.Members, Config{State: r.peer.State, Feed: r, Pins: r.peer.Cluster, Status: r, Block: r.block, RemovedSplit: func(context.Context, pinset.Pin) {}})
-	r.peer.SetPaths(r.Keeper)
+	r.Controller = New(r.peer.Members, Config{State: r.peer.State, Feed: r, Pins: r.peer.Cluster, Status: r, Block: r.block, RemovedSplit: func(context.Context, pinset.Pin) {}})
+	r.peer.SetPaths(r.Controller)
 	return r
 }
 
@@ -65,15 +65,15 @@ func (r *rig) must(err error) {
 	}
 }
 
-func (r *rig) row(path string) pinset.Pin {
+func (r *rig) alias(path string) pinset.Pin {
 	at := pinset.Address{Root: r.folder.Cid(), Path: path}
-	return pinset.Pin{CID: at.Row(), Address: at.String()}
+	return pinset.Pin{CID: at.Alias(), Address: at.String()}
 }
 
 func (r *rig) commit(op pinset.Op, err error) {
 	r.t.Helper()
 	r.must(err)
-	r.must(r.Keeper.commit(r.t.Context(), []pinset.Op{op}))
+	r.must(r.Controller.commit(r.t.Context(), []pinset.Op{op}))
 }
 
 // expect makes a pass, checks the targets, and returns the first. The folder must be pinned as long as any is.
@@ -103,7 +103,7 @@ func TestFolderDecidesWhatAPathMeans(t *testing.T) {
 		"W#5.png": two.Cid().String(), "W#6.png": one.Cid().String(), "a%20b.png": two.Cid().String(), "1.png?size=9": one.Cid().String(),
 		"none.png": `"none.png" does not exist`, "row": "names no data",
 	} {
-		got := resolverOf(r.readAny).resolve(t.Context(), r.row(path).At())
+		got := resolverOf(r.readAny).resolve(t.Context(), r.alias(path).At())
 		if !got.Exists() || !strings.Contains(got.Target+got.Wrong, want) {
 			t.Errorf("%s: got %+v, want %s", path, got, want)
 		}
@@ -112,7 +112,7 @@ func TestFolderDecidesWhatAPathMeans(t *testing.T) {
 
 func TestSharedTargetSatisfiesAllRows(t *testing.T) {
 	r := newRig(t)
-	few, many := r.row("1.png"), r.row("same.png")
+	few, many := r.alias("1.png"), r.alias("same.png")
 	few.Replication = pinset.Replication{Min: 1, Max: 1}
 	many.Replication = pinset.Replication{Min: 4, Max: 4}
 	many.Mode, many.ExpireAt = pinset.Direct, time.Now().Add(time.Hour)
@@ -132,26 +132,26 @@ func TestSharedTargetSatisfiesAllRows(t *testing.T) {
 
 func TestFalseResolutionRemovesNothing(t *testing.T) {
 	r := newRig(t)
-	row := r.peer.MustPin(r.row("1.png"))
+	alias := r.peer.MustPin(r.alias("1.png"))
 	r.expect(one.Cid())
 
 	r.isLost = true
-	r.commit(pinset.Resolutions.Set(row.CID.String(), pinset.Resolution{Wrong: "a lie"}))
+	r.commit(pinset.Resolutions.Set(alias.CID.String(), pinset.Resolution{Wrong: "a lie"}))
 	r.expect(one.Cid())
 
 	r.isLost = false
 	r.expect(one.Cid())
-	if got, _ := pinset.DataOf(t.Context(), r.cfg.State, row.CID); got != one.Cid() {
+	if got, _ := pinset.DataOf(t.Context(), r.cfg.State, alias.CID); got != one.Cid() {
 		t.Errorf("the row leads to %s", got)
 	}
 }
 
 func TestRowThatReturnsDuringAPassKeepsItsPins(t *testing.T) {
 	r := newRig(t)
-	row := r.peer.MustPin(r.row("1.png"))
+	alias := r.peer.MustPin(r.alias("1.png"))
 	target := r.expect(one.Cid())
 
-	r.since.CIDs = []cid.Cid{row.CID}
+	r.since.CIDs = []cid.Cid{alias.CID}
 	r.must(r.remove(t.Context(), pinset.FamilyOf(""), []pinset.Pin{target}))
 	_, err := r.peer.PinOf(t.Context(), target.CID, target.Owner)
 	r.must(err)
@@ -159,16 +159,16 @@ func TestRowThatReturnsDuringAPassKeepsItsPins(t *testing.T) {
 
 func TestRestoredRowGetsItsManifestWithoutItsFolder(t *testing.T) {
 	r := newRig(t)
-	row := r.peer.MustPin(r.row("1.png"))
+	alias := r.peer.MustPin(r.alias("1.png"))
 	target := r.expect(one.Cid())
 	target.Split, target.Manifest, target.Parts = true, two.Cid().String(), 3
 	value, err := target.Encode()
 	r.commit(pinset.Op{Key: target.Key(), Value: value}, err)
 
-	r.commit(pinset.Op{Key: row.Key()}, nil)
+	r.commit(pinset.Op{Key: alias.Key()}, nil)
 	r.expect()
 	r.isLost = true
-	r.peer.MustPin(row)
+	r.peer.MustPin(alias)
 	if p := r.expect(one.Cid()); p.Manifest != target.Manifest {
 		t.Errorf("the restored target is %+v", p)
 	}
@@ -176,9 +176,9 @@ func TestRestoredRowGetsItsManifestWithoutItsFolder(t *testing.T) {
 
 func TestOnlyItsAddressGivesTheCIDOfARow(t *testing.T) {
 	r := newRig(t)
-	row := r.row("1.png")
-	row.Address = r.row("W").Address
-	if row.Validate() == nil {
+	alias := r.alias("1.png")
+	alias.Address = r.alias("W").Address
+	if alias.Validate() == nil {
 		t.Error("a row with the CID of another address is valid")
 	}
 }

@@ -29,12 +29,12 @@ const (
 type awaited struct{ root, linked cid.Cid }
 
 // hasCopy reports whether a connected member reports the block, or a pin that contains it.
-func (k *Keeper) hasCopy(ctx context.Context, a awaited) bool {
+func (ct *Controller) hasCopy(ctx context.Context, a awaited) bool {
 	isThere := func(h pinset.Holding) bool {
-		return h.Status == pinset.StatusPinned && (h.Peer == k.members.ID() || k.members.Connected()[h.Peer])
+		return h.Status == pinset.StatusPinned && (h.Peer == ct.members.ID() || ct.members.Connected()[h.Peer])
 	}
 	for _, c := range slices.Compact([]cid.Cid{pinset.BlockCID(a.linked), a.linked, a.root}) {
-		if s, err := k.cfg.Status.ReportedCopies(ctx, c); err == nil && slices.ContainsFunc(s.Holdings, isThere) {
+		if s, err := ct.cfg.Status.ReportedCopies(ctx, c); err == nil && slices.ContainsFunc(s.Holdings, isThere) {
 			return true
 		}
 	}
@@ -62,18 +62,18 @@ func resolverOf(read func(context.Context, awaited) ([]byte, error)) *resolver {
 func readNothing(context.Context, awaited) ([]byte, error) { return nil, errAwaited }
 
 // readAny asks this peer's node and the members for a block.
-func (k *Keeper) readAny(ctx context.Context, a awaited) ([]byte, error) {
+func (ct *Controller) readAny(ctx context.Context, a awaited) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
-	return k.cfg.Block(ctx, cid.Undef, a.linked)
+	return ct.cfg.Block(ctx, cid.Undef, a.linked)
 }
 
 // readReported is like readAny, but costs no request for a block that nobody has reported.
-func (k *Keeper) readReported(ctx context.Context, a awaited) ([]byte, error) {
-	if !k.hasCopy(ctx, a) {
+func (ct *Controller) readReported(ctx context.Context, a awaited) ([]byte, error) {
+	if !ct.hasCopy(ctx, a) {
 		return nil, errAwaited
 	}
-	return k.readAny(ctx, a)
+	return ct.readAny(ctx, a)
 }
 
 // resolve follows a path as far as the members have its blocks. If the result does not exist, it has

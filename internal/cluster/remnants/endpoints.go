@@ -24,8 +24,8 @@ type MissingFile struct {
 }
 
 // Missing yields what the remnant of an item lacks, sorted by path.
-func (k *Keeper) Missing(ctx context.Context, item cid.Cid) iter.Seq2[MissingFile, error] {
-	gaps, err := k.gapsOf(ctx, item)
+func (ct *Controller) Missing(ctx context.Context, item cid.Cid) iter.Seq2[MissingFile, error] {
+	gaps, err := ct.gapsOf(ctx, item)
 	if err != nil {
 		return api.Failed[MissingFile](err)
 	}
@@ -40,8 +40,8 @@ func (k *Keeper) Missing(ctx context.Context, item cid.Cid) iter.Seq2[MissingFil
 	}
 }
 
-func (k *Keeper) gapsOf(ctx context.Context, item cid.Cid) ([]remnant.Gap, error) {
-	s, err := k.cfg.Copies(ctx, item)
+func (ct *Controller) gapsOf(ctx context.Context, item cid.Cid) ([]remnant.Gap, error) {
+	s, err := ct.cfg.Copies(ctx, item)
 	if err != nil {
 		return nil, err
 	}
@@ -49,17 +49,17 @@ func (k *Keeper) gapsOf(ctx context.Context, item cid.Cid) ([]remnant.Gap, error
 		return nil, pinset.NotFound("the members keep either all of %s, or nothing", item).WithHint("%s", pinset.DoStatus.With(item))
 	}
 	if s.Remnant.CID == "" {
-		return k.cfg.GapsInParts(ctx, item)
+		return ct.cfg.GapsInParts(ctx, item)
 	}
 
 	kept, err := cid.Decode(s.Remnant.CID)
 	if err != nil {
 		return nil, err
 	}
-	return remnant.Gaps(ctx, k.block, kept, item)
+	return remnant.Gaps(ctx, ct.block, kept, item)
 }
 
-// service contains the methods of Keeper that the endpoint uses.
+// service contains the methods of Controller that the endpoint uses.
 type service interface {
 	Missing(ctx context.Context, item cid.Cid) iter.Seq2[MissingFile, error]
 }

@@ -25,21 +25,21 @@ type Node interface {
 }
 
 // Prepare implements tracker.Remnants.
-func (k *Keeper) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, error) {
-	s, err := k.cfg.Copies(ctx, item)
+func (ct *Controller) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, error) {
+	s, err := ct.cfg.Copies(ctx, item)
 	if err != nil {
 		return remnant.Found{}, err
 	}
 	wasRemoved := len(s.Pins) == 0 // during the fetch, so the remnant is for the trash
-	if !k.needsRemnant(s) && !wasRemoved {
+	if !ct.needsRemnant(s) && !wasRemoved {
 		return remnant.Found{}, pinset.NotFound("%s needs no remnant", item)
 	}
 
-	found, err := remnant.Find(ctx, k.cfg.Node, item)
+	found, err := remnant.Find(ctx, ct.cfg.Node, item)
 	if err == nil {
-		k.prepared.Add(pinset.V1(item), offerFor(item, found))
+		ct.prepared.Add(pinset.V1(item), offerFor(item, found))
 	}
-	isHeld := slices.ContainsFunc(k.cfg.Tracker.Remnants(item), func(r tracker.Remnant) bool { return r.CID == found.Root })
+	isHeld := slices.ContainsFunc(ct.cfg.Tracker.Remnants(item), func(r tracker.Remnant) bool { return r.CID == found.Root })
 	if err != nil || isHeld {
 		return found, err
 	}
@@ -52,7 +52,7 @@ func (k *Keeper) Prepare(ctx context.Context, item cid.Cid) (remnant.Found, erro
 		}
 	})
 	defer car.Close()
-	return found, k.cfg.Node.ImportCAR(ctx, struct{ io.Reader }{car}, pinset.CAROptions{NotUpload: true})
+	return found, ct.cfg.Node.ImportCAR(ctx, struct{ io.Reader }{car}, pinset.CAROptions{NotUpload: true})
 }
 
 // offerRequest asks a writer to pin the remnant of a member who may not write.
@@ -86,13 +86,13 @@ func (o offer) Check() error {
 }
 
 // sendOffer asks the connected writers, until one has pinned a remnant.
-func (k *Keeper) sendOffer(ctx context.Context, o offer) error {
+func (ct *Controller) sendOffer(ctx context.Context, o offer) error {
 	var failed error = pinset.Errorf(pinset.KindUnavailable, "no member who may write is online")
-	for id := range k.members.Connected() {
-		if !k.members.Authority().CanWrite(id) {
+	for id := range ct.members.Connected() {
+		if !ct.members.Authority().CanWrite(id) {
 			continue
 		}
-		if _, failed = members.AskSlow(ctx, k.members, id, offerRequest, o); failed == nil {
+		if _, failed = members.AskSlow(ctx, ct.members, id, offerRequest, o); failed == nil {
 			break
 		}
 	}
@@ -101,26 +101,26 @@ func (k *Keeper) sendOffer(ctx context.Context, o offer) error {
 
 // answerOffer pins a member's remnant. It first checks that the remnant links only to blocks of
 // the item, because the member could otherwise pin anything. It also corrects the size and the count.
-func (k *Keeper) answerOffer(ctx context.Context, from peer.ID, o offer) (ask.None, error) {
+func (ct *Controller) answerOffer(ctx context.Context, from peer.ID, o offer) (ask.None, error) {
 	o.Item, o.CID = pinset.V1(o.Item), pinset.V1(o.CID)
-	if err := k.members.CheckWriter(); err != nil {
+	if err := ct.members.CheckWriter(); err != nil {
 		return ask.None{}, err
 	}
 
-	f, err := k.familyOf(ctx, o.Item)
+	f, err := ct.familyOf(ctx, o.Item)
 	switch {
-	case err != nil || !k.needsRemnant(f.item) || f.lists(o.CID):
+	case err != nil || !ct.needsRemnant(f.item) || f.lists(o.CID):
 		return ask.None{}, err
-	case !k.members.Reports().View().Has(from):
+	case !ct.members.Reports().View().Has(from):
 		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "only members who hold pins can offer remnants")
 	case len(f.listed) >= maxOffered:
 		return ask.None{}, pinset.Errorf(pinset.KindRefused, "%s has too many remnants", o.Item)
 	}
 
-	checked, err := remnant.Check(ctx, k.block, o.CID, o.Item, remnant.Figures{Bytes: o.Size, Kept: o.Kept})
+	checked, err := remnant.Check(ctx, ct.block, o.CID, o.Item, remnant.Figures{Bytes: o.Size, Kept: o.Kept})
 	if err != nil {
 		return ask.None{}, err
 	}
 	o.Size, o.Kept = checked.Bytes, checked.Kept
-	return ask.None{}, k.pin(ctx, o)
+	return ask.None{}, ct.pin(ctx, o)
 }

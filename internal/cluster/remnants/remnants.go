@@ -32,7 +32,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Keeper uses.
+// Config contains the parts of the program that a Controller uses.
 type Config struct {
 	State   State
 	Feed    derived.Feed
@@ -64,8 +64,8 @@ type Tracker interface {
 	Subscribe(changed func(cid.Cid))
 }
 
-// Keeper applies the rules of this package. It is safe for concurrent use.
-type Keeper struct {
+// Controller applies the rules of this package. It is safe for concurrent use.
+type Controller struct {
 	members *members.Members
 	cfg     Config
 	loop    *derived.Loop
@@ -97,26 +97,26 @@ type watch struct {
 	apart  map[[2]cid.Cid]bool // pairs of remnants of which the first does not contain the second
 }
 
-// New returns a Keeper. Call Run to apply the rules.
-func New(ms *members.Members, cfg Config) *Keeper {
-	k := &Keeper{
+// New returns a Controller. Call Run to apply the rules.
+func New(ms *members.Members, cfg Config) *Controller {
+	ct := &Controller{
 		members: ms, cfg: cfg, held: map[cid.Cid]bool{},
 		children: map[cid.Cid][]child{}, parentOf: map[cid.Cid]cid.Cid{}, watched: map[cid.Cid]*watch{},
 	}
-	k.prepared, _ = lru.New[cid.Cid, offer](maxPrepared) // fails only if the size is not positive
-	k.loop = derived.NewLoop(ms, k, derived.Config{
+	ct.prepared, _ = lru.New[cid.Cid, offer](maxPrepared) // fails only if the size is not positive
+	ct.loop = derived.NewLoop(ms, ct, derived.Config{
 		State: cfg.State, Feed: cfg.Feed, Stagger: stagger, Pause: stagger, PauseFactor: 1,
 		Failed: func(err error) { ms.Log().Warn("cannot update the pins of incomplete data, will retry", "err", err) },
 	})
 
-	ask.Handle(ms.Mux(), offerRequest, k.answerOffer)
+	ask.Handle(ms.Mux(), offerRequest, ct.answerOffer)
 	cfg.Tracker.Subscribe(func(c cid.Cid) {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.held[pinset.V1(c)] = true
-		k.loop.Wake()
+		ct.mu.Lock()
+		defer ct.mu.Unlock()
+		ct.held[pinset.V1(c)] = true
+		ct.loop.Wake()
 	})
-	return k
+	return ct
 }
 
 const (
@@ -128,11 +128,11 @@ const (
 )
 
 // Run applies the rules until ctx ends or the feed fails.
-func (k *Keeper) Run(ctx context.Context) error { return k.loop.Run(ctx) }
+func (ct *Controller) Run(ctx context.Context) error { return ct.loop.Run(ctx) }
 
 // Affected implements derived.Controller.
-func (k *Keeper) Affected(ctx context.Context, changes pinset.Changes) (derived.Parents, error) {
-	changed, err := k.readChanges(ctx, changes)
+func (ct *Controller) Affected(ctx context.Context, changes pinset.Changes) (derived.Parents, error) {
+	changed, err := ct.readChanges(ctx, changes)
 	if err != nil || len(changed) == 0 {
 		return nil, err
 	}
@@ -147,12 +147,12 @@ func (k *Keeper) Affected(ctx context.Context, changes pinset.Changes) (derived.
 
 // Reconcile implements derived.Controller. It removes the remnants whose parents are gone,
 // and gives the others the options of their parents.
-func (k *Keeper) Reconcile(ctx context.Context, parent cid.Cid) (set, remove []pinset.Pin, err error) {
-	children, err := k.childrenOf(ctx, parent)
+func (ct *Controller) Reconcile(ctx context.Context, parent cid.Cid) (set, remove []pinset.Pin, err error) {
+	children, err := ct.childrenOf(ctx, parent)
 	if err != nil {
 		return nil, nil, err
 	}
-	pins, err := k.cfg.State.PinsOf(ctx, parent)
+	pins, err := ct.cfg.State.PinsOf(ctx, parent)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -170,12 +170,12 @@ func (k *Keeper) Reconcile(ctx context.Context, parent cid.Cid) (set, remove []p
 
 // Recheck implements derived.Controller. It settles the items that are due. That can read many
 // blocks, so each item commits its own changes while its count of copies is fresh.
-func (k *Keeper) Recheck(ctx context.Context) time.Duration {
+func (ct *Controller) Recheck(ctx context.Context) time.Duration {
 	next := maxPause
-	for item, w := range k.watched {
+	for item, w := range ct.watched {
 		if time.Until(w.due) < w.pause/4 { // items that are nearly due share a round
-			if err := k.settle(ctx, item, w); err != nil && ctx.Err() == nil {
-				k.members.Log().Debug("cannot update the remnants of incomplete data, will retry", "cid", item, "err", err)
+			if err := ct.settle(ctx, item, w); err != nil && ctx.Err() == nil {
+				ct.members.Log().Debug("cannot update the remnants of incomplete data, will retry", "cid", item, "err", err)
 			}
 			w.pause = wait.Backoff{First: firstPause, Max: maxPause}.Following(w.pause)
 			w.due = time.Now().Add(w.pause)
@@ -186,106 +186,106 @@ func (k *Keeper) Recheck(ctx context.Context) time.Duration {
 }
 
 // readChanges updates the indexes. It returns the parents whose pins or whose children's pins have changed.
-func (k *Keeper) readChanges(ctx context.Context, changes pinset.Changes) (changed map[cid.Cid]bool, err error) {
-	k.mu.Lock()
-	held := k.held
-	k.held = map[cid.Cid]bool{}
-	k.mu.Unlock()
+func (ct *Controller) readChanges(ctx context.Context, changes pinset.Changes) (changed map[cid.Cid]bool, err error) {
+	ct.mu.Lock()
+	held := ct.held
+	ct.held = map[cid.Cid]bool{}
+	ct.mu.Unlock()
 
 	changed = map[cid.Cid]bool{}
 	if changes.Rescan {
-		return changed, k.readAll(ctx, changed)
+		return changed, ct.readAll(ctx, changed)
 	}
 
-	hasRemnants := pinset.HasAny(ctx, k.cfg.State, pinset.RemnantPins)
+	hasRemnants := pinset.HasAny(ctx, ct.cfg.State, pinset.RemnantPins)
 	for _, c := range changes.CIDs {
 		var pins []pinset.Pin
 		if hasRemnants {
-			if pins, err = k.cfg.State.PinsOf(ctx, c); err != nil {
+			if pins, err = ct.cfg.State.PinsOf(ctx, c); err != nil {
 				return nil, err
 			}
 		}
 		for _, p := range pins {
-			if p.IsRemnant() && k.index(p) {
+			if p.IsRemnant() && ct.index(p) {
 				changed[p.ParentCID()] = true
 			}
 		}
 
-		if len(k.children[c]) > 0 {
+		if len(ct.children[c]) > 0 {
 			changed[c] = true
 		}
-		if parent, isRemnant := k.parentOf[c]; isRemnant {
+		if parent, isRemnant := ct.parentOf[c]; isRemnant {
 			changed[parent] = true
 		}
 		held[c] = true
 	}
 
 	for c := range held {
-		if parent, isRemnant := k.parentOf[c]; isRemnant {
-			k.watch(parent)
+		if parent, isRemnant := ct.parentOf[c]; isRemnant {
+			ct.watch(parent)
 		}
-		if k.watched[c] != nil || len(k.cfg.Tracker.Remnants(c)) > 0 {
-			k.watch(c)
+		if ct.watched[c] != nil || len(ct.cfg.Tracker.Remnants(c)) > 0 {
+			ct.watch(c)
 		}
 	}
 	return changed, nil
 }
 
 // readAll indexes all remnants, and marks all parents as changed.
-func (k *Keeper) readAll(ctx context.Context, changed map[cid.Cid]bool) error {
-	items, err := k.cfg.Tracker.ItemsWithRemnants(ctx)
+func (ct *Controller) readAll(ctx context.Context, changed map[cid.Cid]bool) error {
+	items, err := ct.cfg.Tracker.ItemsWithRemnants(ctx)
 	if err != nil {
 		return err
 	}
 	for _, item := range items {
-		isNew := k.watched[item] == nil
-		if w, held := k.watch(item), k.cfg.Tracker.Remnants(item); isNew && len(held) == 1 {
+		isNew := ct.watched[item] == nil
+		if w, held := ct.watch(item), ct.cfg.Tracker.Remnants(item); isNew && len(held) == 1 {
 			w.joined = cidsOf(held) // there is nothing to join, so a start need not read its blocks
 		}
 	}
 
-	for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
+	for p, err := range ct.cfg.State.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
 		if err != nil {
 			return err
 		}
-		k.index(p)
+		ct.index(p)
 	}
-	for parent := range k.children {
+	for parent := range ct.children {
 		changed[parent] = true
 	}
 	return nil
 }
 
 // index notes the pin of a remnant, and reports whether it is new.
-func (k *Keeper) index(p pinset.Pin) bool {
+func (ct *Controller) index(p pinset.Pin) bool {
 	parent, c := p.ParentCID(), child{pinset.V1(p.CID), p.Owner}
-	if !parent.Defined() || slices.Contains(k.children[parent], c) {
+	if !parent.Defined() || slices.Contains(ct.children[parent], c) {
 		return false
 	}
-	k.children[parent] = append(k.children[parent], c)
+	ct.children[parent] = append(ct.children[parent], c)
 	if p.IsRemnant() {
-		k.parentOf[c.cid] = parent
-		k.watch(parent)
+		ct.parentOf[c.cid] = parent
+		ct.watch(parent)
 	}
 	return true
 }
 
 // watch has the loop look at an item's remnants in this round.
-func (k *Keeper) watch(item cid.Cid) *watch {
-	w := k.watched[item]
+func (ct *Controller) watch(item cid.Cid) *watch {
+	w := ct.watched[item]
 	if w == nil {
 		w = &watch{apart: map[[2]cid.Cid]bool{}}
-		k.watched[item] = w
+		ct.watched[item] = w
 	}
 	w.due, w.pause = time.Time{}, 0
 	return w
 }
 
 // childrenOf returns the pins of an item's remnants, and forgets those that are gone.
-func (k *Keeper) childrenOf(ctx context.Context, item cid.Cid) (pins []pinset.Pin, err error) {
+func (ct *Controller) childrenOf(ctx context.Context, item cid.Cid) (pins []pinset.Pin, err error) {
 	var left []child
-	for _, c := range k.children[item] {
-		p, err := k.cfg.State.Pin(ctx, c.cid, c.owner)
+	for _, c := range ct.children[item] {
+		p, err := ct.cfg.State.Pin(ctx, c.cid, c.owner)
 		if err == nil {
 			pins, left = append(pins, p), append(left, c)
 		} else if pinset.KindOf(err) != pinset.KindNotFound {
@@ -293,14 +293,14 @@ func (k *Keeper) childrenOf(ctx context.Context, item cid.Cid) (pins []pinset.Pi
 		}
 	}
 
-	for _, c := range k.children[item] {
+	for _, c := range ct.children[item] {
 		if !slices.ContainsFunc(left, func(o child) bool { return o.cid == c.cid }) {
-			delete(k.parentOf, c.cid)
+			delete(ct.parentOf, c.cid)
 		}
 	}
-	k.children[item] = left
+	ct.children[item] = left
 	if len(left) == 0 {
-		delete(k.children, item)
+		delete(ct.children, item)
 	}
 	return pins, nil
 }

@@ -52,12 +52,12 @@ type family struct {
 }
 
 // familyOf reads the family of an item from the pinset and the status reports.
-func (k *Keeper) familyOf(ctx context.Context, item cid.Cid) (f family, err error) {
-	if f.item, err = k.cfg.Copies(ctx, item); err != nil {
+func (ct *Controller) familyOf(ctx context.Context, item cid.Cid) (f family, err error) {
+	if f.item, err = ct.cfg.Copies(ctx, item); err != nil {
 		return f, err
 	}
 	for _, parent := range parentsAmong(f.item.Pins) {
-		for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: parent.OwnerOfRemnants(), Owned: true}) {
+		for p, err := range ct.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: parent.OwnerOfRemnants(), Owned: true}) {
 			if err != nil {
 				return f, err
 			}
@@ -72,7 +72,7 @@ func (k *Keeper) familyOf(ctx context.Context, item cid.Cid) (f family, err erro
 		if f.lists(p.CID) {
 			continue
 		}
-		s, err := k.cfg.Copies(ctx, p.CID)
+		s, err := ct.cfg.Copies(ctx, p.CID)
 		if err != nil {
 			return f, err
 		}
@@ -88,60 +88,62 @@ func (f family) lists(c cid.Cid) bool {
 }
 
 // hasCopies reports whether an item or a remnant has enough copies to justify a removal.
-func (k *Keeper) hasCopies(s pinset.Summary) bool { return s.Stored() && k.hasCopy(s) }
+func (ct *Controller) hasCopies(s pinset.Summary) bool { return s.Stored() && ct.hasCopy(s) }
 
 // hasCopy reports whether somebody other than guests reports a copy.
-func (k *Keeper) hasCopy(s pinset.Summary) bool { return s.Copies > 0 && !k.members.RestsOnGuests(s) }
+func (ct *Controller) hasCopy(s pinset.Summary) bool {
+	return s.Copies > 0 && !ct.members.RestsOnGuests(s)
+}
 
 // needsRemnant reports whether an item is pinned, and nobody has all of it.
-func (k *Keeper) needsRemnant(item pinset.Summary) bool {
-	return len(parentsAmong(item.Pins)) > 0 && !k.hasCopy(item)
+func (ct *Controller) needsRemnant(item pinset.Summary) bool {
+	return len(parentsAmong(item.Pins)) > 0 && !ct.hasCopy(item)
 }
 
 // isKept reports whether somebody has a remnant of the item, or whether its parts have what exists.
-func (k *Keeper) isKept(f family) bool {
-	return slices.ContainsFunc(f.listed, k.hasCopy) || k.isInParts(f.item)
+func (ct *Controller) isKept(f family) bool {
+	return slices.ContainsFunc(f.listed, ct.hasCopy) || ct.isInParts(f.item)
 }
 
-func (k *Keeper) isInParts(item pinset.Summary) bool {
-	return item.Split != nil && item.Split.Copies > 0 && k.hasCopy(item.Existing())
+func (ct *Controller) isInParts(item pinset.Summary) bool {
+	return item.Split != nil && item.Split.Copies > 0 && ct.hasCopy(item.Existing())
 }
 
 // isReplaced reports whether the item or its parts have all that its remnants have, with enough copies.
-func (k *Keeper) isReplaced(ctx context.Context, f family) bool {
-	if len(f.listed) == 0 || !k.isInParts(f.item) || k.members.CheckWriter() != nil {
-		return k.hasCopies(f.item)
+func (ct *Controller) isReplaced(ctx context.Context, f family) bool {
+	if len(f.listed) == 0 || !ct.isInParts(f.item) || ct.members.CheckWriter() != nil {
+		return ct.hasCopies(f.item)
 	}
 
 	var old []cid.Cid
 	for _, s := range f.listed {
 		old = append(old, s.CID)
 	}
-	return k.cfg.Replaces(ctx, f.item.CID, old)
+	return ct.cfg.Replaces(ctx, f.item.CID, old)
 }
 
 // Awaits implements tracker.Remnants. If in doubt, it returns true.
-func (k *Keeper) Awaits(ctx context.Context, item cid.Cid) bool {
-	f, err := k.familyOf(ctx, item)
-	return err != nil || k.needsRemnant(f.item) && !k.isKept(f)
+func (ct *Controller) Awaits(ctx context.Context, item cid.Cid) bool {
+	f, err := ct.familyOf(ctx, item)
+	return err != nil || ct.needsRemnant(f.item) && !ct.isKept(f)
 }
 
 // settle applies the rules to an item that has remnants.
-func (k *Keeper) settle(ctx context.Context, item cid.Cid, w *watch) error {
-	f, err := k.familyOf(ctx, item)
-	held := k.cfg.Tracker.Remnants(item)
+func (ct *Controller) settle(ctx context.Context, item cid.Cid, w *watch) error {
+	f, err := ct.familyOf(ctx, item)
+	held := ct.cfg.Tracker.Remnants(item)
 	switch {
 	case err != nil:
 		return err
 	case len(f.item.Pins) == 0, len(f.pins)+len(held) == 0: // an event brings the item back
-		delete(k.watched, item)
+		delete(ct.watched, item)
 		return nil
-	case k.isReplaced(ctx, f):
+	case ct.isReplaced(ctx, f):
 		w.joined, w.own = nil, offer{}
-		return k.loop.Commit(ctx, nil, f.pins)
+		return ct.loop.Commit(ctx, nil, f.pins)
 	}
 
-	contained, err := k.findContained(ctx, f, w)
+	contained, err := ct.findContained(ctx, f, w)
 	isContained := func(p pinset.Pin) bool { return slices.Contains(contained, p.CID) }
 	var set, remove []pinset.Pin
 	for _, p := range f.pins {
@@ -152,11 +154,11 @@ func (k *Keeper) settle(ctx context.Context, item cid.Cid, w *watch) error {
 		}
 	}
 
-	err = cmp.Or(k.loop.Commit(ctx, set, remove), err)
-	if len(held) == 0 || !k.needsRemnant(f.item) {
+	err = cmp.Or(ct.loop.Commit(ctx, set, remove), err)
+	if len(held) == 0 || !ct.needsRemnant(f.item) {
 		return err
 	}
-	return cmp.Or(k.pinOwn(ctx, f, w, held), err)
+	return cmp.Or(ct.pinOwn(ctx, f, w, held), err)
 }
 
 // appendMissing appends the pins of a remnant for those owners of the item who lack one.
@@ -179,53 +181,53 @@ func cidsOf(held []tracker.Remnant) (cids []cid.Cid) {
 }
 
 // pinOwn joins the remnants that this peer holds, and pins the result if it is new.
-func (k *Keeper) pinOwn(ctx context.Context, f family, w *watch, held []tracker.Remnant) error {
+func (ct *Controller) pinOwn(ctx context.Context, f family, w *watch, held []tracker.Remnant) error {
 	// A remnant that has lost its pin was replaced by a larger one, unless nobody has one.
 	isNew := func(r tracker.Remnant) bool {
-		return !f.lists(r.CID) && !(r.WasListed && k.isKept(f))
+		return !f.lists(r.CID) && !(r.WasListed && ct.isKept(f))
 	}
-	if k.isInParts(f.item) && !slices.ContainsFunc(held, isNew) {
+	if ct.isInParts(f.item) && !slices.ContainsFunc(held, isNew) {
 		return nil
 	}
 
 	if !slices.Equal(w.joined, cidsOf(held)) || !w.own.CID.Defined() && isNew(held[0]) {
-		found, err := k.cfg.Tracker.MakeRemnant(ctx, f.item.CID)
+		found, err := ct.cfg.Tracker.MakeRemnant(ctx, f.item.CID)
 		switch {
 		case err == nil || pinset.KindOf(err) == pinset.KindNotFound:
 			w.own = offerFor(f.item.CID, found)
 			w.joined = cidsOf(held) // if the result is a further one, the next look joins again
 		case pinset.KindOf(err) == pinset.KindConflict: // the search runs, and what it has found must not wait for its end
-			w.own, _ = k.prepared.Get(pinset.V1(f.item.CID))
+			w.own, _ = ct.prepared.Get(pinset.V1(f.item.CID))
 		default:
 			return err
 		}
-		held = k.cfg.Tracker.Remnants(f.item.CID)
+		held = ct.cfg.Tracker.Remnants(f.item.CID)
 	}
 
 	i := slices.IndexFunc(held, func(r tracker.Remnant) bool { return r.CID == w.own.CID })
 	if i < 0 || !isNew(held[i]) {
 		return nil
 	}
-	if k.members.CheckWriter() != nil {
-		return k.sendOffer(ctx, w.own)
+	if ct.members.CheckWriter() != nil {
+		return ct.sendOffer(ctx, w.own)
 	}
-	return k.pin(ctx, w.own)
+	return ct.pin(ctx, w.own)
 }
 
 // pin pins a remnant for all owners of its item, unless the item needs none.
-func (k *Keeper) pin(ctx context.Context, o offer) error {
-	f, err := k.familyOf(ctx, o.Item)
-	if err != nil || !k.needsRemnant(f.item) {
+func (ct *Controller) pin(ctx context.Context, o offer) error {
+	f, err := ct.familyOf(ctx, o.Item)
+	if err != nil || !ct.needsRemnant(f.item) {
 		return err
 	}
-	return k.loop.Commit(ctx, f.appendMissing(nil, o), nil)
+	return ct.loop.Commit(ctx, f.appendMissing(nil, o), nil)
 }
 
 // findContained returns the remnants of which a larger one with enough copies has every block. An
 // error means that there can be more.
-func (k *Keeper) findContained(ctx context.Context, f family, w *watch) (contained []cid.Cid, err error) {
+func (ct *Controller) findContained(ctx context.Context, f family, w *watch) (contained []cid.Cid, err error) {
 	for i, large := range f.listed {
-		if slices.Contains(contained, large.CID) || !k.hasCopies(large) || !k.shouldCompare(large) {
+		if slices.Contains(contained, large.CID) || !ct.hasCopies(large) || !ct.shouldCompare(large) {
 			continue
 		}
 
@@ -235,7 +237,7 @@ func (k *Keeper) findContained(ctx context.Context, f family, w *watch) (contain
 				continue
 			}
 
-			contains, failed := remnant.Contains(ctx, k.block, large.CID, small.CID)
+			contains, failed := remnant.Contains(ctx, ct.block, large.CID, small.CID)
 			if contains {
 				contained = append(contained, small.CID)
 			} else if failed == nil {
@@ -249,20 +251,20 @@ func (k *Keeper) findContained(ctx context.Context, f family, w *watch) (contain
 
 // shouldCompare reports whether this peer compares a remnant with others. That can read all its
 // blocks, so it is left to the writers who hold it, if any is online.
-func (k *Keeper) shouldCompare(s pinset.Summary) bool {
-	a, connected, isLeftToOthers := k.members.Authority(), k.members.Connected(), false
+func (ct *Controller) shouldCompare(s pinset.Summary) bool {
+	a, connected, isLeftToOthers := ct.members.Authority(), ct.members.Connected(), false
 	for _, h := range s.Holdings {
 		if h.Status != pinset.StatusPinned || !a.CanWrite(h.Peer) {
 			continue
 		}
-		if h.Peer == k.members.ID() {
+		if h.Peer == ct.members.ID() {
 			return true
 		}
 		isLeftToOthers = isLeftToOthers || connected[h.Peer]
 	}
-	return !isLeftToOthers && k.members.CheckWriter() == nil
+	return !isLeftToOthers && ct.members.CheckWriter() == nil
 }
 
-func (k *Keeper) block(ctx context.Context, c cid.Cid) ([]byte, error) {
-	return k.cfg.Block(ctx, cid.Undef, c)
+func (ct *Controller) block(ctx context.Context, c cid.Cid) ([]byte, error) {
+	return ct.cfg.Block(ctx, cid.Undef, c)
 }

@@ -134,7 +134,7 @@ func (rp *Reporter) addRemnantFacts(ctx context.Context, f *judge.Facts, offline
 	return nil
 }
 
-// addPathFacts fills in f.PathPins for a row. It stays empty if some of the pins do not exist yet.
+// addPathFacts fills in f.PathPins for an alias. It stays empty if some of the pins do not exist yet.
 func (rp *Reporter) addPathFacts(ctx context.Context, f *judge.Facts, offline map[peer.ID]time.Time) error {
 	if slices.ContainsFunc(f.Path.Pins, func(s pinset.Summary) bool { return len(s.Pins) == 0 }) {
 		return nil

@@ -18,7 +18,7 @@ import (
 // A unit is what survives or is lost as a whole: one part, or the shards of a stripe. It is counted
 // once for all versions, and again only after an event that concerns it. A version adds up its units.
 
-// partCounts guards the counts in all partRows and versionSums.
+// partCounts guards the counts in all partEntries and versionSums.
 type partCounts struct {
 	mu      sync.Mutex
 	watcher *catalog.Watcher
@@ -27,10 +27,10 @@ type partCounts struct {
 
 // unitCount is the short form of the pinset.SplitStatus of a unit.
 type unitCount struct {
-	rows   []*partRow
-	inputs []catalog.Inputs
-	raid   pinset.Raid
-	isKept bool // see countUnit
+	entries []*partEntry
+	inputs  []catalog.Inputs
+	raid    pinset.Raid
+	isKept  bool // see countUnit
 
 	parts, copies, online, short int
 	unreachable                  uint64
@@ -104,9 +104,9 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 
 	events := rp.counts.watcher.Take(ctx)
 	sum := &versionSum{}
-	var rows []*partRow
+	var entries []*partEntry
 	var pinned int
-	err := rp.withSets(ctx, func(x *partSets) { // after an error, all rows are made again
+	err := rp.withSets(ctx, func(x *partSets) { // after an error, all entries are made again
 		x.dropCounts(&events)
 		numbers, own := x.partsOf(parent, listed)
 		pinned = numbers.len()
@@ -115,13 +115,13 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 			sum = s.sumOf(parent)
 		}
 		if sum.status == nil {
-			rows = make([]*partRow, 0, pinned)
+			entries = make([]*partEntry, 0, pinned)
 			for n := range numbers.all {
-				rows = append(rows, own.rows[n])
+				entries = append(entries, own.entries[n])
 			}
 		}
 		if parent.IsPlaceholder() && parent.PartSet != "" && !withEach {
-			rows = addedBy(parent, rows)
+			entries = addedBy(parent, entries)
 		}
 	})
 	if err != nil {
@@ -131,7 +131,7 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 	a := sum.status
 	if a == nil {
 		var isKept bool
-		if a, isKept, err = rp.addUnits(ctx, parent, rows, declared, withEach); err != nil {
+		if a, isKept, err = rp.addUnits(ctx, parent, entries, declared, withEach); err != nil {
 			return nil, err
 		}
 		if isKept {
@@ -174,13 +174,13 @@ func (rp *Reporter) describeMembers(shares []pinset.SplitShare) {
 
 // addUnits returns the sum of the units that some parts form, which is Complete if any of them
 // exists. isKept is true if the counts of all units are kept.
-func (rp *Reporter) addUnits(ctx context.Context, parent pinset.Pin, rows []*partRow, declared map[cid.Cid]uint64, withEach bool) (a *pinset.SplitStatus, isKept bool, err error) {
+func (rp *Reporter) addUnits(ctx context.Context, parent pinset.Pin, entries []*partEntry, declared map[cid.Cid]uint64, withEach bool) (a *pinset.SplitStatus, isKept bool, err error) {
 	a = &pinset.SplitStatus{Raid: parent.Raid, Copies: pinset.MaxCopies, Online: pinset.MaxCopies, Thin: map[cid.Cid]int{}, ByCopies: []uint64{0}}
 	isKept = true
-	counts := make([]*unitCount, 0, len(rows))
-	for unit := range unitsOf(rows) {
+	counts := make([]*unitCount, 0, len(entries))
+	for unit := range unitsOf(entries) {
 		u := unit[0].count
-		if u == nil || u.raid != parent.Raid || unit[0].isShard && !slices.Equal(u.rows, unit) {
+		if u == nil || u.raid != parent.Raid || unit[0].isShard && !slices.Equal(u.entries, unit) {
 			if u, err = rp.countUnit(ctx, parent, unit, declared); err != nil {
 				return nil, false, err
 			}
@@ -206,7 +206,7 @@ func (x *partSets) dropCounts(events *catalog.Events) {
 	}
 	for _, s := range x.sets {
 		for _, own := range s.owned {
-			for n, r := range own.rows {
+			for n, r := range own.entries {
 				if r != nil && r.count != nil && slices.ContainsFunc(r.count.inputs, events.Affect) {
 					r.count = nil
 					s.changed.add(n)
@@ -216,13 +216,13 @@ func (x *partSets) dropCounts(events *catalog.Events) {
 	}
 }
 
-func unitsOf(rows []*partRow) iter.Seq[[]*partRow] {
-	return func(yield func([]*partRow) bool) {
+func unitsOf(entries []*partEntry) iter.Seq[[]*partEntry] {
+	return func(yield func([]*partEntry) bool) {
 		var places []pinset.Place
-		stripes := map[pinset.Place][]*partRow{}
-		for i, r := range rows {
+		stripes := map[pinset.Place][]*partEntry{}
+		for i, r := range entries {
 			if !r.isShard {
-				if !yield(rows[i : i+1]) {
+				if !yield(entries[i : i+1]) {
 					return
 				}
 				continue
@@ -243,7 +243,7 @@ func unitsOf(rows []*partRow) iter.Seq[[]*partRow] {
 
 // countUnit looks up the parts of a unit. It keeps the result if all have a measured size, because
 // the others also depend on the manifest and on remnants.
-func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*partRow, declared map[cid.Cid]uint64) (*unitCount, error) {
+func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*partEntry, declared map[cid.Cid]uint64) (*unitCount, error) {
 	kept, err := rp.keptOf(ctx, parent, cidsOf(unit), declared)
 	if err = cmp.Or(err, ctx.Err()); err != nil { // a lookup that was cancelled finds no copies
 		return nil, err
@@ -252,7 +252,7 @@ func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*pa
 	c := &rp.counts
 	a := rp.countKept(parent, kept, c.watcher.Offline())
 	u := &unitCount{
-		rows: slices.Clone(unit), raid: parent.Raid, parts: a.Parts, copies: a.Copies, online: a.Online, short: a.Short, shortage: a.Shortage,
+		entries: slices.Clone(unit), raid: parent.Raid, parts: a.Parts, copies: a.Copies, online: a.Online, short: a.Short, shortage: a.Shortage,
 		unreachable: a.Unreachable, oneHousehold: a.OneHousehold, byCopies: a.ByCopies, each: a.Each, gaps: a.Lacking,
 		shares: make([]unitShare, 0, len(a.Members)),
 	}

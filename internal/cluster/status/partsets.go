@@ -41,12 +41,12 @@ type partSet struct {
 
 // ownedParts are the pins that one owner has in a partSet.
 type ownedParts struct {
-	pinned bitSet
-	rows   []*partRow // by number
+	pinned  bitSet
+	entries []*partEntry // by number
 }
 
-// partRow is the pin of a part. It is replaced when a pin or the size of its CID changes.
-type partRow struct {
+// partEntry is the pin of a part. It is replaced when a pin or the size of its CID changes.
+type partEntry struct {
 	cid     cid.Cid
 	root    string // see pinset.Notes.Root
 	place   pinset.Place
@@ -132,10 +132,10 @@ func (x *partSets) add(p pinset.Pin) {
 	case p.IsPart():
 		s, own := x.setOf(p.Owner)
 		n := s.number(k)
-		for len(own.rows) <= n {
-			own.rows = append(own.rows, nil)
+		for len(own.entries) <= n {
+			own.entries = append(own.entries, nil)
 		}
-		own.rows[n] = &partRow{cid: k, root: p.PartOf(), place: p.Place, isShard: p.Shard > 0, created: p.Created.Unix()}
+		own.entries[n] = &partEntry{cid: k, root: p.PartOf(), place: p.Place, isShard: p.Shard > 0, created: p.Created.Unix()}
 		own.pinned.add(n)
 		s.changed.add(n)
 		x.owners[k] = append(x.owners[k], p.Owner)
@@ -149,7 +149,7 @@ func (x *partSets) replace(k cid.Cid, pins []pinset.Pin) {
 		x.changes++
 		s, own := x.setOf(owner)
 		own.pinned.remove(s.numbers[k])
-		own.rows[s.numbers[k]] = nil
+		own.entries[s.numbers[k]] = nil
 		s.changed.add(s.numbers[k])
 	}
 	for _, p := range x.parents[k] {
@@ -255,18 +255,18 @@ func (rp *Reporter) PartsOfAll(ctx context.Context, versions []pinset.Pin) (cids
 
 		for own, numbers := range unions {
 			for n := range numbers.all {
-				cids = append(cids, own.rows[n].cid)
+				cids = append(cids, own.entries[n].cid)
 			}
 		}
 	})
 	return cids, err
 }
 
-// addedBy returns the rows that an unfinished add has written, without those of other versions. If
-// several attempts have changed a part, it returns one row for it, because they share most blocks.
-func addedBy(placeholder pinset.Pin, rows []*partRow) (own []*partRow) {
+// addedBy returns the entries that an unfinished add has written, without those of other versions. If
+// several attempts have changed a part, it returns one entry for it, because they share most blocks.
+func addedBy(placeholder pinset.Pin, entries []*partEntry) (own []*partEntry) {
 	seen := map[pinset.Place]bool{}
-	for _, r := range slices.Backward(rows) {
+	for _, r := range slices.Backward(entries) {
 		if r.created == placeholder.Created.Unix() && (r.isShard || !seen[r.place]) {
 			seen[r.place] = true
 			own = append(own, r)
@@ -275,8 +275,8 @@ func addedBy(placeholder pinset.Pin, rows []*partRow) (own []*partRow) {
 	return own
 }
 
-func cidsOf(rows []*partRow) (cids []cid.Cid) {
-	for _, r := range rows {
+func cidsOf(entries []*partEntry) (cids []cid.Cid) {
+	for _, r := range entries {
 		cids = append(cids, r.cid)
 	}
 	return cids
@@ -358,7 +358,7 @@ func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.Unne
 			for owner, own := range x.sets[name].owned {
 				wanted := n.byOwner[owner]
 				for i := range own.pinned.all {
-					if r := own.rows[i]; !wanted.has(i) && !unwritten[r.cid] {
+					if r := own.entries[i]; !wanted.has(i) && !unwritten[r.cid] {
 						replaced := n.pinned.has(i) && !n.open[owner]
 						out[name] = append(out[name], pinset.UnneededPart{CID: r.cid, Owner: owner, Root: r.root, Held: len(n.open) > 0, Replaced: replaced})
 					}

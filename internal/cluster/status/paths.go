@@ -16,7 +16,7 @@ import (
 // A counter returns the status of a CID with its parts and remnants, but without what its addresses need.
 type counter func(context.Context, cid.Cid) (pinset.Summary, error)
 
-// withPaths completes the status of a CID that is pinned under an address with a path. A row takes the
+// withPaths completes the status of a CID that is pinned under an address with a path. An alias takes the
 // status of its target. The result has no more copies than any folder on the path.
 func (rp *Reporter) withPaths(ctx context.Context, s pinset.Summary, count counter) (pinset.Summary, error) {
 	// The first owner decides, so that a token or a link cannot change what a member's item shows.
@@ -28,13 +28,13 @@ func (rp *Reporter) withPaths(ctx context.Context, s pinset.Summary, count count
 
 	p := s.Pins[i]
 	for _, at := range p.Addresses() {
-		r, err := pinset.ResolutionOf(ctx, rp.state, at.Row())
+		r, err := pinset.ResolutionOf(ctx, rp.state, at.Alias())
 		if err != nil {
 			return s, err
 		}
 		folders, err := rp.foldersOf(ctx, p.Owner, at, r, count)
-		if err == nil && p.IsRow() {
-			s, err = rp.asRow(ctx, s, r, folders, count)
+		if err == nil && p.IsAlias() {
+			s, err = rp.asAlias(ctx, s, r, folders, count)
 		}
 		if err != nil {
 			return s, err
@@ -65,16 +65,16 @@ func (rp *Reporter) foldersOf(ctx context.Context, owner string, at pinset.Addre
 	return all, nil
 }
 
-// asRow gives a row the status of its target, or of the folder for which it waits.
-func (rp *Reporter) asRow(ctx context.Context, row pinset.Summary, r pinset.Resolution, folders []pinset.Summary, count counter) (s pinset.Summary, err error) {
-	address := row.Pins[0].Address
+// asAlias gives an alias the status of its target, or of the folder for which it waits.
+func (rp *Reporter) asAlias(ctx context.Context, alias pinset.Summary, r pinset.Resolution, folders []pinset.Summary, count counter) (s pinset.Summary, err error) {
+	address := alias.Pins[0].Address
 	path := &pinset.PathStatus{Target: r.Target, Wrong: r.Wrong}
 	switch {
 	case r.Wrong != "":
 		s.Reason = address + " is wrong: " + r.Wrong
 	case r.Target == "":
 		s = folders[0]
-		s.Holdings = slices.Clone(s.Holdings) // other rows have the same folder
+		s.Holdings = slices.Clone(s.Holdings) // other aliases have the same folder
 		s.Reason = cmp.Or(s.Reason, "the members are searching for the folders on the path of "+address)
 		path.Pins = folders
 	default:
@@ -82,14 +82,14 @@ func (rp *Reporter) asRow(ctx context.Context, row pinset.Summary, r pinset.Reso
 			return s, err
 		}
 		path.Pins = append([]pinset.Summary{s}, folders...)
-		path.Size, err = rp.state.Size(ctx, row.CID)
+		path.Size, err = rp.state.Size(ctx, alias.CID)
 	}
 
 	if len(s.Pins) == 0 {
-		s = pinset.Summary{Want: row.Want, Short: 1, Reason: s.Reason}
+		s = pinset.Summary{Want: alias.Want, Short: 1, Reason: s.Reason}
 	}
-	s.Short = max(s.Short, row.Want.Min-s.Copies) // the target may not have the row's options yet
-	s.CID, s.Pins, s.Path = row.CID, slices.Clone(row.Pins), path
+	s.Short = max(s.Short, alias.Want.Min-s.Copies) // the target may not have the alias's options yet
+	s.CID, s.Pins, s.Path = alias.CID, slices.Clone(alias.Pins), path
 	for i := range s.Pins {
 		s.Pins[i].Size = path.Size
 	}
@@ -135,7 +135,7 @@ func lowerTo(s, folder pinset.Summary) pinset.Summary {
 }
 
 // blockingFolders remembers the results of blockingFolder until the pins, the members or the reports change.
-// Thousands of rows can wait below one root, which can have hundreds of folder pins.
+// Thousands of aliases can wait below one root, which can have hundreds of folder pins.
 type blockingFolders struct {
 	mu      sync.Mutex
 	watcher *catalog.Watcher
@@ -169,7 +169,7 @@ func (rp *Reporter) blockingFolder(ctx context.Context, owner string) (worst pin
 		if err != nil {
 			return worst, err
 		}
-		// A folder that a member has had usually only waits for a report. If it is gone, the row's file is not found.
+		// A folder that a member has had usually only waits for a report. If it is gone, the alias's file is not found.
 		if s.Copies == 0 && (!s.Had || slices.ContainsFunc(s.Holdings, isStuck)) {
 			worst = s
 			worst.Had = false

@@ -80,7 +80,7 @@ func isBetter(a, b *pinset.SplitStatus) bool {
 func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.Summary, error) {
 	own := s.Holdings
 	s, err := rp.withSplit(ctx, s)
-	if err == nil && pinset.IsRowCID(s.CID) {
+	if err == nil && pinset.IsAliasCID(s.CID) {
 		s, err = rp.withPaths(ctx, s, rp.reportedData)
 	}
 	if s.Split == nil && s.Path == nil {

@@ -22,9 +22,9 @@ const statusReportInterval = 2 * time.Second // minimum time between two status 
 func (rp *Reporter) Run(ctx context.Context) error {
 	defer rp.tasks.Stop()
 
-	var keeper sync.WaitGroup
-	defer keeper.Wait()
-	keeper.Go(func() { rp.keepExceptions(ctx) })
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { rp.keepExceptions(ctx) })
 
 	// It takes long to make a status report if many pins are missing. Spend at most 5 % of
 	// the time on this.

@@ -294,7 +294,7 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 
 // wasNeverFound reports whether a pin is a lookup, or a hole or an address in a list that no member has ever had.
 func (h *History) wasNeverFound(ctx context.Context, p pinset.Pin) bool {
-	mayBeDead := p.Type().Role == pinset.RoleList || p.IsHole() || p.IsRow()
+	mayBeDead := p.Type().Purpose == pinset.PurposeList || p.IsHole() || p.IsAlias()
 	if !mayBeDead {
 		return false
 	}

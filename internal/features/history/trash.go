@@ -93,7 +93,7 @@ func (h *History) findAllData(ctx context.Context, batch []Removed) {
 	}
 }
 
-// dataPin returns the pin that has kept the data of a removed pin. For a row, that is its target.
+// dataPin returns the pin that has kept the data of a removed pin. For an alias, that is its target.
 func (h *History) dataPin(ctx context.Context, p pinset.Pin) pinset.Pin {
 	k, err := pinset.DataOf(ctx, h.state, p.CID)
 	if err != nil || k == p.CID {
@@ -181,7 +181,7 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 		cids = append(cids, r.Pin.CID)
 
 		for _, at := range r.Pin.Addresses() {
-			found, err := pinset.ResolutionOf(ctx, h.state, at.Row())
+			found, err := pinset.ResolutionOf(ctx, h.state, at.Alias())
 			if err != nil {
 				return nil, err
 			}

@@ -55,7 +55,7 @@ func expiresEarlier(old, p pinset.Pin) bool {
 
 // isRoutine reports whether a change is a source letting one of its own versions expire.
 func isRoutine(p pinset.Pin, r pinset.ReplacedKey, author peer.ID) bool {
-	bySource := p.Type().Role == pinset.RoleSource || p.Type().Role == pinset.RoleState
+	bySource := p.Type().Purpose == pinset.PurposeSource || p.Type().Purpose == pinset.PurposeState
 	return bySource && r.OldBy == author
 }
 

@@ -26,25 +26,25 @@ func (o Options) apply(p pinset.Pin) (_ pinset.Pin, err error) {
 // Add pins entries with the options of their list. A bad entry never stops the others. An address
 // with a path becomes a lookup, so Add never waits for a search. Without entries,
 // Add changes the options of all pins in the list.
-func (k *Keeper) Add(ctx context.Context, r AddRequest) iter.Seq2[Tally, error] {
+func (ls *Service) Add(ctx context.Context, r AddRequest) iter.Seq2[Tally, error] {
 	return func(yield func(Tally, error) bool) {
-		model, err := k.model(ctx, r)
+		model, err := ls.model(ctx, r)
 		if err == nil && len(r.Entries) == 0 {
-			err = k.setOptions(ctx, r)
+			err = ls.setOptions(ctx, r)
 		}
 		if err != nil {
 			yield(Tally{}, err)
 			return
 		}
 
-		yield(k.store(ctx, model, r))
+		yield(ls.store(ctx, model, r))
 	}
 }
 
 // options returns a pin without a CID that has the owner and the options of a list, which need not exist.
-func (k *Keeper) options(ctx context.Context, list ByName) (model pinset.Pin, exists bool, _ error) {
+func (ls *Service) options(ctx context.Context, list ByName) (model pinset.Pin, exists bool, _ error) {
 	model = pinset.Pin{Owner: list.owner()}
-	for p, err := range k.pins(ctx, list, pinset.ByCID) {
+	for p, err := range ls.pins(ctx, list, pinset.ByCID) {
 		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 			return model, false, err
 		}
@@ -59,23 +59,23 @@ func (k *Keeper) options(ctx context.Context, list ByName) (model pinset.Pin, ex
 }
 
 // model is like options, but includes the options of a request.
-func (k *Keeper) model(ctx context.Context, r AddRequest) (pinset.Pin, error) {
-	model, _, err := k.options(ctx, r.ByName)
+func (ls *Service) model(ctx context.Context, r AddRequest) (pinset.Pin, error) {
+	model, _, err := ls.options(ctx, r.ByName)
 	if err != nil {
 		return model, err
 	}
-	if err := k.members.CheckWriter(); err != nil {
+	if err := ls.members.CheckWriter(); err != nil {
 		return model, err
 	}
 	return r.apply(model)
 }
 
-func (k *Keeper) setOptions(ctx context.Context, r AddRequest) error {
-	pins, err := k.keys(ctx, r.ByName)
+func (ls *Service) setOptions(ctx context.Context, r AddRequest) error {
+	pins, err := ls.keys(ctx, r.ByName)
 	if err != nil {
 		return err
 	}
-	return k.cfg.Pins.ChangePins(ctx, pins, func(_ int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
+	return ls.cfg.Pins.ChangePins(ctx, pins, func(_ int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 		p, _ := r.apply(current) // model has checked the options
 		differs := p.Replication != current.Replication || p.Gateway != current.Gateway || !slices.Equal(p.Origins, current.Origins)
 		return p, exists && differs
@@ -83,8 +83,8 @@ func (k *Keeper) setOptions(ctx context.Context, r AddRequest) error {
 }
 
 // store pins the entries of a request, and counts those that cannot be pinned.
-func (k *Keeper) store(ctx context.Context, model pinset.Pin, r AddRequest) (o Tally, err error) {
-	model.By = k.members.AsAdder()
+func (ls *Service) store(ctx context.Context, model pinset.Pin, r AddRequest) (o Tally, err error) {
+	model.By = ls.members.AsAdder()
 	model.Rescued = true
 
 	var pins []pinset.Pin
@@ -110,11 +110,11 @@ func (k *Keeper) store(ctx context.Context, model pinset.Pin, r AddRequest) (o T
 	}
 
 	// The records come first, because they mean nothing without the pins.
-	if err := k.storePairs(ctx, r.ByName, pairs); err != nil {
+	if err := ls.storePairs(ctx, r.ByName, pairs); err != nil {
 		return o, err
 	}
 
-	err = k.cfg.Pins.ChangePins(ctx, pins, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
+	err = ls.cfg.Pins.ChangePins(ctx, pins, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 		if !exists {
 			o.Added++
 			return pins[i], true
@@ -140,7 +140,7 @@ func (e Entry) pin(model pinset.Pin) (p pinset.Pin, h hit) {
 	}
 	if h.address.Path != "" {
 		p.Address = h.address.String()
-		p.CID = pinset.RowCID(p.Address)
+		p.CID = pinset.AliasCID(p.Address)
 	}
 
 	value, err := p.Encode()

@@ -159,7 +159,7 @@ type RemovedList struct {
 	Since time.Time `json:"since"` // when the removal began
 }
 
-// service contains the methods of Keeper that the endpoints use.
+// service contains the methods of Service that the endpoints use.
 type service interface {
 	Lists(ctx context.Context) ([]List, error)
 	Add(ctx context.Context, r AddRequest) iter.Seq2[Tally, error]

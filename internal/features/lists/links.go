@@ -28,13 +28,13 @@ const (
 
 // Links yields the addresses that the saved data of a list contains. It names what it cannot read, and
 // goes on. It adds nothing, because a stranger's file would then decide what fills the disk.
-func (k *Keeper) Links(ctx context.Context, q LinksQuery) iter.Seq2[Link, error] {
+func (ls *Service) Links(ctx context.Context, q LinksQuery) iter.Seq2[Link, error] {
 	return func(yield func(Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 
 		isStopped := false
-		err := k.findLinks(ctx, q, func(l Link) {
+		err := ls.findLinks(ctx, q, func(l Link) {
 			if !isStopped && !yield(l, nil) {
 				isStopped = true
 				cancel()
@@ -46,12 +46,12 @@ func (k *Keeper) Links(ctx context.Context, q LinksQuery) iter.Seq2[Link, error]
 	}
 }
 
-func (k *Keeper) findLinks(ctx context.Context, q LinksQuery, emit func(Link)) error {
-	pins, err := k.keys(ctx, q.ByName)
+func (ls *Service) findLinks(ctx context.Context, q LinksQuery, emit func(Link)) error {
+	pins, err := ls.keys(ctx, q.ByName)
 	if err != nil {
 		return err
 	}
-	recorded, err := k.pairs(ctx, q.ByName)
+	recorded, err := ls.pairs(ctx, q.ByName)
 	if err != nil {
 		return err
 	}
@@ -69,15 +69,15 @@ func (k *Keeper) findLinks(ctx context.Context, q LinksQuery, emit func(Link)) e
 				return !isRecorded || !known.Has(link)
 			}
 		}
-		if err := k.searchRow(ctx, p, isNew, emit); err != nil {
+		if err := ls.searchRow(ctx, p, isNew, emit); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (k *Keeper) searchRow(ctx context.Context, key pinset.Pin, isNew func(cid.Cid) bool, emit func(Link)) error {
-	s, err := k.cfg.Copies(ctx, key.CID)
+func (ls *Service) searchRow(ctx context.Context, key pinset.Pin, isNew func(cid.Cid) bool, emit func(Link)) error {
+	s, err := ls.cfg.Copies(ctx, key.CID)
 	p, exists := pinOf(s.Pins, key.Owner)
 	if err != nil || !exists {
 		return err
@@ -97,7 +97,7 @@ func (k *Keeper) searchRow(ctx context.Context, key pinset.Pin, isNew func(cid.C
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	f.dag = k.cfg.Reader(ctx, root)
+	f.dag = ls.cfg.Reader(ctx, root)
 	f.search(ctx, root, name, 0, 0)
 	return ctx.Err()
 }

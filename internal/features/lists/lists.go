@@ -29,7 +29,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Keeper uses.
+// Config contains the parts of the program that a Service uses.
 type Config struct {
 	Pins    Pins
 	Records Records
@@ -62,15 +62,15 @@ type Survey interface {
 	LatestAnswers(ctx context.Context) (overview.Answers, error)
 }
 
-// Keeper changes lists, and reports on them. It is safe for concurrent use.
-type Keeper struct {
+// Service changes lists, and reports on them. It is safe for concurrent use.
+type Service struct {
 	members *members.Members
 	cfg     Config
 	links   linkCache
 }
 
-// New returns a Keeper.
-func New(ms *members.Members, cfg Config) *Keeper { return &Keeper{members: ms, cfg: cfg} }
+// New returns a Service.
+func New(ms *members.Members, cfg Config) *Service { return &Service{members: ms, cfg: cfg} }
 
 func addressOf(p pinset.Pin) string {
 	if p.Address != "" {
@@ -94,7 +94,7 @@ func (n ByName) Validate() error {
 }
 
 // pins yields the pins of a list. If there are none, it yields an error of KindNotFound.
-func (k *Keeper) pins(ctx context.Context, list ByName, order pinset.Order) iter.Seq2[pinset.Pin, error] {
+func (ls *Service) pins(ctx context.Context, list ByName, order pinset.Order) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		if err := list.Validate(); err != nil {
 			yield(pinset.Pin{}, err)
@@ -102,7 +102,7 @@ func (k *Keeper) pins(ctx context.Context, list ByName, order pinset.Order) iter
 		}
 
 		exists := false
-		for p, err := range k.cfg.Pins.QueryPins(ctx, pinset.PinQuery{Owner: list.owner(), Owned: true, Order: order, Sized: true}) {
+		for p, err := range ls.cfg.Pins.QueryPins(ctx, pinset.PinQuery{Owner: list.owner(), Owned: true, Order: order, Sized: true}) {
 			exists = true
 			if !yield(p, err) {
 				return
@@ -115,8 +115,8 @@ func (k *Keeper) pins(ctx context.Context, list ByName, order pinset.Order) iter
 }
 
 // keys returns the pins of a list, with only their CIDs and the owner.
-func (k *Keeper) keys(ctx context.Context, list ByName) (pins []pinset.Pin, err error) {
-	for p, err := range k.pins(ctx, list, pinset.ByCID) {
+func (ls *Service) keys(ctx context.Context, list ByName) (pins []pinset.Pin, err error) {
+	for p, err := range ls.pins(ctx, list, pinset.ByCID) {
 		if err != nil {
 			return nil, err
 		}
@@ -126,19 +126,19 @@ func (k *Keeper) keys(ctx context.Context, list ByName) (pins []pinset.Pin, err 
 }
 
 // Lists returns the summary of each list, sorted by name.
-func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
-	answers, err := k.cfg.Survey.LatestAnswers(ctx)
+func (ls *Service) Lists(ctx context.Context) ([]List, error) {
+	answers, err := ls.cfg.Survey.LatestAnswers(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	all, err := k.summarise(ctx, answers)
+	all, err := ls.summarise(ctx, answers)
 	if err != nil {
 		return nil, err
 	}
 
 	for i, l := range all {
-		p, exists, err := k.options(ctx, ByName{Name: l.Name})
+		p, exists, err := ls.options(ctx, ByName{Name: l.Name})
 		if err != nil && pinset.KindOf(err) != pinset.KindInvalid { // the API for pins can make a list with any name
 			return nil, err
 		}
@@ -155,7 +155,7 @@ func (k *Keeper) Lists(ctx context.Context) ([]List, error) {
 	return slices.DeleteFunc(all, func(l List) bool { return l.Total == 0 }), nil
 }
 
-func (k *Keeper) summarise(ctx context.Context, answers overview.Answers) ([]List, error) {
+func (ls *Service) summarise(ctx context.Context, answers overview.Answers) ([]List, error) {
 	all := []List{}
 	for _, it := range answers.Lists() {
 		l := List{Name: it.List.Name, State: it.State, Total: it.List.Total, Counts: it.List.Counts, Bytes: it.List.OnDisk}
@@ -163,7 +163,7 @@ func (k *Keeper) summarise(ctx context.Context, answers overview.Answers) ([]Lis
 			l.Waits = "the members cannot reach the public IPFS network; check their connection to the Internet"
 		}
 
-		linked, err := k.linkedRows(ctx, answers, ByName{Name: l.Name})
+		linked, err := ls.linkedRows(ctx, answers, ByName{Name: l.Name})
 		if err != nil {
 			return nil, err
 		}
@@ -197,8 +197,8 @@ func (l List) Progress() string {
 
 // Health returns one line for each list. They are no warnings, because package overview warns
 // about missing copies.
-func (k *Keeper) Health() (findings []health.Finding) {
-	all, _ := k.summarise(context.Background(), k.cfg.Survey.Answers()) // other checks report a state that cannot be read
+func (ls *Service) Health() (findings []health.Finding) {
+	all, _ := ls.summarise(context.Background(), ls.cfg.Survey.Answers()) // other checks report a state that cannot be read
 	for _, l := range all {
 		findings = append(findings, health.Finding{Code: "list", Severity: health.Info, Title: fmt.Sprintf("list %s: %s", l.Name, l.Progress())})
 	}
@@ -206,22 +206,22 @@ func (k *Keeper) Health() (findings []health.Finding) {
 }
 
 // Show yields the report about a list, sorted by name.
-func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
+func (ls *Service) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
-		answers, err := k.cfg.Survey.LatestAnswers(ctx)
+		answers, err := ls.cfg.Survey.LatestAnswers(ctx)
 		wanted, filterErr := parseFilter(q.State)
 		err = cmp.Or(filterErr, err)
 		var linked map[cid.Cid]linkedRow
 		if err == nil {
-			linked, err = k.linkedRows(ctx, answers, q.ByName)
+			linked, err = ls.linkedRows(ctx, answers, q.ByName)
 		}
 		if err != nil {
 			yield(Row{}, err)
 			return
 		}
 
-		fetchErrors := sync.OnceValue(func() map[cid.Cid]string { return k.cfg.FetchErrors(ctx) })
-		for p, err := range k.pins(ctx, q.ByName, pinset.ByName) {
+		fetchErrors := sync.OnceValue(func() map[cid.Cid]string { return ls.cfg.FetchErrors(ctx) })
+		for p, err := range ls.pins(ctx, q.ByName, pinset.ByName) {
 			if err != nil {
 				yield(Row{}, err)
 				return
@@ -235,12 +235,12 @@ func (k *Keeper) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 				continue
 			}
 
-			s, err := k.cfg.Copies(ctx, p.CID)
+			s, err := ls.cfg.Copies(ctx, p.CID)
 			row := rowOf(p, s)
 			row.State = judge.Proven(state, s.Short == 0) // the survey can be older than a loss, or than new options
 			row.Until = answers.Until(p.CID)
 			row.Direct = p.Mode == pinset.Direct
-			row.Readable = k.isReadable(s)
+			row.Readable = ls.isReadable(s)
 			row.Note = cmp.Or(row.Note, joinNotes(links.notes))
 			if data, err := cid.Decode(row.CID); err == nil && state == pinset.StateWaiting {
 				row.Note = cmp.Or(row.Note, fetchErrors()[pinset.V1(data)])
@@ -283,7 +283,7 @@ func (f filter) has(r Row) bool {
 // rowOf returns the row of a pin, without its state.
 func rowOf(p pinset.Pin, s pinset.Summary) Row {
 	row := Row{Address: addressOf(p), Name: p.Name, Copies: s.Copies, Bytes: p.Size}
-	if !p.IsRow() {
+	if !p.IsAlias() {
 		row.CID = p.CID.String()
 	} else if s.Path != nil {
 		row.CID = s.Path.Target
@@ -304,14 +304,14 @@ func rowOf(p pinset.Pin, s pinset.Summary) Row {
 }
 
 // Remove removes all pins of a list. The limit on mass removal applies.
-func (k *Keeper) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error) {
-	pins, err := k.keys(ctx, q.ByName)
+func (ls *Service) Remove(ctx context.Context, q RemoveQuery) (RemovedList, error) {
+	pins, err := ls.keys(ctx, q.ByName)
 	if err != nil {
 		return RemovedList{}, err
 	}
 
-	began := slices.MinFunc([]time.Time{k.members.Now(), k.members.CorrectedNow()}, time.Time.Compare)
-	err = k.cfg.Pins.UnpinAll(ctx, pins, q.Force)
+	began := slices.MinFunc([]time.Time{ls.members.Now(), ls.members.CorrectedNow()}, time.Time.Compare)
+	err = ls.cfg.Pins.UnpinAll(ctx, pins, q.Force)
 	if errors.Is(err, pinset.ErrMassRemoval) {
 		return RemovedList{}, pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all items", pinset.ErrMassRemoval, q.Name)
 	}

@@ -41,7 +41,7 @@ func (p pair) id(list ByName) string {
 	return digest(list.Name) + digest(p.row.KeyString()+p.link.KeyString())
 }
 
-func (k *Keeper) storePairs(ctx context.Context, list ByName, pairs []pair) error {
+func (ls *Service) storePairs(ctx context.Context, list ByName, pairs []pair) error {
 	var ops []pinset.Op
 	seen := map[string]bool{}
 	for _, p := range pairs {
@@ -56,7 +56,7 @@ func (k *Keeper) storePairs(ctx context.Context, list ByName, pairs []pair) erro
 	}
 
 	for group := range slices.Chunk(ops, pairsPerCommit) {
-		if _, err := k.cfg.Records.Commit(ctx, group...); err != nil {
+		if _, err := ls.cfg.Records.Commit(ctx, group...); err != nil {
 			return err
 		}
 	}
@@ -64,8 +64,8 @@ func (k *Keeper) storePairs(ctx context.Context, list ByName, pairs []pair) erro
 }
 
 // pairs returns the recorded pairs of a list by their IDs, also those whose rows are gone.
-func (k *Keeper) pairs(ctx context.Context, list ByName) (map[string]pair, error) {
-	entries, err := k.cfg.Records.Records(ctx, PairRecords.Key(digest(list.Name)))
+func (ls *Service) pairs(ctx context.Context, list ByName) (map[string]pair, error) {
+	entries, err := ls.cfg.Records.Records(ctx, PairRecords.Key(digest(list.Name)))
 	pairs := map[string]pair{}
 	for id, r := range PairRecords.Decode(entries) {
 		row, rowErr := cid.Cast(r.Row)
@@ -110,17 +110,17 @@ func (c *linkCache) set(answers overview.Answers, list ByName, rows map[cid.Cid]
 }
 
 // linkedRows returns the rows of a list whose links are not all safe. The caller must not change the result.
-func (k *Keeper) linkedRows(ctx context.Context, answers overview.Answers, list ByName) (map[cid.Cid]linkedRow, error) {
-	if rows := k.links.get(answers, list); rows != nil {
+func (ls *Service) linkedRows(ctx context.Context, answers overview.Answers, list ByName) (map[cid.Cid]linkedRow, error) {
+	if rows := ls.links.get(answers, list); rows != nil {
 		return rows, nil
 	}
-	pairs, err := k.pairs(ctx, list)
+	pairs, err := ls.pairs(ctx, list)
 	if err != nil {
 		return nil, err
 	}
 
 	isRow := func(row cid.Cid) bool {
-		_, readErr := k.cfg.Records.Pin(ctx, row, list.owner())
+		_, readErr := ls.cfg.Records.Pin(ctx, row, list.owner())
 		if pinset.KindOf(readErr) != pinset.KindNotFound {
 			err = cmp.Or(err, readErr)
 		}
@@ -128,7 +128,7 @@ func (k *Keeper) linkedRows(ctx context.Context, answers overview.Answers, list 
 	}
 	rows := followPairs(pairs, isRow, answers.StateOf)
 	if err == nil {
-		k.links.set(answers, list, rows)
+		ls.links.set(answers, list, rows)
 	}
 	return rows, err
 }

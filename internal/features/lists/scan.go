@@ -81,7 +81,7 @@ func parse(address string) hit {
 func RowCID(address string) cid.Cid {
 	a := parse(address).address
 	if a.Path != "" {
-		return a.Row()
+		return a.Alias()
 	}
 	return a.V1().Root
 }

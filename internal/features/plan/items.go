@@ -47,7 +47,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 			return nil, err
 		}
 		pins := append(item.Versions, item.Unfinished...)
-		if len(pins) == 1 && pins[0].IsRow() { // its target counts
+		if len(pins) == 1 && pins[0].IsAlias() { // its target counts
 			continue
 		}
 		c.Totals.Older += uint64(len(pins) - 1) // only one of them counts
@@ -65,7 +65,7 @@ func (n *counter) addDerived(p pinset.Pin) {
 		n.splitOf(p.Owner).addPart(p, n.move(allocation.ItemOf(p, 0)))
 		return
 	}
-	if p.IsRemnant() || p.Type().Role == pinset.RoleFolder { // it takes space, but is no item
+	if p.IsRemnant() || p.Type().Purpose == pinset.PurposeFolder { // it takes space, but is no item
 		n.move(allocation.ItemOf(p, 0))
 		return
 	}

@@ -129,7 +129,7 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 	out := ExplainedPin{
 		Owner: p.Owner, Name: p.Name, Min: want.Min, Max: want.Max, Size: it.Size, Tags: p.Tags, Short: placed.Short, Reason: placed.Reason,
 	}
-	if rule, ok := pinset.RoleRule.NameOf(p.Owner); ok {
+	if rule, ok := pinset.PurposeRule.NameOf(p.Owner); ok {
 		out.Rule = rule
 	}
 

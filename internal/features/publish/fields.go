@@ -112,7 +112,7 @@ func (v publicView) dropRemovedRows(ctx context.Context, pairs map[string]lists.
 		if err != nil {
 			return err
 		}
-		if p.Type().Role == pinset.RoleList {
+		if p.Type().Purpose == pinset.PurposeList {
 			listed[pinset.V1(p.CID)] = true
 		}
 	}

@@ -91,7 +91,7 @@ func TestEveryFieldIsListedOrExcluded(t *testing.T) {
 }
 
 func TestOnlyPublicRecordsArePublished(t *testing.T) {
-	row, link, removed := pinset.RowCID("bafkqaaa/a"), pinset.RowCID("bafkqaaa/b"), pinset.RowCID("bafkqaaa/c")
+	row, link, removed := pinset.AliasCID("bafkqaaa/a"), pinset.AliasCID("bafkqaaa/b"), pinset.AliasCID("bafkqaaa/c")
 	all, want := map[string][]byte{}, map[string][]byte{}
 	add := func(to ...map[string][]byte) func(pinset.Op, error) {
 		return func(op pinset.Op, err error) {

@@ -95,7 +95,7 @@ type item struct {
 func plan(rules map[string]Rule, it item, def pinset.Replication, ownNow, now time.Time) (set, remove []pinset.Pin) {
 	existing := map[string]pinset.Pin{}
 	for _, p := range it.pins {
-		if id, ok := pinset.RoleRule.NameOf(p.Owner); ok {
+		if id, ok := pinset.PurposeRule.NameOf(p.Owner); ok {
 			existing[id] = p
 		}
 	}
@@ -133,7 +133,7 @@ func plan(rules map[string]Rule, it item, def pinset.Replication, ownNow, now ti
 func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinset.Pin, found bool) {
 	for _, p := range it.pins {
 		// A rule cannot add copies to shards, or to parts that are not listed yet.
-		if !p.Type().KeepsDAG() || p.Raid != 0 || p.Split && p.Manifest == "" || p.Type().Role == pinset.RoleState || !r.matches(p) || !r.addsCopies(p.Replication.Or(def)) {
+		if !p.Type().KeepsDAG() || p.Raid != 0 || p.Split && p.Manifest == "" || p.Type().Purpose == pinset.PurposeState || !r.matches(p) || !r.addsCopies(p.Replication.Or(def)) {
 			continue
 		}
 		if r.Younger > 0 {

@@ -13,38 +13,38 @@ import (
 )
 
 // ListUnlisted returns the unlisted data. It reads all of its blocks that have links.
-func (k *Keeper) ListUnlisted(ctx context.Context) ([]Item, error) {
-	done, err := k.takeTurn(ctx)
+func (fd *Finder) ListUnlisted(ctx context.Context) ([]Item, error) {
+	done, err := fd.takeTurn(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	items, err := k.measured(ctx)
+	items, err := fd.measured(ctx)
 	if err != nil {
 		return nil, err
 	}
-	k.report(items)
+	fd.report(items)
 	return append([]Item{}, items...), nil
 }
 
 // PinUnlisted adds pins for the selected items to the cluster. A split pin gets its old
 // options, and other items get those of the policy.
-func (k *Keeper) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
+func (fd *Finder) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
 	partial := 0
-	r, err := k.change(ctx, s, func(it Item) bool { return !it.Pinned && !it.Fragment }, func(chosen, _ []Item) error {
+	r, err := fd.change(ctx, s, func(it Item) bool { return !it.Pinned && !it.Fragment }, func(chosen, _ []Item) error {
 		var pins []pinset.Pin
 		seen := map[string]bool{}
 		for _, it := range chosen {
-			if p := pinAgain(it.pin).AddedBy(k.cfg.AsAdder()); !seen[p.Key()] {
+			if p := pinAgain(it.pin).AddedBy(fd.cfg.AsAdder()); !seen[p.Key()] {
 				pins, seen[p.Key()] = append(pins, p), true
 			}
 			if it.IsPartial() {
 				partial++
 			}
 		}
-		defer wait.Signal(k.changed)
+		defer wait.Signal(fd.changed)
 
-		return k.cfg.ChangePins(ctx, pins, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
+		return fd.cfg.ChangePins(ctx, pins, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 			return pins[i], !exists || current.Mode > pins[i].Mode
 		})
 	})
@@ -63,8 +63,8 @@ func pinAgain(p pinset.Pin) pinset.Pin {
 }
 
 // DeleteUnlisted deletes the selected items. Call it only for the person at this computer.
-func (k *Keeper) DeleteUnlisted(ctx context.Context, s Selection) (Result, error) {
-	return k.change(ctx, s, hasNoPin, func(chosen, others []Item) error {
+func (fd *Finder) DeleteUnlisted(ctx context.Context, s Selection) (Result, error) {
+	return fd.change(ctx, s, hasNoPin, func(chosen, others []Item) error {
 		if err := s.checkUnique(chosen); err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (k *Keeper) DeleteUnlisted(ctx context.Context, s Selection) (Result, error
 				}
 			}
 		}
-		return k.delete(ctx, cids, deletion.Decide(deletion.Facts{Claim: deletion.Unknown, Consent: true}))
+		return fd.delete(ctx, cids, deletion.Decide(deletion.Facts{Claim: deletion.Unknown, Consent: true}))
 	})
 }
 
@@ -113,28 +113,28 @@ func (s Selection) checkUnique(items []Item) error {
 	return nil
 }
 
-func (k *Keeper) delete(ctx context.Context, cids map[source][]cid.Cid, why deletion.Verdict) error {
+func (fd *Finder) delete(ctx context.Context, cids map[source][]cid.Cid, why deletion.Verdict) error {
 	if len(cids) == 0 || !why.Allowed() {
 		return nil
 	}
-	if _, err := k.cfg.Tracker.DeleteUnlisted(ctx, cids[inLedger]); err != nil {
+	if _, err := fd.cfg.Tracker.DeleteUnlisted(ctx, cids[inLedger]); err != nil {
 		return err
 	}
 
 	for _, c := range cids[onNode] {
-		if err := k.cfg.Tracker.DeleteUnlistedPin(ctx, c, why); err != nil {
+		if err := fd.cfg.Tracker.DeleteUnlistedPin(ctx, c, why); err != nil {
 			return err
 		}
 	}
 
-	if k.cfg.Folder == nil {
+	if fd.cfg.Folder == nil {
 		return nil // a garbage collection on Kubo would also delete what its owner has not pinned
 	}
-	if err := k.cfg.Folder.ForgetUnlisted(ctx, cids[onDisk]); err != nil {
+	if err := fd.cfg.Folder.ForgetUnlisted(ctx, cids[onDisk]); err != nil {
 		return err
 	}
 
-	for _, err := range k.cfg.GC(ctx) {
+	for _, err := range fd.cfg.GC(ctx) {
 		if err != nil {
 			return err
 		}
@@ -144,14 +144,14 @@ func (k *Keeper) delete(ctx context.Context, cids map[source][]cid.Cid, why dele
 
 // change passes the selected items and all others to do, and then updates the health finding.
 // Without a selection, it chooses the items for which usual returns true.
-func (k *Keeper) change(ctx context.Context, s Selection, usual func(Item) bool, do func(chosen, others []Item) error) (Result, error) {
-	done, err := k.takeTurn(ctx)
+func (fd *Finder) change(ctx context.Context, s Selection, usual func(Item) bool, do func(chosen, others []Item) error) (Result, error) {
+	done, err := fd.takeTurn(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	defer done()
 
-	items, err := k.measured(ctx)
+	items, err := fd.measured(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -164,7 +164,7 @@ func (k *Keeper) change(ctx context.Context, s Selection, usual func(Item) bool,
 		return Result{}, err
 	}
 
-	k.report(others)
+	fd.report(others)
 	return Result{Items: len(chosen), Left: len(slices.DeleteFunc(others, func(it Item) bool { return it.Pinned }))}, nil
 }
 

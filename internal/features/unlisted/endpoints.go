@@ -65,7 +65,7 @@ type Result struct {
 	Partial int `json:"partial,omitempty"` // number of split pins of which this peer has only some parts
 }
 
-// service contains the methods of Keeper that the endpoints use.
+// service contains the methods of Finder that the endpoints use.
 type service interface {
 	ListUnlisted(ctx context.Context) ([]Item, error)
 	PinUnlisted(ctx context.Context, s Selection) (Result, error)

@@ -37,32 +37,32 @@ func (list lister) pausing(pause time.Duration) lister {
 
 // roots returns all DAGs that this peer keeps without knowing a pin for them. nodePins lists
 // those among the pins of the IPFS node.
-func (k *Keeper) roots(ctx context.Context, nodePins lister) (roots []root, err error) {
-	lists := []lister{inLedger: k.cfg.Tracker.Unlisted, onNode: nodePins, onDisk: k.found}
+func (fd *Finder) roots(ctx context.Context, nodePins lister) (roots []root, err error) {
+	lists := []lister{inLedger: fd.cfg.Tracker.Unlisted, onNode: nodePins, onDisk: fd.found}
 	for i, list := range lists {
 		all, err := list(ctx)
 		if err != nil {
 			return nil, err
 		}
 		for _, u := range all {
-			roots = append(roots, root{u.CID, u.Mode, k.nameOf(u), source(i)})
+			roots = append(roots, root{u.CID, u.Mode, fd.nameOf(u), source(i)})
 		}
 	}
 	return roots, nil
 }
 
-func (k *Keeper) nameOf(u pinset.Unlisted) string {
-	if k.cfg.Folder == nil {
+func (fd *Finder) nameOf(u pinset.Unlisted) string {
+	if fd.cfg.Folder == nil {
 		return u.Name
 	}
-	return cmp.Or(k.cfg.Folder.LabelOf(u.CID), u.Name)
+	return cmp.Or(fd.cfg.Folder.LabelOf(u.CID), u.Name)
 }
 
-func (k *Keeper) found(ctx context.Context) (all []pinset.Unlisted, err error) {
-	if k.cfg.Folder == nil {
+func (fd *Finder) found(ctx context.Context) (all []pinset.Unlisted, err error) {
+	if fd.cfg.Folder == nil {
 		return nil, nil
 	}
-	for pin, err := range k.cfg.Folder.Unlisted(ctx) {
+	for pin, err := range fd.cfg.Folder.Unlisted(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -74,18 +74,18 @@ func (k *Keeper) found(ctx context.Context) (all []pinset.Unlisted, err error) {
 
 // items returns the unlisted data, sorted by name and without sizes. It first hands the data whose
 // pins are back to the tracker. The caller must have the turn.
-func (k *Keeper) items(ctx context.Context, nodePins lister) ([]Item, error) {
-	roots, err := k.roots(ctx, nodePins)
+func (fd *Finder) items(ctx context.Context, nodePins lister) ([]Item, error) {
+	roots, err := fd.roots(ctx, nodePins)
 	if err != nil || len(roots) == 0 {
 		return nil, err
 	}
-	if roots, err = k.handOver(ctx, roots); err != nil {
+	if roots, err = fd.handOver(ctx, roots); err != nil {
 		return nil, err
 	}
 
-	items := k.group(ctx, roots)
+	items := fd.group(ctx, roots)
 	for i := range items {
-		if items[i].Pinned, err = k.isPinned(ctx, items[i].pin.CID, items[i].pin.Mode); err != nil {
+		if items[i].Pinned, err = fd.isPinned(ctx, items[i].pin.CID, items[i].pin.Mode); err != nil {
 			return nil, err
 		}
 	}
@@ -102,25 +102,25 @@ func compareItems(a, b Item) int {
 	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.CID, b.CID))
 }
 
-func (k *Keeper) isPinned(ctx context.Context, c cid.Cid, mode pinset.Mode) (bool, error) {
-	pins, err := k.cfg.State.PinsOf(ctx, c)
+func (fd *Finder) isPinned(ctx context.Context, c cid.Cid, mode pinset.Mode) (bool, error) {
+	pins, err := fd.cfg.State.PinsOf(ctx, c)
 	return slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Mode == pinset.Recursive || p.Mode == mode }), err
 }
 
 // handOver turns the roots that have a pin in the cluster into ordinary copies. It returns the others.
-func (k *Keeper) handOver(ctx context.Context, roots []root) (left []root, err error) {
+func (fd *Finder) handOver(ctx context.Context, roots []root) (left []root, err error) {
 	var taken []cid.Cid
 	for _, r := range roots {
-		held, err := k.isPinned(ctx, r.cid, r.mode)
+		held, err := fd.isPinned(ctx, r.cid, r.mode)
 		if err == nil && held && r.source != inLedger {
-			held, err = k.cfg.Tracker.Claim(ctx, r.cid, r.mode)
+			held, err = fd.cfg.Tracker.Claim(ctx, r.cid, r.mode)
 		}
 
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case err != nil:
-			k.cfg.Log.Debug("cannot use unlisted data as a copy, will retry", "cid", r.cid, "err", err)
+			fd.cfg.Log.Debug("cannot use unlisted data as a copy, will retry", "cid", r.cid, "err", err)
 			left = append(left, r)
 		case !held:
 			left = append(left, r)
@@ -130,23 +130,23 @@ func (k *Keeper) handOver(ctx context.Context, roots []root) (left []root, err e
 	}
 
 	if len(taken) > 0 {
-		err = k.cfg.Folder.ForgetUnlisted(ctx, taken)
+		err = fd.cfg.Folder.ForgetUnlisted(ctx, taken)
 	}
 	return left, err
 }
 
 // group makes one item of all parts of a split pin, and one of all roots with the same CID.
-func (k *Keeper) group(ctx context.Context, roots []root) (items []Item) {
+func (fd *Finder) group(ctx context.Context, roots []root) (items []Item) {
 	byCID := map[cid.Cid][]root{}
 	for _, r := range roots {
 		byCID[pinset.V1(r.cid)] = append(byCID[pinset.V1(r.cid)], r)
 	}
 
 	inSplitPin := map[cid.Cid]bool{}
-	splitPins, _ := blockdir.ReadSplitPins(k.cfg.Dir) // without them, the parts are fragments
+	splitPins, _ := blockdir.ReadSplitPins(fd.cfg.Dir) // without them, the parts are fragments
 	for _, p := range splitPins {
 		it := Item{CID: p.CID.String(), Name: p.Name, AllParts: int(p.Parts), pin: p}
-		for _, part := range k.partsOf(ctx, p) {
+		for _, part := range fd.partsOf(ctx, p) {
 			if found := byCID[part]; found != nil {
 				it.roots, inSplitPin[part] = append(it.roots, found...), true
 				it.Parts++
@@ -159,56 +159,56 @@ func (k *Keeper) group(ctx context.Context, roots []root) (items []Item) {
 
 	for c, same := range byCID {
 		if !inSplitPin[c] {
-			items = append(items, k.single(ctx, same))
+			items = append(items, fd.single(ctx, same))
 		}
 	}
 	return items
 }
 
 // single returns the item of roots with the same CID.
-func (k *Keeper) single(ctx context.Context, same []root) Item {
+func (fd *Finder) single(ctx context.Context, same []root) Item {
 	p := pinset.Pin{CID: same[0].cid, Mode: pinset.Direct}
 	for _, r := range same {
 		p.Name, p.Mode = cmp.Or(p.Name, r.name), min(p.Mode, r.mode)
 	}
-	return Item{CID: p.CID.String(), Name: p.Name, Fragment: k.isPart(ctx, p.CID), pin: p, roots: same}
+	return Item{CID: p.CID.String(), Name: p.Name, Fragment: fd.isPart(ctx, p.CID), pin: p, roots: same}
 }
 
 // partsOf returns the parts of a split pin, or none if this peer does not have the manifest.
-func (k *Keeper) partsOf(ctx context.Context, p pinset.Pin) (cids []cid.Cid) {
-	listed, _ := parts.ReadManifest(ctx, unixfs.NewReader(1, k.cfg.Node.LocalBlock), p)
+func (fd *Finder) partsOf(ctx context.Context, p pinset.Pin) (cids []cid.Cid) {
+	listed, _ := parts.ReadManifest(ctx, unixfs.NewReader(1, fd.cfg.Node.LocalBlock), p)
 	for _, l := range listed {
 		cids = append(cids, pinset.V1(l.CID))
 	}
 	return cids
 }
 
-func (k *Keeper) isPart(ctx context.Context, c cid.Cid) bool {
+func (fd *Finder) isPart(ctx context.Context, c cid.Cid) bool {
 	if c.Version() == 0 || c.Type() != cid.DagProtobuf {
 		return false
 	}
-	block, _ := k.cfg.Node.LocalBlock(ctx, c) // a missing block is not that of a part
+	block, _ := fd.cfg.Node.LocalBlock(ctx, c) // a missing block is not that of a part
 	_, isPart := parts.LinksOf(block)
 	return isPart
 }
 
 // measured is like items, but also finds out the sizes, and which data is incomplete.
-func (k *Keeper) measured(ctx context.Context) ([]Item, error) {
-	items, err := k.items(ctx, k.cfg.Tracker.UnlistedPins)
+func (fd *Finder) measured(ctx context.Context) ([]Item, error) {
+	items, err := fd.items(ctx, fd.cfg.Tracker.UnlistedPins)
 	for i := 0; i < len(items) && err == nil; i++ {
-		err = k.measure(ctx, &items[i])
+		err = fd.measure(ctx, &items[i])
 	}
 	return items, err
 }
 
-func (k *Keeper) measure(ctx context.Context, it *Item) error {
+func (fd *Finder) measure(ctx context.Context, it *Item) error {
 	seen := map[cid.Cid]bool{}
 	for _, r := range it.roots {
 		if seen[pinset.V1(r.cid)] {
 			continue
 		}
 		seen[pinset.V1(r.cid)] = true
-		size, err := k.cfg.Node.DAGSize(ctx, r.cid, r.mode)
+		size, err := fd.cfg.Node.DAGSize(ctx, r.cid, r.mode)
 		if err != nil {
 			it.Size, it.Fragment = 0, it.Fragment || it.Name == "" && it.Parts == 0
 			return ctx.Err()

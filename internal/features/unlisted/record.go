@@ -24,44 +24,44 @@ const (
 )
 
 // keepRecording records the changes of the pinset next to the blocks.
-func (k *Keeper) keepRecording(ctx context.Context) error {
+func (fd *Finder) keepRecording(ctx context.Context) error {
 	var recorded []pinset.Pin // the split pins that were in the pinset at the last success
 	for changes := (pinset.Changes{Rescan: true}); ; {
 		began := time.Now()
-		err := errors.Join(k.recordNames(ctx, changes), k.recordSplitPins(ctx, &recorded))
-		wait.Signal(k.changed)
+		err := errors.Join(fd.recordNames(ctx, changes), fd.recordSplitPins(ctx, &recorded))
+		wait.Signal(fd.changed)
 		if err == nil {
 			_ = wait.Sleep(ctx, min(pauseFactor*time.Since(began), time.Second))
-			changes, err = k.cfg.Feed.Next(ctx)
+			changes, err = fd.cfg.Feed.Next(ctx)
 		}
 		if ctx.Err() != nil {
-			k.recordLast(ctx, changes, &recorded)
+			fd.recordLast(ctx, changes, &recorded)
 			return ctx.Err()
 		}
 		if err != nil {
-			k.cfg.Log.Debug("cannot record the names of the pins next to the blocks, will retry", "err", err)
+			fd.cfg.Log.Debug("cannot record the names of the pins next to the blocks, will retry", "err", err)
 			_ = wait.Sleep(ctx, retryTime)
 		}
 	}
 }
 
 // recordLast records the changes that are left when ctx has ended. The next start makes up for errors.
-func (k *Keeper) recordLast(ended context.Context, changes pinset.Changes, recorded *[]pinset.Pin) {
-	more := k.cfg.Feed.Pending()
+func (fd *Finder) recordLast(ended context.Context, changes pinset.Changes, recorded *[]pinset.Pin) {
+	more := fd.cfg.Feed.Pending()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ended), lastRecord)
 	defer cancel()
-	_ = k.recordSplitPins(ctx, recorded)
-	_ = k.recordNames(ctx, pinset.Changes{CIDs: slices.Concat(changes.CIDs, more.CIDs)})
+	_ = fd.recordSplitPins(ctx, recorded)
+	_ = fd.recordNames(ctx, pinset.Changes{CIDs: slices.Concat(changes.CIDs, more.CIDs)})
 }
 
 // recordNames tells the embedded node the names of the changed pins.
-func (k *Keeper) recordNames(ctx context.Context, changes pinset.Changes) error {
-	if k.cfg.Folder == nil {
+func (fd *Finder) recordNames(ctx context.Context, changes pinset.Changes) error {
+	if fd.cfg.Folder == nil {
 		return nil
 	}
-	pins := k.cfg.State.Pins(ctx, "")
+	pins := fd.cfg.State.Pins(ctx, "")
 	if !changes.Rescan {
-		pins = func(yield func(pinset.Pin, error) bool) { k.yieldPinsOf(ctx, changes.CIDs, yield) }
+		pins = func(yield func(pinset.Pin, error) bool) { fd.yieldPinsOf(ctx, changes.CIDs, yield) }
 	}
 
 	names := map[cid.Cid]string{}
@@ -74,19 +74,19 @@ func (k *Keeper) recordNames(ctx context.Context, changes pinset.Changes) error 
 			continue
 		}
 		if len(names) == labelBatch {
-			if err := k.cfg.Folder.Label(ctx, names); err != nil {
+			if err := fd.cfg.Folder.Label(ctx, names); err != nil {
 				return err
 			}
 			clear(names)
 		}
 		names[c] = p.Name
 	}
-	return k.cfg.Folder.Label(ctx, names)
+	return fd.cfg.Folder.Label(ctx, names)
 }
 
-func (k *Keeper) yieldPinsOf(ctx context.Context, cids []cid.Cid, yield func(pinset.Pin, error) bool) {
+func (fd *Finder) yieldPinsOf(ctx context.Context, cids []cid.Cid, yield func(pinset.Pin, error) bool) {
 	for _, c := range cids {
-		pins, err := k.cfg.State.PinsOf(ctx, c)
+		pins, err := fd.cfg.State.PinsOf(ctx, c)
 		if err != nil {
 			yield(pinset.Pin{}, err)
 			return
@@ -101,8 +101,8 @@ func (k *Keeper) yieldPinsOf(ctx context.Context, cids []cid.Cid, yield func(pin
 
 // recordSplitPins writes the finished split pins to the disk, unless they are the same as in
 // recorded. A pin that is missing from the pinset stays there while the node has its manifest.
-func (k *Keeper) recordSplitPins(ctx context.Context, recorded *[]pinset.Pin) error {
-	current, err := k.cfg.SplitPins(ctx)
+func (fd *Finder) recordSplitPins(ctx context.Context, recorded *[]pinset.Pin) error {
+	current, err := fd.cfg.SplitPins(ctx)
 	current = slices.DeleteFunc(current, func(p pinset.Pin) bool { return p.Manifest == "" })
 	slices.SortFunc(current, func(a, b pinset.Pin) int { return strings.Compare(a.Key(), b.Key()) })
 	if err != nil || slices.EqualFunc(current, *recorded, func(a, b pinset.Pin) bool { return reflect.DeepEqual(a, b) }) {
@@ -110,13 +110,13 @@ func (k *Keeper) recordSplitPins(ctx context.Context, recorded *[]pinset.Pin) er
 	}
 
 	byManifest := map[string]pinset.Pin{}
-	earlier, err := blockdir.ReadSplitPins(k.cfg.Dir)
+	earlier, err := blockdir.ReadSplitPins(fd.cfg.Dir)
 	if errors.As(err, new(*fs.PathError)) { // a damaged file is replaced, but not one that the disk may read later
 		return err
 	}
 
 	for _, p := range earlier {
-		if k.mayHaveManifest(ctx, p) {
+		if fd.mayHaveManifest(ctx, p) {
 			byManifest[p.Manifest] = p
 		}
 	}
@@ -125,7 +125,7 @@ func (k *Keeper) recordSplitPins(ctx context.Context, recorded *[]pinset.Pin) er
 		byManifest[p.Manifest] = p
 	}
 	all := slices.SortedFunc(maps.Values(byManifest), func(a, b pinset.Pin) int { return strings.Compare(a.Manifest, b.Manifest) })
-	if err := blockdir.WriteSplitPins(k.cfg.Dir, all); err != nil {
+	if err := blockdir.WriteSplitPins(fd.cfg.Dir, all); err != nil {
 		return err
 	}
 
@@ -133,11 +133,11 @@ func (k *Keeper) recordSplitPins(ctx context.Context, recorded *[]pinset.Pin) er
 	return nil
 }
 
-func (k *Keeper) mayHaveManifest(ctx context.Context, p pinset.Pin) bool {
+func (fd *Finder) mayHaveManifest(ctx context.Context, p pinset.Pin) bool {
 	manifest, err := cid.Decode(p.Manifest)
 	if err != nil {
 		return false
 	}
-	_, err = k.cfg.Node.LocalBlock(ctx, manifest)
+	_, err = fd.cfg.Node.LocalBlock(ctx, manifest)
 	return err == nil || pinset.KindOf(err) != pinset.KindNotFound
 }

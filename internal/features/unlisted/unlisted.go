@@ -29,7 +29,7 @@ const (
 	namedItems  = 8  // number of items that the health finding names
 )
 
-// Config contains the parts of the program that a Keeper uses.
+// Config contains the parts of the program that a Finder uses.
 type Config struct {
 	State   State
 	Feed    Feed
@@ -83,8 +83,8 @@ type Folder interface {
 	LabelOf(c cid.Cid) string
 }
 
-// Keeper finds unlisted data, and pins or deletes it on request. It is safe for concurrent use.
-type Keeper struct {
+// Finder finds unlisted data, and pins or deletes it on request. It is safe for concurrent use.
+type Finder struct {
 	cfg     Config
 	changed chan struct{} // receives a signal when the pinset has changed
 	turn    chan struct{} // held while the data is listed, pinned or deleted
@@ -94,31 +94,31 @@ type Keeper struct {
 	findings []health.Finding
 }
 
-// New returns a Keeper. Call Run, which keeps the health finding and the records up to date.
-func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, changed: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+// New returns a Finder. Call Run, which keeps the health finding and the records up to date.
+func New(cfg Config) *Finder {
+	return &Finder{cfg: cfg, changed: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
 // Run works until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (fd *Finder) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return k.keepRecording(ctx) })
-	g.Go(func() error { return k.keepChecking(ctx) })
+	g.Go(func() error { return fd.keepRecording(ctx) })
+	g.Go(func() error { return fd.keepChecking(ctx) })
 	return g.Wait()
 }
 
 // keepChecking looks often after the start, when the node and the tracker find unlisted data.
 // While there is some, it also looks after each change of the pinset.
-func (k *Keeper) keepChecking(ctx context.Context) error {
+func (fd *Finder) keepChecking(ctx context.Context) error {
 	// Listing the node's pins is expensive, and the first look finds all that a lost ledger has left there.
-	nodePins := lister(k.cfg.Tracker.UnlistedPins).pausing(latestCheck)
+	nodePins := lister(fd.cfg.Tracker.UnlistedPins).pausing(latestCheck)
 
 	backoff := wait.Backoff{First: firstCheck, Max: latestCheck}
 	for {
 		began := time.Now()
-		found, isNew, err := k.check(ctx, nodePins)
+		found, isNew, err := fd.check(ctx, nodePins)
 		if err != nil && ctx.Err() == nil {
-			k.cfg.Log.Debug("cannot look for unlisted data, will retry", "err", err)
+			fd.cfg.Log.Debug("cannot look for unlisted data, will retry", "err", err)
 		}
 		if err := wait.Sleep(ctx, max(firstCheck, pauseFactor*time.Since(began))); err != nil {
 			return err
@@ -129,7 +129,7 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 
 		var changed <-chan struct{}
 		if found {
-			changed = k.changed
+			changed = fd.changed
 		}
 
 		select {
@@ -142,23 +142,23 @@ func (k *Keeper) keepChecking(ctx context.Context) error {
 	}
 }
 
-func (k *Keeper) check(ctx context.Context, nodePins lister) (found, isNew bool, err error) {
-	done, err := k.takeTurn(ctx)
+func (fd *Finder) check(ctx context.Context, nodePins lister) (found, isNew bool, err error) {
+	done, err := fd.takeTurn(ctx)
 	if err != nil {
 		return false, false, err
 	}
 	defer done()
-	items, err := k.items(ctx, nodePins)
+	items, err := fd.items(ctx, nodePins)
 	if err != nil {
 		return false, false, err
 	}
-	return len(items) > 0, k.report(items), nil
+	return len(items) > 0, fd.report(items), nil
 }
 
-func (k *Keeper) takeTurn(ctx context.Context) (done func(), err error) {
+func (fd *Finder) takeTurn(ctx context.Context) (done func(), err error) {
 	select {
-	case k.turn <- struct{}{}:
-		return func() { <-k.turn }, nil
+	case fd.turn <- struct{}{}:
+		return func() { <-fd.turn }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -167,15 +167,15 @@ func (k *Keeper) takeTurn(ctx context.Context) (done func(), err error) {
 // report updates the health finding. An item counts only when it is found a second time, because
 // a running add has its pin on the node a moment before the ledger knows it. isNew tells whether
 // an item was found for the first time.
-func (k *Keeper) report(items []Item) (isNew bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (fd *Finder) report(items []Item) (isNew bool) {
+	fd.mu.Lock()
+	defer fd.mu.Unlock()
 	var titles []string
 	now := map[string]bool{}
 	for _, it := range items {
 		now[it.CID] = true
 		switch {
-		case !k.last[it.CID]:
+		case !fd.last[it.CID]:
 			isNew = true
 		case !it.Pinned:
 			titles = append(titles, it.title())
@@ -183,13 +183,13 @@ func (k *Keeper) report(items []Item) (isNew bool) {
 	}
 
 	since := time.Now()
-	if len(k.findings) > 0 {
-		since = k.findings[0].Since
+	if len(fd.findings) > 0 {
+		since = fd.findings[0].Since
 	}
 
-	k.last, k.findings = now, nil
+	fd.last, fd.findings = now, nil
 	if len(titles) > 0 {
-		k.findings = []health.Finding{finding(titles, since)}
+		fd.findings = []health.Finding{finding(titles, since)}
 	}
 	return isNew
 }
@@ -209,8 +209,8 @@ func finding(titles []string, since time.Time) health.Finding {
 }
 
 // Health returns a finding while there is unlisted data.
-func (k *Keeper) Health() []health.Finding {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.findings
+func (fd *Finder) Health() []health.Finding {
+	fd.mu.Lock()
+	defer fd.mu.Unlock()
+	return fd.findings
 }

@@ -1,6 +1,6 @@
 // Package volunteer lets strangers keep parts of a cluster's published list. It has both sides.
 //
-// A Keeper runs at the volunteer, usually in a cluster of its own. Each pass finds the newest list
+// A Follower runs at the volunteer, usually in a cluster of its own. Each pass finds the newest list
 // (pass.go), compares it with the own pins (inventory.go), chooses units (choose.go), and changes the
 // pins (plan.go). The tracker fetches these like any others.
 //

@@ -23,38 +23,38 @@ const (
 )
 
 // pass brings the pins in step with the newest list. The caller must hold the turn.
-func (k *Keeper) pass(ctx context.Context, force bool) error {
-	if lent := k.lent(); lent != k.last.lent {
-		k.last.lent = lent
-		k.last.checkIn = schedule{}
+func (fl *Follower) pass(ctx context.Context, force bool) error {
+	if lent := fl.lent(); lent != fl.last.lent {
+		fl.last.lent = lent
+		fl.last.checkIn = schedule{}
 	}
 
-	found, err := k.resolve(ctx, force)
+	found, err := fl.resolve(ctx, force)
 	if err != nil {
 		return err
 	}
 
 	root := found.Root
-	if root == k.last.named {
-		root = k.last.root
+	if root == fl.last.named {
+		root = fl.last.root
 	}
-	if err := k.read(ctx, found, root); err != nil {
+	if err := fl.read(ctx, found, root); err != nil {
 		return err
 	}
 
-	err = k.keepShare(ctx, found, force, true)
+	err = fl.keepShare(ctx, found, force, true)
 	if newer, ok := errors.AsType[newerList](err); ok { // names take some time to spread
-		if err := k.read(ctx, found, newer.root); err != nil {
-			k.members.Log().Debug("cannot read the archive's newest list, will retry", "err", err)
+		if err := fl.read(ctx, found, newer.root); err != nil {
+			fl.members.Log().Debug("cannot read the archive's newest list, will retry", "err", err)
 		}
-		return k.keepShare(ctx, found, force, false)
+		return fl.keepShare(ctx, found, force, false)
 	}
 	return err
 }
 
-func (k *Keeper) resolver() listname.Resolver {
-	return listname.Resolver{Names: k.cfg.Names, Now: k.members.Now, Get: func(ctx context.Context, c cid.Cid) ([]byte, error) {
-		nd, err := k.cfg.Reader(ctx, c).Get(ctx, c)
+func (fl *Follower) resolver() listname.Resolver {
+	return listname.Resolver{Names: fl.cfg.Names, Now: fl.members.Now, Get: func(ctx context.Context, c cid.Cid) ([]byte, error) {
+		nd, err := fl.cfg.Reader(ctx, c).Get(ctx, c)
 		if err != nil {
 			return nil, pinset.Errorf(pinset.KindUnavailable, "fetch the published list: %v", err)
 		}
@@ -63,20 +63,20 @@ func (k *Keeper) resolver() listname.Resolver {
 }
 
 // resolve finds the list, and saves the way to it. With force, the network's records replace the saved ones.
-func (k *Keeper) resolve(ctx context.Context, force bool) (found listname.Found, err error) {
-	m := k.remembered()
+func (fl *Follower) resolve(ctx context.Context, force bool) (found listname.Found, err error) {
+	m := fl.remembered()
 	m.Names.Address = m.Address
 	if force {
 		withoutRecords := m.Names
 		withoutRecords.Way = nil
-		found, err = k.resolver().Resolve(ctx, withoutRecords)
+		found, err = fl.resolver().Resolve(ctx, withoutRecords)
 	}
 	if !force || err != nil {
-		found, err = k.resolver().Resolve(ctx, m.Names)
+		found, err = fl.resolver().Resolve(ctx, m.Names)
 	}
 
 	if isQuestion(err) {
-		answer := pinset.DoWithCluster.With(pinset.Quote(k.cfg.ClusterName()), "volunteer", "/ipns/NAME")
+		answer := pinset.DoWithCluster.With(pinset.Quote(fl.cfg.ClusterName()), "volunteer", "/ipns/NAME")
 		return found, pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("%s. Then run: %s", pinset.TodoOf(err), answer)
 	}
 	if err != nil {
@@ -84,132 +84,132 @@ func (k *Keeper) resolve(ctx context.Context, force bool) (found listname.Found,
 	}
 
 	m.Names = found.Saved
-	return found, k.remember(m)
+	return found, fl.remember(m)
 }
 
 // read makes the list with the given root the current one.
-func (k *Keeper) read(ctx context.Context, found listname.Found, root cid.Cid) error {
-	if root == k.last.root && len(k.last.list.Unread) == 0 {
+func (fl *Follower) read(ctx context.Context, found listname.Found, root cid.Cid) error {
+	if root == fl.last.root && len(fl.last.list.Unread) == 0 {
 		return nil
 	}
 
-	self, _ := k.members.Authority().Member(k.members.ID())
-	k.budget.renew(self.Lent)
-	list, err := k.lists.Read(ctx, root)
-	if err := cmp.Or(k.budget.check(), err); err != nil {
+	self, _ := fl.members.Authority().Member(fl.members.ID())
+	fl.budget.renew(self.Lent)
+	list, err := fl.lists.Read(ctx, root)
+	if err := cmp.Or(fl.budget.check(), err); err != nil {
 		return err
 	}
 	if list.Export.Cluster != found.Cluster {
 		return pinset.Invalid("%s is the list of another cluster", root)
 	}
 
-	if k.last.list != nil && k.last.list.Export.By != list.Export.By {
-		k.last.checkIn = schedule{} // the new publisher does not know this volunteer
+	if fl.last.list != nil && fl.last.list.Export.By != list.Export.By {
+		fl.last.checkIn = schedule{} // the new publisher does not know this volunteer
 	}
-	k.last.named = found.Root
-	k.last.root = root
-	k.last.list = list
-	k.last.isSettled = false
+	fl.last.named = found.Root
+	fl.last.root = root
+	fl.last.list = list
+	fl.last.isSettled = false
 
-	unmatched := k.remembered().unmatched(list)
-	k.observe(func(o *outcome) { o.unread, o.unmatched = len(list.Unread), unmatched })
+	unmatched := fl.remembered().unmatched(list)
+	fl.observe(func(o *outcome) { o.unread, o.unmatched = len(list.Unread), unmatched })
 	return nil
 }
 
 // keepShare chooses units of the current list, and changes the pins. With wantsNewest, it returns a
 // newerList instead if the publisher names one.
-func (k *Keeper) keepShare(ctx context.Context, found listname.Found, force, wantsNewest bool) error {
-	now := k.members.Now()
-	pins, err := k.noteRefusals(ctx)
+func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, wantsNewest bool) error {
+	now := fl.members.Now()
+	pins, err := fl.noteRefusals(ctx)
 	if err != nil {
 		return err
 	}
-	space, err := k.space(ctx)
+	space, err := fl.space(ctx)
 	if err != nil {
 		return err
 	}
-	isUnchanged := k.last.isSettled && space == k.last.space && len(pins) == k.last.pins
-	hasEnded := !k.last.nextEnd.IsZero() && !now.Before(k.last.nextEnd)
-	if isUnchanged && !hasEnded && !k.last.checkIn.isDue(now) {
+	isUnchanged := fl.last.isSettled && space == fl.last.space && len(pins) == fl.last.pins
+	hasEnded := !fl.last.nextEnd.IsZero() && !now.Before(fl.last.nextEnd)
+	if isUnchanged && !hasEnded && !fl.last.checkIn.isDue(now) {
 		return nil
 	}
 
-	m := k.remembered()
-	template, err := k.template(m)
+	m := fl.remembered()
+	template, err := fl.template(m)
 	if err != nil {
 		return err
 	}
-	sizes := &meter{node: k.cfg.Node, local: k.cfg.Local, earlier: k.last.added, added: map[[2]cid.Cid]uint64{}}
-	pass := follow.NewPass(k.members, m.hold(), force)
-	inv, err := takeInventory(ctx, k.last.list, pins, &m, sizes, pass)
+	sizes := &meter{node: fl.cfg.Node, local: fl.cfg.Local, earlier: fl.last.added, added: map[[2]cid.Cid]uint64{}}
+	pass := follow.NewPass(fl.members, m.hold(), force)
+	inv, err := takeInventory(ctx, fl.last.list, pins, &m, sizes, pass)
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound && !m.IsReselected {
-		return cmp.Or(k.holdShare(ctx, pins, pass), err)
+		return cmp.Or(fl.holdShare(ctx, pins, pass), err)
 	}
 	if err != nil {
 		return err
 	}
-	k.last.added = sizes.added
+	fl.last.added = sizes.added
 
 	p := newPlan(inv, template, space, now)
-	p.keepList(k.last.root, found.Saved.Way)
+	p.keepList(fl.last.root, found.Saved.Way)
 	p.judgeLosses(pass, m.GaveWay)
-	o := p.offer(k.members.ID())
+	o := p.offer(fl.members.ID())
 
 	// Only the publisher knows which units can go without leaving a gap.
 	chosen := choose(o, needs{})
-	needsAdvice := (space != k.last.space || p.dropsUnits(chosen)) && now.Sub(k.last.checkIn.last) >= time.Hour
-	hasNews := k.last.checkIn.failures == 0 && m.Standing.hasNews(o)
-	if needsAdvice || hasNews || k.last.checkIn.isDue(now) {
+	needsAdvice := (space != fl.last.space || p.dropsUnits(chosen)) && now.Sub(fl.last.checkIn.last) >= time.Hour
+	hasNews := fl.last.checkIn.failures == 0 && m.Standing.hasNews(o)
+	if needsAdvice || hasNews || fl.last.checkIn.isDue(now) {
 		visit := checkIn{
-			network: k.cfg.Network, key: k.cfg.Key, nickname: m.Nickname,
-			cluster: identity.ClusterID(found.Cluster), publisher: found.Publisher, contact: k.last.list.Root.Contact, root: k.last.root,
+			network: fl.cfg.Network, key: fl.cfg.Key, nickname: m.Nickname,
+			cluster: identity.ClusterID(found.Cluster), publisher: found.Publisher, contact: fl.last.list.Root.Contact, root: fl.last.root,
 		}
 		chosen, err = visit.run(ctx, &m.Standing, o, now)
 		if _, isOld := errors.AsType[newerList](err); isOld && wantsNewest {
 			return err
 		}
-		k.last.checkIn.done(now, checkInInterval, err)
-		k.observe(func(o *outcome) { o.checkInErr = err })
+		fl.last.checkIn.done(now, checkInInterval, err)
+		fl.observe(func(o *outcome) { o.checkInErr = err })
 	}
 
 	p.keepUnits(chosen)
 	m.GaveWay = p.gaveWay()
-	k.fetchRoots(ctx, p.updates, space/100)
-	k.last.isSettled = false
-	if err := k.commit(ctx, p, m); err != nil {
+	fl.fetchRoots(ctx, p.updates, space/100)
+	fl.last.isSettled = false
+	if err := fl.commit(ctx, p, m); err != nil {
 		return err
 	}
 
-	k.last.space = space
-	k.last.bases = p.bases
-	k.last.nextEnd = p.nextEnd()
-	k.last.pins = len(pins)
-	k.last.isSettled = p.isSettled()
-	k.observe(func(o *outcome) { o.later = len(p.bases) })
-	_, err = k.pins(ctx) // for Health
+	fl.last.space = space
+	fl.last.bases = p.bases
+	fl.last.nextEnd = p.nextEnd()
+	fl.last.pins = len(pins)
+	fl.last.isSettled = p.isSettled()
+	fl.observe(func(o *outcome) { o.later = len(p.bases) })
+	_, err = fl.pins(ctx) // for Health
 	return err
 }
 
 // holdShare holds all pins but those of the list, because that has nothing for this volunteer any more.
-func (k *Keeper) holdShare(ctx context.Context, pins map[string]pinset.Pin, pass follow.Pass) error {
+func (fl *Follower) holdShare(ctx context.Context, pins map[string]pinset.Pin, pass follow.Pass) error {
 	share := slices.DeleteFunc(slices.Collect(maps.Values(pins)), func(p pinset.Pin) bool { return p.Noted().List })
 	changed := pass.SettleEmpty(share)
-	k.last.isSettled = false
-	if err := k.cfg.Pins.ChangePins(ctx, changed, func(i int, _ pinset.Pin, exists bool) (pinset.Pin, bool) { return changed[i], exists }); err != nil {
+	fl.last.isSettled = false
+	if err := fl.cfg.Pins.ChangePins(ctx, changed, func(i int, _ pinset.Pin, exists bool) (pinset.Pin, bool) { return changed[i], exists }); err != nil {
 		return err
 	}
-	_, err := k.pins(ctx) // for Health
+	_, err := fl.pins(ctx) // for Health
 	return err
 }
 
 // fetchRoots reads the root blocks of new versions, for a short time and up to some bytes. Their
 // links have sizes. Without them, each fetch needs room for the largest possible block, which a small
 // volunteer lacks when it is full.
-func (k *Keeper) fetchRoots(ctx context.Context, roots []cid.Cid, bytes uint64) {
+func (fl *Follower) fetchRoots(ctx context.Context, roots []cid.Cid, bytes uint64) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 
-	dag := k.cfg.Reader(ctx, k.last.root)
+	dag := fl.cfg.Reader(ctx, fl.last.root)
 	for _, root := range roots {
 		if bytes == 0 {
 			return
@@ -223,7 +223,7 @@ func (k *Keeper) fetchRoots(ctx context.Context, roots []cid.Cid, bytes uint64) 
 }
 
 // commit carries out a plan, and saves m. A pin that somebody has removed meanwhile stays removed.
-func (k *Keeper) commit(ctx context.Context, p *plan, m memory) error {
+func (fl *Follower) commit(ctx context.Context, p *plan, m memory) error {
 	// After a crash, no pin that has expired or was never made may look like a refusal.
 	kept := p.kept()
 	m.Refusals.Kept = maps.Clone(kept)
@@ -232,14 +232,14 @@ func (k *Keeper) commit(ctx context.Context, p *plan, m memory) error {
 			m.Refusals.Kept[key] = keptPin{Item: pin.Item, Expires: true}
 		}
 	}
-	if err := k.remember(m); err != nil {
+	if err := fl.remember(m); err != nil {
 		return err
 	}
 
 	changed := p.changes()
-	err := k.cfg.Pins.ChangePins(ctx, changed, func(i int, _ pinset.Pin, exists bool) (pinset.Pin, bool) {
+	err := fl.cfg.Pins.ChangePins(ctx, changed, func(i int, _ pinset.Pin, exists bool) (pinset.Pin, bool) {
 		next := changed[i]
-		if soon := k.members.Now().Add(dropDelay / 2); next.Expired(soon) { // the pass has taken long
+		if soon := fl.members.Now().Add(dropDelay / 2); next.Expired(soon) { // the pass has taken long
 			next.ExpireAt = soon
 		}
 		old, existed := p.pins[keyOf(next.CID)]
@@ -251,48 +251,48 @@ func (k *Keeper) commit(ctx context.Context, p *plan, m memory) error {
 	}
 
 	m.Refusals.Kept = kept
-	return k.remember(m)
+	return fl.remember(m)
 }
 
 // template returns a new pin without a CID. It is a rescue, so a size from the list does not mean
 // that this peer has ever had the data.
-func (k *Keeper) template(m memory) (pinset.Pin, error) {
+func (fl *Follower) template(m memory) (pinset.Pin, error) {
 	p, err := m.Source.template()
-	p.Owner = Owner(k.members.ID())
-	p.Replication = p.Replication.Complete(k.cfg.Pins.Replication())
-	p.Include = slices.DeleteFunc(p.Include, func(id peer.ID) bool { return !k.members.IsMember(id) })
-	p.Include = append(p.Include, k.members.ID())
-	p.By = k.members.AsAdder()
+	p.Owner = Owner(fl.members.ID())
+	p.Replication = p.Replication.Complete(fl.cfg.Pins.Replication())
+	p.Include = slices.DeleteFunc(p.Include, func(id peer.ID) bool { return !fl.members.IsMember(id) })
+	p.Include = append(p.Include, fl.members.ID())
+	p.By = fl.members.AsAdder()
 	p.Rescued = true
 	p.Normalise()
 	return p, err
 }
 
-func (k *Keeper) lent() uint64 {
-	self, _ := k.members.Authority().Member(k.members.ID())
+func (fl *Follower) lent() uint64 {
+	self, _ := fl.members.Authority().Member(fl.members.ID())
 	return self.Lent
 }
 
 // space returns the bytes that this peer lends, without those of the cluster's other pins. It
 // leaves a little free for the blocks of the next list.
-func (k *Keeper) space(ctx context.Context) (uint64, error) {
-	if err := k.members.CheckWriter(); err != nil {
+func (fl *Follower) space(ctx context.Context) (uint64, error) {
+	if err := fl.members.CheckWriter(); err != nil {
 		return 0, err
 	}
-	self, _ := k.members.Authority().Member(k.members.ID())
+	self, _ := fl.members.Authority().Member(fl.members.ID())
 	owner := Owner(self.Peer)
 
-	space := less(self.Lent, self.Lent/100+k.cfg.Headroom)
-	for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{}) {
+	space := less(self.Lent, self.Lent/100+fl.cfg.Headroom)
+	for p, err := range fl.cfg.State.QueryPins(ctx, pinset.PinQuery{}) {
 		if err != nil {
 			return 0, err
 		}
 		isCounted := p.Owner == owner || p.IsRemnant() // a remnant takes the space of its parent
-		if isCounted || !slices.Contains(k.cfg.Pins.Allocate(p), self.Peer) {
+		if isCounted || !slices.Contains(fl.cfg.Pins.Allocate(p), self.Peer) {
 			continue
 		}
 
-		size, err := k.cfg.State.Size(ctx, p.CID)
+		size, err := fl.cfg.State.Size(ctx, p.CID)
 		if err != nil {
 			return 0, err
 		}

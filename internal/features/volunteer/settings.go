@@ -39,7 +39,7 @@ func (s Settings) Check() (name string, err error) {
 	return follow.DefaultName(s.Address)
 }
 
-// FirstFile returns the content of KeeperConfig.File for a new volunteer.
+// FirstFile returns the content of FollowerConfig.File for a new volunteer.
 func (s Settings) FirstFile() ([]byte, error) {
 	name, err := s.Check()
 	if err != nil {

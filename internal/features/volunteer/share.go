@@ -19,14 +19,14 @@ var (
 		Doc: "Replace the settings of a volunteer, and keep its data. Only through the unix socket."}
 )
 
-// keeperService contains the methods of Keeper that the endpoints use.
-type keeperService interface {
+// followerService contains the methods of Follower that the endpoints use.
+type followerService interface {
 	Share(ctx context.Context) (Share, error)
 	Change(ctx context.Context, s Settings) error
 }
 
-// KeeperRoutes returns the endpoints of a volunteer with their handlers.
-func KeeperRoutes(s keeperService) []api.Route {
+// FollowerRoutes returns the endpoints of a volunteer with their handlers.
+func FollowerRoutes(s followerService) []api.Route {
 	change := func(ctx context.Context, in api.Body[Settings]) error {
 		if !api.CallerOf(ctx).Local {
 			return pinset.Forbidden("only the person at this computer can choose which archive it helps")
@@ -52,14 +52,14 @@ type Share struct {
 }
 
 // Share describes the volunteer's pins. The error is KindNotFound if the peer never was a volunteer.
-func (k *Keeper) Share(ctx context.Context) (Share, error) {
-	m := k.remembered()
+func (fl *Follower) Share(ctx context.Context) (Share, error) {
+	m := fl.remembered()
 	if m.Address == "" {
 		return Share{}, errNoVolunteer()
 	}
-	pins, err := k.pins(ctx)
+	pins, err := fl.pins(ctx)
 
-	s := Share{Settings: m.Settings, Source: m.Name, Items: k.observed().later, CheckedIn: m.Standing.Answered}
+	s := Share{Settings: m.Settings, Source: m.Name, Items: fl.observed().later, CheckedIn: m.Standing.Answered}
 	type version struct {
 		place  pinset.Place
 		number uint64
@@ -89,12 +89,12 @@ func (k *Keeper) Share(ctx context.Context) (Share, error) {
 }
 
 // Health returns the problems of a volunteer, the most urgent first.
-func (k *Keeper) Health() []health.Finding {
-	if !k.IsVolunteer() {
+func (fl *Follower) Health() []health.Finding {
+	if !fl.IsVolunteer() {
 		return nil
 	}
-	out := k.problems()
-	seen := k.observed()
+	out := fl.problems()
+	seen := fl.observed()
 
 	if seen.unread > 0 {
 		out = append(out, health.Finding{
@@ -108,7 +108,7 @@ func (k *Keeper) Health() []health.Finding {
 			Detail: pinset.Message(seen.checkInErr) + ". You keep what you have, and fill free space at random",
 		})
 	}
-	if n := k.cfg.Network.Connectivity(); n.PublicNetwork && n.Online && !n.Reachable {
+	if n := fl.cfg.Network.Connectivity(); n.PublicNetwork && n.Online && !n.Reachable {
 		out = append(out, health.Finding{
 			Code: "volunteer-closed-port", Severity: health.Info, Title: "this computer seems to have no open port",
 			Detail: "behind some routers, you then cannot exchange data with members who have none either",
@@ -120,9 +120,9 @@ func (k *Keeper) Health() []health.Finding {
 }
 
 // problems returns the findings that any source can have.
-func (k *Keeper) problems() (out []health.Finding) {
-	name := k.remembered().Name
-	seen := k.observed()
+func (fl *Follower) problems() (out []health.Finding) {
+	name := fl.remembered().Name
+	seen := fl.observed()
 	add := func(state follow.SourceState, severity health.Severity, title string, f health.Finding) {
 		f.Code = health.SourceCode + string(state)
 		f.Severity = severity
@@ -130,7 +130,7 @@ func (k *Keeper) problems() (out []health.Finding) {
 		out = append(out, f)
 	}
 
-	if stalled := k.work.Findings(); len(stalled) > 0 {
+	if stalled := fl.work.Findings(); len(stalled) > 0 {
 		add(follow.StateOverdue, health.Warning, "is not followed now, because the look at it has stopped", stalled[0])
 	} else if seen.err != nil {
 		add(follow.StateFailed, health.Error, "cannot be followed, and its items stay as they are", health.Finding{

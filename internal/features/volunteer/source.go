@@ -19,23 +19,23 @@ const Kind = "list"
 // AllSources shows a volunteer's archive among the followed sources. So people look at it, accept
 // a loss and stop it with the same commands and buttons.
 type AllSources struct {
-	Others *follow.Follower
-	Keeper *Keeper
+	Others   *follow.Follower
+	Follower *Follower
 }
 
 // Sources describes the archive, and then the other sources.
 func (a AllSources) Sources(ctx context.Context) ([]follow.Source, error) {
 	others, err := a.Others.Sources(ctx)
-	if err != nil || !a.Keeper.IsVolunteer() {
+	if err != nil || !a.Follower.IsVolunteer() {
 		return others, err
 	}
-	archive, err := a.Keeper.asSource(ctx)
+	archive, err := a.Follower.asSource(ctx)
 	return append([]follow.Source{archive}, others...), err
 }
 
 // isArchive reports whether a name stands for the archive. Another source with that name comes first.
 func (a AllSources) isArchive(ctx context.Context, name string) bool {
-	if name == "" || name != a.Keeper.remembered().Name {
+	if name == "" || name != a.Follower.remembered().Name {
 		return false
 	}
 	others, err := a.Others.Sources(ctx)
@@ -49,7 +49,7 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 		return a.Others.AddSource(ctx, r)
 	}
 
-	k := a.Keeper
+	fl := a.Follower
 	def := sourceOptions{Hold: r.Hold, Every: r.Every, Options: r.Options}
 	if _, err := def.template(); err != nil {
 		return follow.Source{}, err
@@ -57,27 +57,27 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 	if !reflect.ValueOf(r.Folder).IsZero() {
 		return follow.Source{}, pinset.Invalid("options such as --hidden, --ignore and --chunker work only for a folder")
 	}
-	if k.members.Authority().Policy().Isolated {
+	if fl.members.Authority().Policy().Isolated {
 		return follow.Source{}, pinset.Isolated("follow a name or another IPFS node")
 	}
 
-	wasActive := k.IsVolunteer()
-	err := k.edit(ctx, func(m *memory) error {
+	wasActive := fl.IsVolunteer()
+	err := fl.edit(ctx, func(m *memory) error {
 		if m.isActive() && m.Address != address {
 			return pinset.Errorf(pinset.KindConflict, "this peer already helps %s", m.Address).
 				WithHint("help the other archive in a cluster of its own: %s", pinset.DoWithCluster.With("NAME", "volunteer", address, "--give", "SIZE"))
 		}
 		m.Name = cleanName(r.Name)
 		m.Source = def
-		return k.apply(m, Settings{Address: address, Only: m.Only, Nickname: m.Nickname})
+		return fl.apply(m, Settings{Address: address, Only: m.Only, Nickname: m.Nickname})
 	})
 	if err != nil {
 		return follow.Source{}, err
 	}
 
-	added, err := k.syncSource(ctx, r.Force)
+	added, err := fl.syncSource(ctx, r.Force)
 	if !wasActive && (r.Once || err != nil) {
-		err = cmp.Or(err, k.Stop(context.WithoutCancel(ctx), false, false))
+		err = cmp.Or(err, fl.Stop(context.WithoutCancel(ctx), false, false))
 	}
 	return added, err
 }
@@ -85,7 +85,7 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 // SyncSource makes a pass now.
 func (a AllSources) SyncSource(ctx context.Context, q follow.SyncQuery) (follow.Source, error) {
 	if a.isArchive(ctx, q.Name) {
-		return a.Keeper.syncSource(ctx, q.Force)
+		return a.Follower.syncSource(ctx, q.Force)
 	}
 	return a.Others.SyncSource(ctx, q)
 }
@@ -93,18 +93,18 @@ func (a AllSources) SyncSource(ctx context.Context, q follow.SyncQuery) (follow.
 // RemoveSource stops following a source.
 func (a AllSources) RemoveSource(ctx context.Context, q follow.RemoveQuery) error {
 	if a.isArchive(ctx, q.Name) {
-		return a.Keeper.Stop(ctx, q.Unpin, q.Force)
+		return a.Follower.Stop(ctx, q.Unpin, q.Force)
 	}
 	return a.Others.RemoveSource(ctx, q)
 }
 
 // Counts returns what the metrics of the sources need of the archive, if there is one.
-func (k *Keeper) Counts() (out []follow.Count) {
-	if !k.IsVolunteer() {
+func (fl *Follower) Counts() (out []follow.Count) {
+	if !fl.IsVolunteer() {
 		return nil
 	}
-	count := follow.Count{Pins: k.observed().pins}
-	if problems := k.problems(); len(problems) > 0 {
+	count := follow.Count{Pins: fl.observed().pins}
+	if problems := fl.problems(); len(problems) > 0 {
 		count.Problem = stateOf(problems[0])
 	}
 	return []follow.Count{count}
@@ -114,19 +114,19 @@ func stateOf(problem health.Finding) follow.SourceState {
 	return follow.SourceState(strings.TrimPrefix(problem.Code, health.SourceCode))
 }
 
-func (k *Keeper) syncSource(ctx context.Context, force bool) (follow.Source, error) {
-	if err := k.Sync(ctx, force); err != nil {
+func (fl *Follower) syncSource(ctx context.Context, force bool) (follow.Source, error) {
+	if err := fl.Sync(ctx, force); err != nil {
 		return follow.Source{}, err
 	}
-	return k.asSource(ctx)
+	return fl.asSource(ctx)
 }
 
-func (k *Keeper) asSource(ctx context.Context) (follow.Source, error) {
-	share, err := k.Share(ctx)
-	seen := k.observed()
+func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
+	share, err := fl.Share(ctx)
+	seen := fl.observed()
 	s := follow.Source{
-		Name: share.Source, Kind: Kind, Source: share.Address, Peer: k.members.ID(), State: follow.StateFollowed,
-		Pins: seen.pins, Changed: share.Changed, Looked: seen.looked, OnRequest: k.remembered().Source.Every == follow.Never,
+		Name: share.Source, Kind: Kind, Source: share.Address, Peer: fl.members.ID(), State: follow.StateFollowed,
+		Pins: seen.pins, Changed: share.Changed, Looked: seen.looked, OnRequest: fl.remembered().Source.Every == follow.Never,
 	}
 
 	if share.Total == 0 {
@@ -137,7 +137,7 @@ func (k *Keeper) asSource(ctx context.Context) (follow.Source, error) {
 	if len(seen.unmatched) > 0 {
 		s.Detail = pinset.Message(errUnmatched(seen.unmatched))
 	}
-	if problems := k.problems(); len(problems) > 0 {
+	if problems := fl.problems(); len(problems) > 0 {
 		s.State = stateOf(problems[0])
 		s.Detail, s.Todo = problems[0].Detail, problems[0].Todo
 	}

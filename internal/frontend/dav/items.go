@@ -49,11 +49,11 @@ type item struct {
 
 // version contains only what this package needs of a pin, because there can be a million.
 type version struct {
-	cid     cid.Cid
-	mode    pinset.Mode
-	size    uint64
-	created int64 // in Unix seconds
-	isRow   bool  // see locate
+	cid       cid.Cid
+	mode      pinset.Mode
+	size      uint64
+	created   int64 // in Unix seconds
+	mayBeDead bool  // see locate
 }
 
 // id is the same for all versions of an item, and on all members.
@@ -126,8 +126,8 @@ func readItems(ctx context.Context, state State) ([]*item, error) {
 
 		it := &item{key: found.Key, name: cmp.Or(found.Name, found.Newest().CID.String())}
 		for _, p := range found.Versions {
-			isRow := p.IsRow() || p.Type().Role == pinset.RoleList
-			it.versions = append(it.versions, version{cid: pinset.V1(p.CID), mode: p.Mode, size: p.Size, created: max(0, p.Created.Unix()), isRow: isRow})
+			mayBeDead := p.IsAlias() || p.Type().Purpose == pinset.PurposeList
+			it.versions = append(it.versions, version{cid: pinset.V1(p.CID), mode: p.Mode, size: p.Size, created: max(0, p.Created.Unix()), mayBeDead: mayBeDead})
 		}
 		items = append(items, it)
 	}
@@ -217,8 +217,8 @@ func versionEntries(name string, versions []version) []entry {
 }
 
 func (v version) entry(name string) entry {
-	if v.isRow {
-		return entry{name: name, cid: v.cid, created: v.created, row: new(v)}
+	if v.mayBeDead {
+		return entry{name: name, cid: v.cid, created: v.created, unlocated: new(v)}
 	}
 
 	e := newEntry(name, v.cid, v.size)

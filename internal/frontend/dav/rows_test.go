@@ -14,7 +14,7 @@ import (
 func TestOnlyRowsWithACopyAreRead(t *testing.T) {
 	w := newWorld(t)
 	file, dead, lost := w.file(w.raw("sun")).Cid(), w.raw("dead").Cid(), w.raw("lost").Cid()
-	resolved, unresolved := pinset.RowCID(dead.String()+"/1"), pinset.RowCID(dead.String()+"/2")
+	resolved, unresolved := pinset.AliasCID(dead.String()+"/1"), pinset.AliasCID(dead.String()+"/2")
 	for name, k := range map[string]cid.Cid{"dead": dead, "lost": lost, "resolved": resolved, "unresolved": unresolved} {
 		w.setPins(append(w.pins, pinset.Pin{CID: k, Name: name, Owner: pinset.ListOwner + "art"}))
 	}

@@ -45,16 +45,16 @@ const (
 
 // entry is a file or a folder.
 type entry struct {
-	name    string
-	cid     cid.Cid
-	kind    kind
-	mode    pinset.Mode // for kindOther and kindCAR
-	size    uint64
-	stored  time.Time // the time in its block, or zero
-	root    cid.Cid   // of the version that contains it
-	created int64     // when that version was made, in Unix seconds
-	made    *folder   // the entries of a folder that is in no item, and has no CID
-	row     *version  // set until locate has found the data
+	name      string
+	cid       cid.Cid
+	kind      kind
+	mode      pinset.Mode // for kindOther and kindCAR
+	size      uint64
+	stored    time.Time // the time in its block, or zero
+	root      cid.Cid   // of the version that contains it
+	created   int64     // when that version was made, in Unix seconds
+	made      *folder   // the entries of a folder that is in no item, and has no CID
+	unlocated *version  // set until locate has found the data
 }
 
 // newEntry returns what a link or a pin says about its target. A size of 0 can mean any size.

@@ -44,20 +44,20 @@ func (f *Entries) Add(link api.Link, file, address, thumbnail string) {
 // EntryID returns the ID of the element for the entry at a path.
 func EntryID(file string) string { return fmt.Sprintf("file-%.8x", sha256.Sum256([]byte(file))) }
 
-// inSameRow reports whether the viewer goes from the open file to an entry. Pictures and videos
-// form one row, and the other files another.
-func inSameRow(open, e api.Link) bool {
+// inSameSeries reports whether the viewer goes from the open file to an entry. Pictures and videos
+// form one series, and the other files another.
+func inSameSeries(open, e api.Link) bool {
 	return !e.Dir && !e.Missing && IsPictureOrVideo(e.Name) == IsPictureOrVideo(open.Name)
 }
 
-// Position returns the place of entry i in its row; see Neighbour. In a folder with several pages,
+// Position returns the place of entry i in its series; see Neighbour. In a folder with several pages,
 // it counts all entries.
 func Position(page api.FolderPage, i int) (number, total int) {
 	if len(page.Entries) < page.Total {
 		return page.Offset + i + 1, page.Total
 	}
 	for j, e := range page.Entries {
-		if j == i || inSameRow(page.Entries[i], e) {
+		if j == i || inSameSeries(page.Entries[i], e) {
 			total++
 		}
 		if j == i {
@@ -68,13 +68,13 @@ func Position(page api.FolderPage, i int) (number, total int) {
 }
 
 // Neighbour returns the file before (step -1) or after (step 1) entry i of a page. Pictures and
-// videos form one row, and the other files another. It calls list for a few further pages.
+// videos form one series, and the other files another. It calls list for a few further pages.
 func Neighbour(page api.FolderPage, i, step int, list func(offset int) (api.FolderPage, error)) (_ api.Link, found bool) {
 	const maxPages = 4
 	open := page.Entries[i]
 	for range maxPages {
 		for i += step; i >= 0 && i < len(page.Entries); i += step {
-			if inSameRow(open, page.Entries[i]) {
+			if inSameSeries(open, page.Entries[i]) {
 				return page.Entries[i], true
 			}
 		}

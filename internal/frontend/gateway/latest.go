@@ -124,7 +124,7 @@ func (g *Gateway) newestOf(ctx context.Context, s madeShare) (cid.Cid, error) {
 
 	newest := versions[len(versions)-1]
 	root, err := pinset.DataOf(ctx, g.cfg.State, newest.CID)
-	if err != nil || newest.Mode != pinset.Recursive || pinset.IsRowCID(root) {
+	if err != nil || newest.Mode != pinset.Recursive || pinset.IsAliasCID(root) {
 		return cid.Undef, err
 	}
 	return pinset.V1(root), nil

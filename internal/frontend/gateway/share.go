@@ -133,7 +133,7 @@ func (g *Gateway) describe(ctx context.Context, q ShareRequest) (cid.Cid, record
 	if err != nil {
 		return cid.Undef, record{}, err
 	}
-	if pinset.IsRowCID(root) {
+	if pinset.IsAliasCID(root) {
 		return cid.Undef, record{}, pinset.NotFound("the members have not found this address yet").WithHint("%s", pinset.DoStatus.With(root))
 	}
 

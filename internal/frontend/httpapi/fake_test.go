@@ -820,7 +820,7 @@ func (f *fake) routes() []api.Route {
 	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeSplitPins{}),
 		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}), remnants.Routes(fakeRemnants{}),
-		volunteer.KeeperRoutes(fakeKeeper{}),
+		volunteer.FollowerRoutes(fakeFollower{}),
 		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
 		volunteer.RegistryRoutes(func(context.Context, cid.Cid) ([]volunteer.ReportedCopy, error) {
 			return []volunteer.ReportedCopy{}, f.err

@@ -29,8 +29,8 @@ func (f fakeSources) RemoveSource(context.Context, follow.RemoveQuery) error {
 	return f.err
 }
 
-// fakeKeeper answers the endpoints of a volunteer.
-type fakeKeeper struct{}
+// fakeFollower answers the endpoints of a volunteer.
+type fakeFollower struct{}
 
-func (fakeKeeper) Share(context.Context) (volunteer.Share, error)   { return volunteer.Share{}, nil }
-func (fakeKeeper) Change(context.Context, volunteer.Settings) error { return nil }
+func (fakeFollower) Share(context.Context) (volunteer.Share, error)   { return volunteer.Share{}, nil }
+func (fakeFollower) Change(context.Context, volunteer.Settings) error { return nil }

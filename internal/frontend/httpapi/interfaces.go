@@ -59,7 +59,7 @@ type Daemon interface {
 	Stat(ctx context.Context, path string) (pinset.Link, error)
 	Resolve(ctx context.Context, path string) (cid.Cid, error)
 	ResolveName(ctx context.Context, path string) (string, error) // turns /ipns/NAME/name into such a path
-	// ResolveKept does not wait for a search, and returns the CID of the address's row instead.
+	// ResolveKept does not wait for a search, and returns the CID of the address's alias instead.
 	ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error)
 	BlockLinks(ctx context.Context, path string) iter.Seq2[pinset.Link, error]
 	OpenCAR(ctx context.Context, path string) (io.ReadCloser, error)

@@ -121,7 +121,7 @@ type change struct {
 	adopt bool    // let the cluster take over a pin that the owner of the IPFS node has made
 
 	separate bool // leave other items with the same CID as they are
-	lookup   bool // do not wait for the folders on a path, but pin its row
+	lookup   bool // do not wait for the folders on a path, but pin its alias
 }
 
 // resolve returns the CID that a request pins, and its address if that has a path.

@@ -85,7 +85,7 @@ func (s *Server) deletedPage(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d := &deletedData{Name: nameOf(&newest), Ref: refOf(&newest), Search: r.URL.Query().Get("q"), Total: len(found.Files), Unread: len(found.Unread),
-		CanRestore: cluster.CheckChangeable(newest, "") == nil, IsFollowed: newest.Type().Role == pinset.RoleSource}
+		CanRestore: cluster.CheckChangeable(newest, "") == nil, IsFollowed: newest.Type().Purpose == pinset.PurposeSource}
 	for _, f := range found.Files[:min(len(found.Files), maxDeletedRows)] {
 		d.Rows = append(d.Rows, newDeletedRow(f, v.Now))
 	}

@@ -77,10 +77,10 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	d.State = stateLine(&it, d.Reason, v.Now)
 
 	for _, p := range status.Pins {
-		if p.Owner == it.Pin.Owner && p.Type().Role == pinset.RoleSource {
+		if p.Owner == it.Pin.Owner && p.Type().Purpose == pinset.PurposeSource {
 			continue
 		}
-		if list, ok := pinset.RoleList.NameOf(p.Owner); ok {
+		if list, ok := pinset.PurposeList.NameOf(p.Owner); ok {
 			d.Lists = append(d.Lists, list)
 		} else if pinset.UserOf(p.Owner) != "" {
 			d.Owners = append(d.Owners, p.Owner)
@@ -158,7 +158,7 @@ func (d *itemData) addMembers(it *overview.Item, members []memberBar, now time.T
 			d.Members = append(d.Members, row)
 			continue
 		}
-		if slices.Contains(it.Keepers, m.Peer.ID) {
+		if slices.Contains(it.RemnantHolders, m.Peer.ID) {
 			row.Text = "Has " + it.Remnant.Kept.String()
 			d.Members = append(d.Members, row)
 			continue

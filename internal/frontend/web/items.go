@@ -389,7 +389,7 @@ func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
 
 		listed := slices.DeleteFunc(status.Pins, func(p pinset.Pin) bool { return !p.Type().Listed() })
 		for _, p := range listed {
-			isOnlyOfSource := len(listed) == 1 && p.Type().Role == pinset.RoleSource
+			isOnlyOfSource := len(listed) == 1 && p.Type().Purpose == pinset.PurposeSource
 			switch {
 			case p.Owner == ref.Owner || ref.Owner == "" && (isInList(&p) || isOnlyOfSource):
 				out = append(out, p)
@@ -456,7 +456,7 @@ func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 		text = "Restored " + restored[0]
 	}
 	if q.Owner != nil {
-		list, _ := pinset.RoleList.NameOf(*q.Owner)
+		list, _ := pinset.PurposeList.NameOf(*q.Owner)
 		text = "Restored the list " + list + " with " + plural(len(restored), "item")
 	}
 

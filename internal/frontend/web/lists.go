@@ -45,7 +45,7 @@ func (*listsData) Ref(row lists.Row) string {
 	return lists.RowCID(row.Address).String()
 }
 
-func isInList(p *pinset.Pin) bool { return p.Type().Role == pinset.RoleList }
+func isInList(p *pinset.Pin) bool { return p.Type().Purpose == pinset.PurposeList }
 
 func (s *Server) listPage(r *http.Request, v *view) (_ string, err error) {
 	query := r.URL.Query()

@@ -69,7 +69,7 @@ func parseName(text string) string {
 
 // checkNotFollowed returns an error if the next look at a source would bring a removed pin back.
 func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
-	name, isOfSource := pinset.RoleSource.NameOf(p.Owner)
+	name, isOfSource := pinset.PurposeSource.NameOf(p.Owner)
 	if !isOfSource {
 		return nil
 	}

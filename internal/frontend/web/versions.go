@@ -108,7 +108,7 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 	}
 
 	owner := r.PostForm.Get("owner")
-	if pinset.UserOf(owner) != "" && pinset.RoleOf(owner) != pinset.RoleSource {
+	if pinset.UserOf(owner) != "" && pinset.PurposeOf(owner) != pinset.PurposeSource {
 		return nil, pinset.Errorf(pinset.KindRefused, "this version stays, because %s keeps it", owner).
 			WithHint("to remove it all the same, type: %s", pinset.DoPinRm.With("--owner", owner, id))
 	}

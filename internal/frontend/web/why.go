@@ -137,7 +137,7 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		r.Icon, r.Class, r.Text = "circle-x", "lost", "A member has had it, and nobody finds it now. If you have the files, add them again."
 		if it.State == pinset.StateNotFound {
 			r.Icon, r.Class, r.Text = "clock", "busy", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
-			if isInList(&it.Pin) || it.Pin.IsRow() {
+			if isInList(&it.Pin) || it.Pin.IsAlias() {
 				r.Text = "The members keep searching."
 			}
 		}

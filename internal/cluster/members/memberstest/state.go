@@ -71,7 +71,7 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 			ch.CIDs = append(ch.CIDs, k)
 			l.owners = withOwners(l.owners, path.Base(op.Key))
 		}
-		if row := pinset.RowOfResolution(op.Key); row.Defined() {
+		if row := pinset.AliasOfResolution(op.Key); row.Defined() {
 			ch.CIDs = append(ch.CIDs, row)
 		}
 		if text, isSize := strings.CutPrefix(op.Key, "/s/"); isSize {

@@ -1,13 +1,13 @@
-// Package catalog keeps counts of copies up to date without counting everything again. It has a row
-// for each pinned CID, and looks up only the rows that an event can have changed:
+// Package catalog keeps counts of copies up to date without counting everything again. It has an entry
+// for each pinned CID, and looks up only the entries that an event can have changed:
 //
-//   - A pin, a size or a dispute changes: its row.
-//   - A report arrives: the rows in which its exceptions differ from the last ones, and those that await the member.
-//   - A member goes or returns, or its report has another view or knows less: the rows of that member.
-//   - The members or the policy change: all rows.
-//   - A part, a remnant, a target or a folder was looked up: the rows that count by it.
+//   - A pin, a size or a dispute changes: its entry.
+//   - A report arrives: the entries in which its exceptions differ from the last ones, and those that await the member.
+//   - A member goes or returns, or its report has another view or knows less: the entries of that member.
+//   - The members or the policy change: all entries.
+//   - A part, a remnant, a target or a folder was looked up: the entries that count by it.
 //
-// The caller does the lookups, and decides what a row keeps.
+// The caller does the lookups, and decides what an entry keeps.
 package catalog
 
 import (
@@ -40,18 +40,18 @@ type Lookup[V any] func(ctx context.Context, pins []pinset.Pin, old *V) (V, Foun
 type Catalog[V any] struct {
 	state   State
 	watcher *Watcher
-	rows    *Snapshot[V]
+	entries *Snapshot[V]
 }
 
 // New returns an empty catalog. Nobody else may take the watcher's events.
 func New[V any](state State, w *Watcher) *Catalog[V] {
-	return &Catalog[V]{state: state, watcher: w, rows: new(Snapshot[V])}
+	return &Catalog[V]{state: state, watcher: w, entries: new(Snapshot[V])}
 }
 
 // Touch makes the next update look up a CID.
 func (c *Catalog[V]) Touch(k cid.Cid) { c.watcher.pending.touch(KeyOf(k)) }
 
-// TouchMember makes the next update look up the rows of a member.
+// TouchMember makes the next update look up the entries of a member.
 func (c *Catalog[V]) TouchMember(id peer.ID) {
 	c.watcher.pending.touchMember(c.watcher.last.members[id])
 }
@@ -60,7 +60,7 @@ func (c *Catalog[V]) TouchMember(id peer.ID) {
 func (c *Catalog[V]) TouchParents() { c.watcher.pending.touch(anyPiece) }
 
 // Update returns a snapshot that includes some changes of the pinset, and all other events before
-// the call. If they concern no row, that is the previous snapshot.
+// the call. If they concern no entry, that is the previous snapshot.
 func (c *Catalog[V]) Update(ctx context.Context, changes pinset.Changes, lookup Lookup[V]) (*Snapshot[V], error) {
 	if changes.Rescan {
 		c.watcher.last = look{}
@@ -68,7 +68,7 @@ func (c *Catalog[V]) Update(ctx context.Context, changes pinset.Changes, lookup 
 	events := c.watcher.Take(ctx)
 	changed := slices.Concat(changes.CIDs, changes.Sized)
 	if events.IsEmpty() && len(changed) == 0 {
-		return c.rows, nil
+		return c.entries, nil
 	}
 
 	u := &update[V]{Catalog: c, lookup: lookup, events: events, done: map[cid.Cid]bool{}}
@@ -79,7 +79,7 @@ func (c *Catalog[V]) Update(ctx context.Context, changes pinset.Changes, lookup 
 	}
 
 	c.watcher.look(ctx) // the lookups may have seen a member go that is back before the next update
-	c.rows = next
+	c.entries = next
 	return next, nil
 }
 
@@ -88,8 +88,8 @@ type update[V any] struct {
 	*Catalog[V]
 	lookup Lookup[V]
 	events Events
-	done   map[cid.Cid]bool // CIDs whose old rows are replaced
-	fresh  Snapshot[V]      // their new rows, unsorted
+	done   map[cid.Cid]bool // CIDs whose old entries are replaced
+	fresh  Snapshot[V]      // their new entries, unsorted
 }
 
 // readCost is about how many pins a scan reads in the time that it takes to find one.
@@ -113,14 +113,14 @@ func (u *update[V]) run(ctx context.Context, changed []cid.Cid) (*Snapshot[V], e
 	}
 
 	if len(u.done) == 0 {
-		return u.rows, nil
+		return u.entries, nil
 	}
-	return u.rows.with(&u.fresh, u.done), nil
+	return u.entries.with(&u.fresh, u.done), nil
 }
 
-// addAffected adds the rows that the events concern, and that were not looked up yet.
+// addAffected adds the entries that the events concern, and that were not looked up yet.
 func (u *update[V]) addAffected(due map[cid.Cid]bool) {
-	for _, page := range u.rows.pages {
+	for _, page := range u.entries.pages {
 		for i := range page {
 			r := &page[i]
 			if (u.events.Affect(r.Inputs) || r.links.needsAny(u.events.keys)) && !u.done[r.cid] {
@@ -130,7 +130,7 @@ func (u *update[V]) addAffected(due map[cid.Cid]bool) {
 	}
 }
 
-// replace looks up some CIDs. That is an event for the rows that count by them.
+// replace looks up some CIDs. That is an event for the entries that count by them.
 func (u *update[V]) replace(ctx context.Context, due map[cid.Cid]bool) error {
 	if err := u.read(ctx, due); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (u *update[V]) replace(ctx context.Context, due map[cid.Cid]bool) error {
 	for k := range due {
 		key := KeyOf(k)
 		u.events.touch(key)
-		if old := u.rows.find(key, k.KeyString()); old != nil {
+		if old := u.entries.find(key, k.KeyString()); old != nil {
 			old.links.notify(&u.events)
 		} else if !u.done[k] { // its pin has come and gone, and a parent may have counted it meanwhile
 			u.events.touch(anyPiece)
@@ -150,7 +150,7 @@ func (u *update[V]) replace(ctx context.Context, due map[cid.Cid]bool) error {
 }
 
 func (u *update[V]) read(ctx context.Context, due map[cid.Cid]bool) error {
-	if len(due)*readCost > u.rows.len() {
+	if len(due)*readCost > u.entries.len() {
 		return u.scan(ctx, func(k cid.Cid) bool { return due[k] })
 	}
 
@@ -190,15 +190,15 @@ func (u *update[V]) scan(ctx context.Context, isDue func(cid.Cid) bool) error {
 	return ctx.Err()
 }
 
-// add makes the row of a CID.
+// add makes the entry of a CID.
 func (u *update[V]) add(ctx context.Context, pins []pinset.Pin) error {
 	k := pinset.V1(pins[0].CID)
-	value, found, err := u.lookup(ctx, pins, u.rows.Get(k))
+	value, found, err := u.lookup(ctx, pins, u.entries.Get(k))
 	if err != nil {
 		return err
 	}
 
-	r := row[V]{Inputs: u.watcher.InputsOf(ctx, k, found), cid: k, value: value}
+	r := entry[V]{Inputs: u.watcher.InputsOf(ctx, k, found), cid: k, value: value}
 	if r.links, err = linksOf(ctx, u.state, pins, found); err != nil {
 		return err
 	}
@@ -214,12 +214,12 @@ func (u *update[V]) add(ctx context.Context, pins []pinset.Pin) error {
 
 // Snapshot is the catalog at one time. It is never modified. The zero value is empty.
 type Snapshot[V any] struct {
-	pages [256][]row[V] // each sorted by key; snapshots share the pages that have not changed
+	pages [256][]entry[V] // each sorted by key; snapshots share the pages that have not changed
 }
 
 func (k Key) page() uint8 { return uint8(k >> 56) }
 
-type row[V any] struct {
+type entry[V any] struct {
 	Inputs
 	cid   cid.Cid // of version 1
 	links *links
@@ -248,7 +248,7 @@ func (s *Snapshot[V]) Find(key Key, binary string) *V {
 	return nil
 }
 
-func (s *Snapshot[V]) find(key Key, binary string) *row[V] {
+func (s *Snapshot[V]) find(key Key, binary string) *entry[V] {
 	page := s.pages[key.page()]
 	first := sort.Search(len(page), func(i int) bool { return page[i].key >= key })
 	for i := first; i < len(page) && page[i].key == key; i++ {
@@ -266,13 +266,13 @@ func (s *Snapshot[V]) len() (n int) {
 	return n
 }
 
-// with returns a copy of s without the replaced rows, and moves the fresh ones there.
+// with returns a copy of s without the replaced entries, and moves the fresh ones there.
 func (s *Snapshot[V]) with(fresh *Snapshot[V], replaced map[cid.Cid]bool) *Snapshot[V] {
-	gone := map[uint8]map[*row[V]]bool{}
+	gone := map[uint8]map[*entry[V]]bool{}
 	for k := range replaced {
 		if r := s.find(KeyOf(k), k.KeyString()); r != nil {
 			if gone[r.key.page()] == nil {
-				gone[r.key.page()] = map[*row[V]]bool{}
+				gone[r.key.page()] = map[*entry[V]]bool{}
 			}
 			gone[r.key.page()][r] = true
 		}
@@ -286,12 +286,12 @@ func (s *Snapshot[V]) with(fresh *Snapshot[V], replaced map[cid.Cid]bool) *Snaps
 	return &next
 }
 
-// merge returns a sorted page with further rows, and without those that are gone.
-func merge[V any](page, added []row[V], gone map[*row[V]]bool) []row[V] {
+// merge returns a sorted page with further entries, and without those that are gone.
+func merge[V any](page, added []entry[V], gone map[*entry[V]]bool) []entry[V] {
 	if len(added)+len(gone) == 0 {
 		return page
 	}
-	compare := func(a, b row[V]) int {
+	compare := func(a, b entry[V]) int {
 		if a.key != b.key {
 			return cmp.Compare(a.key, b.key)
 		}
@@ -299,7 +299,7 @@ func merge[V any](page, added []row[V], gone map[*row[V]]bool) []row[V] {
 	}
 	slices.SortFunc(added, compare)
 
-	out := make([]row[V], 0, len(page)+len(added)-len(gone))
+	out := make([]entry[V], 0, len(page)+len(added)-len(gone))
 	for i := range page {
 		for len(added) > 0 && compare(added[0], page[i]) < 0 {
 			out = append(out, added[0])

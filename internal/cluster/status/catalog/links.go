@@ -10,8 +10,8 @@ import (
 
 // links connects derived pins with the pins that count by them. It is nil for a plain pin.
 type links struct {
-	needs    []Key // an event for one of these keys concerns the row
-	notifies []Key // a lookup of the row is an event for these keys, besides its own
+	needs    []Key // an event for one of these keys concerns the entry
+	notifies []Key // a lookup of the entry is an event for these keys, besides its own
 }
 
 // anyPiece stands for a derived pin whose parent is not known.
@@ -31,10 +31,10 @@ func linksOf(ctx context.Context, state State, pins []pinset.Pin, found Found) (
 	for i := range pins {
 		p := &pins[i]
 		t := p.Type()
-		switch t.Role {
-		case pinset.RolePart, pinset.RoleFolder:
+		switch t.Purpose {
+		case pinset.PurposePart, pinset.PurposeFolder:
 			notifies = append(notifies, keyOfOwner(p.Owner))
-		case pinset.RoleRemnant:
+		case pinset.PurposeRemnant:
 			notifies = append(notifies, KeyOf(p.ParentCID()))
 		}
 
@@ -59,12 +59,12 @@ func linksOf(ctx context.Context, state State, pins []pinset.Pin, found Found) (
 // keysOnPaths returns the keys of the resolutions, folders and targets of a pin's addresses.
 func keysOnPaths(ctx context.Context, state State, p *pinset.Pin) (keys []Key, err error) {
 	for _, at := range p.Addresses() {
-		r, err := pinset.ResolutionOf(ctx, state, at.Row())
+		r, err := pinset.ResolutionOf(ctx, state, at.Alias())
 		if err != nil {
 			return nil, err
 		}
 
-		keys = append(keys, KeyOf(at.Row()))
+		keys = append(keys, KeyOf(at.Alias()))
 		if !r.Exists() { // any folder below its root can hold it up
 			keys = append(keys, keyOfOwner(pinset.OwnerOfFolders(p.Owner, at.Root)), anyPiece)
 		}

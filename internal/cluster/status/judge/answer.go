@@ -32,8 +32,8 @@ type Answer struct {
 
 	// Remnant is what the members keep if nobody has all of the item. Unless a member once had it, State,
 	// Size and Missing are then about the remnant.
-	Remnant *pinset.Remnant `json:"remnant,omitempty"`
-	Keepers []peer.ID       `json:"keepers,omitempty"` // members that have the remnant
+	Remnant        *pinset.Remnant `json:"remnant,omitempty"`
+	RemnantHolders []peer.ID       `json:"keepers,omitempty"` // members that have the remnant
 
 	MembersNeeded int `json:"members_needed"` // number of members that the item needs for its minimum of copies, or for its shards
 

@@ -16,7 +16,7 @@ type Facts struct {
 	Spares        int       // number of temporary copies that members still have to make
 	AbsentHolders []peer.ID // offline members that have the data, although their copies no longer count
 	Remnants      []*Facts  // only if nobody has all of the data
-	PathPins      []*Facts  // only for a row; see pinset.PathStatus.Pins
+	PathPins      []*Facts  // only for an alias; see pinset.PathStatus.Pins
 }
 
 // Circumstances describes the members at one time.
@@ -122,7 +122,7 @@ func (a *Answer) addPins(pins []pinset.Pin) {
 func (f *Facts) fold(now Circumstances, all Fetches) Answer {
 	switch {
 	case f.Path != nil:
-		a := f.row(now, all)
+		a := f.alias(now, all)
 		a.Path = f.Path
 		return a
 	case f.Split != nil:
@@ -141,7 +141,7 @@ func (f *Facts) withRemnants(out Answer, now Circumstances, all Fetches) Answer 
 	for _, r := range f.Remnants {
 		kept := r.fold(now, all)
 		if r.CID.String() == f.Remnant.CID {
-			out.Keepers = kept.Holders
+			out.RemnantHolders = kept.Holders
 		}
 		if kept.State > worst.State {
 			worst = kept
@@ -161,8 +161,8 @@ func (f *Facts) withRemnants(out Answer, now Circumstances, all Fetches) Answer 
 	return out
 }
 
-// row returns the answer for an address with a path: the worst among its target and its folders.
-func (f *Facts) row(now Circumstances, all Fetches) Answer {
+// alias returns the answer for an address with a path: the worst among its target and its folders.
+func (f *Facts) alias(now Circumstances, all Fetches) Answer {
 	if f.Path.Wrong != "" {
 		return Answer{State: pinset.StateLost, Want: f.Short, Missing: []MissingCopy{{Cause: CauseNoProvider, Reason: pinset.ReasonWrongPath, Error: f.Path.Wrong}}}
 	}

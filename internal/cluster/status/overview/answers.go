@@ -49,7 +49,7 @@ func (a Answers) entryOf(k cid.Cid) *entry {
 	if a.snapshot == nil {
 		return nil
 	}
-	if e := a.snapshot.rows.Get(k); e != nil && e.pins > 0 {
+	if e := a.snapshot.entries.Get(k); e != nil && e.pins > 0 {
 		return e
 	}
 	return nil

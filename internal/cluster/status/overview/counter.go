@@ -177,7 +177,7 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	}
 
 	l := &lookups{sv: sv, waited: c.waiting.saved, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
-	rows, err := c.catalog.Update(ctx, changes, func(ctx context.Context, pins []pinset.Pin, old *entry) (entry, catalog.Found, error) {
+	entries, err := c.catalog.Update(ctx, changes, func(ctx context.Context, pins []pinset.Pin, old *entry) (entry, catalog.Found, error) {
 		if l.scan == nil { // it must not be older than the events
 			l.scan = sv.newScan(ctx, sv.circumstancesOfCatalog(c))
 		}
@@ -194,8 +194,8 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	}
 
 	awake := sv.members.AwakeSince()
-	if last == nil || rows != last.rows || last.stalls.isOutdated(now, awake) {
-		sv.snapshot.Store(newSnapshot(sv.self, rows, c.versions, now, awake))
+	if last == nil || entries != last.entries || last.stalls.isOutdated(now, awake) {
+		sv.snapshot.Store(newSnapshot(sv.self, entries, c.versions, now, awake))
 		sv.snapshots.Add(1)
 	}
 	if now.Sub(awake) > judge.MaxLate { // before that, reports can be missing
@@ -208,7 +208,7 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 }
 
 // circumstancesOfCatalog describes the members as far as the catalog has heard of their changes. Whether
-// this peer is cut off concerns all rows alike, so readers of a snapshot apply that.
+// this peer is cut off concerns all entries alike, so readers of a snapshot apply that.
 func (sv *Surveyor) circumstancesOfCatalog(c *counter) judge.Circumstances {
 	now := sv.status.CircumstancesNow()
 	now.Offline, now.CutOff = c.watcher.Offline(), false

@@ -27,9 +27,9 @@ type entry struct {
 type class struct {
 	owners        string // of the listed pins, each followed by ownerEnd
 	pins          int    // number of these
-	items         int    // see rowsOf; older versions are included
+	items         int    // see countItemsOf; older versions are included
 	inLists       bool   // whether a list has one of the pins
-	isPlain       bool   // whether it is one row in the list of items, and follows no other version
+	isPlain       bool   // whether it is one entry in the list of items, and follows no other version
 	isDerivedHere bool   // whether it has only derived pins, and this peer has it
 	worst         worst
 	lacksCopy     bool // whether a holder lacks it, or no copy can be reached; it can be safe all the same
@@ -96,7 +96,7 @@ func remarksOf(view *allocation.View, pins []pinset.Pin, it *Item) *remarks {
 		return nil
 	}
 
-	isOtherItem := func(p pinset.Pin) bool { return p.Type().Listed() && p.Type().Role != pinset.RoleSource }
+	isOtherItem := func(p pinset.Pin) bool { return p.Type().Listed() && p.Type().Purpose != pinset.PurposeSource }
 	r.isDropped = (isHeld || !r.until.IsZero()) && !slices.ContainsFunc(pins, isOtherItem)
 	return new(r)
 }
@@ -190,8 +190,8 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 	}
 
 	c.worst, found.Have = l.scan.copies(ctx, pins)
-	if len(pins) == 1 && pins[0].IsRow() {
-		c.worst = l.sv.rowCopies(ctx, l.scan, pins[0])
+	if len(pins) == 1 && pins[0].IsAlias() {
+		c.worst = l.sv.aliasCopies(ctx, l.scan, pins[0])
 	}
 	var it *judge.Facts
 	if !c.worst.exists {
@@ -229,7 +229,7 @@ func (l *lookups) inspect(ctx context.Context, pins []pinset.Pin) (*judge.Facts,
 
 // classOf returns the class of a CID, without its state.
 func classOf(pins []pinset.Pin) class {
-	c := class{items: rowsOf(pins, nil), isPlain: true}
+	c := class{items: countItemsOf(pins, nil), isPlain: true}
 	for _, p := range pins {
 		if p.Type().Listed() {
 			c.pins++

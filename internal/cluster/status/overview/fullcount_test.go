@@ -42,7 +42,7 @@ func (sv *Surveyor) CatalogCount(ctx context.Context) (Figures, error) {
 	}
 
 	f := Figures{CIDs: map[string]string{}, Short: s.short, Bytes: s.bytes}
-	for k, e := range s.rows.All {
+	for k, e := range s.entries.All {
 		if e.lacksCopy {
 			f.addLacking(k, e.item(k))
 		}
@@ -86,7 +86,7 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 		if facts.Short > 0 && !facts.IsPlaceholder() && !lacksData {
 			f.Short++
 		}
-		if rowsOf(pins, newest) > 0 || !slices.ContainsFunc(pins, newest.Replaces) {
+		if countItemsOf(pins, newest) > 0 || !slices.ContainsFunc(pins, newest.Replaces) {
 			f.Bytes += pins[0].Size
 		}
 
@@ -98,9 +98,9 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 			t.addCopies(it)
 		}
 		if it.HasMinimum() {
-			t.count(it.State, rowsOf(pins, newest))
+			t.count(it.State, countItemsOf(pins, newest))
 		} else {
-			t.count(it.State, rowsOf(pins, nil))
+			t.count(it.State, countItemsOf(pins, nil))
 		}
 		for _, p := range pins {
 			if isRow(p) {

@@ -23,14 +23,14 @@ import (
 // index keeps the most important fields of all pins in memory, to search them and to
 // add up their sizes. A million pins need about 190 MB.
 type index struct {
-	changed changedItems // changed pins whose rows are out of date
+	changed changedItems // changed pins whose entries are out of date
 
-	mu   sync.Mutex  // guards the fields below
-	rows []pinRow    // one for each pin, unsorted
-	idle *time.Timer // calls drop after indexIdle; nil if there are no rows
+	mu      sync.Mutex  // guards the fields below
+	entries []pinEntry  // one for each pin, unsorted
+	idle    *time.Timer // calls drop after indexIdle; nil if there are no entries
 }
 
-type pinRow struct {
+type pinEntry struct {
 	cid     string // binary CID, converted to CIDv1
 	hash    uint64 // hash of the CID (see hashOf)
 	key     catalog.Key
@@ -43,8 +43,8 @@ type pinRow struct {
 	typ     pinset.Type
 	follows bool // see pinset.Pin.MayFollowAnother; an item with several versions has such a pin
 	here    bool // whether this peer has the data
-	further bool // whether an earlier row contains another owner's pin of the same CID
-	hidden  bool // whether the list leaves the row out, because an earlier one stands for it
+	further bool // whether an earlier entry contains another owner's pin of the same CID
+	hidden  bool // whether the list leaves the entry out, because an earlier one stands for it
 }
 
 // furtherOwner returns an owner if it is a further one, and otherwise "".
@@ -55,7 +55,7 @@ func furtherOwner(owner string) string {
 	return ""
 }
 
-func (r *pinRow) furtherOwner() string { return furtherOwner(r.owner) }
+func (r *pinEntry) furtherOwner() string { return furtherOwner(r.owner) }
 
 // versionKey is like itemKey, with the hash of the CID.
 type versionKey struct {
@@ -63,31 +63,31 @@ type versionKey struct {
 	further string
 }
 
-func (r *pinRow) versionKey() versionKey { return versionKey{r.hash, r.furtherOwner()} }
+func (r *pinEntry) versionKey() versionKey { return versionKey{r.hash, r.furtherOwner()} }
 
-// appendRow adds a row after those of the same CID. The list shows each further pin, and one row for
+// appendEntry adds an entry after those of the same CID. The list shows each further pin, and one entry for
 // the pins of all other owners.
-func appendRow(rows []pinRow, r pinRow) []pinRow {
+func appendEntry(entries []pinEntry, r pinEntry) []pinEntry {
 	r.hidden = !r.typ.Listed()
-	for i := len(rows) - 1; i >= 0 && rows[i].cid == r.cid; i-- {
+	for i := len(entries) - 1; i >= 0 && entries[i].cid == r.cid; i-- {
 		r.further = true
-		if rows[i].typ.Role == pinset.RoleList && r.typ.Role != pinset.RoleList && r.typ.Listed() { // a list must not hide an item
-			rows[i].hidden = true
+		if entries[i].typ.Purpose == pinset.PurposeList && r.typ.Purpose != pinset.PurposeList && r.typ.Listed() { // a list must not hide an item
+			entries[i].hidden = true
 		}
-		r.hidden = r.hidden || !rows[i].hidden && rows[i].furtherOwner() == r.furtherOwner()
-		if rows[i].owner == "" && rows[i].name == "" && r.typ.Role == pinset.RoleList {
-			rows[i].name = r.name
+		r.hidden = r.hidden || !entries[i].hidden && entries[i].furtherOwner() == r.furtherOwner()
+		if entries[i].owner == "" && entries[i].name == "" && r.typ.Purpose == pinset.PurposeList {
+			entries[i].name = r.name
 		}
 	}
-	return append(rows, r)
+	return append(entries, r)
 }
 
 // indexIdle is the time without a query after which the index is dropped.
 const indexIdle = 10 * time.Minute
 
-// pinRows brings the index up to date, and returns its rows. The caller must hold
-// sv.index.mu until it no longer needs the rows.
-func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
+// pinEntries brings the index up to date, and returns its entries. The caller must hold
+// sv.index.mu until it no longer needs the entries.
+func (sv *Surveyor) pinEntries(ctx context.Context) (entries []pinEntry, err error) {
 	t := &sv.index
 	if t.idle == nil {
 		t.idle = time.AfterFunc(indexIdle, t.drop)
@@ -97,29 +97,29 @@ func (sv *Surveyor) pinRows(ctx context.Context) (rows []pinRow, err error) {
 	sv.readFeed()
 	changed, all, count := t.changed.list()
 	switch {
-	case t.rows == nil || all:
-		rows, err = sv.readRows(sv.tasks.Context()) // finish even if the request is cancelled, because the next one needs the rows, too
+	case t.entries == nil || all:
+		entries, err = sv.readEntries(sv.tasks.Context()) // finish even if the request is cancelled, because the next one needs the entries, too
 	case len(changed) > 0:
-		rows, err = sv.replaceRows(ctx, changed)
+		entries, err = sv.replaceEntries(ctx, changed)
 	default:
-		return t.rows, nil
+		return t.entries, nil
 	}
 
 	if err != nil {
 		return nil, err
 	}
-	t.rows = rows
+	t.entries = entries
 	t.changed.forget(count)
-	return rows, nil
+	return entries, nil
 }
 
 func (t *index) drop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.rows, t.idle = nil, nil
+	t.entries, t.idle = nil, nil
 }
 
-func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
+func (sv *Surveyor) readEntries(ctx context.Context) ([]pinEntry, error) {
 	here := map[uint64]bool{}
 	for l, err := range sv.tracker.All(ctx) {
 		if err != nil {
@@ -130,7 +130,7 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 		}
 	}
 
-	rows := make([]pinRow, 0, sv.state.Summary().Count)
+	entries := make([]pinEntry, 0, sv.state.Summary().Count)
 	for p, err := range sv.state.SizedPins(ctx, "") {
 		if err != nil {
 			return nil, err
@@ -138,21 +138,21 @@ func (sv *Surveyor) readRows(ctx context.Context) ([]pinRow, error) {
 		if isPart(p) {
 			continue
 		}
-		r := sv.newRow(&p)
+		r := sv.newEntry(&p)
 		data, err := pinset.DataOf(ctx, sv.state, p.CID)
 		if err != nil {
 			return nil, err
 		}
 		r.here = here[hashOf(data)]
-		rows = appendRow(rows, r)
+		entries = appendEntry(entries, r)
 	}
-	return rows, ctx.Err()
+	return entries, ctx.Err()
 }
 
-// replaceRows returns all rows of the index, with new rows for the given CIDs.
-func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([]pinRow, error) {
+// replaceEntries returns all entries of the index, with new entries for the given CIDs.
+func (sv *Surveyor) replaceEntries(ctx context.Context, cids map[cid.Cid]uint64) ([]pinEntry, error) {
 	hashes := make(map[uint64]bool, len(cids))
-	var rows []pinRow
+	var entries []pinEntry
 	for todo := slices.Collect(maps.Keys(cids)); len(todo) > 0; todo = todo[1:] {
 		k := todo[0]
 		if hashes[hashOf(k)] {
@@ -164,8 +164,8 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 			return nil, err
 		}
 		for _, p := range pins {
-			if p.Type().Role == pinset.RoleTarget { // its row shows its size
-				todo = append(todo, p.At().Row())
+			if p.Type().Purpose == pinset.PurposeTarget { // its entry shows its size
+				todo = append(todo, p.At().Alias())
 			}
 		}
 		if pins = slices.DeleteFunc(slices.Clone(pins), isPart); len(pins) == 0 {
@@ -188,16 +188,16 @@ func (sv *Surveyor) replaceRows(ctx context.Context, cids map[cid.Cid]uint64) ([
 
 		for _, p := range pins {
 			p.Size = cmp.Or(size, p.Size)
-			r := sv.newRow(&p)
+			r := sv.newEntry(&p)
 			r.here = l.Status == pinset.StatusPinned
-			rows = appendRow(rows, r)
+			entries = appendEntry(entries, r)
 		}
 	}
-	return append(slices.DeleteFunc(sv.index.rows, func(r pinRow) bool { return hashes[r.hash] }), rows...), nil
+	return append(slices.DeleteFunc(sv.index.entries, func(r pinEntry) bool { return hashes[r.hash] }), entries...), nil
 }
 
-func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
-	r := pinRow{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
+func (sv *Surveyor) newEntry(p *pinset.Pin) pinEntry {
+	r := pinEntry{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
 	if !p.Created.IsZero() {
 		r.created = p.Created.Unix()
 	}
@@ -210,27 +210,27 @@ func (sv *Surveyor) newRow(p *pinset.Pin) pinRow {
 // countVersions returns the number of versions for the CID of each newest version, and 0 for CIDs
 // that are only older versions. It leaves out most items that have only
 // one version.
-func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
+func countVersions(entries []pinEntry, q *ItemQuery) map[versionKey]int {
 	ids := map[pinset.ItemID]bool{}
-	for i := range rows {
-		if rows[i].follows {
-			ids[rows[i].item] = true
+	for i := range entries {
+		if entries[i].follows {
+			ids[entries[i].item] = true
 		}
 	}
 
 	if len(ids) == 0 {
 		return nil
 	}
-	counts := func(r *pinRow) bool {
+	counts := func(r *pinEntry) bool {
 		if q.Owned {
 			return r.owner == q.Owner && r.typ.Listed()
 		}
-		return r.typ.Listed() && r.typ.Role != pinset.RoleList
+		return r.typ.Listed() && r.typ.Purpose != pinset.PurposeList
 	}
 	var pins []pinset.Pin
-	for i := range rows {
-		if r := &rows[i]; ids[r.item] && counts(r) {
-			k, _ := cid.Cast([]byte(r.cid)) // the row was made from a valid CID
+	for i := range entries {
+		if r := &entries[i]; ids[r.item] && counts(r) {
+			k, _ := cid.Cast([]byte(r.cid)) // the entry was made from a valid CID
 			pins = append(pins, pinset.Pin{CID: k, Owner: r.owner, Item: r.item, Number: r.number})
 		}
 	}
@@ -247,8 +247,8 @@ func countVersions(rows []pinRow, q *ItemQuery) map[versionKey]int {
 		}
 	}
 
-	for i := range rows { // another owner can have pinned an older version as an item of its own
-		r := &rows[i]
+	for i := range entries { // another owner can have pinned an older version as an item of its own
+		r := &entries[i]
 		if n, ok := out[r.versionKey()]; ok && n == 0 && !ids[r.item] && counts(r) {
 			out[r.versionKey()] = 1
 		}
@@ -262,7 +262,7 @@ var hashSeed = maphash.MakeSeed()
 // a different hash.
 func hashOf(k cid.Cid) uint64 { return maphash.String(hashSeed, pinset.V1(k).KeyString()) }
 
-func (r *pinRow) compare(o *pinRow, order ItemOrder) int {
+func (r *pinEntry) compare(o *pinEntry, order ItemOrder) int {
 	result := 0
 	switch order {
 	case ItemsOldest:
@@ -285,11 +285,11 @@ func fold(s string) string {
 	return cases.Fold().String(norm.NFC.String(s))
 }
 
-// search returns a function that reports whether a row's name contains all words of the
+// search returns a function that reports whether an entry's name contains all words of the
 // text, or its CID begins with the text.
-func search(text string) func(*pinRow) bool {
+func search(text string) func(*pinEntry) bool {
 	words, hasCID := strings.Fields(fold(text)), cidPrefix(text)
-	return func(r *pinRow) bool {
+	return func(r *pinEntry) bool {
 		for _, word := range words {
 			if !strings.Contains(r.name, word) {
 				return hasCID(r.cid)
@@ -338,11 +338,11 @@ func cidPrefix(text string) func(cid string) bool {
 func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error) {
 	sv.index.mu.Lock()
 	defer sv.index.mu.Unlock()
-	rows, err := sv.pinRows(ctx)
-	for _, r := range rows {
+	entries, err := sv.pinEntries(ctx)
+	for _, r := range entries {
 		if r.owner == owner && r.typ.Quota() == pinset.OwnersQuota {
 			own.Add(r.size)
-			if r.typ.Form == pinset.FormRow { // its target counts below, and only once
+			if r.typ.Form == pinset.FormAlias { // its target counts below, and only once
 				own.Bytes -= r.size
 			}
 		}

@@ -13,7 +13,7 @@ import (
 func TestSearch(t *testing.T) {
 	v0 := cid.MustParse("QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWWU8AM")
 	json := cid.NewCidV1(cid.DagJSON, ipfsclienttest.CID(6).Hash()) // longer than most CIDs
-	var rows []pinRow
+	var rows []pinEntry
 	for _, p := range []pinset.Pin{
 		{CID: ipfsclienttest.CID(1), Name: "Lake house, summer 2019 🌊"},
 		{CID: ipfsclienttest.CID(2), Name: "京都の写真 ÉTÉ"},
@@ -22,7 +22,7 @@ func TestSearch(t *testing.T) {
 		{CID: v0, Name: "cafe\u0301 menu"}, // an accent that follows its letter, as in file names of macOS
 		{CID: json, Name: "log"},
 	} {
-		rows = append(rows, pinRow{cid: pinset.V1(p.CID).KeyString(), name: fold(p.Name)})
+		rows = append(rows, pinEntry{cid: pinset.V1(p.CID).KeyString(), name: fold(p.Name)})
 	}
 
 	for _, tc := range []struct {

@@ -25,7 +25,7 @@ type scan struct {
 	holders []copies.Holder // reused for each item
 
 	parents map[cid.Cid]bool  // see hasRemnants
-	folders map[cid.Cid]worst // see rowCopies
+	folders map[cid.Cid]worst // see aliasCopies
 }
 
 func (sv *Surveyor) newScan(ctx context.Context, now judge.Circumstances) *scan {
@@ -135,15 +135,15 @@ func (sv *Surveyor) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool {
 	return s.parents[pinset.V1(k)]
 }
 
-// rowCopies is scan.copies for a row.
-func (sv *Surveyor) rowCopies(ctx context.Context, s *scan, row pinset.Pin) (all worst) {
-	r, err := pinset.ResolutionOf(ctx, sv.state, row.CID)
+// aliasCopies is scan.copies for an alias.
+func (sv *Surveyor) aliasCopies(ctx context.Context, s *scan, alias pinset.Pin) (all worst) {
+	r, err := pinset.ResolutionOf(ctx, sv.state, alias.CID)
 	if err != nil || r.Target == "" || s.view.HasSharedHousehold() {
 		return worst{}
 	}
 	count := func(k cid.Cid) worst {
 		pins, err := sv.state.PinsOf(ctx, k)
-		if err != nil || len(pins) != 1 || pins[0].Replication != row.Replication || row.Size >= pinset.LargeDAG {
+		if err != nil || len(pins) != 1 || pins[0].Replication != alias.Replication || alias.Size >= pinset.LargeDAG {
 			return worst{}
 		}
 		w, _ := s.copies(ctx, pins)

@@ -35,7 +35,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
 			sv.index.mu.Lock()
 			defer sv.index.mu.Unlock()
-			_, _ = sv.pinRows(ctx) // after an error, the search tries again
+			_, _ = sv.pinEntries(ctx) // after an error, the search tries again
 		})
 	} else if page, keys, err = sv.findItems(ctx, q, s, isCurrent); err != nil {
 		return page, err
@@ -80,7 +80,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 	return page, nil
 }
 
-// itemKey names a row of the list.
+// itemKey names an entry of the list.
 type itemKey struct {
 	cid     cid.Cid
 	further string // owner of the pin if it is a further one, otherwise ""
@@ -102,25 +102,25 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isC
 
 	sv.index.mu.Lock()
 	defer sv.index.mu.Unlock()
-	rows, err := sv.pinRows(ctx)
+	entries, err := sv.pinEntries(ctx)
 	if err != nil {
 		return page, nil, err
 	}
 
 	anyState, before, matches := len(q.States) == 0, q.Before.Add(time.Second-1).Unix(), search(q.Search)
-	compare := func(a, b *pinRow) int { return a.compare(b, q.Order) }
-	var found []*pinRow // matching rows; complete up to the end of the requested page
-	var last *pinRow    // rows that sort after this one are on later pages
+	compare := func(a, b *pinEntry) int { return a.compare(b, q.Order) }
+	var found []*pinEntry // matching entries; complete up to the end of the requested page
+	var last *pinEntry    // entries that sort after this one are on later pages
 	end := q.Offset + max(q.Limit, 1)
-	page.Counts, page.versions = map[pinset.State]int{}, countVersions(rows, &q)
+	page.Counts, page.versions = map[pinset.State]int{}, countVersions(entries, &q)
 	hasCID := cidPrefix(q.Search)
 	lists := s.lists.clone()
-	for r := range lists.group(rows, &q) {
+	for r := range lists.group(entries, &q) {
 		if !q.Owned && r.hidden || q.Owned && r.owner != q.Owner || q.Holder != "" && !held[r.hash] || !matches(r) {
 			continue
 		}
 
-		e := s.rows.Find(r.key, r.cid)
+		e := s.entries.Find(r.key, r.cid)
 		if q.Peer != "" && !e.waitsFor(q.Peer) {
 			continue
 		}
@@ -156,7 +156,7 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isC
 		if last == nil || compare(r, last) < 0 {
 			found = append(found, r)
 		}
-		if len(found) > 2*end+1000 { // sorting all rows would take long
+		if len(found) > 2*end+1000 { // sorting all entries would take long
 			slices.SortFunc(found, compare)
 			found, last = found[:end], found[end-1]
 		}
@@ -189,7 +189,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (m
 		return last.hashes, nil
 	}
 
-	for k, e := range s.rows.All {
+	for k, e := range s.entries.All {
 		if e.lacksCopy && slices.Contains(e.details.holders, id) {
 			out[hashOf(k)] = true
 		}
@@ -203,7 +203,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (m
 		if areParts(pins) {
 			continue
 		}
-		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split || p.IsRow() }) {
+		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split || p.IsAlias() }) {
 			found, err := sv.inspect(ctx, pins[0].CID, scan.now.Offline)
 			if err != nil {
 				return nil, err

@@ -33,11 +33,11 @@ func (it *Item) Added() time.Time {
 	return it.Pin.Created
 }
 
-func isRow(p pinset.Pin) bool { return p.Type().Role == pinset.RoleList }
+func isRow(p pinset.Pin) bool { return p.Type().Purpose == pinset.PurposeList }
 
 // AreRows reports whether only lists have asked for a CID, so that it is no item of its own.
 func AreRows(pins []pinset.Pin) bool {
-	return slices.ContainsFunc(pins, isRow) && rowsOf(pins, nil) == 0
+	return slices.ContainsFunc(pins, isRow) && countItemsOf(pins, nil) == 0
 }
 
 // listItems maps the owner of each list to its item.
@@ -56,7 +56,7 @@ func (all listItems) clone() listItems {
 // addRows adds a CID to the lists that have pinned it.
 func (all listItems) addRows(e *entry) {
 	for owner := range e.allOwners {
-		if pinset.RoleOf(owner) == pinset.RoleList {
+		if pinset.PurposeOf(owner) == pinset.PurposeList {
 			all.add(owner, e)
 		}
 	}
@@ -65,7 +65,7 @@ func (all listItems) addRows(e *entry) {
 func (all listItems) add(owner string, row *entry) {
 	it := all[owner]
 	if it == nil {
-		name, _ := pinset.RoleList.NameOf(owner)
+		name, _ := pinset.PurposeList.NameOf(owner)
 		it = &Item{List: &ListItem{Name: name, Counts: map[pinset.State]int{}}}
 		all[owner] = it
 	}
@@ -100,18 +100,18 @@ func proven(counts map[pinset.State]int, isCurrent bool) map[pinset.State]int {
 	return out
 }
 
-// isList reports whether a row of the index stands for a whole list.
-func (r *pinRow) isList() bool { return r.cid == "" }
+// isList reports whether an entry of the index stands for a whole list.
+func (r *pinEntry) isList() bool { return r.cid == "" }
 
-// group yields the index with one row in place of all pins of a list, and completes the items
+// group yields the index with one entry in place of all pins of a list, and completes the items
 // with what only the index knows. A search also gets the pins. A query about a member or an owner gets only these.
-func (all listItems) group(index []pinRow, q *ItemQuery) iter.Seq[*pinRow] {
+func (all listItems) group(index []pinEntry, q *ItemQuery) iter.Seq[*pinEntry] {
 	onlyPins := q.Owned || q.Peer != "" || q.Holder != ""
-	return func(yield func(*pinRow) bool) {
-		lists, pins := map[string]*pinRow{}, map[string]int{}
+	return func(yield func(*pinEntry) bool) {
+		lists, pins := map[string]*pinEntry{}, map[string]int{}
 		for i := range index {
 			r := &index[i]
-			isGrouped := r.typ.Role == pinset.RoleList && !onlyPins
+			isGrouped := r.typ.Purpose == pinset.PurposeList && !onlyPins
 			if (!isGrouped || q.Search != "") && !yield(r) {
 				return
 			}
@@ -121,7 +121,7 @@ func (all listItems) group(index []pinRow, q *ItemQuery) iter.Seq[*pinRow] {
 
 			l := lists[r.owner]
 			if l == nil {
-				l = &pinRow{owner: r.owner, created: r.created}
+				l = &pinEntry{owner: r.owner, created: r.created}
 				lists[r.owner] = l
 			}
 			l.created = min(l.created, r.created)

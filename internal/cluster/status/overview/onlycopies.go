@@ -41,8 +41,8 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]
 // isOnlyOn reports whether no other member has reported the item, and one of the given members
 // has it or may have it without having reported it.
 func isOnlyOn(it Item, ids []peer.ID) bool {
-	if len(it.Keepers) > 0 {
-		return areAmong(it.Keepers, ids)
+	if len(it.RemnantHolders) > 0 {
+		return areAmong(it.RemnantHolders, ids)
 	}
 	if it.Split != nil {
 		return isSplitOnlyOn(it, ids)

@@ -105,7 +105,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 
 	t.sizes.items = s.sum.sizes.items
 	stalled := s.stalls
-	for k, e := range s.rows.All {
+	for k, e := range s.entries.All {
 		if e.details == nil || !e.hasOwner(owner) {
 			continue
 		}

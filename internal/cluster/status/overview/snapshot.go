@@ -16,7 +16,7 @@ import (
 
 // snapshot is the catalog at one time, with its sums. It is never modified, only replaced.
 type snapshot struct {
-	rows *catalog.Snapshot[entry]
+	entries *catalog.Snapshot[entry]
 
 	sum    *tally
 	lists  listItems
@@ -58,12 +58,12 @@ func (o *oldest) add(k cid.Cid, e *entry, began time.Time) {
 }
 
 // newSnapshot adds up the catalog. It reads nothing from the state.
-func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions, now, awake time.Time) *snapshot {
-	s := &snapshot{rows: rows, sum: newTally(self), lists: listItems{}, unsafe: map[pinset.State]Affected{}, conflicts: v.conflicts()}
+func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, now, awake time.Time) *snapshot {
+	s := &snapshot{entries: entries, sum: newTally(self), lists: listItems{}, unsafe: map[pinset.State]Affected{}, conflicts: v.conflicts()}
 	s.stalls = stalls{now: now, awake: awake}
 	households := newHouseholdCount()
 	kept := make([]int, len(pinset.States())) // items that have their minimum, by state
-	for k, e := range rows.All {
+	for k, e := range entries.All {
 		if e.isDerivedHere {
 			s.derivedHere++
 		}
@@ -97,7 +97,7 @@ func newSnapshot(self peer.ID, rows *catalog.Snapshot[entry], v *versions, now, 
 
 	// An older version counts as an item only while it lacks copies, as in the list of items.
 	for k, items := range v.older {
-		e := rows.Get(k)
+		e := entries.Get(k)
 		if e == nil || e.pins == 0 {
 			continue
 		}
@@ -175,7 +175,7 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 		}
 
 		var cids []cid.Cid
-		for k, e := range last.rows.All {
+		for k, e := range last.entries.All {
 			if e.lacksCopy && !e.hasMinimum {
 				cids = append(cids, k)
 			}
@@ -193,7 +193,7 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 				continue
 			}
 
-			e := last.rows.Get(k)
+			e := last.entries.Get(k)
 			s.State, s.Since = e.state, e.since()
 			s.Until, s.Omitted = e.remarks().until, e.remarks().omitted
 			sv.status.ExplainCopies(&s, offline)

@@ -16,9 +16,9 @@ import (
 // The catalog counts the copies of each CID, but people count items. This file finds the difference,
 // and the items that have conflicts.
 
-// rowsOf returns the number of rows that the pins of one CID have in the list of items: one for each
+// countItemsOf returns the number of entries that the pins of one CID have in the list of items: one for each
 // further pin, and one for those of all other owners. Older versions and the pins of lists have none.
-func rowsOf(pins []pinset.Pin, newest pinset.Newest) int {
+func countItemsOf(pins []pinset.Pin, newest pinset.Newest) int {
 	further, others := 0, 0
 	for _, p := range pins {
 		switch {
@@ -37,7 +37,7 @@ type versions struct {
 	cids       map[pinset.ItemKey][]cid.Cid // the versions of each item with a pin that may follow another
 	keys       map[cid.Cid][]pinset.ItemKey // the reverse
 	newest     pinset.Newest
-	older      map[cid.Cid]int // for each older version, the rows that its CID still has in the list of items
+	older      map[cid.Cid]int // for each older version, the entries that its CID still has in the list of items
 	inConflict map[pinset.ItemKey]pinset.Item
 	changed    map[pinset.ItemKey]bool
 }
@@ -87,7 +87,7 @@ func (v *versions) update(ctx context.Context, state State, changed []cid.Cid) e
 			}
 			delete(v.older, k)
 			if slices.ContainsFunc(pins, v.newest.Replaces) {
-				v.older[k] = rowsOf(pins, v.newest)
+				v.older[k] = countItemsOf(pins, v.newest)
 			}
 		}
 		delete(v.changed, key)
@@ -151,7 +151,7 @@ func checkConflicts(s *snapshot) []health.Finding {
 func ConflictAdvice(item pinset.Item, i int) pinset.Todo {
 	k := item.Versions[i].CID
 	save, remove := pinset.DoGet.With(k), pinset.DoPinRm.With("--force", k)
-	if item.Newest().Type().Role == pinset.RoleSource { // the source would undo a merge
+	if item.Newest().Type().Purpose == pinset.PurposeSource { // the source would undo a merge
 		return pinset.Advise("save version %d with %q, and copy what you need to the source. Then: %s", i+1, save, remove)
 	}
 	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give it up: %s", pinset.DoPinMerge.With(item.Newest().CID), i+1, save, remove)

@@ -34,7 +34,7 @@ func (it *Item) isAllOn(id peer.ID) bool {
 	case it.State == pinset.StateNotFound:
 		return true
 	}
-	return slices.Contains(it.Holders, id) || slices.Contains(it.Keepers, id)
+	return slices.Contains(it.Holders, id) || slices.Contains(it.RemnantHolders, id)
 }
 
 func (w *worst) add(o worst) {

@@ -24,7 +24,7 @@ func Path(list lists.ByName) string { return pinset.ListOwner + list.Name }
 // ListOf returns the list with whose folder a path begins.
 func ListOf(path string) (_ lists.ByName, ok bool) {
 	root, _, _ := strings.Cut(path, "/")
-	name, ok := pinset.RoleList.NameOf(root)
+	name, ok := pinset.PurposeList.NameOf(root)
 	return lists.ByName{Name: name}, ok
 }
 
@@ -45,7 +45,7 @@ func NewReader(c *client.Client) *Reader {
 
 // FolderOf returns the path and the name of the folder that contains a pin, if it is in a list.
 func (*Reader) FolderOf(p pinset.Pin) (path, name string, ok bool) {
-	name, ok = pinset.RoleList.NameOf(p.Owner)
+	name, ok = pinset.PurposeList.NameOf(p.Owner)
 	return p.Owner, name, ok && lists.ByName{Name: name}.Validate() == nil // the API for pins can make a list with any name
 }
 

@@ -62,9 +62,9 @@ func LineOf(p pinset.Pin) Line {
 	t := p.Type()
 	e := Entry{
 		CID: p.CID, Mode: p.Mode, Size: min(p.Size, maxUnitSize), ExpireAt: p.ExpireAt, Item: p.ID(), Number: p.Number, Name: p.Name,
-		Manifest: p.Manifest, isFolder: t.Role == pinset.RoleFolder, parent: p.ParentCID(),
+		Manifest: p.Manifest, isFolder: t.Purpose == pinset.PurposeFolder, parent: p.ParentCID(),
 	}
-	if t.Role == pinset.RoleList || t.Role == pinset.RoleSource {
+	if t.Purpose == pinset.PurposeList || t.Purpose == pinset.PurposeSource {
 		e.Collection = p.Owner
 	}
 	return Line{entry: e, owner: p.Owner, place: allocation.PlaceOf(p), form: t.Form, raid: p.Raid, parts: p.Parts}

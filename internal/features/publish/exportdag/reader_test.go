@@ -115,7 +115,7 @@ func TestUnitsOfEachKind(t *testing.T) {
 	list := a.read(a.reader(), a.publish(
 		pinset.Pin{CID: named("old"), Item: 1, Place: 1, Size: 12},
 		pinset.Pin{CID: named("new"), Item: 1, Place: 1, Size: 10},
-		pinset.Pin{CID: pinset.RowCID("bafkqaaa/a"), Address: "bafkqaaa/a", Owner: "list:art"},
+		pinset.Pin{CID: pinset.AliasCID("bafkqaaa/a"), Address: "bafkqaaa/a", Owner: "list:art"},
 		holey,
 		holey.Remnant(named("remnant"), 20, 2, pinset.Kept{}),
 		pinset.Pin{CID: named("coded")}.Remnant(named("before the cut"), 40, 4, pinset.Kept{}),

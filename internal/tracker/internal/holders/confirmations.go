@@ -175,14 +175,14 @@ func (h *Holders) CollectConfirmations(ctx context.Context, required map[cid.Cid
 
 // ForgetConfirmations deletes the confirmations of CIDs that this peer no longer holds.
 func (h *Holders) ForgetConfirmations(ctx context.Context, entryOf func(context.Context, cid.Cid) (ledger.Entry, error)) error {
-	rows, err := h.cfg.Store.Query(ctx, query.Query{Prefix: h.confirmationsKey().String(), KeysOnly: true})
+	aliases, err := h.cfg.Store.Query(ctx, query.Query{Prefix: h.confirmationsKey().String(), KeysOnly: true})
 	if err != nil {
 		return err
 	}
 
-	all, err := rows.Rest()
-	for _, row := range all {
-		key := ds.RawKey(row.Key)
+	all, err := aliases.Rest()
+	for _, alias := range all {
+		key := ds.RawKey(alias.Key)
 		var e ledger.Entry
 		if k, invalid := pinset.ParseCID(key.BaseNamespace()); invalid == nil && err == nil {
 			e, err = entryOf(ctx, pinset.V1(k))

@@ -31,17 +31,17 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// KeeperConfig contains the parts of the program that a Keeper uses.
-type KeeperConfig struct {
+// FollowerConfig contains the parts of the program that a Follower uses.
+type FollowerConfig struct {
 	File string // for what the volunteer saves; without that file, the peer is no volunteer
 	Key  identity.Key
 
 	// Headroom is the free space that the IPFS node needs to begin a fetch, in bytes.
 	Headroom uint64
 
-	State   KeeperState
-	Pins    KeeperPins
-	Network KeeperNetwork
+	State   FollowerState
+	Pins    FollowerPins
+	Network FollowerNetwork
 	Node    remnant.Node
 	Names   ipfsclient.Namer
 
@@ -55,29 +55,29 @@ type KeeperConfig struct {
 	ClusterName func() string
 }
 
-// KeeperState is the replicated state of the volunteer's own cluster.
-type KeeperState interface {
+// FollowerState is the replicated state of the volunteer's own cluster.
+type FollowerState interface {
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
 }
 
-// KeeperPins changes the pinset; see package cluster.
-type KeeperPins interface {
+// FollowerPins changes the pinset; see package cluster.
+type FollowerPins interface {
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) error
 	Allocate(p pinset.Pin) []peer.ID
 	Replication() pinset.Replication
 }
 
-// KeeperNetwork is the peer's cluster host; see package gossip.
-type KeeperNetwork interface {
+// FollowerNetwork is the peer's cluster host; see package gossip.
+type FollowerNetwork interface {
 	Visitor
 	Connectivity() pinset.Connectivity
 }
 
-// Keeper keeps a volunteer's share of an archive. It is safe for concurrent use.
-type Keeper struct {
-	cfg     KeeperConfig
+// Follower keeps a volunteer's share of an archive. It is safe for concurrent use.
+type Follower struct {
+	cfg     FollowerConfig
 	members *members.Members
 	lists   *exportdag.Reader
 	budget  *readBudget // of lists
@@ -141,11 +141,11 @@ type outcome struct {
 	unmatched  []string // see Settings.unmatched
 }
 
-// NewKeeper returns a Keeper. Call Run to follow the list.
-func NewKeeper(ms *members.Members, cfg KeeperConfig) (*Keeper, error) {
+// NewFollower returns a Follower. Call Run to follow the list.
+func NewFollower(ms *members.Members, cfg FollowerConfig) (*Follower, error) {
 	m, err := loadMemory(cfg.File)
 	budget := &readBudget{reader: cfg.Reader}
-	return &Keeper{
+	return &Follower{
 		cfg: cfg, members: ms, lists: exportdag.NewReader(budget.open), budget: budget, memory: m,
 		wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), interrupt: func() {},
 	}, err
@@ -158,50 +158,50 @@ func Owner(volunteer peer.ID) string {
 }
 
 // IsVolunteer reports whether this peer follows a list.
-func (k *Keeper) IsVolunteer() bool { return k.remembered().isActive() }
+func (fl *Follower) IsVolunteer() bool { return fl.remembered().isActive() }
 
-func (k *Keeper) remembered() memory {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.memory
+func (fl *Follower) remembered() memory {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	return fl.memory
 }
 
 // remember returns once m is on the disk.
-func (k *Keeper) remember(m memory) error {
-	if reflect.DeepEqual(m, k.remembered()) {
+func (fl *Follower) remember(m memory) error {
+	if reflect.DeepEqual(m, fl.remembered()) {
 		return nil
 	}
 	raw, err := json.Marshal(m)
 	if err == nil {
-		err = disk.WriteFile(k.cfg.File, raw)
+		err = disk.WriteFile(fl.cfg.File, raw)
 	}
 	if err != nil {
 		return fmt.Errorf("save the volunteer's choice: %w", err)
 	}
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.memory = m
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	fl.memory = m
 	return nil
 }
 
-func (k *Keeper) observed() outcome {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.seen
+func (fl *Follower) observed() outcome {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	return fl.seen
 }
 
-func (k *Keeper) observe(change func(*outcome)) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	change(&k.seen)
+func (fl *Follower) observe(change func(*outcome)) {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	change(&fl.seen)
 }
 
 // inTurn calls do when no pass runs.
-func (k *Keeper) inTurn(ctx context.Context, do func() error) error {
+func (fl *Follower) inTurn(ctx context.Context, do func() error) error {
 	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
+	case fl.turn <- struct{}{}:
+		defer func() { <-fl.turn }()
 		return do()
 	case <-ctx.Done():
 		return ctx.Err()
@@ -209,18 +209,18 @@ func (k *Keeper) inTurn(ctx context.Context, do func() error) error {
 }
 
 // Run makes passes until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
-	if k.IsVolunteer() {
-		_, _ = k.pins(ctx) // health must know of held pins before the first good pass
+func (fl *Follower) Run(ctx context.Context) error {
+	if fl.IsVolunteer() {
+		_, _ = fl.pins(ctx) // health must know of held pins before the first good pass
 	}
 
-	return wait.Loop{Wake: k.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
-		idle := min(k.remembered().every(), time.Minute)
-		err := k.inTurn(ctx, func() error {
-			if k.isPassDue(ctx) {
-				_ = k.look(ctx, false) // health shows the error
+	return wait.Loop{Wake: fl.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		idle := min(fl.remembered().every(), time.Minute)
+		err := fl.inTurn(ctx, func() error {
+			if fl.isPassDue(ctx) {
+				_ = fl.look(ctx, false) // health shows the error
 			}
-			if len(k.last.bases) > 0 {
+			if len(fl.last.bases) > 0 {
 				idle = min(idle, basePoll)
 			}
 			return nil
@@ -234,37 +234,37 @@ const basePoll = 5 * time.Second
 
 // isPassDue reports whether it is time for a pass, the peer lends another size, or the versions
 // have arrived for which others wait.
-func (k *Keeper) isPassDue(ctx context.Context) bool {
-	m := k.remembered()
+func (fl *Follower) isPassDue(ctx context.Context) bool {
+	m := fl.remembered()
 	if !m.isActive() {
 		return false
 	}
 
-	for len(k.last.bases) > 0 {
-		local, err := k.cfg.Local(ctx, k.last.bases[0])
+	for len(fl.last.bases) > 0 {
+		local, err := fl.cfg.Local(ctx, fl.last.bases[0])
 		if err != nil || local.Status != pinset.StatusPinned {
 			break
 		}
-		k.last.bases = k.last.bases[1:]
-		if len(k.last.bases) == 0 {
+		fl.last.bases = fl.last.bases[1:]
+		if len(fl.last.bases) == 0 {
 			return true
 		}
 	}
 
-	isDue := k.last.pass.isDue(k.members.Now()) || k.lent() != k.last.lent
+	isDue := fl.last.pass.isDue(fl.members.Now()) || fl.lent() != fl.last.lent
 	return isDue && m.Source.Every != follow.Never
 }
 
 // Sync makes a pass with a check-in now. With force, it accepts what the list has lost, and IPNS
 // records with lower numbers.
-func (k *Keeper) Sync(ctx context.Context, force bool) error {
-	defer wait.Signal(k.wake)
-	return k.inTurn(ctx, func() error {
-		if !k.IsVolunteer() {
+func (fl *Follower) Sync(ctx context.Context, force bool) error {
+	defer wait.Signal(fl.wake)
+	return fl.inTurn(ctx, func() error {
+		if !fl.IsVolunteer() {
 			return errNoVolunteer()
 		}
-		k.last.checkIn = schedule{}
-		return k.look(ctx, force)
+		fl.last.checkIn = schedule{}
+		return fl.look(ctx, force)
 	})
 }
 
@@ -273,27 +273,27 @@ func errNoVolunteer() error {
 }
 
 // look makes a pass, and records how it has ended.
-func (k *Keeper) look(ctx context.Context, force bool) error {
-	ctx, end := k.work.Begin(ctx, time.Hour, health.Finding{Todo: pinset.Advise("check that the IPFS node works")})
+func (fl *Follower) look(ctx context.Context, force bool) error {
+	ctx, end := fl.work.Begin(ctx, time.Hour, health.Finding{Todo: pinset.Advise("check that the IPFS node works")})
 	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	k.mu.Lock()
-	k.interrupt = cancel
-	k.mu.Unlock()
+	fl.mu.Lock()
+	fl.interrupt = cancel
+	fl.mu.Unlock()
 
-	err := k.pass(ctx, force)
+	err := fl.pass(ctx, force)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 
 	if err != nil { // the history may have forgotten a removal when the list is back
-		_, _ = k.noteRefusals(ctx)
+		_, _ = fl.noteRefusals(ctx)
 	}
 
-	now := k.members.Now()
-	k.last.pass.done(now, k.remembered().every(), err)
-	k.observe(func(o *outcome) {
+	now := fl.members.Now()
+	fl.last.pass.done(now, fl.remembered().every(), err)
+	fl.observe(func(o *outcome) {
 		if o.err == nil {
 			o.failing = now
 		}
@@ -301,57 +301,57 @@ func (k *Keeper) look(ctx context.Context, force bool) error {
 	})
 
 	// Others need the records most when the archive is gone, so a failed pass announces them, too.
-	if names := k.remembered().Names; len(names.Way) > 0 && k.last.announcement.isDue(now) {
-		k.last.announcement.done(now, announceInterval, k.resolver().Announce(ctx, names))
+	if names := fl.remembered().Names; len(names.Way) > 0 && fl.last.announcement.isDue(now) {
+		fl.last.announcement.done(now, announceInterval, fl.resolver().Announce(ctx, names))
 	}
 	return err
 }
 
 // edit ends the running pass, changes what the volunteer has saved, and starts a new pass.
-func (k *Keeper) edit(ctx context.Context, change func(*memory) error) error {
-	k.mu.Lock()
-	k.interrupt()
-	k.mu.Unlock()
+func (fl *Follower) edit(ctx context.Context, change func(*memory) error) error {
+	fl.mu.Lock()
+	fl.interrupt()
+	fl.mu.Unlock()
 
-	defer wait.Signal(k.wake)
-	return k.inTurn(ctx, func() error {
-		m := k.remembered()
+	defer wait.Signal(fl.wake)
+	return fl.inTurn(ctx, func() error {
+		m := fl.remembered()
 		if err := change(&m); err != nil {
 			return err
 		}
-		k.last = lastPass{}
-		k.observe(func(o *outcome) { *o = outcome{pins: o.pins, held: o.held} })
-		return k.remember(m)
+		fl.last = lastPass{}
+		fl.observe(func(o *outcome) { *o = outcome{pins: o.pins, held: o.held} })
+		return fl.remember(m)
 	})
 }
 
 // Change replaces the settings of a volunteer, also of one that has stopped. Its data stays as far
 // as the list has it.
-func (k *Keeper) Change(ctx context.Context, s Settings) error {
-	return k.edit(ctx, func(m *memory) error {
+func (fl *Follower) Change(ctx context.Context, s Settings) error {
+	return fl.edit(ctx, func(m *memory) error {
 		if m.Address == "" {
 			return errNoVolunteer()
 		}
-		return k.apply(m, s)
+		return fl.apply(m, s)
 	})
 }
 
-func (k *Keeper) apply(m *memory, s Settings) error {
+func (fl *Follower) apply(m *memory, s Settings) error {
 	name, err := s.Check()
 	if err != nil {
 		return err
 	}
 
 	// A typing error would drop the items that were meant.
-	if k.last.list != nil && s.Address == m.Address && !slices.Equal(s.Only, m.Only) {
-		if unmatched := s.unmatched(k.last.list); len(unmatched) > 0 {
+	if fl.last.list != nil && s.Address == m.Address && !slices.Equal(s.Only, m.Only) {
+		if unmatched := s.unmatched(fl.last.list); len(unmatched) > 0 {
 			return errUnmatched(unmatched)
 		}
 	}
 
 	// The same address can be that of an admin who was evicted since, so it is trusted anew only
 	// if the person was asked.
-	if s.Address != m.Address || isQuestion(k.observed().err) {
+	if s.Address != m.Address || isQuestion(fl.observed().err) {
 		m.Names = listname.Saved{}
 	}
 	m.Name = cmp.Or(m.Name, name)
@@ -365,19 +365,19 @@ func (k *Keeper) apply(m *memory, s Settings) error {
 func isQuestion(err error) bool { return err != nil && pinset.KindOf(err) == pinset.KindConflict }
 
 // Stop ends the passes. With unpin, it removes the pins. If they are many, that needs force.
-func (k *Keeper) Stop(ctx context.Context, unpin, force bool) error {
-	return k.edit(ctx, func(m *memory) error {
+func (fl *Follower) Stop(ctx context.Context, unpin, force bool) error {
+	return fl.edit(ctx, func(m *memory) error {
 		m.Stopped = true
 		if !unpin {
 			return nil
 		}
 
-		pins, err := k.pins(ctx)
+		pins, err := fl.pins(ctx)
 		if err != nil {
 			return err
 		}
 		m.Refusals = refusals{}
-		err = k.cfg.Pins.UnpinAll(ctx, slices.Collect(maps.Values(pins)), force)
+		err = fl.cfg.Pins.UnpinAll(ctx, slices.Collect(maps.Values(pins)), force)
 		if err != nil && !force {
 			return pinset.Errorf(pinset.KindOf(err), "%v", err).WithHint("to remove them anyway, add --force")
 		}
@@ -389,10 +389,10 @@ func (k *Keeper) Stop(ctx context.Context, unpin, force bool) error {
 func keyOf(k cid.Cid) string { return pinset.V1(k).String() }
 
 // pins returns the volunteer's pins by keyOf, and counts the held ones for Health.
-func (k *Keeper) pins(ctx context.Context) (map[string]pinset.Pin, error) {
+func (fl *Follower) pins(ctx context.Context) (map[string]pinset.Pin, error) {
 	pins := map[string]pinset.Pin{}
 	held := 0
-	for p, err := range k.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: Owner(k.members.ID()), Owned: true}) {
+	for p, err := range fl.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: Owner(fl.members.ID()), Owned: true}) {
 		if err != nil {
 			return nil, fmt.Errorf("list the volunteer's pins: %w", err)
 		}
@@ -402,22 +402,22 @@ func (k *Keeper) pins(ctx context.Context) (map[string]pinset.Pin, error) {
 		}
 	}
 
-	k.observe(func(o *outcome) { o.pins, o.held = len(pins), held })
+	fl.observe(func(o *outcome) { o.pins, o.held = len(pins), held })
 	return pins, nil
 }
 
 // noteRefusals saves which items a person has removed, and returns the pins.
-func (k *Keeper) noteRefusals(ctx context.Context) (map[string]pinset.Pin, error) {
-	pins, err := k.pins(ctx)
+func (fl *Follower) noteRefusals(ctx context.Context) (map[string]pinset.Pin, error) {
+	pins, err := fl.pins(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	m := k.remembered()
-	own := history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: Owner(k.members.ID()), Owned: true}}
-	if err := m.Refusals.forgetVanished(pins, k.cfg.Removed(ctx, own)); err != nil {
+	m := fl.remembered()
+	own := history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: Owner(fl.members.ID()), Owned: true}}
+	if err := m.Refusals.forgetVanished(pins, fl.cfg.Removed(ctx, own)); err != nil {
 		return nil, err
 	}
 	m.Refusals.update(pins)
-	return pins, k.remember(m)
+	return pins, fl.remember(m)
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/ipfs/go-cid"
 )
 
-// A row is a pin of a list, or of an address with a path. Thousands of them can be dead, so the
+// Thousands of aliases and rows of lists can be dead, so the
 // status reports decide whether one is worth reading. They also tell where a path leads.
 
-// presence is what the status reports say about a row.
+// presence is what the status reports say about such a pin.
 type presence uint8
 
 const (
@@ -18,18 +18,18 @@ const (
 	present
 )
 
-// locate replaces a row by the entry of its data. Other entries are always present.
+// locate replaces such a pin by the entry of its data. Other entries are always present.
 func (t *tree) locate(ctx context.Context, e *entry) (presence, error) {
-	if e.row == nil {
+	if e.unlocated == nil {
 		return present, nil
 	}
-	s, err := t.copies(ctx, e.row.cid)
+	s, err := t.copies(ctx, e.unlocated.cid)
 	if err != nil {
 		return neverFound, err
 	}
 
-	data := *e.row
-	data.isRow = false
+	data := *e.unlocated
+	data.mayBeDead = false
 	if s.Path != nil {
 		data.size = s.Path.Size
 		if data.cid, err = cid.Decode(s.Path.Target); err != nil { // the path is not resolved
