@@ -21,4 +21,6 @@
 // Inference 62 (1997); N. Aires, Algorithms to find exact inclusion probabilities for
 // conditional Poisson sampling and Pareto πps sampling designs, Methodology and
 // Computing in Applied Probability 1 (1999).
+//
+// Other modules must not rely on this package. It can change with any version.
 package allocation

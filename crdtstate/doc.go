@@ -32,4 +32,6 @@
 // QueryPins finds pins by exact name, by owner, by item or by kind without reading the others. It uses
 // an index in memory (index.go), which the first such query fills. All peers choose the same size for a
 // DAG from what the members have published (sizes.go).
+//
+// Other modules must not rely on this package. It can change with any version.
 package crdtstate

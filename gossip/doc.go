@@ -27,4 +27,6 @@
 //
 // A change is called a delta in the code. Package crdtstate verifies the deltas, and
 // package members the status reports.
+//
+// Other modules must not rely on this package. It can change with any version.
 package gossip

@@ -19,4 +19,6 @@
 //   - Data streams in both directions. Memory use does not depend on its size.
 //
 // Without a token, requests from this machine have the scopes of Config.Anonymous.
+//
+// Other modules must not rely on this package. It can change with any version.
 package httpproxy

@@ -15,4 +15,6 @@
 // Every signed value has exactly one encoding. Signatures are libp2p signed envelopes
 // that name the cluster and the kind of value, so a signature cannot be reused elsewhere.
 // RendezvousKeys do not appear in logs, and files with rendezvous keys have mode 0600.
+//
+// Other modules must not rely on this package. It can change with any version.
 package identity

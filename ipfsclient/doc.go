@@ -4,4 +4,6 @@
 //
 // Kubo replaces the name of a pin when the same CID is pinned again. To protect the pins
 // that the node's owner has made, callers must therefore call PinOf before Pin.
+//
+// Other modules must not rely on this package. It can change with any version.
 package ipfsclient

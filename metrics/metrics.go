@@ -1,8 +1,3 @@
-// Package metrics exports metrics of this peer to Prometheus. The parts in internal/daemon/parts.go
-// define most of them.
-//
-// A label must never have many different values, even if clients send unusual requests,
-// because Prometheus stores a time series for each of them.
 package metrics
 
 import (

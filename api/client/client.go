@@ -1,19 +1,3 @@
-// Package client is the client of pinfold's REST API. It connects over a Unix socket or
-// TCP.
-//
-// Call, Get, Do and Stream reach every declared endpoint, such as audit.Get. Client has
-// methods for the endpoints of ipfs-cluster, for data, and for managing the peer itself.
-//
-// Methods that list something return an iterator, so a caller can stop early. Every error
-// is a *pinset.Error with the kind, message and hint of the server, even if a stream
-// fails in the middle.
-//
-// # Stability
-//
-// Other modules can use this package, with the types of packages api and pinset. New, Close, and
-// the methods that add, read, pin, unpin and list, or that report status, peers and health, are
-// meant to stay. So are the kinds of errors. The rest can change with any version;
-// docs/guide/go-client.md has the details.
 package client
 
 import (

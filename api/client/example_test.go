@@ -13,7 +13,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -110,15 +109,21 @@ func ExampleClient_Verdict() {
 	// Output: ready: true
 }
 
-// Each feature declares its endpoints in its own package.
+// An endpoint without a method of its own can be declared from docs/openapi.json, with only the fields
+// that the program needs.
 func ExampleGet() {
 	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))
 	defer c.Close()
 
-	agreement, err := client.Get(context.Background(), c, members.GetAgreement)
+	type agreement struct {
+		Members int `json:"members"`
+	}
+	endpoint := api.Endpoint[api.None, agreement]{Method: "GET", Path: "/agreement"}
+
+	a, err := client.Get(context.Background(), c, endpoint)
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("members:", agreement.Members)
+	fmt.Println("members:", a.Members)
 	// Output: members: 1
 }

@@ -2,52 +2,132 @@ package repotest
 
 import (
 	"go/ast"
+	"iter"
 	"os"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
-// TestArchitecture holds the code to the tables in docs/packages.md: each package
-// has a row, and imports only those packages of this module that its row names.
-func TestArchitecture(t *testing.T) {
-	rows := readTable(t)
-	used := map[string]bool{} // "package import"
-	for _, s := range sources(t) {
-		if _, ok := rows[s.dir]; !ok && !isTestSupport(s.dir) {
-			t.Errorf("docs/packages.md has no row for package %s: say there what it is for", s.dir)
-			rows[s.dir] = row{}
-		}
-		if s.test {
-			continue
-		}
+// layers lists the folders of each layer, from the top down. A package is in the first layer with a
+// folder that contains it.
+var layers = [][]string{
+	{".", "packaging", "internal/cli"},
+	{"testnet"},
+	{"internal/daemon"},
+	{"internal/frontend", "httpproxy"},
+	{"internal/features"},
+	{"internal/cluster"},
+	{"internal/tracker", "internal/ipfsnode", "crdtstate", "gossip"},
+	{"internal/dag", "ipfsclient"},
+	{"internal/network"},
+	{"internal/storage", "api", "identity", "allocation"},
+	{"internal", "pinset", "metrics"},
+}
 
-		owner := ownerOf(s.dir)
-		for _, imp := range s.imports() {
-			dir, ours := strings.CutPrefix(imp, module+"/")
-			target := ownerOf(dir)
-			if !ours || target == owner || isTestSupport(s.dir) || isBelow(owner, dir) {
+// layerOf returns the number of a package's layer, counted from 1, or 0 if it has none.
+func layerOf(dir string) int {
+	return 1 + slices.IndexFunc(layers, func(folders []string) bool { return isIn(dir, folders...) })
+}
+
+// isIn reports whether a package is one of some folders, or lies below one.
+func isIn(dir string, folders ...string) bool {
+	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(dir+"/", folder+"/") })
+}
+
+// programImports yields each file of the program with each package of this module that it imports.
+func programImports(t *testing.T) iter.Seq2[source, string] {
+	return func(yield func(source, string) bool) {
+		for _, s := range sources(t) {
+			if s.test || isTestSupport(s.dir) {
 				continue
 			}
-			used[owner+" "+target] = true
-			if !slices.Contains(rows[owner].imports, target) {
-				t.Errorf("%s imports %s. docs/packages.md allows package %s to import only %q: "+
-					"declare a small interface where it is called and let package daemon connect the two, or change the table",
-					s.path, dir, owner, rows[owner].imports)
+			for _, imp := range s.imports() {
+				if dir, ours := strings.CutPrefix(imp, module+"/"); ours && !yield(s, dir) {
+					return
+				}
 			}
 		}
 	}
+}
 
-	for name, r := range rows {
-		if _, err := os.Stat(name); err != nil {
-			t.Errorf("docs/packages.md has a row for %s, which does not exist", name)
+const cure = "declare a small interface where it is called, and let package daemon connect the two"
+
+// TestArchitecture lets a package import only its own layer and lower ones.
+func TestArchitecture(t *testing.T) {
+	for s, imported := range programImports(t) {
+		if layerOf(imported) < layerOf(s.dir) {
+			t.Errorf("%s imports %s, which is in a higher layer of docs/packages.md: %s", s.path, imported, cure)
 		}
-		for _, imp := range r.imports {
-			if !used[name+" "+imp] {
-				t.Errorf("docs/packages.md allows %s to import %s, which it does not do", name, imp)
-			}
+	}
+}
+
+func TestFrontEndsDoNotKnowEachOther(t *testing.T) {
+	const folder = "internal/frontend"
+	for s, imported := range programImports(t) {
+		if layerOf(s.dir) != layerOf(folder) || layerOf(imported) != layerOf(folder) {
+			continue
+		}
+
+		isShared := isIn(imported, folder+"/fileview", folder+"/thumbnail")
+		callsEndpoints := s.dir == folder+"/web" && isIn(imported, folder+"/gateway", folder+"/dav")
+		if !isShared && !callsEndpoints {
+			t.Errorf("%s imports the front end %s: %s", s.path, imported, cure)
+		}
+	}
+}
+
+// TestCoreImportsNoFeature is stricter than the layers, because the front ends belong to the core.
+func TestCoreImportsNoFeature(t *testing.T) {
+	for s, imported := range programImports(t) {
+		mayKnow := isIn(s.dir, "internal/features", "internal/daemon", "internal/cli", "internal/frontend/web", "testnet")
+		if isIn(imported, "internal/features") && !mayKnow {
+			t.Errorf("%s belongs to the core, and imports the feature %s", s.path, imported)
+		}
+	}
+}
+
+func TestEachPackageIsListedInItsLayer(t *testing.T) {
+	page, err := os.ReadFile("docs/packages.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	listed := map[string]int{}
+	line := regexp.MustCompile("(?m)^\\| `([^`]+)` \\|")
+	for layer, section := range strings.Split(string(page), "\n## ") {
+		for _, m := range line.FindAllStringSubmatch(section, -1) {
+			listed[strings.Replace(m[1], "main.go", ".", 1)] = layer
+		}
+	}
+
+	want := map[string]int{}
+	for _, s := range sources(t) {
+		if layerOf(s.dir) == 0 {
+			t.Errorf("%s is in no layer: move it below internal/", s.path)
+		} else if !isTestSupport(s.dir) || listed[s.dir] > 0 {
+			want[s.dir] = layerOf(s.dir)
+		}
+	}
+	if diff := cmp.Diff(want, listed); diff != "" {
+		t.Errorf("the layers of the packages (-) differ from the sections of docs/packages.md (+):\n%s", diff)
+	}
+}
+
+func TestPublicPackagesSayWhoMayRelyOnThem(t *testing.T) {
+	says := map[string]bool{}
+	for _, s := range sources(t) {
+		if !strings.Contains(s.dir, "internal/") && s.tree.Name.Name != "main" && !s.test {
+			says[s.dir] = says[s.dir] || path.Base(s.path) == "doc.go" && strings.Contains(s.tree.Doc.Text(), "Other modules")
+		}
+	}
+	for dir, ok := range says {
+		if !ok {
+			t.Errorf(`%s/doc.go needs a sentence such as "Other modules must not rely on this package."`, dir)
 		}
 	}
 }
@@ -87,79 +167,10 @@ func TestPackageComments(t *testing.T) {
 	}
 }
 
-// row is a package in the tables of docs/packages.md.
-type row struct {
-	imports []string // of this module; a package below internal/ has the rights of its parent
-}
-
-var (
-	packageRow  = regexp.MustCompile("(?m)^\\| `([^`]+)` \\| [^|]+ \\| ([^|]+) \\|$")
-	internalRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\| [^|]+ \\|$")
-)
-
-func readTable(t *testing.T) map[string]row {
-	t.Helper()
-	page, err := os.ReadFile("docs/packages.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	tables, _, _ := strings.Cut(string(page), "## Calls against the order") // its rows begin with packages, too
-	rows := map[string]row{}
-	for _, m := range internalRow.FindAllStringSubmatch(tables, -1) {
-		rows[m[1]] = row{}
-	}
-
-	for _, m := range packageRow.FindAllStringSubmatch(tables, -1) {
-		imports := strings.Split(strings.ReplaceAll(strings.TrimSpace(m[2]), "`", ""), ", ")
-		if imports[0] == "-" {
-			imports = nil
-		}
-		rows[strings.Replace(m[1], "main.go", ".", 1)] = row{imports}
-	}
-	return rows
-}
-
-// ownerOf returns the package whose row decides about the imports of dir: its parent's
-// for a package below internal/ or one that supports tests.
-func ownerOf(dir string) string {
-	if isTestSupport(dir) {
-		dir = path.Dir(dir)
-	}
-	parent, _, found := strings.Cut(dir, "/internal/")
-	if found {
-		return parent
-	}
-	return dir
-}
-
 // isTestSupport reports whether a package only helps tests.
 func isTestSupport(dir string) bool {
 	base := path.Base(dir)
 	return strings.Contains(dir, "/") && strings.HasSuffix(base, "test") || strings.HasPrefix(dir, "ipfsclient/kubotest") || dir == "testnet/sim"
-}
-
-// TestCoreImportsNoFeature keeps the features on top of the core, whatever the table allows.
-func TestCoreImportsNoFeature(t *testing.T) {
-	for _, s := range sources(t) {
-		top, _, _ := strings.Cut(s.dir, "/")
-		if s.test || isTestSupport(s.dir) || slices.Contains([]string{"features", "daemon", "cli", "web", "testnet"}, top) {
-			continue
-		}
-
-		for _, imp := range s.imports() {
-			if dir, _ := strings.CutPrefix(imp, module+"/"); strings.HasPrefix(dir, "internal/features/") {
-				t.Errorf("%s belongs to the core, and imports the feature %s", s.path, dir)
-			}
-		}
-	}
-}
-
-// isBelow reports whether an internal package serves the given one, because that lies below
-// its parent.
-func isBelow(dir, internal string) bool {
-	parent, _, found := strings.Cut(internal, "/internal/")
-	return found && strings.HasPrefix(dir, parent+"/")
 }
 
 // TestTrackerPartsKeepTheirOrder holds the code to the picture in internal/tracker/doc.go.
@@ -169,7 +180,7 @@ func TestTrackerPartsKeepTheirOrder(t *testing.T) {
 		"holders", "node", "account", "scheduler", "trash", "planner", "attempt", "reconciler", "reclaimer", "tracker",
 	}
 	for _, s := range sources(t) {
-		if s.test || isTestSupport(s.dir) || ownerOf(s.dir) != "tracker" {
+		if s.test || isTestSupport(s.dir) || !isIn(s.dir, "internal/tracker") {
 			continue
 		}
 		place := slices.Index(order, path.Base(s.dir))
@@ -178,7 +189,7 @@ func TestTrackerPartsKeepTheirOrder(t *testing.T) {
 		}
 
 		for _, imp := range s.imports() {
-			if strings.HasPrefix(imp, module+"/tracker") && slices.Index(order, path.Base(imp)) >= place {
+			if strings.HasPrefix(imp, module+"/internal/tracker") && slices.Index(order, path.Base(imp)) >= place {
 				t.Errorf("%s imports %s, which comes later: let the Tracker connect the two", s.path, imp)
 			}
 		}
@@ -188,7 +199,7 @@ func TestTrackerPartsKeepTheirOrder(t *testing.T) {
 // With retention.Load, any package could change the state of the trash without an event.
 func TestOnlyTheLedgerLoadsARetention(t *testing.T) {
 	for _, s := range sources(t) {
-		i := slices.Index(s.imports(), module+"/tracker/internal/retention")
+		i := slices.Index(s.imports(), module+"/internal/tracker/internal/retention")
 		if i < 0 || s.test || s.dir == "internal/tracker/internal/ledger" {
 			continue
 		}

@@ -216,3 +216,22 @@ func hasTest(t *testing.T, dir, name string) bool {
 		return s.test && s.dir == dir && bytes.Contains(s.text, []byte("\nfunc "+name+"("))
 	})
 }
+
+// TestDocumentsNameRealPaths finds private packages and files that were moved.
+func TestDocumentsNameRealPaths(t *testing.T) {
+	private := regexp.MustCompile("(?:[ `]|\\./|pinfold/)(internal/[\\w/]+(?:\\.[a-z]+)*)")
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "Dockerfile", ".goreleaser.yaml", ".github/workflows/*"} {
+		documents, _ := filepath.Glob(pattern) // the patterns are valid
+		for _, document := range documents {
+			text, err := os.ReadFile(document)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range private.FindAllSubmatch(text, -1) {
+				if _, err := os.Stat(string(m[1])); err != nil {
+					t.Errorf("%s: %v", document, err)
+				}
+			}
+		}
+	}
+}

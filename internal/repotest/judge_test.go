@@ -53,16 +53,18 @@ func TestMakingOfAnswersIsFound(t *testing.T) {
 	}
 }
 
-// TestJudgeIsPure relies on docs/packages.md for the packages of this repository.
 func TestJudgeIsPure(t *testing.T) {
-	allowed := []string{"cmp", "maps", "slices", "time", "github.com/ipfs/go-cid", "github.com/libp2p/go-libp2p/core/peer"}
+	allowed := []string{
+		"cmp", "maps", "slices", "time", "github.com/ipfs/go-cid", "github.com/libp2p/go-libp2p/core/peer",
+		module + "/pinset", module + "/internal/health", module + "/internal/cluster/status/copies",
+	}
 	for _, s := range sources(t) {
 		if s.test || s.dir != judgeDir {
 			continue
 		}
 
 		for _, path := range s.imports() {
-			if !slices.Contains(allowed, path) && !strings.HasPrefix(path, module) {
+			if !slices.Contains(allowed, path) {
 				t.Errorf("%s imports %s", s.path, path)
 			}
 		}

@@ -9,4 +9,6 @@
 // hundreds of thousands of them.
 //
 // The fake uses no sockets and no files, and works in a synctest bubble.
+//
+// Other modules must not rely on this package. It can change with any version.
 package ipfsclienttest

@@ -8,4 +8,6 @@
 // discovery or telemetry.
 //
 // All tests that need a daemon belong to the second tier (see package tiertest).
+//
+// Other modules must not rely on this package. It can change with any version.
 package kubotest

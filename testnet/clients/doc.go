@@ -8,4 +8,6 @@
 //
 // Further tests check that pinfold and ipfs-cluster can use each other as their IPFS node, and
 // run the guide to moving from ipfs-cluster.
+//
+// Other modules must not rely on this package. It can change with any version.
 package clients

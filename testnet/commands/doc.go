@@ -10,4 +10,6 @@
 // written there, with real peers and a real Kubo. The commands of a document run from top to
 // bottom in a shell, and each must succeed. A new command or guide needs no change here, unless
 // it needs something first (see scenes) or cannot run in a test (see notRun).
+//
+// Other modules must not rely on this package. It can change with any version.
 package commands

@@ -1,5 +1,3 @@
-// Package kindtest lists all kinds of data that pinfold accepts. It makes a sample of each, and gives
-// it to a peer as a user would. The callers let things happen to it, and check what is left.
 package kindtest
 
 import (

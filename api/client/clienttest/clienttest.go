@@ -1,4 +1,3 @@
-// Package clienttest helps tests to pin data through the REST API.
 package clienttest
 
 import (

@@ -1,4 +1,3 @@
-// Package storetest provides stores in memory for tests of the replicated state.
 package storetest
 
 import (

@@ -1,0 +1,8 @@
+// Package testnet runs a cluster of several peers on one machine, for users and for
+// end-to-end tests.
+//
+// Each peer is a process with its own directory and IPFS node. The peers listen on
+// loopback, or each is at home behind a router in a simulated Internet.
+//
+// Other modules must not rely on this package. It can change with any version.
+package testnet
