@@ -333,7 +333,8 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		Contact: d.network.Contact, Volunteers: registry,
 	})
 	d.sources, err = follow.New(ms, follow.Config{
-		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
+		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), Reserve: d.cfg.Tracker.Reserve,
+		State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Answer: status.Answers{Reporter: d.status}.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
 		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
 	})

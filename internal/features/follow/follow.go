@@ -42,6 +42,7 @@ import (
 type Config struct {
 	Dir     string // directory for what is not replicated
 	DataDir string // the peer's data directory, which is never stored
+	Reserve uint64 // bytes that temporary files in Dir must leave free
 
 	State State
 	Feed  members.Feed

@@ -141,14 +141,11 @@ type indexer struct {
 	scratch disk.Scratch // keeps the inner blocks of those files until the index is saved
 }
 
-// scratchReserve is the number of bytes that an indexer leaves free on the disk, as tracker.reserve does by default.
-const scratchReserve = 1 << 30
-
 func (p *folderPass) newIndexer() *indexer {
 	return &indexer{
 		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, file: p.last.file},
 		now:     p.members.Now().Unix(),
-		scratch: disk.Scratch{Dir: p.local.dir, Reserve: scratchReserve},
+		scratch: disk.Scratch{Dir: p.local.dir, Reserve: p.cfg.Reserve},
 	}
 }
 
