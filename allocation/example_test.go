@@ -27,6 +27,6 @@ func Example() {
 		slices.Reverse(members)
 	}
 	// Output:
-	// alice and bob
-	// alice and bob
+	// bob and alice
+	// bob and alice
 }
