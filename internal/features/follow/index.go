@@ -94,6 +94,9 @@ func (f *indexedFile) recordedRoot() (ipld.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if sum, err := f.CID.Prefix().Sum(block); err != nil || sum != f.CID { // a new root would give the damage a valid CID
+		return nil, errDamagedIndex
+	}
 	return dagblock.Decode(f.CID, block)
 }
 

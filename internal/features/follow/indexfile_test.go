@@ -8,9 +8,11 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -57,5 +59,19 @@ func TestIndexOfAnEarlierVersionIsKept(t *testing.T) {
 	memberstest.Must(t, 0, writeLocal(path, saved[:len(saved)-1]))
 	if _, err := openIndex(path); err == nil {
 		t.Error("a truncated index was accepted")
+	}
+}
+
+func TestDamagedRootInTheIndexIsNotUsed(t *testing.T) {
+	root := merkledag.NodeWithData([]byte("size"))
+	block := bytes.Clone(root.RawData())
+	f := indexedFile{CID: root.Cid(), inner: []disk.Extent{disk.InMemory(block)}}
+	if _, err := f.recordedRoot(); err != nil {
+		t.Fatal(err)
+	}
+
+	block[len(block)-1] ^= 1
+	if _, err := f.recordedRoot(); err == nil {
+		t.Error("a flipped bit is not noticed")
 	}
 }
