@@ -53,18 +53,15 @@ func isOnlyOn(it Item, ids []peer.ID) bool {
 	return slices.ContainsFunc(ids, it.mayBeOn)
 }
 
-// mayBeOn reports whether a member may have an item of which nobody has reported a copy. A holder
-// and the uploader may, unless they have said otherwise.
+// mayBeOn reports whether a member may have an item of which nobody has reported a copy. A holder may,
+// unless it has said otherwise. The uploader always may, because the upload can be newer than its report.
 func (it Item) mayBeOn(id peer.ID) bool {
-	denials := []judge.Cause{judge.CauseNoProvider, judge.CauseNoNetwork, judge.CauseFull}
-	for _, m := range it.Missing {
-		if m.Peer == id {
-			return !slices.Contains(denials, m.Cause)
-		}
+	if it.Pin.Size > 0 && it.Pin.By.Overlaps(pinset.AddersOf(id)) {
+		return true
 	}
 
-	hasUploaded := it.Pin.Size > 0 && it.Pin.By.Overlaps(pinset.AddersOf(id))
-	return hasUploaded && it.State != pinset.StateLost
+	denials := []judge.Cause{judge.CauseNoProvider, judge.CauseNoNetwork, judge.CauseFull}
+	return slices.ContainsFunc(it.Missing, func(m judge.MissingCopy) bool { return m.Peer == id && !slices.Contains(denials, m.Cause) })
 }
 
 func areAmong(some, all []peer.ID) bool {

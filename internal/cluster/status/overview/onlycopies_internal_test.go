@@ -44,13 +44,14 @@ func TestUnreportedItemMayBeOnlyOnALeavingMember(t *testing.T) {
 		cause  judge.Cause
 		lost   bool
 	}{
-		"its report is on the way":             {holder: "leaver", cause: judge.CauseUnconfirmed, lost: true},
-		"it is busy with another item":         {holder: "leaver", cause: judge.CauseQueued, lost: true},
-		"it has stopped reporting":             {holder: "leaver", cause: judge.CauseError, lost: true},
-		"it has not found the item":            {holder: "leaver", cause: judge.CauseNoProvider},
-		"it has refused the item":              {holder: "leaver", cause: judge.CauseFull},
-		"another member should hold the item":  {holder: "other", cause: judge.CauseQueued},
-		"it has uploaded the item for another": {pin: uploaded, holder: "other", cause: judge.CauseQueued, lost: true},
+		"its report is on the way":              {holder: "leaver", cause: judge.CauseUnconfirmed, lost: true},
+		"it is busy with another item":          {holder: "leaver", cause: judge.CauseQueued, lost: true},
+		"it has stopped reporting":              {holder: "leaver", cause: judge.CauseError, lost: true},
+		"it has not found the item":             {holder: "leaver", cause: judge.CauseNoProvider},
+		"it has uploaded what it had not found": {pin: uploaded, holder: "leaver", cause: judge.CauseNoProvider, lost: true},
+		"it has refused the item":               {holder: "leaver", cause: judge.CauseFull},
+		"another member should hold the item":   {holder: "other", cause: judge.CauseQueued},
+		"it has uploaded the item for another":  {pin: uploaded, holder: "other", cause: judge.CauseQueued, lost: true},
 	} {
 		it := Item{Pin: tc.pin, Answer: judge.Answer{Missing: []judge.MissingCopy{{Peer: tc.holder, Cause: tc.cause}}}}
 		if got := isOnlyOn(it, []peer.ID{"leaver"}); got != tc.lost {
