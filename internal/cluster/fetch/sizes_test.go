@@ -90,12 +90,12 @@ func TestSizesAreGrouped(t *testing.T) {
 		}
 
 		stop := r.Run(t, 0)
-		time.Sleep(fetch.SizeInterval + time.Second)
-		if n := r.CommitsNow() - before; n != 1 {
+		time.Sleep(fetch.SizeInterval - time.Second)
+		if n := r.CommitsNow() - before; n != 0 {
 			t.Errorf("%d deltas at once", n)
 		}
 
-		time.Sleep(2 * fetch.SizeInterval)
+		time.Sleep(2 * time.Second) // full deltas do not wait for each other
 		if n := r.CommitsNow() - before; n != 3 || r.SizeOps() != 1200 {
 			t.Errorf("%d deltas, %d sizes", n, r.SizeOps())
 		}
