@@ -10,9 +10,9 @@ import (
 
 func TestEveryTypeHasAllAnswers(t *testing.T) {
 	for name, table := range map[string]any{"purpose": purposeTraits, "form": formTraits} {
-		for n, row := range reflect.ValueOf(table).Seq2() {
-			for i := range row.NumField() {
-				if column := row.Type().Field(i).Name; column != "prefix" && row.Field(i).IsZero() {
+		for n, alias := range reflect.ValueOf(table).Seq2() {
+			for i := range alias.NumField() {
+				if column := alias.Type().Field(i).Name; column != "prefix" && alias.Field(i).IsZero() {
 					t.Errorf("%s %v has no answer for %q", name, n, column)
 				}
 			}
@@ -32,7 +32,7 @@ func TestTypeOfPin(t *testing.T) {
 	const file = "bafkqaaa"
 	const address = file + "/a"
 	const usual = "listed trash exported published quota"
-	row, placeholder := AliasCID(address), PlaceholderCID("a")
+	alias, placeholder := AliasCID(address), PlaceholderCID("a")
 
 	for name, tc := range map[string]struct {
 		pin    Pin
@@ -44,8 +44,8 @@ func TestTypeOfPin(t *testing.T) {
 		"split second item":        {Pin{Owner: "item:1", Split: true}, Type{PurposeItem, FormSplit}, usual},
 		"placeholder of a source":  {Pin{Owner: "follow:a", CID: placeholder, Split: true}, Type{PurposeSource, FormPlaceholder}, usual},
 		"only a placeholder's CID": {Pin{CID: placeholder}, Type{PurposeUser, FormWhole}, "holders " + usual},
-		"row in a list":            {Pin{Owner: "list:a", CID: row}, Type{PurposeList, FormAlias}, usual},
-		"row of a file to split":   {Pin{CID: row, Split: true}, Type{PurposeUser, FormAlias}, usual},
+		"alias in a list":          {Pin{Owner: "list:a", CID: alias}, Type{PurposeList, FormAlias}, usual},
+		"alias of a file to split": {Pin{CID: alias, Split: true}, Type{PurposeUser, FormAlias}, usual},
 		"published list":           {Pin{Owner: "state:a"}, Type{PurposeState, FormWhole}, "holders listed trash quota"},
 		"rule":                     {Pin{Owner: "rule:a"}, Type{PurposeRule, FormWhole}, "derived holders"},
 		"rule for a split pin":     {Pin{Owner: "rule:a", Split: true}, Type{PurposeRule, FormSplit}, "derived"},

@@ -1,7 +1,7 @@
 // Package client is the client of pinfold's REST API. It connects over a Unix socket or
 // TCP.
 //
-// Call, Get, Do and Stream reach every declared endpoint, such as audit.Get. Client has
+// Call, Get, Do and Stream reach each api.Endpoint or api.Stream. Client has
 // methods for the endpoints of ipfs-cluster, for data, and for managing the peer itself.
 //
 // Methods that list something return an iterator, so a caller can stop early. Every error
@@ -14,7 +14,4 @@
 // the methods that add, read, pin, unpin and list, or that report status, peers and health, are
 // meant to stay. So are the kinds of errors. The rest can change with any version;
 // docs/guide/go-client.md has the details.
-//
-// Other modules may rely on the methods that docs/guide/go-client.md lists as stable. The rest can
-// change with any version.
 package client

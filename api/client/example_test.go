@@ -19,7 +19,7 @@ import (
 // This example pins a CID at a running peer, and lists all pins of the cluster. PINFOLD_API is the
 // peer's address, such as 127.0.0.1:9094. It needs a token:
 //
-//	pinfold token add example --scope read --scope pin
+//	pinfold token add example --scope read --scope pin --scope add
 func Example() {
 	ctx := context.Background()
 	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))

@@ -169,7 +169,7 @@ func (c *computer) items(search string) []shownItem {
 	return view[struct{ Items []shownItem }](c, "/items?limit=1000&search="+search).Items
 }
 
-// dataOf returns the target of a row, or else the CID itself. It returns cid.Undef for a list.
+// dataOf returns the target of an alias, or else the CID itself. It returns cid.Undef for a list.
 func dataOf(k string, path *pinset.PathStatus) cid.Cid {
 	if path != nil && path.Target != "" {
 		k = path.Target

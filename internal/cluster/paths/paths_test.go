@@ -34,7 +34,7 @@ func newRig(t *testing.T) *rig {
 	for name, file := range map[string]*merkledag.RawNode{"1.png": one, "same.png": one, "W#5.png": two, "W": one, "a b.png": two} {
 		r.must(r.folder.AddNodeLink(name, file))
 	}
-	r.must(r.folder.AddRawLink("row", &ipld.Link{Cid: r.alias("1.png").CID}))
+	r.must(r.folder.AddRawLink("alias", &ipld.Link{Cid: r.alias("1.png").CID}))
 
 	r.Controller = New(r.peer.Members, Config{State: r.peer.State, Feed: r, Pins: r.peer.Cluster, Status: r, Block: r.block, RemovedSplit: func(context.Context, pinset.Pin) {}})
 	r.peer.SetPaths(r.Controller)
@@ -101,7 +101,7 @@ func TestFolderDecidesWhatAPathMeans(t *testing.T) {
 	r := newRig(t)
 	for path, want := range map[string]string{
 		"W#5.png": two.Cid().String(), "W#6.png": one.Cid().String(), "a%20b.png": two.Cid().String(), "1.png?size=9": one.Cid().String(),
-		"none.png": `"none.png" does not exist`, "row": "names no data",
+		"none.png": `"none.png" does not exist`, "alias": "names no data",
 	} {
 		got := resolverOf(r.readAny).resolve(t.Context(), r.alias(path).At())
 		if !got.Exists() || !strings.Contains(got.Target+got.Wrong, want) {
@@ -110,7 +110,7 @@ func TestFolderDecidesWhatAPathMeans(t *testing.T) {
 	}
 }
 
-func TestSharedTargetSatisfiesAllRows(t *testing.T) {
+func TestSharedTargetSatisfiesAllAliases(t *testing.T) {
 	r := newRig(t)
 	few, many := r.alias("1.png"), r.alias("same.png")
 	few.Replication = pinset.Replication{Min: 1, Max: 1}
@@ -119,12 +119,12 @@ func TestSharedTargetSatisfiesAllRows(t *testing.T) {
 	r.peer.MustPin(few)
 	r.peer.MustPin(many)
 	if p := r.expect(one.Cid()); p.Replication != many.Replication || p.Mode != pinset.Recursive || !p.ExpireAt.IsZero() {
-		t.Errorf("for both rows, the target is %+v", p)
+		t.Errorf("for both aliases, the target is %+v", p)
 	}
 
 	r.commit(pinset.Op{Key: many.Key()}, nil)
 	if p := r.expect(one.Cid()); p.Replication != few.Replication {
-		t.Errorf("for one row, the target is %+v", p)
+		t.Errorf("for one alias, the target is %+v", p)
 	}
 	r.commit(pinset.Op{Key: few.Key()}, nil)
 	r.expect()
@@ -142,11 +142,11 @@ func TestFalseResolutionRemovesNothing(t *testing.T) {
 	r.isLost = false
 	r.expect(one.Cid())
 	if got, _ := pinset.DataOf(t.Context(), r.cfg.State, alias.CID); got != one.Cid() {
-		t.Errorf("the row leads to %s", got)
+		t.Errorf("the alias leads to %s", got)
 	}
 }
 
-func TestRowThatReturnsDuringAPassKeepsItsPins(t *testing.T) {
+func TestAliasThatReturnsDuringAPassKeepsItsPins(t *testing.T) {
 	r := newRig(t)
 	alias := r.peer.MustPin(r.alias("1.png"))
 	target := r.expect(one.Cid())
@@ -157,7 +157,7 @@ func TestRowThatReturnsDuringAPassKeepsItsPins(t *testing.T) {
 	r.must(err)
 }
 
-func TestRestoredRowGetsItsManifestWithoutItsFolder(t *testing.T) {
+func TestRestoredAliasGetsItsManifestWithoutItsFolder(t *testing.T) {
 	r := newRig(t)
 	alias := r.peer.MustPin(r.alias("1.png"))
 	target := r.expect(one.Cid())
@@ -174,11 +174,11 @@ func TestRestoredRowGetsItsManifestWithoutItsFolder(t *testing.T) {
 	}
 }
 
-func TestOnlyItsAddressGivesTheCIDOfARow(t *testing.T) {
+func TestOnlyItsAddressGivesTheCIDOfAnAlias(t *testing.T) {
 	r := newRig(t)
 	alias := r.alias("1.png")
 	alias.Address = r.alias("W").Address
 	if alias.Validate() == nil {
-		t.Error("a row with the CID of another address is valid")
+		t.Error("an alias with the CID of another address is valid")
 	}
 }

@@ -1,4 +1,4 @@
-// Package remnants keeps the pins of remnants in step with their parents; see pinset.RoleRemnant.
+// Package remnants keeps the pins of remnants in step with their parents; see pinset.PurposeRemnant.
 //
 // The tracker pins a remnant on the IPFS node when an attempt ends with holes. For each item with
 // remnants, every peer then follows the same rules:

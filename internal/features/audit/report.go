@@ -191,7 +191,7 @@ func (au *Auditor) pinsToReport(ctx context.Context, k cid.Cid) (pins []pinset.P
 		if err != nil {
 			return nil, err
 		}
-		if p.Type().KeepsDAG() || p.IsAlias() && data == p.CID { // a target stands for its rows
+		if p.Type().KeepsDAG() || p.IsAlias() && data == p.CID { // a target stands for its aliases
 			pins = append(pins, p)
 		}
 		if len(pins) > maxReportItems {

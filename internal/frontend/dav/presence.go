@@ -9,7 +9,7 @@ import (
 // Thousands of aliases and rows of lists can be dead, so the
 // status reports decide whether one is worth reading. They also tell where a path leads.
 
-// presence is what the status reports say about such a pin.
+// presence is what the status reports say about an alias or a row.
 type presence uint8
 
 const (
@@ -18,7 +18,7 @@ const (
 	present
 )
 
-// locate replaces such a pin by the entry of its data. Other entries are always present.
+// locate replaces an alias or a row by the entry of its data. Other entries are always present.
 func (t *tree) locate(ctx context.Context, e *entry) (presence, error) {
 	if e.unlocated == nil {
 		return present, nil

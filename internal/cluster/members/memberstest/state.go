@@ -71,8 +71,8 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 			ch.CIDs = append(ch.CIDs, k)
 			l.owners = withOwners(l.owners, path.Base(op.Key))
 		}
-		if row := pinset.AliasOfResolution(op.Key); row.Defined() {
-			ch.CIDs = append(ch.CIDs, row)
+		if alias := pinset.AliasOfResolution(op.Key); alias.Defined() {
+			ch.CIDs = append(ch.CIDs, alias)
 		}
 		if text, isSize := strings.CutPrefix(op.Key, "/s/"); isSize {
 			ch.Sized = append(ch.Sized, cid.MustParse(text))

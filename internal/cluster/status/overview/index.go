@@ -55,7 +55,7 @@ func furtherOwner(owner string) string {
 	return ""
 }
 
-func (r *pinEntry) furtherOwner() string { return furtherOwner(r.owner) }
+func (e *pinEntry) furtherOwner() string { return furtherOwner(e.owner) }
 
 // versionKey is like itemKey, with the hash of the CID.
 type versionKey struct {
@@ -63,23 +63,23 @@ type versionKey struct {
 	further string
 }
 
-func (r *pinEntry) versionKey() versionKey { return versionKey{r.hash, r.furtherOwner()} }
+func (e *pinEntry) versionKey() versionKey { return versionKey{e.hash, e.furtherOwner()} }
 
-// appendEntry adds an entry after those of the same CID. The list shows each further pin, and one entry for
+// appendEntry adds an entry after those of the same CID. The list shows each further pin, and one item for
 // the pins of all other owners.
-func appendEntry(entries []pinEntry, r pinEntry) []pinEntry {
-	r.hidden = !r.typ.Listed()
-	for i := len(entries) - 1; i >= 0 && entries[i].cid == r.cid; i-- {
-		r.further = true
-		if entries[i].typ.Purpose == pinset.PurposeList && r.typ.Purpose != pinset.PurposeList && r.typ.Listed() { // a list must not hide an item
+func appendEntry(entries []pinEntry, e pinEntry) []pinEntry {
+	e.hidden = !e.typ.Listed()
+	for i := len(entries) - 1; i >= 0 && entries[i].cid == e.cid; i-- {
+		e.further = true
+		if entries[i].typ.Purpose == pinset.PurposeList && e.typ.Purpose != pinset.PurposeList && e.typ.Listed() { // a list must not hide an item
 			entries[i].hidden = true
 		}
-		r.hidden = r.hidden || !entries[i].hidden && entries[i].furtherOwner() == r.furtherOwner()
-		if entries[i].owner == "" && entries[i].name == "" && r.typ.Purpose == pinset.PurposeList {
-			entries[i].name = r.name
+		e.hidden = e.hidden || !entries[i].hidden && entries[i].furtherOwner() == e.furtherOwner()
+		if entries[i].owner == "" && entries[i].name == "" && e.typ.Purpose == pinset.PurposeList {
+			entries[i].name = e.name
 		}
 	}
-	return append(entries, r)
+	return append(entries, e)
 }
 
 // indexIdle is the time without a query after which the index is dropped.
@@ -138,13 +138,13 @@ func (sv *Surveyor) readEntries(ctx context.Context) ([]pinEntry, error) {
 		if isPart(p) {
 			continue
 		}
-		r := sv.newEntry(&p)
+		e := sv.newEntry(&p)
 		data, err := pinset.DataOf(ctx, sv.state, p.CID)
 		if err != nil {
 			return nil, err
 		}
-		r.here = here[hashOf(data)]
-		entries = appendEntry(entries, r)
+		e.here = here[hashOf(data)]
+		entries = appendEntry(entries, e)
 	}
 	return entries, ctx.Err()
 }
@@ -188,23 +188,23 @@ func (sv *Surveyor) replaceEntries(ctx context.Context, cids map[cid.Cid]uint64)
 
 		for _, p := range pins {
 			p.Size = cmp.Or(size, p.Size)
-			r := sv.newEntry(&p)
-			r.here = l.Status == pinset.StatusPinned
-			entries = appendEntry(entries, r)
+			e := sv.newEntry(&p)
+			e.here = l.Status == pinset.StatusPinned
+			entries = appendEntry(entries, e)
 		}
 	}
-	return append(slices.DeleteFunc(sv.index.entries, func(r pinEntry) bool { return hashes[r.hash] }), entries...), nil
+	return append(slices.DeleteFunc(sv.index.entries, func(e pinEntry) bool { return hashes[e.hash] }), entries...), nil
 }
 
 func (sv *Surveyor) newEntry(p *pinset.Pin) pinEntry {
-	r := pinEntry{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
+	e := pinEntry{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
 	if !p.Created.IsZero() {
-		r.created = p.Created.Unix()
+		e.created = p.Created.Unix()
 	}
 	if p.Type().Listed() && !p.IsPlaceholder() {
-		r.item, r.number, r.follows = p.ID(), p.Number, p.MayFollowAnother()
+		e.item, e.number, e.follows = p.ID(), p.Number, p.MayFollowAnother()
 	}
-	return r
+	return e
 }
 
 // countVersions returns the number of versions for the CID of each newest version, and 0 for CIDs
@@ -221,17 +221,17 @@ func countVersions(entries []pinEntry, q *ItemQuery) map[versionKey]int {
 	if len(ids) == 0 {
 		return nil
 	}
-	counts := func(r *pinEntry) bool {
+	counts := func(e *pinEntry) bool {
 		if q.Owned {
-			return r.owner == q.Owner && r.typ.Listed()
+			return e.owner == q.Owner && e.typ.Listed()
 		}
-		return r.typ.Listed() && r.typ.Purpose != pinset.PurposeList
+		return e.typ.Listed() && e.typ.Purpose != pinset.PurposeList
 	}
 	var pins []pinset.Pin
 	for i := range entries {
-		if r := &entries[i]; ids[r.item] && counts(r) {
-			k, _ := cid.Cast([]byte(r.cid)) // the entry was made from a valid CID
-			pins = append(pins, pinset.Pin{CID: k, Owner: r.owner, Item: r.item, Number: r.number})
+		if e := &entries[i]; ids[e.item] && counts(e) {
+			k, _ := cid.Cast([]byte(e.cid)) // the entry was made from a valid CID
+			pins = append(pins, pinset.Pin{CID: k, Owner: e.owner, Item: e.item, Number: e.number})
 		}
 	}
 
@@ -248,9 +248,9 @@ func countVersions(entries []pinEntry, q *ItemQuery) map[versionKey]int {
 	}
 
 	for i := range entries { // another owner can have pinned an older version as an item of its own
-		r := &entries[i]
-		if n, ok := out[r.versionKey()]; ok && n == 0 && !ids[r.item] && counts(r) {
-			out[r.versionKey()] = 1
+		e := &entries[i]
+		if n, ok := out[e.versionKey()]; ok && n == 0 && !ids[e.item] && counts(e) {
+			out[e.versionKey()] = 1
 		}
 	}
 	return out
@@ -262,19 +262,19 @@ var hashSeed = maphash.MakeSeed()
 // a different hash.
 func hashOf(k cid.Cid) uint64 { return maphash.String(hashSeed, pinset.V1(k).KeyString()) }
 
-func (r *pinEntry) compare(o *pinEntry, order ItemOrder) int {
+func (e *pinEntry) compare(o *pinEntry, order ItemOrder) int {
 	result := 0
 	switch order {
 	case ItemsOldest:
-		result = cmp.Compare(r.created, o.created)
+		result = cmp.Compare(e.created, o.created)
 	case ItemsByName:
-		result = strings.Compare(r.name, o.name)
+		result = strings.Compare(e.name, o.name)
 	case ItemsLargest:
-		result = cmp.Compare(o.size, r.size)
+		result = cmp.Compare(o.size, e.size)
 	default:
-		result = cmp.Compare(o.created, r.created)
+		result = cmp.Compare(o.created, e.created)
 	}
-	return cmp.Or(result, strings.Compare(r.cid, o.cid), strings.Compare(r.owner, o.owner))
+	return cmp.Or(result, strings.Compare(e.cid, o.cid), strings.Compare(e.owner, o.owner))
 }
 
 // fold converts a text for a search that ignores upper and lower case.
@@ -289,10 +289,10 @@ func fold(s string) string {
 // text, or its CID begins with the text.
 func search(text string) func(*pinEntry) bool {
 	words, hasCID := strings.Fields(fold(text)), cidPrefix(text)
-	return func(r *pinEntry) bool {
+	return func(e *pinEntry) bool {
 		for _, word := range words {
-			if !strings.Contains(r.name, word) {
-				return hasCID(r.cid)
+			if !strings.Contains(e.name, word) {
+				return hasCID(e.cid)
 			}
 		}
 		return true
@@ -339,15 +339,15 @@ func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount,
 	sv.index.mu.Lock()
 	defer sv.index.mu.Unlock()
 	entries, err := sv.pinEntries(ctx)
-	for _, r := range entries {
-		if r.owner == owner && r.typ.Quota() == pinset.OwnersQuota {
-			own.Add(r.size)
-			if r.typ.Form == pinset.FormAlias { // its target counts below, and only once
-				own.Bytes -= r.size
+	for _, e := range entries {
+		if e.owner == owner && e.typ.Quota() == pinset.OwnersQuota {
+			own.Add(e.size)
+			if e.typ.Form == pinset.FormAlias { // its target counts below, and only once
+				own.Bytes -= e.size
 			}
 		}
-		if !r.further {
-			all += r.size
+		if !e.further {
+			all += e.size
 		}
 	}
 

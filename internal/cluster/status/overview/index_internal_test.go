@@ -13,7 +13,7 @@ import (
 func TestSearch(t *testing.T) {
 	v0 := cid.MustParse("QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWWU8AM")
 	json := cid.NewCidV1(cid.DagJSON, ipfsclienttest.CID(6).Hash()) // longer than most CIDs
-	var rows []pinEntry
+	var entries []pinEntry
 	for _, p := range []pinset.Pin{
 		{CID: ipfsclienttest.CID(1), Name: "Lake house, summer 2019 🌊"},
 		{CID: ipfsclienttest.CID(2), Name: "京都の写真 ÉTÉ"},
@@ -22,7 +22,7 @@ func TestSearch(t *testing.T) {
 		{CID: v0, Name: "cafe\u0301 menu"}, // an accent that follows its letter, as in file names of macOS
 		{CID: json, Name: "log"},
 	} {
-		rows = append(rows, pinEntry{cid: pinset.V1(p.CID).KeyString(), name: fold(p.Name)})
+		entries = append(entries, pinEntry{cid: pinset.V1(p.CID).KeyString(), name: fold(p.Name)})
 	}
 
 	for _, tc := range []struct {
@@ -49,8 +49,8 @@ func TestSearch(t *testing.T) {
 		{"Qm", nil}, // the beginning of too many CIDs
 	} {
 		var got []int
-		for i, match := 0, search(tc.text); i < len(rows); i++ {
-			if match(&rows[i]) {
+		for i, match := 0, search(tc.text); i < len(entries); i++ {
+			if match(&entries[i]) {
 				got = append(got, i)
 			}
 		}

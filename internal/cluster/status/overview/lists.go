@@ -101,7 +101,7 @@ func proven(counts map[pinset.State]int, isCurrent bool) map[pinset.State]int {
 }
 
 // isList reports whether an entry of the index stands for a whole list.
-func (r *pinEntry) isList() bool { return r.cid == "" }
+func (e *pinEntry) isList() bool { return e.cid == "" }
 
 // group yields the index with one entry in place of all pins of a list, and completes the items
 // with what only the index knows. A search also gets the pins. A query about a member or an owner gets only these.
