@@ -41,10 +41,10 @@ func TestDecodingOfTypesIsFound(t *testing.T) {
 		`strings.Contains(p.Owner, ":")`:         true,
 		`_ = o[:5] == "rule:"`:                   true,
 		`strings.HasSuffix(k, "pinfold-add")`:    true,
-		`_ = p.CID == pinset.AliasCID(a)`:          true,
+		`_ = p.CID == pinset.AliasCID(a)`:        true,
 		`p.CID.Equals(pinset.PlaceholderCID(a))`: true,
 		`p.Owner = pinset.RuleOwner + id`:        false,
-		`p.CID = pinset.AliasCID(a)`:               false,
+		`p.CID = pinset.AliasCID(a)`:             false,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+code+"}", 0)
 		if err != nil {
