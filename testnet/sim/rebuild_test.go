@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity/identitytest"
@@ -90,7 +92,8 @@ func compareStates(ctx context.Context, a, b *crdtstate.State) error {
 		return fmt.Errorf("the rebuilt state has %d pins of %d deltas, digest %x, and the peer has %d of %d, %x", x.Count, x.Blocks, x.Digest[:4], y.Count, y.Blocks, y.Digest[:4])
 	}
 	if !identitytest.SameAuthority(a.Authority(), b.Authority()) {
-		return errors.New("the rebuilt state has other members")
+		allFields := cmp.Exporter(func(reflect.Type) bool { return true })
+		return fmt.Errorf("the rebuilt state (-) has other members than the peer (+): %s", cmp.Diff(a.Authority(), b.Authority(), allFields))
 	}
 
 	for pin, err := range b.Pins(ctx, "") {
