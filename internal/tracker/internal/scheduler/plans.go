@@ -132,6 +132,10 @@ func (s *Scheduler) UpdateWaiting(k cid.Cid, r Reading) bool {
 	if j == nil || s.queue.IsBusy(k) || j.Lane == queue.Excess && r.Assigned.Required {
 		return false
 	}
+	if isAssigned := r.Assigned.Depth > ledger.Nothing; j.Assigned != isAssigned { // NoteChange tells the job, but not the ledger
+		return false
+	}
+
 	if c, ok := j.Cached.(*cached); ok {
 		c.Reading = r
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/partstest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -146,5 +147,22 @@ func TestSearchPausesGrowToAWeek(t *testing.T) {
 		if got := searchPause(testCID(1), attempts, true); got < want*3/4 || got > min(want*5/4, week) {
 			t.Errorf("after %d attempts: %v, want about %v", attempts, got, want)
 		}
+	}
+}
+
+// Without a plan, the report would not list the missing copy, and each fetch would be abandoned.
+func TestJobThatGetsItsAssignmentBackNeedsAPlan(t *testing.T) {
+	s, k := newScheduler(t), testCID(1)
+	assigned := Reading{Assigned: holders.Assignment{Depth: ledger.WholeDAG}}
+	enqueue(t, s, k, queued)
+	if !s.UpdateWaiting(k, assigned) {
+		t.Error("a job with the same assignment needs a plan")
+	}
+
+	l := acquire(t, s, k)
+	s.NoteChange(k, Reading{})
+	l.ReleaseAfterError()
+	if s.UpdateWaiting(k, assigned) {
+		t.Errorf("it needs no plan, and the report lists %v as missing", s.Report().Missing)
 	}
 }
