@@ -3,6 +3,7 @@ package crdtstate
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -377,4 +378,18 @@ func descendsFrom(r *blocklog.Reader, later, earlier uint64) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// valueIn returns the value that the block at a position has set for a key.
+func valueIn(r *blocklog.Reader, pos uint64, key string) ([]byte, error) {
+	b, err := r.Block(pos)
+	if err != nil {
+		return nil, err
+	}
+	for _, el := range b.Delta.Elements {
+		if el.Key == key {
+			return el.Value, nil
+		}
+	}
+	return nil, fmt.Errorf("find %s in the block at position %d: %w", key, pos, blocklog.ErrUnknown)
 }

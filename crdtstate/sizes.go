@@ -2,8 +2,8 @@ package crdtstate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -66,14 +66,12 @@ func readClaims(r *blocklog.Reader, c cid.Cid, state merge.KeyState) (claims []s
 		}
 	}
 
+	if len(state.Live) == 1 { // the state has the value, so the log need not be read
+		claims[0].bytes, err = blocklog.DecodeSize(state.Value)
+		return claims, err
+	}
 	for i, claim := range claims {
-		value := state.Value
-		if len(state.Live) > 1 {
-			if value, err = valueIn(r, claim.position, blocklog.SizeKey(c)); err != nil {
-				return nil, err
-			}
-		}
-		if claims[i].bytes, err = blocklog.DecodeSize(value); err != nil {
+		if claims[i].bytes, err = r.Size(claim.position, c); err != nil {
 			return nil, err
 		}
 	}
@@ -86,20 +84,6 @@ func isLater(a, b blocklog.Source) bool {
 		return a.Height > b.Height
 	}
 	return a.CID.KeyString() > b.CID.KeyString()
-}
-
-// valueIn returns the value that the block at a position has set for a key.
-func valueIn(r *blocklog.Reader, pos uint64, key string) ([]byte, error) {
-	b, err := r.Block(pos)
-	if err != nil {
-		return nil, err
-	}
-	for _, el := range b.Delta.Elements {
-		if el.Key == key {
-			return el.Value, nil
-		}
-	}
-	return nil, fmt.Errorf("find %s in the block at position %d: %w", key, pos, blocklog.ErrUnknown)
 }
 
 // claimsOf returns the claims for a CIDv1, and whether an author has replaced an earlier one.
@@ -116,11 +100,11 @@ func claimsOf(e *epoch.Epoch, c cid.Cid) (claims []sizeClaim, replaced bool, err
 	// The size 0 has never counted, so it does not matter if another one has replaced it.
 	earlier := 0
 	for _, pos := range state.Live {
-		value, err := valueIn(e.Reader(), pos, blocklog.SizeKey(c))
+		size, err := e.Reader().Size(pos, c)
 		if err != nil {
 			return nil, false, err
 		}
-		if !bytes.Equal(value, blocklog.EncodeSize(0)) {
+		if size > 0 {
 			earlier++
 		}
 	}
@@ -225,31 +209,32 @@ func (s *State) addSizes(e *epoch.Epoch, pins []pinset.Pin) error {
 		}
 	}
 
-	states := make(map[cid.Cid]merge.KeyState, len(pins))
-	from, to := merge.SizesBetween(pinset.V1(pins[0].CID), pinset.V1(pins[len(pins)-1].CID))
-	err := e.DB().Scan(from, to, func(k, v []byte) error {
-		c, err := merge.ParseSizeKey(k)
-		if err == nil {
-			states[c], err = merge.DecodeKeyState(bytes.Clone(v))
-		}
-		return err
-	})
-	if err != nil || len(states) == 0 {
-		return err
-	}
-
+	// Sizes have the same order as pins, so one scan finds all of them.
 	authority := s.Authority()
-	for i := range pins {
-		c := pinset.V1(pins[i].CID)
-		claims, err := readClaims(e.Reader(), c, states[c])
-		if err != nil {
-			return err
+	from, to := merge.SizesBetween(pinset.V1(pins[0].CID), pinset.V1(pins[len(pins)-1].CID))
+	return e.DB().Scan(from, to, func(k, v []byte) error {
+		for ; len(pins) > 0; pins = pins[1:] {
+			c := pinset.V1(pins[0].CID)
+			order := bytes.Compare(merge.SizeStoreKey(c), k)
+			if order > 0 {
+				break
+			}
+			if order < 0 {
+				continue
+			}
+
+			state, err := merge.DecodeKeyState(v)
+			if err != nil {
+				return err
+			}
+			claims, err := readClaims(e.Reader(), c, state)
+			if err != nil {
+				return err
+			}
+			pins[0].Size = cmp.Or(chooseSize(authority, claims), pins[0].Size)
 		}
-		if size := chooseSize(authority, claims); size > 0 {
-			pins[i].Size = size
-		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // repeatsSize reports whether a change publishes a size that its author already claims.

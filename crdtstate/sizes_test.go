@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity"
@@ -117,5 +119,44 @@ func TestReportsNeedNotKnowASizeThatReplacesZero(t *testing.T) {
 		if _, matters, err := s.SizeChanges(t.Context(), k); matters != (bytes == 8) || err != nil {
 			t.Errorf("after the size %d: %t, %v", bytes, matters, err)
 		}
+	}
+}
+
+// Two members measure the same DAGs while they are apart. Some DAGs have no pin, two pins or no size.
+func TestListHasTheSizesThatBothSidesHavePublished(t *testing.T) {
+	const dags = 60
+	c := crdtstatetest.New(t, 3)
+	s := c.All()
+	var pins []pinset.Op
+	for i := range uint64(dags) {
+		p := crdtstatetest.Pin(int(i))
+		for _, p.Owner = range []string{"", "alice"}[:i%3] {
+			pins = append(pins, crdtstatetest.PinOp(p))
+		}
+	}
+	c.Commit(s[0], pins...)
+
+	want := map[cid.Cid]uint64{}
+	for _, member := range []uint64{1, 2} {
+		var sizes []pinset.Op
+		for i := range uint64(dags) {
+			if k := crdtstatetest.Pin(int(i)).CID; i%4 > 0 {
+				sizes = append(sizes, crdtstate.SizeOp(k, 10*i+member))
+				want[k] = 10*i + 1
+			}
+		}
+		c.Commit(s[member], sizes...)
+		c.Pull(s[0], s[member])
+	}
+
+	listed := 0
+	for p, err := range s[0].SizedPins(t.Context(), "") {
+		if p.Size != want[p.CID] || err != nil {
+			t.Errorf("%s has the size %d, want %d: %v", p.Key(), p.Size, want[p.CID], err)
+		}
+		listed++
+	}
+	if listed != len(pins) {
+		t.Errorf("listed %d of %d pins", listed, len(pins))
 	}
 }

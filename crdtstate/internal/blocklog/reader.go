@@ -4,13 +4,16 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
+	"strings"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/identity"
 )
 
 // ErrUnknown means that a block is not in the log.
@@ -22,10 +25,14 @@ type Reader struct {
 	compressor compressor
 	snapshot   *snapshot // nil if the log does not begin with a snapshot
 	sources    *lru.Cache[uint64, Source]
+	sizes      *lru.Cache[uint64, blockSizes]
 }
 
 // cachedSources is enough for the deltas that have published a million sizes.
 const cachedSources = 4096
+
+// cachedSizes is the number of deltas whose sizes stay in memory. A full one takes about 20 kB.
+const cachedSizes = 512
 
 // NewReader returns a reader of the log in a store.
 func NewReader(db store.DB) (*Reader, error) {
@@ -37,9 +44,13 @@ func NewReader(db store.DB) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	sizes, err := lru.New[uint64, blockSizes](cachedSizes)
+	if err != nil {
+		return nil, err
+	}
 
 	s, err := readSnapshot(db)
-	return &Reader{db: db, compressor: c, snapshot: s, sources: sources}, err
+	return &Reader{db: db, compressor: c, snapshot: s, sources: sources, sizes: sizes}, err
 }
 
 // Source describes the block that has written a value.
@@ -68,6 +79,48 @@ func (r *Reader) Source(pos uint64) (Source, error) {
 	s := Source{CID: m.CID, Author: author, Height: m.Height, Seq: m.Seq}
 	r.sources.Add(pos, s)
 	return s, nil
+}
+
+// blockSizes has the sizes that one block has published, in bytes, by a hash of their keys.
+type blockSizes map[uint64]uint64
+
+var sizeSeed = maphash.MakeSeed()
+
+// Size returns the size in bytes that the block at a position has published for a CIDv1, or
+// ErrUnknown. As with Source, the block must be merged, and the results are cached.
+func (r *Reader) Size(pos uint64, c cid.Cid) (uint64, error) {
+	sizes, ok := r.sizes.Get(pos)
+	if !ok {
+		var err error
+		if sizes, err = r.readSizes(pos); err != nil {
+			return 0, err
+		}
+		r.sizes.Add(pos, sizes)
+	}
+
+	size, ok := sizes[maphash.String(sizeSeed, SizeKey(c))]
+	if !ok {
+		return 0, fmt.Errorf("find the size of %s in the block at position %d: %w", c, pos, ErrUnknown)
+	}
+	return size, nil
+}
+
+func (r *Reader) readSizes(pos uint64) (blockSizes, error) {
+	b, err := r.Block(pos)
+	if err != nil {
+		return nil, err
+	}
+
+	sizes := blockSizes{}
+	for _, el := range b.Delta.Elements {
+		if !strings.HasPrefix(el.Key, identity.SizePrefix) {
+			continue
+		}
+		if sizes[maphash.String(sizeSeed, el.Key)], err = DecodeSize(el.Value); err != nil {
+			return nil, err
+		}
+	}
+	return sizes, nil
 }
 
 // Position returns the position of a block, or -1 if it is not in the log.

@@ -97,17 +97,11 @@ func PinsOf(c cid.Cid) (from, to []byte) {
 // SizesBetween returns the range of store keys that contains the sizes of all CIDs from
 // first to last.
 func SizesBetween(first, last cid.Cid) (from, to []byte) {
-	return packCID(sizeTag, first), store.PrefixEnd(packCID(sizeTag, last))
+	return SizeStoreKey(first), store.PrefixEnd(SizeStoreKey(last))
 }
 
-// ParseSizeKey returns the CID in the store key of a DAG's size.
-func ParseSizeKey(storeKey []byte) (cid.Cid, error) {
-	if len(storeKey) < 2 || storeKey[1] != sizeTag {
-		return cid.Undef, fmt.Errorf("%w: %x is not a size", errKeyState, storeKey)
-	}
-	c, _, err := unpack(storeKey[2:])
-	return c, err
-}
+// SizeStoreKey returns the store key of a DAG's size. The CID must have version 1.
+func SizeStoreKey(c cid.Cid) []byte { return packCID(sizeTag, c) }
 
 // packCID is like pack, but takes a CID of version 1 instead of its text.
 func packCID(tag byte, c cid.Cid) []byte {

@@ -168,7 +168,7 @@ func getKeyState(db store.DB, storeKey []byte) (KeyState, error) {
 // ReadSize returns the state of the key that contains a DAG's size. The CID must have
 // version 1.
 func ReadSize(db store.DB, c cid.Cid) (KeyState, error) {
-	return getKeyState(db, packCID(sizeTag, c))
+	return getKeyState(db, SizeStoreKey(c))
 }
 
 // change is the new state of a key, which is not committed yet.
