@@ -140,7 +140,8 @@ func TestListHasTheSizesThatBothSidesHavePublished(t *testing.T) {
 	for _, member := range []uint64{1, 2} {
 		var sizes []pinset.Op
 		for i := range uint64(dags) {
-			if k := crdtstatetest.Pin(int(i)).CID; i%4 > 0 {
+			if i%4 > 0 {
+				k := crdtstatetest.Pin(int(i)).CID
 				sizes = append(sizes, crdtstate.SizeOp(k, 10*i+member))
 				want[k] = 10*i + 1
 			}
