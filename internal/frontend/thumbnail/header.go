@@ -32,6 +32,7 @@ type header struct {
 	raw         []byte // the bytes that were read
 	orientation int    // as in EXIF, or 0
 	frame       []byte // the segment of a JPEG file that describes the picture, with its marker and length; nil if it was not found
+	isOpaque    bool   // whether a PNG file is known to have no chunk that makes a colour transparent
 }
 
 // IsTooLarge reads the header of a picture, and reports whether a browser should not try to show
@@ -70,8 +71,41 @@ func readHeader(in *source) (h header, err error) {
 		h.readSegments()
 	case h.format == "png" && string(h.raw[12:16]) != "IHDR": // the decoder skips unknown chunks, but memory reads fixed positions
 		return h, ErrUnusable
+	case h.format == "png":
+		h.readChunks(r, &raw)
+		h.raw = raw.Bytes()
 	}
 	return h, nil
+}
+
+// readChunks reads a PNG file up to its pixels, and sets the fields orientation and isOpaque. Browsers
+// also ignore an orientation that comes later. All that is read from r is appended to raw.
+func (h *header) readChunks(r io.Reader, raw *bytes.Buffer) {
+	const signature, head, checksum = 8, 8, 4
+	readUpTo := func(end int64) bool {
+		for int64(raw.Len()) < end {
+			if _, err := io.CopyN(io.Discard, r, end-int64(raw.Len())); err != nil {
+				break
+			}
+		}
+		return int64(raw.Len()) >= end
+	}
+
+	isOpaque := true
+	for at := int64(signature); readUpTo(at + head); {
+		size, kind := int64(binary.BigEndian.Uint32(raw.Bytes()[at:])), string(raw.Bytes()[at+4:at+head])
+		at += head
+		switch {
+		case kind == "IDAT":
+			h.isOpaque = isOpaque
+			return
+		case kind == "tRNS":
+			isOpaque = false
+		case kind == "eXIf" && readUpTo(at+size):
+			h.orientation = orientationIn(raw.Bytes()[at : at+size])
+		}
+		at += size + checksum
+	}
 }
 
 // readSegments sets the fields frame and orientation. It stops at anything unusual, so that it
@@ -129,14 +163,19 @@ func (h *header) memory() int64 {
 		if h.raw[depthAt] == 16 {
 			each = 8
 		}
+		if h.isOpaque { // otherwise grey becomes colour
+			each = min(each, bytesPerPixel(h.ColorModel))
+		}
 		if h.raw[interlaceAt] != 0 { // each pass is a picture of its own
 			each *= 2
 		}
 		return pixels * each
 	case "webp":
 		return pixels * 8
+	case "gif":
+		return pixels * 2 // an interlaced picture is copied
 	}
-	return pixels * 4
+	return pixels * bytesPerPixel(h.ColorModel)
 }
 
 // jpegQuarters returns the memory for four pixels of a JPEG file, in bytes.

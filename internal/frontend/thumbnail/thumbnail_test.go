@@ -2,6 +2,7 @@ package thumbnail
 
 import (
 	"bytes"
+	"compress/zlib"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -76,6 +77,51 @@ func TestThumbnailsAreUpright(t *testing.T) {
 			}
 		}
 	}
+}
+
+// withChunk returns a PNG file with a further chunk behind its header.
+func withChunk(file []byte, kind string, data []byte) []byte {
+	const headerEnd = 33
+	chunk := slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(len(data))), []byte(kind), data)
+	return slices.Insert(file, headerEnd, binary.BigEndian.AppendUint32(chunk, crc32.ChecksumIEEE(chunk[4:]))...)
+}
+
+func TestTurnedPNGIsUpright(t *testing.T) {
+	var file bytes.Buffer
+	_ = png.Encode(&file, marked())
+	upsideDown := []byte("MM\x00*\x00\x00\x00\x08\x00\x01\x01\x12\x00\x03\x00\x00\x00\x01\x00\x03\x00\x00")
+	turned := withChunk(withChunk(file.Bytes(), "eXIf", upsideDown), "teXt", make([]byte, 10_000))
+
+	data, err := NewMaker(1<<20).Get(t.Context(), fileOf(turned))
+	if p := decoded(t, data, err); !isWhite(p, 16, 16) || isWhite(p, 48, 48) {
+		t.Error("the thumbnail is not turned")
+	}
+}
+
+// A page with little text has very many pixels for the size of its file.
+func TestBlackAndWhiteScansGetThumbnails(t *testing.T) {
+	page := image.NewPaletted(image.Rect(0, 0, 3400, 4400), color.Palette{color.White, color.Black})
+	var asPNG, strip bytes.Buffer
+	_ = (&png.Encoder{CompressionLevel: png.BestSpeed}).Encode(&asPNG, page)
+
+	packer := zlib.NewWriter(&strip)
+	_, _ = packer.Write(make([]byte, 2480/8*3508))
+	_ = packer.Close()
+	asTIFF := scan{width: 2480, height: 3508, bits: 1, compression: deflated, pixels: strip.Bytes()}.file()
+
+	for format, file := range map[string][]byte{"PNG": asPNG.Bytes(), "TIFF": asTIFF} {
+		if _, err := NewMaker(1<<20).Get(t.Context(), fileOf(file)); err != nil {
+			t.Errorf("%s: %v", format, err)
+		}
+	}
+}
+
+// greyPNG returns the beginning of a file with one byte for each pixel.
+func greyPNG(side uint32) []byte {
+	data := pngOfSize(side)
+	data[25] = 0
+	binary.BigEndian.PutUint32(data[29:], crc32.ChecksumIEEE(data[12:29]))
+	return data
 }
 
 func TestJPEGWithoutItsEnd(t *testing.T) {
@@ -153,6 +199,7 @@ func TestBadPicturesCostLittleMemory(t *testing.T) {
 		"huge PNG":                    pngOfSize(50_000),
 		"huge GIF":                    hugeGIF.Bytes(),
 		"small PNG with many pixels":  pngOfSize(6000),
+		"grey PNG with transparency":  withChunk(greyPNG(6000), "tRNS", []byte{0, 0}),
 		"deep PNG, disguised":         disguisedPNG(3000),
 		"progressive JPEG":            jpegOfSize(progressiveFrame, 4000), // as a baseline JPEG, it would be decoded
 		"progressive JPEG, disguised": slices.Insert(jpegOfSize(progressiveFrame, 4000), 2, 0xff, 0xff),
@@ -215,7 +262,7 @@ func (s stalled) Read([]byte) (int, error) {
 func TestLargePicturesAreDecodedOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, rest := NewMaker(1<<20), stalled{new(atomic.Int32), make(chan struct{})}
-		header := pngOfSize(6000)[:33] // the picture needs more than half of maxMemory
+		header := pngOfSize(6000)[:41] // up to the pixels; the picture needs more than half of maxMemory
 		for i := range 10 {
 			go func() {
 				_, _ = m.Get(t.Context(), File{Key: fmt.Sprint(i), Size: 20 << 20, Open: func(int64) (io.ReadCloser, error) {

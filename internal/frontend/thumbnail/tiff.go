@@ -1,15 +1,19 @@
 package thumbnail
 
 import (
+	"compress/zlib"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"image"
 	"image/color"
 	"io"
 	"math"
+	"slices"
 	"strings"
 
 	"golang.org/x/image/tiff"
+	"golang.org/x/image/tiff/lzw"
 )
 
 // Tags of TIFF, which EXIF uses too.
@@ -30,6 +34,10 @@ const (
 	uncompressed = 1
 	faxGroup3    = 3
 	faxGroup4    = 4
+	lzwCoded     = 5
+	deflated     = 8
+	packBits     = 32773
+	deflatedOld  = 32946
 
 	byteType  = 1
 	shortType = 3
@@ -195,8 +203,82 @@ func (t *tiffFile) memory(c image.Config) int64 {
 	buffer := 2 * 8 * block // the decoder accepts 8 bytes for each pixel, and copies them when its buffer grows
 	if kind := t.value(compressionTag); kind == faxGroup3 || kind == faxGroup4 {
 		buffer = 2 * (block/8 + height + 1024) // these never yield more than one bit for each pixel
+	} else if size, ok := t.largestStrip(); ok {
+		buffer = min(buffer, 2*(size+1024))
 	}
 	return width*height*bytesPerPixel(c.ColorModel) + buffer + blocks*listEntry + cachedPieces*pieceSize
+}
+
+// fewStrips is the largest number of strips that largestStrip reads. More strips are small anyway.
+const fewStrips = 64
+
+// largestStrip returns the number of bytes in the largest strip. A scan in black and white has 64
+// times fewer than the decoder would accept, but only decompressing proves that.
+func (t *tiffFile) largestStrip() (largest int64, ok bool) {
+	starts, lengths := t.values(stripOffsetsTag), t.values(stripBytesTag)
+	if len(starts) == 0 || len(starts) != len(lengths) || t.value(tileWidthTag) != 0 {
+		return 0, false
+	}
+
+	left := int64(maxMemory) // limits the work for all strips
+	for i, start := range starts {
+		size, err := t.stripSize(io.NewSectionReader(t, start, lengths[i]), left)
+		left -= size
+		if err != nil || size == 0 || left <= 0 {
+			return 0, false
+		}
+		largest = max(largest, size)
+	}
+	return largest, true
+}
+
+// stripSize returns how many bytes a strip has at most when it is decompressed. It can stop at the limit.
+func (t *tiffFile) stripSize(strip *io.SectionReader, limit int64) (_ int64, err error) {
+	var pixels io.Reader
+	switch t.value(compressionTag) {
+	case uncompressed:
+		return strip.Size(), nil
+	case packBits:
+		return 64 * strip.Size(), nil // two bytes stand for at most 128
+	case lzwCoded:
+		pixels = lzw.NewReader(strip, lzw.MSB, 8)
+	case deflated, deflatedOld:
+		pixels, err = zlib.NewReader(strip)
+	default:
+		err = errors.ErrUnsupported
+	}
+	if err != nil {
+		return 0, err
+	}
+	return io.Copy(io.Discard, io.LimitReader(pixels, limit))
+}
+
+// values is like value for a tag with up to fewStrips numbers. It returns nil for anything else.
+func (t *tiffFile) values(tag uint16) (values []int64) {
+	e := t.entry(tag)
+	if e == nil {
+		return nil
+	}
+	count, size := t.order.Uint32(e[4:]), map[uint16]uint32{shortType: 2, longType: 4}[t.order.Uint16(e[2:])]
+	if count > fewStrips || size == 0 {
+		return nil
+	}
+
+	list := make([]byte, count*size)
+	if len(list) <= 4 { // a short list is in the entry itself
+		copy(list, e[8:])
+	} else if _, err := t.ReadAt(list, int64(t.order.Uint32(e[8:]))); err != nil {
+		return nil
+	}
+
+	for number := range slices.Chunk(list, int(size)) {
+		if size == 2 {
+			values = append(values, int64(t.order.Uint16(number)))
+		} else {
+			values = append(values, int64(t.order.Uint32(number)))
+		}
+	}
+	return values
 }
 
 // tileSide returns the width or height of a tile, or the largest one that the decoder accepts.

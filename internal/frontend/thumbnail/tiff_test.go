@@ -15,13 +15,13 @@ import (
 
 // scan is a grey TIFF file with one strip, and with its tags at the end.
 type scan struct {
-	width, height, compression, orientation uint32
-	pixels                                  []byte
+	width, height, bits, compression, orientation uint32
+	pixels                                        []byte
 }
 
 func (s scan) file() []byte {
 	order := binary.BigEndian
-	tags := [][2]uint32{{256, s.width}, {257, s.height}, {258, 8}, {compressionTag, cmp.Or(s.compression, uncompressed)}, {262, 1},
+	tags := [][2]uint32{{256, s.width}, {257, s.height}, {258, cmp.Or(s.bits, 8)}, {compressionTag, cmp.Or(s.compression, uncompressed)}, {262, 1},
 		{stripOffsetsTag, 8}, {orientationTag, s.orientation}, {stripRowsTag, s.height}, {stripBytesTag, uint32(len(s.pixels))}}
 	out := append(order.AppendUint32([]byte("MM\x00*"), uint32(8+len(s.pixels))), s.pixels...)
 	out = order.AppendUint16(out, uint16(len(tags)))
