@@ -65,6 +65,16 @@ func openParent(path string) (*targetDir, error) {
 	return &targetDir{Root: root, before: map[string]bool{name: true, otherName(name): true}}, err
 }
 
+// allowWrites makes the directory writable for its owner, until undo is called. If that fails, the
+// writes report it.
+func (f *targetDir) allowWrites() (undo func()) {
+	st, err := f.Stat(".")
+	if err != nil || st.Mode()&0o200 != 0 || f.Chmod(".", st.Mode()|0o200) != nil {
+		return func() {}
+	}
+	return func() { _ = f.Chmod(".", st.Mode()) }
+}
+
 // claim returns the entry that stood for a stored name before the run. The FileInfo is nil if
 // there is none. No entry is returned twice.
 func (f *targetDir) claim(stored string) (string, fs.FileInfo) {

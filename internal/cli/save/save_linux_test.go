@@ -172,3 +172,32 @@ func TestGetWritesThroughNoLinkWithTheNameOfAPart(t *testing.T) {
 		t.Errorf("the files have %q: %+v, error %v", got, r, err)
 	}
 }
+
+func TestFilesReturnToReadOnlyFolders(t *testing.T) {
+	data := tree{dir("x/sub", 0o555), file("x/top", 0o444), file("x/sub/below", 0o444)}
+	to := filepath.Join(t.TempDir(), "photos")
+	folders := []string{filepath.Join(to, "sub"), to}
+	if err := os.MkdirAll(folders[0], 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, folder := range folders {
+		_ = os.Chmod(folder, 0o555)
+		defer os.Chmod(folder, 0o755)
+	}
+
+	var files []File
+	for _, name := range []string{"top", "sub/below"} {
+		link, _ := data.Stat(t.Context(), "x/"+name)
+		link.Name = name
+		files = append(files, File{Root: "x", Link: link})
+	}
+	r, err := Files(t.Context(), data, files, to, Options{})
+	if got := contentsOf(t, to); err != nil || len(r.Problems) > 0 || len(got) != 2 {
+		t.Errorf("saved %q: %+v, error %v", got, r, err)
+	}
+	for _, folder := range folders {
+		if st, _ := os.Stat(folder); st.Mode().Perm() != 0o555 {
+			t.Errorf("%s has the mode %v", folder, st.Mode())
+		}
+	}
+}

@@ -406,6 +406,9 @@ func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
 	if e.repeats == nil && e.CID != "" {
 		e.repeats = s.newRepeats(e)
 	}
+	if e.only != nil { // these files return to a directory that keeps its permissions
+		defer dir.allowWrites()()
+	}
 
 	var files, dirs []entry
 	seen := map[string]bool{}
