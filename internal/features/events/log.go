@@ -37,13 +37,14 @@ func (ev *Log) eventState(ctx context.Context) State {
 	offline, isolated := ev.members.OfflineSince()
 	away, _, _ := ev.members.Away()
 
-	// While this peer finds nobody, it does not know who is offline.
-	if a := ev.members.Authority(); a.IsMember(ev.self) && !isolated && !ev.members.Starting() {
-		s.Members = []Member{}
+	isDeaf := isolated || ev.members.Starting() // this peer then does not know who is offline
+	if a := ev.members.Authority(); a.IsMember(ev.self) {
+		s.Members, s.IsFounder = []Member{}, a.Founding().Founder() == ev.self
 		for _, m := range a.Members() {
 			if m.Peer != ev.self {
 				_, isOffline := offline[m.Peer]
-				s.Members = append(s.Members, Member{ID: m.Peer, Name: m.Name, Away: isOffline && away[m.Peer], Offline: isOffline, Doubted: ev.members.Doubted()[m.Peer]})
+				isAway := isOffline && away[m.Peer] && !isDeaf
+				s.Members = append(s.Members, Member{ID: m.Peer, Name: m.Name, Away: isAway, Offline: isOffline || isDeaf, Doubted: ev.members.Doubted()[m.Peer]})
 			}
 		}
 	}

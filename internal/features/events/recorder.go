@@ -35,6 +35,8 @@ type State struct {
 	Findings []health.Finding
 	Repairs  []Repairs
 	Awake    time.Time // see members.AwakeSince
+
+	IsFounder bool // whether all other members have joined after this peer
 }
 
 // Member describes another member of the cluster.
@@ -216,6 +218,10 @@ func expiredText(list string, c Change) string {
 // event for each difference.
 func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	isFirst := r.last.Members == nil && s.Members != nil
+	if isFirst && s.IsFounder {
+		r.last.Members = map[string]lastMember{}
+	}
+
 	hasNewRights := s.Rights != nil && !sameAdmins(r.last.Rights, s.Rights)
 	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), r.last.updateProblems(now, s.Awake, s.Findings))
 	var errs error

@@ -97,6 +97,12 @@ func TestMemberEvents(t *testing.T) {
 	}
 }
 
+func TestFounderHearsOfTheFirstJoin(t *testing.T) {
+	h := newHistory(t)
+	h.state = State{Members: []Member{{ID: ann, Name: "ann", Offline: true}}, IsFounder: true}
+	h.want("the first look", h.after(time.Minute), "ann joined the cluster")
+}
+
 func TestProblemEvents(t *testing.T) {
 	h := newHistory(t)
 	full := []health.Finding{{Code: "ipfs-disk-full", Severity: health.Error, Title: "the disk is full"}}
