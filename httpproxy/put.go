@@ -3,12 +3,15 @@ package httpproxy
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
@@ -271,7 +274,7 @@ func (c *call) dagImport() error {
 	if c.s.deps.Kubo != nil {
 		uploads := new(pinset.PendingUploads)
 		lines, err := im.run(dir, func(file io.Reader) error { return im.sendToKubo(uploads, file) })
-		uploads.Done(im.pinnedBytes())
+		uploads.Done(im.pinnedBytes)
 		return c.writeAfterBody(lines, err)
 	}
 
@@ -327,8 +330,8 @@ type carImport struct {
 	stats     importStats
 	inventory carfile.Inventory
 
-	pinned     []cid.Cid // the roots that got their pin
-	otherBytes uint64    // size of the item with the blocks that they do not reach
+	whole, incomplete []cid.Cid // the roots that got their pin
+	pinnedBytes       uint64    // size of all imported data that has a pin
 }
 
 // run stores uploaded CAR files and pins their roots. It returns the lines of the response.
@@ -353,14 +356,7 @@ func (im *carImport) run(dir files.Directory, store func(io.Reader) error) (line
 
 	im.body.drainInBackground()
 	if im.pins {
-		lines = im.pinRoots(roots, func(k cid.Cid) { im.pinned = append(im.pinned, k) })
-	}
-	if im.pins && len(im.pinned) == len(roots) { // otherwise the lines tell the client that the import has failed
-		if err := im.grant.CheckName(""); err != nil {
-			return nil, err
-		}
-		im.otherBytes, err = im.s.deps.Cluster.AdoptOtherBlocks(im.ctx, pinset.Pin{Owner: im.grant.Owner}, name, &im.inventory, roots)
-		if err != nil {
+		if lines, err = im.pinAll(name, roots); err != nil {
 			return nil, err
 		}
 	}
@@ -389,42 +385,84 @@ func (im *carImport) sendToKubo(uploads *pinset.PendingUploads, file io.Reader) 
 	return cmp.Or(err, <-listed)
 }
 
-func (im *carImport) pinnedBytes() uint64 {
-	total := im.otherBytes
-	for _, root := range im.pinned {
-		size, _ := im.s.deps.Node.DAGSize(im.ctx, root, pinset.Recursive) // an incomplete DAG counts as unpinned
-		total += size.Bytes
-	}
-	return total
-}
+// completionTime is how long an import waits for the members to complete its incomplete DAGs. They
+// have the rest if a file contains only the changes of a version.
+const completionTime = 3 * time.Second
 
-// pinRoots pins the roots of uploaded CAR files. For each root, it returns a line of the
-// response, with an error if the root could not be pinned. The root's block must already
-// be on this peer's IPFS node, but the rest of the DAG is fetched if it is missing.
-func (c *call) pinRoots(roots []cid.Cid, pinned func(cid.Cid)) (lines []byte) {
-	for _, k := range roots {
+// pinAll pins the roots, and the blocks that these do not reach. For each root, it returns a line of the
+// response, with an error if the root has no pin or is incomplete.
+func (im *carImport) pinAll(file string, roots []cid.Cid) (lines []byte, err error) {
+	problems := make([]string, len(roots))
+	for i, k := range roots {
+		if problems[i], err = im.pinRoot(k); err != nil {
+			problems[i] = errorText(plain(err))
+		}
+	}
+
+	if len(im.whole)+len(im.incomplete) == len(roots) { // otherwise the lines tell the client that the import has failed
+		if err := im.grant.CheckName(""); err != nil {
+			return nil, err
+		}
+		size, err := im.s.deps.Cluster.AdoptOtherBlocks(im.ctx, pinset.Pin{Owner: im.grant.Owner}, file, &im.inventory, im.whole, im.incomplete)
+		if err != nil {
+			return nil, err
+		}
+		im.pinnedBytes += size
+	}
+
+	ctx, cancel := context.WithTimeout(im.ctx, completionTime)
+	defer cancel()
+	for i, k := range roots {
+		if slices.Contains(im.incomplete, k) {
+			if err := im.wait(ctx, k, waitOne, nil); err == nil {
+				problems[i] = ""
+			} else if ctx.Err() == nil {
+				problems[i] = errorText(plain(err))
+			}
+		}
+
 		var m struct {
 			Root struct {
 				Cid         kuborpc.Link
 				PinErrorMsg string
 			}
 		}
-
-		m.Root.Cid = kuborpc.LinkTo(k)
-		_, err := c.s.deps.Node.DAGSize(c.ctx, k, pinset.Direct)
-		if err == nil {
-			err = c.pinReceived(k)
-		}
-		if missing := (ipld.ErrNotFound{}); errors.As(err, &missing) {
-			m.Root.PinErrorMsg = missing.Error()
-		} else if err != nil {
-			m.Root.PinErrorMsg = errorText(plain(err))
-		} else {
-			pinned(k)
-		}
+		m.Root.Cid, m.Root.PinErrorMsg = kuborpc.LinkTo(k), problems[i]
 		lines = append(lines, encodeJSON(m)...)
 	}
-	return lines
+	return lines, nil
+}
+
+// pinRoot pins one root, and says what its DAG lacks. As on Kubo, a root gets no pin if its own block is missing.
+func (im *carImport) pinRoot(k cid.Cid) (missing string, err error) {
+	_, err = im.s.deps.Node.DAGSize(im.ctx, k, pinset.Direct)
+	if notFound := (ipld.ErrNotFound{}); errors.As(err, &notFound) {
+		return notFound.Error(), nil
+	}
+	if err != nil {
+		return "", err
+	}
+
+	size, lacks := im.s.deps.Node.DAGSize(im.ctx, k, pinset.Recursive)
+	if !ipld.IsNotFound(lacks) && pinset.KindOf(lacks) != pinset.KindNotFound {
+		if err := im.pinReceived(k); err != nil {
+			return "", err
+		}
+		im.whole = append(im.whole, k)
+		im.pinnedBytes += size.Bytes
+		return "", nil
+	}
+
+	if err := cmp.Or(im.grant.CheckName(""), im.checkExistingPin(k)); err != nil {
+		return "", err
+	}
+	kept, err := im.s.deps.Cluster.AdoptIncomplete(im.ctx, pinset.Pin{Owner: im.grant.Owner}, k)
+	if err != nil {
+		return "", err
+	}
+	im.incomplete = append(im.incomplete, k)
+	im.pinnedBytes += kept
+	return pinset.DescribeIncomplete(k, lacks), nil
 }
 
 // uploadedFiles yields the uploaded files. Read each file before the next one.

@@ -122,7 +122,8 @@ type Cluster interface {
 	Suspect(ctx context.Context, path string)
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
-	AdoptOtherBlocks(ctx context.Context, template pinset.Pin, file string, inventory *carfile.Inventory, roots []cid.Cid) (bytes uint64, err error)
+	AdoptIncomplete(ctx context.Context, template pinset.Pin, root cid.Cid) (bytes uint64, err error)
+	AdoptOtherBlocks(ctx context.Context, template pinset.Pin, file string, inventory *carfile.Inventory, whole, incomplete []cid.Cid) (bytes uint64, err error)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	Capacity() pinset.Capacity
 	Replication() pinset.Replication

@@ -101,6 +101,11 @@ func Errorf(k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Msg: err.Error(), cause: cause}
 }
 
+// DescribeIncomplete tells a client that an imported DAG is pinned, but lacks the block that cause names.
+func DescribeIncomplete(root fmt.Stringer, cause error) string {
+	return fmt.Sprintf("the CAR file does not contain all blocks of %s: %v. The cluster keeps those that it has, and searches for the rest", root, cause)
+}
+
 // Invalid returns an error of KindInvalid.
 func Invalid(format string, args ...any) *Error { return Errorf(KindInvalid, format, args...) }
 

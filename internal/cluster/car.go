@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/ipfs/boxo/files"
@@ -23,9 +24,9 @@ import (
 // the roots that they name as Add does, and the blocks that no root reaches as a further item. It
 // yields the roots.
 //
-// Clients of ipfs-cluster get an error of kind Invalid, and no pin, if a file is damaged or a root is
-// incomplete. With opts.RenameExisting, as `pin add` sets it, all good blocks are kept, those of an
-// incomplete root as a remnant. AddCARs then also yields the further item, and reports damage last.
+// All good blocks are kept, those of an incomplete root as a remnant. An error of kind Invalid then names
+// the damage and the missing blocks. With opts.RenameExisting, as `pin add` sets it, AddCARs also yields
+// the further item, and an incomplete root is no error, because that command shows the status of each root.
 func (c *Cluster) AddCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
 	return func(yield func(pinset.Added, error) bool) {
 		im := &carImport{adder: adder{c: c, opts: opts, template: template, isPinAdd: opts.RenameExisting}, named: cid.NewSet()}
@@ -50,7 +51,7 @@ type carImport struct {
 	firstFile string
 	roots     []pinset.Added
 	named     *cid.Set // the CIDs in roots
-	damage    []string // what was unreadable
+	damage    []string // what was unreadable or missing
 }
 
 // emptyRoot is the identity CID without data. A CAR file names it if its root is not known yet.
@@ -139,9 +140,6 @@ func (im *carImport) readFiles(dir files.Directory, yield func(blocks.Block, err
 
 		if damage != nil {
 			im.damage = append(im.damage, fmt.Sprintf("read the CAR file %q: %v", name, damage))
-			if !im.isPinAdd {
-				return pinset.Invalid("%s", im.damage[0])
-			}
 		}
 	}
 	return pinset.Wrap(pinset.KindInvalid, entries.Err(), "read the CAR file")
@@ -162,8 +160,7 @@ func (im *carImport) noteRoots(file string, roots []cid.Cid) {
 // measureRoots sorts the roots by whether the node has all their blocks. A root that cannot be
 // decoded counts as damage, so its blocks are kept as those of no root.
 func (im *carImport) measureRoots(ctx context.Context) (whole, incomplete []pinset.Added, err error) {
-	needsWhole := !im.isPinAdd && !im.opts.NoPin
-	if needsWhole && len(im.roots) == 0 {
+	if len(im.roots)+len(im.damage) == 0 && !im.isPinAdd && !im.opts.NoPin {
 		return nil, nil, pinset.Invalid("read the CAR file: it names no root to pin")
 	}
 
@@ -174,12 +171,12 @@ func (im *carImport) measureRoots(ctx context.Context) (whole, incomplete []pins
 		case err == nil:
 			im.roots[i].Size, im.roots[i].Distinct = size.Bytes, size.Bytes
 			whole = append(whole, im.roots[i])
-		case isMissing && needsWhole:
-			return nil, nil, pinset.Invalid("the CAR file does not contain all blocks of %s: %v", r.CID, err).
-				WithHint("to fetch the rest from the network: %s", pinset.DoPinAdd.With(r.CID))
 		case isMissing:
 			incomplete = append(incomplete, r)
-		case im.isPinAdd && ctx.Err() == nil:
+			if !im.isPinAdd && !im.opts.NoPin {
+				im.damage = append(im.damage, pinset.DescribeIncomplete(r.CID, err))
+			}
+		case ctx.Err() == nil:
 			im.damage = append(im.damage, fmt.Sprintf("read the root %s: %v", r.CID, err))
 		default:
 			return nil, nil, err
@@ -227,14 +224,28 @@ func (im *carImport) damageError() error {
 	return pinset.Invalid("%s", text).WithHint("all good blocks were imported. If you find a better copy, import that too")
 }
 
-// AdoptOtherBlocks pins the blocks of an import that its roots do not reach, as one item. The roots must
-// be pinned and complete. file is the name of the first CAR file. The result is the item's size, or 0.
-func (c *Cluster) AdoptOtherBlocks(ctx context.Context, template pinset.Pin, file string, inventory *carfile.Inventory, roots []cid.Cid) (bytes uint64, err error) {
+// AdoptIncomplete is like Adopt, for a DAG of which this peer's IPFS node lacks blocks. It keeps those
+// that the node has as a remnant, and returns their size in bytes.
+func (c *Cluster) AdoptIncomplete(ctx context.Context, template pinset.Pin, root cid.Cid) (bytes uint64, err error) {
 	if err := c.checkTemplate(template); err != nil {
 		return 0, err
 	}
-	for _, root := range roots {
-		if err := inventory.Reach(ctx, c.node, root, true); err != nil {
+
+	a := adder{c: c, opts: pinset.AddOptions{RenameExisting: true}, template: template}
+	uploads := new(pinset.PendingUploads)
+	bytes, err = a.adoptIncomplete(ctx, uploads, pinset.Added{CID: root})
+	uploads.Done(bytes)
+	return bytes, err
+}
+
+// AdoptOtherBlocks pins the blocks of an import that its pinned roots do not reach, as one item. file is the
+// name of the first CAR file. The result is the item's size, or 0.
+func (c *Cluster) AdoptOtherBlocks(ctx context.Context, template pinset.Pin, file string, inventory *carfile.Inventory, whole, incomplete []cid.Cid) (bytes uint64, err error) {
+	if err := c.checkTemplate(template); err != nil {
+		return 0, err
+	}
+	for i, root := range slices.Concat(whole, incomplete) {
+		if err := inventory.Reach(ctx, c.node, root, i < len(whole)); err != nil {
 			return 0, err
 		}
 	}

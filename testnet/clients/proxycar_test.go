@@ -32,3 +32,26 @@ func TestImportKeepsBlocksThatNoRootReaches(t *testing.T) {
 	t.Run("embedded", func(t *testing.T) { check(t, startPeer(t, nil)) })
 	t.Run("Kubo", func(t *testing.T) { check(t, startPeer(t, kubotest.Start(t))) })
 }
+
+func TestIncompleteImportIsKeptAndNamesWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	present, missing, root := merkledag.NewRawNode([]byte("present")), merkledag.NewRawNode([]byte("missing")), merkledag.NodeWithData(nil)
+	_ = root.AddNodeLink("a", missing)
+	_ = root.AddNodeLink("b", present)
+	data, _ := io.ReadAll(ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) {
+		_ = yield(root, nil) && yield(present, nil)
+	}))
+
+	check := func(t *testing.T, p *peer) {
+		r := ask(t, p.api, request{path: "dag/import", files: []file{{"art.car", string(data), false}}})
+		if !strings.Contains(r.body, missing.Cid().String()) || !strings.Contains(r.body, "keeps those that it has") {
+			t.Errorf("the answer does not name the missing block: %s", r.body)
+		}
+		ask(t, p.api, request{path: "repo/gc"})
+		if r := ask(t, p.api, request{path: "block/get?offline=true&timeout=10s&arg=" + present.Cid().String()}); r.body != "present" {
+			t.Errorf("after a garbage collection: %s", r.body)
+		}
+	}
+	t.Run("embedded", func(t *testing.T) { check(t, startPeer(t, nil)) })
+	t.Run("Kubo", func(t *testing.T) { check(t, startPeer(t, kubotest.Start(t))) })
+}

@@ -38,10 +38,10 @@ func TestRESTAddsCARFiles(t *testing.T) {
 	}{
 		{"complete", "&name=mine", 100, false, whole, 200, `"allocations":["12D`, true},
 		{"not to pin", "&no-pin=true", 100, false, whole, 200, `"name":"a.car"`, false},
-		{"incomplete", "", 100, true, whole, 400, "does not contain all blocks", false},
-		{"large block", "", 3 << 20, false, whole, 400, "could not fetch it", false},
-		{"cut off", "", 100, false, func(b []byte) []byte { return b[:len(b)-1] }, 400, "read the CAR file", false},
-		{"damaged", "", 100, false, func(b []byte) []byte { return append(b[:len(b)-1], 1) }, 400, "read the CAR file", false},
+		{"incomplete", "&stream-channels=false", 100, true, whole, 400, "does not contain all blocks", true},
+		{"large block", "&stream-channels=false", 3 << 20, false, whole, 400, "could not fetch it", true},
+		{"cut off", "&stream-channels=false", 100, false, func(b []byte) []byte { return b[:len(b)-1] }, 400, "read the CAR file", true},
+		{"damaged", "", 100, false, func(b []byte) []byte { return append(b[:len(b)-1], 1) }, 200, "does not contain all blocks", true},
 		{"no CAR", "", 100, false, func([]byte) []byte { return []byte("hello") }, 400, "read the CAR file", false},
 	} {
 		leaf, root := merkledag.NewRawNode(append([]byte(tc.name), make([]byte, tc.size)...)), merkledag.NodeWithData(nil)
@@ -64,6 +64,7 @@ func TestRESTAddsCARFiles(t *testing.T) {
 
 		body, _ = io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
+		body = append(body, resp.Trailer.Get("X-Stream-Error")...)
 		if resp.StatusCode != tc.code || !strings.Contains(string(body), tc.says) {
 			t.Errorf("%s: %d %s, want %d and %s", tc.name, resp.StatusCode, body, tc.code, tc.says)
 		}
