@@ -189,6 +189,7 @@ func (s *State) Info() (pinset.StateInfo, error) {
 	d, now := s.decide()
 	i := pinset.StateInfo{
 		Epoch: s.Epoch(), Blocks: now.Blocks - now.kept, Compacted: now.kept, Pins: now.Count, Changes: now.changes,
+		Digest:     fmt.Sprintf("%x", now.Digest),
 		Compacting: pinset.AutoCompaction{Auto: s.cfg.Compact, Long: now.isLong()},
 	}
 	if len(d.Proposed) > 0 {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-ds-crdt/pb"
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -64,6 +65,22 @@ func (s *State) DescendsFrom(ctx context.Context, later, earlier uint64) (yes bo
 		return err
 	})
 	return yes, err
+}
+
+// Position returns the position of a delta in the log, or an error of KindNotFound.
+func (s *State) Position(ctx context.Context, delta cid.Cid) (uint64, error) {
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	var pos int64
+	err := s.read(func(e *epoch.Epoch) (err error) {
+		pos, err = e.Reader().Position(delta)
+		return err
+	})
+	if err == nil && pos < 0 {
+		return 0, pinset.NotFound("this peer does not have the change %s", delta)
+	}
+	return uint64(pos), err
 }
 
 func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {

@@ -285,9 +285,13 @@ func (n *Network) watchConnections(ctx context.Context, events event.Subscriptio
 					n.queueExchange(e.Peer)
 				}
 			case event.EvtPeerConnectednessChanged:
-				if e.Connectedness == network.Connected && n.gater.Status(e.Peer) == memberPeer {
+				switch {
+				case n.gater.Status(e.Peer) != memberPeer:
+				case e.Connectedness == network.Connected:
 					n.peers.dialed(e.Peer, nil)
 					n.peers.retryWithin(3 * time.Second) // the other members may be reachable again, too
+				case e.Connectedness == network.NotConnected:
+					n.peers.onDisconnect(e.Peer)
 				}
 			}
 		}

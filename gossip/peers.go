@@ -25,6 +25,7 @@ type peerInfo struct {
 
 	stewardName  string // what the peer calls the last of its Stewards, or ""
 	lastExchange time.Time
+	disconnected time.Time
 	postponed    postponement
 
 	dialing  bool
@@ -78,8 +79,18 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 		info.CannotWrite = writeFault(h.CannotWrite)
 		info.ClockAhead = time.Until(time.UnixMicro(int64(h.Number)))
 		info.Heads, info.Count, info.Digest, info.Blocks = heads, h.Count, [32]byte(h.Digest), h.Blocks
+		if info.FirstHeads == nil && time.Since(info.disconnected) > forwardTime {
+			info.FirstHeads = append([]cid.Cid{}, heads...)
+		}
 	})
 	return heads, true
+}
+
+// forwardTime is how long others may still forward the heartbeats of a member that has become unreachable.
+const forwardTime = 250 * time.Millisecond
+
+func (t *peerTable) onDisconnect(p peer.ID) {
+	t.update(p, func(info *peerInfo) { info.disconnected, info.FirstHeads = time.Now(), nil })
 }
 
 // writeFault reads Heartbeat.CannotWrite. A later version can send other reasons.

@@ -228,6 +228,7 @@ type Peer struct {
 	LastSeen   time.Time `json:"last_seen,omitzero"`
 	Pins       uint64    `json:"pins"`                       // number of pins in the member's pinset
 	Agrees     bool      `json:"agrees"`                     // whether the member has the same pinset as the responding peer
+	Digest     string    `json:"digest,omitempty"`           // digest of the member's pinset in hex, as in its last message; missing if none has arrived since the start
 	Queued     uint64    `json:"queued"`                     // number of pins that the member has yet to fetch
 	Share      uint32    `json:"share,omitempty"`            // this member's part of all lent disk space, in hundredths of a percent
 	Behind     uint64    `json:"behind,omitempty"`           // number of changes that the member lacked when it last reported
@@ -251,6 +252,27 @@ type Peer struct {
 
 	Exchange *Exchange `json:"exchange,omitempty"` // traffic of the member's IPFS node, known only for the responding peer
 }
+
+// SyncText says how the member's pinset compares with that of the responding peer, such as "in sync" or
+// "3 changes behind". Of a member that is offline, only the past is known.
+func (p *Peer) SyncText(isOffline bool) string {
+	switch {
+	case p.Agrees && isOffline:
+		return "in sync when last seen"
+	case p.Agrees:
+		return "in sync"
+	case p.Behind == 1:
+		return "1 change behind"
+	case p.Behind > 1:
+		return fmt.Sprintf("%d changes behind", p.Behind)
+	case p.Digest == "":
+		return "unknown"
+	}
+	return "not in sync"
+}
+
+// ShortDigest returns the beginning of a digest, which is enough for people to compare.
+func ShortDigest(digest string) string { return digest[:min(len(digest), 8)] }
 
 // Connection is the kind of connection between two members.
 type Connection string

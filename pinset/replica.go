@@ -118,6 +118,7 @@ type PeerState struct {
 	ClockAhead   time.Duration // how far the member's clock is ahead of this computer's clock
 	Addrs        []ma.Multiaddr
 	Heads        []cid.Cid
+	FirstHeads   []cid.Cid // the heads in its first message since this peer started, or lost the connection; nil until then
 	Count        uint64
 	Digest       [32]byte
 	Blocks       uint64
@@ -204,6 +205,7 @@ type StateInfo struct {
 	Changes   uint64 `json:"changes"`            // number of pins that these deltas have changed or removed
 	Compacted uint64 `json:"compacted"`          // number of deltas that were replaced by snapshots
 	Pins      uint64 `json:"pins"`               // number of pins
+	Digest    string `json:"digest"`             // digest of the pinset in hex; peers that agree have the same
 	Bytes     uint64 `json:"bytes"`              // size of the state on disk, in bytes
 
 	// Compacting shows whether this peer compacts its history automatically.

@@ -22,7 +22,7 @@ import (
 func peersCommand() *cli.Command {
 	return &cli.Command{
 		Name: "peers", Usage: "list, confirm, replace or evict members, or set their roles",
-		Description: "With --wide, this also shows why a member cannot be reached.",
+		Description: "With --wide, this also shows whether each member has the same items as this\npeer, and why a member cannot be reached.",
 		Subcommands: []*cli.Command{confirmCommand(), vouchCommand(), roleCommand(), replaceCommand(), evictCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			var members []pinset.Peer
@@ -65,7 +65,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		titles = append(titles, "HOUSEHOLD")
 	}
 	if wide {
-		titles = append(titles, "SHARE", "PER DAY", "WAITING", "BEHIND", "REGION", "INVITED BY", "VERSION", "IPFS NODE", "PEER ID")
+		titles = append(titles, "SYNC", "DIGEST", "SHARE", "PER DAY", "WAITING", "REGION", "INVITED BY", "VERSION", "IPFS NODE", "PEER ID")
 	}
 
 	t := newTable(c, append(titles, "NOTE")...)
@@ -80,9 +80,8 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 			cells = append(cells, p.Household)
 		}
 		if wide {
-			cells = append(cells, percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
-				nonzero(p.Queued, fmt.Sprint(p.Queued)), nonzero(p.Behind, count(p.Behind, "change")),
-				p.Region, invitedBy(p, names), p.Version, p.IPFS.Agent, p.ID.String())
+			cells = append(cells, p.SyncText(offline), pinset.ShortDigest(p.Digest), percent(float64(p.Share)/10000), nonzero(p.InPerDay, pinset.FormatSize(p.InPerDay)),
+				nonzero(p.Queued, fmt.Sprint(p.Queued)), p.Region, invitedBy(p, names), p.Version, p.IPFS.Agent, p.ID.String())
 		}
 		t.Row(append(cells, memberNote(p, names, offline, wide))...)
 	}

@@ -354,6 +354,7 @@ func stateInfo(c *cli.Context, running *client.Client) error {
 func printState(out io.Writer, info pinset.StateInfo, steward members.Steward) {
 	t := tableTo(out)
 	t.Row("items", fmt.Sprint(info.Pins))
+	t.Row("digest", pinset.ShortDigest(info.Digest))
 	history := count(info.Blocks, "change")
 	if info.Epoch > 0 {
 		history += " since the last snapshot"

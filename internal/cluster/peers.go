@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ func (c *Cluster) Replication() pinset.Replication { return c.reports.View().Rep
 func (c *Cluster) Self(ctx context.Context) pinset.Peer {
 	p := c.recordedPeer(c.self)
 	p.Self, p.Connected, p.Agrees, p.LastSeen = true, true, true, c.members.Now()
+	p.Digest = fmt.Sprintf("%x", c.state.Summary().Digest)
 	for _, a := range c.network.Addrs() {
 		p.Addresses = append(p.Addresses, a.String())
 	}
@@ -143,7 +145,10 @@ func (c *Cluster) knownPeer(ctx context.Context, id peer.ID, s pinset.PeerState)
 		p.Addresses = append(p.Addresses, a.String())
 	}
 
-	p.Agrees = !s.LastSeen.IsZero() && s.Digest == c.state.Summary().Digest
+	if !s.LastSeen.IsZero() {
+		p.Digest = fmt.Sprintf("%x", s.Digest)
+		p.Agrees = s.Digest == c.state.Summary().Digest
+	}
 	if !p.Agrees {
 		p.Behind = c.members.UnconfirmedChanges(id)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
@@ -242,8 +243,18 @@ const startTime = 30 * time.Second
 // others.
 func (ms *Members) Starting() bool { return ms.Now().Sub(ms.presence.awakeSince()) < startTime }
 
-// Diverged reports whether a member is out of sync, or was so in the last few minutes.
-func (ms *Members) Diverged(id peer.ID) bool { return ms.presence.diverged(id, ms.Now()) }
+// FirstHeads returns, for each other member, the heads that it had when this peer heard from it
+// again. It leaves out those that are still apart: not heard since the connection was lost, or out of
+// sync for a long time.
+func (ms *Members) FirstHeads() map[peer.ID][]cid.Cid {
+	out := map[peer.ID][]cid.Cid{}
+	for id, s := range ms.States() {
+		if seen := ms.presence.of(id); s.FirstHeads != nil && !seen.isLong(ms.Now()) {
+			out[id] = s.FirstHeads
+		}
+	}
+	return out
+}
 
 // clockAhead returns how far this machine's clock is ahead of the median clock of the
 // online members, or 0 if no other member is online.

@@ -80,7 +80,6 @@ type memberPresence struct {
 	unlinked time.Time     // time at which this peer noticed that it is not connected to the member, zero if it is connected
 	differs  time.Time     // time since which the member has been offline or has had a different pinset than this peer, or zero
 	behind   time.Time     // like differs, but without the time for which one of the two was offline
-	returned time.Time     // last time at which the member got back in sync, after it had been offline or out of sync for longer than settleTime
 	unable   time.Time     // time since which the member reports that it cannot serve its copies, or zero
 
 	stewards  identity.Line // stewards that the member had accepted when this peer last heard from it; stored on disk
@@ -113,9 +112,6 @@ const (
 	savePresence = 10 * time.Minute
 
 	settleTime = 90 * time.Second // maximum time that a change normally takes to reach all members
-
-	// recentReturn is how long a returned member normally needs to send its changes.
-	recentReturn = 5 * time.Minute
 )
 
 func presenceKey() ds.Key { return ds.NewKey("/presence") }
@@ -261,13 +257,10 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 
 // noteSync records when a member's pinset begins or ceases to differ from this peer's.
 func (m *memberPresence) noteSync(now time.Time, outOfSync bool) {
-	switch {
-	case outOfSync && m.differs.IsZero():
-		m.differs = now
-	case !outOfSync && m.isLong(now):
-		m.differs, m.returned = time.Time{}, now
-	case !outOfSync:
+	if !outOfSync {
 		m.differs = time.Time{}
+	} else if m.differs.IsZero() {
+		m.differs = now
 	}
 }
 
@@ -293,12 +286,6 @@ func (p *presence) of(id peer.ID) memberPresence {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.members[id]
-}
-
-// diverged reports whether a member is out of sync, or was so in the last few minutes.
-func (p *presence) diverged(id peer.ID, now time.Time) bool {
-	m := p.of(id)
-	return m.isLong(now) || !m.returned.IsZero() && now.Sub(m.returned) <= recentReturn
 }
 
 func (p *presence) woke(now time.Time) {

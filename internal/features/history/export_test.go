@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 )
@@ -39,7 +40,9 @@ func (h *History) FillWithOldest(ctx context.Context, others int) (int, error) {
 	return h.removed.count, err
 }
 
-func (h *History) SetDiverged(diverged func(peer.ID) bool) { h.diverged = diverged }
+func (h *History) SetFirstHeads(heads map[peer.ID][]cid.Cid) {
+	h.firstHeads = func() map[peer.ID][]cid.Cid { return heads }
+}
 
 func (h *History) UndoLateChanges(ctx context.Context) error { return h.undoLateChanges(ctx) }
 

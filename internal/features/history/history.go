@@ -64,6 +64,8 @@ type State interface {
 	// DescendsFrom reports whether the author of the later change knew the earlier one. The
 	// arguments are the positions of both changes in the log.
 	DescendsFrom(ctx context.Context, later, earlier uint64) (bool, error)
+	// Position returns the position of a delta in the log, or an error of KindNotFound.
+	Position(ctx context.Context, delta cid.Cid) (uint64, error)
 }
 
 // Feed reports changes of the replicated state. If Next fails, Run stops.
@@ -84,14 +86,15 @@ type Events interface {
 
 // History reads the log of changes. It is safe for concurrent use.
 type History struct {
-	cfg      Config
-	members  *members.Members
-	reports  *members.Reports
-	self     peer.ID
-	log      *slog.Logger
-	state    State
-	pins     Pins
-	diverged func(peer.ID) bool
+	cfg     Config
+	members *members.Members
+	reports *members.Reports
+	self    peer.ID
+	log     *slog.Logger
+	state   State
+	pins    Pins
+
+	firstHeads func() map[peer.ID][]cid.Cid // members.Members.FirstHeads
 
 	wake    chan struct{}
 	removed *removedPins
@@ -117,7 +120,7 @@ func progressKey() ds.Key { return ds.NewKey("/history/progress") }
 func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error) {
 	store := cfg.Store
 	h := &History{
-		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, pins: cfg.Pins, diverged: ms.Diverged,
+		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, pins: cfg.Pins, firstHeads: ms.FirstHeads,
 		tasks: wait.NewTasks(),
 		wake:  make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
 	}
@@ -228,6 +231,7 @@ func (h *History) readLog(ctx context.Context) error {
 		}
 		if e.Next.Epoch != h.progress.Position.Epoch {
 			clear(h.merges.recentRemovals) // the log was compacted, so the positions are invalid
+			h.merges.arrivals = nil
 		}
 
 		h.progress.Joined = h.progress.Joined || e.Author == h.self
@@ -272,9 +276,14 @@ func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
 		return err
 	}
 
+	apart, err := h.wasMadeApart(ctx, e, now)
+	if err != nil {
+		return err
+	}
+
 	h.cfg.Events.NoteChange(ctx, e, h.removed.contains)
 	if e.Author != h.self {
-		h.merges.add(e, kept, now, h.diverged(e.Author))
+		h.merges.add(e, kept, now, apart)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -61,11 +62,16 @@ func (w *historyRig) open() {
 	w.Peer = w.Rig().Open(0, w.Store)
 	w.State.Changes = w.log
 	w.Clock = func() time.Time { return w.at }
+	w.apart(bob, false)
 }
 
-// apart makes a member seem to be out of sync for a long time, or in sync.
+// apart makes a member seem to be disconnected, or connected like all others.
 func (w *historyRig) apart(id peer.ID, is bool) {
-	w.SetDiverged(func(other peer.ID) bool { return is && other == id })
+	heads := map[peer.ID][]cid.Cid{ann: {}, bob: {}}
+	if is {
+		delete(heads, id)
+	}
+	w.SetFirstHeads(heads)
 }
 
 func (w *historyRig) take() {
@@ -166,6 +172,7 @@ func TestMergesAreRecorded(t *testing.T) {
 	w.apart(bob, false)
 	w.take()
 	w.log.Add(pinset.LogEntry{Author: ann, Concurrent: true, Set: []string{keyN(8)}}) // concurrent without a conflict, so not recorded
+	w.log.Descend(6, 5)
 	w.take()
 	w.at = w.at.Add(time.Hour)
 	w.take()
@@ -182,6 +189,43 @@ func TestMergesAreRecorded(t *testing.T) {
 	w.open()
 	if diff := cmp.Diff(want, memberstest.Value(w.Merges(t.Context())), clustertest.Same()); diff != "" {
 		t.Errorf("after a restart (-want +got)\n%s", diff)
+	}
+}
+
+func TestShortCutIsAMerge(t *testing.T) {
+	for _, tc := range []struct {
+		name       string
+		firstHeads []cid.Cid     // of bob, whose two changes have the positions 1 and 2
+		after      time.Duration // how long after this peer's own change they arrive
+		concurrent bool
+		want       uint64 // how many of them are reported
+	}{
+		{name: "bob was connected", after: time.Minute},
+		{name: "both wrote at the same moment", after: time.Second, concurrent: true},
+		{name: "the connection has outlasted the cut", after: 10 * time.Second, concurrent: true, want: 2},
+		{name: "bob returns with the first change", firstHeads: []cid.Cid{memberstest.CID(1)}, want: 1},
+		{name: "bob's return is not complete yet", firstHeads: []cid.Cid{memberstest.CID(9)}, want: 2},
+		{name: "bob has returned without changes", firstHeads: []cid.Cid{memberstest.CID(0)}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			w := newHistoryRig(t)
+			w.log.Add(pinset.LogEntry{Author: w.ID(), Set: []string{keyN(1)}})
+			w.take()
+
+			w.at = w.at.Add(tc.after)
+			w.SetFirstHeads(map[peer.ID][]cid.Cid{bob: tc.firstHeads})
+			w.log.Add(pinset.LogEntry{Author: bob, Concurrent: tc.concurrent, Set: []string{keyN(2)}})
+			w.log.Add(pinset.LogEntry{Author: bob, Concurrent: tc.concurrent, Set: []string{keyN(3)}})
+			w.take()
+
+			got := uint64(0)
+			for _, m := range memberstest.Value(w.Merges(t.Context())) {
+				got += m.From[0].Deltas
+			}
+			if got != tc.want {
+				t.Errorf("%d changes are reported, want %d", got, tc.want)
+			}
+		})
 	}
 }
 
@@ -211,7 +255,7 @@ func TestMergesAreBounded(t *testing.T) {
 	w.log.Add(pinset.LogEntry{Author: w.ID()})
 	w.apart(bob, true)
 	for range history.MaxMerges + 5 {
-		w.log.Add(pinset.LogEntry{Author: bob})
+		w.log.Add(pinset.LogEntry{Author: bob, Set: []string{keyN(1)}})
 		w.take()
 		w.at = w.at.Add(2 * history.MergeIdle)
 	}

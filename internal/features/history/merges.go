@@ -19,6 +19,8 @@ const (
 	maxRecentRemovals = 100_000 // when recentRemovals has more entries, findRepinned clears it, and can miss conflicts
 
 	mergeIdle = time.Minute // a merge is complete if no log entry has arrived for this long
+
+	spreadTime = 3 * time.Second // a change reaches all connected members within this time
 )
 
 // mergeLog records merges. A merge is a period in which this peer receives changes that
@@ -26,10 +28,11 @@ const (
 type mergeLog struct {
 	finished       *journal.Journal[Merge]
 	recentRemovals map[string]recentRemoval // maps the key of each recently removed pin to its removal; only readLog uses this map
+	arrivals       []arrival                // the changes of pins in the last spreadTime, and the one before them; only readLog uses this list
 
-	mu       sync.Mutex
-	current  *Merge
-	diverged bool // true if the current merge contains a change by a member that was offline or out of sync
+	mu      sync.Mutex
+	current *Merge
+	apart   bool // true if the current merge contains a change that was made apart
 }
 
 type recentRemoval struct {
@@ -37,9 +40,58 @@ type recentRemoval struct {
 	at uint64 // position in the log
 }
 
-// add adds a change to the current merge if its author was disconnected or out of date.
-func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time, diverged bool) {
-	if !e.Concurrent && !diverged {
+type arrival struct {
+	position uint64
+	at       time.Time
+}
+
+// noteArrival records a change of pins. It returns the position of the last one that has had the
+// time to reach all members, if there is one.
+func (m *mergeLog) noteArrival(position uint64, now time.Time) (spread uint64, ok bool) {
+	hasSpread := func(a arrival) bool { return now.Sub(a.at) > spreadTime }
+	m.arrivals = append(m.arrivals, arrival{position, now})
+	for len(m.arrivals) > 1 && hasSpread(m.arrivals[1]) {
+		m.arrivals = m.arrivals[1:]
+	}
+	return m.arrivals[0].position, hasSpread(m.arrivals[0])
+}
+
+// wasMadeApart reports whether another member has changed pins while it was apart from this peer.
+// That is so if the change came with the member's return. A connection can outlast a short cut, so it
+// is also so if the member lacked a change that should have reached it.
+func (h *History) wasMadeApart(ctx context.Context, e pinset.LogEntry, now time.Time) (bool, error) {
+	if len(e.Set)+len(e.Removed) == 0 {
+		return false, nil
+	}
+	spread, hasSpread := h.merges.noteArrival(e.Block, now)
+	if e.Author == h.self {
+		return false, nil
+	}
+
+	heads, isBack := h.firstHeads()[e.Author]
+	if !isBack {
+		return true, nil
+	}
+	for _, head := range heads {
+		position, err := h.state.Position(ctx, head)
+		if pinset.KindOf(err) == pinset.KindNotFound { // it is still on its way
+			return true, nil
+		}
+		if err != nil || e.Block <= position {
+			return true, err
+		}
+	}
+
+	if !e.Concurrent || !hasSpread {
+		return false, nil
+	}
+	knewIt, err := h.state.DescendsFrom(ctx, e.Block, spread)
+	return !knewIt, err
+}
+
+// add adds a change to the current merge if it was made apart, or at the same time as another one.
+func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time, apart bool) {
+	if !e.Concurrent && !apart {
 		return
 	}
 	m.mu.Lock()
@@ -47,11 +99,11 @@ func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time
 
 	now = now.UTC().Truncate(time.Millisecond)
 	if m.current == nil {
-		m.current, m.diverged = &Merge{Began: now}, false
+		m.current, m.apart = &Merge{Began: now}, false
 	}
 
 	c := m.current
-	c.Ended, m.diverged = now, m.diverged || diverged
+	c.Ended, m.apart = now, m.apart || apart
 	i := slices.IndexFunc(c.From, func(f MergeSource) bool { return f.Author == e.Author })
 	if i < 0 {
 		i = len(c.From)
@@ -119,7 +171,7 @@ func (m *mergeLog) finish(ctx context.Context, before time.Time) error {
 
 // isNotable reports whether users should see the current merge. m.mu must be held.
 func (m *mergeLog) isNotable() bool {
-	return m.current != nil && (m.diverged || len(m.current.Contested) > 0)
+	return m.current != nil && (m.apart || len(m.current.Contested) > 0)
 }
 
 // Merges returns reports about changes by members that had been disconnected. The latest

@@ -98,6 +98,14 @@ func (l *ChangeLog) DescendsFrom(_ context.Context, later, earlier uint64) (bool
 	return l.after[[2]uint64{later, earlier}], nil
 }
 
+// Descend says that the author of the later entry knew the earlier one.
+func (l *ChangeLog) Descend(later, earlier uint64) {
+	if l.after == nil {
+		l.after = map[[2]uint64]bool{}
+	}
+	l.after[[2]uint64{later, earlier}] = true
+}
+
 func (l *ChangeLog) Add(e pinset.LogEntry) {
 	e.Block = uint64(len(l.Entries))
 	e.Next = pinset.LogPosition{Epoch: l.Epoch, Block: e.Block + 1}

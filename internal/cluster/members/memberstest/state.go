@@ -218,6 +218,16 @@ func (s *State) DescendsFrom(ctx context.Context, later, earlier uint64) (bool, 
 	return s.Changes.DescendsFrom(ctx, later, earlier)
 }
 
+// Position takes the result of CID(n) for the delta at position n of s.Changes.
+func (s *State) Position(_ context.Context, delta cid.Cid) (uint64, error) {
+	for _, e := range s.Changes.Entries {
+		if delta == CID(int(e.Block)) {
+			return e.Block, nil
+		}
+	}
+	return 0, pinset.NotFound("no such delta")
+}
+
 func (s *State) Sync(context.Context) error { return s.Unsynced }
 
 func (s *State) SizeOp(c cid.Cid, n uint64) pinset.Op {
