@@ -20,10 +20,6 @@ type Entry struct{ ID, Name, URL, Icon, Size, Thumbnail string }
 // used only if the file can have one.
 func (f *Entries) Add(link api.Link, file, address, thumbnail string) {
 	e := Entry{ID: EntryID(file), Name: link.Name, URL: address, Icon: FileIcon(link.Name), Size: Size(link.Size)}
-	if e.Icon == "folder" && !link.Dir {
-		e.Icon = "file"
-	}
-
 	switch {
 	case link.Missing:
 		e.Size = "missing"

@@ -7,6 +7,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // The content types of files that need more than an element of a page.
@@ -40,8 +45,7 @@ func IsPictureOrVideo(name string) bool {
 	return kind == "image" || kind == "video"
 }
 
-// FileIcon returns the name of the icon for a file, based on its extension. Without an
-// extension, the icon is a folder.
+// FileIcon returns the name of the icon for a file, based on its extension.
 func FileIcon(name string) string {
 	extension := strings.ToLower(path.Ext(name))
 	switch kind, _, _ := strings.Cut(mediaTypes[extension], "/"); {
@@ -53,10 +57,13 @@ func FileIcon(name string) string {
 		return "film"
 	case kind == "text" || extension == ".pdf":
 		return "file-text"
-	case isExtension.MatchString(extension):
-		return "file"
 	}
-	return "folder"
+	return "file"
+}
+
+// HasExtension reports whether a name looks like that of a file.
+func HasExtension(name string) bool {
+	return MediaType(name) != "" || isExtension.MatchString(strings.ToLower(path.Ext(name)))
 }
 
 var isExtension = regexp.MustCompile(`^\.[a-z][a-z0-9]{0,4}$`)
@@ -83,13 +90,39 @@ func (d Content) Failure() string {
 // maxText is the maximum length of Content.Text, in bytes.
 const maxText = 64 << 10
 
-// ReadText sets Text to the beginning of a file.
+// ReadText sets Text to the beginning of a file. A byte order mark decides the encoding, or else Charset.
 func (d *Content) ReadText(file io.Reader) error {
 	text := make([]byte, maxText)
 	n, err := io.ReadFull(file, text)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = nil
 	}
-	d.Text = strings.ToValidUTF8(string(text[:n]), "\uFFFD")
+
+	encoding := unicode.UTF8
+	if Charset(text[:n]) != "utf-8" {
+		encoding = charmap.Windows1252
+	}
+	text, _, _ = transform.Bytes(unicode.BOMOverride(encoding.NewDecoder()), text[:n]) // these decoders replace what they cannot read
+	d.Text = strings.ToValidUTF8(string(text), "\uFFFD")
 	return err
+}
+
+// Charset guesses the encoding of a text from its beginning. It returns "utf-8", unless most of the
+// characters beyond ASCII are invalid in that encoding. Then it returns "windows-1252".
+func Charset(beginning []byte) string {
+	valid, invalid := 0, 0
+	for rest := beginning; utf8.FullRune(rest); {
+		r, size := utf8.DecodeRune(rest)
+		if size > 1 {
+			valid++
+		} else if r == utf8.RuneError {
+			invalid++
+		}
+		rest = rest[size:]
+	}
+
+	if invalid > valid {
+		return "windows-1252"
+	}
+	return "utf-8"
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
@@ -196,6 +197,28 @@ func TestMembersReadAllPinsAndNothingElse(t *testing.T) {
 	s.expect(member, at(s.holiday, "/beach.txt"), 504, "try again later")
 	delete(s.pins, s.holiday)
 	s.expect(member, at(s.diary, ""), 404, notServed)
+}
+
+func TestTextFromWindowsIsReadable(t *testing.T) {
+	for _, tc := range []struct{ name, text, charset string }{
+		{"UTF-8", "Grüße €", "utf-8"},
+		{"UTF-8 with a mark", "\xef\xbb\xbfGrüße €", "utf-8"},
+		{"ANSI", "Gr\xfc\xdfe \x80", "windows-1252"},
+		{"UTF-16", "\xff\xfeG\x00r\x00\xfc\x00\xdf\x00e\x00 \x00\xac\x20", ""}, // a browser obeys the mark
+	} {
+		var preview fileview.Content
+		if err := preview.ReadText(strings.NewReader(tc.text)); preview.Text != "Grüße €" || err != nil {
+			t.Errorf("%s: the preview is %q: %v", tc.name, preview.Text, err)
+		}
+
+		s := newSite(t)
+		folder := s.folder(map[string]cid.Cid{"letter.txt": s.file(tc.text)})
+		s.pins[folder] = pinset.Pin{CID: folder, Mode: pinset.Recursive}
+		sent := s.expect(member, at(folder, "/letter.txt"), 200, tc.text).Result().Header.Get("Content-Type")
+		if !strings.HasPrefix(sent, "text/plain; charset="+tc.charset) {
+			t.Errorf("%s: the gateway sends it as %s", tc.name, sent)
+		}
+	}
 }
 
 func TestFileInsideAPinIsServedByItsOwnCID(t *testing.T) {

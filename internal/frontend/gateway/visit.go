@@ -24,6 +24,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -59,11 +60,12 @@ type visit struct {
 
 	isWebsite bool // whether it asks for a file of a website at the website's own host name
 
-	begun     atomic.Bool  // whether the header was sent
-	streaming atomic.Bool  // whether the rest of the response needs no memory for links
-	links     atomic.Int64 // number of links in the blocks that were read
-	missed    atomic.Bool  // whether a block could not be read
-	replaced  atomic.Bool  // whether boxo's response is dropped, because another one was sent
+	begun      atomic.Bool  // whether the header was sent
+	streaming  atomic.Bool  // whether the rest of the response needs no memory for links
+	links      atomic.Int64 // number of links in the blocks that were read
+	missed     atomic.Bool  // whether a block could not be read
+	replaced   atomic.Bool  // whether boxo's response is dropped, because another one was sent
+	awaitsText atomic.Bool  // whether the header waits for the beginning of a text
 
 	latest atomic.Pointer[blocks.Block] // the block that was read last
 	tree   treeRoom
@@ -96,6 +98,10 @@ func (v *visit) WriteHeader(status int) {
 		http.Error(v.ResponseWriter, errUnavailable.Error(), http.StatusGatewayTimeout)
 		return
 	}
+	if status == http.StatusOK && h.Get("Content-Type") == "text/plain; charset=utf-8" {
+		v.awaitsText.Store(true) // boxo has only guessed the encoding, so the first Write sends the header
+		return
+	}
 	v.ResponseWriter.WriteHeader(status)
 }
 
@@ -103,6 +109,9 @@ func (v *visit) Write(p []byte) (n int, err error) {
 	v.WriteHeader(http.StatusOK)
 	if v.replaced.Load() {
 		return len(p), nil
+	}
+	if v.awaitsText.Swap(false) {
+		v.Header().Set("Content-Type", "text/plain; charset="+fileview.Charset(p))
 	}
 
 	for n < len(p) && err == nil {

@@ -33,9 +33,10 @@ func (s *Server) add(r *http.Request, v *view) (string, error) {
 		}
 	}
 
+	icons := s.icons(r)
 	for _, it := range page.Items {
 		if daysBetween(it.Added().Local(), v.Now.Local()) <= 0 || it.State != pinset.StateSafe && v.Now.Sub(it.Added()) < 7*24*time.Hour {
-			d.Added = append(d.Added, newItemRow(&it, v.Members, v.Now))
+			d.Added = append(d.Added, newItemRow(&it, v.Members, icons, v.Now))
 		}
 	}
 

@@ -120,7 +120,7 @@ func sortLinks(links []api.Link) (pictures, folders []string) {
 		case strings.HasPrefix(l.Name, "."):
 		case fileview.HasThumbnail(l.Name) && l.Size <= maxCoverFile:
 			pictures = append(pictures, l.CID)
-		case fileview.FileIcon(l.Name) == "folder":
+		case !fileview.HasExtension(l.Name):
 			folders = append(folders, l.CID)
 		}
 	}

@@ -70,8 +70,8 @@ func exactPath(f cluster.DeletedFile) string { return cmp.Or(string(f.File.RawNa
 func newDeletedRow(f cluster.DeletedFile, now time.Time) deletedRow {
 	file, version := exactPath(f), refText(f.Pin.CID, f.Pin.Owner)
 	row := deletedRow{Path: file, Size: size(f.File.Size), Gone: since(f.Gone, now), Version: version, Address: fileAddress(version, file), Icon: fileview.FileIcon(file)}
-	if row.Icon == "folder" && !f.File.Dir {
-		row.Icon = "file"
+	if f.File.Dir {
+		row.Icon = "folder"
 	}
 	if fileview.HasThumbnail(file) && !f.File.Missing {
 		row.Cover = thumbnailAddress(f.Pin.CID + "/" + file)

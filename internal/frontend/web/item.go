@@ -69,7 +69,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	d := &itemData{itemRow: newItemRow(&it, v.Members, v.Now), Ready: len(it.Holders) > 0,
+	d := &itemData{itemRow: newItemRow(&it, v.Members, s.icons(r), v.Now), Ready: len(it.Holders) > 0,
 		Want: copiesChoices(it.Pin.Replication, v.Overview.Copies, len(v.Members))}
 	if it.IsCoded() {
 		d.Want = nil

@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
-	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -102,20 +101,22 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
+	icons := s.icons(r)
 	if d.State == "removed" {
 		page.Items, page.Total = nil, len(removed)
-		d.addRemoved(removed[min(ask.Offset, len(removed)):min(ask.Offset+pageSize, len(removed))], v.Members, v.Now)
+		d.addRemoved(removed[min(ask.Offset, len(removed)):min(ask.Offset+pageSize, len(removed))], v.Members, icons, v.Now)
 	}
 
-	d.addRows(&page, ask.Before, v)
+	d.addRows(&page, ask.Before, icons, v)
 	d.addPages(ask.Offset, page.Total)
 	return "items", nil
 }
 
-func (d *itemsData) addRows(page *overview.ItemPage, cutoff time.Time, v *view) {
+func (d *itemsData) addRows(page *overview.ItemPage, cutoff time.Time, icons *icons, v *view) {
 	shown := cmp.Or(cutoff, v.Now.Add(time.Second))
 	for _, it := range page.Items {
-		row := newItemRow(&it, v.Members, v.Now)
+		row := newItemRow(&it, v.Members, icons, v.Now)
 		row.Selected = slices.Contains(v.Form["cid"], row.Ref)
 		d.Rows = append(d.Rows, row)
 		if cutoff.IsZero() && !it.Added().Before(shown) { // the item seems to come from the future, because the clock of another member is ahead
@@ -221,9 +222,9 @@ func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, er
 	return groupRemoved(out), nil
 }
 
-func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, now time.Time) {
+func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons *icons, now time.Time) {
 	for _, r := range removed {
-		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: itemIcon(r.Pin.Name, r.Pin.Size), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
+		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: icons.of(&r.Pin, len(r.Holders) > 0), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
 		row.Text = strings.TrimSuffix(sentence(r.Done()), ".") + strings.TrimPrefix(row.Text, "Removed")
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
@@ -275,12 +276,12 @@ func (d *itemsData) addPages(offset, total int) {
 	}
 }
 
-func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
+func newItemRow(it *overview.Item, members []memberBar, icons *icons, now time.Time) itemRow {
 	if it.List != nil {
 		return newListRow(it, when(it.Added(), now))
 	}
 
-	row := itemRow{CID: it.Pin.CID.String(), Ref: refOf(&it.Pin), Name: nameOf(&it.Pin), Added: when(it.Added(), now), Icon: itemIcon(it.Pin.Name, it.Size),
+	row := itemRow{CID: it.Pin.CID.String(), Ref: refOf(&it.Pin), Name: nameOf(&it.Pin), Added: when(it.Added(), now), Icon: icons.of(&it.Pin, isReadable(it)),
 		Copies: newCopiesBar(it), Reason: whyUnsafe(it, members, now)}
 	if it.Size > 0 {
 		row.Size = size(it.Size)
@@ -305,15 +306,6 @@ func newItemRow(it *overview.Item, members []memberBar, now time.Time) itemRow {
 
 // isReadable reports whether members who are online have all data of an item.
 func isReadable(it *overview.Item) bool { return it.Online > 0 }
-
-// itemIcon returns the name of the icon for an item. If the item's name has no file
-// extension, the icon is a folder, or a question mark while the size is unknown.
-func itemIcon(name string, size uint64) string {
-	if icon := fileview.FileIcon(name); icon != "folder" || size > 0 {
-		return icon
-	}
-	return "circle-question-mark"
-}
 
 func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	pins, err := s.selectedPins(r)

@@ -120,11 +120,8 @@ func (s *Server) listItem(r *http.Request, v *view, list lists.ByName) (string, 
 }
 
 func (d *listItemData) addRow(row lists.Row, l api.Link) {
-	e := fileview.Entry{ID: fileview.EntryID(row.Address), Name: visible(row.Name, row.Address), Icon: "file", Size: size(cmp.Or(l.Size, row.Bytes))}
+	e := fileview.Entry{ID: fileview.EntryID(row.Address), Name: visible(row.Name, row.Address), Icon: fileview.FileIcon(l.Name), Size: size(cmp.Or(l.Size, row.Bytes))}
 	e.URL = "/web/items/" + new(listsData).Ref(row)
-	if icon := fileview.FileIcon(l.Name); icon != "folder" {
-		e.Icon = icon
-	}
 	if row.State != pinset.StateSafe {
 		e.Size = row.State.Words()
 	}

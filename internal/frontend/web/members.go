@@ -25,6 +25,7 @@ type memberBar struct {
 	Here             bool                         // whether the browser runs on the member's computer
 	Place            string                       // region and household
 	Role             string                       // what the member may do, in words for people
+	Sync             string                       // whether the member has the same list of items as this computer; "" for this computer
 	Items            int                          // number of copies that the member has, with those of older versions
 	Waiting          int                          // number of items of which the member should have a copy but has none
 	Bar              struct{ Lent, Used float64 } // bars for the lent and the used disk space, in percent of the largest lent disk space in the cluster
@@ -97,6 +98,10 @@ func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 		if r.ID == p.Role {
 			m.Role = r.Name
 		}
+	}
+
+	if !p.Self {
+		m.Sync = "List of items: " + p.SyncText(offline)
 	}
 
 	m.Problem = stateOf(&p, offline, v.Now)

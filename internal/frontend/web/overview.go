@@ -72,8 +72,9 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		if err != nil {
 			return "", err
 		}
+		icons := s.icons(r)
 		for _, it := range page.Items {
-			d.Newest = append(d.Newest, newItemRow(&it, v.Members, v.Now))
+			d.Newest = append(d.Newest, newItemRow(&it, v.Members, icons, v.Now))
 		}
 	}
 

@@ -12,6 +12,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
@@ -60,11 +63,13 @@ type Server struct {
 	deleted      resultCache[cluster.DeletedFiles]
 	compared     resultCache[[]cluster.Version]
 	thumbnails   *thumbnail.Maker
+	isFolder     *lru.Cache[cid.Cid, bool] // see icons
 }
 
 // New returns a Server with all pages of the web interface.
 func New(c Config) *Server {
 	s := &Server{Config: c, thumbnails: thumbnail.NewMaker(thumbnailCache)}
+	s.isFolder, _ = lru.New[cid.Cid, bool](cachedKinds) // fails only for a size below 1
 	s.routes.HandleFunc("GET /web/login", s.login)
 	s.routes.HandleFunc("POST /web/logout", s.logout)
 	s.routes.HandleFunc("GET /web/live", s.private(s.live))
