@@ -138,6 +138,8 @@ type Joined struct {
 	Restarts  bool   `json:"restarts,omitempty"`  // the peer that has answered now restarts in the cluster
 	Directory string `json:"directory,omitempty"` // data directory of the cluster's peer
 	Replaced  string `json:"replaced,omitempty"`  // last characters of the ID of the offline member that this peer replaces
+
+	ServesStrangers bool `json:"serves_strangers,omitempty"` // the peer's IPFS node will give the cluster's files to anybody who knows their CIDs
 }
 
 // Version is the response of GET /version.

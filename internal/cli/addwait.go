@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -67,7 +68,7 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 
 	end := time.Now().Add(c.Duration("wait-timeout"))
 	for _, id := range w.items {
-		s, err := w.awaitItem(c, running, id, end)
+		s, err := w.awaitItem(c, running, id, end, notes)
 		if err != nil {
 			return err
 		}
@@ -82,8 +83,9 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 	return nil
 }
 
-// awaitItem returns the status of an item once it has its copies. A terminal shows the progress.
-func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid, end time.Time) (pinset.Summary, error) {
+// awaitItem returns the status of an item once it has its copies. It notes for whom it waits, and a
+// terminal also shows the progress.
+func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid, end time.Time, notes io.Writer) (pinset.Summary, error) {
 	progress := io.Discard
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
 		progress = c.App.ErrWriter
@@ -91,7 +93,7 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 	defer fmt.Fprint(progress, "\r\033[K") // clears the line
 
 	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: time.Second}
-	for {
+	for noted := ""; ; {
 		s, err := running.Status(c.Context, id, false)
 		if err != nil {
 			return s, fmt.Errorf("the files are stored, but their copies cannot be counted: %w", err)
@@ -106,9 +108,34 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 				WithHint("pinfold status %s", id)
 		}
 
+		if whom := awaited(s); whom != noted {
+			fmt.Fprint(progress, "\r\033[K")
+			fmt.Fprintf(notes, "%s: waiting for %s\n", summaryName(s), whom)
+			noted = whom
+		}
 		fmt.Fprintf(progress, "\r%.*s\033[K", width-1, oneLine(copyProgress(s)))
 		if err := wait.Sleep(c.Context, backoff.Next()); err != nil {
 			return s, err
 		}
 	}
+}
+
+// awaited names the members whose copies of an item are missing.
+func awaited(s pinset.Summary) string {
+	var names []string
+	for _, h := range s.Holdings {
+		switch {
+		case !h.Assigned || h.Status == pinset.StatusPinned:
+		case h.Offline || h.Silent:
+			names = append(names, h.Name+" (offline)")
+		default:
+			names = append(names, h.Name)
+		}
+	}
+
+	slices.Sort(names)
+	if len(names) == 0 && s.Split != nil {
+		return "the members that hold its parts"
+	}
+	return cmp.Or(someOf(names), "a further member that can hold it")
 }

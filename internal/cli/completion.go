@@ -1,13 +1,17 @@
 package cli
 
 import (
+	"context"
 	"embed"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api/client"
 )
 
 //go:embed completion
@@ -34,7 +38,7 @@ func completionCommand() *cli.Command {
 	}
 
 	return &cli.Command{
-		Name: "completion", Usage: "let your shell complete commands with the Tab key",
+		Name: "completion", Usage: "let your shell complete commands and names with the Tab key",
 		Description: "The .deb and .rpm packages have set this up already.\n\nExample: pinfold completion bash --help",
 		Subcommands: []*cli.Command{
 			shell("bash", "~/.bashrc", `eval "$(pinfold completion bash)"`),
@@ -44,10 +48,10 @@ func completionCommand() *cli.Command {
 	}
 }
 
-// complete prints the commands or flags that can replace the last of the words, which is
+// complete prints the commands, flags, items or members that can replace the last of the words, which is
 // the one under the cursor. Each line has a choice, a tab and a description. If there are no
 // lines, the shell completes file names.
-func complete(out io.Writer, a *cli.App, words []string) {
+func complete(ctx context.Context, out io.Writer, a *cli.App, words []string) {
 	if len(words) == 0 {
 		return
 	}
@@ -58,49 +62,92 @@ func complete(out io.Writer, a *cli.App, words []string) {
 		}
 	}
 
-	commands, flags := expectedAfter(a, words[:len(words)-1])
+	line := readLine(a, words[:len(words)-1])
 	if !strings.HasPrefix(last, "-") {
-		for _, c := range commands {
+		for _, c := range line.commands {
 			if !c.Hidden {
 				offer(c.Name, c.Usage)
 			}
 		}
+		for _, name := range line.names(ctx, a, last) {
+			offer(name, string(line.kind))
+		}
 		return
 	}
 
-	for _, f := range flags {
+	for _, f := range line.flags {
 		if doc, ok := f.(cli.DocGenerationFlag); ok {
 			offer(dashed(f.Names()[0]), strings.ReplaceAll(doc.GetUsage(), "`", ""))
 		}
 	}
 }
 
-// expectedAfter returns the commands and flags that can follow the words. It reads them as
-// reorderFlags does.
-func expectedAfter(a *cli.App, words []string) (commands []*cli.Command, flags []cli.Flag) {
+// openLine is a command line that the user is still typing.
+type openLine struct {
+	commands []*cli.Command // those that can follow
+	flags    []cli.Flag     // those that can follow
+	kind     nameKind       // of the argument that can follow, or ""
+	global   []string       // the options that select the peer
+}
+
+// readLine reads words as reorderFlags does.
+func readLine(a *cli.App, words []string) openLine {
 	global := a.VisibleFlags()
-	commands, flags = a.Commands, global
+	line := openLine{commands: a.Commands, flags: global}
+	path, usage := "", ""
 	for i := 0; i < len(words); i++ {
-		switch word, next := words[i], findCommand(commands, words[i]); {
+		switch word, next := words[i], findCommand(line.commands, words[i]); {
 		case word == "--":
-			return nil, nil
+			return openLine{}
 		case word == "help" && i == 0:
 		case strings.HasPrefix(word, "-"):
-			if takesValue(flags, word) {
+			first := i
+			if takesValue(line.flags, word) {
 				i++
-				if i == len(words) {
-					return nil, nil
-				}
+			}
+			if i == len(words) {
+				return openLine{}
+			}
+			if findFlag(global, word) != nil {
+				line.global = append(line.global, words[first:i+1]...)
 			}
 		case next == nil: // an argument
-			commands = nil
+			line.commands = nil
+			if !strings.Contains(usage, "…") && usage != "OLD NEW" {
+				line.kind = ""
+			}
 		default:
 			own := next.VisibleFlags()
 			replaced := func(f cli.Flag) bool { return findFlag(own, f.Names()[0]) != nil }
-			commands, flags = next.Subcommands, append(own, slices.DeleteFunc(slices.Clone(global), replaced)...)
+			line.commands, line.flags = next.Subcommands, append(own, slices.DeleteFunc(slices.Clone(global), replaced)...)
+			path, usage = strings.TrimSpace(path+" "+next.Name), next.ArgsUsage
+			line.kind = kindOfArguments(path)
 		}
 	}
-	return commands, flags
+
+	if len(words) > 0 && words[0] == "help" {
+		line.kind = ""
+	}
+	return line
+}
+
+// names asks the selected peer for the names that can follow. Without a running peer, there are none.
+func (l openLine) names(ctx context.Context, a *cli.App, beginning string) (names []string) {
+	if l.kind == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, nameLookTime)
+	defer cancel()
+
+	ask := withPeer(func(_ *cli.Context, running *client.Client) error {
+		names = l.kind.names(ctx, running, beginning+"*")
+		return nil
+	})
+	quiet := &cli.App{Flags: a.Flags, HideHelp: true, Action: ask, Writer: io.Discard, ErrWriter: io.Discard, ExitErrHandler: a.ExitErrHandler}
+	_ = quiet.RunContext(ctx, append([]string{a.Name}, l.global...))
+
+	// Other members have chosen these names.
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.ContainsFunc(name, unicode.IsControl) })
 }
 
 // dashed returns the name of a flag as users type it.

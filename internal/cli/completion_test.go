@@ -48,6 +48,18 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
+func TestCommandsWithNamesExist(t *testing.T) {
+	takesArguments := map[string]bool{}
+	walk(app(Streams{}).Commands, nil, func(path []string, c *cli.Command) { takesArguments[strings.Join(path, " ")] = c.ArgsUsage != "" })
+	for _, commands := range commandsByKind {
+		for _, command := range commands {
+			if !takesArguments[command] {
+				t.Errorf("there is no command %q with arguments", command)
+			}
+		}
+	}
+}
+
 func TestCompletionInBash(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("bash.exe is often only the launcher of WSL")
@@ -60,10 +72,10 @@ func TestCompletionInBash(t *testing.T) {
 		t.Fatal(&script)
 	}
 
-	script.WriteString(`pinfold() { printf '<%s>\tdescription\n' "$@"; }
+	script.WriteString(`pinfold() { printf '%s.\tdescription\n' "$@"; }
 		COMP_LINE='pinfold --api=nas:9094 a\ b pin  rest' COMP_POINT=32; _pinfold; echo "${COMPREPLY[@]}"`)
 	out, err := exec.Command("bash", "-c", script.String()).CombinedOutput()
-	if want := "<__complete> <--api=nas:9094> <a b> <pin> <>\n"; err != nil || string(out) != want {
+	if want := "__complete. --api=nas:9094. a\\ b. pin. .\n"; err != nil || string(out) != want {
 		t.Errorf("bash passes %q, want %q: %v", out, want, err)
 	}
 }

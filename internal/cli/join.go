@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -38,19 +39,46 @@ func joinCommand() *cli.Command {
 		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
 			&cli.BoolFlag{Name: "again", Usage: "fetch the state of your cluster anew"}, yesFlag("with --again: do not ask")),
 		Action: func(c *cli.Context) error {
+			options, err := joinOptions(c)
+			if err != nil {
+				return err
+			}
+
 			invite := c.Args().First()
 			if invite == "" || invite == "-" {
-				var err error
 				if invite, err = readInvite(c, func(text string) error { _, err := identity.ParseInvite(text); return err }); err != nil {
 					return err
 				}
 			}
 			if c.Bool("again") {
-				return joinAgain(c, invite)
+				return joinAgain(c, options, invite)
 			}
-			return join(c, invite)
+			return join(c, options, invite)
 		},
 	}
+}
+
+// joinOptions checks the flags, so that nobody pastes an invite in vain.
+func joinOptions(c *cli.Context) (daemon.Options, error) {
+	options, err := namingOptions(c)
+	if err != nil {
+		return options, err
+	}
+	if c.Bool("again") && (len(options.Flags) > 0 || options.ClusterName != "") {
+		return options, pinset.Invalid("--again keeps the settings and the name of the cluster").WithHint("leave out the other options")
+	}
+	if options.ClusterName != "" {
+		if err := options.Dir.CheckName(options.ClusterName, ""); err != nil {
+			return options, err
+		}
+	}
+
+	cfg := config.Defaults()
+	cfg.Name = "peer" // only the flags matter here
+	if err := cfg.Apply(options.Flags); err != nil {
+		return options, err
+	}
+	return options, cfg.Validate()
 }
 
 // readInvite reads an invite from standard input. Chat programs can break it into several
@@ -75,12 +103,7 @@ func readInvite(c *cli.Context, parse func(text string) error) (string, error) {
 	}
 }
 
-func join(c *cli.Context, invite string) error {
-	options, err := namingOptions(c)
-	if err != nil {
-		return err
-	}
-
+func join(c *cli.Context, options daemon.Options, invite string) error {
 	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
 	options.KeepTrying = !c.Bool("no-wait")
 	joined, err := joinWithPeer(c, options, invite)
@@ -112,23 +135,20 @@ func join(c *cli.Context, invite string) error {
 	if joined.Replaced != "" {
 		text += "\nthis peer replaces the old one, and `pinfold health` tells an admin how to remove that"
 	}
+	if joined.ServesStrangers {
+		text += "\n" + wrap("note: your IPFS node gives this cluster's files to anybody who knows their CIDs, as Kubo does with all that it has. "+
+			"To give them to members only: "+dir.Program()+" config set ipfs.node embedded", 2)
+	}
 	return printResult(c, joined, text+"\n"+next)
 }
 
 // joinAgain makes this computer's peer in the invite's cluster fetch its state anew.
-func joinAgain(c *cli.Context, text string) error {
+func joinAgain(c *cli.Context, options daemon.Options, text string) error {
 	invite, err := identity.ParseInvite(text)
 	if err != nil {
 		return pinset.Invalid("%v", err).WithHint("copy the whole long line from your friend’s message")
 	}
 
-	options, err := namingOptions(c)
-	if err != nil {
-		return err
-	}
-	if len(options.Flags) > 0 || options.ClusterName != "" {
-		return pinset.Invalid("--again keeps the settings and the name of the cluster").WithHint("leave out the other options")
-	}
 	if c.String("api") == "" {
 		if options.Dir, err = options.Dir.Select(string(invite.Cluster)); err != nil {
 			return pinset.NotFound("the invite is for cluster %q, and this computer is not in it", invite.Name).WithHint("to join it, leave out --again")

@@ -58,8 +58,15 @@ func Main() int {
 func Run(ctx context.Context, args []string, s Streams) int {
 	a := app(s)
 	if len(args) > 1 && args[1] == completeRequest {
-		complete(s.Out, a, args[2:])
+		complete(ctx, s.Out, a, args[2:])
 		return 0
+	}
+
+	var failed *cli.Context // of the command that has returned the error
+	a.ExitErrHandler = func(c *cli.Context, err error) {
+		if failed == nil && err != nil {
+			failed = c
+		}
 	}
 
 	err := a.RunContext(ctx, reorderFlags(a, args))
@@ -74,6 +81,9 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	var library cli.ExitCoder // urfave/cli returns an error of this type if the user asks for the help of an unknown command
 	if errors.As(err, &library) {
 		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
+	}
+	if failed != nil {
+		err = lookElsewhere(failed, args[1:], err)
 	}
 	return printError(a, args, s, err)
 }

@@ -141,6 +141,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		return joined, err
 	}
 
+	joined.ServesStrangers = cfg.NodeKind().IgnoresPolicy && !f.Founding.Isolated()
 	files["joining"], files["peers"], files[datadir.TicketFile], files["replaces"] = nil, peers, f.Ticket, replaced
 	if o.savedKey != nil {
 		files[datadir.RestoredKeyFile] = o.savedKey

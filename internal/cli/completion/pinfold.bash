@@ -6,6 +6,7 @@ _pinfold() {
 	[[ $line == *[^\\][[:space:]] ]] && words+=("")
 	COMPREPLY=()
 	while IFS=$'\t' read -r word _; do
+		printf -v word %q "$word" # the name of an item can contain anything
 		COMPREPLY+=("$word")
 	done < <("${words[0]}" __complete "${words[@]:1}" 2>/dev/null)
 }

@@ -5,6 +5,8 @@ _pinfold() {
 	local -a choices
 	choices=(${(f)"$("${words[1]}" __complete "${(@Q)words[2,CURRENT]}" 2>/dev/null)"})
 	if (( $#choices )); then
+		choices=("${(@)choices//\\/\\\\}")
+		choices=("${(@)choices//:/\\:}")
 		choices=("${(@)choices/$'\t'/:}")
 		_describe pinfold choices
 	else
