@@ -1,0 +1,124 @@
+//go:build secondtier
+
+package testnet_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+	"golang.org/x/sys/unix"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+// A peer with the default settings has its directory on ext4. The power fails while clients add files.
+func TestAcknowledgedFilesSurvivePowerCuts(t *testing.T) {
+	tiertest.Root(t, "to mount a disk image")
+	dir := testnettest.NewDir(t)
+	image, disk := filepath.Join(dir, "image"), filepath.Join(dir, "p1")
+	run := func(command string) error {
+		out, err := exec.Command("sh", "-ec", command).CombinedOutput()
+		if err != nil {
+			t.Logf("%s: %s", command, out)
+		}
+		return err
+	}
+
+	mount := "mount -o loop " + image + " " + disk
+	if err := run("mkdir -p " + disk + "; truncate -s 16G " + image + "; mkfs.ext4 -q " + image + "; " + mount); err != nil {
+		t.Skip(err)
+	}
+	defer run("umount -l " + disk)
+
+	net, err := testnet.Start(t.Context(), testnet.Options{Peers: 1, Dir: dir, Keep: true, Exe: testnettest.Exe, Give: "1GB"})
+	must(t, err)
+	defer net.Close()
+	p := net.Peers[0]
+	if found, _ := filepath.Glob(filepath.Join(disk, "clusters/*/state/*/store/*.vlog")); len(found) == 0 {
+		t.Fatal("the default store is not badger")
+	}
+
+	acknowledged := map[cid.Cid][]byte{}
+	for cut := range 5 {
+		addUntilCut(t, p, acknowledged, 20+10*cut)
+		must(t, run("umount "+disk+"; "+mount))
+		must(t, p.Start(t.Context()))
+
+		for k, want := range acknowledged {
+			_, _, unpinned := p.Client.PinOf(t.Context(), k, "")
+			got, err := testnettest.Read(t.Context(), p, k)
+			if err := errors.Join(unpinned, err); err != nil || !bytes.Equal(got, want) {
+				t.Fatalf("cut %d: %s is lost: %v", cut, k, err)
+			}
+		}
+	}
+}
+
+// addUntilCut adds files from several clients, and notes those that the peer acknowledges. After
+// count of them, it cuts the power and kills the peer.
+func addUntilCut(t *testing.T, p *testnet.Peer, acknowledged map[cid.Cid][]byte, count int) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var mu sync.Mutex
+	var clients sync.WaitGroup
+	enough := len(acknowledged) + count
+
+	for range 4 {
+		clients.Go(func() {
+			for ctx.Err() == nil {
+				content := []byte(testnettest.NewSecret())
+				k, err := addFile(ctx, p, content)
+
+				mu.Lock()
+				if err == nil {
+					acknowledged[k] = content
+				} else if ctx.Err() == nil {
+					t.Error(err)
+					cancel()
+				}
+				if len(acknowledged) >= enough && ctx.Err() == nil {
+					cancel()
+					if err := cutPower(p.Dir); err != nil {
+						t.Error(err)
+					}
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	clients.Wait()
+	must(t, p.Kill())
+}
+
+func addFile(ctx context.Context, p *testnet.Peer, content []byte) (k cid.Cid, err error) {
+	for added, err := range p.Client.Add(ctx, files.NewMapDirectory(map[string]files.Node{string(content): files.NewBytesFile(content)}), nil) {
+		if err == nil && added.CID != nil {
+			k, err = cid.Decode(*added.CID)
+		}
+		if err != nil {
+			return k, err
+		}
+	}
+	return k, nil
+}
+
+// cutPower shuts a file system down without flushing its data or its journal, as xfstests does.
+func cutPower(mountPoint string) error {
+	const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH
+	f, err := os.Open(mountPoint)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return unix.IoctlSetPointerInt(int(f.Fd()), shutdown, noLogFlush)
+}
