@@ -1,9 +1,13 @@
 package testnet
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,6 +34,7 @@ type Peer struct {
 	pinfold  *process
 	kubo     *process // nil if the Network did not start a Kubo for this peer
 	id       pinset.Peer
+	logStart int64 // where the output of the last start begins in the log
 }
 
 func newPeer(dir string, i int) *Peer {
@@ -96,8 +101,11 @@ func (p *Peer) Start(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
+	if p.logStart, err = log.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
 
-	cmd := p.command(p.exe, "--dir", p.Dir, "up")
+	cmd := p.command(p.exe, "--dir", p.Dir, "--json", "up")
 	cmd.Env = append(os.Environ(), daemon.ControlEnv+"="+p.controlFile(), "PINFOLD_PEERS=")
 	cmd.Env = append(cmd.Env, p.env...)
 	cmd.Stdout, cmd.Stderr = log, log
@@ -134,6 +142,28 @@ func (p *Peer) await(ctx context.Context, ready func(context.Context) error) err
 	raw, _ := os.ReadFile(filepath.Join(p.Dir, "log"))
 	lines := strings.Split(strings.TrimSpace(string(raw)), "\n")
 	return fmt.Errorf("%w: %s", err, strings.Join(lines[max(0, len(lines)-4):], " | "))
+}
+
+// ProxyAddress returns the multiaddress of the peer's API for Kubo clients, for `ipfs --api`. It is ""
+// if a variable has turned that API off.
+func (p *Peer) ProxyAddress(ctx context.Context) (string, error) {
+	var info daemon.StartInfo
+	err := p.await(ctx, func(context.Context) error {
+		log, err := os.ReadFile(filepath.Join(p.Dir, "log"))
+		for line := range bytes.Lines(log[min(len(log), int(p.logStart)):]) {
+			if json.Unmarshal(line, &info) == nil && info.Peer != "" {
+				return nil
+			}
+		}
+		return cmp.Or(err, errors.New("the peer has not printed its addresses"))
+	})
+
+	for _, listener := range info.Proxy {
+		if port, ok := strings.CutPrefix(listener, "http://127.0.0.1:"); ok {
+			return "/ip4/127.0.0.1/tcp/" + port, nil
+		}
+	}
+	return "", err
 }
 
 // PID returns the ID of the pinfold process that Start has started last.

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -173,20 +174,25 @@ func internetName(dir string) string {
 // Attach returns the network that another process runs in a directory.
 func Attach(ctx context.Context, dir string) (*Network, error) {
 	n := &Network{opts: Options{Dir: dir, Keep: true}}
-	for {
-		p := newPeer(dir, len(n.Peers))
-		self, err := p.Client.Self(ctx)
-		if err != nil {
-			break
-		}
-		p.id = self.Peer
-		n.Peers = append(n.Peers, p)
+	for i := 0; disk.Exists(newPeer(dir, i).Dir); i++ {
+		n.Peers = append(n.Peers, newPeer(dir, i))
 	}
 
-	if len(n.Peers) == 0 {
+	if len(n.running(ctx)) == 0 {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "no testnet is running in %s", dir).WithHint("start one: pinfold testnet")
 	}
 	return n, nil
+}
+
+// running returns the peers that answer, and notes their IDs.
+func (n *Network) running(ctx context.Context) (running []*Peer) {
+	for _, p := range n.Peers {
+		if self, err := p.Client.Self(ctx); err == nil {
+			p.id = self.Peer
+			running = append(running, p)
+		}
+	}
+	return running
 }
 
 // Dir returns the directory that contains the data of all peers.
@@ -229,10 +235,10 @@ func (n *Network) Cut(ctx context.Context, groups ...string) error {
 		}
 	}
 
-	for _, p := range n.Peers {
+	for _, p := range n.running(ctx) {
 		var unreachable daemon.CutRequest
 		for _, q := range n.Peers {
-			if q != p && (groupOf[p.Name] == 0 || groupOf[p.Name] != groupOf[q.Name]) {
+			if q != p && q.id.ID != "" && (groupOf[p.Name] == 0 || groupOf[p.Name] != groupOf[q.Name]) {
 				unreachable.Members = append(unreachable.Members, q.id.ID)
 				if q.id.IPFS.Peer != "" { // the peer ID is empty if the IPFS node is unavailable
 					unreachable.IPFS = append(unreachable.IPFS, q.id.IPFS.Peer)
@@ -249,7 +255,7 @@ func (n *Network) Cut(ctx context.Context, groups ...string) error {
 // Heal reconnects all peers after Cut.
 func (n *Network) Heal(ctx context.Context) error {
 	var errs []error
-	for _, p := range n.Peers {
+	for _, p := range n.running(ctx) {
 		errs = append(errs, p.setBlocked(ctx, daemon.CutRequest{}))
 	}
 	return errors.Join(errs...)
@@ -277,6 +283,9 @@ func (n *Network) peer(name string) (*Peer, error) {
 // setBlocked makes the peer's daemon block all connections to the given members and IPFS
 // nodes, and allow all others. It waits until the daemon has done so.
 func (p *Peer) setBlocked(ctx context.Context, req daemon.CutRequest) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, fmt.Errorf("%s does not react; did the testnet start it?", p.Name))
+	defer cancel()
+
 	raw, err := json.Marshal(req)
 	if err == nil {
 		err = os.WriteFile(p.controlFile()+".new", raw, 0o600)
@@ -291,7 +300,7 @@ func (p *Peer) setBlocked(ctx context.Context, req daemon.CutRequest) error {
 		}
 		select {
 		case <-ctx.Done():
-			err = ctx.Err()
+			err = context.Cause(ctx)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,8 +18,9 @@ func testnetCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "testnet",
 		Usage: "try pinfold with several peers on this computer",
-		Description: "Starts the peers, adds sample files and shows how they spread. Ctrl-C stops the\n" +
-			"peers and deletes their data. Meanwhile, in another terminal:\n" +
+		Description: "Three peers get files, are partitioned, go on, and merge again. Then one dies.\n" +
+			"With --peers, --keep, --homes or --topology, the peers only get sample files.\n" +
+			"Ctrl-C stops the peers and deletes their data. Until then, in another terminal:\n" +
 			"  pinfold --dir DIR/p2 status     talk to the second peer\n" +
 			"  pinfold testnet cut p1,p2 p3    partition the network\n" +
 			"  pinfold testnet heal            reconnect it\n\n" +
@@ -40,7 +41,7 @@ func testnetCommand() *cli.Command {
 			&cli.BoolFlag{Name: "kubo", Usage: "use Kubo (the ipfs program) instead of embedded IPFS nodes"},
 			&cli.StringFlag{Name: "keep", Usage: "keep the data in `DIR`"},
 			&cli.StringFlag{Name: "give", Value: "10GB", DefaultText: "10GB", Usage: "each peer lends `SIZE` of disk space"},
-			&cli.BoolFlag{Name: "once", Usage: "stop after the sample files have spread"},
+			&cli.BoolFlag{Name: "once", Usage: "stop after the last step; exit with 1 if a step fails"},
 		},
 		Action: runTestnet,
 		Subcommands: []*cli.Command{{
@@ -99,11 +100,11 @@ func runTestnet(c *cli.Context) error {
 		return pinset.Wrap(pinset.KindInternal, err, "find this program")
 	}
 
-	out, begin, sudo := c.App.Writer, time.Now(), ""
+	out := c.App.Writer
 	fmt.Fprintln(out, "starting the peers …")
 	opts := testnet.Options{Peers: c.Int("peers"), Dir: c.String("keep"), Keep: c.IsSet("keep"), Exe: exe, Give: c.String("give")}
 	if c.IsSet("homes") {
-		opts.Peers, opts.Homes, sudo = c.Int("homes"), strings.Split(c.String("nat"), ","), "sudo "
+		opts.Peers, opts.Homes = c.Int("homes"), strings.Split(c.String("nat"), ",")
 	}
 	if c.Bool("kubo") {
 		opts.Kubos = opts.Peers
@@ -112,23 +113,56 @@ func runTestnet(c *cli.Context) error {
 	clusters, err := testnet.StartLinked(c.Context, c.String("topology"), opts)
 	for _, n := range clusters {
 		defer n.Close()
-		for _, p := range n.Peers {
-			fmt.Fprintf(out, "%s: %spinfold --dir %s status\n", p.Name, sudo, datadir.ShellWord(p.Dir))
-		}
 	}
-
 	if err != nil {
 		return err
 	}
-	net := clusters[len(clusters)-1] // the cluster that gets the sample files
-	fmt.Fprintf(out, "running after %.1f s, with all data in\n  %s\n", time.Since(begin).Seconds(), net.Dir())
-	if opts.Homes == nil { // a browser on this computer cannot reach a peer in a simulated home
-		links, err := net.Peers[0].Client.LoginLinks(c.Context)
-		if err != nil {
-			return err
-		}
-		if len(links) > 0 {
-			fmt.Fprintf(out, "\nto watch in your browser, open this login link:\n  %s\n", links[0])
+
+	net := clusters[len(clusters)-1] // the cluster that gets the files
+	b := newBoard(out, net)
+	if slices.ContainsFunc([]string{"peers", "homes", "keep", "topology"}, c.IsSet) {
+		err = spreadSample(c, net, clusters)
+	} else {
+		err = b.tell(c.Context, testnet.NewStory(net))
+	}
+	if c.Context.Err() != nil { // Ctrl-C is the normal way to stop
+		return nil
+	}
+	if err != nil || c.Bool("once") {
+		return err
+	}
+
+	commands, err := testnetCommands(c, net)
+	if err != nil {
+		return err
+	}
+	b.say(commands)
+	if !c.IsSet("topology") {
+		defer b.follow(c.Context)()
+	}
+
+	<-c.Context.Done()
+	return nil
+}
+
+// testnetProgram returns how the user starts this program. After `go run .`, the shell knows no pinfold.
+func testnetProgram(c *cli.Context) string {
+	program := "pinfold"
+	if strings.Contains(os.Args[0], "go-build") {
+		program = "go run ."
+	}
+	if c.IsSet("homes") {
+		return "sudo " + program
+	}
+	return program
+}
+
+// spreadSample names the peers, adds the sample files, and waits for their copies.
+func spreadSample(c *cli.Context, net *testnet.Network, clusters []*testnet.Network) error {
+	out := c.App.Writer
+	for _, n := range clusters {
+		for _, p := range n.Peers {
+			fmt.Fprintf(out, "%s: %s --dir %s status\n", p.Name, testnetProgram(c), datadir.ShellWord(p.Dir))
 		}
 	}
 
@@ -139,27 +173,48 @@ func runTestnet(c *cli.Context) error {
 	}
 
 	first, wait := net.Peers[0].Client, url.Values{"merge": {"true"}, "wait": {"pinned"}, "wait-timeout": {"1h"}}
-	if _, err := pinWatched(c, first, root.String(), wait); err != nil && c.Context.Err() == nil {
+	if _, err := pinWatched(c, first, root.String(), wait); err != nil {
 		return err
 	}
 	if sample, err := first.Status(c.Context, root, false); err == nil {
 		writeSummary(out, sample, false)
 	}
-	if c.Bool("once") || c.Context.Err() != nil {
-		return nil
-	}
-
-	fmt.Fprintln(out, "\nThe sample has enough copies. You can now try the commands above in another\nterminal.")
-	if !c.IsSet("topology") {
-		in := ""
-		if opts.Keep {
-			in = " --in " + datadir.ShellWord(opts.Dir)
-		}
-		fmt.Fprintf(out, "To partition the network, and to reconnect it:\n  %[1]spinfold testnet cut%[2]s p1 p2,p3\n  %[1]spinfold testnet heal%[2]s\n", sudo, in)
-	}
-
-	fmt.Fprintln(out, "Ctrl-C stops all peers.")
-	<-c.Context.Done()
-	fmt.Fprintln(out, "\nstopping …")
 	return nil
+}
+
+// testnetCommands returns a text with the commands that the user can try.
+func testnetCommands(c *cli.Context, net *testnet.Network) (string, error) {
+	program, first := testnetProgram(c), net.Peers[0]
+	lines := []string{"", "The peers run on until Ctrl-C. Try this in another terminal:"}
+	if !c.IsSet("topology") && len(net.Peers) > 1 {
+		in := ""
+		if c.IsSet("keep") {
+			in = " --in " + datadir.ShellWord(net.Dir())
+		}
+		var others []string
+		for _, p := range net.Peers[1:] {
+			others = append(others, p.Name)
+		}
+		lines = append(lines, fmt.Sprintf("  %s testnet cut%s p1 %s", program, in, strings.Join(others, ",")), fmt.Sprintf("  %s testnet heal%s", program, in))
+	}
+	for _, command := range []string{"add FILE", "status --merges"} {
+		lines = append(lines, fmt.Sprintf("  %s --dir %s %s", program, datadir.ShellWord(first.Dir), command))
+	}
+	if c.IsSet("homes") { // other programs on this computer cannot reach a peer in a simulated home
+		return strings.Join(lines, "\n"), nil
+	}
+
+	proxy, err := first.ProxyAddress(c.Context)
+	if err != nil {
+		return "", err
+	}
+	if proxy != "" {
+		lines = append(lines, fmt.Sprintf("  ipfs --api %s pin ls --names", proxy))
+	}
+
+	links, err := first.Client.LoginLinks(c.Context)
+	if len(links) > 0 {
+		lines = append(lines, "To watch in your browser, open this login link:", "  "+links[0])
+	}
+	return strings.Join(lines, "\n"), err
 }

@@ -1,0 +1,86 @@
+package testnet
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+)
+
+// View is what one peer says about itself. If the peer does not answer, it has only a name.
+type View struct {
+	Name   string
+	Side   int    // peers that reach each other have the same number, beginning with 1
+	Items  int    // number of items in its pinset
+	Copies int    // number of copies on its IPFS node, without the trash
+	Digest string // of its pinset, in hex
+
+	connected []string // names of members
+}
+
+// Answers reports whether the peer has answered.
+func (v View) Answers() bool { return v.Digest != "" }
+
+// lookTime is how long a peer may take to describe itself.
+const lookTime = 5 * time.Second
+
+// Look asks all peers about themselves. The views have the order of n.Peers.
+func (n *Network) Look(ctx context.Context) []View {
+	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	defer cancel()
+
+	views := make([]View, len(n.Peers))
+	var asking sync.WaitGroup
+	for i, p := range n.Peers {
+		asking.Go(func() {
+			var err error
+			if views[i], err = p.look(ctx); err != nil {
+				views[i] = View{Name: p.Name}
+			}
+		})
+	}
+	asking.Wait()
+
+	side := 0
+	for i, v := range views {
+		if v.Answers() && v.Side == 0 {
+			side++
+			assignSide(views, i, side)
+		}
+	}
+	return views
+}
+
+func (p *Peer) look(ctx context.Context) (View, error) {
+	v := View{Name: p.Name}
+	for member, err := range p.Client.KnownPeers(ctx) {
+		if err != nil {
+			return v, err
+		}
+		if member.Connected {
+			v.connected = append(v.connected, member.Name)
+		}
+	}
+
+	o, err := client.Get(ctx, p.Client, overview.Get)
+	if err != nil {
+		return v, err
+	}
+	agreement, err := client.Get(ctx, p.Client, members.GetAgreement)
+	v.Items, v.Copies, v.Digest = o.Items, o.Here, agreement.Digest
+	return v, err
+}
+
+// assignSide gives a side to a peer, and to all that it reaches directly or through others.
+func assignSide(views []View, i, side int) {
+	views[i].Side = side
+	for j, other := range views {
+		if other.Answers() && other.Side == 0 && slices.Contains(views[i].connected, other.Name) {
+			assignSide(views, j, side)
+		}
+	}
+}
