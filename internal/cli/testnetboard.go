@@ -96,7 +96,7 @@ func boardLines(views []testnet.View, withColours bool) string {
 		if !withColours {
 			return text
 		}
-		return fmt.Sprintf("\033[1;%dm%s\033[m", colour, text)
+		return fmt.Sprintf("\033[%dm%s\033[m", colour, text)
 	}
 
 	text := "\n   PEER  SIDE  ITEMS  COPIES  DIGEST\n"
