@@ -122,12 +122,13 @@ func (t Todo) Split() []string {
 }
 
 // Quote returns a text as one argument of a command that people paste into a shell. Other members
-// choose the names, and a shell runs some of what stands between double quotes.
+// choose the names, and a shell runs some of what stands between double quotes. Between single
+// quotes, fish obeys a backslash, so those of the text stand outside.
 func Quote(text string) string {
-	quoted := strconv.Quote(text)
+	quoted := strconv.QuoteToGraphic(text)
 	if !strings.ContainsAny(text, "$`!") {
 		return quoted
 	}
-	printable := strings.NewReplacer(`\\`, `\`, `\"`, `"`, `'`, `'\''`).Replace(quoted[1 : len(quoted)-1])
+	printable := strings.NewReplacer(`\\`, `'\\'`, `\"`, `"`, `'`, `'\''`).Replace(quoted[1 : len(quoted)-1])
 	return "'" + printable + "'"
 }
