@@ -25,7 +25,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/storage/journal"
 	"github.com/pinfold/pinfold/internal/storage/stored"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -122,7 +121,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	h := &History{
 		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, pins: cfg.Pins, firstHeads: ms.FirstHeads,
 		tasks: wait.NewTasks(),
-		wake:  make(chan struct{}, 1), merges: &mergeLog{recentRemovals: map[string]recentRemoval{}},
+		wake:  make(chan struct{}, 1),
 	}
 
 	var err error
@@ -132,7 +131,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	if h.removed, err = openRemovedPins(ctx, store); err != nil {
 		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
-	if h.merges.finished, err = journal.Open[Merge](ctx, store, "/merges", maxMerges); err != nil {
+	if h.merges, err = openMergeLog(ctx, store); err != nil {
 		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
 	}
 	if h.mass, err = openMassRemovals(ctx, store); err != nil {
@@ -181,13 +180,12 @@ func (h *History) recordHistory(ctx context.Context) error {
 	h.state.BeforeCompaction(func(ctx context.Context) { _ = h.readLog(ctx) })
 	defer h.state.BeforeCompaction(func(context.Context) {})
 
-	tick := time.NewTicker(mergeIdle)
+	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()
 	var pruned, saved time.Time
 	for {
 		select {
 		case <-ctx.Done():
-			_ = h.merges.finish(context.WithoutCancel(ctx), h.members.Now()) // if the disk fails now, this merge is lost
 			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Now(), h.state.Authority().Policy().MassRemoval, h.trashTime())
 			return ctx.Err()
 		case <-h.wake:
@@ -320,7 +318,7 @@ func (h *History) storedProgress() stored.Value[progress] {
 }
 
 func (h *History) saveProgress(ctx context.Context) error {
-	if err := h.storedProgress().Save(ctx, h.progress); err != nil {
+	if err := errors.Join(h.merges.save(ctx), h.storedProgress().Save(ctx, h.progress)); err != nil {
 		return fmt.Errorf("write the record of removed and changed pins: %w", err)
 	}
 	return nil

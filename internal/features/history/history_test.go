@@ -218,6 +218,7 @@ func TestShortCutIsAMerge(t *testing.T) {
 			w.log.Add(pinset.LogEntry{Author: bob, Concurrent: tc.concurrent, Set: []string{keyN(3)}})
 			w.take()
 
+			w.open() // as after kill -9
 			got := uint64(0)
 			for _, m := range memberstest.Value(w.Merges(t.Context())) {
 				got += m.From[0].Deltas

@@ -7,9 +7,11 @@ import (
 	"sync"
 	"time"
 
+	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/storage/journal"
+	"github.com/pinfold/pinfold/internal/storage/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -18,7 +20,7 @@ const (
 	maxContested      = 200     // maximum number of pins that a merge lists; further pins are only counted
 	maxRecentRemovals = 100_000 // when recentRemovals has more entries, findRepinned clears it, and can miss conflicts
 
-	mergeIdle = time.Minute // a merge is complete if no log entry has arrived for this long
+	mergeIdle = 5 * time.Second // a merge is complete if none of its changes has arrived for this long
 
 	spreadTime = 3 * time.Second // a change reaches all connected members within this time
 )
@@ -30,9 +32,20 @@ type mergeLog struct {
 	recentRemovals map[string]recentRemoval // maps the key of each recently removed pin to its removal; only readLog uses this map
 	arrivals       []arrival                // the changes of pins in the last spreadTime, and the one before them; only readLog uses this list
 
-	mu      sync.Mutex
-	current *Merge
-	apart   bool // true if the current merge contains a change that was made apart
+	stored stored.Value[*Merge] // has current, so that a crash does not lose it
+
+	mu        sync.Mutex
+	current   *Merge
+	isUnsaved bool // whether current has changed since it was stored
+}
+
+func openMergeLog(ctx context.Context, store ds.Datastore) (_ *mergeLog, err error) {
+	m := &mergeLog{recentRemovals: map[string]recentRemoval{}, stored: stored.JSON[*Merge](store, ds.NewKey("/current-merge"))}
+	if m.finished, err = journal.Open[Merge](ctx, store, "/merges", maxMerges); err != nil {
+		return nil, err
+	}
+	m.current, err = m.stored.Load(ctx)
+	return m, err
 }
 
 type recentRemoval struct {
@@ -89,9 +102,9 @@ func (h *History) wasMadeApart(ctx context.Context, e pinset.LogEntry, now time.
 	return !knewIt, err
 }
 
-// add adds a change to the current merge if it was made apart, or at the same time as another one.
+// add adds a change to the current merge if it was made apart, or is in conflict with another one.
 func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time, apart bool) {
-	if !e.Concurrent && !apart {
+	if !apart && len(e.Conflicts)+len(e.Restored)+len(keptPins) == 0 {
 		return
 	}
 	m.mu.Lock()
@@ -99,11 +112,12 @@ func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time
 
 	now = now.UTC().Truncate(time.Millisecond)
 	if m.current == nil {
-		m.current, m.apart = &Merge{Began: now}, false
+		m.current = &Merge{Began: now}
 	}
 
 	c := m.current
-	c.Ended, m.apart = now, m.apart || apart
+	c.Ended = now
+	m.isUnsaved = true
 	i := slices.IndexFunc(c.From, func(f MergeSource) bool { return f.Author == e.Author })
 	if i < 0 {
 		i = len(c.From)
@@ -160,18 +174,25 @@ func (m *mergeLog) finish(ctx context.Context, before time.Time) error {
 	if m.current == nil || m.current.Ended.After(before) {
 		return nil
 	}
-	if m.isNotable() {
-		if err := m.finished.Add(ctx, *m.current); err != nil {
-			return fmt.Errorf("store merge: %w", err)
-		}
+	if err := m.finished.Add(ctx, *m.current); err != nil {
+		return fmt.Errorf("store merge: %w", err)
 	}
-	m.current = nil
-	return nil
+
+	m.current, m.isUnsaved = nil, false
+	return m.stored.Save(ctx, nil)
 }
 
-// isNotable reports whether users should see the current merge. m.mu must be held.
-func (m *mergeLog) isNotable() bool {
-	return m.current != nil && (m.apart || len(m.current.Contested) > 0)
+// save stores the current merge if it has changed.
+func (m *mergeLog) save(ctx context.Context) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.isUnsaved {
+		return nil
+	}
+
+	err := m.stored.SaveAndSync(ctx, m.current)
+	m.isUnsaved = err != nil
+	return err
 }
 
 // Merges returns reports about changes by members that had been disconnected. The latest
@@ -182,7 +203,7 @@ func (h *History) Merges(context.Context) ([]Merge, error) {
 	defer m.mu.Unlock()
 	finished, _ := m.finished.Records()
 	out := append([]Merge{}, finished...)
-	if m.isNotable() {
+	if m.current != nil {
 		last := *m.current
 		last.From, last.Contested = slices.Clone(last.From), slices.Clone(last.Contested)
 		out = append(out, last)
