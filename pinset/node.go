@@ -254,10 +254,10 @@ type Peer struct {
 }
 
 // SyncText says how the member's pinset compares with that of the responding peer, such as "in sync" or
-// "3 changes behind". Of a member that is offline, only the past is known.
+// "3 changes behind". Of a member that does not answer, only the past is known.
 func (p *Peer) SyncText(isOffline bool) string {
 	switch {
-	case p.Agrees && isOffline:
+	case p.Agrees && (isOffline || p.Error != ""):
 		return "in sync when last seen"
 	case p.Agrees:
 		return "in sync"

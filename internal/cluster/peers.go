@@ -150,7 +150,8 @@ func (c *Cluster) knownPeer(ctx context.Context, id peer.ID, s pinset.PeerState)
 		p.Agrees = s.Digest == c.state.Summary().Digest
 	}
 	if !p.Agrees {
-		p.Behind = c.members.UnconfirmedChanges(id)
+		s.ID = id // s is zero for a member that the network does not know
+		p.Behind = c.members.ChangesBehind(ctx, s)
 	}
 	if s := c.reports.Latest(id); s != nil {
 		p.Used, p.Queued = s.Used(), s.Missing

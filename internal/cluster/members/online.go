@@ -163,7 +163,7 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 		}
 
 		others[i].Members = append(others[i].Members, id)
-		others[i].Behind = max(others[i].Behind, ms.UnconfirmedChanges(id))
+		others[i].Behind = max(others[i].Behind, ms.ChangesBehind(ctx, s))
 	}
 
 	slices.SortFunc(others, func(a, b pinset.AgreeingGroup) int {
@@ -185,6 +185,19 @@ func (ms *Members) SyncLag() (longest time.Duration) {
 		}
 	}
 	return longest
+}
+
+// ChangesBehind returns how many of this peer's changes a member lacks. Its last heartbeat tells that
+// exactly if this peer has all that the member had. Otherwise its status report does, which can be older.
+func (ms *Members) ChangesBehind(ctx context.Context, s pinset.PeerState) uint64 {
+	isUnknown := func(head cid.Cid) bool {
+		known, err := ms.state.Known(ctx, head)
+		return err != nil || !known
+	}
+	if own := ms.state.Summary().Blocks; len(s.Heads) > 0 && s.Blocks < own && !slices.ContainsFunc(s.Heads, isUnknown) {
+		return own - s.Blocks
+	}
+	return ms.UnconfirmedChanges(s.ID)
 }
 
 // UnconfirmedChanges returns how many known changes are missing in another member's
