@@ -5,6 +5,7 @@ import (
 	"embed"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"unicode"
@@ -144,10 +145,20 @@ func (l openLine) names(ctx context.Context, a *cli.App, beginning string) (name
 		return nil
 	})
 	quiet := &cli.App{Flags: a.Flags, HideHelp: true, Action: ask, Writer: io.Discard, ErrWriter: io.Discard, ExitErrHandler: a.ExitErrHandler}
-	_ = quiet.RunContext(ctx, append([]string{a.Name}, l.global...))
+	args := []string{a.Name}
+	for _, word := range l.global {
+		if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(word, "~/") { // the shell has not expanded it yet
+			word = home + word[1:]
+		}
+		args = append(args, word)
+	}
+	_ = quiet.RunContext(ctx, args)
 
 	// Other members have chosen these names.
-	return slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.ContainsFunc(name, unicode.IsControl) })
+	isInvisible := func(r rune) bool { return !unicode.IsGraphic(r) }
+	return slices.DeleteFunc(names, func(name string) bool {
+		return name == "" || name[0] == '-' || strings.ContainsFunc(name, isInvisible)
+	})
 }
 
 // dashed returns the name of a flag as users type it.

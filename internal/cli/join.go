@@ -136,8 +136,11 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		text += "\nthis peer replaces the old one, and `pinfold health` tells an admin how to remove that"
 	}
 	if joined.ServesStrangers {
-		text += "\n" + wrap("note: your IPFS node gives this cluster's files to anybody who knows their CIDs, as Kubo does with all that it has. "+
-			"To give them to members only: "+dir.Program()+" config set ipfs.node embedded", 2)
+		cure := "To give them to members only, type this before you start the peer: " + dir.Program() + " config set ipfs.node embedded"
+		if joined.Restarts || anyPeer(dir) != nil { // it fetches already, and cannot change its node with copies on it
+			cure = "To change that, see docs/guide/who-can-fetch.md."
+		}
+		text += "\n" + wrap("note: your IPFS node gives this cluster's files to anybody who knows their CIDs, as Kubo does with all that it has. "+cure, 2)
 	}
 	return printResult(c, joined, text+"\n"+next)
 }

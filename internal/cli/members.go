@@ -351,7 +351,7 @@ func memberAction(do func(*cli.Context, *client.Client, peer.ID) (string, error)
 }
 
 func mirrorCommand() *cli.Command {
-	change := func(name, usage, all, done string, do api.Endpoint[members.Mirrored, api.None]) *cli.Command {
+	change := func(name, usage, all, done, note string, do api.Endpoint[members.Mirrored, api.None]) *cli.Command {
 		return &cli.Command{
 			Name: name, Usage: usage, ArgsUsage: "[NAME]", Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: all}},
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
@@ -361,7 +361,7 @@ func mirrorCommand() *cli.Command {
 				if err := client.Do(c.Context, running, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
 					return err
 				}
-				return printDone(c, done)
+				return printDone(c, inCluster(c.App, done)+note)
 			}),
 		}
 	}
@@ -372,11 +372,11 @@ func mirrorCommand() *cli.Command {
 			"others. If the space that it lends is used up, they give way to needed copies.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
 			change("add", "mirror a member, or with --all the whole cluster", "mirror all items of the cluster",
-				"This peer now makes the copies that fit. `pinfold mirror ls` shows the progress.\n"+
-					"A member's own pins on Kubo are included only after that member has typed:\n  pinfold follow add node", members.AddMirror),
+				"This peer now makes the copies that fit. `pinfold mirror ls` shows the progress.",
+				"\nA member's own pins on Kubo are included only after that member has typed:\n  pinfold follow add node", members.AddMirror),
 			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows(cluster.ListMirrors, printMirrors)},
 			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all items of the cluster",
-				"This peer keeps its own share. It deletes the other copies once their holders\nhave confirmed theirs.", members.RemoveMirror),
+				"This peer keeps its own share. It deletes the other copies once their holders\nhave confirmed theirs.", "", members.RemoveMirror),
 		},
 	}
 }

@@ -106,12 +106,17 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 	ctx, cancel := context.WithTimeout(c.Context, nameLookTime)
 	defer cancel()
 	notFound = pinset.NotFound("%s", pinset.Message(cause))
+	var missing []string
 	for _, arg := range c.Args().Slice() {
-		if _, err := parseAddress(arg); err == nil || kind.find(ctx, here, arg) != "" {
-			continue
+		if kind.find(ctx, here, arg) != "" {
+			line = slices.DeleteFunc(slices.Clone(line), func(word string) bool { return word == arg }) // another cluster may have another item of this name
+		} else if _, err := parseAddress(arg); err != nil {
+			missing = append(missing, arg)
 		}
+	}
 
-		others := otherPeers(c)
+	others := otherPeers(c)
+	for _, arg := range missing {
 		for _, dir := range others {
 			if name := kind.find(ctx, client.New(dir.Socket(), ""), arg); name != "" {
 				return notFound.WithHint("the %s %q is in another cluster: %s", kind, name, lineInCluster(line, dir))
@@ -122,15 +127,23 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 		}
 
 		if name := removedName.find(ctx, here, arg); name != "" {
-			return notFound.WithHint("it was removed. To bring it back: pinfold pin restore %s", datadir.ShellWord(name))
+			return notFound.WithHint("it was removed. To bring it back: pinfold pin restore %s", asArgument(name))
 		}
 		for _, dir := range others {
 			if name := removedName.find(ctx, client.New(dir.Socket(), ""), arg); name != "" {
-				return notFound.WithHint("it was removed from another cluster. To bring it back: %s pin restore %s", dir.Program(), datadir.ShellWord(name))
+				return notFound.WithHint("it was removed from another cluster. To bring it back: %s pin restore %s", dir.Program(), asArgument(name))
 			}
 		}
 	}
 	return cause
+}
+
+// asArgument returns a name as the last argument of a command, even if it looks like a flag.
+func asArgument(name string) string {
+	if strings.HasPrefix(name, "-") {
+		return "-- " + datadir.ShellWord(name)
+	}
+	return datadir.ShellWord(name)
 }
 
 // otherPeers returns the directories of this computer's peers in the other clusters. With --api, there are none.

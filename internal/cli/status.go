@@ -432,7 +432,11 @@ func copyProgress(s pinset.Summary) string {
 // missingCopies says why each assigned member lacks its copy, as the end of a sentence.
 func missingCopies(s pinset.Summary) (out string) {
 	for _, h := range s.Holdings {
-		if h.Assigned && h.Status != pinset.StatusPinned {
+		switch {
+		case !h.Assigned || h.Status == pinset.StatusPinned:
+		case h.Offline && h.Status == pinset.StatusClusterError: // its last report is too old to say more
+			out += fmt.Sprintf("; %s: offline", h.Name)
+		default:
 			out += fmt.Sprintf("; %s: %s", h.Name, cmp.Or(holdingNote(h, time.Now()), holdingStatus(h)))
 		}
 	}

@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -100,6 +104,7 @@ func runTestnet(c *cli.Context) error {
 		return pinset.Wrap(pinset.KindInternal, err, "find this program")
 	}
 
+	defer stopWithoutReader(c)()
 	out := c.App.Writer
 	fmt.Fprintln(out, "starting the peers …")
 	opts := testnet.Options{Peers: c.Int("peers"), Dir: c.String("keep"), Keep: c.IsSet("keep"), Exe: exe, Give: c.String("give")}
@@ -115,7 +120,7 @@ func runTestnet(c *cli.Context) error {
 		defer n.Close()
 	}
 	if err != nil {
-		return err
+		return cmp.Or(c.Context.Err(), err)
 	}
 
 	net := clusters[len(clusters)-1] // the cluster that gets the files
@@ -125,7 +130,7 @@ func runTestnet(c *cli.Context) error {
 	} else {
 		err = b.tell(c.Context, testnet.NewStory(net))
 	}
-	if c.Context.Err() != nil { // Ctrl-C is the normal way to stop
+	if c.Context.Err() != nil && !c.Bool("once") { // Ctrl-C is the normal way to stop
 		return nil
 	}
 	if err != nil || c.Bool("once") {
@@ -143,6 +148,41 @@ func runTestnet(c *cli.Context) error {
 
 	<-c.Context.Done()
 	return nil
+}
+
+// stopWithoutReader ends c.Context when the terminal or the pipe of the output is closed. These signals
+// would otherwise kill this process, and leave the peers running.
+func stopWithoutReader(c *cli.Context) (release func()) {
+	signals := []os.Signal{os.Interrupt}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(c.Context, signals...)
+	c.Context = ctx
+
+	pipes := make(chan os.Signal, 1) // nobody reads it, because sockets raise this signal, too
+	signal.Notify(pipes, syscall.SIGPIPE)
+	if !onTerminal(c.App.Writer) {
+		c.App.Writer = stoppingWriter{c.App.Writer, stop}
+	}
+	return func() {
+		signal.Stop(pipes)
+		stop()
+	}
+}
+
+// stoppingWriter calls stop when a write fails.
+type stoppingWriter struct {
+	io.Writer
+	stop func()
+}
+
+func (w stoppingWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	if err != nil {
+		w.stop()
+	}
+	return n, err
 }
 
 // testnetProgram returns how the user starts this program. After `go run .`, the shell knows no pinfold.
@@ -209,7 +249,7 @@ func testnetCommands(c *cli.Context, net *testnet.Network) (string, error) {
 		return "", err
 	}
 	if proxy != "" {
-		lines = append(lines, fmt.Sprintf("  ipfs --api %s pin ls --names", proxy))
+		lines = append(lines, fmt.Sprintf("  ipfs --api %s pin ls --names --type recursive", proxy))
 	}
 
 	links, err := first.Client.LoginLinks(c.Context)

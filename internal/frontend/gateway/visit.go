@@ -98,7 +98,7 @@ func (v *visit) WriteHeader(status int) {
 		http.Error(v.ResponseWriter, errUnavailable.Error(), http.StatusGatewayTimeout)
 		return
 	}
-	if status == http.StatusOK && h.Get("Content-Type") == "text/plain; charset=utf-8" {
+	if status == http.StatusOK && strings.HasSuffix(h.Get("Content-Type"), "; charset=utf-8") {
 		v.awaitsText.Store(true) // boxo has only guessed the encoding, so the first Write sends the header
 		return
 	}
@@ -111,7 +111,7 @@ func (v *visit) Write(p []byte) (n int, err error) {
 		return len(p), nil
 	}
 	if v.awaitsText.Swap(false) {
-		v.Header().Set("Content-Type", "text/plain; charset="+fileview.Charset(p))
+		v.Header().Set("Content-Type", strings.TrimSuffix(v.Header().Get("Content-Type"), "utf-8")+fileview.Charset(p))
 	}
 
 	for n < len(p) && err == nil {

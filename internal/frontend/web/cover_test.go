@@ -10,9 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -38,6 +41,29 @@ func getter(t *testing.T, a *archive) func(path string) (http.Header, string) {
 		t.Helper()
 		resp, body := get(strings.TrimSuffix(first.Request.URL.String(), "/") + path)
 		return resp.Header, body
+	}
+}
+
+func TestOnlyAFolderHasTheIconOfAFolder(t *testing.T) {
+	folderIcon, _ := fileview.Icon("folder")
+	questionIcon, _ := fileview.Icon("circle-question-mark")
+	for file, isFolder := range map[string]bool{"": false, "/a.txt": true} {
+		a := harbourStreet()
+		a.items = a.items[:1]
+		p := &a.items[0].Pin
+		p.Name, p.CID = "README", cid.NewCidV1(cid.DagProtobuf, p.CID.Hash())
+		a.files = map[string]string{p.CID.String() + file: "text"}
+
+		get := getter(t, a)
+		page := ""
+		for range 100 { // on a busy computer, a page does not wait for the icon
+			if _, page = get("/web/items"); !strings.Contains(page, `class="cover">`+string(questionIcon)) {
+				break
+			}
+		}
+		if got := strings.Contains(page, `class="cover">`+string(folderIcon)); got != isFolder {
+			t.Errorf("an item with the file %q has the icon of a folder: %t", file, got)
+		}
 	}
 }
 
