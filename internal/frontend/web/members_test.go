@@ -72,7 +72,7 @@ func TestChangeMembers(t *testing.T) {
 	b.do(keytest.Type(kb.ArrowDown)) // from Writer to Storage only
 	b.press("Change role")
 	b.sees("Changed the role of attic")
-	b.sees("attic Kiel Online 1.3 of 1.5 TB 6 Storage only")
+	b.sees("attic Kiel Online List of items: in sync 1.3 of 1.5 TB 6 Storage only")
 	ask("attic", "Move their copies to others", "The other members get their")
 	b.press("Move their copies")
 	b.sees("Leaving: others copy the items")
