@@ -308,20 +308,29 @@ func (d *delivery) admitSome(i int) (int, error) {
 }
 
 // admitIfMember admits a block and its ancestors. The block stays staged if its author is
-// not a member or has sent too much.
+// not a member or has sent too much. A member's block confirms its ancestors even if it
+// must wait itself.
 func (d *delivery) admitIfMember(b *blocklog.Checked) error {
 	if b == nil {
 		return nil
 	}
-	if why, err := d.mustWait(b); err != nil {
-		return err
-	} else if why != nil {
-		d.postpone(b, why)
-		return nil
-	}
-	if ok, err := d.isByMember(b); err != nil || !ok {
+	authority, err := d.s.epoch.Authority()
+	if err != nil {
 		return err
 	}
+
+	if !authority.IsMember(b.Author) {
+		if why, err := d.mustWait(b); err != nil {
+			return err
+		} else if why != nil {
+			d.postpone(b, why)
+			return nil
+		}
+		if !makesMember(b, authority) {
+			return nil
+		}
+	}
+
 	if d.hasQuota(b.Author) && d.s.quotas.isOver(b.Author) {
 		d.s.health.add(codeSendsTooMuch, b.Author, fmt.Sprintf("this peer accepts up to %s of changes from each member, and after that %s per minute", pinset.FormatSize(defaultBurst), pinset.FormatSize(60*defaultRate)))
 		return nil
@@ -335,27 +344,18 @@ func (d *delivery) hasQuota(author peer.ID) bool {
 	return author != d.s.self && d.s.epoch.Seq(d.s.self) > 0
 }
 
-// isByMember reports whether the author of a block is a current member, or becomes a
-// member with this block.
-func (d *delivery) isByMember(b *blocklog.Checked) (bool, error) {
-	authority, err := d.s.epoch.Authority()
-	if err != nil {
-		return false, err
-	}
-	if authority.IsMember(b.Author) {
-		return true, nil
-	}
-
+// makesMember reports whether the author of a block becomes a member with it.
+func makesMember(b *blocklog.Checked, authority *identity.Authority) bool {
 	key := identity.MemberKey(b.Author)
 	for _, change := range b.Changes {
 		if change.Key == key && !change.Tombstone {
 			_, err := authority.CheckRecord(change.Value)
-			return err == nil, nil
+			return err == nil
 		}
 	}
 
 	// The former steward may have evicted the new one, whom this peer has accepted.
-	return len(charterLine(b)) > len(authority.Line()), nil
+	return len(charterLine(b)) > len(authority.Line())
 }
 
 // admit adds a staged block and its staged ancestors to the log.

@@ -73,6 +73,38 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 	}
 }
 
+// Two members claim the role of a dead steward, and only one of them has its last pin.
+func TestClaimOfAMemberConfirmsItsAncestorsWhileItWaits(t *testing.T) {
+	for name, tt := range map[string]struct {
+		isEvicted bool
+		wantPins  int
+	}{"a member": {false, 1}, "an evicted member": {true, 0}} {
+		t.Run(name, func(t *testing.T) {
+			c := crdtstatetest.New(t, 3)
+			s := c.All()
+			founder, rival, receiver := s[0], s[1], s[2]
+			c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
+			c.Pull(rival, founder)
+			claim(c, rival, 1)
+			claim(c, receiver, 2)
+			if tt.isEvicted {
+				remove(t, c, receiver, 2, 1)
+			}
+
+			_, err := crdtstatetest.Deliver(t.Context(), receiver, rival)
+			if errors.Is(err, crdtstate.ErrRefused) != tt.isEvicted {
+				t.Errorf("deliver the rival's blocks: %v", err)
+			}
+			if got := int(receiver.Summary().Count); got != tt.wantPins {
+				t.Errorf("%d pins, want %d", got, tt.wantPins)
+			}
+			if got := receiver.Authority().Steward(); got != c.ID(2) {
+				t.Errorf("the peer obeys %s", got)
+			}
+		})
+	}
+}
+
 // Bob's charter follows Alice's. A peer has Mallory in her place, as a false invite can make it.
 func TestTrueCharterDoesNotCountBehindFalsePredecessor(t *testing.T) {
 	c := crdtstatetest.New(t, 5)
