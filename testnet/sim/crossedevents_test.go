@@ -425,12 +425,19 @@ func (x *crossing) returnAsMirror() {
 	})
 }
 
-// addAtFullMember lets a holder without space try to add more than it lends. Its copies must be there
-// soon afterwards.
+// addAtFullMember lets a holder without space try to add more than it lends. The copies that are assigned
+// to it must be there soon afterwards. An author's spare copies may give way.
 func (x *crossing) addAtFullMember() {
 	x.isSpaceShort = true
 	c := x.fullestHolder()
 	before := readDisk(c)
+	var assigned []cid.Cid
+	for _, s := range x.nodePins() {
+		isSplit := slices.ContainsFunc(s.Pins, pinset.Pin.IsSplit) // then only its parts are assigned
+		if !isSplit && slices.Contains(s.Allocation, c.id) && slices.Contains(before.pins, s.CID) {
+			assigned = append(assigned, s.CID)
+		}
+	}
 	x.pinBallast(c, c.member.lent-before.bytes()-mb/2)
 	time.Sleep(time.Minute)
 
@@ -441,8 +448,9 @@ func (x *crossing) addAtFullMember() {
 	}
 
 	x.await(2*time.Minute, func() string {
-		if n, had := countFunc(x.wanted, readDisk(c).has), countFunc(x.wanted, before.has); n < had {
-			return fmt.Sprintf("%s has %d of its %d blocks", c, n, had)
+		pins := readDisk(c).pins
+		if n := countFunc(assigned, func(k cid.Cid) bool { return slices.Contains(pins, k) }); n < len(assigned) {
+			return fmt.Sprintf("%s has %d of its %d copies", c, n, len(assigned))
 		}
 		return ""
 	})
