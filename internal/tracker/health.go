@@ -115,7 +115,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		out = append(out, t.quotaExceeded(s))
 	}
 	hasOldTrash := s.Trash.Bytes > t.account.Totals().Fresh.Bytes
-	add(hasOldTrash && (s.Used > s.Lent || t.reclaimer.WouldFitWithout(s.Trash.Bytes+t.account.Collectable())), health.Finding{Code: "trash", Severity: health.Warning,
+	add(hasOldTrash && (s.Used > s.Lent || t.reclaimer.WouldFitWithout(s.Trash.Bytes+t.account.Collectable())), health.Finding{Code: "trash", Severity: health.Note, // like "refused"
 		Title: fmt.Sprintf("this peer cannot store some items, because %s are in the trash", pinset.FormatSize(s.Trash.Bytes)),
 		Todo:  pinset.Advise("see what is in it: %s\nAn admin can delete that data for good: %s", pinset.DoTrash, pinset.DoTrashEmpty)})
 	request := fmt.Sprintf("an admin asks you to delete %s in the trash for good", pinset.FormatSize(s.Requested.Bytes))
