@@ -31,6 +31,8 @@ func (o onceReady) MakeRoom(ctx context.Context) {
 
 func (o onceReady) LacksRoom() bool { return o.d.ready.Load() && o.d.tracker.LacksRoom() }
 
+func (o onceReady) CountsGarbage() bool { return o.d.ready.Load() && o.d.tracker.CountsGarbage() }
+
 func (o onceReady) BeforeGC(ctx context.Context) error {
 	if !o.d.ready.Load() {
 		return errors.New("the peer has not started yet")

@@ -68,7 +68,7 @@ func (c *collector) collectIfDue(ctx context.Context, now time.Time) error {
 	if since.IsZero() || now.Before(c.notBefore) {
 		return nil
 	}
-	isUrgent := unpins != c.unpins && n.diskHoldsDataBack()
+	isUrgent := unpins != c.unpins && n.garbageHoldsDataBack()
 	if !isUrgent && now.Sub(since).Abs() < garbageTime { // a time in the future comes from a wrong clock
 		return nil
 	}
@@ -86,10 +86,14 @@ func (c *collector) collectIfDue(ctx context.Context, now time.Time) error {
 	return n.collectOld(ctx, now)
 }
 
-// diskHoldsDataBack reports whether the caller lacks room, and the free space of the disk can be the reason.
-func (n *Node) diskHoldsDataBack() bool {
+// garbageHoldsDataBack reports whether the caller lacks room, and garbage can be the reason: it counts
+// as used space, or the disk has little left.
+func (n *Node) garbageHoldsDataBack() bool {
 	if n.cfg.Tracker == nil || !n.cfg.Tracker.LacksRoom() {
 		return false
+	}
+	if n.cfg.Tracker.CountsGarbage() {
+		return true
 	}
 	free, err := n.store.Free()
 	return err == nil && free-min(free, n.cfg.KeepFree) < n.cfg.StorageMax()

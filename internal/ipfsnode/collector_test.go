@@ -66,6 +66,10 @@ func TestCollectsAtOnceWithoutRoom(t *testing.T) {
 			c.StorageMax = func() uint64 { return math.MaxInt64 }
 			c.Tracker = fakeTracker{lacksRoom: true}
 		},
+		"garbage fills the lent space": func(c *Config) {
+			c.StorageMax = func() uint64 { return 1 << 20 }
+			c.Tracker = fakeTracker{lacksRoom: true, countsGarbage: true}
+		},
 	} {
 		n := testNode(t)
 		k := add(t, n, file(noise(1, 1000)), pinset.AddOptions{}, "x")
@@ -82,13 +86,15 @@ func TestCollectsAtOnceWithoutRoom(t *testing.T) {
 
 // fakeTracker does nothing where it has no function.
 type fakeTracker struct {
-	lacksRoom bool
-	makeRoom  func()
-	beforeGC  func(context.Context) error
+	lacksRoom     bool
+	countsGarbage bool
+	makeRoom      func()
+	beforeGC      func(context.Context) error
 }
 
-func (t fakeTracker) LacksRoom() bool { return t.lacksRoom }
-func (t fakeTracker) PinsLost()       {}
+func (t fakeTracker) LacksRoom() bool     { return t.lacksRoom }
+func (t fakeTracker) CountsGarbage() bool { return t.countsGarbage }
+func (t fakeTracker) PinsLost()           {}
 
 func (t fakeTracker) MakeRoom(context.Context) {
 	if t.makeRoom != nil {

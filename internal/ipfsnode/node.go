@@ -67,6 +67,8 @@ type Tracker interface {
 	MakeRoom(ctx context.Context)
 	// LacksRoom reports whether the tracker holds data back for lack of space.
 	LacksRoom() bool
+	// CountsGarbage reports whether the tracker counts the node's garbage as used space.
+	CountsGarbage() bool
 	// BeforeGC pins what must outlast a garbage collection that can wait.
 	BeforeGC(ctx context.Context) error
 	// PinsLost is called when pins have lost blocks, so that the tracker can pin them again.

@@ -38,3 +38,6 @@ func (t *Tracker) WatchCopies(changed func(cid.Cid)) { t.account.WatchCopies(cha
 func (t *Tracker) LacksRoom() bool {
 	return t.account.Totals().Items[pinset.StatusRefused] > 0 || t.account.Demand.Bytes() > 0
 }
+
+// CountsGarbage reports whether all unpinned data on the node counts as used space.
+func (t *Tracker) CountsGarbage() bool { return t.account.CountsWholeNode() }

@@ -63,6 +63,14 @@ func (d *diskState) repoSize(without uint64) uint64 {
 	return size - min(size, without)
 }
 
+// CountsWholeNode reports whether the used space is the size of the node's repository, with all its
+// garbage. That is so if the replicas share so many blocks that their sizes add up to more.
+func (q *DiskQuota) CountsWholeNode() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.disk.repoSize(0) < excess(q.held, q.shared)
+}
+
 // NoteStored records that the node already has all data of a replica. Call Refresh first.
 func (q *DiskQuota) NoteStored(c *Reservation, bytes uint64) {
 	q.mu.Lock()

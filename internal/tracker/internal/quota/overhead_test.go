@@ -30,5 +30,8 @@ func TestOverheadCountsAgainstTheLimit(t *testing.T) {
 		if held, _ := q.Held(); held != tc.want || q.Left() != 1000-tc.want {
 			t.Errorf("%s: %d bytes are used and %d are left, want %d used", tc.name, held, q.Left(), tc.want)
 		}
+		if got := q.CountsWholeNode(); got != (tc.repo.Used < 100) {
+			t.Errorf("%s: the whole node counts: %v", tc.name, got)
+		}
 	}
 }
