@@ -161,7 +161,8 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		Replaces: d.status.Replaces, GapsInParts: d.splitter.Gaps,
 	})
 	d.paths = paths.New(ms, paths.Config{
-		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Block: d.fetcher.Blocks().Get, RemovedSplit: d.splitter.Removed,
+		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Tracker: d.tracker,
+		Block: d.fetcher.Blocks().Get, LocalBlock: d.fetcher.Blocks().Local, RemovedSplit: d.splitter.Removed,
 	})
 	d.cluster.SetPaths(d.paths)
 	d.folders = cluster.NewFolders(d.cluster)

@@ -60,6 +60,16 @@ var firstTierCells = []string{
 	"followed-coded-complete,evicted",
 }
 
+// tellingCells have found faults that the pairs had missed. The second tier runs them too.
+var tellingCells = []string{
+	"path-whole-complete,source-goes",
+	"list-split-holes,turns-up",
+}
+
+func cellsNamed(names []string) []cell {
+	return slices.DeleteFunc(cells(), func(c cell) bool { return !slices.Contains(names, c.String()) })
+}
+
 // pairs returns each pair of a cell's values.
 func (c cell) pairs() (all []string) {
 	values := append(c.kind.Values(), c.events[0].name)
@@ -118,7 +128,7 @@ func searched(seed uint64) cell {
 }
 
 func TestEveryKindSurvivesEveryEvent(t *testing.T) {
-	chosen := slices.DeleteFunc(cells(), func(c cell) bool { return !slices.Contains(firstTierCells, c.String()) })
+	chosen := cellsNamed(firstTierCells)
 	switch {
 	case *allCells:
 		chosen = cells()
@@ -128,7 +138,7 @@ func TestEveryKindSurvivesEveryEvent(t *testing.T) {
 			chosen = append(chosen, searched(seed))
 		}
 	case tiertest.All(t):
-		chosen = pairwise(chosen)
+		chosen = pairwise(append(chosen, cellsNamed(tellingCells)...))
 	}
 
 	var types seenTypes

@@ -10,5 +10,5 @@
 // the same. The one whose user has last changed a family acts at once. The others follow some seconds
 // later, and usually find nothing to do.
 //
-// The package searches for nothing and stores no blocks, so it works on a member whose disk is full.
+// The package searches for nothing and needs to store no blocks, so it works on a member whose disk is full.
 package paths

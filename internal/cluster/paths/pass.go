@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
 
@@ -315,11 +316,38 @@ func (ct *Controller) Written(ctx context.Context, aliases []pinset.Pin) error {
 	if err := pl.addAliases(ctx, aliases); err != nil {
 		return err
 	}
+
+	for block, size := range pl.resolver.sizes {
+		settled := ct.protect(ctx, block, size)
+		defer settled()
+	}
 	return pl.write(ctx, func(needed, current pinset.Pin) (pinset.Pin, bool) {
 		joined := pl.needs.join(current, needed)
 		joined.Raid = current.Raid
 		return joined, true
 	})
+}
+
+// protect keeps a folder block that only a read has brought to this peer's node, until its holders have it.
+// If it cannot, as on a full disk, they still search for the block. Call settled once its pin is written.
+func (ct *Controller) protect(ctx context.Context, block cid.Cid, size uint64) (settled func()) {
+	ctx, cancel := context.WithTimeout(ctx, blockTimeout)
+	defer cancel()
+	nothing := func() {}
+
+	pins, err := ct.cfg.State.PinsOf(ctx, block)
+	if err != nil || len(pins) > 0 || size > ct.cfg.Tracker.Room() {
+		return nothing
+	}
+	if _, err := ct.cfg.LocalBlock(ctx, block); err != nil {
+		return nothing
+	}
+
+	settled, err = ct.cfg.Tracker.Protect(ctx, pinset.ImportedDAG{CID: block, Name: pinset.FolderName, Size: size})
+	if err != nil {
+		return nothing
+	}
+	return settled
 }
 
 // FolderBytes returns the size of the folder blocks that an owner's pin of an address would add to its

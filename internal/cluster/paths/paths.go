@@ -22,13 +22,16 @@ import (
 
 // Config contains the parts of the program that a Controller uses.
 type Config struct {
-	State  State
-	Feed   Feed
-	Pins   Pins
-	Status Status
+	State   State
+	Feed    Feed
+	Pins    Pins
+	Status  Status
+	Tracker Tracker
 
 	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
+	// LocalBlock is like Block, but asks no member.
+	LocalBlock func(ctx context.Context, k cid.Cid) ([]byte, error)
 	// RemovedSplit is called after the removal of a split target.
 	RemovedSplit func(ctx context.Context, target pinset.Pin)
 }
@@ -57,6 +60,12 @@ type Pins interface {
 type Status interface {
 	ReportedCopies(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 	Recover(ctx context.Context, k cid.Cid) (pinset.Summary, error)
+}
+
+// Tracker keeps this peer's copies; see package tracker.
+type Tracker interface {
+	Room() uint64
+	Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error)
 }
 
 const (
