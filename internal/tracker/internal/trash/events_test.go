@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,4 +103,40 @@ func TestCopyThatVanishesWithASnapshotIsNotTrash(t *testing.T) {
 	if deleted, err := tr.DeleteUnlisted(t.Context(), []cid.Cid{k}); err != nil || deleted.Copies != 1 {
 		t.Errorf("DeleteUnlisted = %+v, %v; want one copy", deleted, err)
 	}
+}
+
+// unreadSplits has a part whose manifest has not arrived.
+type unreadSplits struct{ Splits }
+
+func (unreadSplits) UnneededParts(context.Context) (map[string][]pinset.UnneededPart, error) {
+	return map[string][]pinset.UnneededPart{"set": {{CID: ipfsclienttest.CID(9), Held: true}}}, nil
+}
+
+func TestRemnantThatIsReplacedAfterASnapshotHasNotVanished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr, p := newTrash(t)
+		tr.cfg.Splits = unreadSplits{}
+		p.Cluster.Download = "snapshot"
+		vanishes := func(parent string) bool {
+			e := ledger.Entry{State: pinset.StatusPinned, Actual: ledger.WholeDAG, Parent: parent}
+			e.Apply(partstest.Pinned())
+			tr.noteVanished(&e, nil)
+			return e.Retention.HasVanished()
+		}
+		item := pinset.CIDText(ipfsclienttest.CID(1))
+		if !vanishes(item) {
+			t.Error("a remnant is not marked before all copies were compared with the snapshot")
+		}
+
+		done := make(chan error)
+		go func() { done <- tr.markVanished(t.Context()) }()
+		time.Sleep(manifestWait / 2)
+		if vanishes(item) {
+			t.Error("a remnant is marked while only manifests are awaited")
+		}
+		if !vanishes("") {
+			t.Error("a copy that may be a part is not marked")
+		}
+		partstest.Check(t, <-done)
+	})
 }

@@ -75,9 +75,10 @@ type Trash struct {
 	holders *holders.Holders
 	account *account.Account
 
-	uptime         *uptime
-	markedDownload atomic.Value  // the last result of State.LastDownload for which markVanished has finished
-	rescanned      chan struct{} // tells WatchDownloads that any pin may have changed
+	uptime           *uptime
+	comparedDownload atomic.Value  // the last result of State.LastDownload with which markVanished has compared all copies
+	markedDownload   atomic.Value  // the last result of State.LastDownload for which markVanished has finished
+	rescanned        chan struct{} // tells WatchDownloads that any pin may have changed
 }
 
 // Open returns a Trash. Call FindUnlisted next.

@@ -44,7 +44,11 @@ func (t *Trash) noteVanished(e *ledger.Entry, pins []pinset.Pin) {
 	if !mayHaveVanished(e, pins) {
 		return
 	}
-	if _, ok := t.unmarkedDownload(); ok || e.Retention.HasVanished() {
+	id, isUnmarked := t.unmarkedDownload()
+	if e.Parent != "" && id == t.comparedDownload.Load() { // only parts are still in doubt, and members often replace remnants
+		isUnmarked = false
+	}
+	if isUnmarked || e.Retention.HasVanished() {
 		e.Apply(retention.Vanished{})
 	}
 }
@@ -101,6 +105,7 @@ func (t *Trash) markVanished(ctx context.Context) error {
 		}
 	}
 
+	t.comparedDownload.Store(id)
 	if err := t.markVanishedParts(ctx); err != nil {
 		return err
 	}
