@@ -15,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
@@ -328,7 +329,13 @@ func (x *crossing) spareCopy() string {
 			return fmt.Sprintf("spare: %d nodes keep %s, which has no pin", holders[s.CID], s.CID)
 		}
 		isRemnant := s.Pins[0].IsRemnant() // each member that searches for the rest keeps what it has found
-		if holders[s.CID] > len(s.Allocation) && !isRemnant {
+
+		// An author keeps what it has brought until the holders have it, even if a stand-in has a copy too.
+		allowed := len(s.Allocation)
+		if slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Status == pinset.StatusRefused }) {
+			allowed++
+		}
+		if holders[s.CID] > allowed && !isRemnant {
 			return fmt.Sprintf("spare: %d nodes keep %s, but it is assigned to %d", holders[s.CID], s.CID, len(s.Allocation))
 		}
 	}
