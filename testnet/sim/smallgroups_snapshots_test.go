@@ -306,11 +306,11 @@ func (g *snapshotGroup) sleepThroughClaim() {
 	g.awaitPins(g.running())
 }
 
-// Joining again drops the pins of other authors that the winner never had. Their data is unlisted.
+// The loser's claim confirms the dead steward's last pins, so the winner has them before the loser joins again.
 func (g *snapshotGroup) rivalHasLastPins() {
 	winner := g.friends[0]
 	g.divide(g.friends...)
-	last := g.steward.add(20_000, 2, 2, g.m.member, g.steward.member)
+	g.steward.add(20_000, 2, 2, g.m.member, g.steward.member)
 	g.awaitHeld([]*computer{g.m})
 	g.steward.discard()
 	g.m.does(takeover())
@@ -321,9 +321,8 @@ func (g *snapshotGroup) rivalHasLastPins() {
 
 	g.divide()
 	g.m.awaitFinding("steward-rival")
+	g.awaitPins(g.friends)
 	g.m.joinsAgain(invite.Text)
-	g.awaitUnlisted([]*computer{g.m}, last)
-	g.m.pinsUnlisted()
 	g.awaitPins(g.running())
 }
 
