@@ -317,10 +317,7 @@ func (ct *Controller) Written(ctx context.Context, aliases []pinset.Pin) error {
 		return err
 	}
 
-	for block, size := range pl.resolver.sizes {
-		settled := ct.protect(ctx, block, size)
-		defer settled()
-	}
+	defer ct.protect(ctx, pl.resolver.sizes)()
 	return pl.write(ctx, func(needed, current pinset.Pin) (pinset.Pin, bool) {
 		joined := pl.needs.join(current, needed)
 		joined.Raid = current.Raid
@@ -328,26 +325,35 @@ func (ct *Controller) Written(ctx context.Context, aliases []pinset.Pin) error {
 	})
 }
 
-// protect keeps a folder block that only a read has brought to this peer's node, until its holders have it.
-// If it cannot, as on a full disk, they still search for the block. Call settled once its pin is written.
-func (ct *Controller) protect(ctx context.Context, block cid.Cid, size uint64) (settled func()) {
+// protect keeps the folder blocks that only a read has brought to this peer's node, until their holders
+// have them. That a block has a pin proves nothing, because the holders may still search for it.
+// Call the result once the pins are written.
+func (ct *Controller) protect(ctx context.Context, sizes map[cid.Cid]uint64) (settled func()) {
 	ctx, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
-	nothing := func() {}
 
-	pins, err := ct.cfg.State.PinsOf(ctx, block)
-	if err != nil || len(pins) > 0 || size > ct.cfg.Tracker.Room() {
-		return nothing
-	}
-	if _, err := ct.cfg.LocalBlock(ctx, block); err != nil {
-		return nothing
+	var all []func()
+	for block, size := range sizes {
+		if size > ct.cfg.Tracker.Room() || ct.hasCopy(ctx, awaited{root: block, linked: block}) {
+			continue
+		}
+		if _, err := ct.cfg.LocalBlock(ctx, block); err != nil { // a member has sent it
+			continue
+		}
+
+		one, err := ct.cfg.Tracker.Protect(ctx, pinset.ImportedDAG{CID: block, Name: pinset.FolderName, Size: size})
+		if err != nil {
+			ct.members.Log().Warn("cannot keep a folder on a path; its holders must find it elsewhere", "cid", block, "err", err)
+			continue
+		}
+		all = append(all, one)
 	}
 
-	settled, err = ct.cfg.Tracker.Protect(ctx, pinset.ImportedDAG{CID: block, Name: pinset.FolderName, Size: size})
-	if err != nil {
-		return nothing
+	return func() {
+		for _, one := range all {
+			one()
+		}
 	}
-	return settled
 }
 
 // FolderBytes returns the size of the folder blocks that an owner's pin of an address would add to its

@@ -19,12 +19,14 @@ import (
 // rig is one member, and a folder that it can read unless isLost is set.
 type rig struct {
 	*Controller
-	t      *testing.T
-	peer   *clustertest.Peer
-	folder *merkledag.ProtoNode
-	isLost bool
-	family family
-	since  pinset.Changes // what happens during the next pass
+	t            *testing.T
+	peer         *clustertest.Peer
+	folder       *merkledag.ProtoNode
+	isLost       bool
+	isUnreported bool // no member reports a copy of the folder
+	protected    []cid.Cid
+	family       family
+	since        pinset.Changes // what happens during the next pass
 }
 
 var one, two = merkledag.NewRawNode([]byte("one")), merkledag.NewRawNode([]byte("two"))
@@ -36,7 +38,11 @@ func newRig(t *testing.T) *rig {
 	}
 	r.must(r.folder.AddRawLink("alias", &ipld.Link{Cid: r.alias("1.png").CID}))
 
-	r.Controller = New(r.peer.Members, Config{State: r.peer.State, Feed: r, Pins: r.peer.Cluster, Status: r, Block: r.block, RemovedSplit: func(context.Context, pinset.Pin) {}})
+	r.Controller = New(r.peer.Members, Config{
+		State: r.peer.State, Feed: r, Pins: r.peer.Cluster, Status: r, Tracker: r,
+		Block: r.block, LocalBlock: func(context.Context, cid.Cid) ([]byte, error) { return r.folder.RawData(), nil },
+		RemovedSplit: func(context.Context, pinset.Pin) {},
+	})
 	r.peer.SetPaths(r.Controller)
 	return r
 }
@@ -48,7 +54,17 @@ func (r *rig) Pending() pinset.Changes { return r.since }
 func (r *rig) Recover(context.Context, cid.Cid) (s pinset.Summary, err error) { return s, nil }
 
 func (r *rig) ReportedCopies(context.Context, cid.Cid) (pinset.Summary, error) {
+	if r.isUnreported {
+		return pinset.Summary{}, nil
+	}
 	return pinset.Summary{Holdings: []pinset.Holding{{Peer: r.members.ID(), Local: pinset.Local{Status: pinset.StatusPinned}}}}, nil
+}
+
+func (r *rig) Room() uint64 { return 1 << 20 }
+
+func (r *rig) Protect(_ context.Context, dag pinset.ImportedDAG) (func(), error) {
+	r.protected = append(r.protected, dag.CID)
+	return func() {}, nil
 }
 
 func (r *rig) block(_ context.Context, _, k cid.Cid) ([]byte, error) {
@@ -180,5 +196,20 @@ func TestOnlyItsAddressGivesTheCIDOfAnAlias(t *testing.T) {
 	alias.Address = r.alias("W").Address
 	if alias.Validate() == nil {
 		t.Error("an alias with the CID of another address is valid")
+	}
+}
+
+func TestAuthorKeepsAFolderUntilAMemberReportsIt(t *testing.T) {
+	for _, isUnreported := range []bool{true, false} {
+		r := newRig(t)
+		r.isUnreported = isUnreported
+		_, _, err := r.peer.Pin(t.Context(), r.alias("same.png")) // so the folder has a pin already
+		r.must(err)
+
+		_, _, err = r.peer.Pin(t.Context(), pinset.Pin{CID: one.Cid(), Address: r.alias("1.png").Address})
+		r.must(err)
+		if got := slices.Contains(r.protected, pinset.BlockCID(r.folder.Cid())); got != isUnreported {
+			t.Errorf("unreported: %v, but protected: %v", isUnreported, got)
+		}
 	}
 }
