@@ -16,7 +16,7 @@ import (
 
 var full = flag.Bool("full", false, "property tests at the size of the bars: a million items")
 
-// amount returns how much work a test does: bar with -full, all in the second tier, and first
+// amount returns how much work a test does: bar with -full, all before a release, and first
 // otherwise.
 func amount(t testing.TB, first, all, bar int) int {
 	if *full {

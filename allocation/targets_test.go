@@ -40,7 +40,7 @@ func targets() []target {
 // is skipped without it. Compilers fuse floating-point operations for arm64 and amd64/v3,
 // but not for 386.
 func TestVectorsOnOtherTargets(t *testing.T) {
-	tiertest.Second(t, "builds the tests for other processors")
+	tiertest.Release(t, "builds the tests for other processors")
 	if runtime.GOOS != "linux" {
 		t.Skip("runs other targets on Linux only")
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	epochSeeds = flag.Int("epochs.seeds", 0, "random histories with epochs to try; default 1, or 12 in the second tier")
+	epochSeeds = flag.Int("epochs.seeds", 0, "random histories with epochs to try; default 1, or 12 before a release")
 	epochFrom  = flag.Int("epochs.from", 0, "the first of them")
 )
 

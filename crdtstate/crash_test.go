@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 
 const writers = 4
 
-var killRounds = flag.Int("kill.rounds", 0, "how often TestPinsSurviveKill9 kills, for each store; 0: 2, or 4 in the second tier")
+var killRounds = flag.Int("kill.rounds", 0, "how often TestPinsSurviveKill9 kills, for each store; 0: 2, or 4 before a release")
 
 // victim writes until the process is killed. It prints one line for each event:
 //

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
-var lives = flag.Int("life.seeds", 0, "random lives of a cluster under attack to try; 0: 2, or 6 in the second tier")
+var lives = flag.Int("life.seeds", 0, "random lives of a cluster under attack to try; 0: 2, or 6 before a release")
 
 // TestRightsOverThreeGenerations lets a cluster live through commands, splits, handovers, dead
 // stewards and thefts, while all keys that have lost a right attack it. It checks:

@@ -67,7 +67,7 @@ func benchArchive(b *testing.B, parts, blocks, versions int) {
 }
 
 func TestOpenedBlocksDoNotGrowWithTheArchive(t *testing.T) {
-	tiertest.Second(t, "builds two archives, and waits until their peers are idle")
+	tiertest.Release(t, "builds two archives, and waits until their peers are idle")
 	t.Parallel()
 	const small, large, blocksInPart = 60, 360, 8
 	opened := func(parts int) map[string]int64 {

@@ -22,6 +22,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/kindtest"
@@ -30,6 +31,7 @@ import (
 
 // The simulation takes each kind of data through all events, but its nodes are fakes, and it cannot kill.
 func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
+	tiertest.Release(t, "real peers go through each kind of data")
 	source := kubotest.Start(t)
 	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "9MB"})
 	ctx, steward := t.Context(), n.Peers[0].Client

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -197,6 +198,7 @@ func unpin(p *clustertest.Peer, n int) (pinset.ChangeID, error) {
 
 // More pins expire than are kept in memory.
 func TestExpiryOfManyPins(t *testing.T) {
+	tiertest.Second(t, "many pins")
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 1)
 		for n := range 5000 {

@@ -14,6 +14,7 @@ import (
 // If a package has tests inside it, Go compiles it again for them. If they import a rig that
 // depends on the package, Go also compiles everything in between again.
 func TestNoPackageIsCompiledAgainForAnother(t *testing.T) {
+	tiertest.Second(t, "lists the dependencies of all tests")
 	out, err := exec.Command("go", "list", "-tags", tiertest.Tag, "-test", "-deps", "-f", "{{if .ForTest}}{{.ForTest}} {{.ImportPath}}{{end}}", "./...").Output()
 	if err != nil {
 		t.Fatal("go list: ", err)
@@ -65,7 +66,7 @@ var (
 	testFunction = regexp.MustCompile(`^(Test|Fuzz|Example)`)
 
 	// skipsFirstTier matches a call that is in no condition and no subtest.
-	skipsFirstTier = regexp.MustCompile(`(?m)^\t([\w, ]+:= )?(tiertest\.(Second|Program|Chromium|Root)|kubotest\.Start)\(`)
+	skipsFirstTier = regexp.MustCompile(`(?m)^\t([\w, ]+:= )?(tiertest\.(Second|Release|Program|Chromium|Root)|kubotest\.Start)\(`)
 )
 
 // countTests counts the tests of each tier in a file. Benchmarks belong to the second.

@@ -1,54 +1,79 @@
-// Package tiertest divides the tests into two tiers.
+// Package tiertest says when a test runs.
 //
 // The first tier is go test ./... . It needs only Go, and is quick. The second tier is
 // ./test --all, which sets the build tag secondtier. It adds the tests that are slow, need
-// another program or need root, and it tries more random seeds and larger sizes.
+// another program or need root. ./test --release also sets the tag release. It adds the slowest
+// tests, and runs all with more random seeds and larger sizes.
 //
-// A file that has only such tests and benchmarks gets the build tag, so that the first tier does
-// not compile it. In a file with tests of both tiers, those of the second call Second.
+// A file that has no test of the first tier gets the tag secondtier, so that the first tier does
+// not compile it. In other files, the tests call Second or Release.
 package tiertest
 
 import (
 	"os"
 	"os/exec"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// Tag is the build tag that adds the second tier.
-const Tag = "secondtier"
+// The build tags that add tests.
+const (
+	Tag        = "secondtier"
+	ReleaseTag = "release" // it needs Tag, too
+)
 
-// SizeAttribute marks, in the output of go test -json, a test that does more in the second tier.
-// Package resttest uses it to run no test twice at the same size.
-const SizeAttribute = "sized-by-tier"
+// The tags are read from the program, and not from files that have them. Otherwise Go would compile
+// this package, and so every test, once for each set of tags.
+var (
+	isSecond  = hasTag(Tag)
+	isRelease = hasTag(ReleaseTag)
+)
+
+func hasTag(tag string) bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
+		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), tag)
+	})
+}
 
 // The first tier has small heaps and much garbage. With Go's default, collecting it takes a tenth of the time.
 func init() {
-	if testing.Testing() && !Tagged && os.Getenv("GOGC") == "" {
+	if testing.Testing() && !isSecond && os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
 	}
 }
 
-// All reports whether both tiers run, for a test that does more then.
-func All(t testing.TB) bool {
-	t.Attr(SizeAttribute, "true")
-	return Tagged
-}
+// IsSecond reports whether the second tier runs. A test that would do more then calls Second in a
+// subtest instead, because .ci/run repeats only what the first tier has skipped.
+func IsSecond() bool { return isSecond }
 
-// Pick returns first in the first tier, and all if both tiers run.
-func Pick[T any](t testing.TB, first, all T) T {
+// All reports whether the tests run before a release, for a test that does more then.
+func All(testing.TB) bool { return isRelease }
+
+// Pick returns small, or before a release, all.
+func Pick[T any](t testing.TB, small, all T) T {
 	if All(t) {
 		return all
 	}
-	return first
+	return small
 }
 
 // Second puts a test into the second tier. The reason says what the test needs, or why it is slow.
 func Second(t testing.TB, reason string) {
 	t.Helper()
-	if _, isBenchmark := t.(*testing.B); !isBenchmark && !Tagged {
+	if _, isBenchmark := t.(*testing.B); !isBenchmark && !isSecond {
 		t.Skip("second tier: " + reason)
+	}
+}
+
+// Release lets a test run only before a release. The reason says why it is slow. Another test of the
+// same feature must run earlier.
+func Release(t testing.TB, reason string) {
+	t.Helper()
+	if _, isBenchmark := t.(*testing.B); !isBenchmark && !isRelease {
+		t.Skip("before a release: " + reason)
 	}
 }
 

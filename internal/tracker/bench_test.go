@@ -20,7 +20,7 @@ func heapBytes() uint64 {
 
 // Items without a job use no memory, and items in the queue use little.
 func TestMemory(t *testing.T) {
-	tiertest.Second(t, "tens of thousands of pins")
+	tiertest.Release(t, "tens of thousands of pins")
 	n := 50_000
 
 	for _, tc := range []struct {

@@ -118,6 +118,7 @@ func (h readingHolders) Confirm(ctx context.Context, id peer.ID, cids []cid.Cid)
 }
 
 func TestCopyGoesSoonAfterTheHoldersHaveReadTheirs(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
 		c, r := testCID(1), newRig(t, self, other, third)
 		r.cfg.GracePeriod = func() time.Duration { return 10 * time.Second }

@@ -142,6 +142,7 @@ func TestGraceSurvivesARestart(t *testing.T) {
 }
 
 func TestMembershipMovesItemsAndBackMovesNothing(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self).start()
 		defer r.stop()

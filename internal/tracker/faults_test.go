@@ -153,9 +153,12 @@ func TestEveryEffectFailsBeforeAndAfter(t *testing.T) {
 		for _, when := range []string{"before", "after"} {
 			for _, kills := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s %s kills=%v", kind, when, kills), func(t *testing.T) {
+					if when == "before" || !kills {
+						tiertest.Release(t, "repeats a tracker's life for each effect")
+					}
 					t.Parallel()
 					for n := int64(1); ; n++ {
-						if n > lastNewEffect {
+						if n > tiertest.Pick[int64](t, 0, lastNewEffect) {
 							n += n / 2 // 1, 3, 6, 10, 16 and so on
 						}
 						if struck := failAt(t, &injectedFault{kind: kind, when: when, n: n, kills: kills}); !struck || t.Failed() {

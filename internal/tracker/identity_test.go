@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,6 +21,7 @@ import (
 // right node is back, or when the owner confirms the new one. Until then, the ledger keeps
 // what it knows about the right node.
 func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	t.Parallel()
 	for _, confirm := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -208,6 +208,7 @@ func TestDiskReserveIsKept(t *testing.T) {
 
 // 10,000 CIDs without a provider do not delay those with one.
 func TestDeadCIDsDoNotDelayGoodOnes(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
 		dead := map[cid.Cid]bool{}

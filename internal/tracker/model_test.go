@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	modelSeeds = flag.Int("tracker.seeds", 0, "how many random lives to play; default 5, or 80 in the second tier")
+	modelSeeds = flag.Int("tracker.seeds", 0, "how many random lives to play; default 5, or 80 before a release")
 	modelSeed  = flag.Int64("tracker.seed", 0, "play only this life")
 )
 

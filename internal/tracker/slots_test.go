@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -116,6 +117,7 @@ func (m *mixedList) Copy(ctx context.Context, c cid.Cid, from []peer.ID, opts pi
 
 // The searches for the dead addresses take eight minutes, and the gateway needs two for its part.
 func TestWhatExistsWaitsForNoSearch(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
 		r.world.SimulatedDAG = sized(1024, nil)
@@ -155,6 +157,7 @@ func TestWhatExistsWaitsForNoSearch(t *testing.T) {
 
 // The searches for the dead addresses take a quarter of an hour.
 func TestCopyThatWasMissedWaitsForNoFirstSearch(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
 		r.world.SimulatedDAG = sized(1024, nil)

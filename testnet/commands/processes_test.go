@@ -64,6 +64,7 @@ func allRead(t *testing.T, n *testnet.Network, c cid.Cid, want []byte) {
 }
 
 func TestAddedFileIsReadableAtEveryPeer(t *testing.T) {
+	tiertest.Second(t, "waits for several real peers")
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 3})
 	content := testnettest.Blob(1, 2_000_000)
@@ -93,6 +94,7 @@ func TestAddedFileSurvivesKill9(t *testing.T) {
 }
 
 func TestPinOnBothSidesOfASplit(t *testing.T) {
+	tiertest.Second(t, "waits for several real peers")
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 3})
 	p1, p3 := n.Peers[0], n.Peers[2]

@@ -75,7 +75,7 @@ func condition(name string) (bool, error) {
 	if name != "all" {
 		return false, fmt.Errorf("unknown condition %q", name)
 	}
-	return tiertest.Tagged, nil
+	return tiertest.IsSecond(), nil
 }
 
 // setUpScript sets environment variables that make peers choose free ports and ignore

@@ -184,8 +184,8 @@ func checkShares(t *testing.T, when string, r *daemontest.Rig, have map[peer.ID]
 // IPFS nodes that lend different amounts. The shares match, joining and leaving move
 // little data, and no file ever has too few copies.
 func TestUnequalPeersWithRealNodes(t *testing.T) {
+	tiertest.Release(t, "takes minutes")
 	t.Parallel()
-	tiertest.Second(t, "takes minutes")
 
 	const count, least = 400, 2
 	r := &daemontest.Rig{T: t}

@@ -60,7 +60,7 @@ var firstTierCells = []string{
 	"followed-coded-complete,evicted",
 }
 
-// tellingCells have found faults that the pairs had missed. The second tier runs them too.
+// tellingCells have found faults that other cells had missed. The second tier runs them.
 var tellingCells = []string{
 	"path-whole-complete,source-goes",
 	"list-split-holes,turns-up",
@@ -70,26 +70,18 @@ func cellsNamed(names []string) []cell {
 	return slices.DeleteFunc(cells(), func(c cell) bool { return !slices.Contains(names, c.String()) })
 }
 
-// pairs returns each pair of a cell's values.
-func (c cell) pairs() (all []string) {
-	values := append(c.kind.Values(), c.events[0].name)
-	for i, a := range values {
-		for _, b := range values[:i] {
-			all = append(all, a+" "+b)
-		}
-	}
-	return all
-}
+// values returns the way, the form, the completeness and the event of a cell.
+func (c cell) values() []string { return append(c.kind.Values(), c.events[0].name) }
 
-// pairwise returns the given cells, and then adds few others until each pair of values occurs.
-func pairwise(chosen []cell) []cell {
+// covering returns the given cells, and then adds few others until each value occurs.
+func covering(chosen []cell) []cell {
 	covered := map[string]bool{}
 	gain := func(c cell) int {
-		return len(slices.DeleteFunc(c.pairs(), func(p string) bool { return covered[p] }))
+		return len(slices.DeleteFunc(c.values(), func(v string) bool { return covered[v] }))
 	}
 	cover := func(c cell) {
-		for _, p := range c.pairs() {
-			covered[p] = true
+		for _, v := range c.values() {
+			covered[v] = true
 		}
 	}
 	for _, c := range chosen {
@@ -130,15 +122,13 @@ func searched(seed uint64) cell {
 func TestEveryKindSurvivesEveryEvent(t *testing.T) {
 	chosen := cellsNamed(firstTierCells)
 	switch {
-	case *allCells:
+	case *allCells || tiertest.All(t) && !tiertest.Searching():
 		chosen = cells()
 	case tiertest.Searching():
 		chosen = nil
 		for seed := range tiertest.Seeds[uint64](0, 0) {
 			chosen = append(chosen, searched(seed))
 		}
-	case tiertest.All(t):
-		chosen = pairwise(append(chosen, cellsNamed(tellingCells)...))
 	}
 
 	var types seenTypes
@@ -152,6 +142,18 @@ func TestEveryKindSurvivesEveryEvent(t *testing.T) {
 		t.Run(c.String(), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { types.add(c.run(t)) })
+		})
+	}
+}
+
+// The second tier adds few cells to those of the first, so that each event and each value of a kind occurs.
+func TestEveryEventHappensOnce(t *testing.T) {
+	tiertest.Second(t, "each cell takes seconds")
+	first := cellsNamed(firstTierCells)
+	for _, c := range covering(append(first, cellsNamed(tellingCells)...))[len(first):] {
+		t.Run(c.String(), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) { c.run(t) })
 		})
 	}
 }

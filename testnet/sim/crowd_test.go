@@ -29,7 +29,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-var crowdSize = flag.Int("crowd", 0, "number of members of TestManyIdlePeersSendLittle; default 12, or 40 in the second tier")
+var crowdSize = flag.Int("crowd", 0, "number of members of TestManyIdlePeersSendLittle; default 12, or 40 before a release")
 
 // crowd is a cluster with many members. They use the real gossip network, but a simple
 // list of deltas instead of a state.
@@ -269,7 +269,7 @@ func (t *byteCounter) LogSentMessageStream(n int64, p protocol.ID, _ peer.ID) {
 // reach all members within two minutes, and announced deltas reach them through pubsub.
 func TestManyIdlePeersSendLittle(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
-	n := 40
+	n := tiertest.Pick(t, 12, 40)
 	if *crowdSize > 0 {
 		n = *crowdSize
 	}

@@ -69,7 +69,7 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 // TestScenariosWithCompaction is like TestScenarios, but peers also compact the history.
 func TestScenariosWithCompaction(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
-	for seed := range seedRange(30) {
+	for seed := range seedRange(tiertest.Pick[uint64](t, 3, 30)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			s := NewScenario(seed).WithEpochs()

@@ -19,7 +19,7 @@ import (
 
 var (
 	oneSeed = flag.Uint64("seed", 0, "run only this scenario, and show its log")
-	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 1, or 50 in the second tier")
+	seeds   = flag.Uint64("seeds", 0, "run the scenarios up to this one; default 1, or 50 before a release")
 	from    = flag.Uint64("from", 1, "run the scenarios from this one on")
 )
 

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package volunteer
 
 import (
@@ -20,6 +22,7 @@ import (
 type lie func(day int, position float64, held bool) bool
 
 func TestVolunteersCoverAnArchiveForAYear(t *testing.T) {
+	tiertest.Second(t, "models several years")
 	random := coverageOfYears(t, false, nil)
 	honest := coverageOfYears(t, true, nil)
 	t.Logf("random choice covers %.1f %%, and gaps first %.1f %%", random, honest)
@@ -36,7 +39,7 @@ func TestVolunteersCoverAnArchiveForAYear(t *testing.T) {
 	} {
 		t.Run("liars claim "+name, func(t *testing.T) {
 			if name != "all" {
-				tiertest.Second(t, "each lie takes another year")
+				tiertest.Release(t, "each lie takes another year")
 			}
 			covered := coverageOfYears(t, true, lie)
 			t.Logf("%.1f %% are covered", covered)

@@ -1,5 +1,5 @@
 // Resttest runs a test program of the second tier without the tests that the first tier has
-// already run at the same size. .ci/run uses it like this:
+// already run. .ci/run uses it like this:
 //
 //	go test -json ./... >FIRST.json
 //	./test --all -exec "resttest FIRST.json"
@@ -18,8 +18,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 func main() {
@@ -55,11 +53,11 @@ func run(firstTier, program string, args []string) error {
 }
 
 // finished reads the output of go test -json, and returns the tests and subtests of a package
-// that have passed, and that would do no more in the second tier. It leaves out their subtests.
+// that have passed, and of which nothing was skipped. It leaves out their subtests.
 func finished(events io.Reader, pkg string) (done []string, err error) {
 	var passed, open []string
 	for decoder := json.NewDecoder(events); decoder.More(); {
-		var e struct{ Action, Package, Test, Key string }
+		var e struct{ Action, Package, Test string }
 		if err := decoder.Decode(&e); err != nil {
 			return nil, err
 		}
@@ -68,7 +66,7 @@ func finished(events io.Reader, pkg string) (done []string, err error) {
 		case e.Package != pkg || e.Test == "":
 		case e.Action == "pass":
 			passed = append(passed, e.Test)
-		case e.Action == "skip" || e.Key == tiertest.SizeAttribute:
+		case e.Action == "skip":
 			open = append(open, e.Test)
 		}
 	}

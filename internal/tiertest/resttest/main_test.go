@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package main
 
 import (
@@ -5,15 +7,12 @@ import (
 	"testing"
 )
 
-func TestSkipsOnlyWhatWouldRunTheSame(t *testing.T) {
+func TestSkipsOnlyWhatHasRun(t *testing.T) {
 	const events = `
 		{"Action":"pass","Package":"p","Test":"TestSame/row"}
 		{"Action":"pass","Package":"p","Test":"TestSame"}
 		{"Action":"skip","Package":"p","Test":"TestSlow"}
 		{"Action":"pass","Package":"other","Test":"TestElsewhere"}
-		{"Action":"attr","Package":"p","Test":"TestSized","Key":"sized-by-tier"}
-		{"Action":"pass","Package":"p","Test":"TestSized/row"}
-		{"Action":"pass","Package":"p","Test":"TestSized"}
 		{"Action":"pass","Package":"p","Test":"TestNodes/embedded_(1)"}
 		{"Action":"skip","Package":"p","Test":"TestNodes/kubo"}
 		{"Action":"pass","Package":"p","Test":"TestNodes"}

@@ -53,7 +53,7 @@ func (r *runner) compile(ctx context.Context, p *testPackage) error {
 
 	// Windows needs the ending .exe, and other systems do not mind it.
 	binary := filepath.Join(r.binaries, strings.ReplaceAll(p.path, "/", "-")+".test.exe")
-	args := []string{"test", "-c", "-tags", tiertest.Tag, "-vet=off", "-o", binary}
+	args := []string{"test", "-c", "-tags", tags, "-vet=off", "-o", binary}
 	if p.fuzz {
 		// go test -fuzz would pass this flag for all dependencies too, and compile them again.
 		args = append(args, "-gcflags="+module+"/...=-d=libfuzzer")
@@ -148,7 +148,7 @@ func repeatCommand(t *target, env []string, out string) string {
 		pattern += "/" + m[1]
 	}
 
-	command := fmt.Sprintf("go test -tags %s ./%s -run '%s'", tiertest.Tag, t.pkg.path, pattern)
+	command := fmt.Sprintf("go test -tags %s ./%s -run '%s'", tags, t.pkg.path, pattern)
 	return strings.Join(append(env, command), " ")
 }
 
@@ -166,3 +166,6 @@ func saveFailure(t *target, out string) error {
 	name := strings.ReplaceAll(t.String(), "/", "-") + ".log"
 	return os.WriteFile(filepath.Join(logDir, name), []byte(t.repeat+"\n\n"+out), 0o644)
 }
+
+// tags make the search use the largest sizes.
+const tags = tiertest.Tag + "," + tiertest.ReleaseTag

@@ -1,4 +1,4 @@
-name: Search
+name: Nightly
 
 on:
   schedule:
@@ -9,6 +9,25 @@ permissions:
   contents: read
 
 jobs:
+  before-a-release:
+    runs-on: ubuntu-latest
+    timeout-minutes: 330
+    # The same container as in ci.yml.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --shm-size=6g
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+        with:
+          persist-credentials: false
+      # for the test with Kubo's JavaScript client
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+        with:
+          node-version: 22
+      - name: Let git read the checkout, which belongs to another user
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run --release
+
   search:
     runs-on: ubuntu-latest
     timeout-minutes: 60
