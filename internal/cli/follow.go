@@ -20,7 +20,8 @@ import (
 )
 
 func followCommand() *cli.Command {
-	force := &cli.BoolFlag{Name: "force", Usage: "accept a large loss, or an IPNS record with a lower number"}
+	force := &cli.BoolFlag{Name: "force", Usage: "accept what the source has lost, or an IPNS record with a lower number"}
+	renews := &cli.IntFlag{Name: "renews", Usage: "expect the source to replace up to `N` files a day, as with nightly dumps", DefaultText: "2"}
 	options := slices.DeleteFunc(pinFlags(), func(f cli.Flag) bool {
 		return slices.Contains([]string{"name", "owner", "expire-in"}, f.Names()[0])
 	})
@@ -46,7 +47,7 @@ func followCommand() *cli.Command {
 					DefaultText: "names 10 minutes, folders 1 hour, MFS 1 minute"},
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
 				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
-				force,
+				force, renews,
 			}, slices.Concat(folderFlags(), options)...),
 			Action: withPeer(followAdd),
 		}, {
@@ -54,18 +55,8 @@ func followCommand() *cli.Command {
 			Action: shows(follow.List, printSources),
 		}, {
 			Name: "sync", Usage: "look at a source now", ArgsUsage: "NAME",
-			Flags: []cli.Flag{force, &cli.BoolFlag{Name: "reread", Usage: "read all files of a folder, also those that seem unchanged"}},
-			Action: withPeer(func(c *cli.Context, running *client.Client) error {
-				if err := checkSourceName(c.Args().First()); err != nil {
-					return err
-				}
-				running.Notify = nil // reading a folder can take long
-				s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force"), Reread: c.Bool("reread")})
-				if err != nil {
-					return err
-				}
-				return show(c, s, func(c *cli.Context, s follow.Source) { printSources(c, []follow.Source{s}) })
-			}),
+			Flags:  []cli.Flag{force, renews, &cli.BoolFlag{Name: "reread", Usage: "read all files of a folder, also those that seem unchanged"}},
+			Action: withPeer(followSync),
 		}, {
 			Name: "rm", Usage: "stop following a source", ArgsUsage: "NAME",
 			Description: "Its items stay, unless you give --unpin. Only an admin can stop the source of\nanother member.",
@@ -74,6 +65,33 @@ func followCommand() *cli.Command {
 			Action: withPeer(followRemove),
 		}},
 	}
+}
+
+func followSync(c *cli.Context, running *client.Client) error {
+	q := follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force"), Reread: c.Bool("reread")}
+	if err := checkSourceName(q.Name); err != nil {
+		return err
+	}
+	renews, err := renewsOption(c)
+	if err != nil {
+		return err
+	}
+	q.Renews = int(renews)
+
+	running.Notify = nil // reading a folder can take long
+	s, err := client.Call(c.Context, running, follow.Sync, q)
+	if err != nil {
+		return err
+	}
+	return show(c, s, func(c *cli.Context, s follow.Source) { printSources(c, []follow.Source{s}) })
+}
+
+func renewsOption(c *cli.Context) (uint32, error) {
+	n := c.Int("renews")
+	if c.IsSet("renews") && (n < 1 || n > follow.MaxRenews) {
+		return 0, pinset.Invalid("--renews %d: want a number from 1 to %d", n, follow.MaxRenews)
+	}
+	return uint32(n), nil
 }
 
 // checkSourceName refuses a path in place of the name of a source.
@@ -153,8 +171,12 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if r.Once {
 		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
 	}
-	if s.State == follow.StateHeld && !c.Bool("json") {
+	switch {
+	case c.Bool("json"):
+	case s.State == follow.StateHeld, s.State == follow.StateShrunk, s.State == follow.StateWaiting:
 		printProblem(c.App.ErrWriter, "warning", s.Detail)
+	case s.Kept != nil && s.Kept.Advice != "":
+		printProblem(c.App.ErrWriter, "note", s.Kept.Detail)
 	}
 
 	printOmissions(c, s.Omitted)
@@ -184,6 +206,10 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 		return r, err
 	}
 	if r.Every, err = everySeconds(c); err != nil {
+		return r, err
+	}
+
+	if r.Renews, err = renewsOption(c); err != nil {
 		return r, err
 	}
 
@@ -327,6 +353,12 @@ func sourceNotes(app *cli.App, s follow.Source) (notes []string) {
 	}
 	if s.Advice != "" {
 		notes = append(notes, "what to do: "+adviceInCluster(app, s.Todo))
+	}
+	if kept := s.Untold(); kept != nil {
+		add(kept.Detail)
+		if kept.Advice != "" {
+			notes = append(notes, "what to do: "+adviceInCluster(app, kept.Todo))
+		}
 	}
 	if s.OnRequest {
 		add("it is looked at only on request")

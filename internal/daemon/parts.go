@@ -317,7 +317,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		return err
 	}
 
-	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: d.splitter, Keep: d.keep()})
+	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: d.splitter, Totals: d.overview.Totals, Keep: d.keep()})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
@@ -336,7 +336,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	d.sources, err = follow.New(ms, follow.Config{
 		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), Reserve: d.cfg.Tracker.Reserve,
 		State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
-		Status: d.status.Status, Answer: status.Answers{Reporter: d.status}.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
+		Status: d.status.Status, Reported: d.status.ReportedCopies, Answer: status.Answers{Reporter: d.status}.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
 		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
 	})
 	if err != nil {

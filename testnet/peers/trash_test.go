@@ -113,6 +113,38 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 	})
 }
 
+// The old versions of a family's items go unnoticed. The items themselves do not, however slowly they go.
+func TestRemovedItemsAddUpButReplacedVersionsDoNot(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		const items = 4
+		r := daemontest.New(t, 2, nil)
+		alice, bob := r.Peers[0], r.Peers[1]
+		var versions [2][]cid.Cid
+		for i := range items {
+			versions[0] = append(versions[0], daemontest.SimulatedCID(i))
+			versions[1] = append(versions[1], daemontest.SimulatedCID(items+i))
+			old := daemontest.Must(clienttest.Pin(t.Context(), alice, pinset.Pin{CID: versions[0][i]}, "pinned:2"))
+			next := pinset.Pin{CID: versions[1][i]}.After([]pinset.Pin{old}, "", time.Now())
+			daemontest.Must(clienttest.Pin(t.Context(), alice, next, "pinned:2"))
+		}
+
+		for n, all := range versions {
+			for _, k := range all {
+				daemontest.Must(bob.Unpin(t.Context(), pinset.Removal{CID: k}))
+				time.Sleep(11 * time.Minute)
+			}
+			f := daemontest.Finding(t, alice, history.MassRemovalCode)
+			if n == 0 && f != nil {
+				t.Errorf("after the old versions were removed: %+v", f)
+			}
+			if n == 1 && (f == nil || !strings.Contains(f.Title, "removed 4 of 4 items")) {
+				t.Errorf("after all items were removed: %+v", f)
+			}
+		}
+	})
+}
+
 // Somebody who tries pinfold out can undo a removal, and alarms nobody.
 func TestOwnNewPinsAreFreshTrash(t *testing.T) {
 	t.Parallel()

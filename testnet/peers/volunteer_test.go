@@ -328,6 +328,47 @@ func TestVolunteerGetsANewItemFourDaysAfterTheStewardHasDied(t *testing.T) {
 	})
 }
 
+func TestVolunteerKeepsItsShareWhenTheArchiveReplacesItAndDies(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
+	daemontest.Simulated(t, func(t *testing.T) {
+		var isDead atomic.Bool
+		a := newPublishedArchive(t, 1, "1TB", func(k cid.Cid) (pinset.Progress, bool) {
+			return pinset.Progress{Blocks: 1, Bytes: itemSize}, !isDead.Load()
+		})
+		a.pinItems(0, 2)
+		v := a.volunteer(a.publish(), "1GB")
+		_, share := awaitShare(t, v, 2)
+
+		a.End(v)
+		a.pinItems(2, 4) // two a day are too few for the guard
+		for i := range 2 {
+			daemontest.Must(a.Peers[0].Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i), Force: true}))
+		}
+		a.publish()
+		isDead.Store(true)
+		for range 3 {
+			a.Run(v)
+			time.Sleep(5 * time.Minute)
+			a.End(v)
+			a.End(a.Peers[0])
+			time.Sleep(8 * 24 * time.Hour)
+			a.Run(a.Peers[0])
+		}
+
+		a.Run(v)
+		time.Sleep(5 * time.Minute)
+		for i := range 2 {
+			k := daemontest.SimulatedCID(i)
+			if s, err := v.Status(t.Context(), k, true); err != nil || s.Copies == 0 || len(s.Pins) == 0 {
+				t.Errorf("the volunteer has given up item %d (it had it: %v): %v", i, share[k], err)
+			}
+		}
+		if kept := archiveAt(t, v).Kept; kept == nil || kept.Pins != 2 || !v.WarnsOf(t, "source-waiting") {
+			t.Errorf("it keeps %+v, and warns of %+v", kept, v.Warnings(t))
+		}
+	})
+}
+
 func TestVolunteerMovesToARebuiltArchiveAndStops(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(30))

@@ -80,6 +80,7 @@ var events = []event{
 	{name: "date", when: last, happen: (*crossing).setDate, needs: only("added-coded-complete", "row-split-complete", "list-whole-holes")},
 	{name: "dropped", when: last, happen: (*crossing).dropFromNode, needs: only("added-whole-complete")},
 	{name: "shrinks", when: last, happen: (*crossing).shrinkNodeSlowly, needs: only("added-whole-complete")},
+	{name: "successor-never-arrives", when: last, happen: (*crossing).withholdSuccessors, needs: only("added-whole-complete")},
 	{name: "unreadable", when: last, happen: (*crossing).followHalfUnreadable, needs: only("added-whole-complete", "added-coded-complete")},
 	{name: "old-version", when: last, happen: (*crossing).expireOldVersion, needs: only("added-whole-complete")},
 	{name: "wrong-row", when: last, happen: (*crossing).addWrongRow, needs: only("list-whole-complete")},

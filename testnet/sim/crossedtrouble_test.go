@@ -1,7 +1,9 @@
 package sim_test
 
 import (
+	"context"
 	"fmt"
+	"iter"
 	"math/bits"
 	"net/url"
 	"os"
@@ -190,11 +192,11 @@ func (x *crossing) setDate() {
 	x.expectViews()
 }
 
-// dropFromNode follows the author's node, whose owner then removes one of its pins.
+// dropFromNode follows the author's node, whose owner then removes a fifth of its pins.
 func (x *crossing) dropFromNode() {
 	ctx, node := x.t.Context(), x.author.node
 	var pinned []cid.Cid
-	for _, name := range []string{"the dropped item", "the node's other item"} {
+	for _, name := range []string{"the dropped item", "the node's first item", "the node's second item", "the node's third item", "the node's fourth item"} {
 		b := merkledag.NewRawNode([]byte(name))
 		x.offer([]blocks.Block{b})
 		x.must(node.Pin(ctx, b.Cid(), pinset.PinOptions{Name: name}))
@@ -219,8 +221,52 @@ func (x *crossing) dropFromNode() {
 	x.expectViews()
 
 	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
-	node.Forget(pinned[1])
-	delete(x.further, pinned[1])
+	for _, k := range pinned[1:] {
+		node.Forget(k)
+		delete(x.further, k)
+	}
+}
+
+// Pins also lists a pin of the node's owner whose data nobody can fetch, if the computer has one.
+func (n watchedNode) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
+	return func(yield func(pinset.NodePin, error) bool) {
+		if p := n.c.unreachable.Load(); p == nil || yield(*p, nil) {
+			n.Fake.Pins(ctx)(yield)
+		}
+	}
+}
+
+// withholdSuccessors follows the author's node, whose owner replaces its only pin each week. The new
+// data never arrives. The members must keep the old, and say so.
+func (x *crossing) withholdSuccessors() {
+	ctx, node := x.t.Context(), x.author.node
+	first := merkledag.NewRawNode([]byte("the only dump that arrives"))
+	x.offer([]blocks.Block{first})
+	x.must(node.Pin(ctx, first.Cid(), pinset.PinOptions{Name: "dump"}))
+	x.endSource()
+	_, err := client.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	x.must(err)
+	time.Sleep(time.Minute)
+
+	x.isAlarming = true
+	node.Forget(first.Cid())
+	for week := range 3 {
+		dump := merkledag.NewRawNode(fmt.Append(nil, "dump ", week))
+		x.author.unreachable.Store(&pinset.NodePin{CID: dump.Cid(), Name: "dump"})
+		_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+		x.must(err)
+		x.passWeek()
+		x.author.awaitFinding("source-waiting")
+	}
+
+	x.collectEverywhere()
+	if n := placementOn(x.living).copies([]blocks.Block{first}); n < crossedCopies {
+		x.t.Errorf("the only dump that has arrived has %d copies", n)
+	}
+
+	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	x.author.unreachable.Store(nil)
+	x.endTrouble()
 }
 
 // shrinkNodeSlowly follows the author's node, which then loses a few pins in each hour. Weeks later, the

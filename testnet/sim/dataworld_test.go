@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,6 +100,8 @@ type computer struct {
 	twin bool
 
 	nodeFault nodeFault // "" while the node works
+
+	unreachable atomic.Pointer[pinset.NodePin] // see watchedNode.Pins
 
 	session string // the cookie of a browser; "" until the test opens the web page
 

@@ -173,7 +173,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 		Findings: p.Surveyor.Health,
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
-	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker}))
+	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker, Totals: p.Totals}))
 }
 
 // Run runs the background tasks of all parts until ctx ends or one of them fails.

@@ -12,22 +12,24 @@ import (
 )
 
 const (
-	maxDepth  = 1000    // of directories
-	maxCount  = 1 << 56 // counts of files and bytes stop here, so that they cannot overflow
-	largeFile = 1 << 17 // size in bytes from which a file is large
+	maxDepth = 1000    // of directories
+	maxCount = 1 << 56 // counts of files and bytes stop here, so that they cannot overflow
 )
+
+// LargeFile is the size in bytes from which a file is large.
+const LargeFile = 1 << 17
 
 // Loss is what one version has, and a later one lacks.
 type Loss struct {
-	Files uint64 // number of files that were removed or changed
-	Large uint64 // how many of them are large
-	Bytes uint64 // size of the files
-	Gone  uint64 // the same, but a changed file counts only as far as it has shrunk
+	Files  uint64 // number of files that were removed or changed
+	Bytes  uint64 // size of the files
+	Capped uint64 // the same, but no file counts more than LargeFile
+	Gone   uint64 // like Bytes, but a changed file counts only as far as it has shrunk
 }
 
 func (l Loss) plus(other Loss) Loss {
 	sum := func(a, b uint64) uint64 { return min(a+b, maxCount) }
-	return Loss{Files: sum(l.Files, other.Files), Large: sum(l.Large, other.Large), Bytes: sum(l.Bytes, other.Bytes), Gone: sum(l.Gone, other.Gone)}
+	return Loss{Files: sum(l.Files, other.Files), Bytes: sum(l.Bytes, other.Bytes), Capped: sum(l.Capped, other.Capped), Gone: sum(l.Gone, other.Gone)}
 }
 
 // Losses collects the entries in which two trees differ. It looks at each directory only once,
@@ -209,10 +211,7 @@ func (d *Losses) missingOf(ctx context.Context, of link, at level) (sum Loss, er
 		return sum, err
 	}
 	if e.entries == nil && !d.present[e.content] {
-		sum = Loss{Files: 1, Bytes: of.size, Gone: of.size}
-		if of.size >= largeFile {
-			sum.Large = 1
-		}
+		sum = Loss{Files: 1, Bytes: of.size, Capped: min(of.size, LargeFile), Gone: of.size}
 	}
 
 	for _, child := range e.entries {

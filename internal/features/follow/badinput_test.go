@@ -115,10 +115,15 @@ func TestRepeatedDirectoriesAreComparedOnce(t *testing.T) {
 	s, _ := sourceOn(t, dag, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
-	if loss, err := s.largeLoss(ctx, tree(t, dag, "a", 2), tree(t, dag, "b", 2)); loss.text != "900 of 900 files were removed or changed" {
+	compare := func(depth int) (loss, error) {
+		st := settlement{source: s, rules: s.goodPass(false), spread: map[int]copies{1: {exist: true}}}
+		st.versions = []pinset.Pin{{CID: tree(t, dag, "a", depth)}, {CID: tree(t, dag, "b", depth)}}
+		return st.largeLoss(ctx, 0, 1)
+	}
+	if loss, err := compare(2); loss.text != "900 of 900 files were removed or changed" {
 		t.Errorf("small tree: %q, %v", loss.text, err)
 	}
-	if loss, err := s.largeLoss(ctx, tree(t, dag, "a", 20), tree(t, dag, "b", 20)); loss.text == "" {
+	if loss, err := compare(20); loss.text == "" {
 		t.Errorf("20 blocks with 30^20 files: no loss, %v", err)
 	}
 }

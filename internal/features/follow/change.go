@@ -85,9 +85,9 @@ func (s source) start(ctx context.Context, force bool) (err error) {
 func (f *Follower) newSource(r SourceRequest) (source, error) {
 	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.members.ID()))
 	name = cmp.Or(r.Name, shorten(name, maxName))
-	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule, Hold: r.Hold, Every: r.Every, Options: r.Options}
+	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule, Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
 	_, optionsErr := def.Template()
-	if err := cmp.Or(err, checkName(name), optionsErr, f.members.CheckWriter()); err != nil {
+	if err := cmp.Or(err, checkName(name), optionsErr, CheckRenews(r.Renews), f.members.CheckWriter()); err != nil {
 		return source{}, err
 	}
 	if f.members.Authority().Policy().Isolated && (def.kind() == KindName || def.kind() == KindNode && at.Path != "") {
@@ -103,6 +103,7 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 	at.FolderOptions, at.Auth = r.Folder, r.Auth
 	at.Keep, at.Hold, at.Every, at.Options = def.Keep, def.Hold, def.Every, def.Options
 	at.Schedule = def.Schedule
+	at.Renews = def.Renews
 	return source{f, f.watcherOf(name), name, def, at}, nil
 }
 
@@ -156,6 +157,23 @@ func (s source) define(ctx context.Context) error {
 	return err
 }
 
+// CheckRenews returns an error unless a number is a valid value of Definition.Renews.
+func CheckRenews[N int | uint32](n N) error {
+	if n < 0 || n > MaxRenews {
+		return pinset.Invalid("--renews %d: want a number from 1 to %d", n, MaxRenews)
+	}
+	return nil
+}
+
+// Check returns an error if the parameters do not fit together.
+func (q SyncQuery) Check() error {
+	if q.Renews > 0 && !q.Force {
+		return pinset.Invalid("--renews also accepts what the source has lost, so it needs --force").
+			WithHint("%s", pinset.DoFollowSyncForce.With("--renews", q.Renews, pinset.Quote(q.Name)))
+	}
+	return CheckRenews(q.Renews)
+}
+
 func errUnknown(name string) error {
 	return pinset.NotFound("no source has the name %q", name).WithHint("%s", pinset.DoFollowLs)
 }
@@ -178,7 +196,7 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 			WithHint("run this command on that computer\n%s", s.takeOverAdvice())
 	}
 
-	if err := f.members.CheckWriter(); err != nil {
+	if err := cmp.Or(f.members.CheckWriter(), q.Check()); err != nil {
 		return Source{}, err
 	}
 	unlock, err := s.lock(ctx)
@@ -188,12 +206,30 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 	defer unlock()
 	defer wait.Signal(s.wake)
 
+	if q.Renews > 0 {
+		s.def.Renews = uint32(q.Renews)
+		s.at.Renews = s.def.Renews
+	}
 	s.reread = q.Reread
 	defer func() { s.reread = false }()
 	if err := s.pass(ctx, q.Force); err != nil {
 		return Source{}, fmt.Errorf("look at %q: %w", s.name, err)
 	}
+	if q.Renews > 0 {
+		if err := s.setRenews(ctx); err != nil {
+			return Source{}, err
+		}
+	}
 	return s.describe(ctx)
+}
+
+// setRenews stores s.def.Renews, unless somebody has removed or stopped the source during the pass.
+func (s source) setRenews(ctx context.Context) error {
+	defs, err := s.definitions(ctx)
+	if def := defs[s.name]; err != nil || def.Source != s.def.Source || def.StoppedBy != "" {
+		return err
+	}
+	return s.define(ctx)
 }
 
 // RemoveSource removes the definition of a source, and with q.Unpin also its pins.
@@ -240,6 +276,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	if err := s.unpinAll(ctx); err != nil {
 		return err
 	}
+	s.local.forgetMarks(s.name)
 	return s.rememberUnpinned(pins[len(pins)-1].CID)
 }
 

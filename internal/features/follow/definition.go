@@ -38,7 +38,14 @@ type Definition struct {
 
 	Schedule  Schedule `cbor:"schedule,omitempty"` // further versions that do not expire
 	StoppedBy peer.ID  `cbor:"stopped,omitempty"`  // the admin who has stopped another member's source
+
+	// Renews is the number of files that the source ordinarily replaces in a day, or 0 if the user has
+	// not said so. With it, the marks rise only to what the source has kept up for a week.
+	Renews uint32 `cbor:"renews,omitempty"`
 }
+
+// MaxRenews is the highest value of Definition.Renews.
+const MaxRenews = 1_000_000_000
 
 // Never is the time between the passes of a source that is read only when somebody asks for it.
 const Never uint32 = math.MaxUint32
@@ -56,7 +63,7 @@ var intervals = map[string]time.Duration{KindName: 10 * time.Minute, KindFolder:
 
 const (
 	defaultKeep = 3
-	defaultHold = 7 * 24 * time.Hour
+	defaultHold = week
 	maxName     = pinset.MaxOwner - len(pinset.FollowOwner)
 )
 
@@ -82,11 +89,14 @@ func (d Definition) every() time.Duration {
 	return cmp.Or(time.Duration(d.Every)*time.Second, intervals[d.kind()], time.Hour)
 }
 
-// timeOptions is like keepOptions, for --hold and --every.
+// timeOptions is like keepOptions, for --hold, --renews and --every.
 func (d Definition) timeOptions() (text string) {
 	asArgument := func(d time.Duration) string { return strconv.Quote(pinset.FormatDuration(d)) }
 	if d.Hold > 0 {
 		text = " --hold " + asArgument(d.hold())
+	}
+	if d.Renews > 0 {
+		text += " --renews " + strconv.Itoa(int(d.Renews))
 	}
 	switch d.Every {
 	case 0:

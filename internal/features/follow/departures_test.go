@@ -1,119 +1,289 @@
 package follow
 
 import (
-	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// followedNode is the cluster's side of a followed IPFS node.
-type followedNode struct {
-	now  time.Time
-	pins map[string]pinset.Pin
-}
-
-// pass looks at a node that has the pins from..to-1, and then lets some time pass.
-func (n *followedNode) pass(from, to int, accepts bool, then time.Duration) {
-	listed := map[string]pinset.NodePin{}
-	for i := from; i < to; i++ {
-		listed[pinset.Key(memberstest.CID(i), "")] = pinset.NodePin{CID: memberstest.CID(i), Name: fmt.Sprint(i)}
-	}
-
-	pass := Pass{Now: n.now, Corrected: n.now, Hold: defaultHold, Percent: 20, Accepts: accepts}
-	for _, p := range planNode(slices.Collect(maps.Values(n.pins)), listed, pinset.Pin{Created: n.now}, pass) {
-		n.pins[p.Key()] = p
-	}
-	n.now = n.now.Add(then)
-	maps.DeleteFunc(n.pins, func(_ string, p pinset.Pin) bool { return p.Expired(n.now) })
-}
-
-func (n *followedNode) held() int {
-	return len(slices.DeleteFunc(slices.Collect(maps.Values(n.pins)), func(p pinset.Pin) bool { return !isHeld(p) }))
+func (f *followed) held() int {
+	return len(slices.DeleteFunc(f.pins(), func(p pinset.Pin) bool { return !isHeld(p) }))
 }
 
 func TestWhatLeavesANode(t *testing.T) {
-	const day = 24 * time.Hour
-	type span struct{ from, to int }
-	moving := func(size, step, passes int) (all []span) {
+	moving := func(size, step, passes int) (all []contents) {
 		for i := range passes {
-			all = append(all, span{i * step, i*step + size})
+			all = append(all, span(i*step, i*step+size))
 		}
 		return all
 	}
 
+	const warns, notes = "warning source-held", "note source-shrunk"
 	for name, tc := range map[string]struct {
-		passes []span
+		passes []contents
 		every  time.Duration
 		held   int
+		says   string // the first finding
 	}{
-		"one of a few goes":             {[]span{{0, 4}, {1, 4}}, time.Hour, 0},
-		"four are replaced":             {[]span{{0, 4}, {4, 8}}, time.Hour, 0},
-		"five are replaced":             {[]span{{0, 5}, {5, 10}}, time.Hour, 5},
-		"it is empty, and gets a pin":   {[]span{{0, 2}, {}, {2, 3}}, time.Hour, 2},
-		"it is empty, and all return":   {[]span{{0, 8}, {}, {0, 8}}, time.Hour, 0},
-		"nine of ten go":                {[]span{{0, 10}, {9, 10}}, time.Hour, 9},
-		"a third goes at once":          {[]span{{0, 30}, {10, 30}}, time.Hour, 10},
-		"a few go in each hour":         {[]span{{0, 60}, {10, 60}, {20, 60}, {30, 60}, {40, 60}, {50, 60}, {57, 60}}, time.Hour, 57},
-		"a few go in each month":        {[]span{{0, 60}, {10, 60}, {18, 60}, {25, 60}}, 30 * day, 0},
-		"one pin is replaced each hour": {moving(1, 1, 300), time.Hour, 0},
-		"three dumps rotate":            {moving(3, 1, 100), day, 0},
-		"a week of dumps rotates":       {moving(7, 1, 100), day, 0},
-		"a month of dumps rotates":      {moving(30, 1, 100), day, 0},
-		"ten are replaced in each hour": {moving(60, 10, 4), time.Hour, 30},
-		"half goes twice, one comes":    {[]span{{0, 8}, {4, 9}, {8, 9}}, day, 8},
-		"packages are updated":          {moving(100, 2, 100), day, 0},
+		"one of a few goes":             {[]contents{span(0, 4), span(1, 4)}, time.Hour, 1, notes},
+		"one of many goes":              {[]contents{span(0, 5), span(1, 5)}, time.Hour, 0, ""},
+		"two are replaced":              {[]contents{span(0, 2), span(2, 4)}, time.Hour, 0, ""},
+		"four are replaced":             {[]contents{span(0, 4), span(4, 8)}, time.Hour, 4, warns},
+		"it is empty, and gets a pin":   {[]contents{span(0, 2), {}, span(2, 3)}, time.Hour, 2, "warning source-shrunk"},
+		"it is empty, and all return":   {[]contents{span(0, 8), {}, span(0, 8)}, time.Hour, 0, ""},
+		"all return after two weeks":    {[]contents{span(0, 8), {}, {}, {}, span(0, 8)}, week, 0, ""},
+		"nine of ten go":                {[]contents{span(0, 10), span(9, 10)}, time.Hour, 9, warns},
+		"a third goes at once":          {[]contents{span(0, 30), span(10, 30)}, time.Hour, 10, warns},
+		"a few go in each hour":         {[]contents{span(0, 30), span(5, 30), span(10, 30), span(20, 30), span(28, 30)}, time.Hour, 28, warns},
+		"a few go in each month":        {[]contents{span(0, 30), span(5, 30), span(9, 30), span(12, 30)}, 30 * day, 12, notes},
+		"one pin is replaced each hour": {moving(1, 1, 30), time.Hour, 0, ""},
+		"three dumps rotate":            {moving(3, 1, 20), day, 0, ""},
+		"a week of dumps rotates":       {moving(7, 1, 20), day, 0, ""},
+		"ten are replaced in each hour": {moving(60, 10, 4), time.Hour, 30, warns},
+		"half goes twice, one comes":    {[]contents{span(0, 8), span(4, 9), span(8, 9)}, day, 8, warns},
+		"packages are updated":          {moving(30, 2, 20), day, 0, ""},
 	} {
-		n := followedNode{now: time.Unix(1e9, 0), pins: map[string]pinset.Pin{}}
-		for _, s := range tc.passes {
-			n.pass(s.from, s.to, false, tc.every)
-		}
+		t.Run(name, func(t *testing.T) {
+			f := newFollowed(t, KindNode, 20)
+			for _, has := range tc.passes {
+				f.deliver(f.look(has, false))
+				f.wait(tc.every)
+			}
 
-		last := tc.passes[len(tc.passes)-1]
-		for range 30 {
-			n.pass(last.from, last.to, false, day)
-		}
-		if n.held() != tc.held || len(n.pins) != tc.held+last.to-last.from {
-			t.Errorf("%s: a month later, %d of %d pins are held, want %d", name, n.held(), len(n.pins), tc.held)
-		}
+			last := tc.passes[len(tc.passes)-1]
+			expect := func(when string, held, surplus int) {
+				t.Helper()
+				if f.held() != held || len(f.pins()) != len(last)+surplus {
+					t.Errorf("%s, %d of %d pins are held, want %d of %d", when, f.held(), len(f.pins()), held, len(last)+surplus)
+				}
+			}
+			for range 3 {
+				f.live(last, 1)
+				f.wait(week)
+			}
+			expect("weeks later", tc.held, tc.held)
+			if first, _, _ := strings.Cut(f.says(), ","); first != tc.says {
+				t.Errorf("health has %q, want %q", f.says(), tc.says)
+			}
 
-		n.pass(last.from, last.to, true, 6*day)
-		n.pass(last.from, last.to, false, day)
-		if n.held() != 0 || len(n.pins) != tc.held+last.to-last.from {
-			t.Errorf("%s: an accepted loss gets no time: %d of %d pins are held", name, n.held(), len(n.pins))
-		}
-		n.pass(last.from, last.to, false, day)
-		if len(n.pins) != last.to-last.from {
-			t.Errorf("%s: %d pins are left after the loss was accepted", name, len(n.pins))
-		}
+			f.look(last, true)
+			f.wait(6 * day)
+			f.live(last, 1)
+			expect("six days after the loss was accepted", 0, tc.held)
+			f.expectSays("then", "")
+			f.live(last, 1)
+			expect("a day later", 0, 0)
+		})
 	}
 }
 
 func TestNothingGoesWhileANodeIsAway(t *testing.T) {
-	n := followedNode{now: time.Unix(1e9, 0), pins: map[string]pinset.Pin{}}
-	n.pass(0, 4, false, time.Hour)
-	n.pass(1, 4, false, 100*24*time.Hour)
-	if len(n.pins) != 4 {
-		t.Errorf("%d pins are left", len(n.pins))
+	f := newFollowed(t, KindNode, 20)
+	f.live(span(0, 10), 1)
+	f.live(span(1, 10), 1)
+	f.wait(100 * day)
+	if n := len(f.pins()); n != 10 {
+		t.Errorf("%d pins are left", n)
 	}
 }
 
-func TestEmptyFolderIsAMassLossAtAnySize(t *testing.T) {
+func TestNothingExpiresUntilTheSuccessorHasArrived(t *testing.T) {
+	for _, isFull := range []bool{false, true} {
+		forEachKind(t, func(t *testing.T, f *followed) {
+			f.isFull = isFull
+			first := f.look(span(0, 1), false)
+			f.deliver(first)
+			f.wait(2 * day)
+
+			var dump []cid.Cid
+			for n := 1; n <= 12; n++ {
+				dump = f.look(span(n, n+1), false)
+				f.wait(day)
+				f.restart()
+				f.look(span(n, n+1), false)
+				f.expectSays("after a day", "warning source-waiting")
+				f.wait(day)
+			}
+			if !f.keeps(first) {
+				t.Fatal("the only dump that has arrived is gone")
+			}
+			if got := f.describe(); got.State != StateWaiting || strings.Contains(got.Detail, "space") != isFull {
+				t.Errorf("the source is %q: %s", got.State, got.Detail)
+			}
+
+			f.deliver(dump)
+			f.expectSays("when a dump has arrived", "")
+		})
+	}
+}
+
+func TestBusyNodeCompletesItsLooks(t *testing.T) {
+	f := newFollowed(t, KindNode, 20)
+	var onTheWay []cid.Cid
+	for n := range 20 {
+		next := f.look(span(n, n+10), false)
+		f.deliver(onTheWay)
+		onTheWay = next
+		f.wait(day)
+	}
+	if n := len(f.pins()); n > 19 {
+		t.Errorf("%d pins stay, because the newest one is always on its way", n)
+	}
+}
+
+func TestForceExcusesPinsThatNeverArrive(t *testing.T) {
+	f := newFollowed(t, KindNode, 20)
+	f.deliver(f.look(span(0, 11), false)[:10])
+	for range 3 {
+		f.wait(week)
+		f.look(span(1, 11), false)
+	}
+	if got := f.describe(); got.Kept == nil || got.Kept.Bytes != megabyte || !strings.Contains(got.Detail, `"file 10"`) {
+		t.Fatalf("the source says %q, and keeps %+v", got.Detail, got.Kept)
+	}
+
+	f.look(span(1, 11), true)
+	for range 3 {
+		f.restart()
+		f.wait(week)
+		f.look(span(2, 11), false)
+	}
+	if n := len(f.pins()); n != 9 {
+		t.Errorf("%d pins are left, want 9", n)
+	}
+	f.expectSays("then", "")
+}
+
+func TestShrunkSourceIsKeptUntilItIsAccepted(t *testing.T) {
+	forEachKind(t, func(t *testing.T, f *followed) {
+		f.s.def.Keep = 1
+		full := f.look(contents{0: 9 * megabyte, 1: 20 * megabyte}, false)
+		f.deliver(full)
+		f.wait(day)
+
+		f.live(contents{1: 20 * megabyte}, 1)
+		f.expectSays("at once", "note source-shrunk")
+		for range 3 {
+			f.wait(week)
+			f.live(contents{1: 20 * megabyte}, 1)
+		}
+
+		grown := contents{1: 20 * megabyte, 2: 99 * megabyte}
+		f.live(grown, 9)
+		got := f.describe()
+		if !f.keeps(full) {
+			t.Fatal("growth has ended the hold")
+		}
+		if k := got.Kept; k == nil || k.Bytes != 9*megabyte || !strings.Contains(k.Advice, `follow sync --force "x"`) {
+			t.Errorf("the source keeps %+v", k)
+		}
+		if slices.ContainsFunc(got.Versions, func(v SourceVersion) bool { return v.LastGood }) {
+			t.Error("the advice is to restore the held version")
+		}
+		f.expectSays("after weeks", "note source-shrunk")
+
+		f.look(grown, true)
+		f.expectSays("when that is accepted", "")
+		f.live(grown, 9)
+		if f.keeps(full) {
+			t.Error("the accepted loss is still kept")
+		}
+	})
+}
+
+func TestOverwrittenFilesRaiseAnAlarm(t *testing.T) {
+	forEachKind(t, func(t *testing.T, f *followed) {
+		f.live(span(0, 20), 1)
+		f.live(span(17, 37), 1)
+		f.expectSays("after 17 of 20", "warning source-held")
+		if advice := f.describe().Advice; strings.Contains(advice, "--renews") {
+			t.Errorf("a first alarm offers to ignore such losses: %s", advice)
+		}
+
+		f.look(span(17, 37), true)
+		f.wait(day)
+		f.live(span(34, 54), 1)
+		if advice := f.describe().Advice; !strings.Contains(advice, "--renews 34") {
+			t.Errorf("a second alarm does not offer --renews 34: %s", advice)
+		}
+	})
+}
+
+func TestRotatingDumpsRaiseNoAlarm(t *testing.T) {
+	forEachKind(t, func(t *testing.T, f *followed) {
+		for night := range 12 {
+			f.live(span(night, night+7), 1)
+			f.wait(time.Duration(night%3-1) * time.Hour)
+			f.expectSays("with the last 7 dumps", "")
+		}
+	})
+}
+
+func TestOverwrittenDatabasesAlarmOnce(t *testing.T) {
+	forEachKind(t, func(t *testing.T, f *followed) {
+		f.live(span(0, 5), 1)
+		f.live(span(5, 10), 1)
+		if advice := f.describe().Advice; !strings.Contains(advice, `follow sync --force --renews 10 "x"`) {
+			t.Fatalf("the advice is: %s", advice)
+		}
+
+		f.s.def.Renews = 10
+		f.look(span(5, 10), true)
+		for night := 2; night < 12; night++ {
+			dumps := span(5*night, 5*night+5)
+			if night == 6 {
+				dumps[5*night] = 100 * megabyte
+			}
+			f.live(dumps, 1)
+			f.expectSays("with --renews", "")
+		}
+	})
+}
+
+func TestOtherWatcherOfANameLearnsOfTheAcceptance(t *testing.T) {
+	f := newFollowed(t, KindName, 20)
+	f.live(span(0, 4), 1)
+	f.live(span(1, 4), 1)
+	own := f.dir
+
+	f.dir = t.TempDir()
+	f.restart()
+	f.look(span(1, 4), true)
+
+	f.dir = own
+	f.restart()
+	f.live(span(1, 4), 9)
+	f.expectSays("after another watcher has accepted the loss", "")
+}
+
+func TestNameIsHeldBeforeAnOldWatcherCanEndIt(t *testing.T) {
+	f := newFollowed(t, KindName, 20)
+	f.s.def.Keep = 1
+	f.live(span(0, 4), 1)
+	f.deliver(f.look(span(1, 4), false))
+	if first := f.pins()[0]; !isHeldByMark(first) || !endOf(first).IsZero() {
+		t.Errorf("the larger version has the notes %+v", first.Noted())
+	}
+}
+
+func TestEmptyFolderKeepsItsLastVersion(t *testing.T) {
 	for name, tc := range map[string]struct {
-		then     map[string]string
-		warnings string
+		then    map[string]string
+		isShort bool
 	}{
-		"the disk is mounted again": {map[string]string{"a": "photo", "b": "letter"}, ""},
-		"a file was changed, too":   {map[string]string{"a": "photo", "b": "new letter"}, ""},
-		"half of the files return":  {map[string]string{"a": "photo"}, "source-held"},
-		"only a new file turns up":  {map[string]string{"c": "list"}, "source-held"},
+		"the disk is mounted again": {map[string]string{"a": "photo", "b": "letter"}, false},
+		"a file was changed, too":   {map[string]string{"a": "photo", "b": "new letter"}, false},
+		"half of the files return":  {map[string]string{"a": "photo"}, true},
+		"only a new file turns up":  {map[string]string{"c": "list"}, true},
 	} {
 		m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
 		write := func(file, text string) {
@@ -131,9 +301,8 @@ func TestEmptyFolderIsAMassLossAtAnySize(t *testing.T) {
 		for file, text := range tc.then {
 			write(file, text)
 		}
-		m.sync(s.Name)
-		if got := m.warnings(); got != tc.warnings {
-			t.Errorf("%s: health has %q, want %q", name, got, tc.warnings)
+		if kept := m.sync(s.Name).Kept; (kept != nil) != tc.isShort {
+			t.Errorf("%s: beyond the source, the cluster keeps %+v", name, kept)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
@@ -77,6 +78,9 @@ func (s source) describe(ctx context.Context) (Source, error) {
 			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Noted().Held, LastGood: i == good})
 		}
 	}
+	if d.Kept, err = s.describeKept(ctx, pins); err != nil {
+		return Source{}, err
+	}
 	if problems := s.problems(ctx); len(problems) > 0 {
 		d.State, d.Detail, d.Todo = problems[0].state, problems[0].Detail, problems[0].Todo
 		return d, nil
@@ -84,6 +88,25 @@ func (s source) describe(ctx context.Context) (Source, error) {
 
 	d.State, d.Detail, err = s.progress(ctx, pins)
 	return d, err
+}
+
+// describeKept counts what is kept beyond the source anew, so that the problems are current, too.
+func (s source) describeKept(ctx context.Context, pins []pinset.Pin) (*Kept, error) {
+	surplus, err := s.surplusOf(ctx, pins)
+	if err != nil {
+		return nil, err
+	}
+	s.observe(s.watcher, func(o *observation) { o.surplus = surplus })
+	return surplus.Kept(s.acceptance()), nil
+}
+
+// acceptance returns how a person accepts what the source has lost.
+func (s source) acceptance() Acceptance {
+	a := Acceptance{Source: s.name}
+	if s.isOthers() {
+		a.Member = s.members.NameOf(s.def.Peer)
+	}
+	return a
 }
 
 // expiryOf returns when a version will go, or zero.
@@ -134,6 +157,11 @@ type problem struct {
 	state SourceState
 }
 
+// StateOf returns the state that a finding gives to its source.
+func StateOf(f health.Finding) SourceState {
+	return SourceState(strings.TrimPrefix(f.Code, health.SourceCode))
+}
+
 func (s source) reviveAdvice() pinset.Todo {
 	remove := pinset.DoFollowRm.With(pinset.Quote(s.name))
 	if s.def.kind() == KindName {
@@ -169,7 +197,12 @@ func (s source) takeOverAdvice() pinset.Todo {
 }
 
 // problems returns what is wrong with a source, the most urgent problem first.
-func (s source) problems(ctx context.Context) (out []problem) {
+func (s source) problems(ctx context.Context) []problem {
+	return slices.DeleteFunc(s.findings(ctx), func(p problem) bool { return p.state == StateShrunk && !p.IsAlarm() })
+}
+
+// findings is like problems. It also has the note about a source that has shrunk, which does not change its state.
+func (s source) findings(ctx context.Context) (out []problem) {
 	add := func(state SourceState, severity health.Severity, title, detail string, advice pinset.Todo, since time.Time) {
 		f := health.Finding{Code: health.SourceCode + string(state), Severity: severity,
 			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Todo: advice, Since: since}
@@ -200,6 +233,15 @@ func (s source) problems(ctx context.Context) (out []problem) {
 
 	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
 		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
+	}
+	if !s.isWatchedHere() {
+		seen.delay = Delay{}
+	}
+	for _, f := range s.currentSurplus(ctx).Findings(s.acceptance(), seen.delay, s.members.Now()) {
+		if s.isOthers() {
+			f.Peer = s.def.Peer
+		}
+		out = append(out, problem{f, StateOf(f)})
 	}
 
 	if detail, advice := s.describeOmitted(ctx); detail != "" {
@@ -232,21 +274,20 @@ func (s source) describeOmitted(ctx context.Context) (detail string, advice pins
 // describeLoss says what a source has lost, and what to do. held contains the pins that were held
 // at the last count. The texts are empty if somebody has dealt with all of them since then.
 func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string, advice pinset.Todo) {
-	sync := pinset.DoFollowSyncForce.With(pinset.Quote(s.name))
-	sync.Remote = s.isOthers()
-	accept := pinset.Advise("run on %s: %s", s.members.NameOf(cmp.Or(s.def.Peer, s.members.ID())), sync)
+	surplus := s.observed().surplus
 	for _, k := range held {
 		p, err := s.cfg.State.Pin(ctx, k, s.owner())
-		if err != nil || !isHeld(p) {
+		if err != nil || !IsHeldByGuard(p) {
 			continue
 		}
 		if !s.def.hasVersions() {
-			return p.Noted().Held + "; the cluster keeps what was lost", pinset.Advise("this ends when the source has it again. If the loss was intended, %s", accept)
+			detail = p.Noted().Held + "; the cluster keeps what was lost" + surplus.LostSize()
+			return detail, pinset.Advise("this ends when the source has it again. If the loss was intended, %s", surplus.Accept(s.acceptance()))
 		}
 
 		versions, _ := s.pins(ctx) // after an error, p stands for the held versions
 		detail, advice = describeHeld(p, versions)
-		return detail, pinset.Advise("%s\nIf you have all that you need, or the change was intended, %s", advice, accept)
+		return detail + surplus.LostSize(), pinset.Advise("%s\nIf you have all that you need, or the change was intended, %s", advice, surplus.Accept(s.acceptance()))
 	}
 	return "", pinset.Todo{}
 }
@@ -266,7 +307,7 @@ func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pi
 	p = versions[good]
 	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Noted().Held, p.Created.Local().Format(minute))
 	advice = pinset.Advise("%s\nTo get the files back: %s", advice, pinset.DoGet.With(p.CID))
-	if slices.ContainsFunc(versions[good+1:], isHeld) {
+	if slices.ContainsFunc(versions[good+1:], IsHeldByGuard) {
 		advice = pinset.Advise("%s\nLater versions stay, too. They have newer files, but can be damaged: %s", advice, listAll)
 	}
 	return detail, advice
@@ -301,7 +342,7 @@ func (s source) wasRemoved(ctx context.Context, version cid.Cid) bool {
 	return err != nil && pinset.KindOf(err) == pinset.KindNotFound
 }
 
-var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateIncomplete}
+var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateWaiting, StateShrunk, StateIncomplete}
 
 // defined returns the sources, sorted by name. It reads the state, because Run can be behind a
 // command that has returned.
@@ -317,7 +358,7 @@ func (f *Follower) defined() (out []source) {
 // Health returns the problems of all sources.
 func (f *Follower) Health() (out []health.Finding) {
 	for _, s := range f.defined() {
-		for _, p := range s.problems(context.Background()) {
+		for _, p := range s.findings(context.Background()) {
 			out = append(out, p.Finding)
 		}
 		out = append(out, s.leftOut()...)

@@ -34,7 +34,8 @@ type SourceRequest struct {
 	Options map[string]string `json:"options,omitempty"`       // options of new pins, named like the query parameters of POST /pins
 	Auth    string            `json:"auth,omitempty"`          // secret for the API of a node
 	Once    bool              `json:"once,omitempty"`          // make one pass, and do not store the source
-	Force   bool              `json:"force,omitempty"`         // let the pins that a node has lost expire, however many they are
+	Force   bool              `json:"force,omitempty"`         // accept what the source has lost
+	Renews  uint32            `json:"renews,omitempty"`        // number of files that the source ordinarily replaces in a day
 
 	Schedule Schedule `json:"schedule,omitzero"` // further versions that do not expire; the default applies only without this and keep
 
@@ -45,6 +46,8 @@ type SourceRequest struct {
 type SyncQuery struct {
 	Name  string `path:"name"`   // name of the source
 	Force bool   `query:"force"` // accept what the source has lost, or an IPNS record with a lower number
+
+	Renews int `query:"renews"` // with force: from now on, expect the source to replace this many files a day
 
 	Reread bool `query:"reread"` // read all files of a folder, also those that seem unchanged
 }
@@ -81,6 +84,8 @@ type Source struct {
 
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
 
+	Kept *Kept `json:"kept,omitempty"` // what the cluster keeps although the source no longer has it
+
 	State  SourceState `json:"state"`
 	Detail string      `json:"detail,omitempty"` // explains the state
 	pinset.Todo
@@ -92,7 +97,7 @@ type SourceVersion struct {
 	Created time.Time `json:"created"`
 	Size    uint64    `json:"size,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // the version goes in the first good pass after this time
-	Held    string    `json:"held,omitempty"`   // what the next version has lost, if this one stays because of that
+	Held    string    `json:"held,omitempty"`   // why the version stays until a person accepts a loss
 
 	LastGood bool `json:"last_good,omitempty"` // whether this is the version to restore after a loss that nobody has accepted
 }
@@ -107,6 +112,8 @@ const (
 	StateShort    SourceState = "short"    // the newest version lacks copies, and somebody has to act
 	StateFollowed SourceState = "followed" // the cluster has the pins of a node, or its share of a list
 	StateHeld     SourceState = "held"     // the source has lost much at once
+	StateShrunk   SourceState = "shrunk"   // the source has shrunk, and what the cluster keeps of it needs a decision
+	StateWaiting  SourceState = "waiting"  // the source's new data has not arrived for a day, so its old data stays
 	StateOffline  SourceState = "offline"  // the member that watches the source is offline
 	StateFailed   SourceState = "failed"   // the last pass on this peer has failed
 	StateInactive SourceState = "inactive" // no member watches the source

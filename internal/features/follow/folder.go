@@ -105,7 +105,9 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 
 	omitted := p.report()
 	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
-	return content{root: next.Root, omitted: countFaults(omitted)}, nil
+	readable, _ := p.tree.Count()
+	faults := countFaults(omitted)
+	return content{root: next.Root, omitted: faults, files: uint64(readable + faults)}, nil
 }
 
 // countFaults returns the number of entries that the user has to expect in a version, and that it may lack.
@@ -174,7 +176,7 @@ func (p *folderPass) emptyError() error {
 			hint = pinset.Advise("%s, or %s", hint, o.Todo)
 		}
 	}
-	return pinset.NotFound("the folder %s %w%s", p.at.Path, errEmpty, text).WithHint("%s", hint)
+	return pinset.NotFound("the folder %s is empty%s", p.at.Path, text).WithHint("%s", hint)
 }
 
 func (p *folderPass) report() []folder.Omission {

@@ -10,7 +10,9 @@
 //   - A pass never removes a pin. It only sets the time at which the pin expires.
 //   - Pins expire only after a good pass, so they stay while a source is stopped or its computer is off.
 //   - A source that is missing or unreadable changes nothing.
-//   - What a mass loss took stays until a person accepts it, or it returns; see departures.go.
+//   - Nothing expires until the source's new data has arrived, and a backup never shrinks by itself; see mark.go.
+//   - What looks like damage stays until a person accepts it, or it returns; see guard.go.
+//   - All that stays beyond the source is reported, with its reason; see surplus.go.
 //   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
 //   - Paths and addresses of APIs never come from the replicated state; see local.go.
 package follow
@@ -31,6 +33,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -53,6 +56,8 @@ type Config struct {
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
 	// Answer is like Status, with the state that people see. Nothing that lets a version go may use it.
 	Answer func(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
+	// Reported is like Status, but asks nobody: it counts the copies in the members' reports.
+	Reported func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 	// Recover makes the members try again to fetch a CID; see package status.
 	Recover func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 	// PlanSplit decides whether data is kept in parts; see cluster.Splitter.
@@ -117,8 +122,8 @@ type watcher struct {
 	// These fields belong to the holder of turn.
 	next        time.Time // when the next pass is due
 	failures    int       // number of passes in a row that have failed
-	current     cid.Cid   // what the source had in the last pass; undefined after a failure
-	settleAt    time.Time // when to look again whether new versions have reached their holders; zero if none is awaited
+	current     Look      // what the source had in the last pass; zero after a failure
+	settleAt    time.Time // when to look again whether new data has arrived; zero if none is awaited
 	renewed     time.Time // when this peer last announced the IPNS record
 	mended      time.Time // when a folder was last stored again because of lost data; zero once its version has a copy
 	repoSize    uint64    // size of a followed node before its pins were last listed
@@ -126,7 +131,8 @@ type watcher struct {
 
 	reread bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
 
-	measured map[[2]cid.Cid]uint64 // results of ownBytes; also belongs to the holder of turn
+	looks    nodeLooks                    // also belongs to the holder of turn
+	compared map[versionPair]dagwalk.Loss // results of lossBetween; also belongs to the holder of turn
 
 	seen observation // guarded by Follower.mu
 }
@@ -141,6 +147,10 @@ type observation struct {
 	saved   time.Time   // when a pass has last succeeded
 	savedAs cid.Cid     // the newest version after that pass
 	old     oldVersions // zero unless space is short
+
+	surplus Surplus
+	delay   Delay
+	own     map[cid.Cid]Extent // results of ownData for the versions in surplus; the map never changes
 
 	omitted []folder.Omission // see Source.Omitted
 

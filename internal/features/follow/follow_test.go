@@ -97,7 +97,7 @@ func TestVersionWaitsForTheMirror(t *testing.T) {
 		status := pinset.Summary{Allocation: drawn, Holdings: holdings, Want: pinset.Replication{Min: 2, Max: 3}, Copies: 1, Short: 2 - len(drawn)}
 		s := source{Follower: &Follower{members: r.Peers[0].Members, cfg: Config{Pins: fixedHolders{holders: status.Allocation},
 			Status: func(context.Context, cid.Cid, bool) (pinset.Summary, error) { return status, nil }}}}
-		if got, err := s.copiesOf(t.Context(), pinset.Pin{}); err != nil || got != (copies{exist: true, reached: len(holdings) == 1}) {
+		if got, err := s.askCopies(t.Context(), pinset.Pin{}); err != nil || got != (copies{exist: true, reached: len(holdings) == 1}) {
 			t.Errorf("%d members: %+v, %v", len(holdings), got, err)
 		}
 	}

@@ -6,54 +6,121 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// awaitsComparison reports whether a version may still turn out to be the last good one. That holds
-// until it has expired, because its holders can have been offline or cut off so far.
-func awaitsComparison(v pinset.Pin) bool {
-	return !v.Noted().Compared && (!isHeld(v) || v.Noted().Held == foundEmpty)
+// The guard catches what the marks cannot see: files that are replaced at the same size. It holds and
+// warns if, within a week, more of a source was removed or changed than the policy mass_removal allows,
+// at a higher rate than the source renews itself.
+
+const (
+	defaultRenews = 2  // files a day; so a folder can rotate its nightly dumps
+	maxOffer      = 20 // a first alarm offers no higher value of --renews
+)
+
+// change is what a source has lost within some days.
+type change struct {
+	had, lost Extent
+	capped    uint64 // see dagwalk.Loss.Capped
+	days      uint64 // on how many days something has left
+	noun      string // "files" or "pins"
 }
 
-// compareVersions compares each version once with the next one that a member has. It returns a
-// copy of the versions, in which those before a large loss are held, until all their files are back.
-func (s source) compareVersions(ctx context.Context, versions []pinset.Pin, copiesOf func(int) copies) ([]pinset.Pin, error) {
-	versions = slices.Clone(versions)
+// suspicion is the guard's answer for a change.
+type suspicion struct {
+	text string // describes the loss; "" if it is an ordinary one
+	rate uint64 // how many files it has taken a day
+}
+
+func (r Pass) judge(c change) suspicion {
+	days := max(c.days, 1)
+	allowed := days * uint64(cmp.Or(r.Renews, defaultRenews))
+	isMuch := func(lost, had uint64) bool { return float64(min(lost, had))*100 > float64(had)*float64(r.Percent) }
+	perDay := func(files uint64) uint64 { return (files + days - 1) / days }
+
+	// Small files count by their size, so that one database with its logs is one file.
+	large := c.capped / dagwalk.LargeFile
+	switch {
+	case c.lost.Files > allowed && isMuch(c.lost.Files, c.had.Files):
+		return suspicion{fmt.Sprintf("%d of %d %s were removed or changed", c.lost.Files, c.had.Files, c.noun), perDay(c.lost.Files)}
+	case large > allowed && isMuch(c.lost.Bytes, c.had.Bytes):
+		return suspicion{fmt.Sprintf("%s of %s were removed or changed", pinset.FormatSize(c.lost.Bytes), pinset.FormatSize(c.had.Bytes)), perDay(large)}
+	}
+	return suspicion{}
+}
+
+// dayOf numbers the days after a first time. They begin half a day before it, so that a nightly job
+// can come a little earlier or later.
+func dayOf(t, first time.Time) int { return int(t.Sub(first).Round(day) / day) }
+
+// alarm is what a watcher remembers of the guard's holds.
+type alarm struct {
+	Rate   uint64    `json:"rate,omitempty"`  // the highest one since the last alarm began
+	Began  time.Time `json:"began,omitzero"`  // when that was
+	Before time.Time `json:"before,omitzero"` // when the one before it began
+}
+
+// raise notes a hold. isStanding says whether the guard holds other pins of the source.
+func (a *alarm) raise(rate uint64, now time.Time, isStanding bool) {
+	if !isStanding {
+		*a = alarm{Began: now, Before: a.Began}
+	}
+	a.Rate = max(a.Rate, rate)
+}
+
+// offer returns the value of --renews that the standing alarm suggests, or 0. A high one would blind
+// the guard, so it takes a second alarm within a month. A source that shrinks does not renew itself.
+func (m *Marks) offer() uint64 {
+	a := m.Alarm
+	isRepeated := !a.Before.IsZero() && a.Began.Sub(a.Before).Abs() <= 30*day
+	if m.IsShort() || 2*a.Rate > maxOffer && !isRepeated {
+		return 0
+	}
+	return min(2*a.Rate, MaxRenews)
+}
+
+// awaitsComparison reports whether a version may still turn out to be the last good one. That holds
+// until it has expired, because its holders can have been offline or cut off so far.
+func awaitsComparison(v pinset.Pin) bool { return !v.Noted().Compared }
+
+// compareVersions compares each version once with the next one that a member has. It holds those before
+// a large loss, until all their files are back.
+func (st *settlement) compareVersions(ctx context.Context) error {
+	versions := st.versions
 	for i := range len(versions) - 1 {
-		if !awaitsComparison(versions[i]) || !copiesOf(i).exist {
+		if !awaitsComparison(versions[i]) || !st.copiesOf(ctx, i).exist {
 			continue
 		}
 		next := i + 1
-		for next < len(versions) && !copiesOf(next).exist {
+		for next < len(versions) && !st.copiesOf(ctx, next).exist {
 			next++
 		}
 
 		if next == len(versions) {
 			break
 		}
-		if isHeld(versions[i]) && s.hasReturned(ctx, versions[i], versions[next].CID) {
-			versions[i] = withHold(versions[i], "")
-		}
-		older := slices.DeleteFunc(baselines(versions, i), func(b int) bool { return !copiesOf(b).exist })
-		if err := s.holdBeforeLoss(ctx, versions, append([]int{i}, older...), next, copiesOf); err != nil {
-			return versions, err
+		older := slices.DeleteFunc(baselines(versions, i), func(b int) bool { return !st.copiesOf(ctx, b).exist })
+		if err := st.holdBeforeLoss(ctx, append([]int{i}, older...), next); err != nil {
+			return err
 		}
 
 		versions[i] = versions[i].WithNotes(func(n *pinset.Notes) { n.Compared = true })
-		for held, v := range versions[:i] {
-			if isHeld(v) && copiesOf(held).exist && s.hasReturned(ctx, v, versions[next].CID) {
-				versions[held] = withHold(v, "")
+		for held, v := range versions[:i+1] {
+			if IsHeldByGuard(v) && st.copiesOf(ctx, held).exist && st.hasReturned(ctx, v.CID, versions[next].CID) {
+				versions[held] = withHold(v, HasShrunk) // until the returned files have reached their holders
 			}
 		}
 		markDamaged(versions[:next+1])
 	}
-	return versions, nil
+	return nil
 }
 
 // isLastGood reports whether a version is held because a loss has begun after it. Other held
 // versions come from the time of such a loss.
-func isLastGood(v pinset.Pin) bool { return isHeld(v) && !v.Noted().Damaged }
+func isLastGood(v pinset.Pin) bool { return IsHeldByGuard(v) && !v.Noted().Damaged }
 
 // markDamaged marks the versions after the last good one. The mark outlasts the hold of that
 // version, so that none of them takes its place in the advice.
@@ -70,10 +137,10 @@ func markDamaged(versions []pinset.Pin) {
 }
 
 // baselines returns the versions before last with which the one after last is compared as well, the
-// newest first. They were in use within lookBack, and after the last loss that was reported. Their
+// newest first. They were in use within a week, and after the last loss that was reported. Their
 // distances double, so that they are few.
 func baselines(versions []pinset.Pin, last int) (older []int) {
-	since, first := versions[last+1].Created.Add(-lookBack), last
+	since, first := versions[last+1].Created.Add(-week), last
 	for first > 0 && !versions[first].Noted().Loss && versions[first].Created.After(since) {
 		first--
 	}
@@ -89,11 +156,12 @@ func baselines(versions []pinset.Pin, last int) (older []int) {
 // holdBeforeLoss compares some versions with a later one; the newest comes first. If one has lost
 // much, it holds the last version from before that loss. Of those that have lost much, it also holds
 // the newest, and each that has lost clearly more, unless the last good version can stand in for them.
-func (s source) holdBeforeLoss(ctx context.Context, versions []pinset.Pin, older []int, later int, copiesOf func(int) copies) error {
+func (st *settlement) holdBeforeLoss(ctx context.Context, older []int, later int) error {
+	versions := st.versions
 	large := map[int]loss{}
 	var most loss
 	for _, i := range older {
-		l, err := s.largeLoss(ctx, versions[i].CID, versions[later].CID)
+		l, err := st.largeLoss(ctx, i, later)
 		if err != nil {
 			return fmt.Errorf("compare version %s with a later one: %w", versions[i].CID, err)
 		}
@@ -107,8 +175,8 @@ func (s source) holdBeforeLoss(ctx context.Context, versions []pinset.Pin, older
 
 	good, lost := findLastGood(older, later, func(i int) loss {
 		l, known := large[i]
-		if !known && copiesOf(i).exist {
-			l, _ = s.exactLoss(ctx, versions[i].CID, versions[later].CID) // a version that cannot be read is not chosen
+		if !known && st.copiesOf(ctx, i).exist {
+			l, _ = st.exactLoss(ctx, i, later) // a version that cannot be read is not chosen
 		}
 		return l
 	})
@@ -116,6 +184,8 @@ func (s source) holdBeforeLoss(ctx context.Context, versions []pinset.Pin, older
 		return ctx.Err()
 	}
 
+	rate := slices.MaxFunc(slices.Collect(maps.Values(large)), func(a, b loss) int { return cmp.Compare(a.rate, b.rate) }).rate
+	st.memory.Marks.Alarm.raise(rate, st.rules.Now, slices.ContainsFunc(versions, IsHeldByGuard))
 	versions[good] = withHold(versions[good], cmp.Or(lost.text, most.text))
 	for i, l := range large {
 		if i > good || !lost.covers(l) {
@@ -167,29 +237,4 @@ func bestOf(oldestFirst []int, later int, losses map[int]loss) int {
 		}
 	}
 	return best
-}
-
-// acceptLosses leaves the held ones among the given versions to the retention. What the source has
-// now then counts as good.
-func (s source) acceptLosses(ctx context.Context, accepted []pinset.Pin) error {
-	accepted = slices.DeleteFunc(slices.Clone(accepted), func(v pinset.Pin) bool { return !isHeld(v) })
-	if len(accepted) == 0 {
-		return nil
-	}
-	versions, err := s.pins(ctx)
-	if err != nil {
-		return err
-	}
-
-	var changed []pinset.Pin
-	for _, v := range versions {
-		next := v.WithNotes(func(n *pinset.Notes) { n.Damaged = false })
-		if isHeld(v) && slices.ContainsFunc(accepted, func(a pinset.Pin) bool { return a.Key() == v.Key() }) {
-			next = withHold(next, "").WithNotes(func(n *pinset.Notes) { n.Compared = true })
-		}
-		if !isSame(next, v) {
-			changed = append(changed, next)
-		}
-	}
-	return s.commit(ctx, versions, changed)
 }

@@ -127,7 +127,7 @@ func TestSlowClockOfAnotherMemberOnlyDelaysTheEnd(t *testing.T) {
 func TestRestoredVersionGetsItsTimeAgain(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	rules := expiryRules{
-		retention: retention{last: 1, zone: time.UTC}, Pass: Pass{Hold: time.Hour, Now: now, Corrected: now},
+		retention: retention{last: 1, zone: time.UTC}, Pass: Pass{Hold: time.Hour, Now: now, Corrected: now}, arrived: now,
 		current: func(pinset.Pin) bool { return false }, copies: func(int) copies { return copies{reached: true} },
 	}
 	versions, _ := planExpiry([]pinset.Pin{{Notes: &pinset.Notes{Ends: now.Unix()}}, {Created: now}}, rules)
@@ -212,8 +212,8 @@ func TestGuard(t *testing.T) {
 			delete(p, "usb/film")
 		}, ""},
 		{"a large file is edited", 100, 1, func(p photos, _ int) { p["usb/film"] = film("b") }, ""},
-		{"a large file is emptied", 100, 1, func(p photos, _ int) { p["usb/film"] = "" }, "are gone, in 1 file"},
-		{"a disk inside the folder goes away", 100, 1, func(p photos, _ int) { delete(p, "usb/film") }, "are gone, in 1 file"},
+		{"a large file is emptied", 100, 1, func(p photos, _ int) { p["usb/film"] = "" }, HasShrunk},
+		{"a disk inside the folder goes away", 100, 1, func(p photos, _ int) { delete(p, "usb/film") }, HasShrunk},
 		{"fast ransomware", 100, 1, encrypt(100), "100 of 101 files"},
 		{"ransomware in six passes", 100, 6, encrypt(17), "34 of 101 files"},
 		{"ransomware in slower passes", 100, 7, encrypt(4), "24 of 101 files"},
@@ -221,10 +221,12 @@ func TestGuard(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dag, p := mdtest.Mock(), somePhotos(c.files)
-			s, _ := sourceOn(t, dag, func(cid.Cid) bool { return true })
+			s, peer := sourceOn(t, dag, func(cid.Cid) bool { return true })
 			p["usb/film"] = film("a")
 			for pass := range c.passes + 1 {
-				root := p.store(t, dag, int64(1000+pass)).Cid()
+				dir := p.store(t, dag, int64(1000+pass))
+				root := dir.Cid()
+				memberstest.Value(peer.State.Commit(t.Context(), peer.State.SizeOp(root, memberstest.Value(dir.Size()))))
 				memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 				c.change(p, pass)
 			}
@@ -246,9 +248,25 @@ func TestGuardSeesLargeFilesThatAreOverwritten(t *testing.T) {
 		root := p.store(t, dag, 1000).Cid()
 		memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 	}
-	if got := memberstest.Value(s.pins(t.Context()))[0].Noted().Held; !strings.Contains(got, "in 6 files") {
+	if got := memberstest.Value(s.pins(t.Context()))[0].Noted().Held; !strings.Contains(got, "MB were removed or changed") {
 		t.Errorf("held because of %q", got)
 	}
+}
+
+func TestGuardSeesSmallFilesWithMostOfTheBytes(t *testing.T) {
+	forEachKind(t, func(t *testing.T, f *followed) {
+		for _, first := range []int{100, 200} {
+			has := contents{}
+			for i := range 100 {
+				has[i] = 100
+			}
+			for i := range 15 {
+				has[first+i] = 100_000
+			}
+			f.live(has, 1)
+		}
+		f.expectSays("when they are replaced", "warning source-held")
+	})
 }
 
 // member is a peer of a rig with its Follower. Every version counts as safe at once.
@@ -422,7 +440,7 @@ func TestShortSpaceRemovesNoVersion(t *testing.T) {
 	if s := m.sync("Photos"); len(s.Versions) != 2 || !s.Versions[1].Expires.IsZero() || m.warnings() != "old-versions" {
 		t.Fatalf("%+v, %+v", s, m.Health())
 	}
-	if f := m.Health()[0]; !strings.Contains(f.Title, "up to 5") || !strings.Contains(f.Advice, `pinfold pin rm "Photos" --version 1`) {
+	if f := m.Health()[1]; !strings.Contains(f.Title, "up to 5") || !strings.Contains(f.Advice, `pinfold pin rm "Photos" --version 1`) {
 		t.Errorf("%+v", f)
 	}
 }

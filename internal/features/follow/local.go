@@ -33,6 +33,7 @@ type location struct {
 	Options map[string]string `json:"options,omitempty"`
 
 	Schedule Schedule `json:"schedule,omitzero"`
+	Renews   uint32   `json:"renews,omitempty"`
 
 	From  string        `json:"from,omitempty"`  // stands for the folder in pinset.Notes.From
 	Place pinset.Place  `json:"place,omitempty"` // of the versions, if it is not the usual one
@@ -43,7 +44,7 @@ type location struct {
 
 // definition returns the replicated part of a source that the given member watches.
 func (l location) definition(self peer.ID) Definition {
-	return Definition{Source: l.Kind, Peer: self, Keep: l.Keep, Schedule: l.Schedule, Hold: l.Hold, Every: l.Every, Options: l.Options}
+	return Definition{Source: l.Kind, Peer: self, Keep: l.Keep, Schedule: l.Schedule, Hold: l.Hold, Every: l.Every, Options: l.Options, Renews: l.Renews}
 }
 
 // localFile stores the locations of this peer's sources.

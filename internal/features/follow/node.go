@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -68,7 +67,7 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		existing, err = s.pins(ctx)
 	}
 
-	s.nextListing = s.members.Now().Add(pauseFactor * min(s.members.Now().Sub(began), time.Minute))
+	defer s.pauseAfter(began)
 	if err != nil {
 		if s.at.Path != "" && pinset.KindOf(err) == pinset.KindUnavailable { // the client's hints are about this peer's own node
 			return pinset.Errorf(pinset.KindUnavailable, "%v", err).WithHint("check that Kubo runs there. If its API needs a secret, add the source with --auth")
@@ -80,13 +79,90 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		return pinset.NotFound("the IPFS node has no pins, except those of pinfold").WithHint("pin something there: ipfs pin add CID")
 	}
 
-	changed := planNode(existing, listed, template, s.goodPass(force))
-	if err := s.commit(ctx, existing, changed); err != nil || len(changed) == 0 {
+	if len(existing) == 0 {
+		s.local.forgetMarks(s.name) // they are those of an earlier source
+		s.looks = nodeLooks{}
+	}
+
+	m := s.local.loadMarks(s.name)
+	facts := &pinFacts{source: s, ctx: ctx}
+	changed := s.looks.plan(existing, listed, template, s.goodPass(force), &m, facts)
+	if err := s.commitWithMarks(ctx, existing, changed, m, facts.err); err != nil {
+		return err
+	}
+	return s.settleNode(ctx)
+}
+
+// pauseAfter keeps the watcher of a large node idle for most of the time.
+func (s source) pauseAfter(began time.Time) {
+	now := s.members.Now()
+	s.nextListing = now.Add(pauseFactor * min(now.Sub(began), time.Minute))
+	if !s.settleAt.IsZero() && s.settleAt.Before(s.nextListing) {
+		s.settleAt = s.nextListing
+	}
+}
+
+// settleNode finds out whether a look at a node is complete, and lets expire what had ended by then.
+func (s source) settleNode(ctx context.Context) error {
+	defer s.pauseAfter(s.members.Now())
+	pins, err := s.pins(ctx)
+	if err != nil {
 		return err
 	}
 
-	_, err = s.pins(ctx)
-	return err
+	m := s.local.loadMarks(s.name)
+	facts := &pinFacts{source: s, ctx: ctx}
+	changed, missing := s.looks.settle(pins, s.goodPass(false), &m, facts)
+	delay := facts.delayOf(missing, m.Waiting)
+	if err := s.commitWithMarks(ctx, pins, changed, m, facts.err); err != nil {
+		return err
+	}
+
+	s.observe(s.watcher, func(o *observation) { o.delay = delay })
+	if len(missing) > 0 {
+		s.settleLater(m.Waiting)
+	}
+	return nil
+}
+
+// pinFacts reads sizes and copies from the state and the members' reports. It keeps the first error.
+type pinFacts struct {
+	source
+	ctx context.Context
+	err error
+}
+
+func (f *pinFacts) size(p pinset.Pin) uint64 {
+	size, err := f.cfg.State.Size(f.ctx, p.CID)
+	f.err = cmp.Or(f.err, err)
+	return size
+}
+
+func (f *pinFacts) reported(p pinset.Pin) pinset.Summary {
+	stall.Progress(f.ctx)
+	status, err := f.cfg.Reported(f.ctx, p.CID)
+	f.err = cmp.Or(f.err, err)
+	return status
+}
+
+// sizeTime is how long a look waits for the size of a pin that has a copy. Only confirmed members
+// publish sizes, so there may never be one.
+const sizeTime = 10 * time.Minute
+
+func (f *pinFacts) hasArrived(p pinset.Pin) bool {
+	return f.reported(p).Copies > 0 && (f.size(p) > 0 || f.members.Now().Sub(p.Created).Abs() > sizeTime)
+}
+
+// delayOf says why some pins have not arrived.
+func (f *pinFacts) delayOf(missing []pinset.Pin, since time.Time) Delay {
+	d := Delay{Since: since}
+	for _, p := range missing {
+		if status := f.reported(p); status.Copies == 0 && !f.waitsForSleepers(status) {
+			d.Add(cmp.Or(p.Name, p.CID.String()))
+			d.LacksSpace = d.LacksSpace || lacksRoom(status)
+		}
+	}
+	return d
 }
 
 // readNode returns the pins of a node's owner by their keys in the cluster, and the options for
@@ -170,47 +246,6 @@ func originsOf(id pinset.NodeID) (origins []string) {
 		}
 	}
 	return origins
-}
-
-// planNode returns the pins that must change, so that the cluster has the listed pins of a node.
-func planNode(existing []pinset.Pin, listed map[string]pinset.NodePin, template pinset.Pin, pass Pass) (changed []pinset.Pin) {
-	if len(listed) == 0 && !pass.Accepts {
-		if held := pass.holdAll(existing); len(held) > 0 {
-			return held
-		}
-	}
-
-	added := maps.Clone(listed)
-	next := slices.Clone(existing)
-	var kept []Amount
-	var left []Departure
-	for i, p := range existing {
-		amount := Amount{Since: p.Created, Items: 1}
-		found, isListed := listed[p.Key()]
-		delete(added, p.Key())
-		if isListed {
-			p = p.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends, n.Compared = "", 0, false })
-			p.Name = cmp.Or(shorten(found.Name, pinset.MaxName), p.Name)
-			p.Mode, p.ExpireAt = min(found.Mode, p.Mode), time.Time{} // a recursive pin cannot become direct
-			next[i], kept = p, append(kept, amount)
-		} else if !isExpiring(p) {
-			next[i], left = pass.WithEnd(p), append(left, Departure{Pin: &next[i], Amount: amount})
-		}
-	}
-
-	pass.Settle(kept, Amount{Items: uint64(len(added))}, left)
-	for i, p := range next {
-		if !isSame(p, existing[i]) {
-			changed = append(changed, p)
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(added)) {
-		p, found := template, added[key]
-		p.CID, p.Name, p.Mode = found.CID, shorten(found.Name, pinset.MaxName), found.Mode
-		p.Created = pass.Now
-		changed = append(changed, p)
-	}
-	return changed
 }
 
 // IsOwnersPin reports whether a source takes a pin of an IPFS node: the node's owner has made it,

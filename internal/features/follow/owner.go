@@ -123,7 +123,7 @@ func (s source) stop(ctx context.Context) error {
 		}
 		return err
 	}
-	if _, err := s.cfg.State.Commit(ctx, Records.Remove(s.name), saves.Remove(s.name)); err != nil {
+	if _, err := s.cfg.State.Commit(ctx, Records.Remove(s.name), saves.Remove(s.name), acceptances.Remove(s.name)); err != nil {
 		return err
 	}
 	return s.local.forget(s.name)

@@ -25,7 +25,8 @@ func (p *folderPass) checkIndexHelps(split bool) {
 
 // checkIndexHasHelped says so if an import has found no file that the index knows.
 func (p *folderPass) checkIndexHasHelped() {
-	if len(p.last.Files) > fewFiles && !p.hasSpared.Load() {
+	const worthSaying = 20 // fewer files can all have changed
+	if len(p.last.Files) > worthSaying && !p.hasSpared.Load() {
 		p.noteReadingAll("each file has another name, date, ctime or inode")
 	}
 }

@@ -204,6 +204,9 @@ type expiryRules struct {
 	Pass
 	current func(pinset.Pin) bool // reports whether the source has this version now, or a conflict needs it
 	copies  func(version int) copies
+
+	isShort bool      // see Marks.IsShort
+	arrived time.Time // of the last complete look
 }
 
 // planExpiry returns a copy of the versions with the right ends, and whether one of them waits for
@@ -218,6 +221,11 @@ func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits 
 			next[i].ExpireAt = time.Time{}
 		case !v.ExpireAt.IsZero() || r.Corrected.Before(endOf(v)):
 		case !r.isReplaced(versions, kept, i):
+			waits = true
+		case endOf(v).IsZero():
+			next[i] = r.WithEnd(v)
+		case r.isShort:
+		case !hasEndedBy(v, r.arrived):
 			waits = true
 		default:
 			next[i] = r.letGo(v)

@@ -36,6 +36,7 @@ func (f *Follower) source(name string, def Definition) source {
 	if at.Kind == def.Source && def.Peer == f.members.ID() {
 		def.Keep, def.Hold, def.Every, def.Options = at.Keep, at.Hold, at.Every, at.Options
 		def.Schedule = at.Schedule
+		def.Renews = at.Renews
 	}
 	return source{f, f.watcherOf(name), name, def, at}
 }
@@ -90,7 +91,7 @@ func (s source) beginWork(ctx context.Context) (_ context.Context, end func()) {
 // step does what is due, and returns the time until more can be due.
 func (s source) step(ctx context.Context) time.Duration {
 	if !s.isWatchedHere() {
-		_, _ = s.pins(ctx) // after an error, the last figures stay
+		s.noteSurplus(ctx)
 		return surveyInterval
 	}
 
@@ -101,12 +102,13 @@ func (s source) step(ctx context.Context) time.Duration {
 		_ = s.pass(ctx, false) // health shows the error
 	} else if !s.settleAt.IsZero() && !s.members.Now().Before(s.settleAt) {
 		s.noteResult(ctx, s.settle(ctx))
+		s.noteSurplus(ctx)
 	}
 
 	now := s.members.Now()
 	delay := s.next.Sub(now)
 	if s.def.Every == Never {
-		_, _ = s.pins(ctx) // health must know of held pins before the first pass
+		s.noteSurplus(ctx) // health must know of held pins before the first pass
 		delay = surveyInterval
 	} else if s.def.kind() == KindNode {
 		delay = min(delay, nodePoll)
@@ -138,7 +140,7 @@ func (s source) pass(ctx context.Context, force bool) error {
 	}
 
 	err := s.passByKind(ctx, force)
-	if err == nil {
+	if err == nil && len(before) > 0 {
 		err = s.acceptLosses(ctx, before)
 	} else if force && errors.Is(err, errOlderRecord) {
 		if err = s.forgetRecords(ctx); err == nil {
@@ -151,6 +153,7 @@ func (s source) pass(ctx context.Context, force bool) error {
 	if s.def.hasVersions() {
 		s.noteSpace(ctx, err)
 	}
+	s.noteSurplus(ctx)
 	return err
 }
 
@@ -168,9 +171,25 @@ func (s source) passByKind(ctx context.Context, force bool) (err error) {
 	return err
 }
 
+// settle lets expire what the source no longer needs, as far as its new data has arrived. If it must
+// wait for copies, it plans the next attempt.
+func (s source) settle(ctx context.Context) error {
+	s.settleAt = time.Time{}
+	if s.def.hasVersions() {
+		return s.settleVersions(ctx)
+	}
+	return s.settleNode(ctx)
+}
+
+// settleLater plans the next call of settle, which waits for data of the given age.
+func (s source) settleLater(since time.Time) {
+	now := s.members.Now()
+	s.settleAt = now.Add(min(max(now.Sub(since).Abs()/4, 2*time.Second), 10*time.Minute))
+}
+
 // goodPass returns the rules for a pass that has just read the source.
 func (s source) goodPass(accepts bool) Pass {
-	return NewPass(s.members, s.def.hold(), accepts)
+	return NewPass(s.members, s.def, accepts)
 }
 
 // noteResult records how a pass has ended. After a failure, it plans an earlier one.
@@ -214,7 +233,7 @@ func (s source) allPins(ctx context.Context) (pins, unfinished []pinset.Pin, err
 			continue
 		}
 		pins = append(pins, p)
-		if isHeld(p) {
+		if IsHeldByGuard(p) {
 			held = append(held, p.CID)
 		}
 	}

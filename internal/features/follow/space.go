@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -49,36 +47,20 @@ func (s source) measureOld(ctx context.Context, versions []pinset.Pin) oldVersio
 	defer cancel()
 	n := len(versions) - 1
 	old := oldVersions{count: n, first: versions[0].Created, last: versions[n-1].Created}
-	measured := map[[2]cid.Cid]uint64{}
-	for i, v := range versions[:n] {
-		pair := [2]cid.Cid{v.CID, versions[i+1].CID}
-		bytes, known := s.measured[pair]
-		if !known {
-			var err error
-			if bytes, err = s.ownBytes(ctx, pair[0], pair[1]); err != nil {
-				old.bytes += v.Size
-				continue
-			}
-		}
-		measured[pair] = bytes
-		old.bytes += bytes
+	for i := range n {
+		old.bytes += s.ownData(ctx, versions, i).Bytes
 	}
-
-	s.measured = measured
 	return old
 }
 
-// ownBytes returns the size of the files that a version has, and the next one lacks.
-func (s source) ownBytes(ctx context.Context, old, next cid.Cid) (uint64, error) {
-	d, err := s.differenceOf(ctx, old, next)
+// ownData returns the files that a version has, and the next one lacks. If it cannot compare the two,
+// it returns the size of the whole version.
+func (s source) ownData(ctx context.Context, versions []pinset.Pin, i int) Extent {
+	l, err := s.lossBetween(ctx, versionPair{old: versions[i].CID, next: versions[i+1].CID})
 	if err != nil {
-		return 0, err
+		return Extent{Bytes: versions[i].Size}
 	}
-	if err := d.FindMoved(ctx); err != nil {
-		return 0, err
-	}
-	l, err := d.Total(ctx)
-	return l.Bytes, err
+	return Extent{l.Files, l.Bytes}
 }
 
 func (old oldVersions) finding(name string) health.Finding {

@@ -3,7 +3,6 @@ package follow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -18,29 +17,29 @@ type content struct {
 	root   cid.Cid
 	record *ipfsclient.NameRecord // the IPNS record that has led to root, or nil
 
-	omitted int // see pinset.Pin.Omitted
+	omitted int    // see pinset.Pin.Omitted
+	files   uint64 // number of files, if reading the source has counted them; otherwise 0
 
 	// unordered is true for a DNSLink. Members can see its old and its new value at the same time,
 	// so an old value does not become the newest version again.
 	unordered bool
 }
 
-var errEmpty = errors.New("is empty")
-
 // passVersions makes a pass of a source with versions. The function read receives the versions.
 func (s source) passVersions(ctx context.Context, read func(context.Context, []pinset.Pin) (content, error)) error {
-	s.current = cid.Undef
+	s.current = Look{}
 	versions, err := s.pins(ctx)
 	if err != nil {
 		return err
 	}
 
+	if len(versions) == 0 {
+		s.local.forgetMarks(s.name) // they are those of an earlier source
+	}
+
 	found, err := read(ctx, versions)
 	if err == nil && isEmpty(found.root) {
-		err = pinset.NotFound("the source %w", errEmpty)
-	}
-	if errors.Is(err, errEmpty) && len(versions) > 0 && !isHeld(versions[len(versions)-1]) {
-		return cmp.Or(s.commit(ctx, versions, []pinset.Pin{withHold(versions[len(versions)-1], foundEmpty)}), err)
+		err = pinset.NotFound("the source is empty")
 	}
 	if err != nil {
 		return err
@@ -61,7 +60,7 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 		}
 	}
 
-	s.current = found.root
+	s.current = Look{Root: found.root, Extent: Extent{Files: found.files}}
 	if s.def.Peer != "" {
 		s.noteSaved(ctx, p)
 	}
@@ -155,7 +154,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 
 	p = p.WithOmitted(found.omitted).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
-	if p.Noted().Held == foundEmpty { // it has returned
+	if i == len(versions)-1 { // earlier versions of pinfold have held it while the source was empty
 		p = withHold(p, "")
 	}
 	if i >= 0 && i < len(versions)-1 {
@@ -193,80 +192,6 @@ func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) 
 		return err
 	}
 	return s.cfg.Pins.Adopt(ctx, template, size)
-}
-
-// copies describes how far a version has spread.
-type copies struct {
-	exist   bool // a member has the version
-	reached bool // its holders have it
-	safe    bool // it also has as many copies as its pin asks for
-}
-
-// copiesOf finds out whether a version has reached its holders.
-func (s source) copiesOf(ctx context.Context, v pinset.Pin) (copies, error) {
-	status, err := s.cfg.Status(ctx, v.CID, false)
-	v.Size = 0 // a version that is too large for some members has fewer holders than the others
-	hasAllHolders := len(status.Allocation) >= len(s.cfg.Pins.Allocate(v))
-	if slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool {
-		return slices.Contains(status.Allocation, h.Peer) && h.Status != pinset.StatusPinned
-	}) {
-		hasAllHolders = false // Stored also counts the copies of others
-	}
-	stored := status.Stored() && !s.members.RestsOnGuests(status)
-	safe := stored && status.Short == 0
-	return copies{exist: status.Copies > 0, reached: safe || stored && hasAllHolders, safe: safe}, err
-}
-
-// settle looks for large losses between versions, and lets those expire that newer ones have
-// replaced. If this must wait for copies, it plans the next attempt.
-func (s source) settle(ctx context.Context) error {
-	s.settleAt = time.Time{}
-	versions, err := s.pins(ctx)
-	if err != nil || len(versions) < 2 {
-		return err
-	}
-
-	item, err := pinset.FindItem(ctx, s.cfg.State, versions[len(versions)-1].ItemKey())
-	if err != nil {
-		return err
-	}
-
-	spread := map[int]copies{}
-	var statusErr error
-	copiesOf := func(i int) copies {
-		if _, known := spread[i]; !known && statusErr == nil {
-			spread[i], statusErr = s.copiesOf(ctx, versions[i])
-		}
-		return spread[i]
-	}
-
-	next, compareErr := s.compareVersions(ctx, versions, copiesOf)
-	next, waits := planExpiry(next, expiryRules{
-		retention: s.def.retention(), Pass: s.goodPass(false), copies: copiesOf,
-		current: func(v pinset.Pin) bool { return isRoot(v, s.current) || item.IsInConflict(v) },
-	})
-	if statusErr != nil {
-		return statusErr
-	}
-
-	var changed []pinset.Pin
-	for i, v := range next {
-		if !isSame(v, versions[i]) {
-			changed = append(changed, v)
-		}
-	}
-
-	if err := s.commit(ctx, versions, changed); err != nil {
-		return err
-	}
-	if waits || slices.ContainsFunc(next[:len(next)-1], awaitsComparison) {
-		now := s.members.Now()
-		s.settleAt = now.Add(min(max(now.Sub(next[len(next)-1].Created).Abs()/4, 2*time.Second), 10*time.Minute))
-	}
-	if len(changed) > 0 {
-		_, _ = s.pins(ctx) // only updates the figures
-	}
-	return compareErr
 }
 
 func isRoot(v pinset.Pin, root cid.Cid) bool {

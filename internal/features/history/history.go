@@ -40,6 +40,9 @@ type Config struct {
 	Trash  Trash
 	Parts  Parts // can be nil if no pin is split
 
+	// Totals sums up the items, or returns false if that takes too long; see package overview.
+	Totals func() (pinset.Totals, bool)
+
 	Keep time.Duration // the setting tracker.keep; this peer remembers removed pins for at least as long
 }
 
@@ -48,7 +51,9 @@ type State interface {
 	pinset.RecordReader
 	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
+	pinset.PinFinder
 	pinset.SizeKeys
+	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 	// Origin returns the author of a key's value, or an error of KindNotFound.
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
@@ -205,6 +210,7 @@ func (h *History) recordHistory(ctx context.Context) error {
 		}
 		if now := h.members.Now(); err == nil && now.Sub(saved) >= massSaveInterval {
 			h.mass.dropPinned(ctx, h.state)
+			h.mass.measure(h.cfg.Totals)
 			err, saved = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime()), now
 		}
 		if now := h.members.Now(); err == nil && now.Sub(pruned) >= pruneInterval {
@@ -293,7 +299,7 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 		return err
 	}
 
-	removals, err := h.removalsOf(ctx, e)
+	removals, bySource, err := h.removalsOf(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -308,7 +314,11 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 		if err := h.removed.add(ctx, fmt.Sprintf("%08x-%016x-%x", e.Next.Epoch, e.Block, i), r); err != nil {
 			return err
 		}
-		h.mass.noteRemoved(r, h.state.Summary().Count)
+		taken, err := h.takenPins(ctx, r, bySource)
+		if err != nil {
+			return err
+		}
+		h.mass.noteRemoved(peer.ID(r.Author), r.Kind, taken, h.state.Summary().Count, now)
 	}
 	return nil
 }

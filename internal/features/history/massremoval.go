@@ -1,14 +1,15 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/maphash"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -18,21 +19,29 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// A member's removals within the time of the trash add up. They are a mass removal if they take more items
+// or more bytes than the policy mass_removal allows. Sources drop items all the time, and have a guard of
+// their own, so what they drop adds up only while it comes without a pause.
+
 const (
-	massPeriod = 10 * time.Minute // removals by one member belong together if no pause between them is longer
-	massFewest = 5                // fewer items are never a mass removal, however many versions they have
-	maxRecent  = 200_000          // when recent has more entries, it is cleared, and more removals count
+	fewestRemoved = 3                // fewer items are no mass removal, unless they are all
+	fewestDropped = 5                // the same for what sources drop
+	dropPause     = 10 * time.Minute // after a longer pause, what sources drop no longer adds up
+	maxRecent     = 200_000          // when recent has more entries, it is cleared, and more removals count
 )
 
-// MassRemoval describes pins that one member has removed within a short time, and that are more
-// than the policy's mass_removal allows without force.
+// MassRemoval describes items that one member has removed, and that are more than the policy's
+// mass_removal allows.
 type MassRemoval struct {
 	By    peer.ID   `json:"by,omitempty"`
 	Name  string    `json:"name"`           // name of this member
 	Since time.Time `json:"since"`          // when this peer learned of the first removal
-	Pins  int       `json:"pins"`           // number of these pins that nobody has restored yet
-	Of    uint64    `json:"of"`             // number of pins before the removal
-	Done  string    `json:"done,omitempty"` // what the member has done to the pins, such as "removed"
+	Pins  int       `json:"pins"`           // number of these items that nobody has restored yet
+	Of    uint64    `json:"of"`             // number of items without the removal
+	Done  string    `json:"done,omitempty"` // what the member has done to the items, such as "removed"
+
+	Bytes   uint64 `json:"bytes,omitempty"`    // size of these items
+	OfBytes uint64 `json:"of_bytes,omitempty"` // size of all items without the removal; 0 if it is not known yet
 
 	// OldReplication is set if the policy was changed instead, so that pins need only one copy. To
 	// undo that, set the policy's replication to this value. By is then empty.
@@ -44,10 +53,25 @@ type removalRun struct {
 	By    peer.ID           `json:"by"`
 	First int64             `json:"first"` // in Unix seconds
 	Last  int64             `json:"last"`
-	Left  uint64            `json:"left"` // number of pins in the pinset after the last removal
+	Left  uint64            `json:"left"` // number of items after the last removal; until IsMeasured, of pins
 	Keys  map[string]Change `json:"keys"` // pins that are still removed, or changed in such a way
 
-	Items map[string]pinset.ItemID `json:"items"` // the item of each pin that is or was in Keys
+	// These maps describe the pins in Keys. Earlier versions of pinfold wrote only the first.
+	Items map[string]pinset.ItemID `json:"items"`
+	Sizes map[string]uint64        `json:"sizes,omitempty"` // in bytes
+	Times map[string]int64         `json:"times,omitempty"` // in Unix seconds
+
+	LeftBytes  uint64 `json:"left_bytes,omitempty"` // size of the items in Left
+	IsMeasured bool   `json:"measured,omitempty"`
+	BySource   bool   `json:"by_source,omitempty"` // whether the member's sources have dropped the pins
+}
+
+// takenPin is a pin that a member has removed or put at risk.
+type takenPin struct {
+	pinset.Pin
+	setBy    peer.ID // who has stored the pin; "" if not known
+	bytes    uint64
+	bySource bool // whether its source has let it expire
 }
 
 // massRemovals finds mass removals, and remembers them until they are undone or accepted.
@@ -59,6 +83,8 @@ type massRemovals struct {
 	dirty  bool                    // whether runs has changed since it was stored
 	recent map[uint64]recentChange // by the hash of the pin's key
 	seed   maphash.Seed
+
+	hasCleared bool // whether recent has lost entries
 }
 
 // recentChange says how a pin was set since this peer started.
@@ -83,6 +109,7 @@ func (m *massRemovals) noteAdded(e pinset.LogEntry, now time.Time) {
 	defer m.mu.Unlock()
 	if len(m.recent) > maxRecent {
 		clear(m.recent)
+		m.hasCleared = true
 	}
 
 	author := maphash.String(m.seed, string(e.Author))
@@ -94,62 +121,88 @@ func (m *massRemovals) noteAdded(e pinset.LogEntry, now time.Time) {
 			m.recent[hash] = recentChange{adder: author, at: now.Unix()}
 		}
 	}
+	for _, r := range e.Replaced {
+		hash := maphash.String(m.seed, r.Key)
+		if _, isKnown := m.recent[hash]; !isKnown {
+			m.recent[hash] = recentChange{}
+		}
+	}
 }
 
 // noteRemoved processes the removals of one member. pins is the number of pins now.
-func (m *massRemovals) noteRemoved(rec removalRecord, pins uint64) {
-	if len(rec.Pins) == 0 {
-		return
-	}
+func (m *massRemovals) noteRemoved(by peer.ID, kind Change, taken []takenPin, pins uint64, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-
-	by, now := peer.ID(rec.Author), time.Unix(rec.At, 0)
-	author := maphash.String(m.seed, string(by))
-	for _, r := range rec.Pins {
-		if p, err := pinset.Check(r.Key, r.Value); err == nil && m.counts(p, r.Key, author, now) {
-			m.recent[maphash.String(m.seed, r.Key)] = recentChange{trashed: true}
-			m.drop(r.Key) // the change that has made the pin expire can be in an earlier run
-			run := m.runOf(by, now)
-			run.Keys[r.Key], run.Last, m.dirty = rec.Kind, now.Unix(), true
-			run.noteItem(r.Key, p.ID())
+	for _, p := range taken {
+		if !m.counts(p, by, now) {
+			continue
 		}
-	}
 
-	for _, run := range m.runs {
-		if run.By == by && run.Last == now.Unix() {
-			run.Left = pins
-		}
+		key := p.Key()
+		m.recent[maphash.String(m.seed, key)] = recentChange{trashed: true}
+		m.drop(key) // the change that has made the pin expire can be in an earlier run
+		run := m.runOf(by, p.bySource, now)
+		run.add(p, kind, now)
+		run.Left = pins
+		run.IsMeasured = false
+		m.dirty = true
 	}
 }
 
 // counts reports whether a removal can be part of a mass removal. Pins that have expired as
 // planned are not, and neither are a member's own pins of today, which scripts remove all the time.
-func (m *massRemovals) counts(p pinset.Pin, key string, author uint64, now time.Time) bool {
+func (m *massRemovals) counts(p takenPin, by peer.ID, now time.Time) bool {
 	if p.Expired(now) { // if somebody had brought the expiry forward, p would have the old one
 		return false
 	}
 
-	c := m.recent[maphash.String(m.seed, key)]
-	return c.adder != author || now.Sub(time.Unix(c.at, 0)) >= 24*time.Hour
+	c, isKnown := m.recent[maphash.String(m.seed, p.Key())]
+	if !isKnown && !m.hasCleared { // the pin was stored before this peer started, so it has to speak for itself
+		return p.setBy != by || now.Sub(p.Created).Abs() >= 24*time.Hour
+	}
+	return c.adder != maphash.String(m.seed, string(by)) || now.Sub(time.Unix(c.at, 0)) >= 24*time.Hour
 }
 
-func (m *massRemovals) runOf(by peer.ID, now time.Time) *removalRun {
+func (m *massRemovals) runOf(by peer.ID, bySource bool, now time.Time) *removalRun {
 	for _, run := range m.runs {
-		if run.By == by && now.Sub(time.Unix(run.Last, 0)) <= massPeriod {
+		if run.By == by && run.BySource == bySource && run.isOpen(now) {
 			return run
 		}
 	}
-	run := &removalRun{By: by, First: now.Unix(), Keys: map[string]Change{}}
+	run := &removalRun{By: by, BySource: bySource, First: now.Unix()}
 	m.runs = append(m.runs, run)
 	return run
+}
+
+// measure notes what is left after the latest removals. It calls totals only if there are any.
+func (m *massRemovals) measure(totals func() (pinset.Totals, bool)) {
+	m.mu.Lock()
+	isDue := slices.ContainsFunc(m.runs, func(r *removalRun) bool { return !r.IsMeasured })
+	m.mu.Unlock()
+	if !isDue {
+		return
+	}
+	left, isKnown := totals()
+	if !isKnown {
+		return
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, run := range m.runs {
+		if !run.IsMeasured {
+			run.Left, run.LeftBytes = uint64(left.Items), left.Bytes
+			run.IsMeasured = true
+			m.dirty = true
+		}
+	}
 }
 
 // drop takes a pin out of all runs, and reports whether it was in one. m.mu must be held.
 func (m *massRemovals) drop(key string) (found bool) {
 	for _, run := range m.runs {
 		if _, ok := run.Keys[key]; ok {
-			delete(run.Keys, key)
+			run.remove(key)
 			m.dirty, found = true, true
 		}
 	}
@@ -192,36 +245,92 @@ func (m *massRemovals) accept(cids []cid.Cid) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, run := range m.runs {
-		maps.DeleteFunc(run.Keys, func(key string, _ Change) bool {
-			k, _, _ := pinset.ParseKey(key)
-			return cids == nil || accepted[pinset.V1(k)]
-		})
+		for key := range run.Keys {
+			if k, _, _ := pinset.ParseKey(key); cids == nil || accepted[pinset.V1(k)] {
+				run.remove(key)
+			}
+		}
 	}
 	m.dirty = true
 }
 
-// isMass reports whether enough pins of a run are still removed for a warning.
-func (r *removalRun) isMass(percent uint64) bool {
-	return r.hasEnoughItems() && uint64(len(r.Keys))*100 > r.before()*percent
+// isOpen reports whether further removals add to a run.
+func (r *removalRun) isOpen(now time.Time) bool {
+	return !r.BySource || now.Sub(time.Unix(r.Last, 0)) <= dropPause
 }
 
-func (r *removalRun) noteItem(key string, id pinset.ItemID) {
-	if r.Items == nil {
-		r.Items = map[string]pinset.ItemID{}
+func (r *removalRun) add(p takenPin, kind Change, now time.Time) {
+	key := p.Key()
+	set(&r.Keys, key, kind)
+	set(&r.Items, key, p.ID())
+	set(&r.Sizes, key, p.bytes)
+	set(&r.Times, key, now.Unix())
+	r.Last = now.Unix()
+}
+
+// set stores a value in a map that can be nil.
+func set[V any](m *map[string]V, key string, value V) {
+	if *m == nil {
+		*m = map[string]V{}
 	}
-	r.Items[key] = id
+	(*m)[key] = value
 }
 
-// hasEnoughItems reports whether the pins that are still removed belong to at least massFewest items.
-func (r *removalRun) hasEnoughItems() bool {
-	items := map[pinset.ItemID]bool{}
+func (r *removalRun) remove(key string) {
+	delete(r.Keys, key)
+	delete(r.Items, key)
+	delete(r.Sizes, key)
+	delete(r.Times, key)
+}
+
+// forgetBefore takes the older removals out of a run, and reports whether there were any.
+func (r *removalRun) forgetBefore(limit time.Time) (found bool) {
 	for key := range r.Keys {
-		items[r.Items[key]] = true
-		if len(items) == massFewest {
-			return true
+		if cmp.Or(r.Times[key], r.Last) < limit.Unix() {
+			r.remove(key)
+			found = true
 		}
 	}
-	return false
+	return found
+}
+
+// summary describes the items of a run, without the member's name. An item has the size of its largest version.
+func (r *removalRun) summary() MassRemoval {
+	sizes := map[pinset.ItemID]uint64{}
+	isGone := map[pinset.ItemID]bool{}
+	first := r.Last
+	for key, kind := range r.Keys {
+		item := r.Items[key]
+		sizes[item] = max(sizes[item], r.Sizes[key])
+		isGone[item] = isGone[item] || kind == ""
+		first = min(first, cmp.Or(r.Times[key], r.First))
+	}
+
+	m := MassRemoval{By: r.By, Since: time.Unix(first, 0).UTC(), Done: r.done(), Pins: len(sizes), Of: r.Left, OfBytes: r.LeftBytes}
+	for item, size := range sizes {
+		m.Bytes += size
+		if isGone[item] {
+			m.Of++
+			m.OfBytes += size
+		}
+	}
+	m.Of = max(m.Of, uint64(m.Pins))
+	if !r.IsMeasured {
+		m.OfBytes = 0
+	}
+	return m
+}
+
+// isMass reports whether enough items of a run are still removed for a warning.
+func (r *removalRun) isMass(percent uint64) bool {
+	m := r.summary()
+	items := uint64(m.Pins)
+	hasManyItems := items*100 > m.Of*percent
+	if r.BySource {
+		return items >= fewestDropped && hasManyItems
+	}
+	hasManyBytes := m.OfBytes > 0 && float64(min(m.Bytes, m.OfBytes))*100 > float64(m.OfBytes)*float64(percent)
+	return items >= min(fewestRemoved, m.Of) && (hasManyItems || hasManyBytes)
 }
 
 // count returns how many pins of a run have had a kind of change. The kind "" is a removal.
@@ -233,9 +342,6 @@ func (r *removalRun) count(kind Change) (n int) {
 	}
 	return n
 }
-
-// before returns the number of pins before the run.
-func (r *removalRun) before() uint64 { return max(r.Left+uint64(r.count("")), uint64(len(r.Keys))) }
 
 // done returns the verb for MassRemoval.Done.
 func (r *removalRun) done() string {
@@ -254,11 +360,11 @@ func (r *removalRun) done() string {
 func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, trash time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	for _, r := range m.runs {
+		m.dirty = r.forgetBefore(now.Add(-max(trash, 24*time.Hour))) || m.dirty
+	}
 	before := len(m.runs)
-	m.runs = slices.DeleteFunc(m.runs, func(r *removalRun) bool {
-		age := now.Sub(time.Unix(r.Last, 0))
-		return len(r.Keys) == 0 || age > massPeriod && !r.isMass(percent) || age > max(trash, 24*time.Hour)
-	})
+	m.runs = slices.DeleteFunc(m.runs, func(r *removalRun) bool { return len(r.Keys) == 0 || !r.isOpen(now) && !r.isMass(percent) })
 	if !m.dirty && len(m.runs) == before {
 		return nil
 	}
@@ -266,6 +372,38 @@ func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, 
 	err := m.stored.Save(ctx, m.runs)
 	m.dirty = err != nil
 	return err
+}
+
+// takenPins describes the pins of a record, without the versions that a later one has replaced.
+// bySource has the keys of those that their source has let expire.
+func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map[string]bool) (taken []takenPin, err error) {
+	newest := map[pinset.ItemKey]uint64{} // the number of each item's newest version
+	for _, r := range rec.Pins {
+		p, err := pinset.Check(r.Key, r.Value)
+		if err != nil {
+			continue
+		}
+
+		number, isKnown := newest[p.ItemKey()]
+		if !isKnown {
+			item, err := pinset.FindItem(ctx, h.state, p.ItemKey())
+			if err != nil {
+				return nil, err
+			}
+			number = item.Newest().Number
+			newest[p.ItemKey()] = number
+		}
+		if number > p.Number {
+			continue
+		}
+
+		size, err := h.state.Size(ctx, p.CID)
+		if err != nil {
+			return nil, err
+		}
+		taken = append(taken, takenPin{Pin: p, setBy: peer.ID(r.SetBy), bytes: cmp.Or(size, p.Size), bySource: bySource[r.Key]})
+	}
+	return taken, nil
 }
 
 // MassRemovals returns the mass removals that nobody has undone, and whose data no admin has
@@ -279,9 +417,10 @@ func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
 	h.mass.mu.Lock()
 	defer h.mass.mu.Unlock()
 	for _, r := range h.mass.runs {
-		n := len(r.Keys)
 		if r.isMass(h.state.Authority().Policy().MassRemoval) {
-			out = append(out, MassRemoval{By: r.By, Name: h.members.LastNameOf(r.By), Since: time.Unix(r.First, 0).UTC(), Pins: n, Of: r.before(), Done: r.done()})
+			m := r.summary()
+			m.Name = h.members.LastNameOf(r.By)
+			out = append(out, m)
 		}
 	}
 	return out, nil
@@ -303,9 +442,13 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 			continue
 		}
 
+		title := fmt.Sprintf("%s has %s %d of %s", m.Name, m.Done, m.Pins, english.Plural(int(m.Of), "item", ""))
+		if m.Bytes > 0 && m.OfBytes >= m.Bytes {
+			title += fmt.Sprintf(" (%s of %s)", pinset.FormatSize(m.Bytes), pinset.FormatSize(m.OfBytes))
+		}
 		out = append(out, health.Finding{
 			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
-			Title:  fmt.Sprintf("%s has %s %d of %d items", m.Name, m.Done, m.Pins, m.Of),
+			Title:  title,
 			Detail: detail,
 			Todo: pinset.Advise("to undo this: %s\nIf it was intended, an admin can free the space: %s",
 				pinset.DoPinRestore.With("--by", m.By, "--since", m.Since.Format(time.RFC3339)), pinset.DoTrashEmpty),

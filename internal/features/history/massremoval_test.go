@@ -5,57 +5,126 @@ import (
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A member that restores old pins has not just added them, so it cannot remove them silently.
-func TestRemovingRestoredPinsIsAMassRemoval(t *testing.T) {
-	remove, restore := removalRecord{Author: []byte("\x00\x03ann"), At: time.Now().Unix()}, pinset.LogEntry{Author: "\x00\x03ann"}
-	for n := range massFewest {
-		op := crdtstatetest.PinOp(crdtstatetest.Pin(n))
-		remove.Pins = append(remove.Pins, pinset.RemovedKey{Key: op.Key, Value: op.Value})
-		restore.Added, restore.Set = append(restore.Added, op.Key), append(restore.Set, op.Key)
+const (
+	ann       peer.ID = "\x00\x03ann"
+	trashWeek         = 7 * 24 * time.Hour
+)
+
+// family has some items of one byte, which Ann removes.
+type family struct {
+	*massRemovals
+	t     *testing.T
+	store ds.Datastore
+	now   time.Time
+	left  pinset.Totals
+	taken int
+}
+
+func newFamily(t *testing.T, items int) *family {
+	f := &family{t: t, store: ds.NewMapDatastore(), now: time.Unix(2e9, 0), left: pinset.Totals{Items: items, Bytes: uint64(items)}}
+	f.restart()
+	return f
+}
+
+func (f *family) restart() {
+	var err error
+	if f.massRemovals, err = openMassRemovals(f.t.Context(), f.store); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// remove takes further items, which change can alter, and then lets some time pass.
+func (f *family) remove(items int, change func(*takenPin), then time.Duration) {
+	var taken []takenPin
+	for range items {
+		p := takenPin{Pin: crdtstatetest.Pin(f.taken), bytes: 1}
+		change(&p)
+		taken = append(taken, p)
+		f.taken++
+		f.left.Items--
+		f.left.Bytes--
 	}
 
-	for _, restart := range []bool{false, true} {
-		store, now := ds.NewMapDatastore(), time.Now()
-		m, err := openMassRemovals(t.Context(), store)
-		if err != nil {
-			t.Fatal(err)
-		}
+	f.noteRemoved(ann, "", taken, uint64(f.left.Items), f.now)
+	f.measure(func() (pinset.Totals, bool) { return f.left, true })
+	f.now = f.now.Add(then)
+	if err := f.save(f.t.Context(), f.now, 20, trashWeek); err != nil {
+		f.t.Fatal(err)
+	}
+}
 
-		m.noteRemoved(remove, 0)
-		if err = m.save(t.Context(), now, 0, 0); err == nil && restart {
-			m, err = openMassRemovals(t.Context(), store)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+func (f *family) isWarned() bool { return len(f.runs) > 0 && f.runs[0].isMass(20) }
 
-		m.noteAdded(restore, now)
-		m.noteRemoved(remove, 0)
-		if len(m.runs) != 1 || !m.runs[0].isMass(50) {
-			t.Errorf("restart %v: no warning", restart)
+func TestRemovalsAddUp(t *testing.T) {
+	plain := func(*takenPin) {}
+	large := func(p *takenPin) { p.bytes = 100 }
+	dropped := func(p *takenPin) { p.bySource = true }
+	for name, tc := range map[string]struct {
+		of, items, times int
+		every            time.Duration
+		change           func(*takenPin)
+		warns            bool
+	}{
+		"all four items":            {4, 4, 1, time.Minute, plain, true},
+		"the only item":             {1, 1, 1, time.Minute, plain, true},
+		"two of three":              {3, 2, 1, time.Minute, plain, false},
+		"three of ten":              {10, 3, 1, time.Minute, plain, true},
+		"a fifth":                   {100, 20, 1, time.Minute, plain, false},
+		"15 % every 11 minutes":     {100, 15, 2, 11 * time.Minute, plain, true},
+		"5 % a day":                 {100, 5, 5, 24 * time.Hour, plain, true},
+		"5 % a week":                {100, 5, 8, trashWeek - time.Hour, plain, false},
+		"all, over a week ago":      {4, 4, 1, trashWeek + time.Hour, plain, false},
+		"three with most bytes":     {100, 3, 1, time.Minute, large, true},
+		"two with most bytes":       {100, 2, 1, time.Minute, large, false},
+		"versions of one item":      {20, 10, 1, time.Minute, func(p *takenPin) { p.Pin = p.AsNewItem(1) }, false},
+		"planned expiry":            {4, 4, 1, time.Minute, func(p *takenPin) { p.ExpireAt = time.Unix(1e9, 0) }, false},
+		"own pins of today":         {4, 4, 1, time.Minute, func(p *takenPin) { p.setBy, p.Created = ann, time.Unix(2e9-3600, 0) }, false},
+		"a source drops one a day":  {10, 1, 7, 24 * time.Hour, dropped, false},
+		"a source drops all four":   {4, 4, 1, time.Minute, dropped, false},
+		"a source drops half of 10": {10, 5, 1, time.Hour, dropped, true},
+	} {
+		f := newFamily(t, tc.of)
+		for range tc.times {
+			f.remove(tc.items, tc.change, tc.every)
+			f.restart()
+		}
+		if f.isWarned() != tc.warns {
+			t.Errorf("%s: warning = %v, want %v", name, f.isWarned(), tc.warns)
 		}
 	}
 }
 
-func TestVersionsOfOneItemAreNoMassRemoval(t *testing.T) {
-	remove := removalRecord{Author: []byte("\x00\x03ann"), At: time.Now().Unix()}
-	for n := range 2 * massFewest {
-		op := crdtstatetest.PinOp(crdtstatetest.Pin(n).AsNewItem(1))
-		remove.Pins = append(remove.Pins, pinset.RemovedKey{Key: op.Key, Value: op.Value})
+// A member that restores or rewrites old pins has not just added them, so it cannot remove them silently.
+func TestOldPinsCannotBecomePinsOfToday(t *testing.T) {
+	restore, rewrite := pinset.LogEntry{Author: ann}, pinset.LogEntry{Author: ann}
+	for n := range fewestRemoved {
+		key := crdtstatetest.Pin(n).Key()
+		restore.Added = append(restore.Added, key)
+		rewrite.Replaced = append(rewrite.Replaced, pinset.ReplacedKey{Key: key})
 	}
 
-	m, err := openMassRemovals(t.Context(), ds.NewMapDatastore())
-	if err != nil {
-		t.Fatal(err)
-	}
+	for _, how := range []string{"restored", "restored after a restart", "rewritten"} {
+		f := newFamily(t, fewestRemoved)
+		entry := rewrite
+		if how != "rewritten" {
+			f.remove(fewestRemoved, func(*takenPin) {}, time.Minute)
+			f.taken, f.left = 0, pinset.Totals{Items: fewestRemoved, Bytes: fewestRemoved}
+			entry = restore
+		}
+		if how == "restored after a restart" {
+			f.restart()
+		}
 
-	m.noteRemoved(remove, 0)
-	if len(m.runs) != 1 || m.runs[0].isMass(50) {
-		t.Errorf("runs: %+v", m.runs)
+		f.noteAdded(entry, f.now)
+		f.remove(fewestRemoved, func(p *takenPin) { p.setBy, p.Created = ann, f.now }, time.Minute)
+		if !f.isWarned() {
+			t.Errorf("%s: no warning", how)
+		}
 	}
 }

@@ -26,8 +26,9 @@ const weakenedPrefix = "/history/weakened"
 // weakened is a pin as it was before the first of some recent changes of these kinds.
 type weakened struct {
 	Value     []byte `cbor:"v"`
-	At        int64  `cbor:"at"`           // time of the latest change, in Unix seconds
-	Shortener []byte `cbor:"by,omitempty"` // member that has last brought the expiry forward
+	At        int64  `cbor:"at"`               // time of the latest change, in Unix seconds
+	Shortener []byte `cbor:"by,omitempty"`     // member that has last brought the expiry forward
+	BySource  bool   `cbor:"source,omitempty"` // whether only the pin's source has changed it; see isRoutine
 }
 
 func weakenedKey(pinKey string) ds.Key { return ds.RawKey(weakenedPrefix + pinKey) }
@@ -107,6 +108,7 @@ func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut, exp
 		if !isCut(view, old, p) && !expiresEarlier(old, p) {
 			err = h.forgetIfUndone(ctx, w, p)
 		} else {
+			w.BySource = (w.Value == nil || w.BySource) && isRoutine(p, r, e.Author)
 			w, err = h.putWeakened(ctx, w, r, e.Author, expiresEarlier(old, p))
 		}
 
@@ -148,28 +150,31 @@ func (h *History) forgetIfUndone(ctx context.Context, w weakened, p pinset.Pin) 
 
 // removalsOf returns the removals in a log entry, by the member that is responsible. Any member
 // removes an expired pin, so the one that has brought the expiry forward counts instead. A pin
-// that was weakened a short time ago has its earlier value.
-func (h *History) removalsOf(ctx context.Context, e pinset.LogEntry) (map[peer.ID][]pinset.RemovedKey, error) {
-	byMember := map[peer.ID][]pinset.RemovedKey{}
+// that was weakened a short time ago has its earlier value. bySource has the keys of the pins that
+// their source has let expire.
+func (h *History) removalsOf(ctx context.Context, e pinset.LogEntry) (byMember map[peer.ID][]pinset.RemovedKey, bySource map[string]bool, err error) {
+	byMember = map[peer.ID][]pinset.RemovedKey{}
+	bySource = map[string]bool{}
 	for _, r := range e.Removed {
 		w, err := h.readWeakened(ctx, r.Key)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 
 		by := e.Author
 		if w.Value != nil {
 			if p, err := pinset.Check(r.Key, r.Value); err == nil && w.Shortener != nil && p.Expired(h.members.Now().Add(clockSlack)) {
 				by = peer.ID(w.Shortener)
+				bySource[r.Key] = w.BySource
 			}
 			r.Value, r.SetBy = w.Value, nil
 			if err := h.cfg.Store.Delete(ctx, weakenedKey(r.Key)); err != nil {
-				return nil, fmt.Errorf("write the record of removed and changed pins: %w", err)
+				return nil, nil, fmt.Errorf("write the record of removed and changed pins: %w", err)
 			}
 		}
 		byMember[by] = append(byMember[by], r)
 	}
-	return byMember, nil
+	return byMember, bySource, nil
 }
 
 // clockSlack is how much the clocks of two members may differ.

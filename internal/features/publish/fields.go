@@ -56,7 +56,8 @@ func publicNotes(n pinset.Notes) pinset.Notes {
 		From: n.From, ReplacedBy: n.ReplacedBy, Parent: n.Parent, Kept: n.Kept,
 		Compared: n.Compared, Loss: n.Loss, Damaged: n.Damaged, Ends: n.Ends, Earlier: n.Earlier, IPNS: n.IPNS, Record: n.Record,
 	}
-	if n.Held != "" {
+	public.Held = n.Held
+	if n.Held != "" && n.Held != follow.HasShrunk {
 		public.Held = publicHeld
 	}
 	return public

@@ -103,9 +103,9 @@ type checkIn struct {
 	root      cid.Cid
 }
 
-// run returns the units to keep, by their positions in o.units, and updates s. With an error, it
+// run returns the units to keep, and updates s. With an error, it
 // returns the choice without an answer. After a newerList, read that list and check in again.
-func (c checkIn) run(ctx context.Context, s *standing, o offer, now time.Time) (bitset, error) {
+func (c checkIn) run(ctx context.Context, s *standing, o offer, now time.Time) (choice, error) {
 	return s.negotiate(o, c.publisher, now, func(told claims) (bitset, error) {
 		request, err := c.seal(told)
 		if err != nil {

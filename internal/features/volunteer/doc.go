@@ -10,6 +10,7 @@
 // The package guarantees:
 //
 //   - A list that is missing or unreadable changes nothing at a volunteer.
-//   - What leaves the share follows the rule for all sources; see follow.Pass.
+//   - What leaves the share follows the rule for all sources; see follow.Marks.
+//   - A volunteer gives up data only while most of its share has arrived; see arrival.
 //   - What volunteers report never counts as a copy.
 package volunteer

@@ -135,7 +135,9 @@ type outcome struct {
 	failing    time.Time // since when passes fail
 	checkInErr error
 	pins       int
-	held       int      // number of held pins
+	held       int // number of pins that the guard holds
+	surplus    follow.Surplus
+	delay      follow.Delay
 	later      int      // number of chosen versions that have no pin yet; see plan.bases
 	unread     int      // number of split pins whose parts are unknown
 	unmatched  []string // see Settings.unmatched
@@ -211,7 +213,7 @@ func (fl *Follower) inTurn(ctx context.Context, do func() error) error {
 // Run makes passes until ctx ends.
 func (fl *Follower) Run(ctx context.Context) error {
 	if fl.IsVolunteer() {
-		_, _ = fl.pins(ctx) // health must know of held pins before the first good pass
+		fl.guessSurplus(ctx)
 	}
 
 	return wait.Loop{Wake: fl.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
@@ -227,6 +229,21 @@ func (fl *Follower) Run(ctx context.Context) error {
 		})
 		return idle, err
 	})
+}
+
+// guessSurplus tells the health checks of the former pins before the first good pass, which measures them.
+func (fl *Follower) guessSurplus(ctx context.Context) {
+	m := fl.remembered()
+	pass := follow.NewPass(fl.members, m.Source.definition(), false)
+	surplus := follow.Surplus{Noun: "item", Marks: m.Marks}
+	pins, _ := fl.pins(ctx) // the pass reports the error
+	for _, p := range pins {
+		if p.Noted().Ends != 0 {
+			surplus.Add(p, p.Size, pass.HasEnded(p))
+		}
+	}
+	surplus.Compare(m.Marks.Last.Extent)
+	fl.observe(func(o *outcome) { o.surplus = surplus })
 }
 
 // basePoll is how often a volunteer looks whether it can pin the further versions of new units.
@@ -255,16 +272,26 @@ func (fl *Follower) isPassDue(ctx context.Context) bool {
 	return isDue && m.Source.Every != follow.Never
 }
 
-// Sync makes a pass with a check-in now. With force, it accepts what the list has lost, and IPNS
+// Sync makes a pass with a check-in now. With q.Force, it accepts what the list has lost, and IPNS
 // records with lower numbers.
-func (fl *Follower) Sync(ctx context.Context, force bool) error {
+func (fl *Follower) Sync(ctx context.Context, q follow.SyncQuery) error {
+	if err := q.Check(); err != nil {
+		return err
+	}
+
 	defer wait.Signal(fl.wake)
 	return fl.inTurn(ctx, func() error {
-		if !fl.IsVolunteer() {
+		m := fl.remembered()
+		if !m.isActive() {
 			return errNoVolunteer()
 		}
+		m.Source.Renews = cmp.Or(uint32(q.Renews), m.Source.Renews)
+		if err := fl.remember(m); err != nil {
+			return err
+		}
+
 		fl.last.checkIn = schedule{}
-		return fl.look(ctx, force)
+		return fl.look(ctx, q.Force)
 	})
 }
 
@@ -320,7 +347,7 @@ func (fl *Follower) edit(ctx context.Context, change func(*memory) error) error 
 			return err
 		}
 		fl.last = lastPass{}
-		fl.observe(func(o *outcome) { *o = outcome{pins: o.pins, held: o.held} })
+		fl.observe(func(o *outcome) { *o = outcome{pins: o.pins, held: o.held, surplus: o.surplus} })
 		return fl.remember(m)
 	})
 }
@@ -377,6 +404,7 @@ func (fl *Follower) Stop(ctx context.Context, unpin, force bool) error {
 			return err
 		}
 		m.Refusals = refusals{}
+		m.Marks = follow.Marks{}
 		err = fl.cfg.Pins.UnpinAll(ctx, slices.Collect(maps.Values(pins)), force)
 		if err != nil && !force {
 			return pinset.Errorf(pinset.KindOf(err), "%v", err).WithHint("to remove them anyway, add --force")
@@ -397,7 +425,7 @@ func (fl *Follower) pins(ctx context.Context) (map[string]pinset.Pin, error) {
 			return nil, fmt.Errorf("list the volunteer's pins: %w", err)
 		}
 		pins[keyOf(p.CID)] = p
-		if isHeld(p) {
+		if follow.IsHeldByGuard(p) {
 			held++
 		}
 	}

@@ -35,6 +35,7 @@ type inventory struct {
 	list   *exportdag.List
 	pins   map[string]pinset.Pin // by keyOf
 	total  int                   // number of CIDs in the list
+	extent follow.Extent         // of the units that the settings select, as the list declares it
 	units  []ownUnit             // one for each of list.Units
 	former []formerPin
 }
@@ -42,12 +43,11 @@ type inventory struct {
 // ownUnit is a unit with the entries that this volunteer would keep of it.
 type ownUnit struct {
 	candidate
-	entries     []exportdag.Entry
-	bytes       uint64            // the data that the volunteer's pins of these entries stand for
-	present     []exportdag.Entry // the entries that have arrived
-	presentCost uint64            // what they take of the disk quota
-	isFetching  bool
-	hasBase     bool // whether a version has arrived, or has had its time
+	entries    []exportdag.Entry
+	bytes      uint64            // the data that the volunteer's pins of these entries stand for
+	stored     []exportdag.Entry // the entries that have arrived
+	isFetching bool
+	hasBase    bool // whether a version has arrived, or has had its time
 }
 
 // formerPin is a pin that the list no longer has. Its note Ends says until when it can stay.
@@ -58,11 +58,15 @@ type formerPin struct {
 	unit  int  // position of its unit, or -1 if that has gone, too
 	waits bool // whether it is too early to tell what the list has lost of it
 
-	lost follow.Amount // what has gone with it; judgeLosses sets it
+	hasArrived bool
+	data       follow.Extent // what the share has less without it
+	stays      bool          // whether the rule for sources keeps it although its space is needed; judgeLosses sets it
+	givesWay   bool          // whether the pin goes if it does not fit; makeRoom sets it
+	lost       follow.Amount // what the guard counts for it; likewise
 }
 
-// mayGiveWay reports whether the pin goes before its end if its space is needed.
-func (f formerPin) mayGiveWay() bool { return !f.waits && !isHeld(f.Pin) }
+// isAccepted reports whether a person has accepted the loss of the pin.
+func (f formerPin) isAccepted() bool { return f.Noted().Compared }
 
 // usage is what a pin adds to the newer ones of its unit.
 type usage struct {
@@ -117,14 +121,11 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 		}
 		u.size += uint64(len(u.entries)) * pinOverhead
 
-		// Only its successor shows what a replaced pin has lost.
 		hasSuccessor := versions.last.CID.Defined()
 		for j := range former[row.Place] {
-			f := &former[row.Place][j]
-			f.unit = i
-			f.waits = !hasSuccessor && (f.waits || now.Unix() < f.Noted().Ends)
+			former[row.Place][j].unit = i
 		}
-		if err := inv.addFormer(ctx, former[row.Place], versions); err != nil {
+		if err := inv.addFormer(ctx, former[row.Place], versions, pass); err != nil {
 			return nil, err
 		}
 		delete(former, row.Place)
@@ -136,10 +137,13 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 		u.hasBase = u.hasBase || versions.last.CID.Defined()
 		u.allowed = len(u.entries) > 0 || u.pinned
 	}
+	if m.IsReselected {
+		m.Marks.Reset()
+	}
 	m.Extra, m.IsReselected = extra, false
 
 	for _, gone := range former {
-		if err := inv.addFormer(ctx, gone, &chain{meter: sizes}); err != nil {
+		if err := inv.addFormer(ctx, gone, &chain{meter: sizes}, pass); err != nil {
 			return nil, err
 		}
 	}
@@ -151,9 +155,9 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 // each with whether the settings select it.
 func (inv *inventory) selectEntries(m *memory, refused map[pinset.ItemID]bool, now time.Time) (map[string]bool, error) {
 	listed := map[string]bool{}
-	selectsAny := false
 	for i, entries := range inv.list.Entries {
 		best := map[string]exportdag.Entry{}
+		selectsAny := false
 		for _, e := range entries {
 			if !e.ExpireAt.IsZero() && !now.Before(e.ExpireAt) {
 				continue
@@ -175,6 +179,9 @@ func (inv *inventory) selectEntries(m *memory, refused map[pinset.ItemID]bool, n
 			}
 		}
 
+		if selectsAny {
+			inv.extent.Add(follow.Extent{Files: 1, Bytes: inv.list.Units[i].Size})
+		}
 		inv.units[i].entries = slices.SortedFunc(maps.Values(best), func(a, b exportdag.Entry) int {
 			return cmp.Or(cmp.Compare(b.Number, a.Number), pinset.CompareCIDs(a.CID, b.CID))
 		})
@@ -184,7 +191,7 @@ func (inv *inventory) selectEntries(m *memory, refused map[pinset.ItemID]bool, n
 	if inv.total == 0 {
 		return nil, pinset.NotFound("the published list has no items that can be read")
 	}
-	if !selectsAny {
+	if inv.extent.Files == 0 {
 		return nil, errUnmatched(m.Only)
 	}
 	return listed, nil
@@ -213,8 +220,8 @@ func (u *ownUnit) measure(ctx context.Context, pins map[string]pinset.Pin, versi
 			return err
 		}
 		if status == pinset.StatusPinned {
-			u.present = append(u.present, e)
-			u.presentCost += used.cost + pinOverhead
+			u.stored = append(u.stored, e)
+			u.present += used.cost + pinOverhead
 		}
 		if status == pinset.StatusRefused && now.Sub(p.Created) > roomTime {
 			used.cost = e.Size
@@ -237,14 +244,30 @@ func (u *ownUnit) measure(ctx context.Context, pins map[string]pinset.Pin, versi
 }
 
 // addFormer measures the former pins of one unit.
-func (inv *inventory) addFormer(ctx context.Context, pins []formerPin, versions *chain) error {
+func (inv *inventory) addFormer(ctx context.Context, pins []formerPin, versions *chain, pass follow.Pass) error {
+	hasListed := versions.last.CID.Defined() // whether a version from the list has arrived
+	var newestEnd int64                      // of the former pins that have arrived
 	slices.SortFunc(pins, newestFirst)
 	for i, f := range pins {
+		// Only its successor shows what a replaced pin has lost. Pins that have left together succeed nobody.
+		if f.unit >= 0 {
+			hasSuccessor := hasListed || f.Noted().Ends < newestEnd
+			f.waits = !hasSuccessor && (f.waits || !pass.Accepts && !f.isAccepted())
+		}
+
 		status, used, err := versions.add(ctx, f.Pin)
 		if err != nil {
 			return err
 		}
-		if status != pinset.StatusPinned && f.unit < 0 && i == 0 { // it can still arrive from other volunteers
+		f.hasArrived = status == pinset.StatusPinned
+		if f.hasArrived {
+			newestEnd = max(newestEnd, f.Noted().Ends)
+		}
+		f.data = follow.Extent{Bytes: used.bytes}
+		if f.hasArrived && f.unit < 0 {
+			f.data.Files = 1
+		}
+		if !f.hasArrived && f.unit < 0 && i == 0 { // it can still arrive from other volunteers
 			used = usage{f.Size, f.Size}
 		}
 

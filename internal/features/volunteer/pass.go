@@ -140,11 +140,8 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 		return err
 	}
 	sizes := &meter{node: fl.cfg.Node, local: fl.cfg.Local, earlier: fl.last.added, added: map[[2]cid.Cid]uint64{}}
-	pass := follow.NewPass(fl.members, m.hold(), force)
+	pass := follow.NewPass(fl.members, m.Source.definition(), force)
 	inv, err := takeInventory(ctx, fl.last.list, pins, &m, sizes, pass)
-	if err != nil && pinset.KindOf(err) == pinset.KindNotFound && !m.IsReselected {
-		return cmp.Or(fl.holdShare(ctx, pins, pass), err)
-	}
 	if err != nil {
 		return err
 	}
@@ -152,7 +149,7 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 
 	p := newPlan(inv, template, space, now)
 	p.keepList(fl.last.root, found.Saved.Way)
-	p.judgeLosses(pass, m.GaveWay)
+	p.judgeLosses(pass, &m)
 	o := p.offer(fl.members.ID())
 
 	// Only the publisher knows which units can go without leaving a gap.
@@ -174,6 +171,8 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 
 	p.keepUnits(chosen)
 	m.GaveWay = p.gaveWay()
+	var delay follow.Delay
+	delay, m.Delayed = p.delay(chosen, m.Delayed)
 	fl.fetchRoots(ctx, p.updates, space/100)
 	fl.last.isSettled = false
 	if err := fl.commit(ctx, p, m); err != nil {
@@ -185,20 +184,12 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 	fl.last.nextEnd = p.nextEnd()
 	fl.last.pins = len(pins)
 	fl.last.isSettled = p.isSettled()
-	fl.observe(func(o *outcome) { o.later = len(p.bases) })
+	surplus := p.surplus(pass, m.Marks)
+	fl.observe(func(o *outcome) {
+		o.later = len(p.bases)
+		o.surplus, o.delay = surplus, delay
+	})
 	_, err = fl.pins(ctx) // for Health
-	return err
-}
-
-// holdShare holds all pins but those of the list, because that has nothing for this volunteer any more.
-func (fl *Follower) holdShare(ctx context.Context, pins map[string]pinset.Pin, pass follow.Pass) error {
-	share := slices.DeleteFunc(slices.Collect(maps.Values(pins)), func(p pinset.Pin) bool { return p.Noted().List })
-	changed := pass.SettleEmpty(share)
-	fl.last.isSettled = false
-	if err := fl.cfg.Pins.ChangePins(ctx, changed, func(i int, _ pinset.Pin, exists bool) (pinset.Pin, bool) { return changed[i], exists }); err != nil {
-		return err
-	}
-	_, err := fl.pins(ctx) // for Health
 	return err
 }
 

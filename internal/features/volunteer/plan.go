@@ -22,7 +22,7 @@ const dropDelay = time.Minute
 
 // plan decides which pins a volunteer has after a pass. It hands out the space in this order:
 //
-//  1. the list, and the former pins that are held or wait for a successor;
+//  1. the list, and the former pins that the rule for sources keeps;
 //  2. manifests and index parts, as far as they fit into a tenth together with the list;
 //  3. as much for units as they take now;
 //  4. the other former pins, the newest first;
@@ -46,10 +46,16 @@ type plan struct {
 
 	updates []cid.Cid // new versions in units that have a base
 
-	early []earlyLoss // those of earlier passes that still count
+	share      arrival     // what has arrived, less what this plan has given up
+	mustShrink bool        // whether the volunteer lends less than it did, and less than it has
+	isWaiting  bool        // whether data stays only because too little has arrived
+	early      []earlyLoss // those of earlier passes that still count
+	stored     uint64      // space that the data takes which has arrived
+	reserved   uint64      // space of the former pins that stay beyond the ordinary time
 }
 
 func newPlan(inv *inventory, template pinset.Pin, space uint64, now time.Time) *plan {
+	template.Created = now
 	return &plan{
 		inventory: inv, template: template, now: now, space: space, free: space, tenth: space / 10,
 		next: map[string]pinset.Pin{}, items: map[string]pinset.ItemID{},
@@ -106,59 +112,135 @@ func (p *plan) keepList(root cid.Cid, way []listname.List) {
 	}
 }
 
-// judgeLosses applies the rule for all sources to the former pins. Those that left the list together are
-// judged together, whenever their successors arrive.
-func (p *plan) judgeLosses(pass follow.Pass, early []earlyLoss) {
+// judgeLosses applies the rule for all sources to the former pins, and updates the marks in m. The marks
+// measure the list, and the guard measures the share.
+func (p *plan) judgeLosses(pass follow.Pass, m *memory) {
 	since := map[pinset.Place]time.Time{} // an item is as old as its oldest version
+	look := follow.Look{Extent: p.extent, Until: pass.Now}
 	for _, pin := range p.pins {
 		if first, isKnown := since[pin.Place]; !isKnown || pin.Created.Before(first) {
 			since[pin.Place] = pin.Created
 		}
+		if pin.Created.After(look.Until) {
+			look.Until = pin.Created
+		}
 	}
 
 	var kept []follow.Amount
-	var coming follow.Amount // without items, because the volunteer may have no room for them
 	for _, u := range p.units {
 		if u.pinned {
-			kept = append(kept, follow.Amount{Since: since[u.place], Items: 1, Bytes: u.bytes})
-		} else if u.allowed {
-			coming.Bytes += u.size
+			kept = append(kept, follow.Amount{Since: since[u.place], Extent: follow.Extent{Files: 1, Bytes: u.bytes}})
 		}
 	}
 
 	var left []follow.Departure
+	formerOf := map[*pinset.Pin]*formerPin{}
+	for i := range slices.Backward(p.former) { // the oldest goes first
+		f := &p.former[i]
+		switch {
+		case f.waits:
+			f.Pin = pass.Postpone(f.Pin)
+		case f.unit >= 0: // a later version of the same item adds nothing to this loss
+			f.lost = follow.Amount{Since: f.Created, Extent: follow.Extent{Bytes: f.bytes}}
+		case f.Noted().Manifest != "":
+			f.lost = follow.Amount{Since: since[f.Place], Extent: follow.Extent{Bytes: f.bytes}}
+		default:
+			f.lost = follow.Amount{Since: since[f.Place], Extent: follow.Extent{Files: 1, Bytes: f.bytes}}
+		}
+		left = append(left, follow.Departure{Pin: &f.Pin, Amount: f.lost})
+		formerOf[&f.Pin] = f
+	}
+
+	marks := &m.Marks
+	if pass.Accepts {
+		pass.Accept(marks, left)
+	} else {
+		pass.Guard(marks, kept, slices.Concat(left, p.standIns(m.GaveWay, pass)))
+	}
+	pass.Rebuild(marks, kept, left)
+	marks.Note(look, pass)
+	marks.NoteReturn(left)
+
+	p.measureShare()
+	p.mustShrink = (p.space < m.Space || m.Space == 0) && p.stored > p.space
+	if !p.mustShrink {
+		m.Space = p.space
+	}
+
+	pass.Keep(marks, left, func(d follow.Departure) bool { return p.mayGiveUp(*formerOf[d.Pin]) })
+	p.former = slices.DeleteFunc(p.former, func(f formerPin) bool { return isDropped(f.Pin) })
+	for i := range p.former {
+		f := &p.former[i]
+		f.stays = f.waits || isHeld(f.Pin) || marks.IsShort() && !f.isAccepted()
+		if f.stays || pass.HasEnded(f.Pin) {
+			p.reserved += f.cost
+		}
+	}
+}
+
+// standIns returns departures for the pins that have made room, and whose loss still counts.
+func (p *plan) standIns(early []earlyLoss, pass follow.Pass) (left []follow.Departure) {
 	for _, e := range early {
-		if !pass.Accepts && pass.Now.Unix() < e.Ends {
+		if pass.Now.Unix() < e.Ends {
 			standIn := &pinset.Pin{Notes: &pinset.Notes{Ends: e.Ends}}
-			left = append(left, follow.Departure{Pin: standIn, Amount: follow.Amount{Since: e.Since, Items: e.Items, Bytes: e.Bytes}})
+			left = append(left, follow.Departure{Pin: standIn, Amount: follow.Amount{Since: e.Since, Extent: follow.Extent{Files: e.Items, Bytes: e.Bytes}}})
 			p.early = append(p.early, e)
 		}
 	}
-	for i := range p.former {
-		f := &p.former[i]
-		d := follow.Departure{Pin: &f.Pin, Amount: follow.Amount{Since: since[f.Place], Bytes: f.bytes}}
-		switch {
-		case f.waits && !isHeld(f.Pin):
-			f.ExpireAt = time.Time{}
+	return left
+}
+
+// measureShare sets p.share and p.stored. A unit counts as arrived while an earlier version of it is there.
+func (p *plan) measureShare() {
+	earlier := map[int]uint64{} // by the position of each unit that lacks a successor
+	for _, f := range p.former {
+		p.stored += f.data.Bytes
+		if f.waits && f.unit >= 0 {
+			earlier[f.unit] += f.data.Bytes
 			continue
-		case f.unit >= 0: // of what a later version has replaced, only the difference in size is gone
-			d.Bytes = min(f.bytes, less(f.Size, p.list.Units[f.unit].Size))
-			d.Changed = f.bytes - d.Bytes
-		case f.Noted().Manifest == "":
-			d.Items = 1
 		}
-		left, f.lost = append(left, d), d.Amount
+		p.share.has.Add(f.data)
+		p.share.wants.Add(f.data)
+		if f.unit < 0 && !f.hasArrived { // other data may have made room for it
+			p.share.wants.Add(follow.Extent{Files: 1, Bytes: f.bytes})
+		}
 	}
 
-	pass.Settle(kept, coming, left)
-	p.former = slices.DeleteFunc(p.former, func(f formerPin) bool { return isDropped(f.Pin) })
+	for i, u := range p.units {
+		_, lacksSuccessor := earlier[i]
+		if !u.pinned && !lacksSuccessor {
+			continue
+		}
+		p.stored += u.present
+		has := follow.Extent{Bytes: u.present + earlier[i]}
+		wants := follow.Extent{Files: 1, Bytes: has.Bytes}
+		if has.Bytes > 0 {
+			has.Files = 1
+		}
+		if u.isFetching || has.Bytes == 0 {
+			wants.Bytes = max(wants.Bytes, less(u.size, uint64(len(u.entries))*pinOverhead))
+		}
+		p.share.has.Add(has)
+		p.share.wants.Add(wants)
+	}
+}
+
+// mayGiveUp reports whether a former pin may go now, by expiry or for room, and if so, counts that.
+func (p *plan) mayGiveUp(f formerPin) bool {
+	if f.waits {
+		return false
+	}
+	isEmpty := !f.hasArrived && p.stored > 0 // if nothing seems to be there, the IPFS node may be down
+	mayGo := isEmpty || f.isAccepted() || p.share.mayGiveUp(f.data)
+	p.isWaiting = p.isWaiting || !mayGo
+	return mayGo
 }
 
 // gaveWay returns the next value of memory.GaveWay. Call it after keepUnits.
 func (p *plan) gaveWay() []earlyLoss {
 	all := slices.Clone(p.early)
 	for _, f := range p.former {
-		if _, stays := p.next[keyOf(f.CID)]; stays || f.Noted().Compared || f.lost.Items+f.lost.Bytes == 0 {
+		if _, stays := p.next[keyOf(f.CID)]; stays || f.isAccepted() || f.lost.Extent == (follow.Extent{}) {
 			continue
 		}
 
@@ -166,7 +248,7 @@ func (p *plan) gaveWay() []earlyLoss {
 		if i < 0 {
 			i, all = len(all), append(all, earlyLoss{Ends: f.Noted().Ends, Since: f.lost.Since})
 		}
-		all[i].Items += f.lost.Items
+		all[i].Items += f.lost.Files
 		all[i].Bytes += f.lost.Bytes
 	}
 	return all
@@ -185,10 +267,12 @@ func (p *plan) nextEnd() (first time.Time) {
 // offer sets aside the space that no answer of the publisher can take, and returns the rest with
 // the units.
 func (p *plan) offer(self peer.ID) offer {
-	var expiring uint64
-	for _, f := range p.former {
-		if f.mayGiveWay() {
-			expiring += f.cost
+	for i, f := range p.former {
+		if !f.stays {
+			continue
+		}
+		if f.cost > p.free && !isHeld(f.Pin) && p.mustShrink {
+			p.former[i].stays = false
 			continue
 		}
 		p.keepFormer(f)
@@ -204,14 +288,42 @@ func (p *plan) offer(self peer.ID) offer {
 	var taken uint64
 	for i, u := range p.units {
 		o.units[i] = u.candidate
+		o.units[i].present = min(u.present, u.size)
 		if u.pinned {
 			taken += u.size
 		}
 	}
 
+	expiring := p.makeRoom(taken)
 	growth := p.space / 100 // so that not each new version displaces a unit
 	o.space = max(min(taken, p.free), less(p.free, expiring+growth))
+	o.share, o.mustShrink = p.share, p.mustShrink
 	return o
+}
+
+// makeRoom lets former pins give way to the units that the volunteer has, the oldest first. It keeps those
+// that may not, and returns the space of all others.
+func (p *plan) makeRoom(taken uint64) (expiring uint64) {
+	for _, f := range p.former {
+		if !f.stays {
+			expiring += f.cost
+		}
+	}
+
+	missing := less(taken+expiring, p.free)
+	for i, f := range slices.Backward(p.former) {
+		switch {
+		case f.stays || missing == 0:
+		case p.mustShrink || p.mayGiveUp(f):
+			p.former[i].givesWay = true
+			missing = less(missing, f.cost)
+		default:
+			p.former[i].stays = true
+			p.keepFormer(f)
+			expiring -= f.cost
+		}
+	}
+	return expiring
 }
 
 // prefer pays for some units out of the tenth. They then need no space, so every choice includes them.
@@ -235,7 +347,12 @@ func (p *plan) prefer(self peer.ID, wanted func(exportdag.Entry) bool) {
 }
 
 // keepUnits keeps the chosen units, and then the expiring pins that still fit.
-func (p *plan) keepUnits(chosen bitset) {
+func (p *plan) keepUnits(c choice) {
+	chosen := c.units
+	p.isWaiting = p.isWaiting || c.isHeld
+	for i := range c.spared.all() {
+		p.keepStored(p.units[i])
+	}
 	for i := range chosen.all() {
 		u := p.units[i]
 		p.free = less(p.free, u.size)
@@ -255,50 +372,103 @@ func (p *plan) keepUnits(chosen bitset) {
 	// A pin's cost holds only as long as the newer ones of its unit stay.
 	isCut := map[pinset.Place]bool{}
 	for _, f := range p.former {
-		if !f.mayGiveWay() {
+		if f.stays {
 			continue
 		}
-		isDisplaced := f.unit >= 0 && !chosen.has(f.unit)
-		isCut[f.Place] = isCut[f.Place] || isDisplaced || f.cost > p.free
+		isDisplaced := f.unit >= 0 && !c.keeps(f.unit)
+		isCut[f.Place] = isCut[f.Place] || isDisplaced || f.givesWay && f.cost > p.free
 		if !isCut[f.Place] {
 			p.keepFormer(f)
 		}
 	}
 
-	p.keepOutgrown(chosen)
+	p.keepOutgrown(c)
 }
 
 // keepOutgrown keeps what has arrived of the units that were not chosen, while nothing else needs
 // the space. Otherwise a new version that is too large would delete the good ones.
-func (p *plan) keepOutgrown(chosen bitset) {
+func (p *plan) keepOutgrown(c choice) {
 	for i, u := range p.units {
-		if chosen.has(i) || u.presentCost > p.free {
-			continue
-		}
-		p.free -= u.presentCost
-		for _, e := range u.present {
-			p.keepEntry(e, u.place)
+		if !c.keeps(i) && u.present <= p.free {
+			p.keepStored(u)
 		}
 	}
 }
 
+// keepStored keeps what has arrived of a unit.
+func (p *plan) keepStored(u ownUnit) {
+	p.free = less(p.free, u.present)
+	for _, e := range u.stored {
+		p.keepEntry(e, u.place)
+	}
+}
+
 // dropsUnits reports whether a choice leaves no room for a unit that the volunteer has.
-func (p *plan) dropsUnits(chosen bitset) bool {
+func (p *plan) dropsUnits(c choice) bool {
 	free := p.free
-	for i := range chosen.all() {
+	for i := range c.units.all() {
 		free = less(free, p.units[i].size)
 	}
 
 	for i, u := range p.units {
-		if !u.pinned || chosen.has(i) {
+		if !u.pinned || c.units.has(i) {
 			continue
 		}
-		if len(u.present) == 0 || u.presentCost > free {
+		if len(u.stored) == 0 || u.present > free {
 			return true
 		}
-		free -= u.presentCost
+		free -= u.present
 	}
 	return false
+}
+
+// wholeShare stands for all units in memory.Delayed.
+const wholeShare pinset.Place = 0
+
+// delay describes the new data for which older data waits, or that lacks the space which older data takes.
+// It also returns the next value of memory.Delayed. Call it after keepUnits.
+func (p *plan) delay(c choice, before map[pinset.Place]time.Time) (d follow.Delay, delayed map[pinset.Place]time.Time) {
+	lacksSuccessor := map[int]bool{}
+	for _, f := range p.former {
+		lacksSuccessor[f.unit] = lacksSuccessor[f.unit] || f.waits
+	}
+
+	delayed = map[pinset.Place]time.Time{}
+	for i, u := range p.units {
+		isChosen := c.units.has(i)
+		wouldFit := !isChosen && u.size > p.free && u.size <= p.free+p.reserved
+		key := wholeShare
+		switch {
+		case len(u.entries) == 0:
+			continue
+		case lacksSuccessor[i]:
+			key = u.place
+		case p.isWaiting && u.isFetching:
+		case wouldFit && !p.isWaiting:
+		default:
+			continue
+		}
+
+		delayed[key] = cmp.Or(before[key], p.now)
+		if d.Count == 0 || delayed[key].Before(d.Since) {
+			d.Since = delayed[key]
+			d.LacksSpace = !isChosen
+		}
+		d.Add(cleanName(cmp.Or(u.entries[0].Name, u.entries[0].CID.String())))
+	}
+	return d, delayed
+}
+
+// surplus adds up the former pins that stay. Call it after keepUnits.
+func (p *plan) surplus(pass follow.Pass, marks follow.Marks) follow.Surplus {
+	s := follow.Surplus{Noun: "item", Marks: marks}
+	for _, f := range p.former {
+		if _, stays := p.next[keyOf(f.CID)]; stays {
+			s.Add(f.Pin, f.bytes, f.waits || pass.HasEnded(f.Pin))
+		}
+	}
+	s.Compare(p.extent)
+	return s
 }
 
 func (p *plan) keepEntry(e exportdag.Entry, place pinset.Place) {

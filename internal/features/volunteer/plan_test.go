@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +19,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const blockSize = 1_000_000
+const (
+	blockSize = 1_000_000
+	week      = 7 * 24 * time.Hour
+)
 
 // helper is a volunteer without a peer. Its pins arrive between two passes.
 type helper struct {
@@ -30,6 +34,12 @@ type helper struct {
 	pins   map[string]pinset.Pin
 	links  map[cid.Cid][]pinset.Link
 	late   map[cid.Cid]bool // pins that do not arrive
+
+	percent  uint64                  // the policy mass_removal
+	isNeeded func(pinset.Place) bool // whether no other volunteer has a unit
+
+	delay   follow.Delay // after the last pass
+	surplus follow.Surplus
 }
 
 // newHelper returns a volunteer with room for some units of ten blocks.
@@ -37,6 +47,7 @@ func newHelper(t *testing.T, units uint64) *helper {
 	return &helper{
 		t: t, now: time.Unix(1e9, 0), space: (units*10 + 7) * blockSize,
 		pins: map[string]pinset.Pin{}, links: map[cid.Cid][]pinset.Link{}, late: map[cid.Cid]bool{},
+		percent: 20, isNeeded: func(pinset.Place) bool { return true },
 	}
 }
 
@@ -79,26 +90,40 @@ func (h *helper) list(from, to int, versions ...int) *exportdag.List {
 
 type pinCount struct{ listed, ending, held int }
 
-// pass makes a pass in which the publisher calls all other units gaps, and checks the pins an hour later.
+// pass makes a pass, and checks the pins an hour later.
 func (h *helper) pass(list *exportdag.List, force bool, want pinCount) {
 	h.t.Helper()
-	pass := follow.Pass{Now: h.now, Corrected: h.now, Hold: h.memory.hold(), Percent: 20, Accepts: force}
+	h.look(list, force)
+	if got := h.count(); got != want {
+		h.t.Fatalf("pins: %+v, want %+v", got, want)
+	}
+}
+
+// look makes a pass in which the publisher calls all other units gaps. Then an hour passes.
+func (h *helper) look(list *exportdag.List, force bool) {
+	h.t.Helper()
+	pass := follow.Pass{Now: h.now, Corrected: h.now, Hold: week, Percent: h.percent, Renews: h.memory.Source.Renews, Accepts: force}
 	inv, err := takeInventory(h.t.Context(), list, h.pins, &h.memory, &meter{node: h, local: h.local, added: map[[2]cid.Cid]uint64{}}, pass)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 
-	p := newPlan(inv, pinset.Pin{Created: h.now}, h.space, h.now)
-	p.judgeLosses(pass, h.memory.GaveWay)
+	p := newPlan(inv, pinset.Pin{}, h.space, h.now)
+	p.judgeLosses(pass, &h.memory)
 	o := p.offer("volunteer")
 	answer := needs{first: newBitset(len(o.units)), gaps: newBitset(len(o.units))}
 	for i, c := range o.units {
-		answer.gaps.add(i)
-		if c.pinned {
+		if c.pinned && h.isNeeded(c.place) {
 			answer.first.add(i)
 		}
+		if h.isNeeded(c.place) {
+			answer.gaps.add(i)
+		}
 	}
-	p.keepUnits(choose(o, answer))
+	chosen := choose(o, answer)
+	p.keepUnits(chosen)
+	h.delay, h.memory.Delayed = p.delay(chosen, h.memory.Delayed)
+	h.surplus = p.surplus(pass, h.memory.Marks)
 
 	h.memory.Refusals.Kept, h.memory.GaveWay = p.kept(), p.gaveWay()
 	for _, pin := range p.changes() {
@@ -106,10 +131,15 @@ func (h *helper) pass(list *exportdag.List, force bool, want pinCount) {
 	}
 	h.now = h.now.Add(time.Hour)
 	maps.DeleteFunc(h.pins, func(_ string, p pinset.Pin) bool { return p.Expired(h.now) })
+}
 
-	if got := h.count(); got != want {
-		h.t.Fatalf("pins: %+v, want %+v", got, want)
+// says returns the findings about what stays beyond the list, as "severity code".
+func (h *helper) says() string {
+	var all []string
+	for _, f := range h.surplus.Findings(follow.Acceptance{}, h.delay, h.now) {
+		all = append(all, fmt.Sprint(f.Severity, " ", f.Code))
 	}
+	return strings.Join(all, ", ")
 }
 
 func (h *helper) count() (c pinCount) {
@@ -184,7 +214,7 @@ func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
 		want pinCount
 	}{
 		"the large item is removed":  {2, pinCount{listed: 1, held: 1}},
-		"the large item is replaced": {3, pinCount{listed: 2, ending: 1}},
+		"the large item is replaced": {3, pinCount{listed: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHelper(t, 10)
@@ -194,6 +224,8 @@ func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
 				return l
 			}
 			h.pass(list(0, 2), false, pinCount{listed: 2})
+			h.look(list(1, tc.to), false)
+			h.now = h.now.Add(week)
 			h.pass(list(1, tc.to), false, tc.want)
 		})
 	}

@@ -37,16 +37,16 @@ type claims struct {
 //
 // The result takes only gaps whose claim the publisher has recorded. With an error, it is the
 // choice without an answer.
-func (s *standing) negotiate(o offer, publisher peer.ID, now time.Time, ask func(claims) (bitset, error)) (bitset, error) {
-	chosen := newBitset(len(o.units))
+func (s *standing) negotiate(o offer, publisher peer.ID, now time.Time, ask func(claims) (bitset, error)) (choice, error) {
+	chosen := choice{units: newBitset(len(o.units))}
 	for i, c := range o.units {
 		if c.pinned && c.allowed {
-			chosen.add(i)
+			chosen.units.add(i)
 		}
 	}
 
 	for round := 1; ; round++ {
-		told := s.claimsFor(o, chosen, now)
+		told := s.claimsFor(o, chosen.units, now)
 		s.Sent = told.time
 		needed, err := ask(told)
 		if err != nil {
@@ -57,14 +57,17 @@ func (s *standing) negotiate(o offer, publisher peer.ID, now time.Time, ask func
 		}
 
 		next := choose(o, s.needsFrom(o, told.claim, needed, now))
-		if bytes.Equal(next, chosen) || round == maxRounds {
+		isFinal := bytes.Equal(next.units, chosen.units)
+		if isFinal || round < maxRounds {
+			chosen = next
+		}
+		if isFinal || round == maxRounds {
 			break
 		}
-		chosen = next
 	}
 
 	s.Answered = now
-	s.await(o, chosen, now)
+	s.await(o, chosen.units, now)
 	return chosen, nil
 }
 

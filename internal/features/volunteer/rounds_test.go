@@ -34,7 +34,7 @@ func negotiateWith(t *testing.T, tl *tally, s *standing, o offer, now time.Time)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return chosen
+	return chosen.units
 }
 
 func TestGapDisplacesDataOnlyAfterAWeekWithThePublisher(t *testing.T) {
@@ -62,7 +62,7 @@ func TestGapIsNotTakenWithoutARecordedClaim(t *testing.T) {
 	if !errors.Is(err, refusedBusy) {
 		t.Errorf("got the error %v", err)
 	}
-	wantRows(t, chosen, 0)
+	wantRows(t, chosen.units, 0)
 }
 
 func TestClaimEndsIfTheUnitDoesNotArrive(t *testing.T) {

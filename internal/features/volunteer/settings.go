@@ -90,6 +90,11 @@ type memory struct {
 	Extra map[pinset.Place]uint64 `json:"extra,omitempty"`
 
 	GaveWay []earlyLoss `json:"gave_way,omitempty"`
+
+	Marks follow.Marks `json:"marks,omitzero"` // of the selected part of the list
+
+	Space   uint64                     `json:"space,omitempty"`   // see plan.space; it falls only when the pins fit
+	Delayed map[pinset.Place]time.Time `json:"delayed,omitempty"` // since when units keep older data waiting; see plan.delay
 }
 
 // earlyLoss stands for former pins that have made room before their end. Until then, later losses add to them.
@@ -105,10 +110,15 @@ type sourceOptions struct {
 	Hold    uint32            `json:"hold,omitempty"`
 	Every   uint32            `json:"every,omitempty"`
 	Options map[string]string `json:"options,omitempty"`
+	Renews  uint32            `json:"renews,omitempty"`
+}
+
+func (o sourceOptions) definition() follow.Definition {
+	return follow.Definition{Hold: o.Hold, Options: o.Options, Renews: o.Renews}
 }
 
 func (o sourceOptions) template() (pinset.Pin, error) {
-	return follow.Definition{Options: o.Options}.Template()
+	return o.definition().Template()
 }
 
 func loadMemory(path string) (m memory, err error) {
@@ -124,11 +134,6 @@ func loadMemory(path string) (m memory, err error) {
 }
 
 func (m memory) isActive() bool { return m.Address != "" && !m.Stopped }
-
-// hold returns how long a pin stays after it has left the list.
-func (m memory) hold() time.Duration {
-	return cmp.Or(time.Duration(m.Source.Hold)*time.Second, 7*24*time.Hour)
-}
 
 // every returns the time between two passes.
 func (m memory) every() time.Duration {

@@ -3,6 +3,7 @@ package volunteer
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pinfold/pinfold/api"
@@ -93,7 +94,7 @@ func (fl *Follower) Health() []health.Finding {
 	if !fl.IsVolunteer() {
 		return nil
 	}
-	out := fl.problems()
+	out := fl.findings()
 	seen := fl.observed()
 
 	if seen.unread > 0 {
@@ -119,8 +120,13 @@ func (fl *Follower) Health() []health.Finding {
 	return out
 }
 
-// problems returns the findings that any source can have.
-func (fl *Follower) problems() (out []health.Finding) {
+// problems returns the findings that decide the state of the source, the most urgent first.
+func (fl *Follower) problems() []health.Finding {
+	return slices.DeleteFunc(fl.findings(), func(f health.Finding) bool { return !f.IsAlarm() })
+}
+
+// findings returns those that any source can have.
+func (fl *Follower) findings() (out []health.Finding) {
 	name := fl.remembered().Name
 	seen := fl.observed()
 	add := func(state follow.SourceState, severity health.Severity, title string, f health.Finding) {
@@ -138,11 +144,12 @@ func (fl *Follower) problems() (out []health.Finding) {
 			Todo: pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(pinset.Quote(name))),
 		})
 	}
+	accept := follow.Acceptance{Source: name}
 	if seen.held > 0 {
 		add(follow.StateHeld, health.Warning, "has lost much at once", health.Finding{
-			Detail: fmt.Sprintf("the published list no longer has %d of your items; you keep them", seen.held),
-			Todo:   pinset.Advise("if that was intended, run: %s", pinset.DoFollowSyncForce.With(pinset.Quote(name))),
+			Detail: fmt.Sprintf("the published list no longer has %d of your items; you keep them%s", seen.held, seen.surplus.LostSize()),
+			Todo:   pinset.Advise("if that was intended, %s", seen.surplus.Accept(accept)),
 		})
 	}
-	return out
+	return append(out, seen.surplus.Findings(accept, seen.delay, fl.members.Now())...)
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,8 +49,9 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 	}
 
 	fl := a.Follower
-	def := sourceOptions{Hold: r.Hold, Every: r.Every, Options: r.Options}
-	if _, err := def.template(); err != nil {
+	def := sourceOptions{Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
+	_, optionsErr := def.template()
+	if err := cmp.Or(optionsErr, follow.CheckRenews(r.Renews)); err != nil {
 		return follow.Source{}, err
 	}
 	if !reflect.ValueOf(r.Folder).IsZero() {
@@ -75,7 +75,7 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 		return follow.Source{}, err
 	}
 
-	added, err := fl.syncSource(ctx, r.Force)
+	added, err := fl.syncSource(ctx, follow.SyncQuery{Force: r.Force})
 	if !wasActive && (r.Once || err != nil) {
 		err = cmp.Or(err, fl.Stop(context.WithoutCancel(ctx), false, false))
 	}
@@ -85,7 +85,7 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 // SyncSource makes a pass now.
 func (a AllSources) SyncSource(ctx context.Context, q follow.SyncQuery) (follow.Source, error) {
 	if a.isArchive(ctx, q.Name) {
-		return a.Follower.syncSource(ctx, q.Force)
+		return a.Follower.syncSource(ctx, q)
 	}
 	return a.Others.SyncSource(ctx, q)
 }
@@ -105,17 +105,13 @@ func (fl *Follower) Counts() (out []follow.Count) {
 	}
 	count := follow.Count{Pins: fl.observed().pins}
 	if problems := fl.problems(); len(problems) > 0 {
-		count.Problem = stateOf(problems[0])
+		count.Problem = follow.StateOf(problems[0])
 	}
 	return []follow.Count{count}
 }
 
-func stateOf(problem health.Finding) follow.SourceState {
-	return follow.SourceState(strings.TrimPrefix(problem.Code, health.SourceCode))
-}
-
-func (fl *Follower) syncSource(ctx context.Context, force bool) (follow.Source, error) {
-	if err := fl.Sync(ctx, force); err != nil {
+func (fl *Follower) syncSource(ctx context.Context, q follow.SyncQuery) (follow.Source, error) {
+	if err := fl.Sync(ctx, q); err != nil {
 		return follow.Source{}, err
 	}
 	return fl.asSource(ctx)
@@ -129,6 +125,7 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 		Pins: seen.pins, Changed: share.Changed, Looked: seen.looked, OnRequest: fl.remembered().Source.Every == follow.Never,
 	}
 
+	s.Kept = seen.surplus.Kept(follow.Acceptance{Source: share.Source})
 	if share.Total == 0 {
 		s.State, s.Detail = follow.StateCopying, "the published list has not been read yet"
 	} else {
@@ -138,7 +135,7 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 		s.Detail = pinset.Message(errUnmatched(seen.unmatched))
 	}
 	if problems := fl.problems(); len(problems) > 0 {
-		s.State = stateOf(problems[0])
+		s.State = follow.StateOf(problems[0])
 		s.Detail, s.Todo = problems[0].Detail, problems[0].Todo
 	}
 	return s, err

@@ -175,7 +175,7 @@ func (y *modelYear) visit(v *modelVolunteer, now time.Time) {
 	if y.checksIn {
 		v.has = negotiateWith(y.t, y.tally, &v.standing, v.offer, now)
 	} else {
-		v.has = choose(v.offer, needs{})
+		v.has = choose(v.offer, needs{}).units
 	}
 
 	if kept := len(slices.Collect(v.has.all())); kept > int(v.offer.space) {

@@ -1,0 +1,197 @@
+package follow
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// moment is one look in a generated life, and what happens around it.
+type moment struct {
+	has       contents
+	delay     int // number of looks after which its new data arrives; negative for never
+	pause     time.Duration
+	restarts  bool
+	losesMark bool
+}
+
+// generateLife returns the looks at a source that changes its habits now and then.
+func generateLife(seed uint64, looks int) (life []moment) {
+	dice := rand.New(rand.NewPCG(seed, 90))
+	has := contents{}
+	made := 0
+	add := func(n int) {
+		for range n {
+			has[made] = 1 << (10 + dice.IntN(14))
+			made++
+		}
+	}
+	oldest := func(n int) []int { return slices.Sorted(maps.Keys(has))[:min(n, len(has))] }
+	lose := func(chance float64) {
+		for _, i := range oldest(len(has)) {
+			if dice.Float64() < chance {
+				delete(has, i)
+			}
+		}
+	}
+
+	habits := []func(){
+		func() {},                               // rest
+		func() { add(dice.IntN(2)) },            // growth
+		func() { lose(0.03) },                   // a slow loss
+		func() { lose(0.1); add(dice.IntN(2)) }, // a faster one, which new files hide
+		func() { // rotation
+			for _, i := range oldest(1) {
+				delete(has, i)
+			}
+			add(1)
+		},
+	}
+	events := []func(){
+		func() { add(10) },         // a spike, or growth
+		func() { lose(0.5) },       // a sudden loss
+		func() { lose(1) },         // the source is empty
+		func() { lose(1); add(1) }, // it is set up anew
+		func() { has = maps.Clone(life[dice.IntN(len(life))].has) }, // it returns to an earlier state
+	}
+
+	add(5 + dice.IntN(15))
+	habit, delay := habits[0], 0
+	for range looks {
+		m := moment{pause: []time.Duration{time.Hour, day, day, day, 2 * day, 10 * day}[dice.IntN(6)]}
+		if dice.IntN(10) == 0 {
+			habit = habits[dice.IntN(len(habits))]
+			delay = []int{0, 0, 0, 2, -1}[dice.IntN(5)]
+		}
+		habit()
+		if len(life) > 0 && dice.IntN(15) == 0 {
+			events[dice.IntN(len(events))]()
+		}
+
+		m.has, m.delay = maps.Clone(has), delay
+		m.restarts = dice.IntN(10) == 0
+		m.losesMark = dice.IntN(40) == 0
+		life = append(life, m)
+	}
+	return life
+}
+
+// pastLook is what the oracle knows of a look.
+type pastLook struct {
+	Extent
+	at   time.Time
+	pins []cid.Cid
+}
+
+// oracle judges a life by what the test has done, and by the cluster's pins. It never reads the marks.
+type oracle struct {
+	*followed
+	looks []pastLook
+	most  Extent // of the complete looks
+}
+
+func (o *oracle) isComplete(l pastLook) bool {
+	return !slices.ContainsFunc(l.pins, func(k cid.Cid) bool { return !o.arrived[k] })
+}
+
+// best returns the most files, and the most bytes, of the complete looks that are stored whole.
+func (o *oracle) best() (best Extent) {
+	stored := map[cid.Cid]bool{}
+	for _, p := range o.pins() {
+		stored[p.CID] = p.ExpireAt.IsZero()
+	}
+	for _, l := range o.looks {
+		if o.isComplete(l) && !slices.ContainsFunc(l.pins, func(k cid.Cid) bool { return !stored[k] }) {
+			best = Extent{max(best.Files, l.Files), max(best.Bytes, l.Bytes)}
+		}
+	}
+	return best
+}
+
+// run lives a life, checks invariants 1 and 2 after each look, and returns the pins at those times.
+func (o *oracle) run(life []moment) (stored [][]pinset.Pin) {
+	due := map[int][]cid.Cid{} // by the number of the look
+	isKnown := map[cid.Cid]bool{}
+	for n, m := range life {
+		if m.losesMark {
+			_ = os.Remove(o.s.local.marksPath(o.s.name)) // there is none before the first look
+			o.most = o.best()                            // nobody can know more than the pins show
+		}
+		if m.restarts || m.losesMark {
+			o.restart()
+		}
+
+		before := o.pins()
+		look := pastLook{at: o.now, pins: o.look(m.has, false), Extent: Extent{Files: uint64(len(m.has))}}
+		for _, k := range look.pins {
+			look.Bytes += o.sizes[k]
+			if !isKnown[k] && m.delay >= 0 {
+				due[n+m.delay] = append(due[n+m.delay], k)
+			}
+			isKnown[k] = true
+		}
+		o.deliver(due[n])
+		if len(look.pins) > 0 || !o.def.hasVersions() {
+			o.looks = append(o.looks, look)
+		}
+		if o.isComplete(look) {
+			o.most = Extent{max(o.most.Files, look.Files), max(o.most.Bytes, look.Bytes)}
+		}
+
+		if best := o.best(); best.Files*5 < o.most.Files*4 || best.Bytes*5 < o.most.Bytes*4 {
+			o.t.Fatalf("look %d: the best looks that are stored whole have %+v, and the source had %+v", n, best, o.most)
+		}
+		o.checkExpiries(n, before)
+		o.wait(m.pause)
+		stored = append(stored, o.pins())
+	}
+	return stored
+}
+
+// checkExpiries fails if a pin expires whose end no complete look has seen.
+func (o *oracle) checkExpiries(n int, before []pinset.Pin) {
+	for _, p := range o.pins() {
+		if p.ExpireAt.IsZero() {
+			continue
+		}
+		end := endOf(before[slices.IndexFunc(before, func(b pinset.Pin) bool { return b.CID == p.CID })])
+		if !slices.ContainsFunc(o.looks, func(l pastLook) bool { return !l.at.Before(end) && o.isComplete(l) }) {
+			o.t.Fatalf("look %d: %s expires, but no look has been complete since its end", n, p.CID)
+		}
+	}
+}
+
+// The invariants hold without acceptance and --renews:
+//
+//  1. For files and for bytes, some complete look is stored whole, and has 80 % of the most that any had.
+//  2. Nothing expires in a look that is not complete.
+//  3. With the guard on, nothing expires sooner.
+func TestBackupNeverShrinksByItself(t *testing.T) {
+	looks := tiertest.Pick(t, 50, 150) // 150 are about a year
+	for seed := range tiertest.Seeds(uint64(0), tiertest.Pick[uint64](t, 4, 24)) {
+		kind := allKinds[seed%uint64(len(allKinds))]
+		t.Run(fmt.Sprint(kind, seed), func(t *testing.T) {
+			t.Parallel()
+			life := generateLife(seed, looks)
+			unguarded := (&oracle{followed: newFollowed(t, kind, 100)}).run(life)
+			guarded := (&oracle{followed: newFollowed(t, kind, 20)}).run(life)
+
+			for n := range life {
+				for _, p := range unguarded[n] {
+					if !slices.ContainsFunc(guarded[n], func(g pinset.Pin) bool { return g.CID == p.CID }) {
+						t.Fatalf("look %d: with the guard, %s has gone sooner", n, p.CID)
+					}
+				}
+			}
+		})
+	}
+}

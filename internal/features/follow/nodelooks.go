@@ -1,0 +1,183 @@
+package follow
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// nodeLooks decides about the pins of a followed node. It has no clock, network or disk.
+//
+// A busy node always has a pin that is still on its way, so its latest look would never be complete.
+// One look is therefore the goal, until it has arrived, or has lost a pin that had not.
+type nodeLooks struct {
+	goal   *goal     // nil if no look is awaited
+	latest time.Time // of the last look, unless that has been the goal
+}
+
+// goal is a look whose data is awaited.
+type goal struct {
+	Look                    // what has arrived
+	at      time.Time       // see Pass.Corrected
+	missing map[string]bool // keys of the other pins
+}
+
+// arrivals says what the members have of a pin.
+type arrivals interface {
+	size(pinset.Pin) uint64 // as measured, in bytes; 0 if not known
+	hasArrived(pinset.Pin) bool
+}
+
+// isListed reports whether the node had a pin at the last look.
+func isListed(p pinset.Pin) bool { return endOf(p).IsZero() && p.ExpireAt.IsZero() }
+
+// plan returns the pins that must change after a look, so that the cluster has the listed pins of a node.
+// It lets none expire.
+func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin, template pinset.Pin, r Pass, m *memory, facts arrivals) []pinset.Pin {
+	l.latest = r.Corrected
+	added := maps.Clone(listed)
+	next := slices.Clone(existing)
+	excused := map[string]bool{}
+	for i, p := range existing {
+		found, isFound := listed[p.Key()]
+		delete(added, p.Key())
+		if !isFound {
+			if !isExpiring(p) {
+				next[i] = r.WithEnd(p)
+			}
+			continue
+		}
+
+		p = p.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends, n.Compared = "", 0, false })
+		p.Name = cmp.Or(shorten(found.Name, pinset.MaxName), p.Name)
+		p.Mode = min(found.Mode, p.Mode) // a recursive pin cannot become direct
+		p.ExpireAt = time.Time{}
+		next[i] = p
+		if m.Excused[p.Key()] || r.Accepts && !facts.hasArrived(p) {
+			excused[p.Key()] = true
+		}
+	}
+	m.Excused = excused
+
+	left := departuresOf(next, facts)
+	if r.Accepts {
+		r.Accept(&m.Marks, left)
+		l.goal = nil
+	} else if len(left) > 0 {
+		r.Guard(&m.Marks, amountsOf(next, facts), left)
+	}
+
+	changed := changesOf(existing, next)
+	for _, key := range slices.Sorted(maps.Keys(added)) {
+		found := added[key]
+		p := template
+		p.CID, p.Mode = found.CID, found.Mode
+		p.Name = shorten(found.Name, pinset.MaxName)
+		p.Created = r.Now
+		changed = append(changed, p)
+	}
+	return changed
+}
+
+// settle notes the looks that have become complete. It returns the pins that are held or expire
+// because of that, and those for which the goal still waits.
+func (l *nodeLooks) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals) (changed, missing []pinset.Pin) {
+	next := slices.Clone(pins)
+	left := departuresOf(next, facts)
+
+	var arrived time.Time // of the last look that has become complete
+	for l.goal != nil || !l.latest.IsZero() {
+		if l.goal == nil {
+			l.goal = newGoal(pins, l.latest)
+			l.latest = time.Time{}
+		}
+
+		missing = l.goal.check(pins, m.Excused, facts)
+		if len(missing) < len(l.goal.missing) { // the node has lost some of them
+			l.goal, missing = nil, nil
+			continue
+		}
+		if len(missing) > 0 {
+			break
+		}
+
+		if m.Marks.isMissing() {
+			r.Rebuild(&m.Marks, amountsOf(pins, facts), slices.DeleteFunc(slices.Clone(left), func(d Departure) bool { return !facts.hasArrived(*d.Pin) }))
+		}
+		m.Marks.Note(l.goal.Look, r)
+		if l.latest.IsZero() {
+			m.Marks.NoteReturn(left)
+		}
+		arrived = l.goal.at
+		m.Waiting = time.Time{}
+		l.goal = nil
+	}
+
+	if len(missing) > 0 {
+		m.Waiting = cmp.Or(m.Waiting, r.Now)
+	}
+	r.Keep(&m.Marks, left, func(d Departure) bool { return hasEndedBy(*d.Pin, arrived) })
+	return changesOf(pins, next), missing
+}
+
+func newGoal(pins []pinset.Pin, at time.Time) *goal {
+	g := &goal{at: at, missing: map[string]bool{}}
+	for _, p := range pins {
+		if !isListed(p) {
+			continue
+		}
+		g.missing[p.Key()] = true
+		if p.Created.After(g.Until) {
+			g.Until = p.Created
+		}
+	}
+	return g
+}
+
+// check notes what has arrived. It returns the missing pins that the node still has.
+func (g *goal) check(pins []pinset.Pin, excused map[string]bool, facts arrivals) (missing []pinset.Pin) {
+	for _, p := range pins {
+		switch key := p.Key(); {
+		case !g.missing[key]:
+		case excused[key] || facts.hasArrived(p):
+			delete(g.missing, key)
+			g.Add(Extent{1, facts.size(p)})
+		case isListed(p):
+			missing = append(missing, p)
+		}
+	}
+	return missing
+}
+
+// amountsOf returns the pins that the node has.
+func amountsOf(pins []pinset.Pin, facts arrivals) (kept []Amount) {
+	for _, p := range pins {
+		if isListed(p) {
+			kept = append(kept, Amount{Extent{1, facts.size(p)}, p.Created})
+		}
+	}
+	return kept
+}
+
+// departuresOf returns the pins that have left the node, and do not expire yet. They point into pins.
+func departuresOf(pins []pinset.Pin, facts arrivals) (left []Departure) {
+	for i, p := range pins {
+		if !endOf(p).IsZero() {
+			left = append(left, Departure{&pins[i], Amount{Extent{1, facts.size(p)}, p.Created}})
+		}
+	}
+	return left
+}
+
+// changesOf returns the pins that differ from those at the same position before.
+func changesOf(before, after []pinset.Pin) (changed []pinset.Pin) {
+	for i, p := range after {
+		if !isSame(p, before[i]) {
+			changed = append(changed, p)
+		}
+	}
+	return changed
+}

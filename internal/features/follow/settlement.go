@@ -1,0 +1,342 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// settlement is one decision about the versions of a source.
+type settlement struct {
+	source
+	rules    Pass
+	versions []pinset.Pin // the oldest first, with the changes so far
+	memory   memory
+
+	spread    map[int]copies // by the position in versions
+	statusErr error
+}
+
+// settleVersions applies the guard, the marks and the retention to the versions.
+func (s source) settleVersions(ctx context.Context) error {
+	stored, err := s.pins(ctx)
+	if err != nil || len(stored) == 0 {
+		return err
+	}
+	newest := stored[len(stored)-1]
+	item, err := pinset.FindItem(ctx, s.cfg.State, newest.ItemKey())
+	if err != nil {
+		return err
+	}
+
+	st := &settlement{source: s, rules: s.goodPass(false), versions: slices.Clone(stored), memory: s.local.loadMarks(s.name), spread: map[int]copies{}}
+	st.memory.Marks.Unheld = slices.DeleteFunc(st.memory.Marks.Unheld, func(root cid.Cid) bool {
+		i := st.indexOf(root)
+		return i < 0 || i == len(stored)-1 || isHeld(stored[i])
+	})
+	compareErr := st.compareVersions(ctx)
+	arrived, countErr := st.noteVersions(ctx)
+	st.holdLooks()
+	next, waits := planExpiry(st.versions, expiryRules{
+		retention: s.def.retention(), Pass: st.rules, isShort: st.memory.Marks.IsShort(), arrived: arrived,
+		copies:  func(i int) copies { return st.copiesOf(ctx, i) },
+		current: func(v pinset.Pin) bool { return isRoot(v, s.current.Root) || item.IsInConflict(v) },
+	})
+	delay := st.delay(ctx)
+	if err := s.commitWithMarks(ctx, stored, changesOf(stored, next), st.memory, st.statusErr); err != nil {
+		return err
+	}
+
+	own := st.measureSurplus(ctx, next)
+	s.observe(s.watcher, func(o *observation) { o.delay, o.own = delay, own })
+	isArriving := !st.copiesOf(ctx, len(next)-1).reached
+	if waits || isArriving || slices.ContainsFunc(next[:len(next)-1], awaitsComparison) {
+		s.settleLater(newest.Created)
+	}
+	return cmp.Or(compareErr, countErr)
+}
+
+func (st *settlement) indexOf(root cid.Cid) int {
+	return slices.IndexFunc(st.versions, func(v pinset.Pin) bool { return isRoot(v, root) })
+}
+
+// copies describes how far a version has spread.
+type copies struct {
+	exist   bool // a member has the version
+	reached bool // its holders have it
+	safe    bool // it also has as many copies as its pin asks for
+
+	isStuck   bool   // it has no copy or no room, and not because its holders are offline
+	lacksRoom bool   // a holder has no room for it
+	size      uint64 // in bytes, as a holder has measured it; 0 if not known
+}
+
+// copiesOf asks the members about a version, once. After an error, no version has a copy.
+func (st *settlement) copiesOf(ctx context.Context, i int) copies {
+	if _, known := st.spread[i]; !known && st.statusErr == nil {
+		st.spread[i], st.statusErr = st.askCopies(ctx, st.versions[i])
+	}
+	return st.spread[i]
+}
+
+// askCopies finds out whether a version has reached its holders.
+func (s source) askCopies(ctx context.Context, v pinset.Pin) (copies, error) {
+	status, err := s.cfg.Status(ctx, v.CID, false)
+	v.Size = 0 // a version that is too large for some members has fewer holders than the others
+	hasAllHolders := len(status.Allocation) >= len(s.cfg.Pins.Allocate(v))
+	if slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool {
+		return slices.Contains(status.Allocation, h.Peer) && h.Status != pinset.StatusPinned
+	}) {
+		hasAllHolders = false // Stored also counts the copies of others
+	}
+	stored := status.Stored() && !s.members.RestsOnGuests(status)
+	safe := stored && status.Short == 0
+
+	c := copies{exist: status.Copies > 0, reached: safe || stored && hasAllHolders, safe: safe}
+	c.lacksRoom = !c.reached && lacksRoom(status)
+	c.isStuck = c.lacksRoom || !c.exist && !s.waitsForSleepers(status)
+	for _, h := range status.Holdings {
+		if h.Status == pinset.StatusPinned {
+			c.size = max(c.size, h.Size)
+		}
+	}
+	return c, err
+}
+
+// lacksRoom reports whether a member has no space for a copy that it should have, or the pin fits nobody.
+func lacksRoom(status pinset.Summary) bool {
+	isFull := func(h pinset.Holding) bool {
+		return h.Status != pinset.StatusPinned && (h.Reason.NeedsLentSpace() || h.Reason == pinset.ReasonDiskFull)
+	}
+	return slices.ContainsFunc(status.Holdings, isFull) || status.Shortage == pinset.ReasonTooLarge
+}
+
+// waitsForSleepers reports whether all holders of a pin are offline. Other checks report that.
+func (s source) waitsForSleepers(status pinset.Summary) bool {
+	offline := s.members.Offline()
+	for _, id := range status.Allocation {
+		if !slices.Contains(offline, id) {
+			return false
+		}
+	}
+	return len(status.Allocation) > 0
+}
+
+// delay describes the newest versions, if they are stuck.
+func (st *settlement) delay(ctx context.Context) (d Delay) {
+	for i, v := range slices.Backward(st.versions) {
+		c := st.copiesOf(ctx, i)
+		if !c.isStuck {
+			break
+		}
+		if d.Count == 0 {
+			d.Add(v.CID.String())
+			d.LacksSpace = c.lacksRoom
+		}
+		d.Since = v.Created
+	}
+	return d
+}
+
+// noteVersions gives the marks each version that has reached its holders, also those that another
+// watcher has made. It returns the time of the last complete look, or zero.
+func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err error) {
+	if len(st.versions) < 2 { // nothing can expire
+		return time.Time{}, nil
+	}
+
+	m := &st.memory
+	st.resetIfAccepted(ctx)
+	if err := st.noteNewVersions(ctx); err != nil {
+		return time.Time{}, err
+	}
+	if slices.ContainsFunc(m.Marks.awaited(), func(root cid.Cid) bool { return st.indexOf(root) < 0 }) {
+		m.Marks.Reset() // the version is gone, so the best of the others takes its place
+		m.Next = m.Accepted
+		if err := st.noteNewVersions(ctx); err != nil {
+			return time.Time{}, err
+		}
+	}
+
+	last := st.indexOf(m.Marks.Last.Root)
+	if last < 0 || !st.copiesOf(ctx, last).reached {
+		return time.Time{}, nil
+	}
+	for i, v := range st.versions[:last] {
+		if isHeldByMark(v) && st.copiesOf(ctx, i).exist && st.hasReturned(ctx, v.CID, st.versions[last].CID) {
+			st.versions[i] = withHold(v, "")
+			m.Marks.Unheld = slices.DeleteFunc(m.Marks.Unheld, func(root cid.Cid) bool { return isRoot(v, root) })
+		}
+	}
+
+	if last < len(st.versions)-1 {
+		return st.versions[last].Created, nil
+	}
+	return st.rules.Corrected, nil
+}
+
+// noteNewVersions moves the marks. The newest version counts in each pass, so that the week can end.
+func (st *settlement) noteNewVersions(ctx context.Context) error {
+	m := &st.memory
+	var complete []int
+	for i := st.firstToNote(); i < len(st.versions); i++ {
+		if st.copiesOf(ctx, i).reached {
+			complete = append(complete, i)
+		}
+	}
+
+	looks, err := st.measure(ctx, complete)
+	if err != nil {
+		return err
+	}
+	for n, look := range looks {
+		m.Marks.Note(look, st.rules)
+		m.Next = max(m.Next, st.versions[complete[n]].Number+1)
+	}
+	return nil
+}
+
+// firstToNote returns the position of the oldest version that the marks have yet to see.
+func (st *settlement) firstToNote() int {
+	first := len(st.versions) - 1
+	for first > 0 && st.versions[first-1].Number >= st.memory.Next {
+		// Missing marks are rebuilt from the versions after the last loss that is over.
+		if st.memory.Marks.isMissing() && st.versions[first].Noted().Loss && !slices.ContainsFunc(st.versions[:first], isHeld) {
+			break
+		}
+		first--
+	}
+	return first
+}
+
+// measure returns the extents of some versions, which are sorted. It counts each from a neighbour,
+// and begins with the one next to a version whose files are known.
+func (st *settlement) measure(ctx context.Context, positions []int) ([]Look, error) {
+	looks := make([]Look, len(positions))
+	known := st.memory.Marks.Last
+	order := slices.All(positions)
+	if st.current.Files > 0 {
+		known, order = st.current, slices.Backward(positions)
+	} else if st.indexOf(known.Root) < 0 {
+		known = Look{}
+	}
+
+	for n, i := range order {
+		v := st.versions[i]
+		files, err := st.countFiles(ctx, v.CID, known)
+		if err != nil {
+			return nil, fmt.Errorf("count the files of version %s: %w", v.CID, err)
+		}
+		published, err := st.cfg.State.Size(ctx, v.CID)
+		if err != nil {
+			return nil, err
+		}
+
+		// A watcher has measured the size in the pin. For a split version, it is that of the data.
+		known = Look{Root: v.CID, Extent: Extent{files, cmp.Or(v.Size, published, st.copiesOf(ctx, i).size)}}
+		looks[n] = known
+	}
+	return looks, nil
+}
+
+// holdLooks holds the versions that the marks ask for.
+func (st *settlement) holdLooks() {
+	marks := &st.memory.Marks
+	if st.def.kind() == KindName && marks.IsShort() {
+		// Other watchers may have no marks, or later ones, so the hold must come before the version's end.
+		kept := st.def.retention().keeps(st.versions, st.rules.Corrected)
+		marks.holdNow(func(root cid.Cid) bool {
+			i := st.indexOf(root)
+			return i >= 0 && (!kept[i] || isHeldByMark(st.versions[i]))
+		})
+	}
+
+	for _, root := range marks.Unheld {
+		if i := st.indexOf(root); i >= 0 && !isHeld(st.versions[i]) {
+			st.versions[i] = withHold(st.versions[i], HasShrunk)
+		}
+	}
+}
+
+// measureSurplus returns the results of ownData for the versions that are kept beyond the retention.
+func (st *settlement) measureSurplus(ctx context.Context, versions []pinset.Pin) map[cid.Cid]Extent {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // the next pass goes on from there
+	defer cancel()
+	own := map[cid.Cid]Extent{}
+	for i, v := range versions[:len(versions)-1] {
+		if isSurplusVersion(v, st.rules, &st.memory.Marks) && ctx.Err() == nil {
+			own[v.CID] = st.ownData(ctx, versions, i)
+		}
+	}
+	return own
+}
+
+// acceptances has the number of the newest version of a name when a person last accepted its losses.
+// All writers watch a name, and each has marks of its own.
+const acceptances pinset.RecordKind[uint64] = "accepted"
+
+// resetIfAccepted resets the marks of a name whose losses were accepted on another computer.
+func (st *settlement) resetIfAccepted(ctx context.Context) {
+	if st.def.kind() != KindName {
+		return
+	}
+	entries, _ := st.cfg.State.Records(ctx, acceptances.Prefix()) // after an error, the marks stay
+	if number := acceptances.Decode(entries)[st.name]; number > st.memory.Accepted {
+		st.memory.accept(number)
+	}
+}
+
+// accept resets the marks, so that they begin with the version that has the given number.
+func (m *memory) accept(number uint64) {
+	m.Marks.Reset()
+	m.Accepted = number
+	m.Next = number
+}
+
+// acceptLosses leaves the held ones among the given versions to the retention. The newest of them then
+// counts as good, and as complete.
+func (s source) acceptLosses(ctx context.Context, accepted []pinset.Pin) error {
+	versions, err := s.pins(ctx)
+	if err != nil {
+		return err
+	}
+
+	number := accepted[len(accepted)-1].Number
+	isAccepted := func(v pinset.Pin) bool {
+		wasHeld := slices.ContainsFunc(accepted, func(a pinset.Pin) bool { return a.Key() == v.Key() && isHeld(a) })
+		return wasHeld && isHeld(v) || isHeldByMark(v) && v.Number < number
+	}
+	next := slices.Clone(versions)
+	if slices.ContainsFunc(versions, isAccepted) {
+		for i, v := range versions {
+			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Damaged = false })
+			if isAccepted(v) {
+				next[i] = withHold(next[i], "").WithNotes(func(n *pinset.Notes) { n.Compared = true })
+			}
+		}
+	}
+
+	// The other watchers must know before a hold ends, or they would write it again.
+	if s.def.kind() == KindName {
+		op, err := acceptances.Set(s.name, number)
+		if err == nil {
+			_, err = s.cfg.State.Commit(ctx, op)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	m := s.local.loadMarks(s.name)
+	m.accept(number)
+	if err := s.commitWithMarks(ctx, versions, changesOf(versions, next), m, nil); err != nil {
+		return err
+	}
+	return s.settle(ctx)
+}

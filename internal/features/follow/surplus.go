@@ -1,0 +1,325 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Nothing waits without a word. This file has the words, for all kinds of sources.
+
+// Kept describes what the cluster keeps although its source no longer has it.
+type Kept struct {
+	Pins   uint64 `json:"pins"`   // number of items, or of versions
+	Bytes  uint64 `json:"bytes"`  // space that one copy takes; for the versions of another member's source, an estimate
+	Detail string `json:"detail"` // says how much is kept, and why
+	pinset.Todo
+}
+
+// Untold returns s.Kept, or nil if s.Detail has said the same.
+func (s Source) Untold() *Kept {
+	if s.State == StateHeld || s.State == StateShrunk || s.State == StateWaiting {
+		return nil
+	}
+	return s.Kept
+}
+
+// Surplus adds up the pins that stay beyond their source. In its extents, Files counts pins.
+type Surplus struct {
+	Noun       string // "item" or "version"
+	Marks      Marks  // zero unless this peer watches the source
+	Outweighs  bool   // whether the marks hold more than the source still has
+	LacksSpace bool   // whether the space that the surplus takes is needed
+
+	lost    Extent  // held by the guard
+	shrunk  Extent  // held by a mark
+	overdue Extent  // past their end
+	ending  Extent  // before their end
+	example cid.Cid // one of those that a mark holds
+}
+
+// Add counts a pin that the source no longer needs, and that takes some bytes. isOverdue says
+// whether more than its time keeps it.
+func (s *Surplus) Add(p pinset.Pin, bytes uint64, isOverdue bool) {
+	sum := &s.ending
+	switch {
+	case isHeldByMark(p):
+		sum = &s.shrunk
+		s.example = p.CID
+	case isHeld(p):
+		sum = &s.lost
+	case isOverdue:
+		sum = &s.overdue
+	}
+	sum.Add(Extent{1, bytes})
+}
+
+// Compare sets Outweighs for a source that is a set of pins.
+func (s *Surplus) Compare(source Extent) { s.Outweighs = s.shrunk.exceeds(source) }
+
+func (e Extent) exceeds(other Extent) bool { return e.Files > other.Files || e.Bytes > other.Bytes }
+
+// amount returns a text such as "3 items (12 MB)".
+func (s Surplus) amount(e Extent) string {
+	return fmt.Sprintf("%s (%s)", counted(int(e.Files), s.Noun), pinset.FormatSize(e.Bytes))
+}
+
+func (s Surplus) total() (sum Extent) {
+	for _, e := range []Extent{s.lost, s.shrunk, s.overdue, s.ending} {
+		sum.Add(e)
+	}
+	return sum
+}
+
+// LostSize returns a sentence with the space that the guard's holds take, to follow another one.
+func (s Surplus) LostSize() string {
+	if s.lost.Bytes == 0 {
+		return ""
+	}
+	return ". That takes " + pinset.FormatSize(s.lost.Bytes)
+}
+
+// Acceptance says where a person can accept what a source has lost.
+type Acceptance struct {
+	Source string
+	Member string // name of the member that watches the source, if that is another one
+}
+
+func (a Acceptance) advice(options ...any) pinset.Todo {
+	command := pinset.DoFollowSyncForce.With(append(options, pinset.Quote(a.Source))...)
+	if a.Member == "" {
+		return pinset.Advise("run: %s", command)
+	}
+	return pinset.Advise("run on %s: %s", a.Member, command.Elsewhere())
+}
+
+// Accept returns the end of a sentence with the command that ends the guard's holds.
+func (s Surplus) Accept(a Acceptance) pinset.Todo {
+	n := s.Marks.offer()
+	if n == 0 {
+		return a.advice()
+	}
+	return pinset.Advise("%s\nIf the source replaces that much on most days, as with nightly dumps, %s", a.advice(), a.advice("--renews", n))
+}
+
+// fall says how a short source has shrunk.
+func (s Surplus) fall() string {
+	m := s.Marks
+	if m.Bytes.isShort() {
+		return fmt.Sprintf("it has shrunk from %s to %s", pinset.FormatSize(m.Bytes.Size), pinset.FormatSize(m.Last.Bytes))
+	}
+	noun := "item"
+	if m.Last.Root.Defined() {
+		noun = "file"
+	}
+	return fmt.Sprintf("it has shrunk from %d to %s", m.Files.Size, counted(int(m.Last.Files), noun))
+}
+
+// Kept describes the surplus, or returns nil if there is none.
+func (s Surplus) Kept(a Acceptance) *Kept {
+	total := s.total()
+	if total.Files == 0 && !s.Marks.IsShort() {
+		return nil
+	}
+
+	var reasons []string
+	if s.lost.Files > 0 {
+		reasons = append(reasons, s.amount(s.lost)+" from before it lost much at once")
+	}
+	if s.shrunk.Files > 0 {
+		reasons = append(reasons, s.amount(s.shrunk)+" from before it shrank")
+	}
+	rest := s.overdue
+	switch {
+	case s.Marks.IsShort():
+		rest.Add(s.ending)
+		if rest.Files > 0 {
+			reasons = append(reasons, s.amount(rest)+" because "+s.fall())
+		}
+	case rest.Files > 0:
+		reasons = append(reasons, s.amount(rest)+" until a look finds that its new data has arrived")
+		fallthrough
+	default:
+		if s.ending.Files > 0 {
+			reasons = append(reasons, s.amount(s.ending)+" until the time of --hold is over")
+		}
+	}
+
+	k := &Kept{Pins: total.Files, Bytes: total.Bytes, Detail: "beyond the source, the cluster keeps " + english.OxfordWordSeries(reasons, "and")}
+	if len(reasons) == 0 {
+		k.Detail = "nothing of the source expires, because " + s.fall()
+	}
+	if total != s.ending || s.Marks.IsShort() { // the others go by themselves
+		k.Todo = pinset.Advise("if you no longer need the old data, %s", a.advice())
+	}
+	return k
+}
+
+// Delay describes new data of a source that does not arrive.
+type Delay struct {
+	Since      time.Time
+	Count      int  // number of pins
+	LacksSpace bool // whether there is no room for some of them
+	names      []string
+}
+
+// Add counts a pin that has not arrived.
+func (d *Delay) Add(name string) {
+	d.Count++
+	if len(d.names) < 3 {
+		d.names = append(d.names, pinset.Quote(name))
+	}
+}
+
+func (d Delay) subject() string {
+	names := slices.Clone(d.names)
+	if more := d.Count - len(names); more > 0 {
+		names = append(names, fmt.Sprint(more, " more"))
+	}
+	return english.WordSeries(names, "and")
+}
+
+// Findings reports a source whose new data has not arrived for a day, and one that has shrunk.
+func (s Surplus) Findings(a Acceptance, d Delay, now time.Time) (out []health.Finding) {
+	kept := s.Kept(a)
+	if d.Count > 0 && now.Sub(d.Since) >= day {
+		out = append(out, d.finding(a, kept))
+	}
+	if s.shrunk.Files == 0 && !s.Marks.IsShort() {
+		return out
+	}
+
+	f := health.Finding{
+		Code: health.SourceCode + string(StateShrunk), Severity: health.Note,
+		Title:  fmt.Sprintf("source %q has shrunk, so %s of it stay", a.Source, s.amount(s.total())),
+		Detail: kept.Detail, Todo: kept.Todo,
+	}
+	switch {
+	case kept.Pins == 0:
+		f.Title = fmt.Sprintf("source %q has shrunk, so nothing of it expires", a.Source)
+	case kept.Pins == 1:
+		f.Title += "s"
+	}
+	switch {
+	case s.shrunk.Files > 0 && s.LacksSpace:
+		f.Severity = health.Warning
+		f.Detail += ". Space is short"
+	case s.Outweighs:
+		f.Severity = health.Warning
+		f.Detail += ". That is more than the source still has"
+	case s.lost.Files > 0: // the guard's warning says it all
+		return out
+	}
+	return append(out, f)
+}
+
+func (d Delay) finding(a Acceptance, kept *Kept) health.Finding {
+	f := health.Finding{
+		Code: health.SourceCode + string(StateWaiting), Severity: health.Warning, Since: d.Since,
+		Title:  fmt.Sprintf("the new data of source %q does not arrive", a.Source),
+		Detail: "no member has got " + d.subject(),
+		Todo:   pinset.Advise("check that the source has the data, and that the members can connect to it"),
+	}
+	if d.LacksSpace {
+		f.Title = fmt.Sprintf("there is no space for the new data of source %q", a.Source)
+		f.Detail = "it lacks space for " + d.subject()
+		f.Todo = pinset.Advise("lend more: %s", pinset.DoConfigSetGive.With("SIZE"))
+	}
+
+	if kept != nil {
+		f.Detail += ". " + strings.ToUpper(kept.Detail[:1]) + kept.Detail[1:]
+		f.Todo = pinset.Advise("%s\nTo let the old data go, even if the new never arrives, %s", f.Todo, a.advice())
+	}
+	return f
+}
+
+// noteSurplus counts the pins of the source for its health checks. After an error, the last figures stay.
+func (s source) noteSurplus(ctx context.Context) {
+	if pins, err := s.pins(ctx); err == nil {
+		_, _ = s.describeKept(ctx, pins)
+	}
+}
+
+// currentSurplus returns the last count. It counts again if somebody has ended a mark's hold since.
+func (s source) currentSurplus(ctx context.Context) Surplus {
+	if k := s.observed().surplus.example; k.Defined() {
+		if p, err := s.cfg.State.Pin(ctx, k, s.owner()); err != nil || !isHeldByMark(p) {
+			s.noteSurplus(ctx)
+		}
+	}
+	return s.observed().surplus
+}
+
+// surplusOf adds up what the pins of a source have beyond it. It reads no data.
+func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, error) {
+	surplus := Surplus{Noun: "item"}
+	if s.isWatchedHere() {
+		surplus.Marks = s.local.loadMarks(s.name).Marks
+	}
+
+	facts := &pinFacts{source: s, ctx: ctx}
+	if s.def.hasVersions() {
+		s.addVersions(&surplus, pins, facts)
+	} else {
+		r := s.goodPass(false)
+		for _, d := range departuresOf(pins, facts) {
+			surplus.Add(*d.Pin, d.Bytes, r.HasEnded(*d.Pin))
+		}
+	}
+
+	held := slices.IndexFunc(pins, isHeldByMark)
+	if held < 0 {
+		return surplus, facts.err
+	}
+	surplus.LacksSpace = s.lacksSpace(pins[held], nil)
+	if !s.def.hasVersions() {
+		var source Extent
+		for _, a := range amountsOf(pins, facts) {
+			source.Add(a.Extent)
+		}
+		surplus.Compare(source)
+	}
+	return surplus, facts.err
+}
+
+// isSurplusVersion reports whether a version stays for another reason than the retention.
+func isSurplusVersion(v pinset.Pin, r Pass, m *Marks) bool {
+	return isHeld(v) || r.HasEnded(v) || slices.ContainsFunc(m.awaited(), func(root cid.Cid) bool { return isRoot(v, root) })
+}
+
+// addVersions counts the versions that stay for another reason than the retention.
+func (s source) addVersions(surplus *Surplus, versions []pinset.Pin, facts arrivals) {
+	surplus.Noun = "version"
+	if len(versions) == 0 {
+		return
+	}
+
+	r := s.goodPass(false)
+	measured := s.observed().own
+	sizeOf := func(i int) uint64 { return cmp.Or(versions[i].Size, facts.size(versions[i])) }
+	var held Extent
+	for i, v := range versions[:len(versions)-1] {
+		if !isSurplusVersion(v, r, &surplus.Marks) {
+			continue
+		}
+		own, isMeasured := measured[v.CID]
+		if !isMeasured {
+			own.Bytes = sizeOf(i)
+			own.Subtract(Extent{Bytes: sizeOf(i + 1)})
+		}
+		surplus.Add(v, own.Bytes, true)
+		if isHeldByMark(v) {
+			held.Add(own)
+		}
+	}
+	surplus.Outweighs = held.exceeds(Extent{surplus.Marks.Last.Files, sizeOf(len(versions) - 1)})
+}
