@@ -232,7 +232,7 @@ func (s source) findings(ctx context.Context) (out []problem) {
 	}
 
 	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
-		add(StateHeld, health.Warning, "has lost much at once", detail, advice, time.Time{})
+		add(StateHeld, health.Warning, "has lost much at once"+s.observed().surplus.Stays(), detail, advice, time.Time{})
 	}
 	if !s.isWatchedHere() {
 		seen.delay = Delay{}
@@ -281,13 +281,13 @@ func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string
 			continue
 		}
 		if !s.def.hasVersions() {
-			detail = p.Noted().Held + "; the cluster keeps what was lost" + surplus.LostSize()
+			detail = p.Noted().Held + "; the cluster keeps what was lost"
 			return detail, pinset.Advise("this ends when the source has it again. If the loss was intended, %s", surplus.Accept(s.acceptance()))
 		}
 
 		versions, _ := s.pins(ctx) // after an error, p stands for the held versions
 		detail, advice = describeHeld(p, versions)
-		return detail + surplus.LostSize(), pinset.Advise("%s\nIf you have all that you need, or the change was intended, %s", advice, surplus.Accept(s.acceptance()))
+		return detail, pinset.Advise("%s\nIf you have all that you need, or the change was intended, %s", advice, surplus.Accept(s.acceptance()))
 	}
 	return "", pinset.Todo{}
 }

@@ -80,12 +80,13 @@ func (s Surplus) total() (sum Extent) {
 	return sum
 }
 
-// LostSize returns a sentence with the space that the guard's holds take, to follow another one.
-func (s Surplus) LostSize() string {
-	if s.lost.Bytes == 0 {
+// Stays returns the end of a title, such as ", so 3 items (12 MB) stay", or "" if nothing does.
+func (s Surplus) Stays() string {
+	total := s.total()
+	if total.Files == 0 {
 		return ""
 	}
-	return ". That takes " + pinset.FormatSize(s.lost.Bytes)
+	return ", so " + s.amount(total) + " " + english.PluralWord(int(total.Files), "stays", "stay")
 }
 
 // Acceptance says where a person can accept what a source has lost.
@@ -139,19 +140,15 @@ func (s Surplus) Kept(a Acceptance) *Kept {
 		reasons = append(reasons, s.amount(s.shrunk)+" from before it shrank")
 	}
 	rest := s.overdue
+	rest.Add(s.ending)
 	switch {
+	case rest.Files == 0:
 	case s.Marks.IsShort():
-		rest.Add(s.ending)
-		if rest.Files > 0 {
-			reasons = append(reasons, s.amount(rest)+" because "+s.fall())
-		}
-	case rest.Files > 0:
+		reasons = append(reasons, s.amount(rest)+" because "+s.fall())
+	case s.overdue.Files > 0:
 		reasons = append(reasons, s.amount(rest)+" until a look finds that its new data has arrived")
-		fallthrough
 	default:
-		if s.ending.Files > 0 {
-			reasons = append(reasons, s.amount(s.ending)+" until the time of --hold is over")
-		}
+		reasons = append(reasons, s.amount(rest)+" for the time of --hold, or longer if its new data has not arrived")
 	}
 
 	k := &Kept{Pins: total.Files, Bytes: total.Bytes, Detail: "beyond the source, the cluster keeps " + english.OxfordWordSeries(reasons, "and")}
@@ -192,7 +189,9 @@ func (d Delay) subject() string {
 func (s Surplus) Findings(a Acceptance, d Delay, now time.Time) (out []health.Finding) {
 	kept := s.Kept(a)
 	if d.Count > 0 && now.Sub(d.Since) >= day {
-		out = append(out, d.finding(a, kept))
+		f := d.finding(a, kept)
+		f.Title += s.Stays()
+		out = append(out, f)
 	}
 	if s.shrunk.Files == 0 && !s.Marks.IsShort() {
 		return out
@@ -200,14 +199,8 @@ func (s Surplus) Findings(a Acceptance, d Delay, now time.Time) (out []health.Fi
 
 	f := health.Finding{
 		Code: health.SourceCode + string(StateShrunk), Severity: health.Note,
-		Title:  fmt.Sprintf("source %q has shrunk, so %s of it stay", a.Source, s.amount(s.total())),
+		Title:  fmt.Sprintf("source %q has shrunk%s", a.Source, cmp.Or(s.Stays(), ", so nothing of it expires")),
 		Detail: kept.Detail, Todo: kept.Todo,
-	}
-	switch {
-	case kept.Pins == 0:
-		f.Title = fmt.Sprintf("source %q has shrunk, so nothing of it expires", a.Source)
-	case kept.Pins == 1:
-		f.Title += "s"
 	}
 	switch {
 	case s.shrunk.Files > 0 && s.LacksSpace:

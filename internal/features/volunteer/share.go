@@ -146,8 +146,8 @@ func (fl *Follower) findings() (out []health.Finding) {
 	}
 	accept := follow.Acceptance{Source: name}
 	if seen.held > 0 {
-		add(follow.StateHeld, health.Warning, "has lost much at once", health.Finding{
-			Detail: fmt.Sprintf("the published list no longer has %d of your items; you keep them%s", seen.held, seen.surplus.LostSize()),
+		add(follow.StateHeld, health.Warning, "has lost much at once"+seen.surplus.Stays(), health.Finding{
+			Detail: fmt.Sprintf("the published list no longer has %d of your items; you keep them", seen.held),
 			Todo:   pinset.Advise("if that was intended, %s", seen.surplus.Accept(accept)),
 		})
 	}
