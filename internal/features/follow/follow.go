@@ -123,6 +123,7 @@ type watcher struct {
 	next        time.Time // when the next pass is due
 	failures    int       // number of passes in a row that have failed
 	current     Look      // what the source had in the last pass; zero after a failure
+	lookedAt    time.Time // when it had that; see Pass.Corrected
 	settleAt    time.Time // when to look again whether new data has arrived; zero if none is awaited
 	renewed     time.Time // when this peer last announced the IPNS record
 	mended      time.Time // when a folder was last stored again because of lost data; zero once its version has a copy

@@ -224,10 +224,7 @@ func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits 
 			waits = true
 		case endOf(v).IsZero():
 			next[i] = r.WithEnd(v)
-		case r.isShort:
-		case !hasEndedBy(v, r.arrived):
-			waits = true
-		default:
+		case !r.isShort && hasEndedBy(v, r.arrived):
 			next[i] = r.letGo(v)
 		}
 	}

@@ -178,7 +178,7 @@ func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err 
 	if last < len(st.versions)-1 {
 		return st.versions[last].Created, nil
 	}
-	return st.rules.Corrected, nil
+	return st.lookedAt, nil
 }
 
 // noteNewVersions moves the marks. The newest version counts in each pass, so that the week can end.

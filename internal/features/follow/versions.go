@@ -61,6 +61,7 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	}
 
 	s.current = Look{Root: found.root, Extent: Extent{Files: found.files}}
+	s.lookedAt = s.members.CorrectedNow()
 	if s.def.Peer != "" {
 		s.noteSaved(ctx, p)
 	}
