@@ -233,7 +233,7 @@ func (s *State) unreadable(err error) error {
 	if s.hasOtherFormat() {
 		return pinset.Errorf(pinset.KindUnavailable, "cannot read the state in %s, which another version of pinfold has written: %v", s.cfg.Dir, err).
 			WithOpenHint("start that version, and save the pins: %s. Then move %s away and start this version. It downloads the state from members that run this version. If there are none: %s",
-				pinset.DoStateExport.With(">", "pins.json"), s.cfg.Dir, pinset.DoStateImport.With("pins.json"))
+				pinset.DoStateExport.With(pinset.Shell(">"), "pins.json"), s.cfg.Dir, pinset.DoStateImport.With("pins.json"))
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "cannot read the state in %s: %v", s.cfg.Dir, err).
 		WithOpenHint("check the disk. If the files are damaged, move %s away and start pinfold again. It then downloads the state from the other members", s.cfg.Dir)

@@ -212,7 +212,7 @@ func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string, base p
 	if isNotFound(err) {
 		return pinset.Invalid("the uploaded data is incomplete: %w", err).
 			WithHint("upload all blocks, for example a complete CAR file from %q. To fetch the rest from the network: ipfs pin add %s",
-				pinset.DoOtherProgram.With("ipfs dag export"), root)
+				pinset.DoOtherProgram.With("ipfs", "dag", "export"), root)
 	}
 	return err
 }

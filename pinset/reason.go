@@ -85,7 +85,7 @@ var reasons = [numReasons]reasonInfo{
 	ReasonLowerCluster: {name: "lower_cluster", member: "stores in another cluster, which does not take the data",
 		cure: "get more space in that cluster"},
 	ReasonOwnerPin: {name: "owner_pin", member: "has a direct pin on the IPFS node that is in the way",
-		cure: "remove that pin", action: DoOtherProgram.With("ipfs pin rm CID")},
+		cure: "remove that pin", action: DoOtherProgram.With("ipfs", "pin", "rm", "CID")},
 	ReasonSearching: {name: "searching", member: "is searching for the data"},
 	ReasonNotFound: {name: "not_found", member: "has searched for the data, and has not found it",
 		all: "nobody who is online has the data"},

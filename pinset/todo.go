@@ -2,7 +2,6 @@ package pinset
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 )
 
@@ -14,11 +13,16 @@ type Action struct {
 	Remote bool       `json:"remote,omitempty"` // whether it is done on another computer, usually by somebody else
 }
 
-// With returns an action of this kind. The arguments are formatted as by fmt.Sprint.
+// With returns an action of this kind. It formats each argument as fmt.Sprint does, and quotes it for a
+// shell if it needs that, unless it has the type Shell.
 func (k ActionKind) With(args ...any) Action {
 	a := Action{Kind: k}
 	for _, arg := range args {
-		a.Args = append(a.Args, fmt.Sprint(arg))
+		typed, isShell := arg.(Shell)
+		if !isShell {
+			typed = Shell(ShellWord(fmt.Sprint(arg)))
+		}
+		a.Args = append(a.Args, string(typed))
 	}
 	return a
 }
@@ -119,16 +123,4 @@ func (t Todo) Split() []string {
 		rest = strings.TrimPrefix(after, "`")
 	}
 	return append(texts, rest)
-}
-
-// Quote returns a text as one argument of a command that people paste into a shell. Other members
-// choose the names, and a shell runs some of what stands between double quotes. Between single
-// quotes, fish obeys a backslash, so those of the text stand outside.
-func Quote(text string) string {
-	quoted := strconv.QuoteToGraphic(text)
-	if !strings.ContainsAny(text, "$`!") {
-		return quoted
-	}
-	printable := strings.NewReplacer(`\\`, `'\\'`, `\"`, `"`, `'`, `'\''`).Replace(quoted[1 : len(quoted)-1])
-	return "'" + printable + "'"
 }

@@ -11,7 +11,7 @@ func TestQuotedNameRunsNothingInAShell(t *testing.T) {
 		"it's `id`":       "'it'\\''s `id`'",
 		"\"wow!\"\x1b":    `'"wow!"\x1b'`,
 	} {
-		if got := Quote(name); got != want {
+		if got := Quote(name); string(got) != want {
 			t.Errorf("%q: got %s, want %s", name, got, want)
 		}
 	}

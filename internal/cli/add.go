@@ -15,7 +15,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -233,7 +232,7 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 		return in, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
 	}
 	if info.IsDir() && !c.Bool("recursive") {
-		return in, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", datadir.ShellWord(arg))
+		return in, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", pinset.ShellWord(arg))
 	}
 	if in.path, err = filepath.Abs(arg); err != nil {
 		return in, err

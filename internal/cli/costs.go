@@ -36,7 +36,7 @@ func checkOnlyCopies(c *cli.Context, running *client.Client, leaving []members.L
 
 	var drains []string
 	for _, name := range holders {
-		drains = append(drains, "`pinfold drain "+name+"`")
+		drains = append(drains, "`pinfold drain "+pinset.ShellWord(name)+"`")
 	}
 	return pinset.Errorf(pinset.KindRefused, "%s", text).
 		WithHint("run %s, and wait until the others have copied the data. To lose it instead, repeat the command with --force", strings.Join(drains, " and "))

@@ -313,7 +313,7 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range running.KnownPeers(c.Context) {
 		if err == nil && p.ID == by && steward.MustPromote(p) {
-			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold peers role %s admin", steward.Name, newName), 0)
+			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold peers role %s admin", steward.Name, pinset.ShellWord(newName)), 0)
 		}
 	}
 

@@ -141,9 +141,9 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 // asArgument returns a name as the last argument of a command, even if it looks like a flag.
 func asArgument(name string) string {
 	if strings.HasPrefix(name, "-") {
-		return "-- " + datadir.ShellWord(name)
+		return "-- " + pinset.ShellWord(name)
 	}
-	return datadir.ShellWord(name)
+	return pinset.ShellWord(name)
 }
 
 // otherPeers returns the directories of this computer's peers in the other clusters. With --api, there are none.
@@ -167,7 +167,7 @@ func lineInCluster(line []string, dir datadir.Dir) string {
 		flag, _, hasValue := strings.Cut(line[i], "=")
 		switch {
 		case flag != "--dir" && flag != "--cluster":
-			words = append(words, datadir.ShellWord(line[i]))
+			words = append(words, pinset.ShellWord(line[i]))
 		case !hasValue:
 			i++
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -24,7 +23,7 @@ func catCommand() *cli.Command {
 			return download(c, func(running *client.Client, path string) error {
 				body, err := listfolder.NewReader(running).ReadFrom(c.Context, path, 0)
 				if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
-					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: pinfold ls %s", datadir.ShellWord(c.Args().First()))
+					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: pinfold ls %s", pinset.ShellWord(c.Args().First()))
 				}
 				if err != nil {
 					return err
@@ -163,7 +162,7 @@ func checkResolved(c *cli.Context, running *client.Client, path string) error {
 	case s.Path.Wrong != "":
 		return pinset.NotFound("the address of %q is wrong: %s", c.Args().First(), s.Path.Wrong).WithHint("remove it, and add the correct address")
 	}
-	return pinset.NotFound("the members have not found this address yet").WithHint("pinfold status %s", datadir.ShellWord(c.Args().First()))
+	return pinset.NotFound("the members have not found this address yet").WithHint("pinfold status %s", pinset.ShellWord(c.Args().First()))
 }
 
 // withVersionsHint replaces the error about a path that an item does not have. asked is what the

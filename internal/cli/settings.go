@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/daemon/config"
-	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -64,7 +63,7 @@ const assignmentsUsage = "KEY=VALUE [KEY=VALUE …]"
 type assignment struct{ key, value string }
 
 // String returns the assignment as an argument for a shell.
-func (a assignment) String() string { return a.key + "=" + datadir.ShellWord(a.value) }
+func (a assignment) String() string { return a.key + "=" + pinset.ShellWord(a.value) }
 
 // parseAssignments reads any mix of KEY=VALUE and KEY VALUE.
 func parseAssignments(args []string) ([]assignment, error) {

@@ -145,7 +145,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	fmt.Fprintf(c.App.Writer, "Tell each other member in person, and ask it to run: pinfold steward accept %s\n", cmp.Or(now.Name, "NAME"))
+	fmt.Fprintf(c.App.Writer, "Tell each other member in person, and ask it to run: pinfold steward accept %s\n", pinset.ShellWord(cmp.Or(now.Name, "NAME")))
 	if done.Invite != nil {
 		fmt.Fprintf(c.App.Writer, "If a member does not see your claim, send it this invite in a private message,\nfor `pinfold join --again`:\n%s\n", done.Invite.Text)
 		fmt.Fprintf(c.App.Writer, "It is valid until %s, and a stranger could join with it as an observer.\n", done.Invite.Expires.Local().Format(inviteTime))

@@ -167,7 +167,7 @@ func wrapLine(line string, indent int) string {
 var sentenceAfterCommand = regexp.MustCompile(`(: pinfold (?:"[^"]*"|'[^']*'|[^"',;(\n])+?)\. ([A-Z])`)
 
 // commandInText matches commands in backquotes, and those after a colon.
-var commandInText = regexp.MustCompile("`[^`]*`|: (pinfold|ipfs) ([^(,]|,[^ ])*$")
+var commandInText = regexp.MustCompile("`[^`]*`|" + `: (pinfold|ipfs) ("(\\.|[^"\\])*"|'[^']*'|[^(,]|,[^ ])*$`)
 
 func words(line string) []string {
 	const space = "\x00" // stands for a space inside a command, so that strings.Fields does not split the command

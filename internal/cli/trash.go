@@ -14,7 +14,6 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -158,7 +157,7 @@ func mentionTrashWith(c *cli.Context, note, name string) {
 	if c.Bool("json") {
 		return
 	}
-	name = datadir.ShellWord(cmp.Or(name, "NAME"))
+	name = pinset.ShellWord(cmp.Or(name, "NAME"))
 
 	fmt.Fprintln(c.App.ErrWriter, note)
 	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  to bring it back: pinfold pin restore"), name)

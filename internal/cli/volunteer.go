@@ -66,7 +66,7 @@ func startVolunteer(c *cli.Context) error {
 	}
 	if !c.IsSet("give") {
 		return pinset.Invalid("say how much disk space you lend").
-			WithHint("pinfold volunteer %s --give 50GB\nIf you already help this archive, name your cluster for it with --cluster", settings.Address)
+			WithHint("pinfold volunteer %s --give 50GB\nIf you already help this archive, name your cluster for it with --cluster", pinset.ShellWord(settings.Address))
 	}
 
 	options.Volunteer = settings.Address

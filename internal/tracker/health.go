@@ -130,7 +130,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 	add(s.Garbage > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), health.Finding{Code: "garbage", Severity: health.Warning,
 		Title: fmt.Sprintf("%s of removed items are still on the disk of the IPFS node, and pinfold needs the space", pinset.FormatSize(s.Garbage)),
 		Todo: pinset.Advise("run %q, which also deletes everything that you have not pinned yourself. To let pinfold do this when it needs space, type: %s",
-			pinset.DoOtherProgram.With("ipfs repo gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))})
+			pinset.DoOtherProgram.With("ipfs", "repo", "gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))})
 	f := health.Finding{Code: "traffic-used-up", Severity: health.Info, Title: "the traffic limit is reached; nothing new is fetched",
 		Detail: use.String(), Todo: pinset.Advise("wait, or allow more: %s", pinset.DoConfigSetTrafficDay.With("50GB", "traffic.month", "800GB"))}
 	if !use.Until.IsZero() {

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"time"
 
@@ -104,18 +103,7 @@ func (d Dir) Command() string {
 	if def, err := DefaultDir(); err == nil && string(d) == def {
 		return "pinfold"
 	}
-	return "pinfold --dir " + ShellWord(string(d))
-}
-
-// plainWord matches the texts that a shell takes as they are.
-var plainWord = regexp.MustCompile(`^[\pL\pN_./:,@+=-][\pL\pN_./:,@+=~-]*$`)
-
-// ShellWord returns a path or a name as one argument of a command, in quotes only if it needs them.
-func ShellWord(text string) string {
-	if plainWord.MatchString(filepath.ToSlash(text)) {
-		return text
-	}
-	return pinset.Quote(text)
+	return "pinfold --dir " + pinset.ShellWord(string(d))
 }
 
 // Lock creates and locks the directory, and upgrades it to the format of this version.

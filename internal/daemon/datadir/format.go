@@ -104,7 +104,7 @@ func (errBeforeRelease) Unwrap() error { return identity.ErrOlder }
 func (d Dir) olderError(why error) error {
 	return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, why).
 		WithHint("nothing in it was changed. Save the items with that version: %s. Keep its peers running, found a new cluster in another directory, and run there: %s",
-			pinset.DoStateExport.With(">", "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
+			pinset.DoStateExport.With(pinset.Shell(">"), "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
 }
 
 // RefuseNewer returns an error if a newer version has upgraded the directory of any peer of this

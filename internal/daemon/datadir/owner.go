@@ -44,7 +44,7 @@ func (d Dir) checkOwners(isTrusted func(uid int) bool) error {
 			}
 			if uid, known := disk.OwnerOf(info); known && !isTrusted(uid) {
 				return pinset.Invalid("%s belongs to the user %s, who could control this peer with it", path, userName(uid)).
-					WithHint("remove it. If you have checked it and trust it, make it yours: sudo chown -R %d %s", os.Geteuid(), ShellWord(path))
+					WithHint("remove it. If you have checked it and trust it, make it yours: sudo chown -R %d %s", os.Geteuid(), pinset.ShellWord(path))
 			}
 		}
 		return nil

@@ -196,7 +196,7 @@ func (c Change) event(author string) health.Event {
 		e.Text = author + " restored " + list
 	case health.EventRepaired:
 		e.Text = repairText(author, c)
-		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", ">", "report.html"))
+		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", pinset.Shell(">"), "report.html"))
 	default:
 		e.Text, e.Peer, e.Name = expiredText(list, c), "", ""
 	}

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,27 +116,17 @@ func (d Definition) pinOptions() (text string) {
 		value := d.Options[name]
 		switch key, isMeta := strings.CutPrefix(name, "meta-"); {
 		case isMeta:
-			text += " --meta " + shellWord(key+"="+value)
+			text += " --meta " + pinset.ShellWord(key+"="+value)
 		case name == "origins": // only the API has this option
 		case name == "user-allocations":
-			text += " --on " + shellWord(value)
+			text += " --on " + pinset.ShellWord(value)
 		case name == "split" && value == "true":
 			text += " --split"
 		default:
-			text += " --" + name + "=" + shellWord(value)
+			text += " --" + name + "=" + pinset.ShellWord(value)
 		}
 	}
 	return text
-}
-
-var plainWord = regexp.MustCompile(`^[\w+,.:=/-]+$`)
-
-// shellWord quotes a text from another member, so that a POSIX shell runs no part of it.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // Template returns a pin without a CID that has the options of the definition.

@@ -180,7 +180,7 @@ func (s source) reviveAdvice() pinset.Todo {
 // addAgain returns the command that goes on with the source under its name.
 func (s source) addAgain() pinset.Action {
 	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"}[s.def.kind()], "SOURCE")
-	return pinset.DoFollowAdd.With(what, "--name", pinset.Quote(s.name)+s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions())
+	return pinset.DoFollowAdd.With(what, "--name", pinset.Quote(s.name)+pinset.Shell(s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions()))
 }
 
 // takeOverAdvice says how this member, with its role, can go on with the source of another one.

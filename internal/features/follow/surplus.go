@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -173,7 +174,7 @@ type Delay struct {
 func (d *Delay) Add(name string) {
 	d.Count++
 	if len(d.names) < 3 {
-		d.names = append(d.names, pinset.Quote(name))
+		d.names = append(d.names, strconv.Quote(name))
 	}
 }
 

@@ -325,7 +325,7 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 	found, err := resolver.Resolve(ctx, listname.Saved{Address: path})
 	if kind := pinset.KindOf(err); err != nil && kind != pinset.KindInvalid && kind != pinset.KindConflict {
 		err = pinset.Errorf(kind, "%w", err).WithHint("ask a volunteer or a former member to go online. A name ends two days after the last of them has stopped. "+
-			"You can also import a list by its CID: a volunteer finds that with %s, and a member in %q, as \"%s\"", pinset.DoPinLs.Elsewhere(), pinset.DoOtherProgram.With("ipfs pin ls --names"), pinName)
+			"You can also import a list by its CID: a volunteer finds that with %s, and a member in %q, as \"%s\"", pinset.DoPinLs.Elsewhere(), pinset.DoOtherProgram.With("ipfs", "pin", "ls", "--names"), pinName)
 	}
 	if err != nil {
 		return api.Failed[json.RawMessage](err)

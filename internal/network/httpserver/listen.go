@@ -114,7 +114,7 @@ func (c Config) listenError(addr string, err error) error {
 		_, port, _ := net.SplitHostPort(addr)
 		inUse := pinset.Errorf(pinset.KindConflict, "another program is using this port").
 			WithHint("find it with %q, or choose another port: %s",
-				pinset.DoOtherProgram.With("ss -ltnp 'sport = :"+port+"'"), pinset.DoConfigSet.With(c.Name+".listen", "ADDRESS"))
+				pinset.DoOtherProgram.With("ss", "-ltnp", "sport = :"+port), pinset.DoConfigSet.With(c.Name+".listen", "ADDRESS"))
 		return pinset.Wrap(pinset.KindConflict, inUse, "%s address %s", c.Name, addr)
 	}
 	return pinset.Wrap(pinset.KindUnavailable, err, "listen on %s address %s", c.Name, addr)

@@ -252,7 +252,7 @@ func (r *Reclaimer) RefusedAddHint() pinset.Todo {
 	hint := pinset.Advise("%slend more disk space with %q, or remove something", r.trashHint(), pinset.DoConfigSetGive.With("SIZE"))
 	if r.node.KeepsUnpinned() && r.cfg.CollectGarbage == nil {
 		hint = pinset.Advise("%s. Kubo keeps what it has already received until you run %q, which also deletes everything that you have not pinned yourself. To let pinfold do this when it needs space, type: %s",
-			hint, pinset.DoOtherProgram.With("ipfs repo gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))
+			hint, pinset.DoOtherProgram.With("ipfs", "repo", "gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))
 	}
 	return hint
 }
