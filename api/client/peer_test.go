@@ -1,5 +1,3 @@
-//go:build secondtier
-
 package client_test
 
 import (
