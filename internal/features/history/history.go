@@ -188,8 +188,10 @@ func (h *History) recordHistory(ctx context.Context) error {
 	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()
 	var pruned, saved time.Time
+	var saveIsDue <-chan time.Time // nil unless a crash would forget removals
 	for {
 		select {
+		case <-saveIsDue:
 		case <-ctx.Done():
 			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Now(), h.state.Authority().Policy().MassRemoval, h.trashTime())
 			return ctx.Err()
@@ -219,6 +221,11 @@ func (h *History) recordHistory(ctx context.Context) error {
 		}
 		if err != nil && ctx.Err() == nil {
 			h.log.Error("cannot record removed pins, so they cannot be restored; will retry", "err", err)
+		}
+
+		saveIsDue = nil
+		if err == nil && h.mass.isUnsaved() {
+			saveIsDue = time.After(massSaveInterval)
 		}
 		_ = wait.Sleep(ctx, historyPause) // let new log entries accumulate
 	}

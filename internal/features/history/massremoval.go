@@ -72,6 +72,8 @@ type takenPin struct {
 	setBy    peer.ID // who has stored the pin; "" if not known
 	bytes    uint64
 	bySource bool // whether its source has let it expire
+
+	isReplaced bool // whether its item has a later version, and no source holds this one
 }
 
 // massRemovals finds mass removals, and remembers them until they are undone or accepted.
@@ -81,7 +83,7 @@ type massRemovals struct {
 	mu     sync.Mutex
 	runs   []*removalRun
 	dirty  bool                    // whether runs has changed since it was stored
-	recent map[uint64]recentChange // by the hash of the pin's key
+	recent map[uint64]recentChange // by the hash of the key of a pin, or of an item that has lost a version
 	seed   maphash.Seed
 
 	hasCleared bool // whether recent has lost entries
@@ -134,7 +136,16 @@ func (m *massRemovals) noteRemoved(by peer.ID, kind Change, taken []takenPin, pi
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range taken {
-		if !m.counts(p, by, now) {
+		// A member must not get rid of an old item by first giving it a version of today.
+		item := maphash.Comparable(m.seed, p.ItemKey())
+		counts := m.counts(p, by, now)
+		if p.isReplaced {
+			if counts {
+				m.recent[item] = recentChange{trashed: true}
+			}
+			continue
+		}
+		if !counts && (!m.recent[item].trashed || p.Expired(now)) {
 			continue
 		}
 
@@ -172,6 +183,13 @@ func (m *massRemovals) runOf(by peer.ID, bySource bool, now time.Time) *removalR
 	run := &removalRun{By: by, BySource: bySource, First: now.Unix()}
 	m.runs = append(m.runs, run)
 	return run
+}
+
+// isUnsaved reports whether a crash would forget a change.
+func (m *massRemovals) isUnsaved() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.dirty
 }
 
 // measure notes what is left after the latest removals. It calls totals only if there are any.
@@ -374,8 +392,8 @@ func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, 
 	return err
 }
 
-// takenPins describes the pins of a record, without the versions that a later one has replaced.
-// bySource has the keys of those that their source has let expire.
+// takenPins describes the pins of a record. bySource has the keys of those that
+// their source has let expire.
 func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map[string]bool) (taken []takenPin, err error) {
 	newest := map[pinset.ItemKey]uint64{} // the number of each item's newest version
 	for _, r := range rec.Pins {
@@ -393,7 +411,8 @@ func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map
 			number = item.Newest().Number
 			newest[p.ItemKey()] = number
 		}
-		if number > p.Number {
+		if number > p.Number && p.Noted().Held == "" {
+			taken = append(taken, takenPin{Pin: p, setBy: peer.ID(r.SetBy), isReplaced: true})
 			continue
 		}
 

@@ -100,6 +100,26 @@ func TestRemovalsAddUp(t *testing.T) {
 	}
 }
 
+func TestOldItemsCannotHideBehindVersionsOfToday(t *testing.T) {
+	f := newFamily(t, 2*fewestRemoved)
+	asVersion := func(p *takenPin) { p.Pin = p.AsNewItem(pinset.ItemID(1 + f.taken%fewestRemoved)) }
+	f.remove(fewestRemoved, func(p *takenPin) {
+		asVersion(p)
+		p.isReplaced = true
+	}, time.Minute)
+	if f.isWarned() {
+		t.Error("replaced versions raise a warning")
+	}
+
+	f.remove(fewestRemoved, func(p *takenPin) {
+		asVersion(p)
+		p.setBy, p.Created = ann, f.now
+	}, time.Minute)
+	if !f.isWarned() {
+		t.Error("the items are gone without a warning")
+	}
+}
+
 // A member that restores or rewrites old pins has not just added them, so it cannot remove them silently.
 func TestOldPinsCannotBecomePinsOfToday(t *testing.T) {
 	restore, rewrite := pinset.LogEntry{Author: ann}, pinset.LogEntry{Author: ann}
