@@ -360,6 +360,9 @@ func sourceNotes(app *cli.App, s follow.Source) (notes []string) {
 			notes = append(notes, "what to do: "+adviceInCluster(app, kept.Todo))
 		}
 	}
+	if s.Renews > 0 {
+		add("it may replace " + count(int(s.Renews), "file") + " a day without a warning")
+	}
 	if s.OnRequest {
 		add("it is looked at only on request")
 	}

@@ -36,6 +36,9 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	if err := s.checkNameIsFree(ctx); err != nil {
 		return Source{}, err
 	}
+	if s, err = s.withKnownRenews(ctx); err != nil {
+		return Source{}, err
+	}
 	if s.def.kind() == KindFolder {
 		if s, err = s.withAddedItem(ctx); err != nil {
 			return Source{}, err
@@ -58,6 +61,16 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	added, err := s.describe(ctx)
 	added.IsFirst = len(before) == 0
 	return added, err
+}
+
+// withKnownRenews returns a source that keeps its value of --renews, which `follow sync` can have set.
+func (s source) withKnownRenews(ctx context.Context) (source, error) {
+	defs, err := s.definitions(ctx)
+	if def, exists := defs[s.name]; exists && s.def.Renews == 0 {
+		s.def.Renews = s.source(s.name, def).def.Renews
+		s.at.Renews = s.def.Renews
+	}
+	return s, err
 }
 
 // start makes the first pass, and defines the source. If the peer stops before that is done, the

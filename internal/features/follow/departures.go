@@ -54,6 +54,9 @@ func (r Pass) Postpone(p pinset.Pin) pinset.Pin {
 // HasEnded reports whether the end of a pin has passed.
 func (r Pass) HasEnded(p pinset.Pin) bool { return hasEndedBy(p, r.Corrected) }
 
+// IsOverdue reports whether a pin is still there a day after its end.
+func (r Pass) IsOverdue(p pinset.Pin) bool { return hasEndedBy(p, r.Corrected.Add(-day)) }
+
 func hasEndedBy(p pinset.Pin, t time.Time) bool { return !endOf(p).IsZero() && !t.Before(endOf(p)) }
 
 func (r Pass) leftAt(p pinset.Pin) time.Time { return endOf(p).Add(-r.Hold) }
@@ -95,11 +98,15 @@ func (r Pass) Accept(m *Marks, left []Departure) {
 	}
 }
 
-// Rebuild makes missing marks from a set and the pins that have left it. It repeats the look before
-// each departure that nobody has accepted.
+// Rebuild gives the marks what they have missed, because they were lost or come from a backup. It repeats
+// the look before each departure that nobody has accepted, as far as that had newer pins than they know.
 func (r Pass) Rebuild(m *Marks, kept []Amount, left []Departure) {
+	var known time.Time
 	if !m.isMissing() {
-		return
+		known = m.Last.Until
+		if r.Renews > 0 { // the marks ignore spikes
+			return
+		}
 	}
 
 	came := slices.Clone(kept)
@@ -125,7 +132,9 @@ func (r Pass) Rebuild(m *Marks, kept []Amount, left []Departure) {
 			look.Add(came[0].Extent)
 			look.Until = came[0].Since
 		}
-		m.note(look, look.Extent, gone.Since)
+		if look.Until.After(known) {
+			m.note(look, look.Extent, gone.Since)
+		}
 		look.Subtract(gone.Extent)
 	}
 }

@@ -249,6 +249,51 @@ func TestOverwrittenDatabasesAlarmOnce(t *testing.T) {
 	})
 }
 
+func TestMarksFromABackupCatchUp(t *testing.T) {
+	forEachKind(t, func(t *testing.T, f *followed) {
+		f.s.def.Keep = 1
+		f.live(span(0, 4), 1)
+		backup := f.s.local.loadMarks("x")
+		grown := f.look(span(0, 6), false)
+		f.deliver(grown)
+		f.wait(day)
+
+		memberstest.Must(t, 0, f.s.local.saveMarks("x", backup))
+		f.live(span(2, 6), 16)
+		if !f.keeps(grown) {
+			t.Error("a third has expired")
+		}
+	})
+}
+
+func TestOnlyVersionSetsTheMark(t *testing.T) {
+	f := newFollowed(t, KindFolder, 20)
+	first := f.look(span(0, 4), false)
+	f.deliver(first)
+	delete(f.arrived, first[0]) // as when it lacks a copy at a new member
+	f.wait(day)
+	f.live(span(2, 4), 1)
+	f.expectSays("when half is gone", "note source-shrunk")
+}
+
+func TestSlowEditsBesideAnOldVersionRaiseNoAlarm(t *testing.T) {
+	f := newFollowed(t, KindFolder, 20)
+	f.s.def.Keep, f.s.def.Hold, f.s.def.Schedule = 1, 3600, Schedule{Monthly: 12}
+	for n := range 12 {
+		f.live(span(n, n+20), 2)
+		f.expectSays("after one edit in two days", "")
+	}
+}
+
+func TestAddingAgainKeepsRenews(t *testing.T) {
+	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "dump")
+	name := m.add(dir).Name
+	memberstest.Value(m.SyncSource(m.ctx, SyncQuery{Name: name, Force: true, Renews: 10}))
+	if got := m.add(dir).Renews; got != 10 {
+		t.Errorf("renews = %d, want 10", got)
+	}
+}
+
 func TestOtherWatcherOfANameLearnsOfTheAcceptance(t *testing.T) {
 	f := newFollowed(t, KindName, 20)
 	f.live(span(0, 4), 1)

@@ -65,6 +65,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	}
 
 	d.Omitted = s.omitted()
+	d.Renews = s.def.Renews
 	d.OnRequest = s.def.Every == Never
 	d.ReadsAll = s.observed().readsAll
 	if s.def.hasVersions() {

@@ -77,6 +77,8 @@ type Source struct {
 
 	Omitted []folder.Omission `json:"omitted,omitempty"` // what the last good pass of a folder has left out or could not read; only on the peer that watches it, and not after a restart
 
+	Renews uint32 `json:"renews,omitempty"` // number of files that the source may replace in a day, if a person has said so
+
 	OnRequest bool   `json:"on_request,omitempty"` // whether only requests start a pass
 	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
 

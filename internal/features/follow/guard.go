@@ -102,7 +102,7 @@ func (st *settlement) compareVersions(ctx context.Context) error {
 		if next == len(versions) {
 			break
 		}
-		older := slices.DeleteFunc(baselines(versions, i), func(b int) bool { return !st.copiesOf(ctx, b).exist })
+		older := slices.DeleteFunc(baselines(versions, i, st.rules.Hold), func(b int) bool { return !st.copiesOf(ctx, b).exist })
 		if err := st.holdBeforeLoss(ctx, append([]int{i}, older...), next); err != nil {
 			return err
 		}
@@ -139,9 +139,14 @@ func markDamaged(versions []pinset.Pin) {
 // baselines returns the versions before last with which the one after last is compared as well, the
 // newest first. They were in use within a week, and after the last loss that was reported. Their
 // distances double, so that they are few.
-func baselines(versions []pinset.Pin, last int) (older []int) {
+func baselines(versions []pinset.Pin, last int, hold time.Duration) (older []int) {
 	since, first := versions[last+1].Created.Add(-week), last
 	for first > 0 && !versions[first].Noted().Loss && versions[first].Created.After(since) {
+		// If the versions between two have expired, the older one may have been replaced long ago.
+		before := versions[first-1]
+		if hold < week && before.Number+1 < versions[first].Number && !before.Created.After(since) {
+			break
+		}
 		first--
 	}
 	for distance := 2; last+1-distance > first; distance *= 2 {

@@ -104,8 +104,9 @@ func (l *nodeLooks) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals)
 			break
 		}
 
-		if m.Marks.isMissing() {
-			r.Rebuild(&m.Marks, amountsOf(pins, facts), slices.DeleteFunc(slices.Clone(left), func(d Departure) bool { return !facts.hasArrived(*d.Pin) }))
+		if len(left) > 0 { // only pins that have arrived have a size
+			kept := slices.DeleteFunc(amountsOf(pins, facts), func(a Amount) bool { return a.Bytes == 0 })
+			r.Rebuild(&m.Marks, kept, slices.DeleteFunc(slices.Clone(left), func(d Departure) bool { return d.Bytes == 0 }))
 		}
 		m.Marks.Note(l.goal.Look, r)
 		if l.latest.IsZero() {

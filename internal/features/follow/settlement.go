@@ -42,6 +42,9 @@ func (s source) settleVersions(ctx context.Context) error {
 	})
 	compareErr := st.compareVersions(ctx)
 	arrived, countErr := st.noteVersions(ctx)
+	if len(stored) == 1 { // nothing can expire, and a later pass counts again
+		countErr = nil
+	}
 	st.holdLooks()
 	next, waits := planExpiry(st.versions, expiryRules{
 		retention: s.def.retention(), Pass: st.rules, isShort: st.memory.Marks.IsShort(), arrived: arrived,
@@ -147,10 +150,6 @@ func (st *settlement) delay(ctx context.Context) (d Delay) {
 // noteVersions gives the marks each version that has reached its holders, also those that another
 // watcher has made. It returns the time of the last complete look, or zero.
 func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err error) {
-	if len(st.versions) < 2 { // nothing can expire
-		return time.Time{}, nil
-	}
-
 	m := &st.memory
 	st.resetIfAccepted(ctx)
 	if err := st.noteNewVersions(ctx); err != nil {

@@ -140,8 +140,8 @@ func (s source) pass(ctx context.Context, force bool) error {
 	}
 
 	err := s.passByKind(ctx, force)
-	if err == nil && len(before) > 0 {
-		err = s.acceptLosses(ctx, before)
+	if len(before) > 0 && (err == nil || isForWantOfSpace(err)) { // the holds may be what takes the space
+		err = cmp.Or(s.acceptLosses(ctx, before), err)
 	} else if force && errors.Is(err, errOlderRecord) {
 		if err = s.forgetRecords(ctx); err == nil {
 			err = s.passByKind(ctx, false)

@@ -32,14 +32,17 @@ func (s source) noteSpace(ctx context.Context, passErr error) {
 
 // lacksSpace reports whether the pass has found no room, or a holder of a version is nearly full.
 func (s source) lacksSpace(newest pinset.Pin, passErr error) bool {
-	isRefused := passErr != nil && pinset.KindOf(passErr) == pinset.KindRefused
-	if isRefused || errors.Is(passErr, pinset.ErrDiskFull) {
+	if isForWantOfSpace(passErr) {
 		return true
 	}
 	holders := s.cfg.Pins.Allocate(newest)
 	return slices.ContainsFunc(s.cfg.Pins.Disks(), func(p pinset.Peer) bool {
 		return slices.Contains(holders, p.ID) && p.Used > p.Lent-p.Lent/10
 	})
+}
+
+func isForWantOfSpace(err error) bool {
+	return err != nil && pinset.KindOf(err) == pinset.KindRefused || errors.Is(err, pinset.ErrDiskFull)
 }
 
 func (s source) measureOld(ctx context.Context, versions []pinset.Pin) oldVersions {

@@ -21,18 +21,23 @@ import (
 // Kept describes what the cluster keeps although its source no longer has it.
 type Kept struct {
 	Pins   uint64 `json:"pins"`   // number of items, or of versions
-	Bytes  uint64 `json:"bytes"`  // space that one copy takes; for the versions of another member's source, an estimate
+	Bytes  uint64 `json:"bytes"`  // space that one copy takes; for versions that this peer has not compared, the most that it can take
 	Detail string `json:"detail"` // says how much is kept, and why
 	pinset.Todo
 }
 
-// Untold returns s.Kept, or nil if s.Detail has said the same.
+// Untold returns the part of s.Kept that s.Detail and s.Todo have not said, or nil.
 func (s Source) Untold() *Kept {
-	if s.State == StateHeld || s.State == StateShrunk || s.State == StateWaiting {
+	switch {
+	case s.Kept == nil || s.State == StateShrunk || s.State == StateWaiting:
 		return nil
+	case s.State == StateHeld:
+		return &Kept{Detail: s.Kept.Detail}
 	}
 	return s.Kept
 }
+
+const nounVersion = "version"
 
 // Surplus adds up the pins that stay beyond their source. In its extents, Files counts pins.
 type Surplus struct {
@@ -46,6 +51,8 @@ type Surplus struct {
 	overdue Extent  // past their end
 	ending  Extent  // before their end
 	example cid.Cid // one of those that a mark holds
+
+	isUpperBound bool // whether some versions count with their whole size
 }
 
 // Add counts a pin that the source no longer needs, and that takes some bytes. isOverdue says
@@ -71,7 +78,11 @@ func (e Extent) exceeds(other Extent) bool { return e.Files > other.Files || e.B
 
 // amount returns a text such as "3 items (12 MB)".
 func (s Surplus) amount(e Extent) string {
-	return fmt.Sprintf("%s (%s)", counted(int(e.Files), s.Noun), pinset.FormatSize(e.Bytes))
+	size := pinset.FormatSize(e.Bytes)
+	if s.isUpperBound {
+		size = "up to " + size
+	}
+	return fmt.Sprintf("%s (%s)", counted(int(e.Files), s.Noun), size)
 }
 
 func (s Surplus) total() (sum Extent) {
@@ -117,13 +128,13 @@ func (s Surplus) Accept(a Acceptance) pinset.Todo {
 func (s Surplus) fall() string {
 	m := s.Marks
 	if m.Bytes.isShort() {
-		return fmt.Sprintf("it has shrunk from %s to %s", pinset.FormatSize(m.Bytes.Size), pinset.FormatSize(m.Last.Bytes))
+		return fmt.Sprintf("the source has shrunk from %s to %s", pinset.FormatSize(m.Bytes.Size), pinset.FormatSize(m.Last.Bytes))
 	}
 	noun := "item"
 	if m.Last.Root.Defined() {
 		noun = "file"
 	}
-	return fmt.Sprintf("it has shrunk from %d to %s", m.Files.Size, counted(int(m.Last.Files), noun))
+	return fmt.Sprintf("the source has shrunk from %d to %s", m.Files.Size, counted(int(m.Last.Files), noun))
 }
 
 // Kept describes the surplus, or returns nil if there is none.
@@ -135,10 +146,10 @@ func (s Surplus) Kept(a Acceptance) *Kept {
 
 	var reasons []string
 	if s.lost.Files > 0 {
-		reasons = append(reasons, s.amount(s.lost)+" from before it lost much at once")
+		reasons = append(reasons, s.amount(s.lost)+" from before the source lost much at once")
 	}
 	if s.shrunk.Files > 0 {
-		reasons = append(reasons, s.amount(s.shrunk)+" from before it shrank")
+		reasons = append(reasons, s.amount(s.shrunk)+" from before the source shrank")
 	}
 	rest := s.overdue
 	rest.Add(s.ending)
@@ -147,17 +158,22 @@ func (s Surplus) Kept(a Acceptance) *Kept {
 	case s.Marks.IsShort():
 		reasons = append(reasons, s.amount(rest)+" because "+s.fall())
 	case s.overdue.Files > 0:
-		reasons = append(reasons, s.amount(rest)+" until a look finds that its new data has arrived")
+		reasons = append(reasons, s.amount(rest)+" until a look finds that the new data has arrived")
 	default:
-		reasons = append(reasons, s.amount(rest)+" for the time of --hold, or longer if its new data has not arrived")
+		reasons = append(reasons, s.amount(rest)+" that the source no longer has, for the time of --hold, or longer if the new data has not arrived")
 	}
 
-	k := &Kept{Pins: total.Files, Bytes: total.Bytes, Detail: "beyond the source, the cluster keeps " + english.OxfordWordSeries(reasons, "and")}
+	k := &Kept{Pins: total.Files, Bytes: total.Bytes, Detail: "the cluster keeps " + english.OxfordWordSeries(reasons, "and")}
 	if len(reasons) == 0 {
-		k.Detail = "nothing of the source expires, because " + s.fall()
+		k.Detail = "nothing expires, because " + s.fall()
 	}
-	if total != s.ending || s.Marks.IsShort() { // the others go by themselves
-		k.Todo = pinset.Advise("if you no longer need the old data, %s", a.advice())
+	if total == s.ending && !s.Marks.IsShort() { // these go by themselves
+		return k
+	}
+
+	k.Todo = pinset.Advise("if you no longer need the old data, %s", a.advice())
+	if s.Noun == nounVersion {
+		k.Todo = pinset.Advise("%s\nThe old versions then stay only as long as the schedule keeps them", k.Todo)
 	}
 	return k
 }
@@ -226,7 +242,7 @@ func (d Delay) finding(a Acceptance, kept *Kept) health.Finding {
 	if d.LacksSpace {
 		f.Title = fmt.Sprintf("there is no space for the new data of source %q", a.Source)
 		f.Detail = "it lacks space for " + d.subject()
-		f.Todo = pinset.Advise("lend more: %s", pinset.DoConfigSetGive.With("SIZE"))
+		f.Todo = pinset.Advise("ask the members to lend more, or do so yourself: %s", pinset.DoConfigSetGive.With("SIZE"))
 	}
 
 	if kept != nil {
@@ -266,7 +282,7 @@ func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, erro
 	} else {
 		r := s.goodPass(false)
 		for _, d := range departuresOf(pins, facts) {
-			surplus.Add(*d.Pin, d.Bytes, r.HasEnded(*d.Pin))
+			surplus.Add(*d.Pin, d.Bytes, r.IsOverdue(*d.Pin))
 		}
 	}
 
@@ -287,12 +303,12 @@ func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, erro
 
 // isSurplusVersion reports whether a version stays for another reason than the retention.
 func isSurplusVersion(v pinset.Pin, r Pass, m *Marks) bool {
-	return isHeld(v) || r.HasEnded(v) || slices.ContainsFunc(m.awaited(), func(root cid.Cid) bool { return isRoot(v, root) })
+	return isHeld(v) || r.IsOverdue(v) || slices.ContainsFunc(m.awaited(), func(root cid.Cid) bool { return isRoot(v, root) })
 }
 
 // addVersions counts the versions that stay for another reason than the retention.
 func (s source) addVersions(surplus *Surplus, versions []pinset.Pin, facts arrivals) {
-	surplus.Noun = "version"
+	surplus.Noun = nounVersion
 	if len(versions) == 0 {
 		return
 	}
@@ -306,11 +322,13 @@ func (s source) addVersions(surplus *Surplus, versions []pinset.Pin, facts arriv
 			continue
 		}
 		own, isMeasured := measured[v.CID]
-		if !isMeasured {
-			own.Bytes = sizeOf(i)
-			own.Subtract(Extent{Bytes: sizeOf(i + 1)})
+		if isMeasured {
+			surplus.Add(v, own.Bytes, true)
+		} else {
+			surplus.Add(v, sizeOf(i), true)
+			surplus.isUpperBound = true
+			own.Bytes = sizeOf(i) - min(sizeOf(i), sizeOf(i+1)) // the least that it can take
 		}
-		surplus.Add(v, own.Bytes, true)
 		if isHeldByMark(v) {
 			held.Add(own)
 		}

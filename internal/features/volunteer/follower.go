@@ -239,7 +239,7 @@ func (fl *Follower) guessSurplus(ctx context.Context) {
 	pins, _ := fl.pins(ctx) // the pass reports the error
 	for _, p := range pins {
 		if p.Noted().Ends != 0 {
-			surplus.Add(p, p.Size, pass.HasEnded(p))
+			surplus.Add(p, p.Size, pass.IsOverdue(p))
 		}
 	}
 	surplus.Compare(m.Marks.Last.Extent)

@@ -464,7 +464,7 @@ func (p *plan) surplus(pass follow.Pass, marks follow.Marks) follow.Surplus {
 	s := follow.Surplus{Noun: "item", Marks: marks}
 	for _, f := range p.former {
 		if _, stays := p.next[keyOf(f.CID)]; stays {
-			s.Add(f.Pin, f.bytes, f.waits || pass.HasEnded(f.Pin))
+			s.Add(f.Pin, f.bytes, f.waits || pass.IsOverdue(f.Pin))
 		}
 	}
 	s.Compare(p.extent)

@@ -68,6 +68,7 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 				WithHint("help the other archive in a cluster of its own: %s", pinset.DoWithCluster.With("NAME", "volunteer", address, "--give", "SIZE"))
 		}
 		m.Name = cleanName(r.Name)
+		def.Renews = cmp.Or(def.Renews, m.Source.Renews)
 		m.Source = def
 		return fl.apply(m, Settings{Address: address, Only: m.Only, Nickname: m.Nickname})
 	})
@@ -125,6 +126,7 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 		Pins: seen.pins, Changed: share.Changed, Looked: seen.looked, OnRequest: fl.remembered().Source.Every == follow.Never,
 	}
 
+	s.Renews = fl.remembered().Source.Renews
 	s.Kept = seen.surplus.Kept(follow.Acceptance{Source: share.Source})
 	if share.Total == 0 {
 		s.State, s.Detail = follow.StateCopying, "the published list has not been read yet"
