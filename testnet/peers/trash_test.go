@@ -1,6 +1,7 @@
 package peers_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -115,6 +116,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 
 // The old versions of a family's items go unnoticed. The items themselves do not, however slowly they go.
 func TestRemovedItemsAddUpButReplacedVersionsDoNot(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		const items = 4
@@ -122,18 +124,20 @@ func TestRemovedItemsAddUpButReplacedVersionsDoNot(t *testing.T) {
 		alice, bob := r.Peers[0], r.Peers[1]
 		var versions [2][]cid.Cid
 		for i := range items {
-			versions[0] = append(versions[0], daemontest.SimulatedCID(i))
-			versions[1] = append(versions[1], daemontest.SimulatedCID(items+i))
-			old := daemontest.Must(clienttest.Pin(t.Context(), alice, pinset.Pin{CID: versions[0][i]}, "pinned:2"))
-			next := pinset.Pin{CID: versions[1][i]}.After([]pinset.Pin{old}, "", time.Now())
-			daemontest.Must(clienttest.Pin(t.Context(), alice, next, "pinned:2"))
+			for n := range versions {
+				versions[n] = append(versions[n], alice.AddNamed(t, fmt.Sprint("letter ", i), fmt.Sprint("letter ", i, ", draft ", n)))
+			}
 		}
+		r.AwaitPins(2 * items)
 
 		for n, all := range versions {
-			for _, k := range all {
-				daemontest.Must(bob.Unpin(t.Context(), pinset.Removal{CID: k}))
-				time.Sleep(11 * time.Minute)
+			for i, k := range all {
+				daemontest.Must(bob.Unpin(t.Context(), pinset.Removal{CID: k, Force: true}))
+				if i == items/2-1 {
+					time.Sleep(11 * time.Minute)
+				}
 			}
+			time.Sleep(time.Minute)
 			f := daemontest.Finding(t, alice, history.MassRemovalCode)
 			if n == 0 && f != nil {
 				t.Errorf("after the old versions were removed: %+v", f)
