@@ -75,6 +75,7 @@ type copies struct {
 	reached bool // its holders have it
 	safe    bool // it also has as many copies as its pin asks for
 
+	isAsleep  bool   // all its holders are offline
 	isStuck   bool   // it has no copy or no room, and not because its holders are offline
 	lacksRoom bool   // a holder has no room for it
 	size      uint64 // in bytes, as a holder has measured it; 0 if not known
@@ -103,7 +104,8 @@ func (s source) askCopies(ctx context.Context, v pinset.Pin) (copies, error) {
 
 	c := copies{exist: status.Copies > 0, reached: safe || stored && hasAllHolders, safe: safe}
 	c.lacksRoom = !c.reached && lacksRoom(status)
-	c.isStuck = c.lacksRoom || !c.exist && !s.waitsForSleepers(status)
+	c.isAsleep = s.waitsForSleepers(status)
+	c.isStuck = c.lacksRoom || !c.exist && !c.isAsleep
 	for _, h := range status.Holdings {
 		if h.Status == pinset.StatusPinned {
 			c.size = max(c.size, h.Size)
@@ -185,7 +187,11 @@ func (st *settlement) noteNewVersions(ctx context.Context) error {
 	m := &st.memory
 	var complete []int
 	for i := st.firstToNote(); i < len(st.versions); i++ {
-		if st.copiesOf(ctx, i).reached {
+		c := st.copiesOf(ctx, i)
+		if c.reached && c.isAsleep { // its files cannot be counted now
+			break
+		}
+		if c.reached {
 			complete = append(complete, i)
 		}
 	}
