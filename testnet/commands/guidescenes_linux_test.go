@@ -85,6 +85,8 @@ var scenes = map[string]func(*reader){
 		r.before("pinfold get")
 		r.alice.run("mkdir elsewhere")
 		r.let("pinfold get", "cd elsewhere; pinfold get")
+		r.through("pinfold follow rm")
+		r.alice.run("pinfold follow add ~/Photos")
 	},
 	"private-files": func(r *reader) {
 		r.alice.up()
