@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
@@ -35,6 +36,24 @@ func (x *crossing) endTrouble() {
 	x.isAlarming = true
 	x.expectViews()
 	x.calmSince, x.isAlarming = time.Now().Add(time.Second).Truncate(time.Second), false
+}
+
+// acceptRemovals does what the warning about a mass removal advises. In a cluster this small, most removals raise it.
+func (x *crossing) acceptRemovals() {
+	x.isAlarming = true
+	time.Sleep(time.Minute) // all members see the removals
+	_, err := client.Call(x.t.Context(), x.steward().api, history.EmptyTrash, history.EmptyQuery{All: true})
+	x.must(err)
+	for _, c := range x.living {
+		_, err := client.Get(x.t.Context(), c.api, history.AcceptEmptying)
+		x.must(err)
+	}
+}
+
+// removeNode stops following the author's node, and removes its pins.
+func (x *crossing) removeNode() {
+	x.must(client.Do(x.t.Context(), x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	x.acceptRemovals()
 }
 
 func (x *crossing) putToSleep(sleepers ...*computer) {
@@ -119,6 +138,7 @@ func (x *crossing) letHoldersDie() {
 	x.expectViews()
 
 	x.removeAll()
+	x.acceptRemovals()
 	x.wanted = nil
 	x.endTrouble()
 }
@@ -179,6 +199,7 @@ func (x *crossing) setDate() {
 		_, err := x.steward().api.PinWith(x.t.Context(), p.CID.String(), q)
 		x.must(err)
 	}
+	x.acceptRemovals() // an earlier expiry counts as one
 	x.expectViews()
 
 	x.pause(5*day - time.Hour)
@@ -189,6 +210,13 @@ func (x *crossing) setDate() {
 	x.guard(nil)
 	x.pause(2 * time.Hour)
 	x.wanted = nil
+	x.await(settleTime, func() string {
+		if n := len(x.pins(x.steward())); n > 0 {
+			return fmt.Sprintf("%d pins do not expire", n)
+		}
+		return ""
+	})
+	x.acceptRemovals()
 	x.expectViews()
 }
 
@@ -220,7 +248,7 @@ func (x *crossing) dropFromNode() {
 	delete(x.further, pinned[0])
 	x.expectViews()
 
-	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	x.removeNode()
 	for _, k := range pinned[1:] {
 		node.Forget(k)
 		delete(x.further, k)
@@ -264,7 +292,7 @@ func (x *crossing) withholdSuccessors() {
 		x.t.Errorf("the only dump that has arrived has %d copies", n)
 	}
 
-	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	x.removeNode()
 	x.author.unreachable.Store(nil)
 	x.endTrouble()
 }
@@ -317,7 +345,7 @@ func (x *crossing) shrinkNodeSlowly() {
 		return ""
 	})
 
-	x.must(client.Do(ctx, x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	x.removeNode()
 	for _, b := range all {
 		node.Forget(b.Cid())
 	}
