@@ -126,9 +126,9 @@ func (c *churn) check(k cid.Cid) (copies int) {
 
 // Peers of two clusters come and go, while another cluster that uses both pins many items. No
 // item is lost or pinned twice, and the cluster on top never claims to have a copy that does not
-// exist. For a longer test with 5,000 items: go test -tags secondtier ./testnet/peers -run ChurnBelow -churn 10m
+// exist. For a longer test with 5,000 items: go test -tags secondtier,release ./testnet/peers -run ChurnBelow -churn 10m
 func TestPinsSurviveChurnBelow(t *testing.T) {
-	tiertest.Second(t, "takes several seconds")
+	tiertest.Release(t, "thousands of pins go through two levels")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		items := 2000 // more items would take too much processor time

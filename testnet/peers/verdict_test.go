@@ -34,7 +34,7 @@ type household struct {
 // Peers that run cost real time. So on most days all computers are off for most of the time, and only
 // now and then the server runs through the night.
 func TestHealthyClusterRaisesNoAlarm(t *testing.T) {
-	tiertest.Second(t, "three peers live through three months")
+	tiertest.Second(t, "three peers live through weeks, or before a release, months")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		h := &household{Rig: daemontest.New(t, 0, nil), t: t, folder: t.TempDir()}
@@ -47,7 +47,7 @@ func TestHealthyClusterRaisesNoAlarm(t *testing.T) {
 		laptop.Follow(t, follow.SourceRequest{Source: h.folder, Name: "Photos", Keep: 3})
 		other.AddNamed(t, "letter", "Dear all")
 
-		for began := time.Now(); h.day < 92 && !t.Failed(); h.day++ {
+		for began := time.Now(); h.day < tiertest.Pick(t, 23, 92) && !t.Failed(); h.day++ {
 			h.changeFolder()
 			syncSource(t, laptop, "Photos")
 			h.live(2 * time.Minute)
