@@ -14,13 +14,13 @@ func TestAdviceShowsEachActionInTheWayOfThePage(t *testing.T) {
 	for want, todo := range map[string]pinset.Todo{
 		"Wait until the lists of items are in sync. This computer has 1 item.": pinset.Advise("wait until the pinsets are in sync. This peer has 1 pin"),
 
-		`Any words at all <a href="/web/items">Show items</a> and more.`:       pinset.Advise("any words at all %q and more", pinset.DoPinLs),
-		`Ask, and <a href="/web/members?steward=again">Join again</a>.`:        pinset.Advise("ask, and run: %s", pinset.DoJoinAgain),
-		`Reworded<a href="/web/rules">Show the rules</a>.`:                     {Advice: "reworded", Actions: []pinset.Action{{Kind: pinset.DoRuleLs}}},
-		"If so, choose “Change role” in the menu of that member.":              pinset.Advise("if so, %s", pinset.DoConfirmRole),
-		"Or: <code>pinfold --dir /x peers evict &lt;b</code> (in a terminal).": pinset.Advise("or: %s", pinset.DoPeersEvict.With("<b")),
-		"Ask each of them to run: <code>pinfold steward accept bob</code>.":    pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With("bob").Elsewhere()),
-		"Run <code>ipfs repo gc</code> there.":                                 pinset.Advise("run %q there", pinset.DoOtherProgram.With("ipfs", "repo", "gc")),
+		`Any words at all <a href="/web/items">Show items</a> and more.`:                 pinset.Advise("any words at all %q and more", pinset.DoPinLs),
+		`Ask, and <a href="/web/members?steward=again">Join again</a>.`:                  pinset.Advise("ask, and run: %s", pinset.DoJoinAgain),
+		`Reworded<a href="/web/rules">Show the rules</a>.`:                               {Advice: "reworded", Actions: []pinset.Action{{Kind: pinset.DoRuleLs}}},
+		"If so, choose “Change role” in the menu of that member.":                        pinset.Advise("if so, %s", pinset.DoConfirmRole),
+		"Or: <code>pinfold --dir /x peers evict &#34;&lt;b&#34;</code> (in a terminal).": pinset.Advise("or: %s", pinset.DoPeersEvict.With("<b")),
+		"Ask each of them to run: <code>pinfold steward accept bob</code>.":              pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With("bob").Elsewhere()),
+		"Run <code>ipfs repo gc</code> there.":                                           pinset.Advise("run %q there", pinset.DoOtherProgram.With("ipfs", "repo", "gc")),
 
 		"bob refuses it. Bobsleighs do not. pinfold waits.": pinset.Advise("bob refuses it\nbobsleighs do not\npinfold waits"),
 	} {
