@@ -128,3 +128,15 @@ func (v *View) InPinsetOf(id peer.ID) func(Item) bool {
 		return !it.Split && of.contains(&it, v.appendHolders(q, &it, v.choose(&q, &it)))
 	}
 }
+
+// Mirrors reports whether a member has asked to mirror a pin that has the given placement.
+func (v *View) Mirrors(id peer.ID, it Item, at Placement) bool {
+	i := slices.IndexFunc(v.mirrors, func(m mirror) bool { return v.members[m.member].ID == id })
+	if i < 0 {
+		return false
+	}
+
+	m := v.mirrors[i]
+	holders := slices.DeleteFunc(slices.Clone(m.of.holders), func(j int32) bool { return !slices.Contains(at.Holders, v.members[j].ID) })
+	return m.wants(&it, holders)
+}

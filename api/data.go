@@ -175,6 +175,8 @@ type (
 	Finding = health.Finding
 	// Severity tells how urgent a Finding or an Event is.
 	Severity = health.Severity
+	// ProblemState says whether a Finding is pending, firing, hidden or muted.
+	ProblemState = health.State
 	// Event is something that has happened.
 	Event = health.Event
 	// EventCode is the kind of an Event, such as "member-joined".

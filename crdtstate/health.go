@@ -1,13 +1,13 @@
 package crdtstate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,31 +19,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const (
-	codeDiskFull     = "state-disk-full"
-	codeWritesFail   = "state-store"
-	codeTooNew       = "state-version"
-	codeRefused      = "state-refused"
-	codeSendsTooMuch = "state-rate-limit"
-	codeReusedSeq    = "state-fork"
-)
-
-// kinds describes the findings. A finding without a maxAge remains until the problem is
-// solved. All others concern the author of a delta, whose ID replaces %s in the title.
-var kinds = []struct {
-	code     string
-	severity health.Severity
-	maxAge   time.Duration
-	title    string
-	advice   pinset.Todo
-}{
-	{codeDiskFull, health.Error, 0, "the disk is full, so no changes are possible", pinset.Advise("free some disk space; pinfold then continues by itself")},
-	{codeWritesFail, health.Error, 0, "pinfold cannot write its state, so no changes are possible", pinset.Advise("check the disk of the state directory (mount, dmesg); if the problem stays, restart pinfold")},
-	{codeTooNew, health.Error, 0, "this version of pinfold is too old for the cluster", pinset.Advise("update pinfold")},
-	{codeRefused, health.Warning, 24 * time.Hour, "refused forged or forbidden changes by %s", pinset.Advise("the changes have no effect; if the author is a member, ask them to check their peer, or ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
-	{codeSendsTooMuch, health.Note, time.Hour, "%s sends too many changes, so this peer accepts them slowly", pinset.Advise("if the member is importing a large pinset, wait: nothing is lost, and other members are not delayed; otherwise ask an admin to remove the member (if all admins are gone: %s)", pinset.DoSteward)},
-	{codeReusedSeq, health.Warning, 24 * time.Hour, "%s has signed two different changes with the same sequence number", pinset.Advise("the member was restored from an old backup or has lost its disk, and this ends within a day. Or two peers use the same key: ask the member to check that, and then to join again with a new key")},
-}
+// shownFor says how long a problem with the delta of some author is reported. The others remain until they are solved.
+var shownFor = map[*health.Kind]time.Duration{kindRefused: 24 * time.Hour, kindSendsTooMuch: time.Hour, kindReusedSeq: 24 * time.Hour}
 
 // problems stores the current and recent problems of the state.
 type problems struct {
@@ -52,7 +29,7 @@ type problems struct {
 }
 
 type problemKey struct {
-	code   string
+	kind   *health.Kind
 	author peer.ID // author of the delta that caused the problem; empty if there is none, or if there are too many authors
 }
 
@@ -65,10 +42,10 @@ const maxProblems = 256 // if there are more, new problems are reported without 
 
 // add records a problem. The given author may be innocent, because a forged delta can
 // name any peer as its author.
-func (p *problems) add(code string, author peer.ID, detail string) {
+func (p *problems) add(kind *health.Kind, author peer.ID, detail string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	k := problemKey{code, author}
+	k := problemKey{kind, author}
 	if p.found[k] == nil && len(p.found) >= maxProblems {
 		k.author = ""
 	}
@@ -78,40 +55,35 @@ func (p *problems) add(code string, author peer.ID, detail string) {
 	p.found[k].detail, p.found[k].last = detail, time.Now()
 }
 
-func (p *problems) markSolved(code string) {
+func (p *problems) markSolved(kind *health.Kind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.found, problemKey{code: code})
+	delete(p.found, problemKey{kind: kind})
 }
 
-func (p *problems) has(code string) bool {
+func (p *problems) has(kind *health.Kind) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.found[problemKey{code: code}] != nil
+	return p.found[problemKey{kind: kind}] != nil
 }
 
 func (p *problems) findings() (out []health.Finding) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, kind := range kinds {
-		maps.DeleteFunc(p.found, func(k problemKey, x *problem) bool {
-			return k.code == kind.code && kind.maxAge > 0 && time.Since(x.last) > kind.maxAge
-		})
-		first := len(out)
-		for k, x := range p.found {
-			if k.code != kind.code {
-				continue
-			}
-			author := k.author.String()
-			if k.author == "" {
-				author = "unknown authors"
-			}
-			out = append(out, health.Finding{
-				Code: kind.code, Severity: kind.severity, Title: strings.ReplaceAll(kind.title, "%s", author), Detail: x.detail, Todo: kind.advice, Since: x.since,
-			})
+	for k, x := range p.found {
+		if limit, ends := shownFor[k.kind]; ends && time.Since(x.last) > limit {
+			delete(p.found, k)
+			continue
 		}
-		slices.SortFunc(out[first:], func(a, b health.Finding) int { return strings.Compare(a.Title, b.Title) })
+
+		// The author is no subject: a forger could name a new one for each message.
+		author := cmp.Or(k.author.String(), "unknown authors")
+		out = append(out, k.kind.Found(health.Args{"member": author}).From(x.since).Because(x.detail))
 	}
+
+	slices.SortFunc(out, func(a, b health.Finding) int {
+		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Title, b.Title))
+	})
 	return out
 }
 
@@ -119,9 +91,9 @@ func (p *problems) findings() (out []health.Finding) {
 func (s *State) CannotWrite() pinset.Reason {
 	s.noteFreeSpace()
 	switch {
-	case s.health.has(codeDiskFull):
+	case s.health.has(kindDiskFull):
 		return pinset.ReasonDiskFull
-	case s.health.has(codeWritesFail):
+	case s.health.has(kindWritesFail):
 		return pinset.ReasonReadOnly
 	}
 	return pinset.NoReason
@@ -129,9 +101,9 @@ func (s *State) CannotWrite() pinset.Reason {
 
 func (s *State) noteFreeSpace() {
 	if free, err := s.cfg.Disk.FreeSpace(); err == nil && free < reserve {
-		s.health.add(codeDiskFull, "", fmt.Sprintf("%s are free, but pinfold needs %s to write", pinset.FormatSize(free), pinset.FormatSize(reserve)))
+		s.health.add(kindDiskFull, "", fmt.Sprintf("%s are free, but pinfold needs %s to write", pinset.FormatSize(free), pinset.FormatSize(reserve)))
 	} else if err == nil {
-		s.health.markSolved(codeDiskFull)
+		s.health.markSolved(kindDiskFull)
 	}
 }
 
@@ -139,13 +111,10 @@ func (s *State) noteFreeSpace() {
 func (s *State) Health() []health.Finding {
 	s.noteFreeSpace()
 	if level := s.Authority().Level(); level > identity.OwnLevel {
-		s.health.add(codeTooNew, "", fmt.Sprintf("the cluster uses feature level %d, and this version only %d, so it neither sees nor makes changes", level, identity.OwnLevel))
+		s.health.add(kindTooNew, "", fmt.Sprintf("the cluster uses feature level %d, and this version only %d, so it neither sees nor makes changes", level, identity.OwnLevel))
 	}
 	return slices.Concat(s.health.findings(), s.rollbackFindings(), s.compactionFindings())
 }
-
-// joinTime is how long a new peer may search for members before Health reports an error.
-const joinTime = time.Minute
 
 func (s *State) rollbackFindings() []health.Finding {
 	s.rollback.mu.Lock()
@@ -154,18 +123,10 @@ func (s *State) rollbackFindings() []health.Finding {
 	if r.reason == "" {
 		return nil
 	}
-	if s.cfg.PauseSigning && time.Since(r.since) < joinTime {
-		return []health.Finding{{
-			Code: "state-incomplete", Severity: health.Info, Title: "changes are possible as soon as this peer reaches another member",
-			Detail: r.reason, Todo: pinset.Advise("wait a few seconds: this is normal for the first start after joining"), Since: r.since,
-		}}
-	}
 
-	return []health.Finding{{
-		Code: "state-incomplete", Severity: health.Error, Title: "no changes are possible until this peer reaches another member",
-		Detail: r.reason + "; the other members have the missing changes",
-		Todo:   pinset.Advise("connect this peer to another member. %s", s.lastMemberHint()), Since: r.since,
-	}}
+	return []health.Finding{kindStateIncomplete.Found(health.Args{
+		"reason": r.reason,
+	}).From(r.since).WithCure(pinset.Advise("connect this peer to another member. %s", s.lastMemberHint()))}
 }
 
 func (s *State) compactionFindings() (out []health.Finding) {
@@ -173,13 +134,7 @@ func (s *State) compactionFindings() (out []health.Finding) {
 	conflicts := s.compactor.records.Conflicts()
 	s.compactor.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(conflicts)) {
-		out = append(out, health.Finding{
-			Code: "state-conflict", Severity: health.Warning,
-			Title:  fmt.Sprintf("the history cannot be compacted, because %s has signed contradictory messages about the compaction", id),
-			Detail: "the member has signed " + conflicts[id] + "; everything else works",
-			Todo: pinset.Advise("the member was restored from an old backup, or two peers use the same key: ask the member to check this, or ask an admin to remove the member (if all admins are gone: %s)",
-				pinset.DoSteward),
-		})
+		out = append(out, kindStateConflict.Found(health.Args{"member": id, "messages": conflicts[id]}).About(id.String()))
 	}
 	return out
 }

@@ -171,7 +171,7 @@ func (d *delivery) stageMalformed(b blocklog.Checked) error {
 		return nil
 	}
 	err := fmt.Errorf("block %s: %w: %w", b.CID, ErrRefused, b.Malformed)
-	d.s.health.add(codeRefused, b.Author, "reason for the last refusal: "+err.Error())
+	d.s.health.add(kindRefused, b.Author, "reason for the last refusal: "+err.Error())
 	return err
 }
 
@@ -183,7 +183,7 @@ func (d *delivery) postpone(b *blocklog.Checked, why error) {
 		delete(d.staged, b.CID)
 	}
 	if errors.Is(why, ErrNewerVersion) {
-		d.s.health.add(codeTooNew, "", "other members have made changes that this version cannot read")
+		d.s.health.add(kindTooNew, "", "other members have made changes that this version cannot read")
 	} else if b.Invalid == nil {
 		d.claimed = limitClaim(append(d.claimed, b.ControlEntries()...))
 	}
@@ -332,7 +332,7 @@ func (d *delivery) admitIfMember(b *blocklog.Checked) error {
 	}
 
 	if d.hasQuota(b.Author) && d.s.quotas.isOver(b.Author) {
-		d.s.health.add(codeSendsTooMuch, b.Author, fmt.Sprintf("this peer accepts up to %s of changes from each member, and after that %s per minute", pinset.FormatSize(defaultBurst), pinset.FormatSize(60*defaultRate)))
+		d.s.health.add(kindSendsTooMuch, b.Author, fmt.Sprintf("this peer accepts up to %s of changes from each member, and after that %s per minute", pinset.FormatSize(defaultBurst), pinset.FormatSize(60*defaultRate)))
 		return nil
 	}
 	return d.admit(b)
@@ -374,7 +374,7 @@ func (d *delivery) admit(top *blocklog.Checked) error {
 		switch {
 		case err == nil:
 			if reused {
-				d.s.health.add(codeReusedSeq, b.Author, fmt.Sprintf("both changes have the number %d. The second one is in block %s", b.Seq, b.CID))
+				d.s.health.add(kindReusedSeq, b.Author, fmt.Sprintf("both changes have the number %d. The second one is in block %s", b.Seq, b.CID))
 			}
 			if d.hasQuota(b.Author) {
 				d.s.quotas.charge(b.Author, len(b.Raw))
@@ -384,7 +384,7 @@ func (d *delivery) admit(top *blocklog.Checked) error {
 			d.postpone(b, ErrNewerVersion)
 			continue
 		case errors.Is(err, ErrRefused):
-			d.s.health.add(codeRefused, b.Author, "reason for the last refusal: "+err.Error())
+			d.s.health.add(kindRefused, b.Author, "reason for the last refusal: "+err.Error())
 			return err
 		default:
 			return err
@@ -468,7 +468,7 @@ func (d *delivery) checkHeads(ctx context.Context) error {
 
 func (d *delivery) refuse(b *blocklog.Checked, why string) error {
 	err := fmt.Errorf("block %s by %s: %w: %w: %s", b.CID, b.Author, ErrRefused, ErrNotMember, why)
-	d.s.health.add(codeRefused, b.Author, "reason for the last refusal: "+err.Error())
+	d.s.health.add(kindRefused, b.Author, "reason for the last refusal: "+err.Error())
 	if d.refused == nil {
 		d.refused = err
 	}

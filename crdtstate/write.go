@@ -22,7 +22,7 @@ func (s *State) prepareWrite() error {
 		return err
 	}
 	if s.writeErr == nil {
-		s.health.markSolved(codeWritesFail)
+		s.health.markSolved(kindWritesFail)
 		return nil
 	}
 
@@ -68,7 +68,7 @@ func (s *State) reopen() error {
 	}
 
 	s.epoch, s.number, s.writeErr = e, number, nil
-	s.health.markSolved(codeWritesFail)
+	s.health.markSolved(kindWritesFail)
 	s.syncer.schedule()
 	s.log.Info("opened the store again after a failed write")
 	err = s.publishAll()
@@ -81,7 +81,7 @@ func (s *State) reopen() error {
 func (s *State) writeFailed(err error) error {
 	s.writeErr = err
 	s.syncer.due.Store(true) // makes the next call of Sync open the store again
-	s.health.add(codeWritesFail, "", err.Error())
+	s.health.add(kindWritesFail, "", err.Error())
 	s.log.Error("cannot write the state", "err", err)
 	return pinset.Errorf(pinset.KindUnavailable, "write state: %w", err).WithHint("%s", pinset.DoHealth)
 }

@@ -52,12 +52,7 @@ func (n *Network) noteEndedInvite(refusal string) {
 		return
 	}
 
-	f := health.Finding{
-		Code: "invite-ended", Severity: health.Warning, Since: time.Now(),
-		Title:  "this peer cannot join: " + refusal,
-		Detail: "an invite ends if it expires or is closed, or if the cluster's rendezvous key changes, before pinfold starts for the first time",
-		Todo:   pinset.Advise("ask a member for a new invite, and run: %s", pinset.DoJoin.With("NEW-INVITE")),
-	}
+	f := kindInviteEnded.Found(health.Args{"reason": refusal}).From(time.Now())
 	if n.inviteEnded.CompareAndSwap(nil, &f) {
 		n.log.Warn(f.Title, "do", f.Advice)
 	}

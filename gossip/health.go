@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 const blameTime = 10 * time.Minute // how long Health reports a member that has sent invalid data
@@ -24,10 +23,7 @@ func (n *Network) blame(p peer.ID, err error) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.offenders[p] = health.Finding{
-		Code: "invalid-message", Severity: health.Warning, Since: time.Now(),
-		Title: "a member sends invalid messages", Detail: p.String() + ": " + err.Error(), Todo: pinset.Advise("update pinfold on both peers"),
-	}
+	n.offenders[p] = kindInvalidMessage.Found(nil).About(p.String()).From(time.Now()).Because(p.String() + ": " + err.Error())
 }
 
 // Health returns a finding for each member that has recently sent invalid data, or a snapshot that

@@ -247,12 +247,7 @@ func (o *outsiders) findings(a *identity.Authority) (out []health.Finding) {
 			continue
 		}
 
-		f := health.Finding{
-			Code: "host-not-a-member", Severity: health.Warning, Since: o.since[s.addr],
-			Title:  "the listed host " + s.String() + " is no member of this cluster",
-			Detail: "it cannot join, or it is in another cluster. It can keep new hosts from joining",
-			Todo:   pinset.Advise("if it should not be a member, remove it from PINFOLD_PEERS on all hosts. Otherwise run this there: %s", pinset.DoHealth.Elsewhere()),
-		}
+		f := kindHostNotAMember.Found(health.Args{"host": s.String()}).About(s.String()).From(o.since[s.addr])
 		if a.IsEvicted(s.peer.ID) {
 			f.Detail = "it was evicted, and can keep new hosts from joining"
 			f.Todo = pinset.Advise("remove it from PINFOLD_PEERS on all hosts")

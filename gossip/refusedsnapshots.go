@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 const offerTime = time.Hour // how long Health reports a snapshot after a member has last offered it
@@ -70,28 +69,18 @@ func (n *Network) snapshotFindings() (out []health.Finding) {
 	for _, p := range slices.Sorted(maps.Keys(refused)) {
 		switch r := refused[p]; {
 		case r.lacksRights:
-			lacking = []health.Finding{lacksRightsFinding(name(steward), r.since)}
+			lacking = []health.Finding{lacksRightsFinding(name(steward), r.since).SeenWith(p)}
 		case !a.IsEvicted(p):
-			out = append(out, unsignedFinding(name(p), name(steward), r.since))
+			out = append(out, unsignedFinding(name(p), name(steward), r.since).SeenWith(p))
 		}
 	}
 	return append(lacking, out...)
 }
 
 func lacksRightsFinding(steward string, since time.Time) health.Finding {
-	return health.Finding{
-		Code: "snapshot-lacks-rights", Severity: health.Error, Since: since,
-		Title:  steward + "'s list of pins lacks changes to members or roles that this peer has",
-		Detail: "this peer keeps its own list, and gets no changes from the members that have taken the other one",
-		Todo:   pinset.Advise("ask %s why. To take it anyway: %s", steward, pinset.DoJoinAgain),
-	}
+	return kindSnapshotLacksRights.Found(health.Args{"steward": steward}).From(since)
 }
 
 func unsignedFinding(member, steward string, since time.Time) health.Finding {
-	return health.Finding{
-		Code: "snapshot-not-signed", Severity: health.Warning, Since: since,
-		Title:  member + " offers a list of pins that the steward has not signed",
-		Detail: "this peer ignores it, and gets no changes from " + member,
-		Todo:   pinset.Advise("ask %s why. The computer whose list differs from that of %s, the steward, must join again", member, steward),
-	}
+	return kindSnapshotNotSigned.Found(health.Args{"member": member, "steward": steward}).About(member).From(since)
 }

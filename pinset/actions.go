@@ -28,6 +28,8 @@ const (
 	DoGC                   ActionKind = "gc"
 	DoGet                  ActionKind = "get"
 	DoHealth               ActionKind = "health"
+	DoHealthMute           ActionKind = "health mute"
+	DoHealthUnmute         ActionKind = "health unmute"
 	DoInvite               ActionKind = "invite"
 	DoInviteLs             ActionKind = "invite ls"
 	DoInviteRm             ActionKind = "invite rm"

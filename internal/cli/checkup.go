@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -52,25 +51,27 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	dir := datadir.Dir(k.Directory)
 	o, err := client.Get(ctx, client.New(dir.Socket(), ""), overview.Get)
 	if err != nil {
-		return []health.Finding{{Code: codeOtherCluster, Severity: health.Warning,
-			Title: fmt.Sprintf("cluster %q does not answer", k.Name), Todo: pinset.Advise("to see why: %s cluster ls", dir.Program())}}
+		f := kindOtherClusterFails.Found(health.Args{"cluster": k.Name, "problem": "it does not answer"}).About(k.Name)
+		return []health.Finding{f.WithCure(pinset.Advise("to see why: %s cluster ls", dir.Program()))}
 	}
 
-	f := health.Finding{Code: codeOtherCluster, Severity: health.Note,
-		Title: fmt.Sprintf("cluster %q: %s", k.Name, o.Title), Todo: pinset.Advise("to see more: %s status", dir.Program())}
+	kind := kindOtherClusterNote
 	switch o.Verdict {
 	case pinset.VerdictOK:
 		return nil
 	case pinset.VerdictDanger, pinset.VerdictAttention:
-		f.Severity = health.Warning
+		kind = kindOtherClusterFails
 	}
 
 	// The most severe finding says more than the title, unless it only repeats that.
+	problem := o.Title
 	i := slices.IndexFunc(o.Findings, func(g health.Finding) bool { return g.Code != codeOtherCluster })
-	if i >= 0 && o.Findings[i].Severity.AtLeast(health.Note) && !o.Repeats(o.Findings[i]) {
-		f.Title = fmt.Sprintf("cluster %q: %s", k.Name, o.Findings[i].Title)
+	if i >= 0 && o.Findings[i].Severity.AtLeast(health.Note) && !o.Findings[i].InOverview {
+		problem = o.Findings[i].Title
 	}
-	return []health.Finding{f}
+
+	f := kind.Found(health.Args{"cluster": k.Name, "problem": problem}).About(k.Name)
+	return []health.Finding{f.WithCure(pinset.Advise("to see more: %s status", dir.Program()))}
 }
 
 // withOtherClusters returns all findings that a command shows, the most severe first.

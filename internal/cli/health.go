@@ -23,8 +23,10 @@ func healthCommand() *cli.Command {
 		Name: "health", Usage: "show problems and how to solve them",
 		Description: "The exit code is 7 if you need to do something, or if it is not known whether\n" +
 			"your items are safe. So scripts and monitors can use this command as their test.\n" +
-			"After a start, it waits up to half a minute for the first count.",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if the peer does not answer; for the health check of a container"}},
+			"After a start, it waits up to half a minute for the first count.\n" +
+			"A problem that can end by itself is pending at first, and does not count yet.",
+		Subcommands: []*cli.Command{muteCommand(), unmuteCommand()},
+		Flags:       []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if the peer does not answer; for the health check of a container"}},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			if !c.Bool("alive") {
 				awaitFirstCount(c.Context, running)
@@ -44,6 +46,32 @@ func healthCommand() *cli.Command {
 			return cmp.Or(showHealth(c, h), failure)
 		}),
 	}
+}
+
+func muteCommand() *cli.Command {
+	return &cli.Command{
+		Name: "mute", Usage: "accept a problem on this computer", ArgsUsage: "CODE [SUBJECT]",
+		Description: "The problem becomes a note, until it ends or gets worse. This deletes nothing,\n" +
+			"and the other members keep their own alarms.\n" +
+			"Example: pinfold health mute copies-missing bob --for 14d",
+		Flags:  []cli.Flag{optionalDurationFlag("for", "no limit", "end the mute after this `TIME`, as in 14d")},
+		Action: changeMute(overview.Mute),
+	}
+}
+
+func unmuteCommand() *cli.Command {
+	return &cli.Command{Name: "unmute", Usage: "make a muted problem an alarm again", ArgsUsage: "CODE [SUBJECT]", Action: changeMute(overview.Unmute)}
+}
+
+func changeMute(endpoint api.Endpoint[overview.MuteRequest, health.Finding]) cli.ActionFunc {
+	return withPeer(func(c *cli.Context, running *client.Client) error {
+		request := overview.MuteRequest{Code: c.Args().First(), Subject: c.Args().Get(1), For: c.Duration("for")}
+		f, err := client.Call(c.Context, running, endpoint, request)
+		if err != nil {
+			return err
+		}
+		return printResult(c, f, wrap(gravity(f)+": "+f.Title, 2))
+	})
 }
 
 // firstCountTime is a little longer than a new peer searches for the others before it calls them offline.
@@ -161,10 +189,13 @@ func printFindings(c *cli.Context, findings []health.Finding) {
 
 	for _, f := range findings {
 		label := f.Code
+		if f.Subject != "" && f.State != "" {
+			label += " " + pinset.ShellWord(f.Subject)
+		}
 		if since := since(f.Since, time.Now()); since != "" {
 			label += ", " + since
 		}
-		fmt.Fprintln(out, wrap(fmt.Sprintf("%s: %s (%s)", f.Severity, f.Title, label), 2))
+		fmt.Fprintln(out, wrap(fmt.Sprintf("%s: %s (%s)", gravity(f), f.Title, label), 2))
 		if f.Detail != "" {
 			fmt.Fprintf(out, "  %s\n", wrap(f.Detail, 2))
 		}
@@ -174,12 +205,23 @@ func printFindings(c *cli.Context, findings []health.Finding) {
 	}
 }
 
+// gravity returns the word before the title of a finding.
+func gravity(f health.Finding) string {
+	switch {
+	case !f.MutedUntil.IsZero():
+		return "muted " + pinset.FormatUntil(f.MutedUntil, time.Now())
+	case f.State == health.Pending, f.State == health.Muted:
+		return string(f.State)
+	}
+	return string(f.Severity)
+}
+
 func printHealthErrors(c *cli.Context, running *client.Client) {
 	_, findings, _ := running.Health(c.Context) // after an error, the command shows what it can
 	for _, f := range findings {
-		looksWell := f.Code == history.MassRemovalCode || f.IsSourceAlarm() // the pins that are left can have all their copies
-		if f.Severity == health.Error || looksWell {
-			fmt.Fprintln(c.App.Writer, wrap(string(f.Severity)+": "+f.Title+inCluster(c.App, " (see `pinfold health`)"), 2))
+		looksWell := f.Code == history.MassRemovalCode && f.IsAlarm() || f.IsSourceAlarm() // the pins that are left can have all their copies
+		if f.Severity == health.Error || looksWell || f.State == health.Pending && !f.InOverview {
+			fmt.Fprintln(c.App.Writer, wrap(gravity(f)+": "+f.Title+inCluster(c.App, " (see `pinfold health`)"), 2))
 		}
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/health"
@@ -116,15 +115,13 @@ func (s *screen) verdict() string {
 	switch {
 	case s.self.State == "left":
 		return "This peer is no longer a member, and gets no new items.\n"
-	case o.CutOff && o.Verdict == pinset.VerdictBusy:
-		return wrap(text+" This peer has every item, but cannot count the other copies.", 0) + "\n"
 	case o.CutOff && len(o.About) == 0:
 		return wrap(text+" This peer cannot tell whether your items are safe.", 0) + "\n"
 	case (o.Reading || o.Counting) && len(o.About) == 0:
 		return wrap(text+" It is not known yet whether your items are safe.", 0) + "\n"
 	case o.Verdict == pinset.VerdictNoted && o.Holes:
 		text += " The members keep searching."
-	case o.Verdict == pinset.VerdictBusy && len(o.About) > 0 && len(o.Obstacles) == 0 && !o.Counting:
+	case o.Verdict == pinset.VerdictBusy && len(o.About) > 0 && len(o.Obstacles) == 0 && !o.Counting && !o.IsAboutAlarm():
 		text += " You need to do nothing."
 	case o.Verdict == pinset.VerdictOK && o.Items > 0 && len(s.findings) == len(o.Findings): // no other cluster has anything to say
 		text += " Everything is all right."
@@ -220,36 +217,24 @@ func (s *screen) notes(texts ...string) (entries []string) {
 
 // problems returns an entry for each selected finding. Those of several other members with one code share an entry.
 func (s *screen) problems(selects func(health.Finding) bool) (entries []string) {
-	rest := slices.DeleteFunc(slices.Clone(s.findings), func(f health.Finding) bool { return !selects(f) || s.isRepeated(f) })
+	rest := slices.DeleteFunc(slices.Clone(s.findings), func(f health.Finding) bool { return !selects(f) || f.InOverview })
 	for len(rest) > 0 {
 		f, others := rest[0], rest[1:]
 		rest = slices.DeleteFunc(others, func(g health.Finding) bool { return g.Code == f.Code && g.Peer != "" && f.Peer != "" })
 
 		text := f.Title
-		if f.IsAlarm() {
-			text = string(f.Severity) + ": " + text
+		if f.IsAlarm() || f.State == health.Muted {
+			text = gravity(f) + ": " + text
 		}
 		if alike := len(others) - len(rest); alike > 0 {
 			text += fmt.Sprintf(" (and %d more like it)", alike)
 		}
-		if f.Detail != "" && (f.Severity == health.Error || f.Advice == "") {
+		if f.Detail != "" && (f.Severity == health.Error || f.State == health.Pending || f.Advice == "") {
 			text += ": " + strings.Join(strings.Fields(f.Detail), " ")
 		}
 		entries = append(entries, s.entry(text, f.Todo))
 	}
 	return entries
-}
-
-// isRepeated reports whether the verdict, the causes or the members already say what a finding says.
-func (s *screen) isRepeated(f health.Finding) bool {
-	o := &s.overview
-	switch f.Code {
-	case "members-offline":
-		return !o.CutOff
-	case "refused":
-		return slices.ContainsFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == judge.CauseFull && b.Peer == s.self.ID })
-	}
-	return o.Repeats(f)
 }
 
 // causes returns one entry for each reason why copies are missing, the most frequent first.

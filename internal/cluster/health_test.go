@@ -83,7 +83,7 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 		})
 
 		p := r.Peers[0]
-		r.Peers[1].Findings = []health.Finding{{Code: "info-one", Title: "info-one", Severity: health.Info}, {Code: "bad-one", Title: "bad-one", Severity: health.Error}}
+		r.Peers[1].Findings = []health.Finding{(&health.Kind{Code: "info-one", Title: "info-one", Severity: health.Info}).Found(nil), (&health.Kind{Code: "bad-one", Title: "bad-one", Severity: health.Error}).Found(nil)}
 		stop := r.Run(t, 0, 1)
 		defer stop()
 
@@ -126,7 +126,7 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 
 func TestHealthShowsNamesOfMembers(t *testing.T) {
 	p := clustertest.New(t, 2).Peers[0]
-	p.Findings = []health.Finding{{Code: p.ID().String() + " sends too many changes", Title: p.ID().String() + " sends too many changes", Severity: health.Error}}
+	p.Findings = []health.Finding{(&health.Kind{Code: p.ID().String() + " sends too many changes", Title: p.ID().String() + " sends too many changes", Severity: health.Error}).Found(nil)}
 	if h := p.Health(t.Context())[0]; h.Title != "peer0 sends too many changes" {
 		t.Errorf("%+v", h)
 	}

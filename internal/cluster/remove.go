@@ -61,6 +61,9 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
 
+	if r.Force {
+		c.members.Confirmations().Add(ctx, p.Key())
+	}
 	ops[0].IfReplaced = r.IfReplaced
 	change, err := c.state.Commit(ctx, ops...)
 	if err != nil {
@@ -122,6 +125,9 @@ func (c *Cluster) UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) e
 			return err
 		}
 
+		if force {
+			c.members.Confirmations().Add(ctx, p.Key())
+		}
 		c.noteRemoval(p)
 		ops = append(ops, more...)
 		if p.IsSplit() && c.splitter != nil {

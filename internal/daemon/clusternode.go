@@ -14,7 +14,6 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
 	"github.com/pinfold/pinfold/ipfsclient"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // openClusterNode returns the part that offers the cluster as one IPFS node.
@@ -56,12 +55,7 @@ func (d *Daemon) checkAnnouncements() []health.Finding {
 	if err != nil || exposure.SilencedBy == "" { // another finding reports a Kubo that does not answer
 		return nil
 	}
-	return []health.Finding{{
-		Code: "ipfs-silent", Severity: health.Warning,
-		Title:  "Kubo announces none of the cluster's files",
-		Detail: "the cluster is public, but strangers cannot find the copies on this computer",
-		Todo:   pinset.Advise("run ipfs config --json %s null, and restart Kubo", exposure.SilencedBy),
-	}}
+	return []health.Finding{kindIPFSSilent.Found(health.Args{"key": exposure.SilencedBy})}
 }
 
 // isOffered reports whether a block on this peer's IPFS node belongs to a pin, and not only to the trash.

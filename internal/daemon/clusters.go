@@ -42,8 +42,7 @@ func (o Options) peer(dir datadir.Dir) PeerState {
 func (d *Daemon) otherClusters() (out []health.Finding) {
 	for _, dir := range d.opts.Dir.PeerDirs() {
 		if r := d.opts.peer(dir); r.Err != nil || r.Daemon == nil && r.HasFailed {
-			return []health.Finding{{Code: "other-cluster", Severity: health.Warning, Title: "another cluster of this computer does not run",
-				Todo: pinset.Advise("to see which one, and why: %s", pinset.DoClusterLs)}}
+			return []health.Finding{kindOtherCluster.Found(nil)}
 		}
 	}
 	return nil

@@ -56,10 +56,5 @@ func (d *Daemon) checkKeySeed() []health.Finding {
 	if cfg := d.settings.config(); cfg.KeySeed == "" || d.opts.keyOutlivesDisk(cfg, d.key) {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "key-not-from-seed", Severity: health.Note,
-		Title:  "this peer's key does not follow from its key seed and its name",
-		Detail: "with an empty disk, this host would be a new member",
-		Todo:   pinset.Advise("if you have changed the name or the seed, change it back. If the key is older than the seed, save it on another disk: %s", pinset.DoKeySave.With("FILE")),
-	}}
+	return []health.Finding{kindKeyNotFromSeed.Found(nil)}
 }

@@ -50,24 +50,16 @@ func (k *kuboChecks) update(ctx context.Context) bool {
 }
 
 func kuboUnchecked() *[]health.Finding {
-	return &[]health.Finding{{
-		Code: codeKuboUnchecked, Severity: health.Unknown, Since: time.Now(),
-		Title: "the settings of Kubo are not checked yet, because it has not answered",
-		Todo:  pinset.Advise("start Kubo; pinfold then checks them by itself"),
-	}}
+	return &[]health.Finding{kindKuboUnchecked.Found(nil).From(time.Now())}
 }
 
 func (k *kuboChecks) check(ctx context.Context) (found []health.Finding, err error) {
 	if _, err := k.client.Identity(ctx); err != nil {
 		return nil, err
 	}
-	add := func(code string, severity health.Severity, title string, advice pinset.Todo) {
-		found = append(found, health.Finding{Code: code, Severity: severity, Title: title, Todo: advice})
-	}
 
 	if k.client.IsIPFSCluster(ctx) {
-		add("ipfs-cluster", health.Warning, "the IPFS node is an ipfs-cluster, where pinfold cannot remove data or limit its size",
-			pinset.Advise("use one of the cluster's Kubo nodes as the IPFS node. To do this, type: %s", pinset.DoConfigSet.With("ipfs.api", "/ip4/…/tcp/5001")))
+		found = append(found, kindIPFSCluster.Found(nil))
 	}
 
 	risks, err := k.client.Risks(ctx)
@@ -75,17 +67,14 @@ func (k *kuboChecks) check(ctx context.Context) (found []health.Finding, err err
 	case pinset.KindOf(err) == pinset.KindUnavailable, ctx.Err() != nil:
 		return nil, cmp.Or(err, ctx.Err())
 	case err != nil: // its owner has restricted the API, so another attempt would fail too
-		add(codeKuboUnchecked, health.Note, "Kubo does not show its settings, so pinfold cannot check whether they endanger your data",
-			pinset.Advise("let pinfold call config/show in Kubo's API.Authorizations"))
+		found = append(found, kindKuboRestricted.Found(nil))
 	}
 
 	if risks.LosesDataInPowerCut {
-		add("ipfs-sync", health.Warning, "a power cut on the IPFS node's computer can destroy new files",
-			pinset.Advise(`run ipfs config edit on that computer, set "sync" to true in Datastore.Spec, and restart Kubo`))
+		found = append(found, kindIPFSSync.Found(nil))
 	}
 	if risks.ReturnsDamagedData {
-		add("ipfs-hash-on-read", health.Info, "Kubo does not notice if data on its disk is damaged",
-			pinset.Advise("run ipfs config --bool Datastore.HashOnRead true, and restart Kubo"))
+		found = append(found, kindHashOnRead.Found(nil))
 	}
 	return found, nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // kuboWatch completes the settings whose defaults depend on Kubo: ipfs.api and give. Kubo can start
@@ -90,9 +89,5 @@ func (w kuboWatch) health() []health.Finding {
 	if !w.lacksGive() {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "give-unknown", Severity: health.Warning,
-		Title: "this peer does not know yet how much of Kubo's disk it can lend",
-		Todo:  pinset.Advise("pinfold chooses when Kubo reports free space. To choose yourself: %s", pinset.DoConfigSetGive.With("SIZE")),
-	}}
+	return []health.Finding{kindGiveUnknown.Found(nil)}
 }

@@ -195,11 +195,11 @@ func (o *liveSettings) Health() []health.Finding {
 	if !end.After(time.Now()) {
 		return nil
 	}
-	title := "fetching is paused"
+	until := ""
 	if end.Before(forGood) {
-		title += " until " + end.Local().Format("2006-01-02 15:04")
+		until = " until " + end.Local().Format("2006-01-02 15:04")
 	}
-	return []health.Finding{{Code: "paused", Severity: health.Info, Title: title, Todo: pinset.Advise("to continue: %s", pinset.DoQueueResume)}}
+	return []health.Finding{kindPaused.Found(health.Args{"until": until})}
 }
 
 func (a apiDaemon) Queue(ctx context.Context, most int) (pinset.Queue, error) {

@@ -2,15 +2,15 @@ package daemon
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // CodeOwnPins is the code of the finding that offers to follow the pins of the user's Kubo.
@@ -64,12 +64,5 @@ func (o *ownPins) health() []health.Finding {
 		return nil
 	}
 
-	title := "your Kubo has 1 pin of its own, which the cluster does not keep"
-	if n > 1 {
-		title = fmt.Sprintf("your Kubo has %d pins of its own, which the cluster does not keep", n)
-	}
-	return []health.Finding{{
-		Code: CodeOwnPins, Severity: health.Info, Title: title,
-		Todo: pinset.Advise("to let the members see and copy your pins: %s", pinset.DoFollowAdd.With("node")),
-	}}
+	return []health.Finding{kindOwnPins.Found(health.Args{"pins": english.Plural(int(n), "pin", "")})}
 }

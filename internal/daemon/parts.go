@@ -310,7 +310,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	})
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
-		Findings: d.overview.Health,
+		Problems: d.overview,
 		Urgent:   func() []health.Finding { return append(ms.RightsHealth(), d.history.LateHealth()...) },
 	})
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"os"
 
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // thisProgram is the file from which this process has started.
@@ -34,8 +33,5 @@ func (p programFile) health() []health.Finding {
 	if now.Size() == p.info.Size() && now.ModTime().Equal(p.info.ModTime()) {
 		return nil
 	}
-	return []health.Finding{{Code: "restart-needed", Severity: health.Warning,
-		Title:  "the running peer is older than the installed program",
-		Detail: "the program file was replaced while pinfold was running",
-		Todo:   pinset.Advise("restart pinfold: type %q, and then %q", pinset.DoDown, pinset.DoWeb)}}
+	return []health.Finding{kindRestartNeeded.Found(nil)}
 }

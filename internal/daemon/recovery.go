@@ -78,20 +78,10 @@ func (d *Daemon) checkSteward() (found []health.Finding) {
 	}
 
 	if !d.opts.keyOutlivesDisk(d.settings.config(), d.key) {
-		found = append(found, health.Finding{
-			Code: "key-not-saved", Severity: health.Info,
-			Title:  "only you can appoint admins, and your key has no copy",
-			Detail: "whoever has it can hand over your role. Without it, somebody must accept a new steward on every computer",
-			Todo:   pinset.Advise("save your key on another disk: %s", pinset.DoKeySave.With("FILE")),
-		})
+		found = append(found, kindKeyNotSaved.Found(nil))
 	}
 	if len(a.AllAdmins()) == 1 {
-		found = append(found, health.Finding{
-			Code: "only-admin", Severity: health.Info,
-			Title:  "you are the only admin",
-			Detail: "while this computer is off, nobody can confirm or evict a member",
-			Todo:   pinset.Advise("appoint a second admin: %s", pinset.DoPeersRole.With("NAME", "admin")),
-		})
+		found = append(found, kindOnlyAdmin.Found(nil))
 	}
 	return found
 }

@@ -127,7 +127,7 @@ func (o Options) beginWaiting() (*waitingPeer, error) {
 	}
 
 	w := &waitingPeer{log: o.Logger()}
-	w.finding.Store(&health.Finding{Code: "no-cluster-yet", Severity: health.Warning, Title: "waiting for the hosts", Since: time.Now()})
+	w.finding.Store(new(kindNoClusterYet.Found(nil).From(time.Now())))
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", w.refuse)

@@ -3,7 +3,6 @@ package daemon
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -184,10 +183,7 @@ func (w *diskWatch) health() []health.Finding {
 	if s == nil || s.check(give) == nil {
 		return nil
 	}
-	return []health.Finding{{Code: "lent-too-much", Severity: health.Warning,
-		Title: fmt.Sprintf("the clusters of this computer are lent %s together, but their disk has space for %s",
-			pinset.FormatSize(give+s.others), pinset.FormatSize(s.room)),
-		Todo: pinset.Advise("free some disk space, or lend less: %s", pinset.DoConfigSetGive.With("SIZE"))}}
+	return []health.Finding{kindLentTooMuch.Found(health.Args{"lent": pinset.FormatSize(give + s.others), "space": pinset.FormatSize(s.room)})}
 }
 
 // measureDisks updates the warnings of all running peers.

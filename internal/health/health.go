@@ -1,7 +1,12 @@
-// Package health defines findings (current problems) and events (what has happened).
+// Package health defines problems, and decides which of them a person must hear of.
+//
+// A Kind declares a problem once, with its severity, delay and cure. A check returns a Finding of that
+// kind for as long as it sees the problem. The Tracker remembers the findings, gives each its State, and
+// turns news into an Event. Views, metrics and notifications only read its results.
 package health
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -32,7 +37,74 @@ type Finding struct {
 	Since       time.Time `json:"since,omitzero"`
 	Peer        peer.ID   `json:"peer,omitempty"` // set if the problem is on the computer of this other member
 
-	QuietUntil time.Time `json:"-"` // nobody is notified before this time
+	Subject    string    `json:"subject,omitempty"` // the source, member or item that tells this problem from others with its code
+	Count      int       `json:"count,omitempty"`   // how many items it affects, if that is known
+	State      State     `json:"state,omitempty"`   // pending, firing, hidden or muted; missing if it cannot become an alarm on this computer
+	MutedUntil time.Time `json:"muted_until,omitzero"`
+	InOverview bool      `json:"in_overview,omitempty"` // whether the overview's title, obstacles or members already say this
+
+	// Only the Tracker reads these.
+	Kind        *Kind     `json:"-"`
+	LastGood    time.Time `json:"-"` // the latest evidence against the problem, after which its age begins again
+	Witnesses   []peer.ID `json:"-"` // while one of these members is not heard, the problem can be out of sight without being solved
+	IsConfirmed bool      `json:"-"` // whether the person at this computer has confirmed the command that has caused it
+}
+
+// State says what a Tracker makes of a problem. Pending and muted problems have the severity Note.
+type State string
+
+const (
+	Pending State = "pending" // it is younger than the delay of its kind
+	Firing  State = "firing"  // it is an alarm
+	Hidden  State = "hidden"  // it is an alarm, but only its cause becomes a message
+	Muted   State = "muted"   // a person has accepted it
+)
+
+// Problem returns what tells f from other findings.
+func (f Finding) Problem() Problem { return Problem{f.Code, f.Subject} }
+
+// About returns f with a subject.
+func (f Finding) About(subject string) Finding {
+	f.Subject = subject
+	return f
+}
+
+// On returns f as a problem on another member's computer. That member is the subject, unless f has one.
+func (f Finding) On(member peer.ID) Finding {
+	f.Peer = member
+	return f.SeenWith(member).About(cmp.Or(f.Subject, member.String()))
+}
+
+// SeenWith returns f with its Witnesses.
+func (f Finding) SeenWith(members ...peer.ID) Finding {
+	f.Witnesses = members
+	return f
+}
+
+// Counting returns f with a count.
+func (f Finding) Counting(n int) Finding {
+	f.Count = n
+	return f
+}
+
+// From returns f with the time at which the problem began.
+func (f Finding) From(since time.Time) Finding {
+	f.Since = since
+	return f
+}
+
+// Because returns f with a detail.
+func (f Finding) Because(detail string) Finding {
+	f.Detail = detail
+	return f
+}
+
+// WithCure returns f with more exact advice than that of its kind, unless that advice is empty.
+func (f Finding) WithCure(cure pinset.Todo) Finding {
+	if cure.Advice != "" {
+		f.Todo = cure
+	}
+	return f
 }
 
 // IsAlarm reports whether somebody has to act.
@@ -59,6 +131,7 @@ type Event struct {
 	Items       []EventItem `json:"items,omitempty"`      // items that the event is about; a long list is cut off
 	Count       int         `json:"item_count,omitempty"` // number of these items, including those that were cut off
 	Problem     string      `json:"problem,omitempty"`    // code of the health finding that the event is about
+	Subject     string      `json:"subject,omitempty"`    // subject of this finding
 }
 
 // EventItem is an item that an event is about.
@@ -82,6 +155,8 @@ const (
 	EventRepaired EventCode = "copies-repaired" // a member has fetched damaged data again
 	EventProblem  EventCode = "problem"         // a health check has found a problem
 	EventSolved   EventCode = "problem-solved"
+	EventMuted    EventCode = "problem-muted"
+	EventUnmuted  EventCode = "problem-unmuted"
 )
 
 // Severities lists all severities, the least urgent first.
@@ -89,14 +164,15 @@ func Severities() []Severity { return []Severity{Info, Note, Unknown, Warning, E
 
 // AtLeast reports whether s is at least as urgent as another severity. The severity "" is
 // the least urgent one.
-func (s Severity) AtLeast(other Severity) bool {
-	return slices.Index(Severities(), s) >= slices.Index(Severities(), other)
-}
+func (s Severity) AtLeast(other Severity) bool { return s.rank() >= other.rank() }
 
-// Sort puts the most severe findings first, and otherwise keeps their order.
+func (s Severity) rank() int { return slices.Index(Severities(), s) }
+
+// Sort puts the most severe findings first, and among equals a cause before what it hides, and a pending
+// problem before other notes. Otherwise it keeps their order.
 func Sort(findings []Finding) {
-	rank := Severities()
+	states := []State{Firing, Hidden, Pending, Muted, ""}
 	slices.SortStableFunc(findings, func(a, b Finding) int {
-		return slices.Index(rank, b.Severity) - slices.Index(rank, a.Severity)
+		return cmp.Or(b.Severity.rank()-a.Severity.rank(), slices.Index(states, a.State)-slices.Index(states, b.State))
 	})
 }

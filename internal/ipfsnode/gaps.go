@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // If a block with links is lost, the intact blocks below it look like garbage. So can the blocks
@@ -62,13 +61,7 @@ func (n *Node) blockageFindings() []health.Finding {
 		return nil
 	}
 
-	return []health.Finding{{
-		Code: "garbage-kept", Severity: health.Warning, Since: b.since,
-		Title:  "removed data stays on the disk, because a damaged copy may still need it",
-		Detail: fmt.Sprintf("%s has lost a block that lists other blocks", b.pin),
-		Todo: pinset.Advise("this ends when pinfold has fetched the block from another member. If nobody has it, stop pinfold, save the files with %q, and then remove the damaged item",
-			pinset.DoGet.With("--all", "--disk", "DIR", "-o", "OUT")),
-	}}
+	return []health.Finding{kindGarbageKept.Found(health.Args{"cid": b.pin}).From(b.since)}
 }
 
 // prepareDeletion finds the blocks that no pin lists, if that was ordered or if the unlisted data has

@@ -169,10 +169,5 @@ func (n *Node) damageFindings() []health.Finding {
 	if n.damage.blocks == 0 {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "damaged-blocks", Severity: health.Warning, Since: n.damage.since,
-		Title:  "damaged data was found on the disk of the IPFS node; pinfold fetches it again",
-		Detail: fmt.Sprintf("number of damaged blocks: %d", n.damage.blocks),
-		Todo:   pinset.Advise("check the disk, for example with smartctl. Then check all blocks: %s", pinset.DoVerify),
-	}}
+	return []health.Finding{kindDamagedBlocks.Found(health.Args{"number": n.damage.blocks}).From(n.damage.since)}
 }

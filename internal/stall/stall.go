@@ -33,8 +33,8 @@ type work struct {
 
 type workKey struct{}
 
-// Begin watches some work until end is called. The work must use the returned context. f needs a
-// code, a title and advice.
+// Begin watches some work until end is called. The work must use the returned context. f is what
+// Findings returns if the work stops.
 func (w *Watch) Begin(ctx context.Context, limit time.Duration, f health.Finding) (_ context.Context, end func()) {
 	x := &work{parent: workOf(ctx), limit: limit, finding: f, began: time.Now()}
 	w.running.Store(x, nil)
@@ -61,7 +61,6 @@ func (w *Watch) Findings() (out []health.Finding) {
 		f := x.finding
 		f.Since = x.began.Add(time.Duration(x.moved.Load()))
 		if time.Since(f.Since) >= x.limit {
-			f.Severity = health.Warning
 			f.Detail = "it has made no progress for more than " + pinset.FormatDuration(x.limit)
 			out = append(out, f)
 		}

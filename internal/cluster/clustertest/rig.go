@@ -170,7 +170,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	})
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
 		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
-		Findings: p.Surveyor.Health,
+		Problems: p.Surveyor,
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
 	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker, Totals: p.Totals}))

@@ -118,12 +118,7 @@ func (ft *Fetcher) Health() (out []health.Finding) {
 			detail = names + " all get items, but their IPFS node stores only one copy of each item"
 		}
 
-		out = append(out, health.Finding{
-			Code: "shared-ipfs-node", Severity: health.Warning,
-			Title:  fmt.Sprintf("%d members use the same IPFS node", len(g.Members)),
-			Detail: detail,
-			Todo:   pinset.Advise("run a separate IPFS node for each member, or evict members that no longer exist: %s", pinset.DoPeersEvict.With("NAME")),
-		})
+		out = append(out, kindSharedIPFSNode.Found(health.Args{"number": len(g.Members)}).About(g.Members[0].String()).Because(detail))
 	}
 	return out
 }
@@ -136,9 +131,9 @@ func (ft *Fetcher) CheckNode(ctx context.Context) []health.Finding {
 		return nil
 	}
 
-	f := health.Finding{Code: "ipfs-no-answer", Severity: health.Unknown, Title: "the IPFS node has not answered", Detail: pinset.Message(err)}
+	kind := kindIPFSNoAnswer
 	if errors.Is(err, context.DeadlineExceeded) { // a busy node can be slow for a moment
-		f.Severity = health.Note
+		kind = kindIPFSSlow
 	}
-	return []health.Finding{f}
+	return []health.Finding{kind.Found(nil).Because(pinset.Message(err))}
 }

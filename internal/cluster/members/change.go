@@ -123,8 +123,13 @@ func (ms *Members) change(ctx context.Context, c Change) (Outcome, error) {
 	if err := checkAnswers(c, out); err != nil {
 		return out, err
 	}
-	if err := ms.raiseLevelFor(ctx, p.now.After(ms.self, p.elems...).Policy()); err != nil {
+
+	policy := p.now.After(ms.self, p.elems...).Policy()
+	if err := ms.raiseLevelFor(ctx, policy); err != nil {
 		return out, err
+	}
+	if c.Action == ChangePolicy {
+		ms.confirmations.Add(ctx, pinset.Replication{Min: policy.Min, Max: policy.Max}.String())
 	}
 	if p.newKey {
 		return out, ms.commitWithNewKey(ctx, p.elems...)

@@ -19,7 +19,11 @@ func (ms *Members) ChangeRecord(ctx context.Context, change func(*identity.Recor
 
 func (ms *Members) OfflineFor(id peer.ID) time.Duration { return ms.presence.of(id).offline }
 
-func (ms *Members) Woke() { ms.presence.woke(time.Now()) }
+func (ms *Members) Woke() {
+	ms.presence.mu.Lock()
+	defer ms.presence.mu.Unlock()
+	ms.presence.awake = time.Now()
+}
 
 func (ms *Members) SetContainerIP(ip string) { ms.cfg.ContainerIP = ip }
 

@@ -1,7 +1,7 @@
 package members
 
 import (
-	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -22,30 +22,27 @@ func (ms *Members) Health() []health.Finding {
 		ms.RightsHealth(), ms.checkSuccessors(), ms.checkInvites(), ms.checkRendezvousKey(), ms.checkSecret(), ms.checkLateGuests(), ms.checkLinksOfEvicted(), ms.checkVersions())
 }
 
-// Present prepares findings for users. It sorts them, most severe first, and replaces the IDs
-// of members by their names, because some parts of the program know only the IDs. It also
-// puts the errors of libraries into plain words.
-//
-// Trouble on another member's computer is an alarm there and for the admins, and a note elsewhere.
+// Present puts findings into the words of users. It replaces the IDs of members by their names, because
+// some parts of the program know only the IDs. It also puts the errors of libraries into plain words.
 func (ms *Members) Present(findings []health.Finding) []health.Finding {
 	a := ms.state.Authority()
 	for i := range findings {
 		f := &findings[i]
-		if f.IsAlarm() && f.Peer != "" && !a.IsAdmin(ms.self) {
-			f.Severity = health.Note
-		}
-
 		f.Title, f.Detail = pinset.Plain(f.Title), pinset.Plain(f.Detail)
 		for _, m := range a.Members() {
-			if id := m.Peer.String(); strings.Contains(f.Title+f.Detail, id) {
+			if id := m.Peer.String(); strings.Contains(f.Title+f.Detail+f.Subject, id) {
 				names := strings.NewReplacer(id, membership.Ref(a, m.Peer))
 				f.Title, f.Detail = names.Replace(f.Title), names.Replace(f.Detail)
+				f.Subject = names.Replace(f.Subject)
 			}
 		}
 	}
-
-	health.Sort(findings)
 	return findings
+}
+
+// Moment describes this peer for the tracker of problems.
+func (ms *Members) Moment() health.Moment {
+	return health.Moment{Awake: ms.AwakeSince(), Now: ms.Now(), IsAdmin: ms.state.Authority().IsAdmin(ms.self), Unheard: ms.Offline()}
 }
 
 func (ms *Members) checkOffline() []health.Finding {
@@ -75,34 +72,22 @@ func (ms *Members) checkOffline() []health.Finding {
 		return nil
 	}
 
-	names, advice := membership.Names(ms.state.Authority(), a.Offline), pinset.Advise("no action is needed if they will be back")
+	names := membership.Names(ms.state.Authority(), a.Offline)
+	var advice pinset.Todo
 	if areHere {
 		advice = pinset.Advise("start them again; they have run on this computer")
-	} else if a.Online == 1 {
+	} else if a.Online == 1 && ms.Now().Sub(last) > time.Duration(health.ThreeDays) { // before that, they may be asleep
 		advice = freshInviteAdvice
 	}
 
 	switch {
 	case a.Online == 1 && len(a.Offline) > 1:
-		return []health.Finding{{
-			Code: "alone", Severity: health.Note, Since: last,
-			Title: "this peer cannot find any other member",
-			Todo:  advice,
-		}}
+		return []health.Finding{kindAlone.Found(nil).From(last).WithCure(advice)}
 	case len(a.Offline) == 1:
-		return []health.Finding{{
-			Code: "members-offline", Severity: health.Note, Since: last,
-			Title: names + " is offline",
-			Todo:  advice,
-		}}
+		return []health.Finding{kindMemberOffline.Found(health.Args{"member": names}).From(last).WithCure(advice)}
 	}
 
-	return []health.Finding{{
-		Code: "members-offline", Severity: health.Note,
-		Title:  fmt.Sprintf("%d of %d members are offline", len(a.Offline), a.Members),
-		Detail: "offline: " + names,
-		Todo:   pinset.Advise("no action is needed if they will be back. To see all members: %s", pinset.DoPeers),
-	}}
+	return []health.Finding{kindMembersOffline.Found(health.Args{"number": len(a.Offline), "all": a.Members, "members": names})}
 }
 
 // ranOnThisComputer reports whether some members have only IP addresses of this computer. Its
@@ -128,50 +113,33 @@ func (ms *Members) ranOnThisComputer(ids []peer.ID) bool {
 
 // silenceFinding describes a peer that hears no member, and gets no answer from the Internet.
 func silenceFinding(n pinset.Connectivity, missesMembers bool, since time.Time) health.Finding {
-	f := health.Finding{Code: "no-public-network", Severity: health.Info, Since: since, Title: noPublicNode, Todo: silenceAdvice(n)}
+	kind, milder := kindNoPublicNetwork, kindOnlyNoPublicNetwork
 	if n.NoRoute {
-		f.Code, f.Title = "no-internet", "pinfold cannot reach the Internet from this computer"
+		kind, milder = kindNoInternet, kindOnlyNoInternet
 	}
-
-	// Whether silence is an alarm depends on what this peer holds, so the judge decides that.
-	if missesMembers {
-		f.Severity = health.Note
+	if !missesMembers {
+		kind = milder
 	}
-	return f
+	return kind.Found(nil).From(since).WithCure(silenceAdvice(n))
 }
 
-func (ms *Members) checkDivergence() []health.Finding {
-	var differ []peer.ID
-	var since time.Time
+func (ms *Members) checkDivergence() (out []health.Finding) {
+	a := ms.state.Authority()
 	for _, id := range ms.Count().Behind {
-		at := ms.presence.of(id).behind
-		if at.IsZero() || ms.Now().Sub(at) <= 2*time.Minute { // a change takes a while to reach every member
+		since := ms.lags.since(id)
+		if since.IsZero() || ms.Now().Sub(since) < maxLag {
 			continue
 		}
-		differ = append(differ, id)
-		if since.IsZero() || at.Before(since) {
-			since = at
+
+		f := kindDisagreement.Found(health.Args{"member": ms.NameOf(id)}).About(id.String()).SeenWith(id).From(since)
+		if ms.States()[id].Epoch != ms.state.Epoch() {
+			f.Todo = pinset.Advise("one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. If that lasts, each member that differs from %s asks them for an invite, and runs: %s",
+				lastName(a, a.Steward()), pinset.DoJoinAgain.Elsewhere())
 		}
+		out = append(out, f)
 	}
-
-	if len(differ) == 0 {
-		return nil
-	}
-	advice, states := pinset.Advise("wait until the pinsets are in sync. If that takes long, run this on the other computer: %s", pinset.DoHealth.Elsewhere()), ms.States()
-	if slices.ContainsFunc(differ, func(id peer.ID) bool { return states[id].Epoch != ms.state.Epoch() }) {
-		advice = pinset.Advise("one side has a snapshot of the history that the other has not taken, perhaps because it does not trust it. If that lasts, each member that differs from %s asks them for an invite, and runs: %s",
-			lastName(ms.state.Authority(), ms.state.Authority().Steward()), pinset.DoJoinAgain.Elsewhere())
-	}
-
-	return []health.Finding{{
-		Code: "disagreement", Severity: health.Warning, Since: since,
-		Title: "this peer has a different pinset than " + membership.Names(ms.state.Authority(), differ),
-		Todo:  advice,
-	}}
+	return out
 }
-
-// RemovedTitle is the title of the health finding of a peer that is no longer a member.
-const RemovedTitle = "this peer was removed from the cluster"
 
 func (ms *Members) whyRemoved(a *identity.Authority) string {
 	excluded := ms.network.Excluded()
@@ -191,32 +159,27 @@ func (ms *Members) checkMembership() []health.Finding {
 	m, ok := a.Member(ms.self)
 	switch {
 	case !ok && a.EverMember(ms.self), ms.IsEvicted():
-		return []health.Finding{{
-			Code: "not-a-member", Severity: health.Warning,
-			Title:  RemovedTitle,
-			Detail: ms.whyRemoved(a) + "; it can read the pinset, but not change it. The members no longer talk to it, so they only seem to be offline",
-			Todo:   pinset.TodoOf(ms.removedError()),
-		}}
+		return []health.Finding{kindRemoved.Found(health.Args{"reason": ms.whyRemoved(a)}).About(removedSubject).WithCure(pinset.TodoOf(ms.removedError()))}
 	case !ok:
-		return []health.Finding{{
-			Code: "not-a-member", Severity: health.Unknown,
-			Title:  "this peer is not a member of the cluster yet",
-			Detail: "it can read the pinset, but not change it",
-			Todo:   pinset.Advise("wait until the first sync is complete"),
-		}}
+		return []health.Finding{kindJoining.Found(nil)}
 	case m.Lent == 0:
-		return []health.Finding{{
-			Code: "nothing-lent", Severity: health.Info,
-			Title: "this peer lends no disk space",
-			Todo:  pinset.Advise("%s", pinset.DoConfigSetGive.With("SIZE")),
-		}}
+		return []health.Finding{kindNothingLent.Found(nil)}
 	}
 	return nil
 }
 
+const maxClockOffset = 2 * time.Minute
+
 func (ms *Members) checkClock() []health.Finding {
+	offsets := ms.clockOffsets()
+	others := slices.Sorted(maps.Keys(offsets))
+	if len(others) == 1 && offsets[others[0]].Abs() >= maxClockOffset {
+		args := health.Args{"member": ms.NameOf(others[0]), "time": pinset.FormatRoughly(offsets[others[0]].Abs())}
+		return []health.Finding{kindTwoClocks.Found(args).SeenWith(others...)}
+	}
+
 	ahead := ms.clockAhead()
-	if ahead.Abs() < 2*time.Minute {
+	if ahead.Abs() < maxClockOffset {
 		return nil
 	}
 
@@ -225,39 +188,30 @@ func (ms *Members) checkClock() []health.Finding {
 		direction = "behind"
 	}
 
-	return []health.Finding{{
-		Code: "clock", Severity: health.Warning,
-		Title:  fmt.Sprintf("this computer's clock is %s %s the other members' clocks", pinset.FormatRoughly(ahead.Abs()), direction),
-		Detail: "the other members see wrong times in the status reports of this peer, and items may expire late",
-		Todo:   pinset.Advise("synchronise the clock with a time server (NTP)"),
-	}}
+	return []health.Finding{kindClock.Found(health.Args{"time": pinset.FormatRoughly(ahead.Abs()), "direction": direction}).SeenWith(others...)}
 }
 
 func (ms *Members) checkAbsence() (out []health.Finding) {
 	a := ms.state.Authority()
 	for _, m := range a.Members() {
+		if ms.presence.of(m.Peer).isSilent {
+			args := health.Args{"member": ms.NameOf(m.Peer), "time": pinset.FormatDuration(silenceLimit(a.Policy().Absent))}
+			out = append(out, kindSilent.Found(args).On(m.Peer).From(ms.LastSeen(m.Peer)))
+			continue
+		}
+
 		votes, active, _ := a.AbsenceVotes(m.Peer, ms.self)
 		if votes == 0 {
 			continue
 		}
-		out = append(out, health.Finding{
-			Code: "member-absent", Severity: health.Warning, Peer: m.Peer,
-			Title:  fmt.Sprintf("%s has been offline for a long time", m.Name),
-			Detail: fmt.Sprintf("%d of %d members have voted to remove them; if more than half do, the member is removed, and others replace their copies", votes, active),
-			Todo:   pinset.Advise("start pinfold on this member's computer if they should stay a member"),
-		})
+		out = append(out, kindMemberAbsent.Found(health.Args{"member": m.Name, "votes": votes, "all": active}).On(m.Peer))
 	}
 
 	for _, m := range a.Absentees() {
 		if m.Peer == ms.self || isReplacedHost(a, m) {
 			continue
 		}
-		out = append(out, health.Finding{
-			Code: "member-removed", Severity: health.Note, Peer: m.Peer, Since: ms.LastSeen(m.Peer),
-			Title:  m.Name + " was removed, because they were offline for too long",
-			Detail: "their copies no longer count",
-			Todo:   pinset.Advise("they return when they start pinfold. If they will not be back, an admin can run: %s", pinset.DoPeersEvict.With(ms.LastNameOf(m.Peer))),
-		})
+		out = append(out, kindMemberRemoved.Found(health.Args{"member": ms.LastNameOf(m.Peer)}).On(m.Peer).From(ms.LastSeen(m.Peer)))
 	}
 	return out
 }
@@ -266,17 +220,5 @@ func (ms *Members) checkDraining() []health.Finding {
 	if m, ok := ms.state.Authority().Member(ms.self); !ok || m.State != identity.Draining {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "draining", Severity: health.Info,
-		Title: "this peer is draining: it takes no new items",
-		Todo:  pinset.Advise("%q works as soon as other members have its data. To stop draining: %s", pinset.DoLeave, pinset.DoDrainStop),
-	}}
-}
-
-// forAdmins returns the severity of a problem that only an admin can solve.
-func (ms *Members) forAdmins() health.Severity {
-	if ms.state.Authority().IsAdmin(ms.self) {
-		return health.Warning
-	}
-	return health.Note
+	return []health.Finding{kindDraining.Found(nil)}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -196,12 +195,13 @@ func (ms *Members) checkInvites() (out []health.Finding) {
 			continue
 		}
 		id := identity.InviteID(s.Key)
-		out = append(out, health.Finding{
-			Code: "invite-overused", Severity: ms.forAdmins(),
-			Title:  fmt.Sprintf("%d members have joined with an invite for %d: %s", len(joined), s.Uses, membership.Names(a, joined)),
-			Detail: fmt.Sprintf("%s made invite %s, and members who could not reach each other have accepted it", lastName(a, s.Maker), id),
-			Todo:   pinset.Advise("if one of them should not be a member: %s. If all are welcome: %s", pinset.DoPeersEvict.With("NAME"), pinset.DoInviteRm.With(id)),
-		})
+		out = append(out, kindInviteOverused.Found(health.Args{
+			"number":  len(joined),
+			"uses":    s.Uses,
+			"members": membership.Names(a, joined),
+			"maker":   lastName(a, s.Maker),
+			"invite":  id,
+		}).About(id))
 	}
 	return out
 }

@@ -72,8 +72,10 @@ type Members struct {
 	total      atomic.Pointer[Totals]
 	wasEvicted atomic.Bool // whether this peer was evicted when followEvictions last ran; also stored on disk
 
-	awaited     awaitedReports
-	cannotWrite atomic.Pointer[map[peer.ID]pinset.Reason] // as of the last call of Monitor
+	awaited       awaitedReports
+	lags          lags
+	confirmations Confirmations
+	cannotWrite   atomic.Pointer[map[peer.ID]pinset.Reason] // as of the last call of Monitor
 
 	left  context.Context // cancelled when this peer has left the cluster
 	leave context.CancelFunc

@@ -14,7 +14,7 @@ func (ms *Members) Metrics() []metrics.Metric {
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Online)) }},
 		{Name: "members_in_sync", Help: "Members that have the same pinset as this peer.",
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Agree)) }},
-		{Name: "sync_lag_seconds", Help: "Longest time for which a member that is online has had a different pinset than this peer.",
+		{Name: "sync_lag_seconds", Help: "Longest time for which this computer and a member that is online have differed, without coming closer.",
 			Read: func(add metrics.Add) { add(uint64(ms.SyncLag().Seconds())) }},
 		{Name: "connections", Help: "Connections to other members: in the local network, direct, or through a relay.", Labels: []string{"type"},
 			Read: func(add metrics.Add) {

@@ -1,7 +1,6 @@
 package members
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -82,15 +81,14 @@ func (ms *Members) checkNamesakes() (out []health.Finding) {
 			continue
 		}
 
-		f := health.Finding{
-			Code: "same-name", Severity: health.Note, Since: ms.LastSeen(old),
-			Title:  fmt.Sprintf("there are two members called %s, and one of them is offline", n.old.Name),
-			Detail: "its copies still count, because both have run at the same time. If both stay, rename one",
-			Todo:   pinset.Advise("if the online member has replaced the offline one, and should have the role %s, run this as an admin: %s", a.Role(old), n.advice(a)),
-		}
+		kind := kindNamesakes
 		if doubted[old] || a.HasOpenSecret() { // hosts overlap when they are moved
-			f.Severity = ms.forAdmins()
+			kind = kindSameName
 		}
+
+		f := kind.Found(health.Args{
+			"member": n.old.Name,
+		}).About(n.old.Name).SeenWith(n.by.Peer).From(ms.LastSeen(old)).WithCure(pinset.Advise("if the online member has replaced the offline one, and should have the role %s, run this as an admin: %s", a.Role(old), n.advice(a)))
 		if doubted[old] {
 			f.Detail = "its disk may be lost, so its copies do not count until it returns"
 		}

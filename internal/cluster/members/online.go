@@ -32,7 +32,7 @@ func (ms *Members) Connected() map[peer.ID]bool {
 func (ms *Members) Answering() map[peer.ID]bool {
 	out := ms.Connected()
 	limit := ms.Now().Add(-ms.cfg.OnlineTimeout)
-	if ms.presence.awakeSince().After(limit) { // this peer has not listened for long enough
+	if ms.AwakeSince().After(limit) { // this peer has not listened for long enough
 		return out
 	}
 
@@ -150,7 +150,7 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 		i := slices.IndexFunc(others, func(g pinset.AgreeingGroup) bool { return g.Digest == digest })
 		if i < 0 {
 			i = len(others)
-			others = append(others, pinset.AgreeingGroup{Online: true, Since: ms.presence.of(id).behind, Count: s.Count, Digest: digest})
+			others = append(others, pinset.AgreeingGroup{Online: true, Since: ms.lags.since(id), Count: s.Count, Digest: digest})
 			for _, head := range s.Heads {
 				known, err := ms.state.Known(ctx, head)
 				if err != nil {
@@ -176,11 +176,10 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 	return out, nil
 }
 
-// SyncLag returns the longest time for which an online member has had a different pinset
-// than this peer.
+// SyncLag returns the longest time for which this peer and a member that is online have come no closer.
 func (ms *Members) SyncLag() (longest time.Duration) {
 	for _, id := range ms.Count().Behind {
-		if since := ms.presence.of(id).behind; !since.IsZero() {
+		if since := ms.lags.since(id); !since.IsZero() {
 			longest = max(longest, ms.Now().Sub(since))
 		}
 	}
@@ -202,12 +201,14 @@ func (ms *Members) ChangesBehind(ctx context.Context, s pinset.PeerState) uint64
 
 // UnconfirmedChanges returns how many known changes are missing in another member's
 // latest status report.
-func (ms *Members) UnconfirmedChanges(id peer.ID) (n uint64) {
+func (ms *Members) UnconfirmedChanges(id peer.ID) uint64 { return ms.unreported(id, ms.state.Vector()) }
+
+func (ms *Members) unreported(id peer.ID, changes pinset.Vector) (n uint64) {
 	s := ms.reports.Latest(id)
 	if s == nil {
 		return 0
 	}
-	for author, p := range ms.state.Vector() {
+	for author, p := range changes {
 		if s.Vector[author].Seq <= p.Seq { // a member that is ahead of this peer lacks nothing
 			n += p.Seq - ms.reports.KnownUpTo(s, author)
 		}
@@ -221,7 +222,7 @@ func (ms *Members) UnconfirmedChanges(id peer.ID) (n uint64) {
 func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool) {
 	a := ms.Count()
 	if len(a.Offline) > 0 && ms.Starting() {
-		awake, doubted := ms.presence.awakeSince(), ms.Doubted()
+		awake, doubted := ms.AwakeSince(), ms.Doubted()
 		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !doubted[id] && !ms.LastSeen(id).After(awake) })
 	}
 	if len(a.Offline) == 0 {
@@ -254,7 +255,7 @@ const startTime = 30 * time.Second
 
 // Starting reports whether this peer has just started or woken up, and still connects to the
 // others.
-func (ms *Members) Starting() bool { return ms.Now().Sub(ms.presence.awakeSince()) < startTime }
+func (ms *Members) Starting() bool { return ms.Now().Sub(ms.AwakeSince()) < startTime }
 
 // FirstHeads returns, for each other member, the heads that it had when this peer heard from it
 // again. It leaves out those that are still apart: not heard since the connection was lost, or out of
@@ -273,12 +274,18 @@ func (ms *Members) FirstHeads() map[peer.ID][]cid.Cid {
 // online members, or 0 if no other member is online.
 func (ms *Members) clockAhead() time.Duration {
 	offsets := []time.Duration{0} // the median includes this machine, which is 0 ahead of itself
+	return -lowerMedian(slices.AppendSeq(offsets, maps.Values(ms.clockOffsets())))
+}
+
+// clockOffsets returns how far the clock of each other online member is ahead of this machine's.
+func (ms *Members) clockOffsets() map[peer.ID]time.Duration {
+	offsets := map[peer.ID]time.Duration{}
 	for _, s := range ms.network.Peers() {
 		if s.ID != ms.self && ms.IsMember(s.ID) && !s.LastSeen.IsZero() && ms.Now().Sub(s.LastSeen) < ms.cfg.OnlineTimeout {
-			offsets = append(offsets, s.ClockAhead)
+			offsets[s.ID] = s.ClockAhead
 		}
 	}
-	return -lowerMedian(offsets)
+	return offsets
 }
 
 func lowerMedian(offsets []time.Duration) time.Duration {
@@ -292,7 +299,7 @@ func lowerMedian(offsets []time.Duration) time.Duration {
 func (ms *Members) CorrectedNow() time.Time { return ms.Now().Add(-max(0, ms.clockAhead())) }
 
 // AwakeSince returns when this peer has started, or its computer has last woken up.
-func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince() }
+func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince(ms.Now()) }
 
 // CannotWrite returns the members that can store nothing new, according to their last heartbeats, each
 // with the reason. It includes this peer. Do not modify the map.

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/stored"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -20,7 +23,7 @@ import (
 
 // Away returns the members that have been offline, or unable to serve their copies, for longer
 // than Config.Outage. The second map contains those whose copies no longer count, because they are
-// Absent or Doubted. They are in the first one, too. The channel is closed
+// Absent, Doubted or silent. They are in the first one, too. The channel is closed
 // when the caller should check its pins again. Do not modify the maps.
 func (ms *Members) Away() (away, uncounted map[peer.ID]bool, changed <-chan struct{}) {
 	ms.presence.mu.Lock()
@@ -45,7 +48,7 @@ func (ms *Members) Doubted() map[peer.ID]bool {
 // outages lists the members on whom the others cannot rely. The methods of Members with the same names describe the maps.
 type outages struct {
 	away, absent, doubted, unable map[peer.ID]bool
-	uncounted                     map[peer.ID]bool // absent or doubted
+	uncounted                     map[peer.ID]bool // absent, doubted or silent
 	asleep                        map[peer.ID]time.Time
 }
 
@@ -65,6 +68,7 @@ type presence struct {
 	mu      sync.Mutex
 	members map[peer.ID]memberPresence
 	awake   time.Time // time at which this peer started or its machine last woke up
+	ticked  time.Time // last time at which this machine is known to have been awake; zero unless Run runs
 	saved   time.Time
 
 	outages
@@ -79,8 +83,11 @@ type memberPresence struct {
 	offline  time.Duration // how long the member has been offline while this peer was online
 	unlinked time.Time     // time at which this peer noticed that it is not connected to the member, zero if it is connected
 	differs  time.Time     // time since which the member has been offline or has had a different pinset than this peer, or zero
-	behind   time.Time     // like differs, but without the time for which one of the two was offline
 	unable   time.Time     // time since which the member reports that it cannot serve its copies, or zero
+
+	known    time.Time // when this peer learned of the member; stored on disk
+	reported time.Time // time of its latest status report, which another member may have passed on
+	isSilent bool      // whether it has not been heard for silenceLimit; stored on disk
 
 	stewards  identity.Line // stewards that the member had accepted when this peer last heard from it; stored on disk
 	signed    bool          // whether the last of them had signed that line; stored on disk
@@ -90,6 +97,29 @@ type memberPresence struct {
 // disagrees reports whether the member has obeyed other stewards than this peer for some time.
 func (m memberPresence) disagrees(now time.Time, longerThan time.Duration) bool {
 	return !m.otherLine.IsZero() && now.Sub(m.otherLine) > longerThan
+}
+
+// silenceLimit returns after how long without a word a member's copies stop counting, however few
+// members are online. absent is the time in the policy. Both are 0 if the copies always count.
+func silenceLimit(absent time.Duration) time.Duration {
+	if absent == 0 {
+		return 0
+	}
+	return max(absent, 30*24*time.Hour)
+}
+
+// noteSilence updates isSilent. Like doubt, silence only ever makes copies and alarms.
+func (m *memberPresence) noteSilence(now, awake time.Time, limit time.Duration) {
+	if m.known.IsZero() || m.known.After(now) {
+		m.known = now
+	}
+
+	heard := cmp.Or(m.lastSeen, m.known)
+	if m.reported.After(heard) && !m.reported.After(now) {
+		heard = m.reported
+	}
+	hasListened := m.isSilent || now.Sub(awake) >= time.Duration(health.TenMinutes)
+	m.isSilent = limit > 0 && now.Sub(heard) > limit && hasListened
 }
 
 // noteStewards records the line in a member's latest message, if there is one.
@@ -127,6 +157,9 @@ type presenceEntry struct {
 
 	Stewards identity.Line `cbor:"o,omitempty"`
 	Signed   bool          `cbor:"signed,omitempty"`
+
+	Known    int64 `cbor:"known,omitempty"` // in Unix seconds
+	IsSilent bool  `cbor:"silent,omitempty"`
 }
 
 // openPresence reads the stored offline times, and ignores damaged ones.
@@ -137,10 +170,18 @@ func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration,
 		return nil, fmt.Errorf("read offline times: %w", err)
 	}
 
+	p.away, p.uncounted = map[peer.ID]bool{}, map[peer.ID]bool{}
 	for _, r := range rec.Entries {
 		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards, signed: r.Signed}
 		if r.LastSeen > 0 {
 			m.lastSeen = time.Unix(int64(min(r.LastSeen, uint64(now.Unix()))), 0)
+		}
+		if r.Known > 0 {
+			m.known = time.Unix(r.Known, 0)
+		}
+		if r.IsSilent {
+			m.isSilent = true
+			p.away[r.Peer], p.uncounted[r.Peer] = true, true
 		}
 		p.members[r.Peer] = m
 	}
@@ -161,12 +202,15 @@ func (p *presence) noteConnections(now time.Time, states map[peer.ID]pinset.Peer
 	}
 }
 
-// noteUnable records whether a member reports that it cannot serve its copies.
-func (p *presence) noteUnable(now time.Time, id peer.ID, unable bool) {
+// noteReport records what a member's latest status report says. r can be nil.
+func (p *presence) noteReport(now time.Time, id peer.ID, r *copies.StatusReport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.members[id]
-	if !unable {
+	if r != nil {
+		m.reported = r.At
+	}
+	if r == nil || !r.DiskAway {
 		m.unable = time.Time{}
 	} else if m.unable.IsZero() {
 		m.unable = now
@@ -189,6 +233,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 
 	members, away, absent := map[peer.ID]memberPresence{}, maps.Clone(doubted), map[peer.ID]bool{}
 	asleep, unable := map[peer.ID]time.Time{}, map[peer.ID]bool{}
+	uncounted := maps.Clone(doubted)
 	save := now.Sub(p.saved) >= savePresence
 	for id, s := range states {
 		m, isOffline := p.members[id], slices.Contains(a.Offline, id) || !authority.IsMember(id)
@@ -206,14 +251,16 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		save = save || wasOffline != (m.offline > 0) || hasNewLine
 		m.noteStewards(now, s, authority.Line())
 		m.noteSync(now, isOffline || slices.Contains(a.Behind, id))
-		if !slices.Contains(a.Behind, id) {
-			m.behind = time.Time{}
-		} else if m.behind.Before(p.awake) {
-			m.behind = now
-		}
+		wasSilent := m.isSilent
+		save = save || m.known.IsZero()
+		m.noteSilence(now, p.awake, silenceLimit(absentAfter))
+		save = save || m.isSilent != wasSilent
 		members[id] = m
 		if !authority.IsMember(id) {
 			continue
+		}
+		if m.isSilent {
+			away[id], uncounted[id] = true, true
 		}
 		if m.disagrees(now, p.outage) { // the member does not hear of new pins
 			away[id] = true
@@ -241,7 +288,7 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 	}
 
 	p.members = members
-	found := outages{away: away, absent: absent, doubted: doubted, unable: unable, uncounted: maps.Clone(doubted), asleep: asleep}
+	found := outages{away: away, absent: absent, doubted: doubted, unable: unable, uncounted: uncounted, asleep: asleep}
 	maps.Copy(found.uncounted, absent)
 	if !found.equal(p.outages) {
 		p.outages = found
@@ -274,7 +321,10 @@ func (p *presence) save(ctx context.Context) error {
 	var rec presenceRecord
 	for _, id := range slices.Sorted(maps.Keys(p.members)) {
 		m := p.members[id]
-		rec.Entries = append(rec.Entries, presenceEntry{id, uint64(m.offline / time.Second), uint64(max(m.lastSeen.Unix(), 0)), m.stewards, m.signed})
+		rec.Entries = append(rec.Entries, presenceEntry{
+			Peer: id, Seconds: uint64(m.offline / time.Second), LastSeen: uint64(max(m.lastSeen.Unix(), 0)),
+			Stewards: m.stewards, Signed: m.signed, Known: max(m.known.Unix(), 0), IsSilent: m.isSilent,
+		})
 	}
 	if err := p.stored.Save(ctx, rec); err != nil {
 		return fmt.Errorf("write offline times: %w", err)
@@ -288,15 +338,29 @@ func (p *presence) of(id peer.ID) memberPresence {
 	return p.members[id]
 }
 
-func (p *presence) woke(now time.Time) {
+// tick notes that this machine is awake.
+func (p *presence) tick(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.awake = now
+	p.noticeSleep(now)
+	p.ticked = now
 }
 
-func (p *presence) awakeSince() time.Time {
+// noticeSleep lets whoever comes first after a sleep notice it. p.mu must be held.
+func (p *presence) noticeSleep(now time.Time) {
+	if p.ticked.IsZero() {
+		return
+	}
+	if now.Sub(p.ticked).Abs() > sleepGap {
+		p.awake = now
+	}
+	p.ticked = now
+}
+
+func (p *presence) awakeSince(now time.Time) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.noticeSleep(now)
 	return p.awake
 }
 
@@ -358,8 +422,8 @@ func (ms *Members) Run(ctx context.Context) error {
 		now := ms.Now()
 		passed := max(now.Sub(last), 0)
 		last = now
+		ms.presence.tick(now)
 		if passed > sleepGap {
-			ms.presence.woke(now)
 			passed = 0
 		}
 
@@ -386,14 +450,17 @@ func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
 	for _, m := range slices.Concat(a.Members(), a.FormerMembers()) {
 		if m.Peer != ms.self {
 			states[m.Peer] = all[m.Peer]
-			ms.presence.noteUnable(ms.Now(), m.Peer, ms.DiskAway(m.Peer))
+			ms.presence.noteReport(ms.Now(), m.Peer, ms.reports.Latest(m.Peer))
 		}
 	}
 
 	ms.noteWhoCannotWrite(states)
 	ms.presence.noteConnections(ms.Now(), states) // call this before ms.Count, which uses the result
 	ms.presence.updateRefusals(ms.Now(), ms.reports.RefusalVersion(), time.Duration(ms.state.Summary().Count)*scanTimePerPin)
-	if err := ms.presence.update(ctx, ms.Now(), passed, ms.Count(), ms.doubts(), states, a); err != nil {
+
+	count := ms.Count()
+	ms.measureLags(count.Behind, states)
+	if err := ms.presence.update(ctx, ms.Now(), passed, count, ms.doubts(), states, a); err != nil {
 		return err
 	}
 	if err := ms.followEvictions(ctx); err != nil {

@@ -3,7 +3,6 @@ package members
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -151,22 +150,11 @@ func (ms *Members) checkRendezvousKey() []health.Finding {
 		return nil
 	}
 
-	advice := pinset.Advise("an admin's peer makes a new rendezvous key by itself, so make sure that one is online. To see who is an admin: %s", pinset.DoPeers)
 	if lost := ms.lostKey(); lost != nil {
-		return []health.Finding{{
-			Code: "rendezvous-key-missing", Severity: health.Warning, Since: lost.since,
-			Title:  membership.Ref(a, a.RendezvousAuthor()) + " has changed the cluster's rendezvous key, but no member that is online has the new one",
-			Detail: "this peer still uses the old rendezvous key, with which a former member can look up its address",
-			Todo:   advice,
-		}}
+		return []health.Finding{kindRendezvousKeyMissing.Found(health.Args{"member": membership.Ref(a, a.RendezvousAuthor())}).From(lost.since)}
 	}
 	if a.RendezvousExposed() {
-		return []health.Finding{{
-			Code: "rendezvous-key-exposed", Severity: health.Warning,
-			Title:  "an evicted member may know the cluster's rendezvous key",
-			Detail: "they cannot join or read items with the rendezvous key, but they can look up the addresses of the members",
-			Todo:   advice,
-		}}
+		return []health.Finding{kindRendezvousKeyExposed.Found(nil)}
 	}
 	return nil
 }
@@ -177,12 +165,7 @@ func (ms *Members) checkLinksOfEvicted() (out []health.Finding) {
 	a := ms.state.Authority()
 	for _, l := range a.Links() {
 		if a.IsEvicted(l.Author) {
-			out = append(out, health.Finding{
-				Code: "link-exposed", Severity: health.Warning,
-				Title:  fmt.Sprintf("the link %q was made by an admin who has been evicted", l.Name),
-				Detail: "with the link's invite, that person can still use the cluster",
-				Todo:   pinset.Advise("run this as an admin: %s. If the other cluster still needs the link: %s", pinset.DoLinkRm.With(l.Name), pinset.DoLinkInvite.With(l.Name)),
-			})
+			out = append(out, kindLinkExposed.Found(health.Args{"link": l.Name}).About(l.Name))
 		}
 	}
 	return out

@@ -117,14 +117,6 @@ func (r *Return) Health() []health.Finding {
 		return nil
 	}
 
-	f := health.Finding{
-		Code: "returning", Severity: health.Note, Since: r.began,
-		Title:  errReturning.Error(),
-		Detail: "it may lack an eviction, so it lets nobody in, and does nothing as an admin",
-		Todo:   r.advice(),
-	}
-	if r.state.Authority().IsAdmin(r.self) && time.Since(r.began) > startTime {
-		f.Severity = health.Warning
-	}
+	f := kindReturning.Found(health.Args{"reason": errReturning.Error()}).From(r.began).WithCure(r.advice())
 	return []health.Finding{f}
 }

@@ -1,7 +1,6 @@
 package members
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -32,21 +31,16 @@ func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 			continue
 		}
 
-		f := health.Finding{
-			Code: "steward-claim", Severity: health.Warning,
-			Title:  fmt.Sprintf("%s wants to replace %s as the steward, who appoints the admins", c.Name, s.Name),
-			Detail: "this peer gets no changes from those who follow " + c.Name,
-			Todo:   pinset.Advise("ask %s in person. If the claim is right: %s. If not, do not accept it", c.Name, pinset.DoStewardAccept.With(c.Name)),
+		kind := kindStewardClaim
+		if c.Rival {
+			kind = kindStewardRival
+		} else if ms.state.Stewards().BeginsWith(c.line) {
+			kind = kindStewardAwaited
 		}
+
+		f := kind.Found(health.Args{"member": c.Name, "steward": s.Name}).About(c.Name)
 		if len(c.Accepted) > 0 {
 			f.Detail += ": " + strings.Join(c.Accepted, ", ")
-		}
-		if c.Rival {
-			f.Code, f.Title = "steward-rival", fmt.Sprintf("some members obey %s as the steward, but this peer obeys %s", c.Name, s.Name)
-			f.Todo = pinset.Advise("agree on one steward. The other side then gets an invite from that member, and runs: %s", pinset.DoJoinAgain.Elsewhere())
-		} else if ms.state.Stewards().BeginsWith(c.line) {
-			f.Code, f.Title = "steward-awaited", "this peer has accepted "+c.Name+" as the steward, but has not got their changes yet"
-			f.Todo = pinset.Advise("wait until %s is online. If that does not help, ask them for an invite, and run: %s", c.Name, pinset.DoJoinAgain)
 		}
 		out = append(out, f)
 	}
@@ -54,12 +48,7 @@ func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 }
 
 func unconfirmedFinding(s Steward, c Claim) health.Finding {
-	f := health.Finding{
-		Code: "steward-unconfirmed", Severity: health.Warning,
-		Title:  c.WhyUnconfirmed(),
-		Detail: "anybody can say that, so this peer cannot accept it",
-		Todo:   pinset.Advise("ask %s in person. If they have claimed the role, wait until their computer is online", c.Name),
-	}
+	f := kindStewardUnconfirmed.Found(health.Args{"rumour": c.WhyUnconfirmed(), "member": c.Name}).About(c.Name)
 	if c.ID == s.ID {
 		f.Todo = pinset.Advise("ask that member why. If it is a mistake, they get an invite from %s, and run: %s", s.Name, pinset.DoJoinAgain.Elsewhere())
 	}
@@ -91,12 +80,8 @@ func (ms *Members) checkBehind() []health.Finding {
 		return nil
 	}
 	name := lastName(a, a.Steward())
-	return []health.Finding{{
-		Code: "steward-not-accepted", Severity: health.Warning,
-		Title:  fmt.Sprintf("these members have not accepted %s as the steward: %s", name, membership.Names(a, slices.Collect(maps.Keys(behind)))),
-		Detail: "they get no new changes, so the others make temporary copies of their share",
-		Todo:   pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With(name).Elsewhere()),
-	}}
+	ids := slices.Sorted(maps.Keys(behind))
+	return []health.Finding{kindStewardNotAccepted.Found(health.Args{"steward": name, "members": membership.Names(a, ids)}).SeenWith(ids...)}
 }
 
 // checkRefusals reports the members that refuse this peer, although they could not evict it.
@@ -116,12 +101,7 @@ func (ms *Members) checkRefusals() (out []health.Finding) {
 		if refusals[id] == identity.Dropped {
 			reason = "it has lost its place as a guest"
 		}
-		out = append(out, health.Finding{
-			Code: "refused-by-member", Severity: health.Warning,
-			Title:  fmt.Sprintf("%s refuses this peer and says that %s. No admin has confirmed that", lastName(a, id), reason),
-			Detail: "this peer goes on working, but that member takes no changes from it",
-			Todo:   advice,
-		})
+		out = append(out, kindRefusedByMember.Found(health.Args{"member": lastName(a, id), "reason": reason}).About(id.String()).WithCure(advice))
 	}
 	return out
 }
@@ -132,22 +112,10 @@ func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 		return nil
 	}
 	if isDoubted {
-		return []health.Finding{{
-			Code: "steward-in-doubt", Severity: health.Warning, Since: s.LastSeen,
-			Title:  "the steward, " + s.Name + ", is offline, and a new member has taken that name",
-			Detail: "without the steward, newcomers stay guests, and the history is not compacted",
-			Todo: pinset.Advise("anybody can take a name, so check that the disk is really lost. If its key was saved: stop that host once all items are safe, empty its data directory, run %q, and start it. "+
-				"Otherwise, run this on one member, which closes the shared secret: %s",
-				pinset.DoKeyRestore.With("FILE").Elsewhere(), pinset.DoStewardClaim),
-		}}
+		return []health.Finding{kindStewardInDoubt.Found(health.Args{"steward": s.Name}).From(s.LastSeen)}
 	}
 
-	f := health.Finding{
-		Code: "steward-away", Severity: health.Warning, Since: s.LastSeen,
-		Title:  s.Name + ", who appoints the admins, has not been seen for a long time",
-		Detail: "without this steward, nobody can change who is an admin",
-		Todo:   pinset.Advise("no action is needed if they will be back; %s", claimAdvice),
-	}
+	f := kindStewardAway.Found(health.Args{"steward": s.Name}).From(s.LastSeen)
 	if len(s.Admins) == 0 {
 		f.Detail = "without an admin, nobody can change roles or the policy, or evict a member"
 	}
@@ -174,15 +142,11 @@ func (ms *Members) checkVoid() (out []health.Finding) {
 	}
 
 	for _, author := range slices.Sorted(maps.Keys(commands)) {
-		f := health.Finding{
-			Code: "change-void", Severity: health.Warning,
-			Title:  fmt.Sprintf("changes by %s do not count, because they are no longer an admin", lastName(a, author)),
-			Detail: "they came too late, or were undone. A thief may have made them with the member's key",
-			Todo:   pinset.Advise("no action is needed"),
-		}
+		kind := kindChangeVoid
 		if !hasNew[author] { // everybody has been notified, and no command ends it
-			f.Severity = health.Note
+			kind = kindOldChangeVoid
 		}
+		f := kind.Found(health.Args{"member": lastName(a, author)}).About(lastName(a, author))
 
 		all := commands[author]
 		if a.IsAdmin(ms.self) {
@@ -211,25 +175,15 @@ func (ms *Members) checkGuests() []health.Finding {
 	case len(guests) == 0:
 		return nil
 	case !a.IsAdmin(ms.self):
-		return []health.Finding{{
-			Code: "guest", Severity: health.Info,
-			Title:  "this peer is a guest until an admin confirms it",
-			Detail: "it cannot invite others, and loses its place if " + lastName(a, a.InvitedBy(ms.self)) + " does",
-			Todo:   pinset.Advise("ask an admin to run: %s", pinset.DoPeersConfirm.With(ms.NameOf(ms.self)).Elsewhere()),
-		}}
+		return []health.Finding{kindGuest.Found(health.Args{"inviter": lastName(a, a.InvitedBy(ms.self)), "member": ms.NameOf(ms.self)})}
 	}
 
-	advice := pinset.Advise("if you know them: %s", pinset.DoPeersConfirm.With(ms.NameOf(guests[0])))
-	if len(guests) > 1 {
-		advice = pinset.Advise("for each one that you know: %s", pinset.DoPeersConfirm.With("NAME"))
+	var advice pinset.Todo
+	if len(guests) == 1 {
+		advice = pinset.Advise("if you know them: %s", pinset.DoPeersConfirm.With(ms.NameOf(guests[0])))
 	}
 
-	return []health.Finding{{
-		Code: "guests-wait", Severity: health.Info,
-		Title:  "guests wait for an admin to confirm them: " + membership.Names(a, guests),
-		Detail: "until then, they cannot invite others, and no member deletes a copy because a guest has it",
-		Todo:   advice,
-	}}
+	return []health.Finding{kindGuestsWait.Found(health.Args{"members": membership.Names(a, guests)}).WithCure(advice)}
 }
 
 // isAboutToBeConfirmed reports whether the admin who has invited a guest is online.
@@ -256,11 +210,12 @@ func (ms *Members) checkLongGone() (out []health.Finding) {
 		if p.offline < longGone && (p.lastSeen.IsZero() || ms.Now().Sub(p.lastSeen) < longGone) {
 			continue
 		}
-		out = append(out, health.Finding{
-			Code: "former-member", Severity: health.Info, Since: p.lastSeen,
-			Title: fmt.Sprintf("%s has been gone for over %s, and could still return with the role %s", m.Name, pinset.FormatDuration(longGone), a.Role(m.Peer)),
-			Todo:  pinset.Advise("if they will not be back: %s", pinset.DoPeersEvict.With(m.Peer)),
-		})
+		out = append(out, kindFormerMember.Found(health.Args{
+			"member": m.Name,
+			"time":   pinset.FormatDuration(longGone),
+			"role":   a.Role(m.Peer),
+			"id":     m.Peer,
+		}).From(p.lastSeen))
 	}
 	return out
 }

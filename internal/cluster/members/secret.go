@@ -97,21 +97,13 @@ func (ms *Members) checkSecret() []health.Finding {
 		return nil
 	}
 
-	f := health.Finding{Code: "secret-not-open", Severity: health.Warning}
 	switch a.StateOf(ms.cfg.Secret) {
-	case identity.SecretOpen:
-		return nil
 	case identity.SecretClosed:
-		f.Severity = health.Info
-		f.Title = "the shared secret is closed, so nobody can join with it"
-		f.Detail = "each eviction closes it for good; the members stay"
-		f.Todo = pinset.Advise("to let further peers in, set a new secret, restart pinfold, and run this as an admin: %s", pinset.DoSecretRotate)
+		return []health.Finding{kindSecretClosed.Found(nil)}
 	case identity.SecretUnopened:
-		f.Title = "the shared secret is not open in this cluster, so nobody can join with it"
-		f.Detail = "this peer had its cluster before it got the secret, and a secret never moves it to another one"
-		f.Todo = pinset.Advise("to open it here, run this as an admin who has the same secret: %s", pinset.DoSecretRotate)
+		return []health.Finding{kindSecretUnopened.Found(nil)}
 	}
-	return []health.Finding{f}
+	return nil
 }
 
 var closedSecretNote = pinset.Advise("this closes the shared secret for good, so no new host can join with it. To open a new one, set it on all hosts, restart them, and run: %s", pinset.DoSecretRotate).Advice
@@ -133,12 +125,7 @@ func (ms *Members) checkLateGuests() (out []health.Finding) {
 	}
 
 	for _, id := range a.GuestsOfClosedSecrets() {
-		out = append(out, health.Finding{
-			Code: "closed-secret-used", Severity: health.Warning,
-			Title:  ms.NameOf(id) + " has joined with a shared secret that is closed now",
-			Detail: "a member that had not heard of an eviction may have let the evicted person in again",
-			Todo:   pinset.Advise("if you do not know them: %s. Otherwise: %s", pinset.DoPeersEvict.With(id), pinset.DoPeersConfirm.With(id)),
-		})
+		out = append(out, kindClosedSecretUsed.Found(health.Args{"member": ms.NameOf(id), "id": id}).About(id.String()))
 	}
 	return out
 }

@@ -224,7 +224,7 @@ func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 	if !a.IsMember(id) {
 		return true
 	}
-	limit, awake := cmp.Or(a.Policy().Absent, identity.DefaultPolicy().Absent), ms.presence.awakeSince()
+	limit, awake := cmp.Or(a.Policy().Absent, identity.DefaultPolicy().Absent), ms.AwakeSince()
 	hasLooked := ms.Now().Sub(awake) >= min(limit, ms.cfg.Outage)
 	isSilent := hasLooked && ms.Now().Sub(cmp.Or(ms.LastSeen(id), awake)) >= limit
 	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)

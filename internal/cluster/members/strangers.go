@@ -17,15 +17,10 @@ func (ms *Members) checkStrangers() []health.Finding {
 		return nil
 	}
 
-	advice := pinset.Advise("no action is needed if the files are not secret. Otherwise keep them in another cluster: %s", pinset.DoClusterNew.With("NAME", "--isolated"))
+	advice := kindServesStrangers.Cure
 	if slices.Contains(open, ms.self) {
 		advice = pinset.Advise("%s. To stop this peer from serving strangers, see %s", advice, pinset.Document("guide/who-can-fetch.md"))
 	}
 
-	return []health.Finding{{
-		Code: "serves-strangers", Severity: health.Info,
-		Title:  "strangers who know a CID can fetch files from " + membership.Names(a, open),
-		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo gives its files to everybody who asks",
-		Todo:   advice,
-	}}
+	return []health.Finding{kindServesStrangers.Found(health.Args{"members": membership.Names(a, open)}).WithCure(advice)}
 }

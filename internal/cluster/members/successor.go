@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -78,11 +77,13 @@ func (ms *Members) checkSuccessors() (out []health.Finding) {
 			who = "the steward, " + lastName(a, a.Steward()) + ","
 		}
 
-		out = append(out, health.Finding{
-			Code: "successor", Severity: health.Info,
-			Title: fmt.Sprintf("%s has the name of a former member with the role %s", by.Name, a.Role(old.Peer)),
-			Todo:  pinset.Advise("if it is the same person, %s can give them the old place and role: %s", who, pinset.DoPeersReplace.With(old.Peer, membership.Ref(a, by.Peer))),
-		})
+		out = append(out, kindSuccessor.Found(health.Args{
+			"member": by.Name,
+			"role":   a.Role(old.Peer),
+			"admin":  who,
+			"old":    old.Peer,
+			"new":    membership.Ref(a, by.Peer),
+		}))
 	}
 	return out
 }

@@ -1,7 +1,6 @@
 package members
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -55,20 +54,10 @@ func (ms *Members) checkVersions() (out []health.Finding) {
 	}
 
 	if tooOld = slices.DeleteFunc(tooOld, func(id peer.ID) bool { return id == ms.self }); len(tooOld) > 0 { // the state reports this peer
-		out = append(out, health.Finding{
-			Code: "member-too-old", Severity: health.Warning, Peer: tooOld[0],
-			Title:  "pinfold is too old for this cluster on " + membership.Names(a, tooOld),
-			Detail: "these members keep their data, but get no new items",
-			Todo:   pinset.Advise("ask their owners to update pinfold"),
-		})
+		out = append(out, kindMemberTooOld.Found(health.Args{"members": membership.Names(a, tooOld)}).On(tooOld[0]))
 	}
 	if len(old) > 0 {
-		f := health.Finding{
-			Code: "update", Severity: health.Info,
-			Title:  fmt.Sprintf("%s should update to pinfold %s", membership.Names(a, old), newest),
-			Detail: "another member has that version. Members with different versions work together",
-			Todo:   pinset.Advise("ask the owners to update pinfold. To see the versions: %s", pinset.DoPeersWide),
-		}
+		f := kindUpdate.Found(health.Args{"members": membership.Names(a, old), "version": newest})
 		if slices.Contains(old, ms.self) {
 			f.Todo = pinset.Advise("install the new version on this computer, and restart pinfold. To see the versions: %s", pinset.DoPeersWide)
 		}

@@ -294,8 +294,5 @@ func (ct *Controller) Health() []health.Finding {
 	if err == nil {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "paths-failed", Severity: health.Warning, Title: "some addresses with a path cannot be pinned",
-		Detail: pinset.Message(*err), Todo: pinset.Advise("this peer tries again each minute. To see which: %s", pinset.DoStatusFilterShort),
-	}}
+	return []health.Finding{kindPathsFailed.Found(nil).Because(pinset.Message(*err))}
 }

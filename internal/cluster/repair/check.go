@@ -16,7 +16,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -37,10 +36,7 @@ const stallTime = 30 * time.Minute
 
 // beginReading watches a check or a repair of one copy.
 func (n *Node) beginReading(ctx context.Context) (_ context.Context, end func()) {
-	return n.reading.Begin(ctx, stallTime, health.Finding{
-		Code: "check-stalled", Title: "a check or a repair of the copies on this peer has stopped",
-		Todo: pinset.Advise("check the disk and its cable, and restart the IPFS node"),
-	})
+	return n.reading.Begin(ctx, stallTime, kindCheckStalled.Found(nil))
 }
 
 // read returns a block of the node. It returns no data and no error if the node has the block,

@@ -437,9 +437,8 @@ func (n *Node) Health() []health.Finding { return append(n.damageHealth(), n.rea
 func (n *Node) damageHealth() []health.Finding {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	advice := pinset.Advise("check the disk, for example with smartctl. Then check all blocks: %s", pinset.DoVerify)
 	if len(n.damaged) == 0 && time.Since(n.repaired) < repairedTime {
-		return []health.Finding{{Code: "repaired-copies", Severity: health.Info, Since: n.repaired, Title: "data on this peer was damaged or missing, and has been repaired", Todo: advice}}
+		return []health.Finding{kindRepairedCopies.Found(nil).From(n.repaired)}
 	}
 	if len(n.damaged) == 0 {
 		return nil
@@ -452,9 +451,5 @@ func (n *Node) damageHealth() []health.Finding {
 		}
 	}
 
-	return []health.Finding{{
-		Code: "damaged-copies", Severity: health.Warning, Since: since,
-		Title:  "copies on this peer are damaged, and do not count until pinfold has fetched the lost data again",
-		Detail: fmt.Sprintf("number of damaged copies: %d; the queue lists them", len(n.damaged)), Todo: advice,
-	}}
+	return []health.Finding{kindDamagedCopies.Found(health.Args{"number": len(n.damaged)}).Counting(len(n.damaged)).From(since)}
 }

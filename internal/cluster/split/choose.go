@@ -115,7 +115,7 @@ func (s *Splitter) followState(ctx context.Context) error {
 		}
 
 		latest, began := s.members.Reports().RefusalVersion(), time.Now()
-		all = all || changes.Rescan || changes.Authority || latest != refusals || latest > 0 && time.Since(scanned) > problemTime
+		all = all || changes.Rescan || changes.Authority || latest != refusals || latest > 0 && time.Since(scanned) > maxSearchPause
 		refusals = latest
 		if s.members.CheckWriter() != nil {
 			continue
@@ -127,7 +127,7 @@ func (s *Splitter) followState(ctx context.Context) error {
 		}
 
 		all = err != nil
-		if err := wait.Sleep(ctx, max(searchPause/4, min(pauseFactor*time.Since(began), problemTime))); err != nil {
+		if err := wait.Sleep(ctx, max(searchPause/4, min(pauseFactor*time.Since(began), maxSearchPause))); err != nil {
 			return err
 		}
 	}

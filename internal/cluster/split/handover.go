@@ -58,10 +58,8 @@ type handover struct {
 //
 // To finish, call Complete.
 func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report func(pinset.Handover), feed func(context.Context, *parts.Cutter) error) (out Handed, err error) {
-	ctx, end := s.handovers.Begin(ctx, stallTime, health.Finding{
-		Code: "split-stalled", Title: "the parts of " + cmp.Or(unfinished.Name, unfinished.CID.String()) + " do not reach the members",
-		Todo: pinset.Advise("see which members are offline or have a problem: %s", pinset.DoPeers),
-	})
+	name := cmp.Or(unfinished.Name, unfinished.CID.String())
+	ctx, end := s.handovers.Begin(ctx, stallTime, kindSplitStalled.Found(health.Args{"item": name}).About(name))
 	defer end()
 
 	outer, fail := context.WithCancelCause(ctx)

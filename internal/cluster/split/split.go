@@ -127,8 +127,8 @@ func (s *Splitter) Run(ctx context.Context) error {
 }
 
 const (
-	retryTime   = time.Minute      // time after which a failed split is tried again
-	problemTime = 10 * time.Minute // time after which a failure is a problem
+	retryTime      = time.Minute      // time after which a failed split is tried again
+	maxSearchPause = 10 * time.Minute // longest time between two searches for pins to split
 )
 
 // noteResult records whether the work on a split pin has failed.
@@ -157,17 +157,11 @@ func (s *Splitter) Health() []health.Finding {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range s.failures {
-		if time.Since(f.since) < problemTime && pinset.KindOf(f.err) != pinset.KindRefused {
-			continue
-		}
 		name := f.pin.Name
 		if name == "" {
 			name = f.pin.CID.String()
 		}
-		out = append(out, health.Finding{
-			Code: "split-failed", Severity: health.Warning, Since: f.since, Title: "cannot keep " + name + " in parts", Detail: f.err.Error(),
-			Todo: pinset.Advise("pinfold tries again by itself. To see what is missing: %s", pinset.DoStatus.With(f.pin.CID)),
-		})
+		out = append(out, kindSplitFailed.Found(health.Args{"item": name, "cid": f.pin.CID}).About(name).From(f.since).Because(f.err.Error()))
 	}
 	return out
 }

@@ -149,17 +149,10 @@ func (rp *Reporter) brokenMembers() (out []health.Finding) {
 
 		if rp.members.DiskAway(m.Peer) {
 			name := rp.members.NameOf(m.Peer)
-			out = append(out, health.Finding{
-				Code: "member-disk-away", Severity: health.Error, Peer: m.Peer,
-				Title: "the IPFS node or the disk of " + name + " does not work; their copies do not count",
-				Todo:  pinset.Advise("ask the owner of %s to start the IPFS node, or to mount or replace the disk", name),
-			})
+			out = append(out, kindMemberDiskAway.Found(health.Args{"member": name}).On(m.Peer))
 		} else if why := cannotWrite[m.Peer]; why != pinset.NoReason {
 			name := rp.members.NameOf(m.Peer)
-			out = append(out, health.Finding{
-				Code: "member-cannot-write", Severity: health.Warning, Peer: m.Peer,
-				Title: why.Text(name) + ", and stores nothing new", Detail: "their old copies still count", Todo: why.Cure(name),
-			})
+			out = append(out, kindMemberCannotWrite.Found(health.Args{"reason": why.Text(name)}).On(m.Peer).WithCure(why.Cure(name)))
 		}
 	}
 	return out
@@ -171,10 +164,5 @@ func (rp *Reporter) reportHealth() []health.Finding {
 	if rp.statusReportErr == nil {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "report", Severity: health.Error,
-		Title:  "this peer cannot report to the other members which items it holds",
-		Detail: rp.statusReportErr.Error(),
-		Todo:   pinset.Advise("check that the disk with pinfold's directory has free space and is writable (df, mount, dmesg)"),
-	}}
+	return []health.Finding{kindReport.Found(nil).Because(rp.statusReportErr.Error())}
 }

@@ -2,14 +2,12 @@ package audit
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -53,12 +51,9 @@ func (au *Auditor) Health() (out []health.Finding) {
 	for _, m := range au.state.Authority().Members() {
 		last, _ := au.failures.Load(m.Peer)
 		if f, ok := last.(failure); ok && au.members.Now().Sub(f.at) < 24*time.Hour {
-			out = append(out, health.Finding{
-				Code: "failed-challenge", Severity: health.Warning, Since: f.at,
-				Title:  fmt.Sprintf("%s could not send data that they had reported as held", f.Name),
-				Detail: f.Subject() + ": " + f.Error,
-				Todo:   pinset.Advise("their peer repairs the copy by itself. Ask them to check all other data: %s", pinset.DoVerify.Elsewhere()),
-			})
+			out = append(out, kindFailedChallenge.Found(health.Args{
+				"member": f.Name,
+			}).About(m.Peer.String()).From(f.at).Because(f.Subject()+": "+f.Error))
 		}
 	}
 	return out

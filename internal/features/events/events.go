@@ -7,6 +7,7 @@ package events
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
@@ -25,12 +26,18 @@ type Config struct {
 	Pin      func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf   func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Changes  func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
-	Findings func() []health.Finding                                      // returns the current problems of all parts; only Run calls it
-	Urgent   func() []health.Finding                                      // returns at least the findings that problemKey calls urgent; must be cheap
-	Totals   func() (pinset.Totals, bool)                                 // returns false if the copies have not been counted yet
-	Space    func() (used, lent uint64)                                   // returns the disk space of all members in bytes
-	Notify   func() Notify                                                // returns the settings, which can change at any time
-	Print    func(text string)                                            // called when a member joins, leaves, comes online or goes offline; may be nil
+	Problems Problems
+	Urgent   func() []health.Finding      // returns at least the findings whose message is sent at once; must be cheap
+	Totals   func() (pinset.Totals, bool) // returns false if the copies have not been counted yet
+	Space    func() (used, lent uint64)   // returns the disk space of all members in bytes
+	Notify   func() Notify                // returns the settings, which can change at any time
+	Print    func(text string)            // called when a member joins, leaves, comes online or goes offline; may be nil
+}
+
+// Problems knows which problems are news; see package overview.
+type Problems interface {
+	News(ctx context.Context, isLost func(health.Severity, time.Time) bool) []health.Event
+	Delivered(ctx context.Context, e health.Event)
 }
 
 // Notify says where to send events.
@@ -40,6 +47,10 @@ type Notify struct {
 	Severity string // least severity of the events to send
 }
 
+func (n Notify) wants(s health.Severity) bool {
+	return (n.Webhook != "" || n.Command != "") && s.AtLeast(health.Severity(n.Severity))
+}
+
 // Log records events and sends notifications. It is safe for concurrent use.
 type Log struct {
 	cfg       Config
@@ -47,7 +58,7 @@ type Log struct {
 	self      peer.ID
 	log       *slog.Logger
 	recorder  *Recorder
-	findings  findings // only recordEvents uses it
+	watch     watch // only recordEvents uses it
 	samples   *journal.Journal[Sample]
 	notifiers []*notifier
 	versions  chan newVersion // those that wait for their comparison
@@ -85,7 +96,7 @@ func (ev *Log) Run(ctx context.Context) error {
 // Health reports notifications that cannot be sent.
 func (ev *Log) Health() (out []health.Finding) {
 	for _, n := range ev.notifiers {
-		out = append(out, n.Health()...)
+		out = append(out, n.Health(ev.cfg.Notify())...)
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -10,41 +11,41 @@ import (
 // findingsInterval is the longest time between two computations of all health findings.
 const findingsInterval = 20 * time.Second
 
-// findings is the result of one call of Config.Findings.
-type findings struct {
-	all []health.Finding
-	at  time.Time
+// watch decides when to look at the problems, which is most of the work of an idle peer.
+type watch struct {
+	looked  time.Time
+	urgent  []health.Problem
+	changed time.Time // when urgent last changed
+
+	notify    Notify
+	notifying time.Time // since when the notifiers have run with these settings
 }
 
-// currentFindings returns all health findings. Computing them is most of the work of an idle
-// peer, so it returns the last ones unless an event may be near.
-func (ev *Log) currentFindings() []health.Finding {
+// problemEvents returns the news about problems, or nothing if it is not time to look.
+func (ev *Log) problemEvents(ctx context.Context) []health.Event {
+	w := &ev.watch
 	now := ev.members.Now()
-	isOld := now.Sub(ev.findings.at).Abs() >= findingsInterval // the clock can be set back
-	if isOld || ev.recorder.last.hasPendingProblem() || slices.ContainsFunc(ev.cfg.Urgent(), ev.findings.lacksUrgent) {
-		ev.findings = findings{ev.cfg.Findings(), now}
-	}
-	return ev.findings.all
-}
 
-// lacksUrgent reports whether f is an urgent problem that is not among the findings.
-func (fs findings) lacksUrgent(f health.Finding) bool {
-	key, delay := problemKey(f)
-	if delay != urgent {
-		return false
-	}
-	return !slices.ContainsFunc(fs.all, func(known health.Finding) bool {
-		knownKey, _ := problemKey(known)
-		return knownKey == key && known.Severity == f.Severity
-	})
-}
-
-// hasPendingProblem reports whether a problem has begun, and soon becomes an event.
-func (l *lastState) hasPendingProblem() bool {
-	for _, p := range l.Problems {
-		if p.Title == "" && p.delay <= lasting {
-			return true
+	var urgent []health.Problem
+	for _, f := range ev.cfg.Urgent() {
+		if f.Kind.Message == health.AtOnce {
+			urgent = append(urgent, f.Problem())
 		}
 	}
-	return false
+	if !slices.Equal(urgent, w.urgent) {
+		w.urgent, w.changed = urgent, now
+	}
+
+	isRecent := func(at time.Time) bool { return now.Sub(at).Abs() < findingsInterval } // the clock can be set back
+	if isRecent(w.looked) && !isRecent(w.changed) {
+		return nil
+	}
+	w.looked = now
+
+	if notify := ev.cfg.Notify(); notify != w.notify {
+		w.notify, w.notifying = notify, now
+	}
+	return ev.cfg.Problems.News(ctx, func(severity health.Severity, made time.Time) bool {
+		return w.notify.wants(severity) && (made.Before(w.notifying) || now.Sub(made) > notifyFor)
+	})
 }

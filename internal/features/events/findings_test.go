@@ -20,9 +20,10 @@ import (
 
 // checks stands for the health checks of a peer.
 type checks struct {
-	mu    sync.Mutex
-	found []health.Finding
-	calls int // how often all findings were computed
+	mu      sync.Mutex
+	found   []health.Finding
+	tracker health.Tracker
+	calls   int // how often all findings were computed
 }
 
 func (c *checks) set(codes ...string) {
@@ -30,7 +31,11 @@ func (c *checks) set(codes ...string) {
 	defer c.mu.Unlock()
 	c.found = nil
 	for _, code := range codes {
-		c.found = append(c.found, health.Finding{Code: code, Title: code, Severity: health.Warning})
+		kind := health.Kind{Code: code, Title: code, Severity: health.Warning}
+		if code == "steward-claim" {
+			kind.Message = health.AtOnce
+		}
+		c.found = append(c.found, kind.Found(nil))
 	}
 }
 
@@ -40,12 +45,16 @@ func (c *checks) urgent() []health.Finding {
 	return c.found
 }
 
-func (c *checks) all() []health.Finding {
+func (c *checks) News(_ context.Context, isLost func(health.Severity, time.Time) bool) []health.Event {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls++
-	return c.found
+	m := health.Moment{Now: time.Now()}
+	c.tracker.Observe(m, c.found)
+	return c.tracker.News(m, c.tracker.Judge(m, c.found), isLost)
 }
+
+func (c *checks) Delivered(_ context.Context, e health.Event) { c.tracker.Delivered(e) }
 
 func (c *checks) takeCalls() int {
 	c.mu.Lock()
@@ -60,7 +69,7 @@ func TestIdlePeerRarelyComputesFindings(t *testing.T) {
 		var c checks
 		log := memberstest.Value(events.New(t.Context(), clustertest.New(t, 1).Peers[0].Members, events.Config{
 			Store:    dssync.MutexWrap(ds.NewMapDatastore()),
-			Findings: c.all,
+			Problems: &c,
 			Urgent:   c.urgent,
 			Totals:   func() (pinset.Totals, bool) { return pinset.Totals{}, false },
 			Notify:   func() events.Notify { return events.Notify{} },

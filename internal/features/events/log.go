@@ -2,6 +2,7 @@ package events
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"time"
@@ -22,9 +23,7 @@ func (ev *Log) recordEvents(ctx context.Context) error {
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		err := ev.recorder.Flush(ctx, ev.members.Now(), ev.members.LastNameOf, false)
-		if err == nil {
-			err = ev.recorder.Update(ctx, ev.members.Now(), ev.eventState(ctx))
-		}
+		err = errors.Join(err, ev.recorder.Update(ctx, ev.members.Now(), ev.eventState(ctx)))
 		if err == nil {
 			err = ev.recordSample(ctx)
 		}
@@ -33,7 +32,7 @@ func (ev *Log) recordEvents(ctx context.Context) error {
 }
 
 func (ev *Log) eventState(ctx context.Context) State {
-	s := State{Awake: ev.members.AwakeSince()}
+	s := State{Problems: ev.problemEvents(ctx)}
 	offline, isolated := ev.members.OfflineSince()
 	away, _, _ := ev.members.Away()
 
@@ -51,11 +50,6 @@ func (ev *Log) eventState(ctx context.Context) State {
 
 	s.Rights = rightsOf(ev.members)
 	s.Repairs = ev.repairsOfMembers(ctx)
-	for _, f := range ev.currentFindings() {
-		if f.Severity.AtLeast(health.Unknown) && !ev.members.Now().Before(f.QuietUntil) {
-			s.Findings = append(s.Findings, f)
-		}
-	}
 	return s
 }
 

@@ -22,7 +22,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 const (
@@ -34,15 +33,19 @@ const (
 
 // notifier sends events to the user's webhook or command, and repeats failed attempts.
 type notifier struct {
-	// send returns errRejected if a retry would not help.
+	// send returns errRejected if a retry would not help, and errUnset if the settings name no receiver.
 	send func(context.Context, Notify, health.Event) error
 
 	mu      sync.Mutex
 	failure error
+	failed  Notify // the settings with which it has failed
 	since   time.Time
 }
 
-var errRejected = errors.New("the receiver rejects it")
+var (
+	errRejected = errors.New("the receiver rejects it")
+	errUnset    = errors.New("there is no receiver")
+)
 
 func (ev *Log) runNotifier(ctx context.Context, n *notifier) error {
 	start := time.Now().Truncate(time.Second)
@@ -50,48 +53,51 @@ func (ev *Log) runNotifier(ctx context.Context, n *notifier) error {
 		if err != nil {
 			return err
 		}
-		if !e.Time.Before(start) {
-			n.notify(ctx, ev.cfg.Notify, e)
+		if !e.Time.Before(start) && n.notify(ctx, ev.cfg.Notify, e) {
+			ev.cfg.Problems.Delivered(ctx, e)
 		}
 	}
 	return nil
 }
 
 // notify sends an event, and retries until the event is accepted, rejected or too old.
-func (n *notifier) notify(ctx context.Context, config func() Notify, e health.Event) {
+func (n *notifier) notify(ctx context.Context, config func() Notify, e health.Event) (isDelivered bool) {
 	backoff := wait.Backoff{First: notifyRetry, Max: notifyMaxWait}
 	for {
 		cfg := config() // read the settings each time, because the user can have corrected them
-		if !e.Severity.AtLeast(health.Severity(cfg.Severity)) || time.Since(e.Time) > notifyFor {
-			return
+		if !cfg.wants(e.Severity) || time.Since(e.Time) > notifyFor {
+			return false
 		}
 		try, cancel := context.WithTimeout(ctx, notifyTimeout)
 		err := n.send(try, cfg, e)
 		cancel()
-		n.setFailure(err)
+		if errors.Is(err, errUnset) {
+			return false
+		}
+
+		n.setFailure(cfg, err)
 		if err == nil || errors.Is(err, errRejected) || wait.Sleep(ctx, backoff.Next()) != nil {
-			return
+			return err == nil
 		}
 	}
 }
 
-func (n *notifier) setFailure(err error) {
+func (n *notifier) setFailure(cfg Notify, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.failure == nil {
 		n.since = time.Now()
 	}
-	n.failure = err
+	n.failure, n.failed = err, cfg
 }
 
-func (n *notifier) Health() []health.Finding {
+func (n *notifier) Health(cfg Notify) []health.Finding {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failure == nil {
+	if n.failure == nil || n.failed != cfg {
 		return nil
 	}
-	return []health.Finding{{Code: "notifications", Severity: health.Warning, Since: n.since, Title: "notifications cannot be sent", Detail: n.failure.Error(),
-		Todo: pinset.Advise("check notify.webhook and notify.command: %s", pinset.DoConfigShow)}}
+	return []health.Finding{kindNotifications.Found(nil).From(n.since).Because(n.failure.Error())}
 }
 
 // webhookTransport keeps a webhook away from the APIs that trust every program on this computer.
@@ -115,7 +121,7 @@ func (webhookTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
 	if cfg.Webhook == "" {
-		return nil
+		return errUnset
 	}
 	body, err := json.Marshal(e)
 	if err != nil {
@@ -147,7 +153,7 @@ func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
 
 func runCommand(ctx context.Context, cfg Notify, e health.Event) error {
 	if cfg.Command == "" {
-		return nil
+		return errUnset
 	}
 	shell := []string{"sh", "-c"}
 	if runtime.GOOS == "windows" {

@@ -90,7 +90,7 @@ func TestFailedNotificationsAreRepeated(t *testing.T) {
 		answer = http.ErrHandlerTimeout
 		go func() {
 			time.Sleep(time.Minute)
-			if len(n.Health()) != 1 {
+			if len(n.Health(n.failed)) != 1 {
 				t.Error("pinfold health does not show the failure")
 			}
 			answer = nil
@@ -100,7 +100,7 @@ func TestFailedNotificationsAreRepeated(t *testing.T) {
 		if diff := cmp.Diff([]time.Duration{0, 5 * time.Second, 15 * time.Second, 35 * time.Second, 75 * time.Second}, tries); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
-		if len(n.Health()) != 0 {
+		if len(n.Health(n.failed)) != 0 {
 			t.Error("the failure remains")
 		}
 

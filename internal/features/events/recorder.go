@@ -28,13 +28,12 @@ const (
 )
 
 // State contains what a Recorder compares to find events: which members are offline, and
-// which health problems exist.
+// who has which rights.
 type State struct {
-	Members  []Member // all other members; nil if this peer is not a member
-	Rights   *Rights  // nil until this peer has the state of the cluster
-	Findings []health.Finding
+	Members  []Member       // all other members; nil if this peer is not a member
+	Rights   *Rights        // nil until this peer has the state of the cluster
+	Problems []health.Event // the news about problems
 	Repairs  []Repairs
-	Awake    time.Time // see members.AwakeSince
 
 	IsFounder bool // whether all other members have joined after this peer
 }
@@ -130,10 +129,6 @@ func openRecorder(ctx context.Context, store ds.Datastore, now time.Time) (*Reco
 	if err != nil {
 		return nil, fmt.Errorf("read events: %w", err)
 	}
-
-	for _, p := range r.last.Problems {
-		p.began, p.seen = now, now // treat known problems as if they had just been seen, because after a start the health checks need some time to find them again
-	}
 	return r, nil
 }
 
@@ -223,7 +218,7 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	}
 
 	hasNewRights := s.Rights != nil && !sameAdmins(r.last.Rights, s.Rights)
-	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), r.last.updateProblems(now, s.Awake, s.Findings))
+	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), s.Problems)
 	var errs error
 	for _, e := range found {
 		errs = errors.Join(errs, r.add(ctx, now, e))

@@ -103,28 +103,6 @@ func TestFounderHearsOfTheFirstJoin(t *testing.T) {
 	h.want("the first look", h.after(time.Minute), "ann joined the cluster")
 }
 
-func TestProblemEvents(t *testing.T) {
-	h := newHistory(t)
-	full := []health.Finding{{Code: "ipfs-disk-full", Severity: health.Error, Title: "the disk is full"}}
-	h.state.Findings = full
-	h.want("for a moment", h.after(50*time.Second))
-	h.state.Findings = nil
-	h.want("it is over", h.after(time.Hour))
-	h.state.Findings = full
-	h.want("it lasts", h.after(2*time.Minute), "the disk is full")
-	for range 20 {
-		h.state.Findings = nil
-		h.want("it comes and goes", h.after(5*time.Minute))
-		h.state.Findings = full
-		h.want("it comes and goes", h.after(5*time.Minute))
-	}
-
-	h.open()
-	h.want("after a restart", h.after(time.Minute))
-	h.state.Findings = nil
-	h.want("it is solved", h.after(time.Hour), "solved: the disk is full")
-}
-
 func TestChangesOfPinsAreCombined(t *testing.T) {
 	h := newHistory(t)
 	one, began := []health.EventItem{{CID: "a", Name: "photos"}}, h.now

@@ -85,21 +85,3 @@ func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 func sameAdmins(before, now *Rights) bool {
 	return before != nil && maps.Equal(before.Admins, now.Admins)
 }
-
-// urgent is the time after which a finding about rights becomes an event. A peer that catches up
-// can take a handover for a claim, but only for a moment.
-const urgent = eventInterval
-
-// problemKey returns what tells a finding from others, and how long it must last to become an event.
-func problemKey(f health.Finding) (key string, delay time.Duration) {
-	switch f.Code {
-	case "steward-claim", "steward-rival", "steward-unconfirmed", "change-void", "late-change":
-		return f.Code + " " + f.Title, urgent // the title names the member, and one must not hide the next
-	case "steward-not-accepted":
-		return f.Code, urgent
-	}
-	if f.Severity == health.Unknown {
-		return f.Code, unproven
-	}
-	return f.Code, lasting
-}

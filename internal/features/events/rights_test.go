@@ -35,14 +35,3 @@ func TestChangesOfRightsAreWarnings(t *testing.T) {
 		}
 	}
 }
-
-func TestFindingsAboutRightsDoNotWait(t *testing.T) {
-	h := newHistory(t)
-	for _, f := range []health.Finding{
-		{Code: "steward-claim", Title: "ann claims"}, {Code: "steward-claim", Title: "bob claims"},
-		{Code: "steward-rival", Title: "rival"}, {Code: "steward-not-accepted", Title: "behind"}, {Code: "change-void", Title: "void"},
-	} {
-		h.state.Findings = append(h.state.Findings, f)
-		h.want(f.Code, h.after(2*time.Second), f.Title)
-	}
-}

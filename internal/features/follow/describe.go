@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/metrics"
@@ -83,7 +84,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		return Source{}, err
 	}
 	if problems := s.problems(ctx); len(problems) > 0 {
-		d.State, d.Detail, d.Todo = problems[0].state, problems[0].Detail, problems[0].Todo
+		d.State, d.Detail, d.Todo = StateOf(problems[0]), problems[0].Detail, problems[0].Todo
 		return d, nil
 	}
 
@@ -124,8 +125,8 @@ const overdueAfter = 48 * time.Hour
 // progress returns the state of a source that has no problem.
 func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, string, error) {
 	switch {
-	case slices.Contains(s.members.Offline(), s.def.Peer):
-		return StateOffline, "changes arrive when " + s.members.NameOf(s.def.Peer) + " is online again", nil
+	case slices.Contains(s.members.Offline(), s.def.Peer), s.abandoned() != "":
+		return StateOffline, "changes arrive when " + s.members.LastNameOf(s.def.Peer) + " is online again", nil
 	case !s.def.hasVersions():
 		return StateFollowed, "", nil
 	case len(pins) == 0 && s.def.Every == Never:
@@ -151,11 +152,6 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateCopying, "the newest version has not reached all its holders", nil
 	}
 	return StateCopying, "no member has the newest version yet", nil
-}
-
-type problem struct {
-	health.Finding
-	state SourceState
 }
 
 // StateOf returns the state that a finding gives to its source.
@@ -198,57 +194,80 @@ func (s source) takeOverAdvice() pinset.Todo {
 }
 
 // problems returns what is wrong with a source, the most urgent problem first.
-func (s source) problems(ctx context.Context) []problem {
-	return slices.DeleteFunc(s.findings(ctx), func(p problem) bool { return p.state == StateShrunk && !p.IsAlarm() })
+func (s source) problems(ctx context.Context) []health.Finding {
+	return slices.DeleteFunc(s.findings(ctx), func(f health.Finding) bool { return f.Kind == kindShrunk })
 }
 
 // findings is like problems. It also has the note about a source that has shrunk, which does not change its state.
-func (s source) findings(ctx context.Context) (out []problem) {
-	add := func(state SourceState, severity health.Severity, title, detail string, advice pinset.Todo, since time.Time) {
-		f := health.Finding{Code: health.SourceCode + string(state), Severity: severity,
-			Title: fmt.Sprintf("source %q %s", s.name, title), Detail: detail, Todo: advice, Since: since}
+func (s source) findings(ctx context.Context) (out []health.Finding) {
+	add := func(f health.Finding) {
+		f = f.About(s.name)
 		if s.isOthers() {
-			f.Peer = s.def.Peer
+			f = f.On(s.def.Peer)
 		}
-		out = append(out, problem{f, state})
+		out = append(out, f)
 	}
 
-	quoted := pinset.Quote(s.name)
 	seen := s.observed()
+	args := health.Args{"source": s.name, "stays": seen.surplus.Stays()}
 	why := s.abandoned()
-	if s.def.StoppedBy != "" && s.isOthers() {
-		add(StateStopped, health.Note, "is no longer saved", why, pinset.Todo{}, time.Time{})
-	} else if s.def.StoppedBy != "" {
-		add(StateStopped, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
-	} else if why != "" {
-		add(StateInactive, health.Warning, "is no longer saved", why, s.reviveAdvice(), time.Time{})
-	} else if stalled := s.work.Findings(); len(stalled) > 0 {
-		add(StateOverdue, health.Warning, "is not saved now, because the look at it has stopped", stalled[0].Detail, stalled[0].Todo, stalled[0].Since)
-	} else if seen.err != nil && s.isWatchedHere() {
-		advice := pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(quoted))
-		add(StateFailed, health.Error, "cannot be followed, and its items stay as they are", pinset.Message(seen.err), advice, seen.failing)
-	} else if s.wasRemoved(ctx, seen.savedAs) {
-		add(StateOverdue, health.Warning, "is not saved now", "somebody has removed its newest version. The next look at the source saves it again",
-			pinset.Advise("to save it now: %s\nTo stop following it: %s", pinset.DoFollowSync.With(quoted), pinset.DoFollowRm.With(quoted)), time.Time{})
+	stalled := s.work.Findings()
+	isOnHoliday := slices.ContainsFunc(s.members.Authority().Absentees(), func(m identity.Record) bool {
+		return m.Peer == s.def.Peer && m.Peer != s.members.ID()
+	})
+	switch {
+	case s.def.StoppedBy != "" && s.isOthers():
+		add(kindStoppedElsewhere.Found(args).Because(why))
+	case s.def.StoppedBy != "":
+		add(kindStopped.Found(args).Because(why).WithCure(s.reviveAdvice()))
+	case why != "" && !isOnHoliday:
+		add(kindInactive.Found(args).Because(why).WithCure(s.reviveAdvice()))
+	case len(stalled) > 0:
+		add(stalled[0])
+	case seen.err != nil && s.isWatchedHere():
+		f := ProblemFailed.Found(args).From(seen.failing).Because(pinset.Message(seen.err)).WithCure(pinset.TodoOf(seen.err))
+		f.LastGood = seen.saved
+		add(f)
+	case s.wasRemoved(ctx, seen.savedAs):
+		add(kindVersionRemoved.Found(args))
+	default:
+		if saved, isLongAgo := s.unsavedSince(ctx); isLongAgo {
+			args["member"] = s.members.LastNameOf(s.def.Peer)
+			add(kindUnsaved.Found(args).From(saved))
+		}
 	}
 
 	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
-		add(StateHeld, health.Warning, "has lost much at once"+s.observed().surplus.Stays(), detail, advice, time.Time{})
+		add(ProblemHeld.Found(args).Because(detail).WithCure(advice))
 	}
 	if !s.isWatchedHere() {
 		seen.delay = Delay{}
 	}
 	for _, f := range s.currentSurplus(ctx).Findings(s.acceptance(), seen.delay, s.members.Now()) {
-		if s.isOthers() {
-			f.Peer = s.def.Peer
-		}
-		out = append(out, problem{f, StateOf(f)})
+		add(f)
 	}
 
 	if detail, advice := s.describeOmitted(ctx); detail != "" {
-		add(StateIncomplete, health.Warning, "is not saved completely", detail, advice, time.Time{})
+		add(kindIncomplete.Found(args).Because(detail).WithCure(advice))
 	}
 	return out
+}
+
+// maxUnsaved is how long the source of another member may go without being saved, as during a holiday.
+const maxUnsaved = 14 * day
+
+// unsavedSince returns when another member has last saved its source, and whether that is too long ago.
+func (s source) unsavedSince(ctx context.Context) (saved time.Time, isLongAgo bool) {
+	if s.def.Peer == "" || s.def.Peer == s.members.ID() || s.def.Every == Never {
+		return saved, false
+	}
+
+	if !s.def.hasVersions() { // its member publishes no times
+		saved = s.members.LastSeen(s.def.Peer)
+	} else if versions, _ := s.pins(ctx); len(versions) > 0 { // other checks report a state that cannot be read
+		saved = s.lastSaved(ctx, versions[len(versions)-1])
+	}
+	return saved, !saved.IsZero() && s.members.Now().Sub(saved) > max(maxUnsaved, s.def.every()+overdueAfter)
 }
 
 // describeOmitted says what the newest version lacks, and what to do. The texts are empty if it lacks
@@ -326,9 +345,8 @@ func (s source) omitted() []folder.Omission {
 // has asked for that.
 func (s source) leftOut() (out []health.Finding) {
 	for _, o := range s.omitted() {
-		if !o.IsFault() && o.Reason != folder.Ignored {
-			out = append(out, health.Finding{Code: "source-omits-" + string(o.Reason), Severity: health.Info,
-				Title: fmt.Sprintf("source %q leaves something out", s.name), Detail: o.Text, Todo: o.Todo})
+		if kind := kindsOmitted[o.Reason]; kind != nil {
+			out = append(out, kind.Found(health.Args{"source": s.name}).About(s.name).Because(o.Text).WithCure(o.Todo))
 		}
 	}
 	return out
@@ -359,11 +377,9 @@ func (f *Follower) defined() (out []source) {
 // Health returns the problems of all sources.
 func (f *Follower) Health() (out []health.Finding) {
 	for _, s := range f.defined() {
-		for _, p := range s.findings(context.Background()) {
-			out = append(out, p.Finding)
-		}
+		out = append(out, s.findings(context.Background())...)
 		out = append(out, s.leftOut()...)
-		if old := s.observed().old; old.count > 0 && s.isWatchedHere() {
+		if old := s.observed().old; old.bytes > 0 && s.isWatchedHere() {
 			out = append(out, old.finding(s.name))
 		}
 	}
@@ -383,7 +399,11 @@ func (f *Follower) Metrics(further func() []Count) []metrics.Metric {
 			Read: func(add metrics.Add) {
 				count := map[SourceState]uint64{}
 				for _, s := range f.defined() {
-					count[append(s.problems(context.Background()), problem{state: "none"})[0].state]++
+					state := SourceState("none")
+					if all := s.problems(context.Background()); len(all) > 0 {
+						state = StateOf(all[0])
+					}
+					count[state]++
 				}
 				for _, c := range further() {
 					count[cmp.Or(c.Problem, "none")]++

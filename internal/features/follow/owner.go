@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -91,8 +90,7 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 				pinset.DoFollowRm.With(pinset.Quote(name)), pinset.DoFollowAdd.With("SOURCE", "--name", "NAME"))
 		}
 
-		out = append(out, health.Finding{Code: health.SourceCode + string(StateStopped), Severity: health.Warning,
-			Title: fmt.Sprintf("source %q is no longer saved", name), Detail: why, Todo: advice})
+		out = append(out, kindStopped.Found(health.Args{"source": name}).About(name).Because(why).WithCure(advice))
 	}
 	return out
 }

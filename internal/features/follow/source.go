@@ -83,9 +83,7 @@ const (
 
 // beginWork watches a look at the source.
 func (s source) beginWork(ctx context.Context) (_ context.Context, end func()) {
-	return s.work.Begin(ctx, stallTime, health.Finding{
-		Todo: pinset.Advise("check that the source can be read, that the IPFS node works, and that the members are online: %s", pinset.DoPeers),
-	})
+	return s.work.Begin(ctx, stallTime, ProblemStalled.Found(health.Args{"source": s.name}))
 }
 
 // step does what is due, and returns the time until more can be due.

@@ -3,7 +3,6 @@ package follow
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -68,12 +67,11 @@ func (s source) ownData(ctx context.Context, versions []pinset.Pin, i int) Exten
 
 func (old oldVersions) finding(name string) health.Finding {
 	const day = "2 Jan 2006"
-	return health.Finding{
-		Code: "old-versions", Severity: health.Warning,
-		Title: fmt.Sprintf("space is short, and old versions of %q take up to %s", name, pinset.FormatSize(old.bytes)),
-		Detail: fmt.Sprintf("it has %s, from %s to %s. pinfold removes none of them to make room",
-			counted(old.count, "old version"), old.first.Local().Format(day), old.last.Local().Format(day)),
-		Todo: pinset.Advise("lend more: %s\nOr list the versions: %s\nTo remove the oldest: %s\nAn admin then frees the space: %s",
-			pinset.DoConfigSetGive.With("SIZE"), pinset.DoPinVersions.With(pinset.Quote(name)), pinset.DoPinRm.With(pinset.Quote(name), "--version", "1"), pinset.DoTrashEmpty),
-	}
+	return kindOldVersions.Found(health.Args{
+		"source":   name,
+		"size":     pinset.FormatSize(old.bytes),
+		"versions": counted(old.count, "old version"),
+		"first":    old.first.Local().Format(day),
+		"last":     old.last.Local().Format(day),
+	}).About(name)
 }

@@ -206,45 +206,36 @@ func (d Delay) subject() string {
 func (s Surplus) Findings(a Acceptance, d Delay, now time.Time) (out []health.Finding) {
 	kept := s.Kept(a)
 	if d.Count > 0 && now.Sub(d.Since) >= day {
-		f := d.finding(a, kept)
-		f.Title += s.Stays()
-		out = append(out, f)
+		out = append(out, d.finding(a, kept, s.Stays()))
 	}
 	if s.shrunk.Files == 0 && !s.Marks.IsShort() {
 		return out
 	}
 
-	f := health.Finding{
-		Code: health.SourceCode + string(StateShrunk), Severity: health.Note,
-		Title:  fmt.Sprintf("source %q has shrunk%s", a.Source, cmp.Or(s.Stays(), ", so nothing of it expires")),
-		Detail: kept.Detail, Todo: kept.Todo,
-	}
+	kind := kindShrunkCostly
+	detail := kept.Detail
 	switch {
 	case s.shrunk.Files > 0 && s.LacksSpace:
-		f.Severity = health.Warning
-		f.Detail += ". Space is short"
+		detail += ". Space is short"
 	case s.Outweighs:
-		f.Severity = health.Warning
-		f.Detail += ". That is more than the source still has"
+		detail += ". That is more than the source still has"
 	case s.lost.Files > 0: // the guard's warning says it all
 		return out
+	default:
+		kind = kindShrunk
 	}
-	return append(out, f)
+
+	args := health.Args{"source": a.Source, "stays": cmp.Or(s.Stays(), ", so nothing of it expires")}
+	return append(out, kind.Found(args).About(a.Source).Because(detail).WithCure(kept.Todo))
 }
 
-func (d Delay) finding(a Acceptance, kept *Kept) health.Finding {
-	f := health.Finding{
-		Code: health.SourceCode + string(StateWaiting), Severity: health.Warning, Since: d.Since,
-		Title:  fmt.Sprintf("the new data of source %q does not arrive", a.Source),
-		Detail: "no member has got " + d.subject(),
-		Todo:   pinset.Advise("check that the source has the data, and that the members can connect to it"),
-	}
+func (d Delay) finding(a Acceptance, kept *Kept, stays string) health.Finding {
+	kind := kindWaiting
 	if d.LacksSpace {
-		f.Title = fmt.Sprintf("there is no space for the new data of source %q", a.Source)
-		f.Detail = "it lacks space for " + d.subject()
-		f.Todo = pinset.Advise("ask the members to lend more, or do so yourself: %s", pinset.DoConfigSetGive.With("SIZE"))
+		kind = kindNoSpace
 	}
 
+	f := kind.Found(health.Args{"source": a.Source, "stays": stays, "data": d.subject()}).About(a.Source).From(d.Since)
 	if kept != nil {
 		f.Detail += ". " + strings.ToUpper(kept.Detail[:1]) + kept.Detail[1:]
 		f.Todo = pinset.Advise("%s\nTo let the old data go, even if the new never arrives, %s", f.Todo, a.advice())

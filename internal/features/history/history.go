@@ -365,10 +365,5 @@ func (h *History) checkUnsharedChanges() []health.Finding {
 		return nil
 	}
 
-	return []health.Finding{{
-		Code: "unshared-pins", Severity: health.Warning,
-		Title:  "the items that you added last may exist only here",
-		Detail: "the other members no longer accept changes from this peer",
-		Todo:   pinset.Advise("before you leave, save the list of items with %q, and files that nobody else has with %q", pinset.DoStateExport.With("FILE"), pinset.DoGet.With("CID")),
-	}}
+	return []health.Finding{kindUnsharedPins.Found(nil)}
 }

@@ -313,13 +313,7 @@ func (h *History) lateFinding(id peer.ID, a lateAuthor) health.Finding {
 		name = r.Name
 	}
 
-	f := health.Finding{
-		Code: LateChangeCode, Severity: health.Warning, Since: since,
-		Title:  "changes by " + name + " have arrived, although they are no longer a writer",
-		Detail: "the peers of writers restore what they have removed or changed. What they have added stays",
-		Todo: pinset.Advise("see what they have done: %s\nIf items stay removed, a writer can run: %s",
-			pinset.DoEvents, pinset.DoPinRestore.With("--by", id, "--since", since.Format(time.RFC3339))),
-	}
+	f := kindLateChange.Found(health.Args{"member": name, "id": id, "time": since.Format(time.RFC3339)}).About(name).From(since)
 	if a.Records {
 		f.Todo = pinset.Advise("%s\nAlso check the share links, sources and rules. A share link that they have ended works again", f.Todo)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -46,6 +47,8 @@ type MassRemoval struct {
 	// OldReplication is set if the policy was changed instead, so that pins need only one copy. To
 	// undo that, set the policy's replication to this value. By is then empty.
 	OldReplication string `json:"old_replication,omitempty"`
+
+	isConfirmed bool // see health.Finding.IsConfirmed
 }
 
 // removalRun collects the removals of one member.
@@ -61,6 +64,8 @@ type removalRun struct {
 	Sizes map[string]uint64        `json:"sizes,omitempty"` // in bytes
 	Times map[string]int64         `json:"times,omitempty"` // in Unix seconds
 
+	Confirmed map[string]bool `json:"confirmed,omitempty"` // the removals that the person at this computer has confirmed
+
 	LeftBytes  uint64 `json:"left_bytes,omitempty"` // size of the items in Left
 	IsMeasured bool   `json:"measured,omitempty"`
 	BySource   bool   `json:"by_source,omitempty"` // whether the member's sources have dropped the pins
@@ -73,7 +78,8 @@ type takenPin struct {
 	bytes    uint64
 	bySource bool // whether its source has let it expire
 
-	isReplaced bool // whether its item has a later version, and no source holds this one
+	isReplaced  bool // whether its item has a later version, and no source holds this one
+	isConfirmed bool
 }
 
 // massRemovals finds mass removals, and remembers them until they are undone or accepted.
@@ -283,6 +289,9 @@ func (r *removalRun) add(p takenPin, kind Change, now time.Time) {
 	set(&r.Items, key, p.ID())
 	set(&r.Sizes, key, p.bytes)
 	set(&r.Times, key, now.Unix())
+	if p.isConfirmed {
+		set(&r.Confirmed, key, true)
+	}
 	r.Last = now.Unix()
 }
 
@@ -299,6 +308,7 @@ func (r *removalRun) remove(key string) {
 	delete(r.Items, key)
 	delete(r.Sizes, key)
 	delete(r.Times, key)
+	delete(r.Confirmed, key)
 }
 
 // forgetBefore takes the older removals out of a run, and reports whether there were any.
@@ -351,6 +361,14 @@ func (r *removalRun) isMass(percent uint64) bool {
 	return items >= min(fewestRemoved, m.Of) && (hasManyItems || hasManyBytes)
 }
 
+// isConfirmed reports whether a run is a mass removal only through what the person at this computer has confirmed.
+func (r *removalRun) isConfirmed(percent uint64) bool {
+	rest := *r
+	rest.Keys = maps.Clone(r.Keys)
+	maps.DeleteFunc(rest.Keys, func(key string, _ Change) bool { return r.Confirmed[key] })
+	return !rest.isMass(percent)
+}
+
 // count returns how many pins of a run have had a kind of change. The kind "" is a removal.
 func (r *removalRun) count(kind Change) (n int) {
 	for _, k := range r.Keys {
@@ -396,9 +414,10 @@ func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, 
 // their source has let expire.
 func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map[string]bool) (taken []takenPin, err error) {
 	newest := map[pinset.ItemKey]uint64{} // the number of each item's newest version
+	isOwn := peer.ID(rec.Author) == h.self
 	for _, r := range rec.Pins {
 		p, err := pinset.Check(r.Key, r.Value)
-		if err != nil {
+		if err != nil || isOwn && bySource[r.Key] { // here, the source's guard has judged that
 			continue
 		}
 
@@ -420,7 +439,10 @@ func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map
 		if err != nil {
 			return nil, err
 		}
-		taken = append(taken, takenPin{Pin: p, setBy: peer.ID(r.SetBy), bytes: cmp.Or(size, p.Size), bySource: bySource[r.Key]})
+		taken = append(taken, takenPin{
+			Pin: p, setBy: peer.ID(r.SetBy), bytes: cmp.Or(size, p.Size), bySource: bySource[r.Key],
+			isConfirmed: isOwn && h.members.Confirmations().Take(r.Key),
+		})
 	}
 	return taken, nil
 }
@@ -435,9 +457,11 @@ func (h *History) MassRemovals(context.Context) ([]MassRemoval, error) {
 
 	h.mass.mu.Lock()
 	defer h.mass.mu.Unlock()
+	percent := h.state.Authority().Policy().MassRemoval
 	for _, r := range h.mass.runs {
-		if r.isMass(h.state.Authority().Policy().MassRemoval) {
+		if r.isMass(percent) {
 			m := r.summary()
+			m.isConfirmed = r.isConfirmed(percent)
 			m.Name = h.members.LastNameOf(r.By)
 			out = append(out, m)
 		}
@@ -456,22 +480,26 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 			detail = "the members keep the data in the trash until " + m.Since.Add(trash).Local().Format("2006-01-02 15:04") +
 				". What was pinned less than a day before can go earlier, if its space is needed"
 		}
-		if m.OldReplication != "" {
-			out = append(out, policyFinding(m, detail))
-			continue
-		}
 
-		title := fmt.Sprintf("%s has %s %d of %s", m.Name, m.Done, m.Pins, english.Plural(int(m.Of), "item", ""))
-		if m.Bytes > 0 && m.OfBytes >= m.Bytes {
-			title += fmt.Sprintf(" (%s of %s)", pinset.FormatSize(m.Bytes), pinset.FormatSize(m.OfBytes))
-		}
-		out = append(out, health.Finding{
-			Code: MassRemovalCode, Severity: health.Warning, Since: m.Since,
-			Title:  title,
-			Detail: detail,
-			Todo: pinset.Advise("to undo this: %s\nIf it was intended, an admin can free the space: %s",
-				pinset.DoPinRestore.With("--by", m.By, "--since", m.Since.Format(time.RFC3339)), pinset.DoTrashEmpty),
-		})
+		f := m.finding().From(m.Since).Because(detail)
+		f.IsConfirmed = m.isConfirmed
+		out = append(out, f)
 	}
 	return out
+}
+
+// policySubject is the subject of a mass removal by a change of the policy.
+const policySubject = "the policy"
+
+func (m MassRemoval) finding() health.Finding {
+	if m.OldReplication != "" {
+		return kindPolicyLowered.Found(health.Args{"copies": m.OldReplication}).About(policySubject)
+	}
+
+	items := english.Plural(int(m.Of), "item", "")
+	if m.Bytes > 0 && m.OfBytes >= m.Bytes {
+		items += fmt.Sprintf(" (%s of %s)", pinset.FormatSize(m.Bytes), pinset.FormatSize(m.OfBytes))
+	}
+	args := health.Args{"member": m.Name, "removed": m.Done, "number": m.Pins, "items": items, "id": m.By, "time": m.Since.Format(time.RFC3339)}
+	return kindMassRemoval.Found(args).About(m.Name).Counting(m.Pins)
 }

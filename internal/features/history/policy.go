@@ -9,7 +9,6 @@ import (
 	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/internal/deletion"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/stored"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -25,6 +24,8 @@ type watchedPolicy struct {
 	Seen   pinset.Replication `json:"seen"`
 	Before pinset.Replication `json:"before"` // the value before it fell, or zero
 	At     int64              `json:"at"`     // when it fell, in Unix seconds
+
+	IsConfirmed bool `json:"confirmed,omitempty"` // whether the person at this computer has set Seen
 }
 
 func storedPolicy(store ds.Datastore) stored.Value[watchedPolicy] {
@@ -60,6 +61,9 @@ func (h *History) notePolicy(ctx context.Context, accept bool) error {
 	defer h.policy.mu.Unlock()
 	p, now := h.state.Authority().Policy(), h.members.Now()
 	next := h.policy.state.next(pinset.Replication{Min: p.Min, Max: p.Max}, h.state.Summary().Count, now)
+	if next.Seen != h.policy.state.Seen {
+		next.IsConfirmed = h.members.Confirmations().Take(next.Seen.String())
+	}
 	if accept || !h.isJoined() || now.Sub(time.Unix(next.At, 0)) > h.trashTime() {
 		next.Before = pinset.Replication{}
 	}
@@ -85,14 +89,5 @@ func (h *History) loweredPolicy() (MassRemoval, bool) {
 	h.policy.mu.Lock()
 	defer h.policy.mu.Unlock()
 	w := h.policy.state
-	return MassRemoval{Name: "an admin", Since: time.Unix(w.At, 0).UTC(), OldReplication: w.Before.String()}, !w.Before.IsDefault()
-}
-
-func policyFinding(m MassRemoval, detail string) health.Finding {
-	return health.Finding{
-		Code: MassRemovalCode, Severity: health.Warning, Since: m.Since, Detail: detail,
-		Title: "an admin has changed the policy, so that items need only one copy",
-		Todo: pinset.Advise("an admin can undo this: %s\nIf it was intended, an admin can free the space: %s",
-			pinset.DoPolicySetReplication.With(m.OldReplication), pinset.DoTrashEmpty),
-	}
+	return MassRemoval{Name: "an admin", Since: time.Unix(w.At, 0).UTC(), OldReplication: w.Before.String(), isConfirmed: w.IsConfirmed}, !w.Before.IsDefault()
 }

@@ -200,7 +200,7 @@ func (l List) Progress() string {
 func (ls *Service) Health() (findings []health.Finding) {
 	all, _ := ls.summarise(context.Background(), ls.cfg.Survey.Answers()) // other checks report a state that cannot be read
 	for _, l := range all {
-		findings = append(findings, health.Finding{Code: "list", Severity: health.Info, Title: fmt.Sprintf("list %s: %s", l.Name, l.Progress())})
+		findings = append(findings, kindList.Found(health.Args{"name": l.Name, "progress": l.Progress()}).About(l.Name))
 	}
 	return findings
 }

@@ -51,19 +51,12 @@ func (pb *Publisher) checkPublishers() []health.Finding {
 		return nil
 	}
 
-	f := health.Finding{Code: "publishers-missing", Severity: health.Warning}
-	switch steward := pb.members.NameOf(a.Steward()); {
+	args := health.Args{"steward": pb.members.NameOf(a.Steward())}
+	switch {
 	case !slices.Contains(publishers, a.Steward()):
-		f.Title = "the steward " + steward + " does not publish the list"
-		f.Detail = "Only the steward's list tells volunteers reliably who the admins are."
-		f.Todo = pinset.Advise("on %s: %s", steward, pinset.DoStatePublish.Elsewhere())
+		return []health.Finding{kindStewardDoesNotPublish.Found(args)}
 	case len(publishers) == 1:
-		f.Severity = health.Note
-		f.Title = "only " + steward + " publishes the list"
-		f.Detail = "If that computer is lost, volunteers get no new items."
-		f.Todo = pinset.Advise("have a second admin, and on that computer: %s", pinset.DoStatePublish.Elsewhere())
-	default:
-		return nil
+		return []health.Finding{kindOnePublisher.Found(args)}
 	}
-	return []health.Finding{f}
+	return nil
 }

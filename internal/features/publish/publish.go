@@ -364,8 +364,5 @@ func (pb *Publisher) checkOwnList() []health.Finding {
 		return nil
 	}
 
-	return []health.Finding{{
-		Code: "publish-failed", Severity: health.Warning, Title: "the published list of items is out of date", Detail: err.Error(),
-		Todo: pinset.Advise("pinfold tries again by itself. To stop: %s", pinset.DoStatePublish.With("--stop")),
-	}}
+	return []health.Finding{kindPublishFailed.Found(nil).Because(err.Error())}
 }

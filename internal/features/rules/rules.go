@@ -161,8 +161,5 @@ func (rs *Rules) Health() []health.Finding {
 	if err == nil {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "rules-failed", Severity: health.Warning, Title: "this peer cannot apply the rules for more copies", Detail: err.Error(),
-		Todo: pinset.Advise("pinfold tries again every minute. To see the rules: %s", pinset.DoRuleLs),
-	}}
+	return []health.Finding{kindRulesFailed.Found(nil).Because(err.Error())}
 }

@@ -8,7 +8,6 @@ package takeover
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"iter"
 	"net/http"
@@ -136,7 +135,5 @@ func (t Taker) Health() []health.Finding {
 	if _, err := os.Stat(filepath.Join(OldDir(), "identity.json")); err != nil {
 		return nil
 	}
-	return []health.Finding{{Code: "old-cluster-pins", Severity: health.Info,
-		Title: fmt.Sprintf("ipfs-cluster may have made some pins on your Kubo (%d); removing them in pinfold frees no space", n),
-		Todo:  pinset.Advise("stop ipfs-cluster, and hand its pins over: %s", pinset.DoStateTakeOver.With("FILE"))}}
+	return []health.Finding{kindOldClusterPins.Found(health.Args{"number": n})}
 }

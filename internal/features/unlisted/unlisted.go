@@ -199,13 +199,9 @@ func finding(titles []string, since time.Time) health.Finding {
 	if more := len(titles) - namedItems; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	return health.Finding{
-		Code: Code, Severity: health.Warning, Since: since,
-		Title:  fmt.Sprintf("this computer has %s that the list of items does not have", english.Plural(len(titles), "item", "")),
-		Detail: names,
-		Todo: pinset.Advise("pinfold keeps this data until you decide.\nTo see it: %s\nTo pin it again: %s\nTo delete it: %s",
-			pinset.DoUnlisted, pinset.DoUnlistedPin, pinset.DoUnlistedDelete),
-	}
+	return kindUnlisted.Found(health.Args{
+		"items": english.Plural(len(titles), "item", ""),
+	}).Counting(len(titles)).From(since).Because(names)
 }
 
 // Health returns a finding while there is unlisted data.

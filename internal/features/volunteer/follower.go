@@ -301,7 +301,8 @@ func errNoVolunteer() error {
 
 // look makes a pass, and records how it has ended.
 func (fl *Follower) look(ctx context.Context, force bool) error {
-	ctx, end := fl.work.Begin(ctx, time.Hour, health.Finding{Todo: pinset.Advise("check that the IPFS node works")})
+	stalled := follow.ProblemStalled.Found(health.Args{"source": fl.remembered().Name})
+	ctx, end := fl.work.Begin(ctx, time.Hour, stalled.WithCure(pinset.Advise("check that the IPFS node works")))
 	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

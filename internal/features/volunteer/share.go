@@ -98,24 +98,13 @@ func (fl *Follower) Health() []health.Finding {
 	seen := fl.observed()
 
 	if seen.unread > 0 {
-		out = append(out, health.Finding{
-			Code: "volunteer-unread", Severity: health.Info, Title: "nobody has sent the list of parts of some split items",
-			Detail: "you keep the parts that you have, and your peer keeps searching",
-		})
+		out = append(out, kindVolunteerUnread.Found(nil))
 	}
 	if seen.checkInErr != nil {
-		out = append(out, health.Finding{
-			Code: "volunteer-no-answer", Severity: health.Info, Title: "the archive has not said which items it needs most",
-			Detail: pinset.Message(seen.checkInErr) + ". You keep what you have, and fill free space at random",
-		})
+		out = append(out, kindVolunteerNoAnswer.Found(health.Args{"reason": pinset.Message(seen.checkInErr)}))
 	}
 	if n := fl.cfg.Network.Connectivity(); n.PublicNetwork && n.Online && !n.Reachable {
-		out = append(out, health.Finding{
-			Code: "volunteer-closed-port", Severity: health.Info, Title: "this computer seems to have no open port",
-			Detail: "behind some routers, you then cannot exchange data with members who have none either",
-			Todo: pinset.Advise("turn on UPnP in your router, or forward port %d and that of your IPFS node (TCP and UDP). The embedded node's is in ipfs.listen: %s",
-				n.Port, pinset.DoConfigShow),
-		})
+		out = append(out, kindVolunteerClosedPort.Found(health.Args{"port": n.Port}))
 	}
 	return out
 }
@@ -129,27 +118,21 @@ func (fl *Follower) problems() []health.Finding {
 func (fl *Follower) findings() (out []health.Finding) {
 	name := fl.remembered().Name
 	seen := fl.observed()
-	add := func(state follow.SourceState, severity health.Severity, title string, f health.Finding) {
-		f.Code = health.SourceCode + string(state)
-		f.Severity = severity
-		f.Title = fmt.Sprintf("source %q %s", name, title)
-		out = append(out, f)
-	}
+	args := health.Args{"source": name, "stays": seen.surplus.Stays()}
 
 	if stalled := fl.work.Findings(); len(stalled) > 0 {
-		add(follow.StateOverdue, health.Warning, "is not followed now, because the look at it has stopped", stalled[0])
+		out = append(out, stalled[0].About(name))
 	} else if seen.err != nil {
-		add(follow.StateFailed, health.Error, "cannot be followed, and its items stay as they are", health.Finding{
-			Detail: pinset.Message(seen.err), Since: seen.failing,
-			Todo: pinset.TodoOf(seen.err).Or("to try again now: %s", pinset.DoFollowSync.With(pinset.Quote(name))),
-		})
+		f := follow.ProblemFailed.Found(args).About(name).From(seen.failing)
+		out = append(out, f.Because(pinset.Message(seen.err)).WithCure(pinset.TodoOf(seen.err)))
 	}
+
 	accept := follow.Acceptance{Source: name}
 	if seen.held > 0 {
-		add(follow.StateHeld, health.Warning, "has lost much at once"+seen.surplus.Stays(), health.Finding{
-			Detail: fmt.Sprintf("the published list no longer has %d of your items; you keep them", seen.held),
-			Todo:   pinset.Advise("if that was intended, %s", seen.surplus.Accept(accept)),
-		})
+		f := follow.ProblemHeld.Found(args).About(name).Counting(seen.held)
+		f.Detail = fmt.Sprintf("the published list no longer has %d of your items; you keep them", seen.held)
+		f.Todo = pinset.Advise("if that was intended, %s", seen.surplus.Accept(accept))
+		out = append(out, f)
 	}
 	return append(out, seen.surplus.Findings(accept, seen.delay, fl.members.Now())...)
 }

@@ -205,12 +205,11 @@ func (g *Gateway) Health() []health.Finding {
 	}
 
 	host, _, _ := net.SplitHostPort(g.cfg.Listen)
-	f := health.Finding{
-		Code: "gateway-port", Severity: health.Warning, Title: "the gateway has not started, so share links to this computer do not work", Detail: pinset.Message(err),
-		Todo: pinset.Advise("pinfold tries again every minute. To use another port: %s", pinset.DoConfigSet.With("gateway.listen", unusedAddress(host))),
-	}
+	kind := kindGatewayPort
 	if host != "" && audienceOf(host) == Computer && g.cfg.URL == "" {
-		f.Severity = health.Info
+		kind = kindUnusedGatewayPort
 	}
+
+	f := kind.Found(health.Args{"address": unusedAddress(host)}).Because(pinset.Message(err))
 	return []health.Finding{f}
 }

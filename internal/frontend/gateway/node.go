@@ -224,20 +224,15 @@ func (n *Node) Info() NodeInfo {
 
 // Health reports why the node does not run although node.listen is set, or lacks data.
 func (n *Node) Health() []health.Finding {
-	const off = "the cluster is not offered as an IPFS node"
-	warn := func(code, title, detail string, advice pinset.Todo) []health.Finding {
-		return []health.Finding{{Code: code, Severity: health.Warning, Title: title, Detail: detail, Todo: advice}}
-	}
 	switch _, err := n.state(); {
 	case len(n.cfg.Listen) == 0:
 		return nil
 	case n.members.Authority().Policy().Isolated:
-		return warn("node-not-public", off, "node.listen is set, but the cluster is isolated", pinset.Advise("%s", pinset.DoConfigUnset.With("node.listen")))
+		return []health.Finding{kindNodeIsolated.Found(nil)}
 	case !n.isPublic():
-		return warn("node-not-public", off, "node.listen is set, but only members may fetch the files",
-			pinset.Advise("to let everybody fetch them, an admin runs: %s", pinset.DoPolicySet.With("public=true").Elsewhere()))
+		return []health.Finding{kindNodeNotPublic.Found(nil)}
 	case err != nil:
-		return warn("node-port", off, err.Error(), pinset.Advise("choose another port: %s", pinset.DoConfigSet.With("node.listen", "/ip4/0.0.0.0/tcp/4022")))
+		return []health.Finding{kindNodePort.Found(nil).Because(err.Error())}
 	}
 
 	var names []string
@@ -248,7 +243,5 @@ func (n *Node) Health() []health.Finding {
 	if len(names) == 0 {
 		return nil
 	}
-	return warn("node-incomplete", "the cluster's IPFS node cannot serve the copies of "+strings.Join(names, ", "),
-		"their IPFS nodes give nothing to strangers, so the cluster does not do it for them",
-		pinset.Advise("to allow it, these members set ipfs.public=true, and node.private_kubo=true if their Kubo is not in the public IPFS network"))
+	return []health.Finding{kindNodeIncomplete.Found(health.Args{"members": strings.Join(names, ", ")})}
 }

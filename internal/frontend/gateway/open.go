@@ -212,8 +212,5 @@ func (g *Gateway) SharePortHealth() []health.Finding {
 	if err == nil {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "share-port", Severity: health.Warning, Title: "others cannot open your share links", Detail: (*err).Error(),
-		Todo: pinset.Advise("pinfold tries again every minute. To use another port, which changes the share links: %s", pinset.DoShareOpen),
-	}}
+	return []health.Finding{kindSharePort.Found(nil).Because((*err).Error())}
 }

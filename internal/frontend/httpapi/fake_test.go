@@ -899,3 +899,11 @@ func (f *fake) JoinAgain(context.Context, string) (api.Joined, error) {
 func (f *fake) ResolveName(_ context.Context, path string) (string, error) {
 	return "/ipfs/" + testCID(path).String(), nil
 }
+
+func (f *fake) Mute(_ context.Context, r overview.MuteRequest) (health.Finding, error) {
+	return health.Finding{Code: r.Code, Severity: health.Note, State: health.Muted}, nil
+}
+
+func (f *fake) Unmute(_ context.Context, r overview.MuteRequest) (health.Finding, error) {
+	return health.Finding{Code: r.Code, Severity: health.Warning, State: health.Firing}, nil
+}

@@ -175,12 +175,7 @@ func (s *Server) Health() []health.Finding {
 	if len(names) == 0 {
 		return nil
 	}
-	return []health.Finding{{
-		Code: "ignored-parameters", Severity: health.Info,
-		Title:  "a client sends parameters that have no effect, as in ipfs-cluster",
-		Detail: strings.Join(names, ", "),
-		Todo:   pinset.Advise("if it means an option of pinfold, put %q before the name", ownPrefix),
-	}}
+	return []health.Finding{kindIgnoredParameters.Found(nil).Because(strings.Join(names, ", "))}
 }
 
 // shown returns a pin for the response. In ipfs-cluster, a pin has numbers also if it has asked for the default.

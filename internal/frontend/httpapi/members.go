@@ -58,7 +58,7 @@ func (s *Server) healthOf(c *call) error {
 	if !c.known {
 		h.Entries = slices.Clone(h.Entries)
 		for i, e := range h.Entries {
-			h.Entries[i] = health.Finding{Code: e.Code, Severity: e.Severity}
+			h.Entries[i] = health.Finding{Code: e.Code, Severity: e.Severity, State: e.State}
 		}
 	}
 	return c.json(h, nil)

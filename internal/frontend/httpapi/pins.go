@@ -333,7 +333,7 @@ func (s *Server) unpin(c *call) error {
 		}
 	}
 
-	p, change, err := c.daemon.Unpin(c.ctx(), removal)
+	p, change, err := c.daemon.Unpin(api.WithCaller(c.ctx(), c.caller()), removal)
 	return c.json(api.Pin{Pin: c.shown(p), Change: api.NewChange(change)}, err)
 }
 

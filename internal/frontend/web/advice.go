@@ -35,6 +35,8 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoFollowLs:             {url: "/web/sources", text: "Show sources"},
 	pinset.DoFollowRm:             {url: "/web/sources", text: "Choose “Stop following” under Sources"},
 	pinset.DoFollowSync:           {url: "/web/sources", text: "Choose “Look now” under Sources"},
+	pinset.DoHealthMute:           {url: "/web/computer#problems", text: "Choose “Mute”"},
+	pinset.DoHealthUnmute:         {url: "/web/computer#problems", text: "Choose “Unmute”"},
 	pinset.DoInvite:               {url: "/web/members?invite", text: "Invite someone"},
 	pinset.DoInviteLs:             {url: "/web/members", text: "Show the invites"},
 	pinset.DoInviteRm:             {url: "/web/members", text: "Close the invite"},

@@ -83,7 +83,7 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 
 // withRemoval replaces the answer of a peer that was removed, and so knows nothing of the copies.
 func (a answer) withRemoval(v *view) answer {
-	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return f.Title == members.RemovedTitle })
+	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return members.IsRemoval(f) })
 	if i < 0 {
 		return a
 	}
@@ -141,7 +141,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	show := []action{{"Show " + these(counted), itemsURL(o.About...)}}
 
 	switch {
-	case o.Verdict == pinset.VerdictDanger:
+	case o.Lost() > 0:
 		a.Icon = "octagon-x"
 		a.Text, a.Actions = whyLost(o, now), show
 	case o.Reading:
@@ -165,6 +165,9 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	case o.State == pinset.StateUnknown:
 		a.Icon, a.Short = "clock", "Counting"
 		a.Text = "This page updates itself."
+	case len(o.Findings) > 0 && o.Findings[0].State == health.Pending:
+		a.Icon, a.Short = "clock", "Waiting"
+		a.Text = firstProblem(o) + " If that lasts, you get a warning."
 	case o.Items == 0:
 		a.Icon, a.Short = "folder-open", "Empty"
 		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}

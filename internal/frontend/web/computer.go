@@ -78,7 +78,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	d.Problems = slices.DeleteFunc(v.Findings, func(f health.Finding) bool { return !f.Severity.AtLeast(health.Unknown) || f.Peer != "" })
+	d.Problems = slices.DeleteFunc(slices.Clone(v.Findings), func(f health.Finding) bool { return !f.Severity.AtLeast(health.Unknown) && f.State == "" })
 	if err := s.addQueue(r, d, v.Now); err != nil {
 		return "", err
 	}
@@ -320,4 +320,15 @@ func (s *Server) pause(r *http.Request) (*notice, error) {
 		return nil, s.API.Pause(r.Context(), time.Date(now.Year(), now.Month(), now.Day()+1, 8, 0, 0, 0, time.Local).Sub(now))
 	}
 	return nil, s.API.Pause(r.Context(), 0)
+}
+
+// changeMute mutes a problem, or ends its mute.
+func (s *Server) changeMute(r *http.Request) (*notice, error) {
+	request := overview.MuteRequest{Code: r.PostForm.Get("code"), Subject: r.PostForm.Get("subject")}
+	if r.PostForm.Get("do") == "unmute" {
+		_, err := client.Call(r.Context(), s.API, overview.Unmute, request)
+		return &notice{Text: "The problem is no longer muted"}, err
+	}
+	_, err := client.Call(r.Context(), s.API, overview.Mute, request)
+	return &notice{Text: "Muted on this computer, until it ends or gets worse"}, err
 }

@@ -120,6 +120,7 @@ var formUses = map[string]formUse{
 	"file-rename": {Page: "/web/items/ITEM/move?file=2019", Fill: fields{"name": "Then"}, Sends: "POST /folders/ITEM/move.*Then"},
 	"file-move":   {Page: "/web/items/ITEM/move?file=2019&into=2020", Sends: "POST /folders/ITEM/move.*2020"},
 
+	"mute":            {Given: withFinding("disk-reserve"), Page: "/web/computer", Sends: "POST /health/mutes/disk-reserve"},
 	"policy-undo":     {Given: withFinding(history.MassRemovalCode), Page: "/", Sends: "POST /policy.*replication"},
 	"removal-undo":    {Given: withRemoved, Page: "/", Sends: "POST /removed/restore.*by="},
 	"trash-accept":    {Given: withFinding(pinset.TrashRequestCode), Page: "/", Sends: "POST /trash/accept"},

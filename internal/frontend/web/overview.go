@@ -103,10 +103,10 @@ var ownSections = []string{history.MassRemovalCode, pinset.TrashRequestCode, unl
 func (d *overviewData) addProblems(o *overview.Overview) {
 	for _, f := range o.Findings {
 		switch {
-		case f.Severity == health.Info || o.Repeats(f) || slices.Contains(ownSections, f.Code):
+		case f.Severity == health.Info || f.InOverview || slices.Contains(ownSections, f.Code):
 		case f.Peer != "":
 			d.Elsewhere = append(d.Elsewhere, f)
-		case f.Severity == health.Note:
+		case f.Severity == health.Note && f.State != health.Pending:
 			d.Notes = append(d.Notes, f)
 		default:
 			d.Problems = append(d.Problems, f)
@@ -228,7 +228,7 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 	switch {
 	case len(away) == 0 || 2*online <= len(all): // the others take over the copies only if more than half of the members are online
 		return ""
-	case o.Verdict == pinset.VerdictDanger: // the members that are offline may have the only copies
+	case o.Lost() > 0: // the members that are offline may have the only copies
 		return ""
 	case online < o.MembersNeeded:
 		return "Too few members are online to copy everything from " + names(away) + ". If that lasts for days, invite someone."

@@ -111,6 +111,7 @@ func New(c Config) *Server {
 	s.action("POST /web/items/restore", s.items, s.restoreItems)
 	s.action("POST /web/items/empty", s.items, s.emptyTrash)
 	s.action("POST /web/trash/accept", s.overview, s.acceptEmptying)
+	s.action("POST /web/computer/mute", s.computer, s.changeMute)
 	s.action("POST /web/undo", s.overview, s.undoRemoval)
 	s.action("POST /web/unlisted/pin", s.overview, s.pinUnlisted)
 	s.action("POST /web/unlisted/delete", s.overview, s.deleteUnlisted)

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -52,15 +53,34 @@ func (a *Answer) HasMinimum() bool {
 }
 
 // StallsAt returns when waiting becomes an alarm for an item that has made no progress since the given
-// time. ok is false if the item does not wait, or only for its turn.
-func (a *Answer) StallsAt(since time.Time) (at time.Time, ok bool) {
+// time. unheard are the members that this peer does not hear. ok is false if the item does not wait for copies.
+func (a *Answer) StallsAt(since time.Time, unheard []peer.ID) (at time.Time, ok bool) {
+	isOwedOnline := slices.ContainsFunc(a.Missing, func(m MissingCopy) bool { return !slices.Contains(unheard, m.Peer) })
 	switch {
-	case a.State != pinset.StateWaiting || a.lacksFor(CauseQueued):
+	case a.State != pinset.StateWaiting && a.State != pinset.StateFetching:
 		return time.Time{}, false
 	case a.IsStalled:
 		return since, true
+	case a.hasData() && !isOwedOnline:
+		return since.Add(MaxOffline), true
 	}
 	return since.Add(MaxWaiting), true
+}
+
+// WaitsFor returns the missing copy that explains best why an item is not safe, and the zero value if none
+// is missing. So that the choice does not change each night, members that may just be asleep come last.
+func (a *Answer) WaitsFor(now time.Time) MissingCopy {
+	if len(a.Missing) == 0 {
+		return MissingCopy{}
+	}
+	if a.State.IsOutOfReach() {
+		return a.Missing[0]
+	}
+
+	rank := func(m MissingCopy) int {
+		return slices.Index([]bool{!comesLater(m, now), m.Cause != CauseOffline, true}, true)
+	}
+	return slices.MinFunc(a.Missing, func(m, n MissingCopy) int { return cmp.Or(rank(m)-rank(n), cmp.Compare(m.Peer, n.Peer)) })
 }
 
 // hasData reports whether a member has some of the data.
@@ -99,6 +119,12 @@ type MissingCopy struct {
 	Error    string          `json:"error,omitempty"` // the message of the member's IPFS node
 	Progress pinset.Progress `json:"progress,omitzero"`
 	Left     time.Duration   `json:"left,omitempty"` // estimated time until the copy is complete in nanoseconds, 0 if not known
+}
+
+// AwaitsTurn reports whether the member is not known to have tried this copy yet.
+func (m MissingCopy) AwaitsTurn() bool {
+	searches := []pinset.Reason{pinset.ReasonSearching, pinset.ReasonNotFound, pinset.ReasonNoNetwork}
+	return slices.Contains([]Cause{CauseQueued, CausePaused, CauseOffline, CauseUnconfirmed}, m.Cause) && !slices.Contains(searches, m.Reason)
 }
 
 // RefusesAnyway reports whether the member would also refuse the copy if it lent more.

@@ -13,7 +13,6 @@ type Counts struct {
 	States  map[pinset.State]int // number of items in each state
 	Stalled int                  // number of CIDs for which waiting has become an alarm; see Answer.StallsAt
 
-	AllHere     bool // whether this peer has every item that exists
 	NeverShared bool // whether the cluster has never had a second member
 }
 
@@ -39,12 +38,8 @@ func Lapsed(ago time.Duration) Proof { return Proof{Age: max(ago, time.Nanosecon
 type Gaps struct{ Counted, Heard, Reported health.Severity }
 
 // Gaps returns the weight of the missing proofs.
-func (p Proofs) Gaps(c Counts) Gaps {
-	var maxSilence time.Duration
-	if c.AllHere { // nothing depends on the others, who may just be asleep
-		maxSilence = MaxOffline
-	}
-	return Gaps{Counted: p.Counted.gap(MaxLate), Heard: p.Heard.gap(maxSilence), Reported: p.Reported.gap(MaxLate)}
+func (p Proofs) Gaps() Gaps {
+	return Gaps{Counted: p.Counted.gap(MaxLate), Heard: p.Heard.gap(0), Reported: p.Reported.gap(MaxLate)}
 }
 
 func (p Proof) gap(limit time.Duration) health.Severity {
@@ -75,10 +70,33 @@ func Worst(c Counts, p Proofs) pinset.State {
 	return worst
 }
 
-// CodeOnlyMember is the code of the finding that items lack copies because there is no other member.
-const CodeOnlyMember = "only-member"
+// The codes of the findings that say the same as a count, or as a missing proof.
+const (
+	CodeLost          = "lost"
+	CodeNoCopyOnline  = "no-copy-online"
+	CodeCopiesMissing = "copies-missing"
+	CodeOnlyMember    = "only-member" // items lack copies because there is no other member
+	CodeNotCounted    = "not-counted"
+	CodeCutOff        = "cut-off"
+	CodeReportLate    = "report-late"
+)
 
-// Cluster returns the first verdict that fits.
+// isExcused reports whether there are problems with some codes, and all are pending or muted.
+func isExcused(findings []health.Finding, codes ...string) (found bool) {
+	for _, f := range findings {
+		if !slices.Contains(codes, f.Code) {
+			continue
+		}
+		if f.Severity.AtLeast(health.Unknown) {
+			return false
+		}
+		found = found || f.State == health.Pending || f.State == health.Muted
+	}
+	return found
+}
+
+// Cluster returns the first verdict that fits. The findings come from a health.Tracker. A bad count or a
+// missing proof is an alarm, unless a pending or muted problem explains it.
 func Cluster(c Counts, findings []health.Finding, p Proofs) pinset.Verdict {
 	has := func(states ...pinset.State) bool {
 		return slices.ContainsFunc(states, func(s pinset.State) bool { return c.States[s] > 0 })
@@ -87,21 +105,31 @@ func Cluster(c Counts, findings []health.Finding, p Proofs) pinset.Verdict {
 		return slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Severity == severity })
 	}
 
-	isOtherAlarm := func(f health.Finding) bool { return f.IsAlarm() && f.Code != CodeOnlyMember }
-	needsHelp := has(pinset.StateRefused) || c.Stalled > 0 || slices.ContainsFunc(findings, isOtherAlarm)
-	g := p.Gaps(c)
-	gaps := []health.Severity{g.Counted, g.Heard, g.Reported}
+	isLost := has(pinset.StateLost) && !isExcused(findings, CodeLost)
+	isOffline := has(pinset.StateNoCopyOnline) && !isExcused(findings, CodeNoCopyOnline)
+	isShort := has(pinset.StateShortOfCopies) && !isExcused(findings, CodeCopiesMissing, CodeOnlyMember)
+	isStuck := (has(pinset.StateRefused) || c.Stalled > 0) && !isExcused(findings, CodeCopiesMissing)
+	needsHelp := isStuck || slices.ContainsFunc(findings, func(f health.Finding) bool { return f.IsAlarm() && f.Code != CodeOnlyMember })
+	isPending := slices.ContainsFunc(findings, func(f health.Finding) bool { return f.State == health.Pending })
+
+	g := p.Gaps()
+	var gaps []health.Severity
+	for code, gap := range map[string]health.Severity{CodeNotCounted: g.Counted, CodeCutOff: g.Heard, CodeReportLate: g.Reported} {
+		if !isExcused(findings, code) {
+			gaps = append(gaps, gap)
+		}
+	}
 
 	switch {
-	case has(pinset.StateLost, pinset.StateNoCopyOnline):
+	case isLost || isOffline:
 		return pinset.VerdictDanger
-	case has(pinset.StateShortOfCopies) && c.NeverShared && !needsHelp:
+	case isShort && c.NeverShared && !needsHelp:
 		return pinset.VerdictAlone
-	case has(pinset.StateShortOfCopies) || needsHelp:
+	case isShort || needsHelp:
 		return pinset.VerdictAttention
 	case found(health.Unknown) || slices.Contains(gaps, health.Unknown):
 		return pinset.VerdictUnknown
-	case has(pinset.StateFetching, pinset.StateWaiting, pinset.StateUnknown) || slices.Contains(gaps, health.Note):
+	case isPending || has(pinset.StateFetching, pinset.StateWaiting, pinset.StateUnknown) || slices.Contains(gaps, health.Note):
 		return pinset.VerdictBusy
 	case has(pinset.StateNotFound, pinset.StatePartlyFound) || found(health.Note):
 		return pinset.VerdictNoted

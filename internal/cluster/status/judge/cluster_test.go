@@ -19,10 +19,15 @@ func TestVerdict(t *testing.T) {
 		}
 		return c
 	}
-	stalled, allHere, founder := items(pinset.StateWaiting), items(), items(pinset.StateShortOfCopies)
-	stalled.Stalled, allHere.AllHere, founder.NeverShared = 1, true, true
+	stalled, founder := items(pinset.StateWaiting), items(pinset.StateShortOfCopies)
+	stalled.Stalled, founder.NeverShared = 1, true
 	onlyMember := health.Finding{Code: judge.CodeOnlyMember, Severity: health.Warning}
 	found := func(s health.Severity) []health.Finding { return []health.Finding{{Severity: s}} }
+	excused := func(code string, s health.State) []health.Finding {
+		return []health.Finding{{Code: code, Severity: health.Note, State: s}}
+	}
+	deaf := judge.Proofs{Counted: holds, Reported: holds}
+	gone := health.Finding{Code: judge.CodeNoCopyOnline, Severity: health.Error, State: health.Hidden}
 
 	for name, tc := range map[string]struct {
 		counts   judge.Counts
@@ -46,15 +51,21 @@ func TestVerdict(t *testing.T) {
 		"lost":                     {items(pinset.StateLost, pinset.StateShortOfCopies), nil, all, pinset.VerdictDanger},
 		"no copy online":           {items(pinset.StateNoCopyOnline), nil, judge.Proofs{}, pinset.VerdictDanger},
 
-		"a check cannot run":       {items(), found(health.Unknown), all, pinset.VerdictUnknown},
-		"never counted":            {items(), nil, judge.Proofs{Heard: holds, Reported: holds}, pinset.VerdictUnknown},
-		"a recount":                {items(), nil, judge.Proofs{Counted: judge.Lapsed(judge.MaxLate), Heard: holds, Reported: holds}, pinset.VerdictBusy},
-		"a long recount":           {items(), nil, judge.Proofs{Counted: judge.Lapsed(time.Hour), Heard: holds, Reported: holds}, pinset.VerdictUnknown},
-		"a late report":            {items(), nil, judge.Proofs{Counted: holds, Heard: holds, Reported: judge.Lapsed(0)}, pinset.VerdictBusy},
-		"a very late report":       {items(), nil, judge.Proofs{Counted: holds, Heard: holds, Reported: judge.Lapsed(time.Hour)}, pinset.VerdictUnknown},
-		"nobody answers":           {items(), nil, judge.Proofs{Counted: holds, Heard: judge.Lapsed(time.Minute), Reported: holds}, pinset.VerdictUnknown},
-		"a night with every item":  {allHere, nil, judge.Proofs{Counted: holds, Heard: judge.Lapsed(9 * time.Hour), Reported: holds}, pinset.VerdictBusy},
-		"two days with every item": {allHere, nil, judge.Proofs{Counted: holds, Heard: judge.Lapsed(48 * time.Hour), Reported: holds}, pinset.VerdictUnknown},
+		"a check cannot run": {items(), found(health.Unknown), all, pinset.VerdictUnknown},
+		"never counted":      {items(), nil, judge.Proofs{Heard: holds, Reported: holds}, pinset.VerdictUnknown},
+		"a recount":          {items(), nil, judge.Proofs{Counted: judge.Lapsed(judge.MaxLate), Heard: holds, Reported: holds}, pinset.VerdictBusy},
+		"a long recount":     {items(), nil, judge.Proofs{Counted: judge.Lapsed(time.Hour), Heard: holds, Reported: holds}, pinset.VerdictUnknown},
+		"a late report":      {items(), nil, judge.Proofs{Counted: holds, Heard: holds, Reported: judge.Lapsed(0)}, pinset.VerdictBusy},
+		"a very late report": {items(), nil, judge.Proofs{Counted: holds, Heard: holds, Reported: judge.Lapsed(time.Hour)}, pinset.VerdictUnknown},
+		"nobody answers":     {items(), nil, judge.Proofs{Counted: holds, Heard: judge.Lapsed(time.Minute), Reported: holds}, pinset.VerdictUnknown},
+
+		"a night alone":              {items(), excused(judge.CodeCutOff, health.Pending), deaf, pinset.VerdictBusy},
+		"a pending problem":          {items(), excused("any", health.Pending), all, pinset.VerdictBusy},
+		"a muted problem":            {items(), excused("any", health.Muted), all, pinset.VerdictNoted},
+		"the only holder sleeps":     {items(pinset.StateNoCopyOnline), excused(judge.CodeNoCopyOnline, health.Pending), all, pinset.VerdictBusy},
+		"one sleeps, one is gone":    {items(pinset.StateNoCopyOnline), append(excused(judge.CodeNoCopyOnline, health.Pending), gone), all, pinset.VerdictDanger},
+		"a muted shortage":           {items(pinset.StateShortOfCopies), excused(judge.CodeCopiesMissing, health.Muted), all, pinset.VerdictNoted},
+		"a loss beside another mute": {items(pinset.StateLost), excused(judge.CodeCopiesMissing, health.Muted), all, pinset.VerdictDanger},
 	} {
 		if got := judge.Cluster(tc.counts, tc.findings, tc.proofs); got != tc.want {
 			t.Errorf("%s: %s, want %s", name, got, tc.want)

@@ -13,7 +13,7 @@ import "time"
 
 // These limits separate the ordinary life of a cluster from trouble.
 const (
-	MaxOffline = 24 * time.Hour   // a member that is offline is still expected to make its copies, or to answer
+	MaxOffline = 72 * time.Hour   // a member that is offline is still expected to make its copies
 	MaxFailing = time.Hour        // the same for a member that is online, but fails or does not report
 	MaxWaiting = 24 * time.Hour   // an item may wait without progress
 	MaxLate    = 10 * time.Minute // a count or a report may be out of date

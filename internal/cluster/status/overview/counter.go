@@ -61,7 +61,7 @@ func (sv *Surveyor) last() *snapshot {
 	if s := sv.snapshot.Load(); s != nil {
 		return s
 	}
-	return newSnapshot(sv.self, new(catalog.Snapshot[entry]), newVersions(), time.Time{}, time.Time{})
+	return newSnapshot(sv.self, new(catalog.Snapshot[entry]), newVersions(), situation{})
 }
 
 // withFetches returns a snapshot that includes what the members are fetching, or s if that takes too
@@ -151,6 +151,7 @@ type counter struct {
 	catalog  *catalog.Catalog[entry]
 	versions *versions
 	waiting  waitRecord
+	queues   queues
 
 	// These are from the last update.
 	members   judge.Circumstances
@@ -163,7 +164,9 @@ type counter struct {
 func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	now, last := sv.members.Now(), sv.snapshot.Load()
 	isAlone := len(sv.state.Authority().Members()) == 1
-	c.noteEvents(sv.status.CircumstancesNow(), sv.status.KnownFetches(), sv.status.LateManifests())
+	fetches := sv.status.KnownFetches()
+	c.queues.update(sv.members, c.fetches, fetches)
+	c.noteEvents(sv.status.CircumstancesNow(), fetches, sv.status.LateManifests())
 
 	sv.readFeed()
 	changed, all, batch := sv.changed.list()
@@ -176,7 +179,7 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 		c.waiting.load(ctx)
 	}
 
-	l := &lookups{sv: sv, waited: c.waiting.saved, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
+	l := &lookups{sv: sv, waited: &c.waiting, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
 	entries, err := c.catalog.Update(ctx, changes, func(ctx context.Context, pins []pinset.Pin, old *entry) (entry, catalog.Found, error) {
 		if l.scan == nil { // it must not be older than the events
 			l.scan = sv.newScan(ctx, sv.circumstancesOfCatalog(c))
@@ -193,13 +196,18 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 		return err
 	}
 
-	awake := sv.members.AwakeSince()
-	if last == nil || entries != last.entries || last.stalls.isOutdated(now, awake) {
-		sv.snapshot.Store(newSnapshot(sv.self, entries, c.versions, now, awake))
+	current := situation{now: sv.members.Now(), unheard: sv.members.Offline(), queues: c.queues.moved}
+	if len(sv.state.Authority().EverMembers()) == 1 {
+		current.lone = kindOnlyFounder
+	} else if isAlone {
+		current.lone = kindOnlyMember
+	}
+	if last == nil || entries != last.entries || last.shortages.isOutdated(current) {
+		sv.snapshot.Store(newSnapshot(sv.self, entries, c.versions, current))
 		sv.snapshots.Add(1)
 	}
-	if now.Sub(awake) > judge.MaxLate { // before that, reports can be missing
-		c.waiting.save(ctx, &sv.snapshot.Load().stalls, now)
+	if now.Sub(sv.members.AwakeSince()) > judge.MaxLate { // before that, reports can be missing
+		c.waiting.save(ctx, sv.snapshot.Load().shortages.longest, now)
 	}
 	c.wasAlone = isAlone
 	sv.changed.forget(batch)

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,6 +24,10 @@ var (
 		Doc: "Return the state of an item."}
 	ListDeficit = api.Stream[api.None, api.Status]{Method: "GET", Path: "/deficit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the CIDs that have too few copies, according to the latest status reports of the members."}
+	Mute = api.Endpoint[MuteRequest, health.Finding]{Method: "POST", Path: "/health/mutes/{code}", Scope: pinset.ScopeAdmin,
+		Doc: "Accept a problem on this computer, until it ends or gets worse. This deletes nothing."}
+	Unmute = api.Endpoint[MuteRequest, health.Finding]{Method: "DELETE", Path: "/health/mutes/{code}", Scope: pinset.ScopeAdmin,
+		Doc: "Make a muted problem an alarm again."}
 )
 
 // Get is Follow for a client that wants only the current overview.
@@ -49,6 +54,8 @@ type service interface {
 	Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error]
 	FetchReports(ctx context.Context)
 	Revision(ctx context.Context) string
+	Mute(ctx context.Context, r MuteRequest) (health.Finding, error)
+	Unmute(ctx context.Context, r MuteRequest) (health.Finding, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
@@ -56,7 +63,7 @@ func Routes(s service) []api.Route {
 	h := handlers{s}
 	return []api.Route{
 		api.HandleStream(Follow, h.follow), api.Handle(ListItems, h.items), api.Handle(GetItem, h.item),
-		api.HandleStream(ListDeficit, h.deficit),
+		api.HandleStream(ListDeficit, h.deficit), api.Handle(Mute, s.Mute), api.Handle(Unmute, s.Unmute),
 	}
 }
 

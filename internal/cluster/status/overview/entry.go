@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -67,13 +68,13 @@ func (c *class) isOnlyInLists() bool { return c.inLists && c.items == 0 }
 
 // details says what a CID lacks.
 type details struct {
-	since   int64  // since when it is short, in Unix nanoseconds; for a placeholder, when it last grew
-	moved   int64  // when it last made progress, or else like since
-	size    uint64 // see Item.Size
-	holders []peer.ID
-	missing []*judge.MissingCopy // shared like a class
-	whole   *Item                // set if the fields above are not enough for the overview
-	remarks *remarks             // can be nil
+	since    int64 // since when it is short, in Unix nanoseconds; for a placeholder, when it last grew
+	progress progress
+	size     uint64 // see Item.Size
+	holders  []peer.ID
+	missing  []*judge.MissingCopy // shared like a class
+	whole    *Item                // set if the fields above are not enough for the overview
+	remarks  *remarks             // can be nil
 }
 
 // remarks is what can be said about a CID even if it has all its copies.
@@ -174,7 +175,7 @@ type lookups struct {
 	sv       *Surveyor
 	scan     *scan
 	fetches  judge.Fetches
-	waited   longestWait // as stored, perhaps before a restart
+	waited   *waitRecord // as stored, perhaps before a restart
 	wasAlone bool        // whether this peer was the only member at the last update, so that no item could have enough copies
 
 	classes shared[class]
@@ -255,7 +256,7 @@ func (l *lookups) withAllCopies(c *class, pins []pinset.Pin, it *Item) *details 
 // judged writes the judge's answer for a CID into its class, and returns the details.
 func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
 	it := itemOf(f.Pins, judge.Item(f, l.scan.now, l.fetches))
-	c.worst = worstOf(&it, l.sv.self)
+	c.worst = worstOf(&it)
 	if it.HasMinimum() && len(it.Missing) == 0 {
 		return l.withAllCopies(c, f.Pins, &it)
 	}
@@ -271,10 +272,7 @@ func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
 	c.firstOwner = it.Pin.Owner
 
 	d := &details{size: it.Size, holders: it.Holders, remarks: remarksOf(l.scan.view, f.Pins, &it)}
-	l.setTimes(d, c, old)
-	if old == nil && c.isShort && l.waited.CID == pinset.V1(f.CID) {
-		d.since, d.moved = l.waited.Since.UnixNano(), l.waited.Since.UnixNano()
-	}
+	l.setTimes(d, c, &it, old)
 	isFetching := false
 	for _, m := range it.Missing {
 		d.missing = append(d.missing, l.missing.of(m))
@@ -289,26 +287,25 @@ func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
 	return d
 }
 
-// setTimes sets details.since and details.moved.
-func (l *lookups) setTimes(d *details, c *class, old *entry) {
+// setTimes sets details.since and details.progress.
+func (l *lookups) setTimes(d *details, c *class, it *Item, old *entry) {
 	if !c.isShort && !c.isPlaceholder {
 		return
 	}
 
-	now := l.scan.now.Now.UnixNano()
-	d.since, d.moved = now, now
-	if old == nil {
-		return
-	}
-
-	hasNotGrown := c.isPlaceholder && old.isPlaceholder && old.details.size == d.size
-	isStillShort := c.isShort && old.isShort && !l.wasAlone
-	if hasNotGrown || isStillShort {
+	now := l.scan.now.Now
+	d.since = now.UnixNano()
+	switch {
+	case old == nil:
+		d.progress = l.waited.of(it.Pin.CID)
+		d.since = cmp.Or(d.progress.Moved, d.since)
+	case c.isPlaceholder && old.isPlaceholder && old.details.size == d.size:
 		d.since = old.details.since
+	case c.isShort && old.isShort && !l.wasAlone:
+		d.since = old.details.since
+		if old.state != pinset.StateNotFound { // no copy was owed until now
+			d.progress = old.details.progress
+		}
 	}
-
-	wasWaiting := old.state == pinset.StateWaiting && !old.lacksFor(judge.CauseQueued)
-	if isStillShort && wasWaiting && c.worst.count.Copies <= old.worst.count.Copies {
-		d.moved = old.details.moved
-	}
+	d.progress = d.progress.after(it, now)
 }

@@ -81,9 +81,5 @@ func (c *householdCount) findings() []health.Finding {
 		title += ": " + slices.MaxFunc(reasons, func(a, b string) int { return c.obstacles[a] - c.obstacles[b] })
 	}
 
-	return []health.Finding{{
-		Code: CodeOneHousehold, Severity: health.Note, Title: title,
-		Detail: "a fire or a burglary there could destroy them; a member elsewhere gets a further copy if it is online and has space",
-		Todo:   pinset.Advise("ask a member elsewhere to lend more, or invite somebody: %s", pinset.DoInvite),
-	}}
+	return []health.Finding{kindOneHousehold.Found(health.Args{"summary": title})}
 }

@@ -58,7 +58,7 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) (worst, []peer.ID)
 	}
 
 	n := copies.CountWhole(s.holders)
-	return worst{exists: n.Online > 0, count: n, members: placed.Required, elsewhere: !slices.Contains(holders, s.self)}, holders
+	return worst{exists: n.Online > 0, count: n, members: placed.Required}, holders
 }
 
 // inspect returns the copies and the size of a CID, or nil if the CID is not pinned.

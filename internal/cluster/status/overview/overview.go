@@ -104,7 +104,8 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	}
 
 	t.sizes.items = s.sum.sizes.items
-	stalled := s.stalls
+	t.isPartial = true
+	own := newShortages(s.shortages.situation)
 	for k, e := range s.entries.All {
 		if e.details == nil || !e.hasOwner(owner) {
 			continue
@@ -119,9 +120,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 		it := e.item(k)
 		it.Pin = pinset.Pin{CID: k, Owner: owner}
 		t.add(it)
-		if e.isShort && stalled.add(it, e) {
-			t.Stalled++
-		}
+		own.add(it, e)
 	}
 	for i := range t.Fetching {
 		it := &t.Fetching[i]
@@ -139,10 +138,15 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	}
 
 	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
-	return sv.finishOverview(t, count, append(sv.checks(), sv.probe(ctx)...)), nil
+	t.Stalled = own.stalled
+	found := sv.checkShortages(&own)
+	for i := range found {
+		found[i].Detail = found[i].Kind.Detail // the example can have the name that another owner has given it
+	}
+	return sv.finishOverview(t, count, slices.Concat(found, sv.checks(), sv.probe(ctx))), nil
 }
 
-// finishOverview adds the proofs and the verdict.
+// finishOverview adds the proofs, the states of the problems, and the verdict.
 func (sv *Surveyor) finishOverview(t *tally, count countResult, findings []health.Finding) Overview {
 	t.finish()
 	t.Volunteer = sv.isVolunteer()
@@ -161,8 +165,17 @@ func (sv *Surveyor) finishOverview(t *tally, count countResult, findings []healt
 		t.At = sv.lastContact()
 	}
 
-	t.AllHere = !t.Counting && !t.worst.elsewhere
-	t.Findings = sv.members.Present(append(findings, sv.checkProofs(p, t.counts(), count.err)...))
+	// Without current counts, views show neither obstacles nor members.
+	for i := range findings {
+		findings[i].InOverview = findings[i].InOverview && !t.Reading && !t.CutOff
+	}
+	findings = sv.members.Present(append(findings, sv.checkProofs(p, t.Reading, count.err)...))
+
+	moment := sv.members.Moment()
+	if !t.isPartial {
+		sv.problems.Observe(moment, findings)
+	}
+	t.Findings = sv.problems.Judge(moment, findings)
 	t.Conclude(p.Proofs)
 	return t.Overview
 }
@@ -175,7 +188,7 @@ func (o *Overview) Conclude(p judge.Proofs) {
 }
 
 func (o *Overview) counts() judge.Counts {
-	return judge.Counts{States: o.Counts, Stalled: o.Stalled, AllHere: o.AllHere, NeverShared: o.New}
+	return judge.Counts{States: o.Counts, Stalled: o.Stalled, NeverShared: o.New}
 }
 
 // mayStillFindOthers reports whether this peer hears nobody only because it has just started.
@@ -203,6 +216,8 @@ type tally struct {
 	self  peer.ID
 	worst worst
 	sizes sharedSizes // clones share it, so they may only count items
+
+	isPartial bool // whether it has only the pins of one owner
 }
 
 func newTally(self peer.ID) *tally {
@@ -257,7 +272,7 @@ func (t *tally) addFetches(it Item) {
 }
 
 func (t *tally) addCopies(it Item) {
-	t.worst.add(worstOf(&it, t.self))
+	t.worst.add(worstOf(&it))
 	if it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound {
 		t.addObstacles(it)
 	}

@@ -28,12 +28,7 @@ func (sv *Surveyor) proofs(count countResult) (p proofs) {
 		p.Counted = judge.Lapsed(sv.age())
 	}
 
-	switch last := sv.lastContact(); {
-	case !sv.status.IsCutOff():
-		p.Heard.Holds = true
-	case !last.IsZero() && !sv.isIncomplete():
-		p.Heard = judge.Lapsed(now.Sub(last))
-	}
+	p.Heard.Holds = !sv.status.IsCutOff()
 
 	p.late = sv.members.LateReports()
 	p.Reported.Holds = len(p.late) == 0
@@ -47,46 +42,42 @@ func earliest(times map[peer.ID]time.Time) time.Time {
 	return slices.MinFunc(slices.Collect(maps.Values(times)), time.Time.Compare)
 }
 
-// Codes of the findings about missing proofs that the title can repeat.
-const (
-	codeNotCounted = "not-counted"
-	codeCutOff     = "cut-off"
-)
-
 // checkProofs says which proofs are missing. countErr is why the count has failed, or nil.
-func (sv *Surveyor) checkProofs(p proofs, counts judge.Counts, countErr error) (out []health.Finding) {
-	gaps := p.Gaps(counts)
+func (sv *Surveyor) checkProofs(p proofs, isReading bool, countErr error) (out []health.Finding) {
+	gaps := p.Gaps()
 	if gaps.Counted != "" {
-		f := health.Finding{Code: codeNotCounted, Severity: gaps.Counted, Todo: pinset.Advise("try again in half a minute")}
+		kind := kindNotCounted
+		if gaps.Counted == health.Note {
+			kind = kindCounting
+		}
+
+		var summary, detail string
 		switch {
 		case countErr != nil:
-			f.Title, f.Detail = "the copies cannot be counted", pinset.Message(countErr)
+			summary, detail = "the copies cannot be counted", pinset.Message(countErr)
 		case p.Counted.Age == 0:
-			f.Title = "the peer has just started, and has not counted the copies yet"
+			summary = "pinfold has just started, and has not counted the copies yet"
 		default:
-			f.Title = "the peer is counting the copies; these figures are from " + pinset.FormatRoughly(sv.age()) + " ago"
+			summary = "pinfold is counting the copies; these figures are from " + pinset.FormatRoughly(sv.age()) + " ago"
 		}
+
+		f := kind.Found(health.Args{"summary": summary}).Because(detail)
+		f.InOverview = isReading
 		out = append(out, f)
 	}
 
-	if gaps.Heard == health.Unknown && !sv.members.IsOut() { // a finding of the members says why, and what helps
-		f := health.Finding{Code: codeCutOff, Severity: gaps.Heard, Since: sv.lastContact(), Todo: pinset.Advise("to see the members: %s", pinset.DoPeers)}
-		f.Title = "this peer hears no other member, so it cannot tell whether your items are safe"
-		if sv.mayStillFindOthers() {
-			f.Title = "this peer is still waiting for news from the other members"
-		}
+	if gaps.Heard != "" && !sv.members.IsOut() { // a finding of the members says why, and what helps
+		f := kindCutOff.Found(nil).From(sv.lastContact())
+		f.LastGood = f.Since
 		out = append(out, f)
 	}
 
 	if gaps.Reported == health.Unknown { // reports are late for a moment after each change
 		now := sv.members.Now()
 		maps.DeleteFunc(p.late, func(_ peer.ID, since time.Time) bool { return now.Sub(since) < judge.MaxLate/2 })
-		out = append(out, health.Finding{
-			Code: "report-late", Severity: gaps.Reported, Since: now.Add(-p.Reported.Age),
-			Title:  "there is no current status report of " + membership.Names(sv.state.Authority(), slices.Sorted(maps.Keys(p.late))),
-			Detail: "their copies are counted as they were at the last report",
-			Todo:   pinset.Advise("to see why, run this on that computer: %s", pinset.DoHealth.Elsewhere()),
-		})
+		late := slices.Sorted(maps.Keys(p.late))
+		f := kindReportLate.Found(health.Args{"members": membership.Names(sv.state.Authority(), late)})
+		out = append(out, f.SeenWith(late...).From(now.Add(-p.Reported.Age)))
 	}
 	return out
 }

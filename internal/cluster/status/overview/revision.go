@@ -21,7 +21,7 @@ func (sv *Surveyor) Revision(ctx context.Context) string {
 	}
 	sv.readFeed()
 	_, uncounted, _ := sv.members.Away()
-	fmt.Fprintln(&h, sv.state.Vector(), sv.reports.Seqs(), uncounted, sv.index.changed.batches(), sv.snapshots.Load())
+	fmt.Fprintln(&h, sv.state.Vector(), sv.reports.Seqs(), uncounted, sv.index.changed.batches(), sv.snapshots.Load(), sv.problems.changes.Load())
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 

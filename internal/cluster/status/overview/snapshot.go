@@ -30,15 +30,10 @@ type snapshot struct {
 	short       int // those with fewer copies than their minimum, unless they were not found
 	derivedHere int
 
-	unsafe  map[pinset.State]Affected // the short CIDs, and all that have no copy online
-	stalls  stalls
-	dropped Ending // the items that their sources have dropped, and that will go
-	held    int    // those that stay, because the loss was large
+	shortages shortages
+	dropped   Ending // the items that their sources have dropped, and that will go
+	held      int    // those that stay, because the loss was large
 
-	firstOffline oldest // the CID without a copy online whose last holder has gone first
-	longestAlarm oldest // the CID in a state of alarm, or stalled, that has been short for the longest time
-
-	longestShort      oldest // without those that were not found
 	longestUnfinished oldest
 	conflicts         []pinset.Item // sorted by name
 	oneHousehold      []health.Finding
@@ -58,9 +53,8 @@ func (o *oldest) add(k cid.Cid, e *entry, began time.Time) {
 }
 
 // newSnapshot adds up the catalog. It reads nothing from the state.
-func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, now, awake time.Time) *snapshot {
-	s := &snapshot{entries: entries, sum: newTally(self), lists: listItems{}, unsafe: map[pinset.State]Affected{}, conflicts: v.conflicts()}
-	s.stalls = stalls{now: now, awake: awake}
+func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, now situation) *snapshot {
+	s := &snapshot{entries: entries, sum: newTally(self), lists: listItems{}, shortages: newShortages(now), conflicts: v.conflicts()}
 	households := newHouseholdCount()
 	kept := make([]int, len(pinset.States())) // items that have their minimum, by state
 	for k, e := range entries.All {
@@ -117,7 +111,7 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 		s.sum.count(list.State, 1)
 		s.sum.Ending.add(min(list.List.ending.Items, 1), list.List.ending.First)
 	}
-	s.sum.Short, s.sum.Stalled = s.short, s.stalls.count.Items
+	s.sum.Short, s.sum.Stalled = s.short, s.shortages.stalled
 	s.oneHousehold = households.findings()
 	return s
 }
@@ -145,22 +139,12 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 		s.sum.count(e.state, e.items)
 	}
 
-	isShort := e.isShort && e.state != pinset.StateNotFound
-	if isShort || e.state.IsOutOfReach() {
-		s.unsafe[e.state] = s.unsafe[e.state].with(it)
-	}
-	if isShort {
+	s.shortages.add(it, e)
+	if e.isShort && e.state != pinset.StateNotFound {
 		s.short++
-		s.longestShort.add(k, e, e.since())
 	}
-
-	switch {
-	case e.isPlaceholder:
+	if e.isPlaceholder {
 		s.longestUnfinished.add(k, e, e.since())
-	case e.state == pinset.StateNoCopyOnline:
-		s.firstOffline.add(k, e, it.Missing[0].Since)
-	case e.state == pinset.StateShortOfCopies, e.state == pinset.StateRefused, isShort && s.stalls.add(it, e):
-		s.longestAlarm.add(k, e, e.since())
 	}
 }
 

@@ -34,7 +34,7 @@ type Config struct {
 	Tracker Tracker
 	Status  Status
 	Sizes   Sizes
-	Store   ds.Datastore // for the longest wait
+	Store   ds.Datastore // for the longest waits, and the problems
 
 	// Checks returns the findings of all other parts of the peer. Probe returns those for which it has
 	// to ask somebody, so only a request for the overview calls it.
@@ -74,6 +74,7 @@ type Surveyor struct {
 	confirmed atomic.Pointer[time.Time] // when the snapshot was last found to be current
 	snapshots atomic.Uint64             // number of snapshots so far
 	index     index
+	problems  *problems
 	held      atomic.Pointer[heldItems]
 }
 
@@ -83,6 +84,7 @@ func New(ms *members.Members, cfg Config) *Surveyor {
 		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
 		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
+	sv.problems = openProblems(sv.tasks.Context(), cfg.Store)
 	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
 	sv.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher), waiting: newWaitRecord(cfg.Store)}
 

@@ -90,7 +90,6 @@ type Overview struct {
 
 	Reasons map[pinset.Reason]Affected `json:"reasons,omitempty"` // what the obstacles with each reason affect together
 
-	AllHere   bool `json:"all_here,omitempty"`  // whether this computer has every item that exists
 	New       bool `json:"new,omitempty"`       // whether the cluster has never had a second member
 	Volunteer bool `json:"volunteer,omitempty"` // whether the items belong to another cluster, so that one copy is enough
 
@@ -176,7 +175,7 @@ type SpaceNeed struct {
 // Lost returns how many items have had a copy, and have none online now.
 func (o *Overview) Lost() int { return o.Counts[pinset.StateLost] + o.Counts[pinset.StateNoCopyOnline] }
 
-// IsAboutAlarm reports whether the title counts items for which somebody has to act.
+// IsAboutAlarm reports whether the title counts items for which somebody has to act, now or if it lasts.
 func (o *Overview) IsAboutAlarm() bool {
 	return slices.ContainsFunc(o.About, pinset.State.IsAlarm) || o.Stalled > 0
 }

@@ -140,11 +140,10 @@ func checkConflicts(s *snapshot) []health.Finding {
 		title = fmt.Sprintf("%d items have versions that were made at the same time, such as %q", n, cmp.Or(first.Name, newest.String()))
 	}
 
-	return []health.Finding{{
-		Code: "version-conflict", Severity: health.Warning, Title: title,
-		Detail: fmt.Sprintf("the newest version lacks the changes of version %d", first.Conflicts[0]+1),
-		Todo:   ConflictAdvice(first, first.Conflicts[0]),
-	}}
+	return []health.Finding{kindVersionConflict.Found(health.Args{
+		"summary": title,
+		"number":  first.Conflicts[0] + 1,
+	}).Counting(len(s.conflicts)).WithCure(ConflictAdvice(first, first.Conflicts[0]))}
 }
 
 // ConflictAdvice says how to end the conflict between version i of an item and its newest one.

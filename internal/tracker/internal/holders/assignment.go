@@ -30,6 +30,7 @@ type Assignment struct {
 	Owner    string       // owner of the CID's most urgent pin in the pinset
 	Priority pinset.Priority
 	Named    bool // whether a pin names this peer as a holder
+	Mirrored bool // whether this peer has asked for the copy as a mirror
 }
 
 // NeverHad reports whether the size of a whole DAG is unknown, so that probably no member has ever had
@@ -80,6 +81,7 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 		}
 
 		w.Named = w.Named || slices.Contains(p.Include, h.cfg.Self)
+		w.Mirrored = w.Mirrored || view.Mirrors(h.cfg.Self, it, at)
 		needed = needed || rank < at.Required || w.Named || h.takesOver(ctx, p, at, rank)
 		w.Required = w.Required || rank < at.Required
 		if w.Depth == ledger.Nothing || p.Priority.Before(w.Priority) {

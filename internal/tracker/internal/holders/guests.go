@@ -7,7 +7,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // Any writer can bring in guests that lend a lot of space, and so attract most pins. If their word
@@ -52,14 +51,10 @@ func (h *Holders) checkGuests(lacksSpace bool) []health.Finding {
 		return nil
 	}
 
-	f := health.Finding{
-		Code: "kept-for-guests", Severity: health.Info,
-		Title:  "this peer keeps copies that have moved to guests: " + strings.Join(names, ", "),
-		Detail: "it deletes a copy only when enough members that an admin has confirmed have the data",
-		Todo:   pinset.Advise("an admin who knows them can run: %s", pinset.DoPeersConfirm.With(names[0]).Elsewhere()),
-	}
+	kind := kindRoomForGuests
 	if lacksSpace {
-		f.Severity = health.Warning
+		kind = kindKeptForGuests
 	}
+	f := kind.Found(health.Args{"members": strings.Join(names, ", "), "member": names[0]})
 	return []health.Finding{f}
 }

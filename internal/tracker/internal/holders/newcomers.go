@@ -75,15 +75,14 @@ func (h *Holders) checkNewcomers(lacksSpace bool) []health.Finding {
 		return nil
 	}
 	slices.Sort(names)
-	f := health.Finding{
-		Code: "kept-for-newcomers", Severity: health.Info,
-		Title:  "this peer keeps some copies that have moved to new members: " + strings.Join(names, ", "),
-		Detail: "that protects the files if an admin's key is stolen, and ends on " + latest.Add(h.cfg.Keep).Local().Format("2006-01-02 15:04"),
-		Todo:   pinset.Advise("no action is needed. If you know these members and need the space now: %s", pinset.DoPeersVouchAll),
-	}
+
+	kind := kindRoomForNewcomers
 	if lacksSpace {
-		f.Severity = health.Warning
-		f.Todo = pinset.Advise("this peer needs the space. If you know these members: %s", pinset.DoPeersVouchAll)
+		kind = kindKeptForNewcomers
 	}
+	f := kind.Found(health.Args{
+		"members": strings.Join(names, ", "),
+		"date":    latest.Add(h.cfg.Keep).Local().Format("2006-01-02 15:04"),
+	})
 	return []health.Finding{f}
 }

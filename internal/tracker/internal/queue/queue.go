@@ -118,6 +118,7 @@ type Job struct {
 	Confirmed bool          // the node has confirmed the pin
 	Refused   bool          // this peer cannot hold the CID, and tells the cluster so
 	Excess    bool          // the holders that are ranked before this peer make enough copies
+	Mirrored  bool          // this peer has asked for the copy as a mirror
 	Handoff   bool          // this peer holds the CID as a handoff replica, in place of other members
 	Suspect   bool          // the pin is perhaps missing on the node, so a worker must check the CID
 	Changed   bool          // the CID has changed since a worker took the job

@@ -56,6 +56,7 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	j.Reason = e.Reason
 	j.Kept = o.Kept
 	j.Excess = o.Assigned.Excess
+	j.Mirrored = o.Assigned.Mirrored
 	if e.TrafficWait {
 		j.Lacks = queue.Traffic
 	} else if e.State == pinset.StatusRefused {
@@ -260,6 +261,22 @@ func (s *Scheduler) Refusals() (all []Refusal) {
 		}
 	}
 	return all
+}
+
+// RefusedAsMirror returns the number of copies that this peer has asked for as a mirror, and has no space for.
+func (s *Scheduler) RefusedAsMirror() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.report.refused == 0 {
+		return 0
+	}
+
+	for j := range s.queue.All() {
+		if j.Refused && j.Mirrored && j.Lacks == queue.Space {
+			n++
+		}
+	}
+	return n
 }
 
 // RefusesOnlyExcess reports whether no pin needs the copies that this peer refuses, all for

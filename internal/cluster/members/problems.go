@@ -1,0 +1,296 @@
+package members
+
+import (
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The problems that this package reports; see docs/problems.md.
+var (
+	kindAlone = health.Declare(health.Kind{
+		Code: "alone", Severity: health.Note,
+		Title: "this computer cannot find any other member",
+		Cure:  pinset.Advise("no action is needed if they will be back"),
+	})
+
+	kindMemberOffline = health.Declare(health.Kind{
+		Code: "members-offline", Severity: health.Note, InOverview: true,
+		Title: "{member} is offline",
+		Cure:  pinset.Advise("no action is needed if they will be back"),
+	})
+
+	kindMembersOffline = health.Declare(health.Kind{
+		Code: "members-offline", Severity: health.Note, InOverview: true,
+		Title:  "{number} of {all} members are offline",
+		Detail: "offline: {members}",
+		Cure:   pinset.Advise("no action is needed if they will be back. To see all members: %s", pinset.DoPeers),
+	})
+
+	kindNoPublicNetwork = health.Declare(health.Kind{
+		Code: "no-public-network", Severity: health.Note,
+		Title: "no node of the public IPFS network answers",
+		Cure:  pinset.Advise("check network.bootstrap and the firewall"),
+	})
+	kindOnlyNoPublicNetwork = kindNoPublicNetwork.Milder(health.Info, "the same in a cluster of one member")
+
+	kindNoInternet = health.Declare(health.Kind{
+		Code: "no-internet", Severity: health.Note,
+		Title: "pinfold cannot reach the Internet from this computer",
+		Cure:  noInternetAdvice,
+	})
+	kindOnlyNoInternet = kindNoInternet.Milder(health.Info, "the same in a cluster of one member")
+
+	kindDisagreement = health.Declare(health.Kind{
+		Code: "disagreement", Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Anybody,
+		HiddenBy: []string{"state-disk-full", "state-store", "state-version", "snapshot-lacks-rights", "snapshot-not-signed", "steward-claim", "steward-rival", "steward-awaited", "steward-not-accepted", "refused-by-member"},
+		Title:    "this computer has a different list of items than {member}",
+		Detail:   "both are online, and one of them does not catch up",
+		Cure:     pinset.Advise("to see why, run this on the other computer: %s", pinset.DoHealth.Elsewhere()),
+	})
+
+	kindRemoved = health.Declare(health.Kind{
+		Code: "not-a-member", Severity: health.Warning, AffectsAll: true,
+		Title:  "this computer was removed from the cluster",
+		Detail: "{reason}; it can read the list of items, but not change it. The members no longer talk to it, so they only seem to be offline",
+		Cure:   pinset.Advise("ask an admin why, and for a new invite"),
+	})
+
+	kindJoining = health.Declare(health.Kind{
+		Code: "not-a-member", Severity: health.Unknown,
+		Title:  "this computer is not a member of the cluster yet",
+		Detail: "it can read the list of items, but not change it",
+		Cure:   pinset.Advise("wait until the first sync is complete"),
+	})
+
+	kindNothingLent = health.Declare(health.Kind{
+		Code: "nothing-lent", Severity: health.Info,
+		Title: "this computer lends no disk space",
+		Cure:  pinset.Advise("%s", pinset.DoConfigSetGive.With("SIZE")),
+	})
+
+	kindClock = health.Declare(health.Kind{
+		Code: "clock", Severity: health.Warning, For: health.TenMinutes,
+		Title:  "this computer's clock is {time} {direction} the other members' clocks",
+		Detail: "the other members see wrong times in the status reports of this computer, and items may expire late",
+		Cure:   pinset.Advise("synchronise the clock with a time server (NTP)"),
+	})
+
+	kindTwoClocks = health.Declare(health.Kind{
+		Code: "clock", Severity: health.Warning, For: health.TenMinutes,
+		Title:  "the clocks of this computer and of {member} differ by {time}",
+		Detail: "no third member is online to tell which is wrong; items may expire late",
+		Cure:   pinset.Advise("synchronise both clocks with a time server (NTP)"),
+	})
+
+	kindMemberAbsent = health.Declare(health.Kind{
+		Code: "member-absent", Severity: health.Note,
+		Title:  "{member} has been offline for a long time",
+		Detail: "{votes} of {all} members have voted to remove them; if more than half do, the member is removed, and others replace their copies",
+		Cure:   pinset.Advise("start pinfold on this member's computer if they should stay a member"),
+	})
+
+	kindMemberRemoved = health.Declare(health.Kind{
+		Code: "member-removed", Severity: health.Note,
+		Title:  "{member} was removed, because they were offline for too long",
+		Detail: "their copies no longer count",
+		Cure:   pinset.Advise("they return when they start pinfold. If they will not be back, an admin can run: %s", pinset.DoPeersEvict.With("{member}")),
+	})
+
+	kindDraining = health.Declare(health.Kind{
+		Code: "draining", Severity: health.Info,
+		Title: "this computer is draining: it takes no new items",
+		Cure:  pinset.Advise("%q works as soon as other members have its data. To stop draining: %s", pinset.DoLeave, pinset.DoDrainStop),
+	})
+
+	kindSilent = health.Declare(health.Kind{
+		Code: "member-silent", Severity: health.Note,
+		Title:  "{member} has not been heard for over {time}",
+		Detail: "their copies no longer count",
+		Cure:   pinset.Advise("they count again when that computer is online. If it is gone for good, an admin can run: %s", pinset.DoPeersEvict.With("{member}")),
+	})
+
+	kindInviteOverused = health.Declare(health.Kind{
+		Code: "invite-overused", Severity: health.Warning, CuredBy: health.Admins,
+		Title:  "{number} members have joined with an invite for {uses}: {members}",
+		Detail: "{maker} made invite {invite}, and members who could not reach each other have accepted it",
+		Cure:   pinset.Advise("if one of them should not be a member: %s. If all are welcome: %s", pinset.DoPeersEvict.With("NAME"), pinset.DoInviteRm.With("{invite}")),
+	})
+
+	kindSameName = health.Declare(health.Kind{
+		Code: "same-name", Severity: health.Warning, CuredBy: health.Admins,
+		Title:  "there are two members called {member}, and one of them is offline",
+		Detail: "its copies still count, because both have run at the same time. If both stay, rename one",
+		Cure:   pinset.Advise("if the online member has replaced the offline one: %s", pinset.DoPeersReplace.With("OLD", "NEW")),
+	})
+	kindNamesakes = kindSameName.Milder(health.Note, "two members with one name have run at the same time")
+
+	kindRendezvousKeyMissing = health.Declare(health.Kind{
+		Code: "rendezvous-key-missing", Severity: health.Warning, For: health.Day,
+		Title:  "{member} has changed the cluster's rendezvous key, but no member that is online has the new one",
+		Detail: "this computer still uses the old rendezvous key, with which a former member can look up its address",
+		Cure:   pinset.Advise("an admin's computer makes a new rendezvous key by itself, so make sure that one is online. To see who is an admin: %s", pinset.DoPeers),
+	})
+
+	kindRendezvousKeyExposed = health.Declare(health.Kind{
+		Code: "rendezvous-key-exposed", Severity: health.Warning, For: health.Day,
+		Title:  "an evicted member may know the cluster's rendezvous key",
+		Detail: "they cannot join or read items with the rendezvous key, but they can look up the addresses of the members",
+		Cure:   pinset.Advise("an admin's computer makes a new rendezvous key by itself, so make sure that one is online. To see who is an admin: %s", pinset.DoPeers),
+	})
+
+	kindLinkExposed = health.Declare(health.Kind{
+		Code: "link-exposed", Severity: health.Warning, CuredBy: health.Admins,
+		Title:  `the link "{link}" was made by an admin who has been evicted`,
+		Detail: "with the link's invite, that person can still use the cluster",
+		Cure:   pinset.Advise("run this as an admin: %s. If the other cluster still needs the link: %s", pinset.DoLinkRm.With("{link}"), pinset.DoLinkInvite.With("{link}")),
+	})
+
+	kindReturning = health.Declare(health.Kind{
+		Code: "returning", Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Admins,
+		Title:   "{reason}",
+		Detail:  "it may lack an eviction, so it lets nobody in, and does nothing as an admin",
+		Cure:    pinset.Advise("start the other members, and remove hosts that are gone from PINFOLD_PEERS"),
+		Meaning: "this computer has come back with an empty disk, and has not heard enough members yet",
+	})
+
+	kindSecretUnopened = health.Declare(health.Kind{
+		Code: "secret-not-open", Severity: health.Warning,
+		Title:  "the shared secret is not open in this cluster, so nobody can join with it",
+		Detail: "this computer had its cluster before it got the secret, and a secret never moves it to another one",
+		Cure:   pinset.Advise("to open it here, run this as an admin who has the same secret: %s", pinset.DoSecretRotate),
+	})
+
+	kindSecretClosed = health.Declare(health.Kind{
+		Code: "secret-not-open", Severity: health.Info,
+		Title:  "the shared secret is closed, so nobody can join with it",
+		Detail: "each eviction closes it for good; the members stay",
+		Cure:   pinset.Advise("to let further computers in, set a new secret, restart pinfold, and run this as an admin: %s", pinset.DoSecretRotate),
+	})
+
+	kindClosedSecretUsed = health.Declare(health.Kind{
+		Code: "closed-secret-used", Severity: health.Warning, CuredBy: health.Admins,
+		Title:  "{member} has joined with a shared secret that is closed now",
+		Detail: "a member that had not heard of an eviction may have let the evicted person in again",
+		Cure:   pinset.Advise("if you do not know them: %s. Otherwise: %s", pinset.DoPeersEvict.With("{id}"), pinset.DoPeersConfirm.With("{id}")),
+	})
+
+	kindServesStrangers = health.Declare(health.Kind{
+		Code: "serves-strangers", Severity: health.Info,
+		Title:  "strangers who know a CID can fetch files from {members}",
+		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo gives its files to everybody who asks",
+		Cure:   pinset.Advise("no action is needed if the files are not secret. Otherwise keep them in another cluster: %s", pinset.DoClusterNew.With("NAME", "--isolated")),
+	})
+
+	kindSuccessor = health.Declare(health.Kind{
+		Code: "successor", Severity: health.Info,
+		Title: "{member} has the name of a former member with the role {role}",
+		Cure:  pinset.Advise("if it is the same person, {admin} can give them the old place and role: %s", pinset.DoPeersReplace.With("{old}", "{new}")),
+	})
+
+	kindMemberTooOld = health.Declare(health.Kind{
+		Code: "member-too-old", Severity: health.Warning,
+		Title:  "pinfold is too old for this cluster on {members}",
+		Detail: "these members keep their data, but get no new items",
+		Cure:   pinset.Advise("ask their owners to update pinfold"),
+	})
+
+	kindUpdate = health.Declare(health.Kind{
+		Code: "update", Severity: health.Info,
+		Title:  "{members} should update to pinfold {version}",
+		Detail: "another member has that version. Members with different versions work together",
+		Cure:   pinset.Advise("ask the owners to update pinfold. To see the versions: %s", pinset.DoPeersWide),
+	})
+
+	kindStewardClaim = health.Declare(health.Kind{
+		Code: "steward-claim", Severity: health.Warning, Message: health.AtOnce,
+		Title:  "{member} wants to replace {steward} as the steward, who appoints the admins",
+		Detail: "this computer gets no changes from those who follow {member}",
+		Cure:   pinset.Advise("ask {member} in person. Accept the claim only if it is right: %s", pinset.DoStewardAccept.With("{member}")),
+	})
+
+	kindStewardRival = health.Declare(health.Kind{
+		Code: "steward-rival", Severity: health.Warning, Message: health.AtOnce,
+		Title:  "some members obey {member} as the steward, but this computer obeys {steward}",
+		Detail: "this computer gets no changes from those who follow {member}",
+		Cure:   pinset.Advise("agree on one steward. The other side then gets an invite from that member, and runs: %s", pinset.DoJoinAgain.Elsewhere()),
+	})
+
+	kindStewardAwaited = health.Declare(health.Kind{
+		Code: "steward-awaited", Severity: health.Warning, For: health.Day,
+		Title:  "this computer has accepted {member} as the steward, but has not got their changes yet",
+		Detail: "this computer gets no changes from those who follow {member}",
+		Cure:   pinset.Advise("wait until {member} is online. If that does not help, ask them for an invite, and run: %s", pinset.DoJoinAgain),
+	})
+
+	kindStewardUnconfirmed = health.Declare(health.Kind{
+		Code: "steward-unconfirmed", Severity: health.Warning, Message: health.AtOnce,
+		Title:   "{rumour}",
+		Detail:  "anybody can say that, so this computer cannot accept it",
+		Cure:    pinset.Advise("ask {member} in person. If they have claimed the role, wait until their computer is online"),
+		Meaning: "a member names another steward, who has not confirmed that",
+	})
+
+	kindStewardNotAccepted = health.Declare(health.Kind{
+		Code: "steward-not-accepted", Severity: health.Warning, Message: health.AtOnce,
+		Title:  "these members have not accepted {steward} as the steward: {members}",
+		Detail: "they get no new changes, so the others make temporary copies of their share",
+		Cure:   pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With("{steward}").Elsewhere()),
+	})
+
+	kindRefusedByMember = health.Declare(health.Kind{
+		Code: "refused-by-member", Severity: health.Warning,
+		Title:  "{member} refuses this computer and says that {reason}. No admin has confirmed that",
+		Detail: "this computer goes on working, but that member takes no changes from it",
+		Cure:   pinset.Advise("ask the steward whether that is true"),
+	})
+
+	kindStewardInDoubt = health.Declare(health.Kind{
+		Code: "steward-in-doubt", Severity: health.Warning,
+		Title:  "the steward, {steward}, is offline, and a new member has taken that name",
+		Detail: "without the steward, newcomers stay guests, and the history is not compacted",
+		Cure: pinset.Advise("anybody can take a name, so check that the disk is really lost. If its key was saved: stop that host once all items are safe, empty its data directory, run %q, and start it. "+
+			"Otherwise, run this on one member, which closes the shared secret: %s", pinset.DoKeyRestore.With("FILE").Elsewhere(), pinset.DoStewardClaim),
+	})
+
+	kindStewardAway = health.Declare(health.Kind{
+		Code: "steward-away", Severity: health.Note,
+		Title:  "{steward}, who appoints the admins, has not been seen for a long time",
+		Detail: "without this steward, nobody can change who is an admin",
+		Cure:   pinset.Advise("no action is needed if they will be back; %s", claimAdvice),
+	})
+
+	kindChangeVoid = health.Declare(health.Kind{
+		Code: "change-void", Severity: health.Warning, Message: health.AtOnce,
+		Title:  "changes by {member} do not count, because they are no longer an admin",
+		Detail: "they came too late, or were undone. A thief may have made them with the member's key",
+		Cure:   pinset.Advise("ask {member} whether they have made them"),
+	})
+	kindOldChangeVoid = kindChangeVoid.Milder(health.Note, "the same after an hour")
+
+	kindGuest = health.Declare(health.Kind{
+		Code: "guest", Severity: health.Info,
+		Title:  "this computer is a guest until an admin confirms it",
+		Detail: "it cannot invite others, and loses its place if {inviter} does",
+		Cure:   pinset.Advise("ask an admin to run: %s", pinset.DoPeersConfirm.With("{member}").Elsewhere()),
+	})
+
+	kindGuestsWait = health.Declare(health.Kind{
+		Code: "guests-wait", Severity: health.Info,
+		Title:  "guests wait for an admin to confirm them: {members}",
+		Detail: "until then, they cannot invite others, and no member deletes a copy because a guest has it",
+		Cure:   pinset.Advise("for each one that you know: %s", pinset.DoPeersConfirm.With("NAME")),
+	})
+
+	kindFormerMember = health.Declare(health.Kind{
+		Code: "former-member", Severity: health.Info,
+		Title: "{member} has been gone for over {time}, and could still return with the role {role}",
+		Cure:  pinset.Advise("if they will not be back: %s", pinset.DoPeersEvict.With("{id}")),
+	})
+)
+
+// IsRemoval reports whether a finding says that this peer is no longer a member.
+func IsRemoval(f health.Finding) bool {
+	return f.Code == kindRemoved.Code && f.Subject == removedSubject
+}
+
+const removedSubject = "removed"

@@ -1,0 +1,21 @@
+package split
+
+import (
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The problems that this package reports; see docs/problems.md.
+var (
+	kindSplitStalled = health.Declare(health.Kind{
+		Code: "split-stalled", Severity: health.Warning, For: health.Day,
+		Title: "the parts of {item} do not reach the members",
+		Cure:  pinset.Advise("see which members are offline or have a problem: %s", pinset.DoPeers),
+	})
+
+	kindSplitFailed = health.Declare(health.Kind{
+		Code: "split-failed", Severity: health.Warning, For: health.TenMinutes,
+		Title: "cannot keep {item} in parts",
+		Cure:  pinset.Advise("pinfold tries again by itself. To see what is missing: %s", pinset.DoStatus.With("{cid}")),
+	})
+)

@@ -1,0 +1,178 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// shortages sorts the CIDs that are not safe into problems: by their kind, and by the member that they wait for.
+type shortages struct {
+	situation
+	groups  map[shortageKey]*shortage
+	stalled int       // number of CIDs for which waiting has become an alarm
+	next    time.Time // when that number rises if nothing changes, or zero
+	longest map[peer.ID]longestWait
+}
+
+// situation is what shortages depend on, besides the catalog.
+type situation struct {
+	now     time.Time
+	unheard []peer.ID
+	queues  map[peer.ID]time.Time // when each member's queue has last moved
+	lone    *health.Kind          // the kind of a shortage while this peer is the only member, or else nil
+}
+
+type shortageKey struct {
+	kind   *health.Kind
+	member peer.ID // "" if it is no single member's fault
+}
+
+type shortage struct {
+	states  map[pinset.State]Affected
+	example oldest
+}
+
+func newShortages(s situation) shortages {
+	return shortages{situation: s, groups: map[shortageKey]*shortage{}, longest: map[peer.ID]longestWait{}}
+}
+
+// add takes a CID that lacks a copy.
+func (s *shortages) add(it Item, e *entry) {
+	missing := it.WaitsFor(s.now)
+	key := shortageKey{kindCopiesMissing, missing.Peer}
+	since := e.since()
+	switch {
+	case e.state == pinset.StateLost:
+		key = shortageKey{kind: kindLost}
+	case e.state == pinset.StateNoCopyOnline:
+		key.kind = kindNoCopyOnline
+		since = missing.Since
+	case !e.isShort || e.state == pinset.StateNotFound:
+		return
+	case e.state == pinset.StateShortOfCopies && s.lone != nil:
+		key = shortageKey{kind: s.lone}
+	case !e.state.IsAlarm() && !s.addWait(it, e.details.progress, missing.Peer):
+		key = shortageKey{kind: kindCopiesComing}
+	}
+
+	g := s.groups[key]
+	if g == nil {
+		g = &shortage{states: map[pinset.State]Affected{}}
+		s.groups[key] = g
+	}
+	g.states[e.state] = g.states[e.state].with(it)
+	g.example.add(it.Pin.CID, e, since)
+}
+
+// addWait reports whether a CID that waits for a member has stalled.
+func (s *shortages) addWait(it Item, p progress, member peer.ID) bool {
+	for _, m := range it.Missing {
+		if moved := s.queues[m.Peer]; !moved.IsZero() && m.AwaitsTurn() {
+			p.Moved = max(p.Moved, moved.UnixNano())
+		}
+	}
+	at, ok := it.StallsAt(time.Unix(0, p.Moved), s.unheard)
+	if !ok {
+		return false
+	}
+
+	if longest, exists := s.longest[member]; !exists || p.Moved < longest.Moved {
+		s.longest[member] = longestWait{pinset.V1(it.Pin.CID), p}
+	}
+	if !at.After(s.now) {
+		s.stalled++
+		return true
+	}
+	if s.next.IsZero() || at.Before(s.next) {
+		s.next = at
+	}
+	return false
+}
+
+// isOutdated reports whether the same catalog would give other shortages now.
+func (s *shortages) isOutdated(current situation) bool {
+	switch {
+	case len(s.groups) == 0:
+		return false
+	case s.lone != current.lone, !slices.Equal(s.unheard, current.unheard):
+		return true
+	case s.stalled > 0 && !maps.Equal(s.queues, current.queues):
+		return true
+	}
+	return !s.next.IsZero() && !current.now.Before(s.next)
+}
+
+// newPinTime is how long a new pin may lack copies before that is mentioned.
+const newPinTime = 30 * time.Second
+
+// checkShortages returns a finding for each group.
+func (sv *Surveyor) checkShortages(s *shortages) (out []health.Finding) {
+	if !sv.members.IsMember(sv.self) || sv.members.IsEvicted() { // it no longer gets reports
+		return nil
+	}
+
+	for key, g := range s.groups {
+		if key.kind == kindCopiesComing && sv.members.Now().Sub(g.example.began) < newPinTime {
+			continue
+		}
+		f := g.finding(key.kind, s.now).About(key.member.String())
+		if key.member != "" && key.member != sv.self {
+			f = f.On(key.member)
+		}
+		out = append(out, f)
+	}
+
+	slices.SortFunc(out, func(a, b health.Finding) int {
+		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Subject, b.Subject))
+	})
+	return out
+}
+
+func (g *shortage) finding(kind *health.Kind, now time.Time) health.Finding {
+	var clauses []string
+	count := 0
+	for _, state := range slices.Backward(slices.Sorted(maps.Keys(g.states))) {
+		clauses = append(clauses, describe(state, g.states[state]))
+		count += g.states[state].Items
+	}
+
+	it := g.example.item(g.example.cid)
+	missing := it.WaitsFor(now)
+	f := kind.Found(health.Args{"summary": strings.Join(clauses, ", "), "member": missing.Name}).Counting(count).From(g.example.began)
+	switch {
+	case kind == kindNoCopyOnline && missing.Cause == judge.CauseOffline:
+		f.LastGood = missing.Since
+	case kind == kindNoCopyOnline:
+		f.Detail = reasonFor(missing)
+		f.Todo = pinset.Advise("to see which and why: %s", show(pinset.StateNoCopyOnline))
+	case kind.Code == judge.CodeCopiesMissing:
+		f.Detail = reasonFor(missing)
+		if it.Split != nil {
+			f.Detail = fmt.Sprintf("parts of %q lack copies: %s", cmp.Or(it.Pin.Name, it.Pin.CID.String()), f.Detail)
+		}
+		if count > 1 && f.Detail != "" { // the reason explains only the item that has lacked copies longest
+			f.Detail = "for example, " + f.Detail
+		}
+	}
+	return f
+}
+
+func reasonFor(m judge.MissingCopy) string {
+	switch {
+	case m.Cause == "":
+		return ""
+	case m.Reason == pinset.ReasonNodeError && m.Error != "":
+		return m.Reason.Text(m.Name) + ": " + m.Error
+	}
+	return m.Reason.Text(m.Name)
+}

@@ -1,0 +1,115 @@
+package daemon
+
+import (
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The problems that this package reports; see docs/problems.md.
+var (
+	kindIPFSSilent = health.Declare(health.Kind{
+		Code: "ipfs-silent", Severity: health.Warning,
+		Title:  "Kubo announces none of the cluster's files",
+		Detail: "the cluster is public, but strangers cannot find the copies on this computer",
+		Cure:   pinset.Advise("run this, and then restart Kubo: %s", pinset.DoOtherProgram.With("ipfs", "config", "--json", "{key}", "null")),
+	})
+
+	kindOtherCluster = health.Declare(health.Kind{
+		Code: "other-cluster", Severity: health.Warning, For: health.TenMinutes,
+		Title: "another cluster of this computer does not run",
+		Cure:  pinset.Advise("to see which one, and why: %s", pinset.DoClusterLs),
+	})
+
+	kindKeyNotFromSeed = health.Declare(health.Kind{
+		Code: "key-not-from-seed", Severity: health.Note,
+		Title:  "this computer's key does not follow from its key seed and its name",
+		Detail: "with an empty disk, this host would be a new member",
+		Cure:   pinset.Advise("if you have changed the name or the seed, change it back. If the key is older than the seed, save it on another disk: %s", pinset.DoKeySave.With("FILE")),
+	})
+
+	kindKuboUnchecked = health.Declare(health.Kind{
+		Code: codeKuboUnchecked, Severity: health.Unknown, For: health.TenMinutes,
+		HiddenBy: []string{"ipfs-offline"},
+		Title:    "the settings of Kubo are not checked yet, because it has not answered",
+		Cure:     pinset.Advise("start Kubo; pinfold then checks them by itself"),
+	})
+
+	kindKuboRestricted = health.Declare(health.Kind{
+		Code: codeKuboUnchecked, Severity: health.Note,
+		Title: "Kubo does not show its settings, so pinfold cannot check whether they endanger your data",
+		Cure:  pinset.Advise("let pinfold call config/show in Kubo's API.Authorizations"),
+	})
+
+	kindIPFSCluster = health.Declare(health.Kind{
+		Code: "ipfs-cluster", Severity: health.Warning,
+		Title: "the IPFS node is an ipfs-cluster, where pinfold cannot remove data or limit its size",
+		Cure:  pinset.Advise("use one of the cluster's Kubo nodes as the IPFS node. To do this, type: %s", pinset.DoConfigSet.With("ipfs.api", "/ip4/…/tcp/5001")),
+	})
+
+	kindIPFSSync = health.Declare(health.Kind{
+		Code: "ipfs-sync", Severity: health.Warning,
+		Title: "a power cut on the IPFS node's computer can destroy new files",
+		Cure:  pinset.Advise(`on that computer, set "sync" to true in Datastore.Spec, and restart Kubo. To edit its settings: %s`, pinset.DoOtherProgram.With("ipfs", "config", "edit")),
+	})
+
+	kindHashOnRead = health.Declare(health.Kind{
+		Code: "ipfs-hash-on-read", Severity: health.Info,
+		Title: "Kubo does not notice if data on its disk is damaged",
+		Cure:  pinset.Advise("run this, and then restart Kubo: %s", pinset.DoOtherProgram.With("ipfs", "config", "--bool", "Datastore.HashOnRead", "true")),
+	})
+
+	kindGiveUnknown = health.Declare(health.Kind{
+		Code: "give-unknown", Severity: health.Warning, For: health.TenMinutes,
+		HiddenBy: []string{"ipfs-offline"},
+		Title:    "this computer does not know yet how much of Kubo's disk it can lend",
+		Cure:     pinset.Advise("pinfold chooses when Kubo reports free space. To choose yourself: %s", pinset.DoConfigSetGive.With("SIZE")),
+	})
+
+	kindPaused = health.Declare(health.Kind{
+		Code: "paused", Severity: health.Info,
+		Title:   "fetching is paused{until}",
+		Cure:    pinset.Advise("to continue: %s", pinset.DoQueueResume),
+		Meaning: "fetching is paused",
+	})
+
+	kindOwnPins = health.Declare(health.Kind{
+		Code: CodeOwnPins, Severity: health.Info,
+		Title: "your Kubo has {pins} of its own, which the cluster does not keep",
+		Cure:  pinset.Advise("to let the members see and copy your pins: %s", pinset.DoFollowAdd.With("node")),
+	})
+
+	kindRestartNeeded = health.Declare(health.Kind{
+		Code: "restart-needed", Severity: health.Note,
+		Title:  "the running pinfold is older than the installed program",
+		Detail: "the program file was replaced while pinfold was running",
+		Cure:   pinset.Advise("restart pinfold: type %q, and then %q", pinset.DoDown, pinset.DoWeb),
+	})
+
+	kindKeyNotSaved = health.Declare(health.Kind{
+		Code: "key-not-saved", Severity: health.Info,
+		Title:  "only you can appoint admins, and your key has no copy",
+		Detail: "whoever has it can hand over your role. Without it, somebody must accept a new steward on every computer",
+		Cure:   pinset.Advise("save your key on another disk: %s", pinset.DoKeySave.With("FILE")),
+	})
+
+	kindOnlyAdmin = health.Declare(health.Kind{
+		Code: "only-admin", Severity: health.Info,
+		Title:  "you are the only admin",
+		Detail: "while this computer is off, nobody can confirm or evict a member",
+		Cure:   pinset.Advise("appoint a second admin: %s", pinset.DoPeersRole.With("NAME", "admin")),
+	})
+
+	kindNoClusterYet = health.Declare(health.Kind{
+		Code: "no-cluster-yet", Severity: health.Warning,
+		Title:   "waiting for the hosts",
+		Cure:    pinset.Advise("wait a moment"),
+		Meaning: "this computer has a shared secret, and waits for the listed hosts",
+	})
+
+	kindLentTooMuch = health.Declare(health.Kind{
+		Code: "lent-too-much", Severity: health.Warning, For: health.TenMinutes,
+		HiddenBy: []string{"ipfs-disk-full", "ipfs-read-only", "disk-reserve"},
+		Title:    "the clusters of this computer are lent {lent} together, but their disk has space for {space}",
+		Cure:     pinset.Advise("free some disk space, or lend less: %s", pinset.DoConfigSetGive.With("SIZE")),
+	})
+)

@@ -1,0 +1,119 @@
+package follow
+
+import (
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The problems that this package reports; see docs/problems.md.
+var (
+	kindStopped = health.Declare(health.Kind{
+		Code: "source-stopped", Severity: health.Warning,
+		Title:   `source "{source}" is no longer saved`,
+		Cure:    pinset.Advise("add it again on the computer that has it, or remove it: %s", pinset.DoFollowRm.With("{source}")),
+		Meaning: "another member has stopped or removed a source of this computer",
+	})
+
+	kindStoppedElsewhere = health.Declare(health.Kind{
+		Code: "source-stopped", Severity: health.Note,
+		Title:   `source "{source}" is no longer saved`,
+		Meaning: "the source of another member was stopped",
+	})
+
+	kindInactive = health.Declare(health.Kind{
+		Code: "source-inactive", Severity: health.Warning,
+		Title:   `source "{source}" is no longer saved`,
+		Cure:    pinset.Advise("add it again on the computer that has it, or remove it: %s", pinset.DoFollowRm.With("{source}")),
+		Meaning: "no member watches a source any more",
+	})
+
+	// These three are also the problems of a volunteer.
+	ProblemStalled = health.Declare(health.Kind{
+		Code: "source-overdue", Severity: health.Warning, For: health.Day,
+		HiddenBy: []string{"ipfs-offline", "disk-away", "wrong-ipfs-node", "split-stalled"},
+		Title:    `source "{source}" is not saved now, because the look at it has stopped`,
+		Cure:     pinset.Advise("check that the source can be read, that the IPFS node works, and that the members are online: %s", pinset.DoPeers),
+	})
+
+	ProblemFailed = health.Declare(health.Kind{
+		Code: "source-failed", Severity: health.Error, For: health.Day,
+		HiddenBy: []string{"ipfs-offline", "disk-away", "wrong-ipfs-node", "ipfs-disk-full", "ipfs-read-only", "disk-reserve", "state-disk-full", "state-store"},
+		Title:    `source "{source}" cannot be followed, and its items stay as they are`,
+		Cure:     pinset.Advise("to try again now: %s", pinset.DoFollowSync.With("{source}")),
+	})
+
+	ProblemHeld = health.Declare(health.Kind{
+		Code: "source-held", Severity: health.Warning,
+		Title:   `source "{source}" has lost much at once{stays}`,
+		Cure:    pinset.Advise("get the files back. If the loss was intended: %s", pinset.DoFollowSyncForce.With("{source}")),
+		Meaning: "a source has lost much at once, and the cluster keeps that",
+	})
+
+	kindVersionRemoved = health.Declare(health.Kind{
+		Code: "source-overdue", Severity: health.Warning,
+		Title:  `source "{source}" is not saved now`,
+		Detail: "somebody has removed its newest version. The next look at the source saves it again",
+		Cure:   pinset.Advise("to save it now: %s\nTo stop following it: %s", pinset.DoFollowSync.With("{source}"), pinset.DoFollowRm.With("{source}")),
+	})
+
+	kindUnsaved = health.Declare(health.Kind{
+		Code: "source-overdue", Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Anybody,
+		HiddenBy: []string{"cut-off", "source-inactive"},
+		Title:    `source "{source}" has not been saved for over two weeks`,
+		Detail:   "what has changed since then is only on the computer of {member}",
+		Cure:     pinset.Advise("ask {member} to switch that computer on, and to look at its problems"),
+	})
+
+	kindIncomplete = health.Declare(health.Kind{
+		Code: "source-incomplete", Severity: health.Warning,
+		Title: `source "{source}" is not saved completely`,
+		Cure:  pinset.Advise("make the entries readable, or leave them out. Then: %s", pinset.DoFollowSync.With("{source}")),
+	})
+
+	kindWaiting = health.Declare(health.Kind{
+		Code: "source-waiting", Severity: health.Warning,
+		Title:   `the new data of source "{source}" does not arrive{stays}`,
+		Detail:  "no member has got {data}",
+		Cure:    pinset.Advise("check that the source has the data, and that the members can connect to it"),
+		Meaning: "the new data of a source has not arrived for a day",
+	})
+
+	kindNoSpace = health.Declare(health.Kind{
+		Code: "source-waiting", Severity: health.Warning,
+		Title:   `there is no space for the new data of source "{source}"{stays}`,
+		Detail:  "it lacks space for {data}",
+		Cure:    pinset.Advise("ask the members to lend more, or do so yourself: %s", pinset.DoConfigSetGive.With("SIZE")),
+		Meaning: "the new data of a source has found no space for a day",
+	})
+
+	kindShrunkCostly = health.Declare(health.Kind{
+		Code: "source-shrunk", Severity: health.Warning,
+		Title:   `source "{source}" has shrunk{stays}`,
+		Cure:    pinset.Advise("get the files back. If the loss was intended: %s", pinset.DoFollowSyncForce.With("{source}")),
+		Meaning: "what a source has lost is more than it still has, or its space is needed",
+	})
+	kindShrunk = kindShrunkCostly.Milder(health.Note, "a source has shrunk, so nothing of it expires")
+
+	kindsOmitted = map[folder.Reason]*health.Kind{
+		folder.Hidden:  omits(folder.Hidden, "hidden files"),
+		folder.Link:    omits(folder.Link, "the targets of symbolic links"),
+		folder.Special: omits(folder.Special, "sockets, pipes and devices"),
+		folder.Own:     omits(folder.Own, "the files of pinfold or of an IPFS node"),
+	}
+
+	kindOldVersions = health.Declare(health.Kind{
+		Code: "old-versions", Severity: health.Warning,
+		Title:  `space is short, and old versions of "{source}" take up to {size}`,
+		Detail: "it has {versions}, from {first} to {last}. pinfold removes none of them to make room",
+		Cure:   pinset.Advise("lend more: %s\nOr list the versions: %s\nTo remove the oldest: %s\nAn admin then frees the space: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoPinVersions.With("{source}"), pinset.DoPinRm.With("{source}", "--version", "1"), pinset.DoTrashEmpty),
+	})
+)
+
+func omits(reason folder.Reason, what string) *health.Kind {
+	return health.Declare(health.Kind{
+		Code: "source-omits-" + string(reason), Severity: health.Info,
+		Title:   `source "{source}" leaves something out`,
+		Meaning: "a followed folder is saved without " + what,
+	})
+}

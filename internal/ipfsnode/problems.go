@@ -1,0 +1,24 @@
+package ipfsnode
+
+import (
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The problems that this package reports; see docs/problems.md.
+var (
+	kindGarbageKept = health.Declare(health.Kind{
+		Code: "garbage-kept", Severity: health.Warning, For: health.Day,
+		HiddenBy: []string{"damaged-copies", "lost"},
+		Title:    "removed data stays on the disk, because a damaged copy may still need it",
+		Detail:   "{cid} has lost a block that lists other blocks",
+		Cure:     pinset.Advise("this ends when pinfold has fetched the block from another member. If nobody has it, stop pinfold, save the files with %q, and then remove the damaged item", pinset.DoGet.With("--all", "--disk", "DIR", "-o", "OUT")),
+	})
+
+	kindDamagedBlocks = health.Declare(health.Kind{
+		Code: "damaged-blocks", Severity: health.Note,
+		Title:  "damaged data was found on the disk of the IPFS node; pinfold fetches it again",
+		Detail: "number of damaged blocks: {number}",
+		Cure:   pinset.Advise("check the disk, for example with smartctl. Then check all blocks: %s", pinset.DoVerify),
+	})
+)
