@@ -30,6 +30,7 @@ const (
 	DoHealth               ActionKind = "health"
 	DoHealthMute           ActionKind = "health mute"
 	DoHealthUnmute         ActionKind = "health unmute"
+	DoInit                 ActionKind = "init"
 	DoInvite               ActionKind = "invite"
 	DoInviteLs             ActionKind = "invite ls"
 	DoInviteRm             ActionKind = "invite rm"
@@ -43,6 +44,9 @@ const (
 	DoLinkJoin             ActionKind = "link join"
 	DoLinkLs               ActionKind = "link ls"
 	DoLinkRm               ActionKind = "link rm"
+	DoListRm               ActionKind = "list rm"
+	DoListShow             ActionKind = "list show"
+	DoLs                   ActionKind = "ls"
 	DoMirrorAdd            ActionKind = "mirror add"
 	DoMirrorLs             ActionKind = "mirror ls"
 	DoPeers                ActionKind = "peers"
@@ -67,9 +71,11 @@ const (
 	DoQueueResume          ActionKind = "queue resume"
 	DoRelay                ActionKind = "relay"
 	DoRuleLs               ActionKind = "rule ls"
+	DoService              ActionKind = "service"
 	DoShare                ActionKind = "share"
 	DoShareLs              ActionKind = "share ls"
 	DoShareOpen            ActionKind = "share open"
+	DoShareRm              ActionKind = "share rm"
 	DoStateExport          ActionKind = "state export"
 	DoStateImport          ActionKind = "state import"
 	DoStatePublish         ActionKind = "state publish"
@@ -92,6 +98,7 @@ const (
 	DoUnlistedPin          ActionKind = "unlisted pin"
 	DoUp                   ActionKind = "up"
 	DoVerify               ActionKind = "verify"
+	DoVolunteer            ActionKind = "volunteer"
 	DoWeb                  ActionKind = "web"
 
 	// These commands choose the peer themselves. The first argument is the value of the option.
@@ -106,3 +113,26 @@ const (
 	// DoOtherProgram is a command of another program, such as ipfs. The arguments are the whole command.
 	DoOtherProgram ActionKind = "other-program"
 )
+
+// actionFlags has the flags that advice passes to With, and says whether each takes a value.
+var actionFlags = map[ActionKind]map[string]bool{
+	DoAdd:             {"-r": false},
+	DoAuditReport:     {"--html": false},
+	DoClusterNew:      {"--isolated": false},
+	DoFollowAdd:       {"--name": true},
+	DoFollowSyncForce: {"--renews": true},
+	DoGet:             {"--all": false, "--disk": true, "-o": true, "--version": true},
+	DoListRm:          {"--force": false},
+	DoLs:              {"-r": false, "--wide": false},
+	DoPinAdd:          {"--replication": true},
+	DoPinDeleted:      {"--restore": true},
+	DoPinRestore:      {"--all": false, "--by": true, "--owner": true, "--since": true},
+	DoPinRm:           {"--force": false, "--owner": true, "--version": true},
+	DoPlan:            {"--if": true},
+	DoRelay:           {"--help": false},
+	DoShare:           {"--latest": false},
+	DoStatePublish:    {"--stop": false},
+	DoStatus:          {"--filter": true},
+	DoTokenAdd:        {"--dav": false, "--owner": true, "--psa": false, "--quota": true, "--scope": true},
+	DoVolunteer:       {"--give": true},
+}

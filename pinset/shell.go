@@ -1,8 +1,8 @@
 package pinset
 
 import (
-	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 )
@@ -11,25 +11,52 @@ import (
 // program to it; use Quote.
 type Shell string
 
-// Quote returns a text as one argument of a command that people paste into a shell. Other members
-// choose the names, and a shell runs some of what stands between double quotes. Between single
-// quotes, fish obeys a backslash, so those of the text stand outside.
-func Quote(text string) Shell {
-	quoted := strconv.QuoteToGraphic(text)
-	if !strings.ContainsAny(text, "$`!") {
-		return Shell(quoted)
+// Name is an argument of a command that is never a flag, whatever it looks like.
+type Name string
+
+// Quote returns a text as one argument of a command that people paste into a shell of this system.
+func Quote(text string) Shell { return Shell(quote(runtime.GOOS, text)) }
+
+// ShellWord is like Quote, but adds quotes only if the text needs them.
+func ShellWord(text string) string { return shellWord(runtime.GOOS, text) }
+
+// These match the texts that a shell takes as they are.
+var (
+	plainOnUnix    = regexp.MustCompile(`^[\pL\pN_./:,@+…-][\pL\pN_./:,@+=~…-]*$`)
+	plainOnWindows = regexp.MustCompile(`^([\pL\pN_./\\:+…][\pL\pN_./\\:@+=~…-]*|-[\w-]*)$`)
+)
+
+func shellWord(system, text string) string {
+	plain := plainOnUnix
+	if system == "windows" {
+		plain = plainOnWindows
 	}
-	printable := strings.NewReplacer(`\\`, `'\\'`, `\"`, `"`, `'`, `'\''`).Replace(quoted[1 : len(quoted)-1])
-	return Shell("'" + printable + "'")
-}
 
-// plainWord matches the texts that a shell takes as they are.
-var plainWord = regexp.MustCompile(`^[\pL\pN_./:,@+=…-][\pL\pN_./:,@+=~…-]*$`)
-
-// ShellWord returns a path or a name as one argument of a command, in quotes only if it needs them.
-func ShellWord(text string) string {
-	if plainWord.MatchString(filepath.ToSlash(text)) {
+	endsSentence := strings.HasSuffix(text, ",") || strings.HasSuffix(text, ".") && text != "." // a reader would stop there
+	if plain.MatchString(text) && !endsSentence {
 		return text
 	}
-	return string(Quote(text))
+	return quote(system, text)
 }
+
+func quote(system, text string) string {
+	quoted := strconv.QuoteToGraphic(text)
+	printable := quoted[1 : len(quoted)-1]
+	switch {
+	case system == "windows":
+		// A backslash would escape the closing quote, unless it is doubled.
+		backslashes := text[len(strings.TrimRight(text, `\`)):]
+		return `"` + windowsEscapes.Replace(printable) + backslashes + `"`
+	case strings.ContainsAny(text, "$`!"): // a shell obeys these between double quotes
+		return "'" + unixEscapes.Replace(printable) + "'"
+	}
+	return quoted
+}
+
+// unixEscapes puts backslashes outside the single quotes, because fish obeys them inside.
+var unixEscapes = strings.NewReplacer(`\\`, `'\\'`, `\"`, `"`, `'`, `'\''`)
+
+// windowsEscapes are those of PowerShell, which also ends a text at a curly quote. We cannot know
+// whether the user has cmd instead. There, a text with escapes arrives changed, but runs nothing:
+// it never leaves its quotes, and the empty $() spoils the name of each %VARIABLE%.
+var windowsEscapes = strings.NewReplacer(`\\`, `\`, `\"`, `""`, "`", "``", "$", "`$", "%", "%$()", "“", "`“", "”", "`”", "„", "`„")

@@ -13,7 +13,7 @@ import (
 func TestActionsPassHostileNamesThroughARealShell(t *testing.T) {
 	names := []string{
 		"bob", "bob;touch RAN", "$(touch RAN)", "`touch RAN`", "a && touch RAN", "a | touch RAN", "a > RAN", "*", "~", "#bob", "{a,b}",
-		`a" ; touch RAN ; "`, `a' ; touch RAN ; '`, `a\`, `$\'; touch RAN`, "two  spaces", "Zoë (laptop)", "!!",
+		`a" ; touch RAN ; "`, `a' ; touch RAN ; '`, `a\`, `$\'; touch RAN`, "two  spaces", "Zoë (laptop)", "!!", "=ls",
 	}
 	for _, shell := range []string{"sh", "bash", "zsh"} {
 		t.Run(shell, func(t *testing.T) {

@@ -2,6 +2,7 @@ package pinset
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -15,16 +16,54 @@ type Action struct {
 
 // With returns an action of this kind. It formats each argument as fmt.Sprint does, and quotes it for a
 // shell if it needs that, unless it has the type Shell.
+//
+// Only the flags in actionFlags are flags. If another argument begins with a dash, "--" ends the flags.
+// For a kind that has flags, pass a text from outside the program as a Name, or through Quote.
 func (k ActionKind) With(args ...any) Action {
-	a := Action{Kind: k}
+	var all, flags, names []string
+	isValue := false
 	for _, arg := range args {
-		typed, isShell := arg.(Shell)
-		if !isShell {
-			typed = Shell(ShellWord(fmt.Sprint(arg)))
+		word := fmt.Sprint(arg)
+		if _, isShell := arg.(Shell); !isShell {
+			word = ShellWord(word)
 		}
-		a.Args = append(a.Args, string(typed))
+		all = append(all, word)
+
+		_, isName := arg.(Name)
+		takesValue, isFlag := actionFlags[k][word]
+		if isValue || isFlag && !isName {
+			flags = append(flags, word)
+			isValue = takesValue && !isValue
+		} else {
+			names = append(names, word)
+		}
 	}
-	return a
+
+	if k.takesNames() && slices.ContainsFunc(names, beginsWithDash) {
+		all = slices.Concat(flags, []string{"--"}, names)
+	}
+	return Action{Kind: k, Args: all}
+}
+
+// takesNames reports whether the arguments follow a complete subcommand of pinfold.
+func (k ActionKind) takesNames() bool {
+	return k != DoOtherProgram && k != DoPolicySetReplication && !beginsWithDash(string(k))
+}
+
+func beginsWithDash(word string) bool { return strings.HasPrefix(strings.TrimLeft(word, `"'`), "-") }
+
+// At returns the action for the peer that a program such as "pinfold --dir DIR" selects. An action
+// stays as it is if it selects a peer itself, or is for another computer or program.
+func (a Action) At(program string) Action {
+	options, selects := strings.CutPrefix(program, "pinfold ")
+	command, isOurs := strings.CutPrefix(a.String(), "pinfold ")
+	isFixed := a.Remote || !isOurs || beginsWithDash(command)
+	if !selects || isFixed {
+		return a
+	}
+
+	flag, rest, _ := strings.Cut(options, " ")
+	return Action{Kind: ActionKind(flag), Args: []string{rest, command}}
 }
 
 // Elsewhere returns an action without arguments that is done on another computer.

@@ -128,7 +128,7 @@ func (a Args) fillCure(cure pinset.Todo) (out pinset.Todo) {
 		var words []any
 		for _, word := range action.Args {
 			if argument.MatchString(word) {
-				words = append(words, a.text(word))
+				words = append(words, pinset.Name(a.text(word)))
 			} else {
 				words = append(words, pinset.Shell(word))
 			}
