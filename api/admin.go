@@ -9,29 +9,29 @@ import (
 // The endpoints that manage the peer itself.
 var (
 	GetState = Endpoint[None, pinset.StateInfo]{Method: "GET", Path: "/state", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Describe this peer's replicated state."}
+		Doc: "Describe this computer's replicated state."}
 	Compact = Endpoint[None, None]{Method: "POST", Path: "/state/compact", Scope: pinset.ScopeAdmin,
 		Doc: "Propose a new epoch, in which a snapshot replaces the older history. The response does not wait for it."}
 	JoinCluster = Endpoint[Body[Join], Joined]{Method: "POST", Path: "/cluster/join", Scope: pinset.ScopeAdmin,
-		Doc: "Join a cluster. It replaces the current one if that has no pins and no other members, and the peer then restarts. Otherwise the program starts a further peer."}
+		Doc: "Join a cluster. It replaces the current one if that has no items and no other members, and pinfold then restarts. Otherwise the program runs it next to the others."}
 	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
-		Doc: "Leave the cluster. The peer then exits."}
+		Doc: "Leave the cluster. pinfold then exits."}
 	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "List what this peer is fetching, and what it will fetch next."}
+		Doc: "List what this computer is fetching, and what it will fetch next."}
 	Pause = Endpoint[PauseQuery, None]{Method: "POST", Path: "/pause", Scope: pinset.ScopeAdmin,
-		Doc: "Stop new fetches on this peer."}
+		Doc: "Stop new fetches on this computer."}
 	Resume = Endpoint[None, None]{Method: "POST", Path: "/resume", Scope: pinset.ScopeAdmin,
 		Doc: "Allow new fetches again."}
 	GetConfig = Endpoint[None, []Setting]{Method: "GET", Path: "/config", Scope: pinset.ScopeAdmin,
-		Doc: "List the peer's effective settings."}
+		Doc: "List the computer's effective settings."}
 	SetConfig = Endpoint[Body[map[string]string], SettingsChanged]{Method: "POST", Path: "/config", Scope: pinset.ScopeAdmin,
 		Doc: "Change settings that need no restart. If one of them is invalid, nothing changes."}
 	ChangeConfig = Endpoint[Body[ConfigChange], ConfigChanged]{Method: "POST", Path: "/config/change", Scope: pinset.ScopeAdmin,
-		Doc: "Set or unset settings, and restart the peer if one of them needs that. Settings that run a program, name a file, open a port or protect data change only through the unix socket."}
+		Doc: "Set or unset settings, and restart pinfold if one of them needs that. Settings that run a program, name a file, open a port or protect data change only through the unix socket."}
 	LastChange = Endpoint[None, ConfigChanged]{Method: "GET", Path: "/config/change", Scope: pinset.ScopeAdmin,
-		Doc: "Show whether the restart after a change is over. The status is 409 if the peer could not start with the change, and has its old settings again."}
+		Doc: "Show whether the restart after a change is over. The status is 409 if pinfold could not start with the change, and has its old settings again."}
 	LoginLinks = Endpoint[None, []string]{Method: "POST", Path: "/login-links", Scope: pinset.ScopeAdmin,
-		Doc: "Create login links for the web page, one for each address of this peer. Each one lets one browser log in."}
+		Doc: "Create login links for the web page, one for each address of this computer. Each one lets one browser log in."}
 	ListTokens = Endpoint[None, []Token]{Method: "GET", Path: "/tokens", Scope: pinset.ScopeAdmin,
 		Doc: "List the API tokens, the oldest first."}
 	AddToken = Endpoint[Body[NewToken], MadeToken]{Method: "POST", Path: "/tokens", Scope: pinset.ScopeAdmin,

@@ -10,7 +10,7 @@ var (
 	StartClusters = Endpoint[None, []Cluster]{Method: "POST", Path: "/clusters/start", Scope: pinset.ScopeAdmin,
 		Doc: "Start the clusters of this computer that do not run, and list all clusters."}
 	CreateCluster = Endpoint[Body[NewCluster], Joined]{Method: "POST", Path: "/clusters", Scope: pinset.ScopeAdmin,
-		Doc: "Create a cluster. At the first start it replaces the current one, and the peer then restarts. Otherwise the program starts a further peer."}
+		Doc: "Create a cluster. At the first start it replaces the current one, and pinfold then restarts. Otherwise the program runs it next to the others."}
 	RenameCluster = Endpoint[Rename, None]{Method: "POST", Path: "/clusters/rename", Scope: pinset.ScopeAdmin,
 		Doc: "Change the name that a cluster has on this computer."}
 	DefaultCluster = Endpoint[ByCluster, None]{Method: "POST", Path: "/clusters/default", Scope: pinset.ScopeAdmin,

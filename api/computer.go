@@ -14,7 +14,7 @@ var (
 	EnableAutostart = Endpoint[None, None]{Method: "POST", Path: "/computer/autostart", Scope: pinset.ScopeAdmin,
 		Doc: "Install a service that starts the program after a restart of the computer. Only through the unix socket."}
 	StopProgram = Endpoint[None, None]{Method: "POST", Path: "/computer/stop", Scope: pinset.ScopeAdmin,
-		Doc: "Stop the peers of all clusters of this computer. Only through the unix socket."}
+		Doc: "Stop all clusters of this computer. Only through the unix socket."}
 )
 
 // Switch turns something on or off.

@@ -96,7 +96,7 @@ type Peer struct {
 func NewPeer(p pinset.Peer, connected ...pinset.Peer) Peer {
 	o := Peer{Peer: p, Peers: []peer.ID{p.ID}}
 	if !p.Self && !p.Connected {
-		o.Failure = p.Name + " is offline, or not connected to this peer"
+		o.Failure = p.Name + " is offline, or not connected to this computer"
 	}
 	for _, other := range connected {
 		o.Peers, o.PeerAddresses = append(o.Peers, other.ID), append(o.PeerAddresses, other.Addresses...)

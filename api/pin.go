@@ -83,7 +83,7 @@ func DecodeForeignPin(line []byte) (p pinset.Pin, err error) {
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&o); err != nil {
-		return p, pinset.Invalid("the line is not a pin: %v", err)
+		return p, pinset.Invalid("the line is not an item: %v", err)
 	}
 	if o.CID == "" {
 		return p, pinset.Invalid("cid: missing")

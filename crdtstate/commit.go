@@ -99,7 +99,7 @@ func checkOp(op pinset.Op) error {
 	case op.Value != nil:
 		return blocklog.CheckValue(op.Key, op.Value)
 	case !isRemovable(op.Key):
-		return fmt.Errorf("key %q: only pins and records can be removed", op.Key)
+		return fmt.Errorf("key %q: only items and records can be removed", op.Key)
 	}
 	return blocklog.CheckKey(op.Key)
 }
@@ -254,7 +254,7 @@ func (s *State) sign(d *pb.Delta) (*blocklog.Block, error) {
 
 func (s *State) checkRequest(authority *identity.Authority, r *request) error {
 	if s.epoch.Blocks() == 0 && s.self != s.cfg.Founding.Founder() {
-		return pinset.Errorf(pinset.KindUnavailable, "this peer does not have the cluster's pins yet: wait until another member is online")
+		return pinset.Errorf(pinset.KindUnavailable, "this computer does not have the cluster's items yet: wait until another member is online")
 	}
 	if err := authority.Check(s.self, r.changes); err != nil {
 		kind := pinset.KindForbidden

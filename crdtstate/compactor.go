@@ -268,7 +268,7 @@ func memberIDs(a *identity.Authority) (out []peer.ID) {
 
 func (s *State) propose(ctx context.Context, d compaction.Decision, now *view) error {
 	if len(now.Heads) == 0 || len(now.Heads) > compaction.MaxHeads {
-		return fmt.Errorf("the history has %d branches, want 1 to %d; the next change to a pin joins them", len(now.Heads), compaction.MaxHeads)
+		return fmt.Errorf("the history has %d branches, want 1 to %d; the next change to an item joins them", len(now.Heads), compaction.MaxHeads)
 	}
 	if err := s.Sync(ctx); err != nil {
 		return err

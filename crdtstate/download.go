@@ -82,7 +82,7 @@ func (s *State) InstallSnapshot(ctx context.Context, nextPiece func() ([]byte, e
 	s.preparing.Lock()
 	defer s.preparing.Unlock()
 	if snapshot.Epoch <= s.Epoch() {
-		return pinset.Errorf(pinset.KindConflict, "snapshot %d of the history is not needed, because this peer already has snapshot %d", snapshot.Epoch, s.Epoch())
+		return pinset.Errorf(pinset.KindConflict, "snapshot %d of the history is not needed, because this computer already has snapshot %d", snapshot.Epoch, s.Epoch())
 	}
 	attempt := refusal{[32]byte(snapshot.Hash()), s.Authority()}
 	if attempt == s.refused {

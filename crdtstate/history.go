@@ -78,7 +78,7 @@ func (s *State) Position(ctx context.Context, delta cid.Cid) (uint64, error) {
 		return err
 	})
 	if err == nil && pos < 0 {
-		return 0, pinset.NotFound("this peer does not have the change %s", delta)
+		return 0, pinset.NotFound("this computer does not have the change %s", delta)
 	}
 	return uint64(pos), err
 }

@@ -122,7 +122,7 @@ func (s *State) installNext(ctx context.Context, d compaction.Decision) error {
 	acknowledged := s.compactor.root
 	s.compactor.mu.Unlock()
 	if n.root != acknowledged {
-		return fmt.Errorf("no pin is lost, but please report this bug: compacting the history twice had different results (%x and %x)", acknowledged[:6], n.root[:6])
+		return fmt.Errorf("no item is lost, but please report this bug: compacting the history twice had different results (%x and %x)", acknowledged[:6], n.root[:6])
 	}
 	return s.activateNext(ctx)
 }
@@ -254,7 +254,7 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 
 	canDiffer := n.downloaded || n.differs
 	if !canDiffer && n.epoch.Digest() != s.epoch.Digest() {
-		return nil, fmt.Errorf("no pin is lost, but please report this bug: compacting the history would change the pins (%d before, %d after)", s.epoch.Pins(), n.epoch.Pins())
+		return nil, fmt.Errorf("no item is lost, but please report this bug: compacting the history would change the items (%d before, %d after)", s.epoch.Pins(), n.epoch.Pins())
 	}
 
 	s.next = nil

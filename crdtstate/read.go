@@ -112,7 +112,7 @@ func (s *State) pins(ctx context.Context, after string, finish func(*epoch.Epoch
 	return func(yield func(pinset.Pin, error) bool) {
 		from, to, err := merge.PinsAfter(after)
 		if err != nil {
-			yield(pinset.Pin{}, pinset.Wrap(pinset.KindInvalid, err, "list pins"))
+			yield(pinset.Pin{}, pinset.Wrap(pinset.KindInvalid, err, "list items"))
 			return
 		}
 		s.yieldRange(ctx, from, to, finish, yield)

@@ -332,7 +332,7 @@ func (d *delivery) admitIfMember(b *blocklog.Checked) error {
 	}
 
 	if d.hasQuota(b.Author) && d.s.quotas.isOver(b.Author) {
-		d.s.health.add(kindSendsTooMuch, b.Author, fmt.Sprintf("this peer accepts up to %s of changes from each member, and after that %s per minute", pinset.FormatSize(defaultBurst), pinset.FormatSize(60*defaultRate)))
+		d.s.health.add(kindSendsTooMuch, b.Author, fmt.Sprintf("this computer accepts up to %s of changes from each member, and after that %s per minute", pinset.FormatSize(defaultBurst), pinset.FormatSize(60*defaultRate)))
 		return nil
 	}
 	return d.admit(b)

@@ -48,11 +48,11 @@ func (s *State) checkRollback() (err error) {
 	switch {
 	case s.cfg.PauseSigning:
 		level = slog.LevelInfo // every peer pauses at its first start after joining
-		reason = "this peer must first download the cluster's pins from another member"
+		reason = "this computer must first download the cluster's items from another member"
 	case signed > own && s.epoch.Blocks() == 0:
-		reason = fmt.Sprintf("the state is empty, but this peer has made %d changes", signed)
+		reason = fmt.Sprintf("the state is empty, but this computer has made %d changes", signed)
 	case signed > own:
-		reason = fmt.Sprintf("the state is damaged or from an old backup: it has only %d of the %d changes that this peer has made", own, signed)
+		reason = fmt.Sprintf("the state is damaged or from an old backup: it has only %d of the %d changes that this computer has made", own, signed)
 	case moved && members > 0:
 		reason = "the state directory was restored from a backup, or moved"
 	}
@@ -61,7 +61,7 @@ func (s *State) checkRollback() (err error) {
 	s.rollback.reason, s.rollback.signed, s.rollback.since = reason, signed, time.Now()
 	s.rollback.mu.Unlock()
 	if reason != "" {
-		s.log.Log(context.Background(), level, "no changes are possible until this peer reaches another member", "reason", reason)
+		s.log.Log(context.Background(), level, "no changes are possible until this computer reaches another member", "reason", reason)
 		return nil
 	}
 	return s.allowSigning()
@@ -98,12 +98,12 @@ func (s *State) SigningPaused() error {
 	if s.rollback.reason == "" {
 		return nil
 	}
-	return pinset.Errorf(pinset.KindUnavailable, "no changes are possible until this peer reaches another member: %s", s.rollback.reason).
+	return pinset.Errorf(pinset.KindUnavailable, "no changes are possible until this computer reaches another member: %s", s.rollback.reason).
 		WithHint("wait until another member is online. %s", s.lastMemberHint())
 }
 
 func (s *State) lastMemberHint() string {
-	return fmt.Sprintf("If there is none left, stop pinfold, delete the file %s, and start the peer again. It then continues without the missing changes", filepath.Join(s.cfg.Dir, "mark"))
+	return fmt.Sprintf("If there is none left, stop pinfold, delete the file %s, and start it again. It then continues without the missing changes", filepath.Join(s.cfg.Dir, "mark"))
 }
 
 // ResumeSigning lets this peer sign changes again if it has received the given heads of
@@ -150,7 +150,7 @@ func (s *State) keepUnsent() error {
 		s.unsigned = true
 		err = errors.Join(s.epoch.KeepUnsent(old, s.self), s.epoch.RaiseSeq(s.self, old.Seq(s.self)), s.epoch.Sync(), old.Close())
 		if err != nil {
-			return fmt.Errorf("take the unsent pins from %s: %w", dir, err)
+			return fmt.Errorf("take the unsent items from %s: %w", dir, err)
 		}
 		if err := os.RemoveAll(dir); err != nil {
 			s.log.Warn("cannot delete an earlier state, which is no longer needed", "dir", dir, "err", err)

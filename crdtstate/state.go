@@ -232,7 +232,7 @@ func (s *State) founding() *identity.Authority {
 func (s *State) unreadable(err error) error {
 	if s.hasOtherFormat() {
 		return pinset.Errorf(pinset.KindUnavailable, "cannot read the state in %s, which another version of pinfold has written: %v", s.cfg.Dir, err).
-			WithOpenHint("start that version, and save the pins: %s. Then move %s away and start this version. It downloads the state from members that run this version. If there are none: %s",
+			WithOpenHint("start that version, and save the items: %s. Then move %s away and start this version. It downloads the state from members that run this version. If there are none: %s",
 				pinset.DoStateExport.With(pinset.Shell(">"), "pins.json"), s.cfg.Dir, pinset.DoStateImport.With("pins.json"))
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "cannot read the state in %s: %v", s.cfg.Dir, err).

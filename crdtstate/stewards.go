@@ -20,7 +20,7 @@ func (s *State) AcceptStewards(line identity.Line) error {
 	s.write.Lock()
 	defer s.write.Unlock()
 	if !line.BeginsWith(s.Authority().Line()) {
-		return pinset.Errorf(pinset.KindConflict, "this peer has already obeyed another steward in the same term")
+		return pinset.Errorf(pinset.KindConflict, "this computer has already obeyed another steward in the same term")
 	}
 	return pinset.Wrap(pinset.KindUnavailable, s.cfg.Stewards.Accept(line), "accept the steward")
 }

@@ -34,7 +34,7 @@ const (
 	flushInterval = 100 * time.Millisecond
 )
 
-var errClosedEarly = errors.New("the other member closed the connection before it had answered. Perhaps it does not know yet that this peer is a member, too")
+var errClosedEarly = errors.New("the other member closed the connection before it had answered. Perhaps it does not know yet that this computer is a member, too")
 
 // Ask sends a request to a connected member and yields the frames of the answer. If there
 // is an error, Ask yields it last. If ctx has no deadline, the timeout is 30 seconds.

@@ -45,7 +45,7 @@ func (n *Network) dialMembers(ctx context.Context) {
 			err := n.dial(ctx, p)
 			if err == nil && n.gater.Status(p) != memberPeer {
 				if err = n.showRecord(ctx, p); err == nil {
-					err = errors.New("the dialed peer was evicted from the cluster")
+					err = errors.New("the dialed member was evicted from the cluster")
 				}
 			}
 			n.peers.dialed(p, err)
@@ -328,7 +328,7 @@ func plainDialCause(err error) string {
 	case strings.Contains(text, "refused"):
 		return "nothing listens there"
 	case strings.Contains(text, "peer id mismatch"):
-		return "another peer answers there"
+		return "another computer answers there"
 	case strings.Contains(text, "unreachable"), strings.Contains(text, "no route"):
 		return "no route leads there"
 	}

@@ -102,4 +102,4 @@ func (g *gater) InterceptSecured(_ network.Direction, p peer.ID, _ network.ConnM
 func (g *gater) AllowReserve(p peer.ID, _ ma.Multiaddr) bool { return g.Status(p) == memberPeer }
 
 // errNotMember means that a peer has made a request that only members may make.
-var errNotMember = errors.New("the peer is not a member")
+var errNotMember = errors.New("the computer is not a member")

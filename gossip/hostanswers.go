@@ -44,7 +44,7 @@ func agreedInvite(answers []hostAnswer) (*identity.Invite, []Obstacle) {
 			vetoes = append(vetoes, a.obstacle("the secret is closed there, or one of the two hosts was evicted",
 				"ask an admin for a new secret. Remove evicted hosts from PINFOLD_PEERS. An evicted host can return only with another name or key seed"))
 		case a.state == keyInUse:
-			vetoes = append(vetoes, a.obstacle("another running peer has the key of this one",
+			vetoes = append(vetoes, a.obstacle("another running computer has the key of this one",
 				"give each host its own PINFOLD_NAME. If this host replaces the other one, stop that"))
 		case a.invite == nil:
 		case first.invite == nil:
@@ -92,7 +92,7 @@ func obstaclesToFounding(self peer.ID, answers []hostAnswer) (out []Obstacle) {
 		case a.err != nil:
 			out = append(out, a.obstacle(a.err.Error(), "start all hosts in PINFOLD_PEERS, and check their names and ports"))
 		case same.host != a.host:
-			out = append(out, a.obstacle("it is the same peer as "+same.String(), "give each host its own name, port and directory, and list it once"))
+			out = append(out, a.obstacle("it is the same member as "+same.String(), "give each host its own name, port and directory, and list it once"))
 		case a.isSelf:
 		case a.state == identity.SecretUnopened:
 			out = append(out, a.obstacle("it has a cluster in which no admin has opened this secret yet",
@@ -103,7 +103,7 @@ func obstaclesToFounding(self peer.ID, answers []hostAnswer) (out []Obstacle) {
 			out = append(out, a.obstacle("it is the first host, and founds the cluster once all others have answered it",
 				"if that lasts, read the log of the first host"))
 		case first == self && a.state == otherFirst:
-			out = append(out, a.obstacle("it has not found this peer at its first host yet", "if that lasts, check that all hosts have the same list in PINFOLD_PEERS"))
+			out = append(out, a.obstacle("it has not found this computer at its first host yet", "if that lasts, check that all hosts have the same list in PINFOLD_PEERS"))
 		}
 	}
 	return out
@@ -116,7 +116,7 @@ func findsOnlyItself(answers []hostAnswer) bool {
 }
 
 var (
-	noOtherHost = Obstacle{"another host", "the list leads only to this peer, and the others may have a cluster",
+	noOtherHost = Obstacle{"another host", "the list leads only to this computer, and the others may have a cluster",
 		"start the other hosts, and list each of them in PINFOLD_PEERS. To found a cluster alone, start once with PINFOLD_PEERS=localhost"}
 	noMemberFound = Obstacle{"a member with the same secret", "a secret alone founds no cluster",
 		"name the hosts in PINFOLD_PEERS. If there is no cluster yet, one of you starts once with PINFOLD_PEERS=localhost"}

@@ -157,7 +157,7 @@ func identifyHost(ctx context.Context, hostPort string) (peer.AddrInfo, error) {
 	return peer.AddrInfo{ID: mismatch.Actual, Addrs: []ma.Multiaddr{addr}}, err
 }
 
-var errNoPinfold = errors.New("the port is open, but no peer of pinfold answers there")
+var errNoPinfold = errors.New("the port is open, but pinfold does not answer there")
 
 // ListedPeers returns the different peers that listen at Config.Hosts now, and "" for each silent address.
 func (n *Network) ListedPeers(ctx context.Context) (ids []peer.ID) {

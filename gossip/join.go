@@ -32,7 +32,7 @@ const (
 )
 
 // ErrUnreachable means that none of the peers in the invite answered.
-var ErrUnreachable = errors.New("cannot reach any of the peers in the invite: they may be offline, or the invite may be wrong")
+var ErrUnreachable = errors.New("cannot reach any of the members in the invite: they may be offline, or the invite may be wrong")
 
 // ErrJoinRefused means that the peers in the invite answered, but did not let this peer
 // join.
@@ -59,7 +59,7 @@ func (n *Network) serveJoin(ctx context.Context, s wire.TimedStream) error {
 // invite. Otherwise, the response contains the reason for the refusal.
 func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinRequest) wire.JoinResponse {
 	if req.Cluster != string(n.cfg.Founding.ID()) {
-		return wire.JoinResponse{Refused: "the peer that was asked belongs to another cluster"}
+		return wire.JoinResponse{Refused: "the computer that was asked belongs to another cluster"}
 	}
 	a := n.deps.Authority() // before the checks, so that they know every eviction for which a rendezvous key was made
 	var resp wire.JoinResponse
@@ -72,7 +72,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 			return wire.JoinResponse{Refused: err.Error()}
 		}
 		if rec.Peer != p {
-			return wire.JoinResponse{Refused: "the member record in the request belongs to another peer"}
+			return wire.JoinResponse{Refused: "the member record in the request belongs to another computer"}
 		}
 		if err := n.admit(ctx, p, req.Ticket); errors.Is(err, errAskAnother) {
 			return wire.JoinResponse{Refused: err.Error(), Later: true, Addresses: n.allSignedAddrs()}

@@ -128,7 +128,7 @@ func TestJoinRefused(t *testing.T) {
 		}{
 			{"wrong key", wrongKey, c.record(k), ErrJoinRefused, "unknown"},
 			{"another cluster", wrongCluster, c.record(k), ErrJoinRefused, "another cluster"},
-			{"record of somebody else", c.invite(a), c.record(foreign), ErrJoinRefused, "belongs to another peer"},
+			{"record of somebody else", c.invite(a), c.record(foreign), ErrJoinRefused, "belongs to another computer"},
 			{"no record", c.invite(a), nil, ErrJoinRefused, "envelope"},
 			{"garbage", c.invite(a), []byte("garbage"), ErrJoinRefused, "envelope"},
 		} {

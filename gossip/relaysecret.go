@@ -36,7 +36,7 @@ type relayACL struct {
 func (a relayACL) AllowReserve(p peer.ID, _ ma.Multiaddr) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), wire.Timeout)
 	defer cancel()
-	s, err := a.host.NewStream(network.WithNoDial(ctx, "the peer has just asked"), p, relayProtocol)
+	s, err := a.host.NewStream(network.WithNoDial(ctx, "the member has just asked"), p, relayProtocol)
 	if err != nil {
 		return false
 	}

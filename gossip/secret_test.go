@@ -48,7 +48,7 @@ func TestOnlyTheFirstHostFoundsAndNeverOnSilence(t *testing.T) {
 		"it has two addresses":             {[]hostAnswer{self, self, empty}, ""},
 		"a host is silent":                 {[]hostAnswer{self, empty, silence("c")}, "c no answer"},
 		"an address of its name is silent": {[]hostAnswer{silence("a"), self, empty}, "no answer"},
-		"two names lead to one peer":       {[]hostAnswer{self, said("b", "self", "")}, "same peer as a"},
+		"two names lead to one peer":       {[]hostAnswer{self, said("b", "self", "")}, "same member as a"},
 		"the secret is not open yet":       {[]hostAnswer{self, said("c", "third", identity.SecretUnopened)}, "has a cluster"},
 		"the lists differ":                 {[]hostAnswer{self, said("c", "third", otherFirst)}, "same list"},
 		"an answer is unknown":             {[]hostAnswer{self, said("c", "third", "perhaps")}, "newer"},

@@ -23,7 +23,7 @@ const (
 	openTimeout     = 15 * time.Second
 )
 
-var errRefused = errors.New("refused by the peer")
+var errRefused = errors.New("refused by the member")
 
 // noDial makes libp2p return an error if there is no connection, because only dialMembers
 // may dial. libp2p shows the text as the reason.

@@ -18,7 +18,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-var errLaterEpoch = errors.New("the members have compacted the cluster's history, and this peer will soon fetch the result")
+var errLaterEpoch = errors.New("the members have compacted the cluster's history, and this computer will soon fetch the result")
 
 const (
 	maxWanted = 128         // missing heads to remember for each peer
@@ -110,7 +110,7 @@ func (n *Network) isPostponed(p peer.ID) (yes bool) {
 func (n *Network) fetch(ctx context.Context, p peer.ID, heads []cid.Cid) error {
 	have, err := n.deps.Blocks.Haves(ctx)
 	if err != nil {
-		return fmt.Errorf("list the changes that this peer has: %w", err)
+		return fmt.Errorf("list the changes that this computer has: %w", err)
 	}
 
 	a, data, end, err := n.request(ctx, p, wire.Request{

@@ -88,7 +88,7 @@ func (n *Network) Visit(ctx context.Context, to peer.ID, contact []string, proto
 	defer cancel()
 	addrs := publicOnly(ctx, madns.DefaultResolver, contact)
 	if len(addrs) == 0 {
-		return nil, errors.New("the peer has no public address")
+		return nil, errors.New("the member has no public address")
 	}
 
 	if n.gater.Status(to) == unknownPeer && !n.gater.HasLink(to) {
@@ -107,10 +107,10 @@ func (n *Network) Visit(ctx context.Context, to peer.ID, contact []string, proto
 	sendErr = cmp.Or(sendErr, s.CloseWrite())
 	answer, err := io.ReadAll(io.LimitReader(s, int64(maxAnswer)+1))
 	if err != nil {
-		return nil, fmt.Errorf("the peer does not answer: %w", cmp.Or(sendErr, err))
+		return nil, fmt.Errorf("the member does not answer: %w", cmp.Or(sendErr, err))
 	}
 	if len(answer) > maxAnswer {
-		return nil, errors.New("the peer's answer is too large")
+		return nil, errors.New("the member's answer is too large")
 	}
 	return answer, nil
 }
@@ -130,7 +130,7 @@ func (n *Network) openVisit(ctx context.Context, to peer.AddrInfo, proto protoco
 		}
 		hasEnded := len(n.host.Network().ConnsToPeer(to.ID)) == 0
 		if !hasEnded || wait.Sleep(ctx, backoff.Next()) != nil {
-			return nil, fmt.Errorf("the peer does not answer: %w", err)
+			return nil, fmt.Errorf("the member does not answer: %w", err)
 		}
 	}
 }

@@ -217,7 +217,7 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	case err != nil && c.grant.Link:
 		return err
 	case err != nil:
-		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).WithHint("%s", pinset.TodoOf(err).Or("create a token on that peer: %s", newTokenCommand(c.cmd.scope)))
+		return pinset.Errorf(pinset.KindUnauthorised, "authorise: %w", err).WithHint("%s", pinset.TodoOf(err).Or("create a token on that computer: %s", newTokenCommand(c.cmd.scope)))
 	case c.grant.Has(c.cmd.scope):
 		return nil
 	case c.grant.Link:
@@ -238,7 +238,7 @@ func (c *call) authorise(rules httpserver.Rules) error {
 	return pinset.Forbidden("%s needs scope %s, but %s has %s", c.cmd.name, c.cmd.scope, c.grant.Name(), c.grant.ScopeList()).WithHint("%s", hint)
 }
 
-const adminTokenHint = "the user who runs the peer can use: ipfs --api-auth bearer:$(cat ~/.pinfold/admin.token) …"
+const adminTokenHint = "the user who runs pinfold can use: ipfs --api-auth bearer:$(cat ~/.pinfold/admin.token) …"
 
 func newTokenCommand(s pinset.Scope) pinset.Action {
 	return pinset.DoTokenAdd.With("NOTE", "--scope", s).Elsewhere()
@@ -267,7 +267,7 @@ func (c *call) checkLoop() error {
 	switch {
 	case c.s.cfg.Cluster != "" && slices.Contains(passed, c.s.cfg.Cluster):
 		return &httpserver.StatusError{Status: http.StatusLoopDetected, Err: pinset.Errorf(pinset.KindConflict,
-			"loop: cluster %s has already forwarded this request; a peer cannot use its own cluster as IPFS node", c.s.cfg.Cluster)}
+			"loop: cluster %s has already forwarded this request; a member cannot use its own cluster as IPFS node", c.s.cfg.Cluster)}
 	case len(passed) >= maxClusters:
 		return &httpserver.StatusError{Status: http.StatusLoopDetected, Err: pinset.Errorf(pinset.KindConflict, "%d clusters have already forwarded this request, but at most %d may do so", len(passed), maxClusters)}
 	}

@@ -39,7 +39,7 @@ func linkCommands() map[string]func(*call) error {
 func (c *call) useLinkCommand() error {
 	run, ok := linkCommands()[c.cmd.name]
 	if !ok {
-		return pinset.Forbidden("%s: peers of other clusters may not use this command", c.cmd.name)
+		return pinset.Forbidden("%s: members of other clusters may not use this command", c.cmd.name)
 	}
 
 	cmd := *c.cmd
@@ -241,7 +241,7 @@ func (c *call) linkRead() error {
 			full = "/ipfs/" + arg
 		}
 		if full = path.Clean(full); !strings.HasPrefix(full, "/ipfs/") { // do not let files/stat read the mutable file system
-			return pinset.Forbidden("%s %s: peers of other clusters may only use paths that begin with /ipfs/", c.cmd.name, arg)
+			return pinset.Forbidden("%s %s: members of other clusters may only use paths that begin with /ipfs/", c.cmd.name, arg)
 		}
 		if c.remote == nil {
 			c.s.deps.Cluster.ConnectForPath(c.ctx, full)
@@ -259,7 +259,7 @@ func (c *call) linkRead() error {
 // quota.
 func (c *call) linkPut() error {
 	if c.cmd.name == "dag/import" && c.flag("pin-roots", true) || c.flag("pin", false) {
-		return pinset.Forbidden("%s: peers of other clusters can pin data only with add and pin/add", c.cmd.name)
+		return pinset.Forbidden("%s: members of other clusters can pin data only with add and pin/add", c.cmd.name)
 	}
 	return c.s.commands[c.cmd.name].run(c)
 }

@@ -234,7 +234,7 @@ func TestErrorsForLinkedCluster(t *testing.T) {
 		{"no provider", northCluster{holdings: missing}, "pin/add?timeout=10ms&arg=", 500, "deadline exceeded: 0 of 2 copies: alice: no provider found"},
 		{"all members are full", northCluster{holdings: full}, "pin/add?arg=", 507, "0 of 2 copies: alice: the disk is full; bob: the quota is used up"},
 		{"removed link", northCluster{refused: pinset.Errorf(pinset.KindUnauthorised, "an admin has removed the link")}, "version?arg=", 401, "an admin has removed the link"},
-		{"forbidden command", northCluster{}, "shutdown?arg=", 403, "peers of other clusters may not use this command"},
+		{"forbidden command", northCluster{}, "shutdown?arg=", 403, "members of other clusters may not use this command"},
 		{"the IPFS node is off", northCluster{nodeErr: pinset.Errorf(pinset.KindUnavailable, "connection refused")}, "version?arg=", 503, "the IPFS node of alice does not work: connection refused"},
 		{"the quota is used up", northCluster{quota: 1000}, "pin/add?arg=", 429, "the quota of 1 kB for south is used up (remove something"},
 	} {

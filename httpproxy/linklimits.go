@@ -17,7 +17,7 @@ import (
 func (c *call) linkConnect() error {
 	public := httpserver.PublicAddrs(c.args)
 	if len(public) == 0 {
-		return pinset.Forbidden("swarm/connect: peers of other clusters may only use public IP addresses")
+		return pinset.Forbidden("swarm/connect: members of other clusters may only use public IP addresses")
 	}
 	if err := c.s.deps.Node.Connect(c.ctx, public...); err != nil {
 		return plain(err)
@@ -94,7 +94,7 @@ func (s *Server) undoPin(ctx context.Context, r *quotaRequest, wasDirect bool) (
 	}
 	_, _, err = s.deps.Cluster.ChangePin(ctx, r.cid, r.owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
-			return p, pinset.NotFound("the pin was removed in the meantime")
+			return p, pinset.NotFound("the item was removed in the meantime")
 		}
 		p.Mode = pinset.Direct
 		return p, nil

@@ -340,7 +340,7 @@ func (c *call) verify(s pinset.Summary) error {
 		}
 	}
 	if !s.Stored() {
-		return fmt.Errorf("the pin has %d copies, but needs %d", s.Copies, max(1, s.Want.Min))
+		return fmt.Errorf("the item has %d copies, but needs %d", s.Copies, max(1, s.Want.Min))
 	}
 	return nil
 }

@@ -191,13 +191,13 @@ func (c *call) cannotComplete(s pinset.Summary, missing string) error {
 		what = ""
 	}
 	if len(s.Pins) == 0 {
-		return pinset.NotFound("%sthe pin was removed in the meantime", what)
+		return pinset.NotFound("%sthe item was removed in the meantime", what)
 	}
 	if s.Split != nil && !s.Split.Complete {
 		return nil // the parts that get holders are still being made
 	}
 	if len(s.Allocation) == 0 {
-		return pinset.Errorf(pinset.KindRefused, "%sno member has enough space", what).WithHint("pinfold keeps the pin. A member will fetch the data when it has enough space")
+		return pinset.Errorf(pinset.KindRefused, "%sno member has enough space", what).WithHint("pinfold keeps the item. A member will fetch the data when it has enough space")
 	}
 
 	for _, h := range s.Holdings {
@@ -212,5 +212,5 @@ func (c *call) cannotComplete(s pinset.Summary, missing string) error {
 	if missing == "" {
 		return nil
 	}
-	return pinset.Errorf(pinset.KindRefused, "%s%s", what, missing).WithHint("pinfold keeps the pin, and the members will try again")
+	return pinset.Errorf(pinset.KindRefused, "%s%s", what, missing).WithHint("pinfold keeps the item, and the members will try again")
 }

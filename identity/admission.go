@@ -309,7 +309,7 @@ func (a *Authority) checkAdmission(author peer.ID, e Element) error {
 	case !a.IsConfirmed(author):
 		err = errors.New("a guest cannot let others join")
 	case a.EverMember(id) && a.HasPlace(id):
-		err = errors.New("this peer has already joined")
+		err = errors.New("this computer has already joined")
 	case i == nil:
 		err = ErrInviteUnknown
 	case !slices.Contains(i.roles, j.role):

@@ -31,7 +31,7 @@ func (a *Authority) Check(author peer.ID, elems []Element) error {
 		e := &elems[i]
 		if p := prefix(e.Key); p == 'p' || p == 'r' {
 			if role < RoleWriter {
-				return fmt.Errorf("%s: %s has the role %s and may not write pins", e.Key, author, role)
+				return fmt.Errorf("%s: %s has the role %s and may not write items", e.Key, author, role)
 			}
 			continue
 		}
@@ -175,7 +175,7 @@ func (a *Authority) CheckRecord(value []byte) (Record, error) {
 		case r.Seq <= p.maxSeq:
 			return Record{}, fmt.Errorf("record of %s: the members already have this record or a newer one (seq is %d, want more than %d)", r.Peer, r.Seq, p.maxSeq)
 		case r.Incarnation < a.NextIncarnation(r.Peer):
-			return Record{}, fmt.Errorf("record of %s: the peer was removed from the cluster after it had made this record", r.Peer)
+			return Record{}, fmt.Errorf("record of %s: the member was removed from the cluster after it had made this record", r.Peer)
 		}
 	}
 	return r, nil

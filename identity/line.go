@@ -19,7 +19,7 @@ import (
 // Only a handover or the peer's user changes that, however many members obey somebody else.
 
 // ErrOtherSteward means that changes depend on a steward whom this peer has not accepted.
-var ErrOtherSteward = errors.New("this peer has not accepted the steward of these changes")
+var ErrOtherSteward = errors.New("this computer has not accepted the steward of these changes")
 
 // MaxTerms is the maximum length of a Line.
 const MaxTerms = 256

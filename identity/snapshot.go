@@ -8,9 +8,9 @@ import (
 // Reasons why a peer does not take the snapshot that a member offers.
 var (
 	// ErrNotAcknowledged means that the steward whom this peer obeys has not acknowledged a snapshot.
-	ErrNotAcknowledged = errors.New("the steward has not signed this list of pins")
+	ErrNotAcknowledged = errors.New("the steward has not signed this list of items")
 	// ErrLacksRights means that a snapshot would take away rights that this peer knows of.
-	ErrLacksRights = errors.New("this list of pins lacks changes to members or roles that this peer has")
+	ErrLacksRights = errors.New("this list of items lacks changes to members or roles that this computer has")
 )
 
 // Indispensable returns the entries of a that no snapshot may take away: the charters of its

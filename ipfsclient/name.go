@@ -51,7 +51,7 @@ func (n noNamer) NameRecord(ctx context.Context, name ipns.Name) ([]byte, error)
 }
 
 func (noNamer) PutNameRecord(context.Context, ipns.Name, []byte) error {
-	return pinset.Errorf(pinset.KindRefused, "the IPFS node of this peer does not support IPNS keys").
+	return pinset.Errorf(pinset.KindRefused, "the IPFS node of this computer does not support IPNS keys").
 		WithHint("use a member that runs Kubo or the embedded node")
 }
 

@@ -9,5 +9,5 @@ fi
 
 # For an upgrade, dpkg passes "configure OLD-VERSION", and rpm passes 2.
 if [ -n "${2:-}" ] || [ "${1:-}" = 2 ]; then
-	echo "Unless your peer runs as pinfold@USER, restart it: type 'pinfold down', and then 'pinfold web'."
+	echo "Unless it runs as pinfold@USER, restart it: type 'pinfold down', and then 'pinfold web'."
 fi

@@ -179,7 +179,7 @@ var ErrDiskAway = errors.New("the disk with the data is not mounted, or has fail
 
 // NothingLent returns the error of a peer that lends no space, and is asked to store data.
 func NothingLent() error {
-	return Errorf(KindRefused, "this peer lends no disk space, so it cannot store the data").
+	return Errorf(KindRefused, "this computer lends no disk space, so it cannot store the data").
 		WithHint("add it at another member, or lend some space: %s", DoConfigSetGive.With("SIZE"))
 }
 

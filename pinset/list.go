@@ -198,7 +198,7 @@ func ParseCursor(text string) (Cursor, error) {
 		_, _, err = ParseKey(r.Key)
 	}
 	if err != nil {
-		return Cursor{}, Invalid("cursor %q: it does not come from a list of pins: %v", text, err).WithHint("start again without a cursor")
+		return Cursor{}, Invalid("cursor %q: it does not come from a list of items: %v", text, err).WithHint("start again without a cursor")
 	}
 	return Cursor{Order(r.Order), r.Name, r.Created, r.Key}, nil
 }

@@ -28,7 +28,7 @@ func (n *Connectivity) Summary() string {
 			"because your router blocks direct connections.", n.RelayNames(n.Relays...))
 	case !n.PublicNetwork:
 		return "Only members in your local network can reach this computer. Your router blocks connections from outside, " +
-			"and this peer does not use the public IPFS network, which could help (network.bootstrap is empty)."
+			"and this computer does not use the public IPFS network, which could help (network.bootstrap is empty)."
 	}
 
 	return "Members outside your local network cannot reach this computer yet. Your router blocks connections from outside, " +

@@ -41,7 +41,7 @@ func IsReservedOwner(owner string) bool { return PurposeOf(owner) != PurposeUser
 // ValidateUserOwner returns an error if a token or a link cannot have this owner.
 func ValidateUserOwner(owner string) error {
 	if IsReservedOwner(owner) {
-		return Invalid("owner %q: pinfold uses this name for its own pins", owner).WithHint("choose another name")
+		return Invalid("owner %q: pinfold uses this name for its own items", owner).WithHint("choose another name")
 	}
 	return ValidateOwner(owner)
 }

@@ -96,7 +96,7 @@ func (p Pin) validateAddress() error {
 		total += len(address)
 	}
 	if total > MaxValue*3/4 {
-		return Invalid("%s is already pinned under %d other paths, and one pin can have no more", p.CID, len(p.AlsoAt)).
+		return Invalid("%s is already pinned under %d other paths, and one item can have no more", p.CID, len(p.AlsoAt)).
 			WithHint("add the paths as a list, which has no such limit")
 	}
 	return nil

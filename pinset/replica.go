@@ -51,7 +51,7 @@ type StateSummary struct {
 
 // String returns a short text for the logs of tests.
 func (s StateSummary) String() string {
-	return fmt.Sprintf("%d pins, digest %x, %d heads at height %d", s.Count, s.Digest[:4], len(s.Heads), s.Height)
+	return fmt.Sprintf("%d items, digest %x, %d heads at height %d", s.Count, s.Digest[:4], len(s.Heads), s.Height)
 }
 
 // LogPosition is a position in the log of deltas. The zero value is the start of the log.

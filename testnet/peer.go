@@ -126,7 +126,7 @@ func (p *Peer) awaitMembers(ctx context.Context, count int) error {
 	return p.await(ctx, func(ctx context.Context) error {
 		a, err := client.Get(ctx, p.Client, members.GetAgreement)
 		if err == nil && a.Members < count {
-			err = fmt.Errorf("the peer knows %d of %d members", a.Members, count)
+			err = fmt.Errorf("the member knows %d of %d members", a.Members, count)
 		}
 		return err
 	})
@@ -155,7 +155,7 @@ func (p *Peer) ProxyAddress(ctx context.Context) (string, error) {
 				return nil
 			}
 		}
-		return cmp.Or(err, errors.New("the peer has not printed its addresses"))
+		return cmp.Or(err, errors.New("the member has not printed its addresses"))
 	})
 
 	for _, listener := range info.Proxy {

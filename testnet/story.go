@@ -45,7 +45,7 @@ func NewStory(n *Network) *Story {
 	first, merged := []string{"diary", "letter", "map"}, []string{"diary", "film", "photo", "song"}
 
 	s.Steps = []Step{{
-		Sentence: "Three peers have started, and form a cluster. None of them is the leader.",
+		Sentence: "Three members have started, and form a cluster. None of them is the leader.",
 		sides:    together, items: [][]string{nil},
 	}, {
 		Sentence: "p1 adds a diary, a letter and a map. The others fetch their copies.",

@@ -57,7 +57,7 @@ type Network struct {
 // Start returns when all peers are members of the cluster that the first one creates.
 func Start(ctx context.Context, opts Options) (_ *Network, err error) {
 	if opts.Peers < 1 || opts.Peers > 50 {
-		return nil, pinset.Invalid("cannot start %d peers: use 1 to 50", opts.Peers)
+		return nil, pinset.Invalid("cannot start %d members: use 1 to 50", opts.Peers)
 	}
 	if opts.Dir == "" {
 		opts.Dir = DefaultDir()
@@ -277,7 +277,7 @@ func (n *Network) peer(name string) (*Peer, error) {
 			return p, nil
 		}
 	}
-	return nil, pinset.NotFound("no peer is called %q: there are p1 to p%d", name, len(n.Peers))
+	return nil, pinset.NotFound("no member is called %q: there are p1 to p%d", name, len(n.Peers))
 }
 
 // setBlocked makes the peer's daemon block all connections to the given members and IPFS

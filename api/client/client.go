@@ -125,7 +125,7 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 
 func (c *Client) sendError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "send the request to the peer")
+		return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "send the request to pinfold")
 	}
 	var urlErr *url.Error
 	if errors.As(err, &urlErr) {
@@ -146,11 +146,11 @@ func (c *Client) sendError(ctx context.Context, err error) error {
 	}
 
 	if errors.Is(err, os.ErrPermission) {
-		return pinset.Errorf(pinset.KindForbidden, "you may not access the peer at %s: %w", c.address, err).
-			WithHint("Run this as the user who runs the peer, or pass a token: %s", pinset.DoWithAPI.With("127.0.0.1:9094", "--token", "TOKEN"))
+		return pinset.Errorf(pinset.KindForbidden, "you may not access pinfold at %s: %w", c.address, err).
+			WithHint("Run this as the user who runs pinfold, or pass a token: %s", pinset.DoWithAPI.With("127.0.0.1:9094", "--token", "TOKEN"))
 	}
 
-	return pinset.Errorf(pinset.KindUnavailable, "no peer answers at %s: %w", c.address, err).
+	return pinset.Errorf(pinset.KindUnavailable, "pinfold does not answer at %s: %w", c.address, err).
 		WithHint("start it with: %s", pinset.DoUp)
 }
 
@@ -178,7 +178,7 @@ func (c *Client) readError(err error) error {
 	case !errors.Is(err, io.ErrUnexpectedEOF):
 		return pinset.Errorf(pinset.KindUnavailable, "the program at %s is not pinfold, or has another version: %w", c.address, err)
 	}
-	return pinset.Errorf(pinset.KindUnavailable, "the peer at %s disconnected in the middle of its answer: %w", c.address, err).
+	return pinset.Errorf(pinset.KindUnavailable, "pinfold at %s disconnected in the middle of its answer: %w", c.address, err).
 		WithHint("check that it runs (%s), then repeat the command; that is safe", pinset.DoHealth)
 }
 
@@ -236,7 +236,7 @@ func eachLine[T any](ctx context.Context, c *Client, q request, decode func([]by
 func (c *Client) streamError(ctx context.Context, resp *http.Response, err error) error {
 	if err != io.EOF {
 		if ctx.Err() != nil {
-			return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "read the peer's answer")
+			return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "read pinfold's answer")
 		}
 		return c.readError(err)
 	}
@@ -253,7 +253,7 @@ func (c *Client) streamError(ctx context.Context, resp *http.Response, err error
 
 func decodeJSON[T any](line []byte) (v T, err error) {
 	err = json.Unmarshal(line, &v)
-	return v, pinset.Wrap(pinset.KindInternal, err, "read the peer's answer")
+	return v, pinset.Wrap(pinset.KindInternal, err, "read pinfold's answer")
 }
 
 func decodeStatus(line []byte) (pinset.Summary, error) {

@@ -21,7 +21,7 @@ import (
 func downCommand() *cli.Command {
 	return &cli.Command{
 		Name: "down", Usage: "stop pinfold, with all your clusters",
-		Description: "Use this for a peer that runs in the background or as a service. Your data\n" +
+		Description: "Use this if pinfold runs in the background or as a service. Your data\n" +
 			"stays. A service starts again with the computer, unless you uninstall it.",
 		Action: down,
 	}
@@ -29,7 +29,7 @@ func downCommand() *cli.Command {
 
 func down(c *cli.Context) error {
 	if c.String("api") != "" {
-		return pinset.Invalid("down does not work with --api").WithHint("run the command on the computer of that peer")
+		return pinset.Invalid("down does not work with --api").WithHint("run the command on the computer where pinfold runs")
 	}
 	dir, err := givenDirectory(c)
 	if err != nil {
@@ -49,7 +49,7 @@ func down(c *cli.Context) error {
 		}
 	}
 	if !wasUp {
-		return printDone(c, "No peer is running.")
+		return printDone(c, "pinfold is not running.")
 	}
 
 	if err := stopProgram(c.Context, dir); err != nil {

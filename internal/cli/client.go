@@ -61,9 +61,9 @@ func connect(c *cli.Context) (*client.Client, error) {
 		address, token = dir.Socket(), ""
 		if !listening(address) {
 			if other := anyPeer(dir); other != nil {
-				return nil, pinset.Errorf(pinset.KindUnavailable, "the peer in %s does not run", dir).WithHint("to see why: %s cluster ls", dir.Program())
+				return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold does not run in %s", dir).WithHint("to see why: %s cluster ls", dir.Program())
 			}
-			return nil, pinset.Errorf(pinset.KindUnavailable, "no peer is running in %s", dir).WithHint("start it in another terminal: %s up", dir.Program())
+			return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold is not running in %s", dir).WithHint("start it in another terminal: %s up", dir.Program())
 		}
 	} else if name := clusterOption(c); name != os.Getenv(clusterEnv) {
 		return nil, pinset.Invalid("--cluster does not work with --api, because each cluster has its own address and tokens").WithHint("leave out --cluster")
@@ -71,7 +71,7 @@ func connect(c *cli.Context) (*client.Client, error) {
 
 	running := client.New(address, token)
 	running.Notify = func() {
-		fmt.Fprintln(c.App.ErrWriter, "still waiting for an answer from your peer (Ctrl-C stops waiting)")
+		fmt.Fprintln(c.App.ErrWriter, "still waiting for an answer from pinfold (Ctrl-C stops waiting)")
 	}
 	return running, nil
 }

@@ -38,8 +38,8 @@ func clusterCommand() *cli.Command {
 			"Example: pinfold --cluster family add -r scans",
 		Subcommands: []*cli.Command{{
 			Name: "new", Usage: "create a further cluster", ArgsUsage: "NAME",
-			Description: "The cluster gets a peer of its own, with free ports and the other settings of\n" +
-				"your first peer. If pinfold runs, the cluster starts at once.\n\n" +
+			Description: "The cluster gets its own directory, with free ports and the other settings of\n" +
+				"your first cluster. If pinfold runs, the cluster starts at once.\n\n" +
 				"Example: pinfold cluster new family --give 50GB",
 			Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"},
 				&cli.BoolFlag{Name: "isolated", Usage: "keep CIDs and data among the members; this cannot change later"}),
@@ -59,7 +59,7 @@ func clusterCommand() *cli.Command {
 			},
 		}, {
 			Name: "rename", Usage: "change the name that a cluster has on this computer", ArgsUsage: "NAME NEW-NAME",
-			Description: "The other members keep the name that they have.\n\nExample: pinfold cluster rename alices-archive photos",
+			Description: "The other members keep the name that they have.\n\nExample: pinfold cluster rename alices-cluster photos",
 			Action: func(c *cli.Context) error {
 				name, to := c.Args().Get(0), c.Args().Get(1)
 				in := api.Rename{ByCluster: api.ByCluster{Cluster: name}, Name: to}
@@ -87,7 +87,7 @@ func changeClusters[In any](c *cli.Context, e api.Endpoint[In, api.None], in In,
 
 func newCluster(c *cli.Context) error {
 	if c.String("api") != "" {
-		return pinset.Invalid("cluster new does not work with --api").WithHint("run the command on the computer of that peer")
+		return pinset.Invalid("cluster new does not work with --api").WithHint("run the command on the computer where pinfold runs")
 	}
 	options, err := namingOptions(c)
 	if err != nil {

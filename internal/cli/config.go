@@ -20,7 +20,7 @@ import (
 
 func configCommand() *cli.Command {
 	return &cli.Command{
-		Name: "config", Usage: "show or change this peer's settings",
+		Name: "config", Usage: "show or change this computer's settings",
 		Subcommands: []*cli.Command{{
 			Name: "show", Usage: "list all settings, their values and where these come from",
 			Action: showSettings,
@@ -30,7 +30,7 @@ func configCommand() *cli.Command {
 			Action:      getSetting,
 		}, {
 			Name: "set", Usage: "change settings, such as the disk space that you lend", ArgsUsage: assignmentsUsage,
-			Description: "This works whether the peer runs or not. If a setting needs a restart, the peer\n" +
+			Description: "This works whether pinfold runs or not. If a setting needs a restart, pinfold\n" +
 				"restarts by itself. If it cannot start with the new values, the old ones return.\n" +
 				"`pinfold config show` lists the keys. KEY VALUE works like KEY=VALUE.\n" +
 				"For the settings of the whole cluster, see `pinfold policy set`.\n\n" +
@@ -102,7 +102,7 @@ func getSetting(c *cli.Context) error {
 	}
 	i := slices.IndexFunc(settings, func(s api.Setting) bool { return s.Key == key })
 	if i < 0 {
-		return cmp.Or[error](config.CheckKey(key), pinset.NotFound("the peer has no setting %q", key))
+		return cmp.Or[error](config.CheckKey(key), pinset.NotFound("this computer has no setting %q", key))
 	}
 	return show(c, settings[i], func(c *cli.Context, s api.Setting) { fmt.Fprintln(c.App.Writer, readableValue(s.Value)) })
 }
@@ -158,7 +158,7 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 		if changed, err = awaitChange(c, running); err != nil {
 			return err
 		}
-		done += " The peer has restarted."
+		done += " pinfold has restarted."
 	}
 	return printDone(c, done, changed.Warnings...)
 }
@@ -171,9 +171,9 @@ func savedText(change api.ConfigChange) string {
 	case err != nil:
 		return "The setting is saved."
 	case size == 0:
-		return "This peer now lends nothing, and hands its copies over to the other members."
+		return "This computer now lends nothing, and hands its copies over to the other members."
 	}
-	return "This peer now lends " + pinset.FormatSize(size) + "."
+	return "This computer now lends " + pinset.FormatSize(size) + "."
 }
 
 // changeStopped changes the settings of a peer that does not run. If other clusters of this
@@ -188,7 +188,7 @@ func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) err
 	if _, err := startCluster(c, dir, "status"); err != nil {
 		return fmt.Errorf("the change is saved, but: %w", err)
 	}
-	return printDone(c, savedText(change)+" The peer has started.")
+	return printDone(c, savedText(change)+" pinfold has started.")
 }
 
 // restartTimeout is how long a command waits for a peer that restarts.
@@ -205,7 +205,7 @@ func awaitChange(c *cli.Context, running *client.Client) (api.ConfigChanged, err
 			return changed, err
 		}
 	}
-	return api.ConfigChanged{}, pinset.Errorf(pinset.KindUnavailable, "the peer has not come back after its restart").
+	return api.ConfigChanged{}, pinset.Errorf(pinset.KindUnavailable, "pinfold has not come back after its restart").
 		WithHint("to see why, read its log, or type: pinfold cluster ls")
 }
 

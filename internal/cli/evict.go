@@ -33,7 +33,7 @@ func evictCommand() *cli.Command {
 func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	name := c.Args().First()
 	if self, err := running.Self(c.Context); err == nil && self.ID == id {
-		return pinset.Invalid("evict %s: this is your own peer", name).WithHint("pinfold leave")
+		return pinset.Invalid("evict %s: that is this computer", name).WithHint("pinfold leave")
 	}
 
 	before, err := client.Get(c.Context, running, members.ListInvites)

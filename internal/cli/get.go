@@ -22,7 +22,7 @@ import (
 func getCommand() *cli.Command {
 	return &cli.Command{
 		Name: "get", Usage: "download a file or directory, or all items", ArgsUsage: "[CID[/PATH]]",
-		Description: "Reads from this peer's IPFS node if it has the data, otherwise from other\n" +
+		Description: "Reads from this computer's IPFS node if it has the data, otherwise from other\n" +
 			"members or from the public IPFS network. If data is missing, get saves all\n" +
 			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
 			"If -o names an existing directory, get adds what it lacks, and deletes nothing.\n" +
@@ -30,7 +30,7 @@ func getCommand() *cli.Command {
 			"What is neither a file nor a directory is saved as a CAR file. A CAR file that\n" +
 			"lacks blocks is kept under a name with \"incomplete\" in it.\n\n" +
 			"A list becomes a directory with what the members have of it, and report.csv.\n\n" +
-			"With --disk, get needs no peer. It reads the block folders of the embedded IPFS\n" +
+			"With --disk, get works offline. It reads the block folders of the embedded IPFS\n" +
 			"node or of Kubo, changes nothing in them, and saves all files that it finds.\n\n" +
 			"With --bag, get writes a BagIt bag (RFC 8493) into a new directory. It becomes a\n" +
 			"bag only when all files are there.\n\n" +

@@ -26,7 +26,7 @@ func healthCommand() *cli.Command {
 			"After a start, it waits up to half a minute for the first count.\n" +
 			"A problem that can end by itself is pending at first, and does not count yet.",
 		Subcommands: []*cli.Command{muteCommand(), unmuteCommand()},
-		Flags:       []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if the peer does not answer; for the health check of a container"}},
+		Flags:       []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if pinfold does not answer; for the health check of a container"}},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			if !c.Bool("alive") {
 				awaitFirstCount(c.Context, running)
@@ -159,7 +159,7 @@ func followEvents(c *cli.Context, running *client.Client, query events.Query) er
 			return err
 		}
 		if n > 0 || !hasSaid {
-			fmt.Fprintln(c.App.ErrWriter, "the peer has stopped; waiting until it runs again")
+			fmt.Fprintln(c.App.ErrWriter, "pinfold has stopped; waiting until it runs again")
 			hasSaid = true
 		}
 

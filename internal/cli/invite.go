@@ -23,7 +23,7 @@ func inviteCommand() *cli.Command {
 			"the invite, and runs `pinfold up`.\n\n" +
 			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` peers join; 0 means any number"},
+			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` members join; 0 means any number"},
 			&cli.StringFlag{Name: "expire-in", Value: lasts, DefaultText: lasts, Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
 			&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"},
@@ -54,7 +54,7 @@ func createInvite(c *cli.Context, running *client.Client) error {
 	}
 
 	running.Notify = func() {
-		fmt.Fprintln(c.App.ErrWriter, "your peer is still looking for its public address; this takes up to ten seconds")
+		fmt.Fprintln(c.App.ErrWriter, "pinfold is still looking for its public address; this takes up to ten seconds")
 	}
 	invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
 		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"),
@@ -94,7 +94,7 @@ func printInviteNotes(out io.Writer, invite pinset.Invite, closeCommand string) 
 
 	fmt.Fprintf(out, "It lets %s join, until %s.\nTo close it: %s\n", who, until, closeCommand)
 	if invite.OnlyHere {
-		fmt.Fprintln(out, "Keep your peer running, because no other writer knows this invite yet.")
+		fmt.Fprintln(out, "Keep pinfold running, because no other writer knows this invite yet.")
 	}
 
 	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send it in a\n"+

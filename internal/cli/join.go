@@ -35,7 +35,7 @@ func joinCommand() *cli.Command {
 			"With --again, a member forgets what it knows about its cluster, and takes the\n" +
 			"admins and the list of items from the maker of the invite. It keeps its key and\n" +
 			"its data. Use that if `pinfold health` or a new steward tells you to.\n\n" +
-			"If your peer is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
+			"If pinfold is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
 		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
 			&cli.BoolFlag{Name: "again", Usage: "fetch the state of your cluster anew"}, yesFlag("with --again: do not ask")),
 		Action: func(c *cli.Context) error {
@@ -116,7 +116,7 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		dir = options.Dir
 	}
 
-	next := "the peer is restarting\nnext: " + dir.Program() + " status"
+	next := "pinfold is restarting\nnext: " + dir.Program() + " status"
 	if !joined.Restarts && c.String("api") != "" {
 		next = "next: " + dir.Home().Command() + " cluster ls"
 	} else if !joined.Restarts {
@@ -133,10 +133,10 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		text = alreadyMember(c, options, dir, joined.Name)
 	}
 	if joined.Replaced != "" {
-		text += "\nthis peer replaces the old one, and `pinfold health` tells an admin how to remove that"
+		text += "\nthis computer replaces the old one, and `pinfold health` tells an admin how to remove that"
 	}
 	if joined.ServesStrangers {
-		cure := "To give them to members only, type this before you start the peer: " + dir.Program() + " config set ipfs.node embedded"
+		cure := "To give them to members only, type this before you start pinfold: " + dir.Program() + " config set ipfs.node embedded"
 		if joined.Restarts || anyPeer(dir) != nil { // it fetches already, and cannot change its node with copies on it
 			cure = "To change that, see docs/guide/who-can-fetch.md."
 		}
@@ -167,7 +167,7 @@ func joinAgain(c *cli.Context, options daemon.Options, text string) error {
 	if err != nil {
 		return err
 	}
-	return printResult(c, joined, fmt.Sprintf("this peer fetches the state of cluster %q anew, and keeps its key and its data\n%s", joined.Name, next))
+	return printResult(c, joined, fmt.Sprintf("this computer fetches the state of cluster %q anew, and keeps its key and its data\n%s", joined.Name, next))
 }
 
 // joinAgainWithPeer also returns the line that tells the user what to type next.
@@ -186,7 +186,7 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 	if err == nil {
 		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
 	}
-	return joined, "the peer is restarting\nnext: " + options.Dir.Program() + " status", err
+	return joined, "pinfold is restarting\nnext: " + options.Dir.Program() + " status", err
 }
 
 // joinWithPeer joins with the selected peer or a further one.
@@ -230,21 +230,21 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 
 func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, cluster string) string {
 	if len(options.Flags) > 0 {
-		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this peer was already a member")
-		printProblem(c.App.ErrWriter, "hint", "to change this peer: "+dir.Program()+" config set KEY VALUE")
-		printProblem(c.App.ErrWriter, "hint", "to add a second peer on this computer: pinfold --dir DIR join")
+		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this computer was already a member")
+		printProblem(c.App.ErrWriter, "hint", "to change this computer: "+dir.Program()+" config set KEY VALUE")
+		printProblem(c.App.ErrWriter, "hint", "to add a second member on this computer: pinfold --dir DIR join")
 	}
 	if c.String("api") == "" && wasRemoved(c, client.New(dir.Socket(), "")) {
-		return wrap(fmt.Sprintf("this peer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s health", cluster, dir.Program()), 0)
+		return wrap(fmt.Sprintf("this computer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s health", cluster, dir.Program()), 0)
 	}
-	return wrap(fmt.Sprintf("this peer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
+	return wrap(fmt.Sprintf("this computer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
 }
 
 func leaveCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "leave",
 		Usage: "leave the cluster",
-		Description: "Stops your peer and removes the cluster's pins from your IPFS node if enough\n" +
+		Description: "Stops pinfold and removes the cluster's pins from your IPFS node if enough\n" +
 			"other members have the data. Your own pins stay.\n\n" +
 			"If other members still need your data, this command tells you and does nothing.\n" +
 			"Then run `pinfold drain`, and try again a little later.",
@@ -275,7 +275,7 @@ func leave(c *cli.Context, running *client.Client) error {
 			return err
 		}
 		if n := preview.Needed; n.Copies > 0 {
-			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this peer%s", count(n.Copies, "item"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
+			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this computer%s", count(n.Copies, "item"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
 				WithHint("run `pinfold drain` and wait, or leave anyway: pinfold leave --force")
 		}
 	}
@@ -326,11 +326,11 @@ type leaveReply struct {
 func printLeft(out io.Writer, w leaveReply, removed bool) {
 	switch {
 	case removed:
-		fmt.Fprintln(out, "You have left the cluster. It had already removed this peer.")
+		fmt.Fprintln(out, "You have left the cluster. It had already removed this computer.")
 	case w.Announced:
 		fmt.Fprintln(out, "You have left the cluster.")
 	default:
-		fmt.Fprintln(out, "You have left the cluster, but no other member was online to notice.\nThe others will remove this peer after some time.")
+		fmt.Fprintln(out, "You have left the cluster, but no other member was online to notice.\nThe others will remove this computer after some time.")
 	}
 
 	amount := func(a pinset.Amount, text string) {
@@ -360,11 +360,11 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 		fmt.Fprintf(out, "- %s\n", wrap("The IPFS node is not available, so nothing is removed yet. The next `pinfold up` does it, if you run it within a day. ("+w.NodeError+")", 2))
 	}
 	if !w.Ended {
-		fmt.Fprintln(out, "- The peer is still checking its items and will stop after that.")
+		fmt.Fprintln(out, "- pinfold is still checking its items and will stop after that.")
 	}
 	if removed {
 		fmt.Fprintln(out, strings.TrimSpace(`
-If an admin evicted this peer, its key cannot join that cluster again.
+If an admin evicted this computer, its key cannot join that cluster again.
 To join with a new key: pinfold --dir OTHER join`))
 		return
 	}

@@ -12,7 +12,7 @@ import (
 
 func keyCommand() *cli.Command {
 	return &cli.Command{
-		Name: "key", Usage: "save this peer's key, or restore it on a new computer",
+		Name: "key", Usage: "save this computer's key, or restore it on a new computer",
 		Description: "With the key, a new computer is the same member again, with the same name, place\n" +
 			"and role. Anybody who has the key can act as you.\n\n" +
 			"Each cluster has its own key. To restore that of a further cluster, give any\n" +
@@ -21,7 +21,7 @@ func keyCommand() *cli.Command {
 			{Name: "save", Usage: "copy the key to a file", ArgsUsage: "FILE", Action: keyAction(saveKey,
 				"Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s key restore FILE")},
 			{Name: "restore", Usage: "use a saved key on this computer", ArgsUsage: "FILE", Action: keyAction(restoreKey,
-				"Your key is restored. Never run the old computer's peer again.\nnext: ask a member for an invite, and run: %s join\nA peer with a shared secret needs no invite: just start it.")},
+				"Your key is restored. Never run pinfold on the old computer again.\nnext: ask a member for an invite, and run: %s join\nA computer with a shared secret needs no invite: just start it.")},
 		},
 	}
 }
@@ -31,7 +31,7 @@ func keyCommand() *cli.Command {
 func keyAction(do func(*cli.Context) (id peer.ID, program string, err error), done string) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.String("api") != "" {
-			return pinset.Invalid("the API never sends the key").WithHint("run this command on the peer's computer, without --api")
+			return pinset.Invalid("the API never sends the key").WithHint("run this command on the computer where pinfold runs, without --api")
 		}
 		id, program, err := do(c)
 		if err != nil {

@@ -16,12 +16,12 @@ import (
 
 func linkCommand() *cli.Command {
 	return &cli.Command{
-		Name: "link", Usage: "use another cluster as the IPFS node of a peer",
-		Description: "An admin of one cluster creates a link with `pinfold link invite`. A peer of\n" +
+		Name: "link", Usage: "use another cluster as the IPFS node of a member",
+		Description: "An admin of one cluster creates a link with `pinfold link invite`. A member of\n" +
 			"another cluster then uses the first cluster as its IPFS node, with\n" +
 			"`pinfold link join`.",
 		Subcommands: []*cli.Command{{
-			Name: "invite", Usage: "let a peer of another cluster use this cluster", ArgsUsage: "NAME",
+			Name: "invite", Usage: "let a member of another cluster use this cluster", ArgsUsage: "NAME",
 			Description: "NAME is the owner of the items that the other cluster makes here. It sees only\n" +
 				"these items. The invite is a secret. Send it in a private message.\n\n" +
 				"Example: pinfold link invite south --quota 2TB",
@@ -31,16 +31,16 @@ func linkCommand() *cli.Command {
 			},
 			Action: withPeer(linkInvite),
 		}, {
-			Name: "join", Usage: "use another cluster as the IPFS node of this peer", ArgsUsage: "[INVITE]",
-			Description: "Stop your peer before you run this command, and start it afterwards. Paste the\n" +
+			Name: "join", Usage: "use another cluster as the IPFS node of this computer", ArgsUsage: "[INVITE]",
+			Description: "Stop pinfold before you run this command, and start it afterwards. Paste the\n" +
 				"invite when this command asks for it, or pass it on standard input. Other users\n" +
 				"of this computer can see an INVITE that is part of the command.\n\n" +
-				"Unless you use --give, the peer lends all the space that it can use in the other\n" +
+				"Without --give, this computer lends all the space that it can use in the other\n" +
 				"cluster.",
 			Flags:  settingFlags(),
 			Action: linkJoin,
 		}, {
-			Name: "ls", Usage: "list this cluster's links, and the cluster that this peer uses",
+			Name: "ls", Usage: "list this cluster's links, and the cluster that this computer uses",
 			Action: shows(link.List, printLinks),
 		}, {
 			Name: "rm", Usage: "remove a link", ArgsUsage: "NAME",
@@ -75,7 +75,7 @@ func linkInvite(c *cli.Context, running *client.Client) error {
 	}
 
 	fmt.Fprintln(c.App.ErrWriter, "\nThe invite is a secret. Send it in a private message to the owner of a\n"+
-		"peer in the other cluster, who runs `pinfold link join` and pastes it there.")
+		"member in the other cluster, who runs `pinfold link join` and pastes it there.")
 	if invite.LocalOnly != "" {
 		fmt.Fprintln(c.App.ErrWriter, wrap("It works only in your local network: "+invite.LocalOnly+".", 0))
 	}
@@ -101,16 +101,16 @@ func linkJoin(c *cli.Context) error {
 		return err
 	}
 
-	return printResult(c, used, fmt.Sprintf("this peer now uses cluster %q as its IPFS node, with space for %s\nnext: %s up",
+	return printResult(c, used, fmt.Sprintf("this computer now uses cluster %q as its IPFS node, with space for %s\nnext: %s up",
 		used.Name, pinset.FormatSize(used.Free), options.Dir.Program()))
 }
 
 func printLinks(c *cli.Context, l link.ClusterLinks) {
 	if u := l.Uses; u != nil {
 		if u.Error != "" {
-			fmt.Fprintf(c.App.Writer, "This peer uses cluster %q, which is unavailable: %s\n", u.Name, u.Error)
+			fmt.Fprintf(c.App.Writer, "This computer uses cluster %q, which is unavailable: %s\n", u.Name, u.Error)
 		} else {
-			fmt.Fprintln(c.App.Writer, wrap(fmt.Sprintf("This peer uses cluster %q through %s (%s): %s used, %s free", u.Name, u.Member,
+			fmt.Fprintln(c.App.Writer, wrap(fmt.Sprintf("This computer uses cluster %q through %s (%s): %s used, %s free", u.Name, u.Member,
 				roundTrip(u.RoundTrip), pinset.FormatSize(u.Used), pinset.FormatSize(u.Free)), 0))
 		}
 	}

@@ -22,7 +22,7 @@ import (
 func peersCommand() *cli.Command {
 	return &cli.Command{
 		Name: "peers", Usage: "list, confirm, replace or evict members, or set their roles",
-		Description: "With --wide, this also shows whether each member has the same items as this\npeer, and why a member cannot be reached.",
+		Description: "With --wide, this also shows whether each member has the same items as this\ncomputer, and why a member cannot be reached.",
 		Subcommands: []*cli.Command{confirmCommand(), vouchCommand(), roleCommand(), replaceCommand(), evictCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			var members []pinset.Peer
@@ -186,7 +186,7 @@ func unreached(p pinset.Peer) bool { return !p.Self && !p.Connected && p.Error !
 
 func idCommand() *cli.Command {
 	return &cli.Command{
-		Name: "id", Usage: "show this peer's name and ID; with --wide, also its addresses",
+		Name: "id", Usage: "show this computer's name and ID; with --wide, also its addresses",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			p, err := running.Self(c.Context)
 			if err != nil {
@@ -232,13 +232,13 @@ func idCommand() *cli.Command {
 func drainCommand() *cli.Command {
 	return &cli.Command{
 		Name: "drain", Usage: "hand over all data before leaving", ArgsUsage: "[NAME]",
-		Description: "The peer takes no new items and keeps its data until other members have it.\n" +
+		Description: "The member takes no new items and keeps its data until other members have it.\n" +
 			"`pinfold status` tells you when you can leave.\n" +
 			"An admin can drain another member by its name.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new items again"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			if c.Bool("stop") {
-				return "The peer takes new items again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
+				return "The member takes new items again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
 			}
 			if name := c.Args().First(); name != "" {
 				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
@@ -247,7 +247,7 @@ func drainCommand() *cli.Command {
 				return "", err
 			}
 
-			text := inCluster(c.App, "This peer hands over its data. `pinfold status` shows when you can leave.")
+			text := inCluster(c.App, "This computer hands over its data. `pinfold status` shows when you can leave.")
 			if preview, err := running.PreviewLeave(c.Context); err == nil && preview.Needed.Copies > 0 { // the drain has begun even if this fails
 				text += "\nNow " + draining(preview, namesOf(c, running)) + "."
 			}
@@ -318,7 +318,7 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 	}
 
 	if steward.ID == old && steward.Self {
-		text += inCluster(c.App, "\nThis peer is the steward. Before it leaves: pinfold steward give ") + newName
+		text += inCluster(c.App, "\nThis computer is the steward. Before it leaves: pinfold steward give ") + newName
 	} else if steward.ID == old {
 		text += "\n" + wrap(oldName+" is the steward. It must hand that role over, or if it is gone, a member takes it: pinfold steward claim", 0)
 	}
@@ -372,11 +372,11 @@ func mirrorCommand() *cli.Command {
 			"others. If the space that it lends is used up, they give way to needed copies.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
 			change("add", "mirror a member, or with --all the whole cluster", "mirror all items of the cluster",
-				"This peer now makes the copies that fit. `pinfold mirror ls` shows the progress.",
+				"This computer now makes the copies that fit. `pinfold mirror ls` shows the progress.",
 				"\nA member's own pins on Kubo are included only after that member has typed:\n  pinfold follow add node", members.AddMirror),
 			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows(cluster.ListMirrors, printMirrors)},
 			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all items of the cluster",
-				"This peer keeps its own share. It deletes the other copies once their holders\nhave confirmed theirs.", "", members.RemoveMirror),
+				"This computer keeps its own share. It deletes the other copies once their\nholders have confirmed theirs.", "", members.RemoveMirror),
 		},
 	}
 }
@@ -391,7 +391,7 @@ func printMirrors(c *cli.Context, all []pinset.Mirror) {
 	for _, m := range all {
 		who, of, changed := m.Name, cmp.Or(m.OfName, m.Of), ""
 		if m.Self {
-			who = "this peer"
+			who = "this computer"
 		}
 		if m.Of == pinset.MirrorAll {
 			of = "everything"
@@ -447,7 +447,7 @@ func memberState(p pinset.Peer, offline bool, now time.Time) string {
 
 	switch {
 	case p.Self:
-		return state + " (this peer)"
+		return state + " (this computer)"
 	case offline && p.LastSeen.IsZero():
 		return "offline"
 	case offline:

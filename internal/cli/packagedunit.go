@@ -36,7 +36,7 @@ func unlessPackaged(act cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if dir, err := givenDirectory(c); err == nil {
 			if unit := packagedUnit(c.Context, dir.Home()); unit != "" {
-				return pinset.Errorf(pinset.KindConflict, "the system already runs this peer as the service %s", unit).
+				return pinset.Errorf(pinset.KindConflict, "the system already runs pinfold as the service %s", unit).
 					WithHint("to stop that: sudo systemctl disable --now %s", unit)
 			}
 		}

@@ -28,7 +28,7 @@ func pinCommand() *cli.Command {
 		Usage: "pin CIDs; list, remove and restore items",
 		Subcommands: []*cli.Command{{
 			Name: "add", Usage: "pin CIDs", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
-			Description: "Returns when the item is saved on this peer's disk. The members then fetch\n" +
+			Description: "Returns when the item is saved on this computer's disk. The members then fetch\n" +
 				"their copies: `pinfold status CID` shows how far they are.\n" +
 				"If the CID is already pinned, only the options you give change. Clear one\n" +
 				"with an empty value: --name \"\", --tags \"\". --expire-in 0 means never.\n" +

@@ -192,7 +192,7 @@ func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[pi
 func restoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "bring removed items back", ArgsUsage: "[CID …]",
-		Description: "Restores items by CID, by name, by the time of their removal, or all. A peer\n" +
+		Description: "Restores items by CID, by name, by the time of their removal, or all. A member\n" +
 			"knows the items that were removed since it joined, for the retention time in\n" +
 			"`pinfold policy show`. The data stays for 7 days: see `pinfold trash`.\n\n" +
 			"Example: pinfold pin restore --since 2h",
@@ -222,7 +222,7 @@ func restore(c *cli.Context, running *client.Client) error {
 			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --filter short")
 	}
 	if err == nil && n == 0 {
-		return pinset.NotFound("this peer knows no removed item that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")
+		return pinset.NotFound("this computer knows no removed item that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")
 	}
 	return err
 }

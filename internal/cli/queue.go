@@ -16,9 +16,9 @@ import (
 
 func queueCommand() *cli.Command {
 	return &cli.Command{
-		Name: "queue", Usage: "show what this peer is fetching; pause, resume or retry it",
+		Name: "queue", Usage: "show what this computer is fetching; pause, resume or retry it",
 		Description: "New items come before repairs, and items with high priority before both. If no\n" +
-			"online peer has the data of an item, it is retried later, or at once with\n`pinfold queue recover`.",
+			"online node has the data of an item, it is retried later, or at once with\n`pinfold queue recover`.",
 		Flags:       []cli.Flag{&cli.IntFlag{Name: "limit", Value: 20, Usage: "show at most `N` waiting items"}},
 		Subcommands: []*cli.Command{pauseCommand(), resumeCommand(), recoverCommand()},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
@@ -83,17 +83,17 @@ func pauseCommand() *cli.Command {
 	return &cli.Command{
 		Name: "pause", Usage: "stop fetching for a while", ArgsUsage: "[TIME]",
 		Description: "Without a TIME, the pause lasts until `pinfold queue resume`, even after a\n" +
-			"restart. Your peer finishes what it is fetching now, and still serves its data.\n\n" +
+			"restart. pinfold finishes what it is fetching now, and still serves its data.\n\n" +
 			"Example: pinfold queue pause 2h",
 		Action: func(c *cli.Context) error {
 			var d time.Duration
-			done := "This peer starts no new download until you run `pinfold queue resume`."
+			done := "This computer starts no new download until you run `pinfold queue resume`."
 			if text := c.Args().First(); text != "" {
 				var err error
 				if d, err = pinset.ParseDuration(text); err != nil || d <= 0 {
 					return pinset.Invalid("pause %q: want a time such as 90m, 2h or 3d", text).WithHint("pinfold queue pause 2h")
 				}
-				done = "This peer starts no new download until " + clock(time.Now().Add(d), time.Now()) + "."
+				done = "This computer starts no new download until " + clock(time.Now().Add(d), time.Now()) + "."
 			}
 
 			running, err := connect(c)
@@ -115,14 +115,14 @@ func resumeCommand() *cli.Command {
 			if err := running.Resume(c.Context); err != nil {
 				return err
 			}
-			return printDone(c, "This peer fetches items again.")
+			return printDone(c, "This computer fetches items again.")
 		}),
 	}
 }
 
 func gcCommand() *cli.Command {
 	return &cli.Command{
-		Name: "gc", Usage: "delete unpinned data from this peer's IPFS node",
+		Name: "gc", Usage: "delete unpinned data from this computer's IPFS node",
 		Description: "Keeps everything that is pinned, by the cluster or by you. The embedded IPFS\n" +
 			"node does this by itself when it needs the space.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the CIDs of the deleted blocks"}},
@@ -153,7 +153,7 @@ func gcCommand() *cli.Command {
 
 func verifyCommand() *cli.Command {
 	return &cli.Command{
-		Name: "verify", Usage: "look for damaged data on this peer's IPFS node",
+		Name: "verify", Usage: "look for damaged data on this computer's IPFS node",
 		Description: "Reads all blocks, which can take hours, and fails if any are damaged or missing.\n" +
 			"Such a copy does not count until pinfold has fetched the lost blocks again.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
@@ -166,7 +166,7 @@ func verifyCommand() *cli.Command {
 			if self, err := running.Self(c.Context); err == nil && strings.HasPrefix(self.IPFS.Agent, "kubo") {
 				hint += ". To repair your own pins: ipfs repo verify --heal"
 			}
-			return pinset.Errorf(pinset.KindInternal, "data on this peer's IPFS node is damaged or missing").WithHint("%s", hint)
+			return pinset.Errorf(pinset.KindInternal, "data on this computer's IPFS node is damaged or missing").WithHint("%s", hint)
 		}),
 	}
 }
@@ -209,7 +209,7 @@ func printPause(c *cli.Context, end time.Time) {
 
 func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) string, wide bool) {
 	if len(q.Running)+q.Waiting+q.Delayed == 0 {
-		fmt.Fprintln(out, "this peer has nothing to fetch")
+		fmt.Fprintln(out, "this computer has nothing to fetch")
 		return
 	}
 

@@ -45,12 +45,12 @@ func receiptCommand() *cli.Command {
 func verifyReceiptCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "check a receipt or an audit report, also as a page", ArgsUsage: "FILE",
-		Description: "Works offline and without a running peer. With -, reads standard input. The exit\n" +
+		Description: "Works offline; pinfold need not run. With -, reads standard input. The exit\n" +
 			"code is 0 only if the file is valid.\n\n" +
 			"The steward signs the list of members. If you are not a member, ask one for the\n" +
 			"steward's ID, which `pinfold steward` shows. Members need --steward only for a\n" +
 			"file that a former steward has signed.",
-		Flags:  []cli.Flag{&cli.StringFlag{Name: "steward", Usage: "the peer `ID` of the steward", DefaultText: "your peer's steward"}},
+		Flags:  []cli.Flag{&cli.StringFlag{Name: "steward", Usage: "the peer `ID` of the steward", DefaultText: "your cluster's steward"}},
 		Action: verifyReceipt,
 	}
 }

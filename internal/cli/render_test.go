@@ -170,7 +170,7 @@ func TestMemberState(t *testing.T) {
 		want    string
 	}{
 		{pinset.Peer{State: "active", Agrees: true}, false, "online"},
-		{pinset.Peer{State: "active", Agrees: true, Self: true}, false, "online (this peer)"},
+		{pinset.Peer{State: "active", Agrees: true, Self: true}, false, "online (this computer)"},
 		{pinset.Peer{State: "active"}, false, "syncing"},
 		{pinset.Peer{State: "draining"}, false, "draining"},
 		{pinset.Peer{State: "active", LastSeen: noon.Add(-time.Hour)}, true, "offline since 11:00"},
@@ -230,7 +230,7 @@ func TestNextCompaction(t *testing.T) {
 	}{
 		{pinset.AutoCompaction{Long: true}, "only when you run `pinfold state compact`"},
 		{pinset.AutoCompaction{Auto: true}, "automatic, once the history is much longer than the list of items"},
-		{pinset.AutoCompaction{Auto: true, Long: true}, "due; this peer is starting it"},
+		{pinset.AutoCompaction{Auto: true, Long: true}, "due; pinfold is starting it"},
 	} {
 		if got := nextCompaction(row.c); !strings.HasPrefix(got, row.want) {
 			t.Errorf("%+v: got %q, want %q", row.c, got, row.want)
@@ -264,7 +264,7 @@ func TestLeft(t *testing.T) {
 			[]string{"12 items (3 GB) removed", "2 items (40 MB) kept", "bafyA\n    and 1 more", "anyway: ipfs pin rm", "1 item (5 B) kept", "3 pins of your own"}, []string{"not available"}},
 		{"no IPFS node", pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1}, NodeError: "refused"}, leaveReply{},
 			[]string{"no other member was online", "The IPFS node is not available", "(refused)", "will stop after that"}, nil},
-		{"evicted before", pinset.LeaveResult{}, leaveReply{Announced: true, Ended: true}, []string{"already removed this peer", "pinfold --dir OTHER join"}, nil},
+		{"evicted before", pinset.LeaveResult{}, leaveReply{Announced: true, Ended: true}, []string{"already removed this computer", "pinfold --dir OTHER join"}, nil},
 	} {
 		var out strings.Builder
 		tc.how.LeaveResult = tc.w

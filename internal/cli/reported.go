@@ -72,7 +72,7 @@ func describePublicPage(p publish.Published) string {
 		text += "\n" + wrap(volunteer.DescribeSums(p.Volunteers), 0)
 	}
 	if p.Volunteers.Unreachable {
-		text += "\n" + wrap("This peer has no public address yet, so volunteers cannot check in, and choose at random. If that lasts, open its port in your router.", 0)
+		text += "\n" + wrap("This computer has no public address yet, so volunteers cannot check in, and choose at random. If that lasts, open its port in your router.", 0)
 	}
 	return text
 }

@@ -114,9 +114,9 @@ func (s *screen) verdict() string {
 	text := o.Title + "."
 	switch {
 	case s.self.State == "left":
-		return "This peer is no longer a member, and gets no new items.\n"
+		return "This computer is no longer a member, and gets no new items.\n"
 	case o.CutOff && len(o.About) == 0:
-		return wrap(text+" This peer cannot tell whether your items are safe.", 0) + "\n"
+		return wrap(text+" This computer cannot tell whether your items are safe.", 0) + "\n"
 	case (o.Reading || o.Counting) && len(o.About) == 0:
 		return wrap(text+" It is not known yet whether your items are safe.", 0) + "\n"
 	case o.Verdict == pinset.VerdictNoted && o.Holes:
@@ -186,7 +186,7 @@ func (s *screen) entries() []string {
 
 	var notes []string
 	if s.self.Traffic != "" {
-		notes = append(notes, "this peer: "+s.self.Traffic)
+		notes = append(notes, "this computer: "+s.self.Traffic)
 	}
 	notes = append(notes, s.agreement.Sync, s.volunteers)
 	for _, f := range s.findings {

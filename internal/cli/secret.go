@@ -12,12 +12,12 @@ import (
 func secretCommand() *cli.Command {
 	return &cli.Command{
 		Name: "secret", Usage: "open or close a shared secret (admins only)",
-		Description: "Peers with the same PINFOLD_SECRET join one cluster while that secret is open.\n" +
+		Description: "Hosts with the same PINFOLD_SECRET join one cluster while that secret is open.\n" +
 			"`pinfold peers evict` closes it by itself, and changes the rendezvous key, with\n" +
 			"which members find each other.",
 		Subcommands: []*cli.Command{{
 			Name: "rotate", Usage: "close the old secret, and open a new one",
-			Description: "To open a new shared secret, first set it, and restart this peer.\n\n" +
+			Description: "To open a new shared secret, first set it, and restart pinfold.\n\n" +
 				"Also use this if an invite has reached the wrong people. The members get a new\n" +
 				"rendezvous key, also those that are offline now. Other open invites still\n" +
 				"work, but only while one of the addresses in them does.",
@@ -30,8 +30,8 @@ func printRotated(c *cli.Context, r members.Rotated) {
 	fmt.Fprintln(c.App.Writer, "Changed the rendezvous key, and closed the invites without limits.\nThe members get the new key by themselves.")
 	switch r.Secret {
 	case identity.SecretOpen:
-		fmt.Fprintln(c.App.Writer, "The new shared secret is open: peers that have it can join now.")
+		fmt.Fprintln(c.App.Writer, "The new shared secret is open: computers that have it can join now.")
 	case identity.SecretClosed:
-		fmt.Fprintln(c.App.Writer, "The shared secret is closed for good. To open a new one, set PINFOLD_SECRET,\nrestart this peer, and repeat this command.")
+		fmt.Fprintln(c.App.Writer, "The shared secret is closed for good. To open a new one, set PINFOLD_SECRET,\nrestart pinfold, and repeat this command.")
 	}
 }

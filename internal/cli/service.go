@@ -24,11 +24,11 @@ import (
 
 func serviceCommand() *cli.Command {
 	return &cli.Command{
-		Name: "service", Usage: "keep this peer running in the background",
+		Name: "service", Usage: "keep pinfold running in the background",
 		Description: "A service runs without a terminal. The system starts it together with the\n" +
 			"computer, and starts it again if it fails.\n\nExample: pinfold service install",
 		Subcommands: []*cli.Command{{
-			Name: "install", Usage: "start this peer now and whenever the computer starts",
+			Name: "install", Usage: "start pinfold now and whenever the computer starts",
 			Description: "Saves your options, and the settings in environment variables, in the\n" +
 				"configuration file. The service would not see the environment variables of this\n" +
 				"terminal.\n\nOn Windows, use a terminal with administrator rights.",
@@ -41,7 +41,7 @@ func serviceCommand() *cli.Command {
 			Name: "uninstall", Usage: "stop the service and remove it; your data stays",
 			Action: unlessPackaged(uninstallService),
 		}, {
-			Name: "run", Usage: "run the peer as the service does, with a log file",
+			Name: "run", Usage: "run pinfold as the service does, with a log file",
 			Action: runService,
 		}},
 	}
@@ -114,7 +114,7 @@ func installService(c *cli.Context) error {
 	}
 
 	return printResult(c, map[string]string{"directory": string(dir), "log": dir.Log()},
-		fmt.Sprintf("The peer in %s now runs in the background. %s\n\n  log     %s\n  status  %s service status\n  stop    %s service uninstall",
+		fmt.Sprintf("pinfold now runs in the background, in %s. %s\n\n  log     %s\n  status  %s service status\n  stop    %s service uninstall",
 			dir, when, dir.Log(), dir.Program(), dir.Program()))
 }
 
@@ -162,7 +162,7 @@ func uninstallService(c *cli.Context) error {
 	if err := s.Uninstall(); err != nil {
 		return serviceError("uninstall", err)
 	}
-	return printDone(c, fmt.Sprintf("The service is stopped and removed. Your data stays in %s\nTo start the peer in this terminal: %s up", dir, dir.Program()))
+	return printDone(c, fmt.Sprintf("The service is stopped and removed. Your data stays in %s\nTo start pinfold in this terminal: %s up", dir, dir.Program()))
 }
 
 type serviceStatus struct {

@@ -19,11 +19,11 @@ import (
 // settings with `pinfold config set`.
 func settingFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "name", Usage: "`NAME` of this peer that the other members see"},
+		&cli.StringFlag{Name: "name", Usage: "`NAME` of this computer that the other members see"},
 		&cli.StringFlag{Name: "give", Usage: "lend `SIZE` of disk space, as in 500GB"},
-		&cli.StringFlag{Name: "household", Usage: "`NAME` of the peer's household; copies are spread over households"},
-		&cli.StringFlag{Name: "region", Usage: "`NAME` of the region that the peer is in; copies are spread over regions"},
-		&cli.StringSliceFlag{Name: "tags", Aliases: []string{"tag"}, Usage: "`TAGS` of this peer, as in ssd,eu; items can require them"},
+		&cli.StringFlag{Name: "household", Usage: "`NAME` of the computer's household; copies are spread over households"},
+		&cli.StringFlag{Name: "region", Usage: "`NAME` of the region that the computer is in; copies are spread over regions"},
+		&cli.StringSliceFlag{Name: "tags", Aliases: []string{"tag"}, Usage: "`TAGS` of this computer, as in ssd,eu; items can require them"},
 	}
 }
 
@@ -89,7 +89,7 @@ func isPolicyKey(key string) bool {
 }
 
 func policyKeyError(key string) *pinset.Error {
-	return pinset.Invalid("%s is part of the cluster's policy, and not a setting of this peer", key)
+	return pinset.Invalid("%s is part of the cluster's policy, and not a setting of this computer", key)
 }
 
 func policyCommand() *cli.Command {
@@ -101,7 +101,7 @@ func policyCommand() *cli.Command {
 		}, {
 			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: assignmentsUsage,
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n" +
-				"KEY VALUE works like KEY=VALUE. For this peer alone, see `pinfold config set`.\n\n" +
+				"KEY VALUE works like KEY=VALUE. For this computer, see `pinfold config set`.\n\n" +
 				"Example: pinfold policy set replication=2..3 grace=2d",
 			Flags:  []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag(), loseFlag()},
 			Action: setPolicy,
@@ -118,7 +118,7 @@ func setPolicy(c *cli.Context) error {
 	changes := map[string]string{}
 	for _, a := range given {
 		if config.CheckKey(a.key) == nil {
-			return pinset.Invalid("%s is a setting of this peer, and not part of the cluster's policy", a.key).WithHint("pinfold config set %s", a)
+			return pinset.Invalid("%s is a setting of this computer, and not part of the cluster's policy", a.key).WithHint("pinfold config set %s", a)
 		}
 		changes[a.key] = a.value
 	}

@@ -30,15 +30,15 @@ func stateCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name: "export", Usage: "save the list of items", ArgsUsage: "[FILE]",
 			Description: "Writes a new FILE, or to standard output. The format is JSON lines, signed by\n" +
-				"this peer, which ipfs-cluster can also import. The data itself is not exported.\n" +
-				"It also works while the peer is stopped.\n\n" +
+				"this computer, which ipfs-cluster can also import. The data is not exported.\n" +
+				"It also works while pinfold is stopped.\n\n" +
 				"Example: pinfold state export pins.jsonl",
 			Flags:  []cli.Flag{&cli.BoolFlag{Name: "car", Usage: "write a CAR file instead"}},
 			Action: stateExport,
 		}, {
 			Name: "publish", Usage: "keep the list of items under an IPNS name (admins only)",
 			Description: shownToStrangers() + "\n" +
-				"This peer publishes again each hour if something has changed. The cluster must\n" +
+				"This computer publishes again each hour after a change. The cluster must\n" +
 				"be public: pinfold policy set public=true",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "stop", Usage: "stop publishing"},
@@ -400,7 +400,7 @@ func nextCompaction(c pinset.AutoCompaction) string {
 	case !c.Long:
 		return "automatic, once the history is much longer than the list of items"
 	}
-	return "due; this peer is starting it"
+	return "due; pinfold is starting it"
 }
 
 func printUsualReplication(c *cli.Context, i pinset.Import) {
@@ -439,7 +439,7 @@ func printImported(out io.Writer, i pinset.Import) {
 		{i.Same, "already pinned, with the same options"},
 		{i.Kept, "already pinned with other options, which stay unchanged (see --replace)"},
 		{i.Expired, "skipped, because they have expired"},
-		{i.Dropped, "peers ignored, because they are not members of this cluster"},
+		{i.Dropped, "computers ignored, because they are not members of this cluster"},
 	} {
 		if note.n > 0 {
 			fmt.Fprintf(out, "%d %s\n", note.n, note.text)

@@ -26,14 +26,14 @@ func statusCommand() *cli.Command {
 		Name: "status", Usage: "show whether everything is all right", ArgsUsage: "[NAME …]",
 		Description: "Says on one screen whether your items are safe, what is in the way, and what to\n" +
 			"do about it. That includes the problems of other clusters of this computer.\n" +
-			"The exit code is 0 whenever the peer answers. For a test, use: pinfold health\n" +
+			"The exit code is 0 whenever pinfold answers. For a test, use: pinfold health\n" +
 			"With a name or a CID, shows the copies of that item.\n" +
 			"For an item that is called explain, type: pinfold status -- explain\n\nExample: pinfold status --all",
 		Subcommands: []*cli.Command{explainCommand()},
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "all", Usage: "list every item"},
 			allVersionsFlag("with --all, also list older versions that have enough copies"),
-			&cli.BoolFlag{Name: "local", Usage: "ask only this peer"},
+			&cli.BoolFlag{Name: "local", Usage: "ask only this computer"},
 			stateFilterFlag(),
 			&cli.BoolFlag{Name: "files", Usage: "list the files that are missing, or at risk in a split item"},
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network partition, and conflicts"},
@@ -140,7 +140,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 		return err
 	case c.Bool("local"):
 		printHealthErrors(c, running)
-		_, err = fmt.Fprintf(out, "%s on this peer\n", listed)
+		_, err = fmt.Fprintf(out, "%s on this computer\n", listed)
 		return err
 	case c.IsSet("filter"):
 		_, err = fmt.Fprintln(out, listed)
@@ -196,9 +196,9 @@ func statusMerges(c *cli.Context, running *client.Client) error {
 func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	needed := preview.Needed
 	if needed.Copies == 0 {
-		return "the others have all data of this peer, so you can leave now (pinfold leave)"
+		return "the others have all data of this computer, so you can leave now (pinfold leave)"
 	}
-	return fmt.Sprintf("this peer is draining: others still need %s (%s) from it", count(needed.Copies, "copy"), pinset.FormatSize(needed.Bytes)) + waitsFor(preview, names)
+	return fmt.Sprintf("this computer is draining: others still need %s (%s) from it", count(needed.Copies, "copy"), pinset.FormatSize(needed.Bytes)) + waitsFor(preview, names)
 }
 
 // waitsFor names the members that a leaving peer waits for, as the end of a sentence.

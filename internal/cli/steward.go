@@ -27,14 +27,14 @@ func stewardCommand() *cli.Command {
 		},
 		Subcommands: []*cli.Command{{
 			Name: "give", Usage: "hand the role over to another member (steward only)", ArgsUsage: "NAME",
-			Description: "The member must be online. All peers follow by themselves. You stay an admin,\n" +
+			Description: "The member must be online. All members follow by themselves. You stay an admin,\n" +
 				"until the new steward changes that. Only that member can give the role back.\n\nExample: pinfold steward give bob",
 			Flags:  []cli.Flag{yesFlag("agree that changes of a former admin count again")},
 			Action: onMember(giveSteward),
 		}, {
 			Name: "claim", Usage: "take the role, if the steward's key is lost or stolen",
 			Description: "Each other member must then agree, with `pinfold steward accept`. Until it does,\n" +
-				"its peer gets no changes from yours. So talk to the others first.\n\n" +
+				"its computer gets no changes from yours. So talk to the others first.\n\n" +
 				"If the key was stolen, give a time that begins before the theft.\n\nExample: pinfold steward claim --since 2d",
 			Flags: []cli.Flag{
 				sinceFlag("the steward's key"), guestsFlag(), yesFlag("do not ask; without --old, evict the old steward"),
@@ -67,7 +67,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 	say := func(text string) { fmt.Fprintln(c.App.Writer, "\n"+wrap(inCluster(c.App, text), 0)) }
 	for _, claim := range s.Claims {
 		if !claim.Confirmed {
-			say(fmt.Sprintf("Unconfirmed: %s. This peer cannot accept it.", claim.WhyUnconfirmed()))
+			say(fmt.Sprintf("Unconfirmed: %s. This computer cannot accept it.", claim.WhyUnconfirmed()))
 			continue
 		}
 		if claim.Rival {
@@ -85,7 +85,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 func stewardState(s members.Steward) string {
 	switch {
 	case s.Self:
-		return "this peer"
+		return "this computer"
 	case s.Online:
 		return "online"
 	case s.LastSeen.IsZero():
@@ -137,11 +137,11 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 		return err
 	}
 	if len(guests) > 0 {
-		done.Notes = append(done.Notes, "as an admin, this peer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
+		done.Notes = append(done.Notes, "as an admin, this computer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
 	}
 
 	now, _ := client.Get(c.Context, running, members.GetSteward) // the claim is made even if this fails
-	if err := done.print(c, "This peer is now the steward."); err != nil || c.Bool("json") {
+	if err := done.print(c, "This computer is now the steward."); err != nil || c.Bool("json") {
 		return err
 	}
 
@@ -226,7 +226,7 @@ func acceptSteward(c *cli.Context, running *client.Client, id peer.ID) error {
 	if err != nil {
 		return err
 	}
-	return done.print(c, "This peer has accepted "+c.Args().First()+" as the steward.")
+	return done.print(c, "This computer has accepted "+c.Args().First()+" as the steward.")
 }
 
 func askAboutAccepting(c *cli.Context, running *client.Client, change members.Change) error {

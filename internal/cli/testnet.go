@@ -20,14 +20,14 @@ import (
 func testnetCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "testnet",
-		Usage: "try pinfold with several peers on this computer",
-		Description: "Three peers get files, are partitioned, go on, and merge again. Then one dies.\n" +
-			"With --peers, --keep, --homes or --topology, the peers only get sample files.\n" +
-			"Ctrl-C stops the peers and deletes their data. Until then, in another terminal:\n" +
-			"  pinfold --dir DIR/p2 status     talk to the second peer\n" +
+		Usage: "try pinfold with several members on this computer",
+		Description: "Three members get files, are partitioned, go on, and merge again. Then one dies.\n" +
+			"With --peers, --keep, --homes or --topology, the members only get sample files.\n" +
+			"Ctrl-C stops them and deletes their data. Until then, in another terminal:\n" +
+			"  pinfold --dir DIR/p2 status     talk to the second member\n" +
 			"  pinfold testnet cut p1,p2 p3    partition the network\n" +
 			"  pinfold testnet heal            reconnect it\n\n" +
-			"With --homes, each peer is behind a router of its own. A simulated Internet with\n" +
+			"With --homes, each member is behind its own router. A simulated Internet with\n" +
 			"public IPFS nodes connects the routers. This needs Linux, root and Kubo:\n" +
 			"  sudo pinfold testnet --homes 3 --nat port-restricted,symmetric\n" +
 			"  sudo pinfold testnet move p1    give the router of p1 a new public address\n\n" +
@@ -37,19 +37,19 @@ func testnetCommand() *cli.Command {
 			"  cylinder              one cluster uses another\n" +
 			"  inverse-multi-ring    two clusters use the same third one",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "peers", Value: 3, Usage: "start `N` peers"},
-			&cli.IntFlag{Name: "homes", Usage: "start `N` peers, each behind a router of its own"},
+			&cli.IntFlag{Name: "peers", Value: 3, Usage: "start `N` members"},
+			&cli.IntFlag{Name: "homes", Usage: "start `N` members, each behind a router of its own"},
 			&cli.StringFlag{Name: "nat", Value: "port-restricted", Usage: "`KIND` of the routers: " + strings.Join(testnet.Places, ", ") + "; with a list, the first router is of the first kind, and so on"},
 			&cli.StringFlag{Name: "topology", Usage: "start several clusters, connected as a `TOPOLOGY`: " + strings.Join(testnet.Topologies, ", ")},
 			&cli.BoolFlag{Name: "kubo", Usage: "use Kubo (the ipfs program) instead of embedded IPFS nodes"},
 			&cli.StringFlag{Name: "keep", Usage: "keep the data in `DIR`"},
-			&cli.StringFlag{Name: "give", Value: "10GB", DefaultText: "10GB", Usage: "each peer lends `SIZE` of disk space"},
+			&cli.StringFlag{Name: "give", Value: "10GB", DefaultText: "10GB", Usage: "each member lends `SIZE` of disk space"},
 			&cli.BoolFlag{Name: "once", Usage: "stop after the last step; exit with 1 if a step fails"},
 		},
 		Action: runTestnet,
 		Subcommands: []*cli.Command{{
 			Name: "cut", Usage: "partition the network of the running testnet", ArgsUsage: "GROUP [GROUP …]",
-			Description: "Only peers in the same group can reach each other. A peer in no group is alone.\n\n" +
+			Description: "Only members in the same group can reach each other. One in no group is alone.\n\n" +
 				"Example: pinfold testnet cut p1,p2 p3",
 			Flags: []cli.Flag{inFlag()},
 			Action: withTestnet("The network is partitioned. To reconnect it: pinfold testnet heal", func(c *cli.Context, net *testnet.Network) error {
@@ -58,11 +58,11 @@ func testnetCommand() *cli.Command {
 		}, {
 			Name: "heal", Usage: "reconnect a testnet after `testnet cut`",
 			Flags:  []cli.Flag{inFlag()},
-			Action: withTestnet("All peers can reach each other again.", func(c *cli.Context, net *testnet.Network) error { return net.Heal(c.Context) }),
+			Action: withTestnet("All members can reach each other again.", func(c *cli.Context, net *testnet.Network) error { return net.Heal(c.Context) }),
 		}, {
-			Name: "move", Usage: "give the routers of peers new public addresses", ArgsUsage: "PEER [PEER …]",
+			Name: "move", Usage: "give the routers of members new public addresses", ArgsUsage: "PEER [PEER …]",
 			Flags: []cli.Flag{inFlag()},
-			Action: withTestnet("The peers will find each other again within two minutes.", func(c *cli.Context, net *testnet.Network) error {
+			Action: withTestnet("The members will find each other again within two minutes.", func(c *cli.Context, net *testnet.Network) error {
 				for _, name := range c.Args().Slice() {
 					if err := net.Move(c.Context, name); err != nil {
 						return err
@@ -105,7 +105,7 @@ func runTestnet(c *cli.Context) error {
 
 	defer stopWithoutReader(c)()
 	out := c.App.Writer
-	fmt.Fprintln(out, "starting the peers …")
+	fmt.Fprintln(out, "starting the members …")
 	opts := testnet.Options{Peers: c.Int("peers"), Dir: c.String("keep"), Keep: c.IsSet("keep"), Exe: exe, Give: c.String("give")}
 	if c.IsSet("homes") {
 		opts.Peers, opts.Homes = c.Int("homes"), strings.Split(c.String("nat"), ",")
@@ -224,7 +224,7 @@ func spreadSample(c *cli.Context, net *testnet.Network, clusters []*testnet.Netw
 // testnetCommands returns a text with the commands that the user can try.
 func testnetCommands(c *cli.Context, net *testnet.Network) (string, error) {
 	program, first := testnetProgram(c), net.Peers[0]
-	lines := []string{"", "The peers run on until Ctrl-C. Try this in another terminal:"}
+	lines := []string{"", "The members run on until Ctrl-C. Try this in another terminal:"}
 	if !c.IsSet("topology") && len(net.Peers) > 1 {
 		in := ""
 		if c.IsSet("keep") {

@@ -99,7 +99,7 @@ func boardLines(views []testnet.View, withColours bool) string {
 		return fmt.Sprintf("\033[%dm%s\033[m", colour, text)
 	}
 
-	text := "\n   PEER  SIDE  ITEMS  COPIES  DIGEST\n"
+	text := "\n   NAME  SIDE  ITEMS  COPIES  DIGEST\n"
 	var digests []string
 	for _, v := range views {
 		if !v.Answers() {

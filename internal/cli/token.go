@@ -15,7 +15,7 @@ import (
 
 func tokenCommand() *cli.Command {
 	return &cli.Command{
-		Name: "token", Usage: "manage access tokens for this peer's APIs",
+		Name: "token", Usage: "manage access tokens for this computer's APIs",
 		Description: "A token gives access to the REST API and to the IPFS API:\n" +
 			"  pinfold --api HOST:9094 --token TOKEN COMMAND\n" +
 			"  ipfs --api /dns4/HOST/tcp/9095 --api-auth bearer:TOKEN COMMAND",
@@ -130,7 +130,7 @@ func pinningServiceText(p api.PinningService) string {
 		"In IPFS Desktop, open Settings > Pinning Services > Add Service > Custom:\n\n" +
 		"  Nickname             " + p.Nickname + "\n  API endpoint         " + p.Endpoint + "\n  Secret access token  " + p.Secret
 	if p.IsLocal() {
-		text += "\n\nThis address works only on the computer of the peer. For others, see\n" + pinset.Document("guide/pinning-service.md")
+		text += "\n\nThis address works only on the computer where pinfold runs. For others, see\n" + pinset.Document("guide/pinning-service.md")
 	}
 	return text
 }
@@ -153,7 +153,7 @@ func davText(a dav.Access) string {
 	case a.NetworkURL != "":
 		lines = append(lines, "", "Other devices in your network use "+a.NetworkURL, "The SHA-256 fingerprint of its certificate is", a.Fingerprint)
 	case a.IsLocal():
-		lines = append(lines, "", "This address works only on the computer of the peer. For other devices, run",
+		lines = append(lines, "", "This address works only on the computer where pinfold runs. For other devices, run",
 			"`pinfold web`, and choose This computer > Set up a phone.")
 	}
 	return strings.Join(lines, "\n")

@@ -139,9 +139,9 @@ func acceptEmptying(c *cli.Context, running *client.Client) error {
 	}
 	return show(c, freed, func(c *cli.Context, freed pinset.Amount) {
 		if freed.Copies == 0 {
-			fmt.Fprintln(c.App.Writer, "no admin has asked to delete anything that is in this peer's trash")
+			fmt.Fprintln(c.App.Writer, "no admin has asked to delete anything that is in this computer's trash")
 		} else {
-			fmt.Fprintf(c.App.Writer, "deleted %s from this peer's trash\n", pinset.FormatSize(freed.Bytes))
+			fmt.Fprintf(c.App.Writer, "deleted %s from this computer's trash\n", pinset.FormatSize(freed.Bytes))
 		}
 	})
 }

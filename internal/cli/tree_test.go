@@ -116,7 +116,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"pin ad", 2, []string{`unknown command "pin ad"`, "hint: pinfold pin add"}},
 		{"pin add", 2, []string{"wrong number of arguments (0)", "usage: pinfold pin add CID"}},
 		{"pin add --no-such-flag x", 2, []string{"no-such-flag", "pinfold pin add --help"}},
-		{"--dir NONE status", 7, []string{"no peer is running in NONE", "pinfold --dir NONE up"}},
+		{"--dir NONE status", 7, []string{"pinfold is not running in NONE", "pinfold --dir NONE up"}},
 		{"add NONE", 3, []string{"NONE"}},
 		{"--dir NONE add help", 3, []string{statHelp}}, // "help" is the name of a file here, not the help command of urfave/cli
 		{"--dir NONE drain h", 7, []string{"pinfold --dir NONE up"}},

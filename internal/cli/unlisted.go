@@ -15,7 +15,7 @@ import (
 func unlistedCommand() *cli.Command {
 	list := shows(unlisted.List, printUnlisted)
 	return &cli.Command{
-		Name: "unlisted", Usage: "list, pin or delete data on this peer that is in no item",
+		Name: "unlisted", Usage: "list, pin or delete data on this computer that is in no item",
 		Description: "If a disk comes from another computer, or the data directory was lost or\n" +
 			"restored, the disk can have data that is in no item. pinfold keeps it until you\n" +
 			"decide.",
@@ -34,7 +34,7 @@ func unlistedCommand() *cli.Command {
 			Action:      withPeer(pinUnlisted),
 		}, {
 			Name: "delete", Usage: "delete the data for good", ArgsUsage: "[NAME or CID …]",
-			Description: "Without arguments, this deletes all unlisted data. It works only on the\npeer's computer.\n\nExample: pinfold unlisted delete holiday",
+			Description: "Without arguments, this deletes all unlisted data. It works only on the\ncomputer where pinfold runs.\n\nExample: pinfold unlisted delete holiday",
 			Flags:       []cli.Flag{yesFlag("do not ask")},
 			Action:      withPeer(deleteUnlisted),
 		}},
@@ -43,7 +43,7 @@ func unlistedCommand() *cli.Command {
 
 func printUnlisted(c *cli.Context, items []unlisted.Item) {
 	if len(items) == 0 {
-		fmt.Fprintln(c.App.Writer, "this peer has no unlisted data")
+		fmt.Fprintln(c.App.Writer, "this computer has no unlisted data")
 		return
 	}
 	printUnlistedTable(c, items)
@@ -99,7 +99,7 @@ func unlistedPartial(r unlisted.Result) string {
 	if r.Partial == 0 {
 		return ""
 	}
-	return fmt.Sprintf("\nThis peer has only some parts of %s. For the rest, let peers with the\n"+
+	return fmt.Sprintf("\nThis computer has only some parts of %s. For the rest, let computers with the\n"+
 		"disks of the other members join: pinfold invite", count(r.Partial, "split item"))
 }
 

@@ -24,18 +24,18 @@ import (
 func upCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "up",
-		Usage: "start this peer",
+		Usage: "start pinfold",
 		Description: "The first start creates a key and a new cluster. Data goes into Kubo if it runs\n" +
 			"on this computer, otherwise into an embedded IPFS node. Unless you use --give,\n" +
-			"the peer lends half of the free disk space.\n\n" +
+			"this computer lends half of the free disk space.\n\n" +
 			"If you are in several clusters, this starts all of them. The options then apply\n" +
 			"to the default cluster, or to the one in --cluster.\n\n" +
-			"If the variable PINFOLD_INVITE contains an invite, the peer first joins that\n" +
+			"If the variable PINFOLD_INVITE contains an invite, pinfold first joins that\n" +
 			"cluster, unless it is a member already.\n\n" +
-			"With PINFOLD_SECRET and PINFOLD_PEERS, a new peer forms one cluster with those\n" +
+			"With PINFOLD_SECRET and PINFOLD_PEERS, a new host forms one cluster with those\n" +
 			"hosts. It waits until they answer.\n\n" +
 			"If you have installed the service, this starts the service and returns.\n\n" +
-			"With --verbose, it also prints the addresses of the peer, its APIs and gateway.\n\n" +
+			"With --verbose, it also prints its addresses, and those of the APIs and gateway.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
 		Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: func(c *cli.Context) error {
@@ -85,8 +85,8 @@ func upCommand() *cli.Command {
 func initCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "init",
-		Usage: "create a peer and its cluster, without starting the peer",
-		Description: "`pinfold up` does this by itself at the first start. For a peer that exists,\n" +
+		Usage: "create a cluster, without starting pinfold",
+		Description: "`pinfold up` does this by itself at the first start. For a cluster that exists,\n" +
 			"init only saves the options.\n\nExample: pinfold init --name alice --give 500GB",
 		Flags: append(settingFlags(),
 			&cli.StringFlag{Name: "cluster", Usage: "`NAME` of the new cluster"},
@@ -105,7 +105,7 @@ func initCommand() *cli.Command {
 
 			done := fmt.Sprintf("created cluster %s\nin %s", made.Cluster, dir)
 			if made.Cluster == "" {
-				done = fmt.Sprintf("saved the settings in %s\nthe peer joins or founds its cluster when it starts", dir.Config())
+				done = fmt.Sprintf("saved the settings in %s\nthis computer joins or founds its cluster when pinfold starts", dir.Config())
 			}
 			if made.Known {
 				done = fmt.Sprintf("saved the settings in %s\nalready in cluster %s", dir.Config(), made.Cluster)
@@ -205,8 +205,8 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 	next.Row("  "+dir.Program()+" status", "show whether everything is all right")
 	fmt.Fprintln(w, "\nnext, in another terminal:")
 	next.Flush()
-	fmt.Fprintln(w, "\nCtrl-C stops this peer. Until then, you see here which members come and go.")
-	fmt.Fprintf(w, "To keep the peer running without this terminal, stop it and type:\n  %s service install\n", dir.Program())
+	fmt.Fprintln(w, "\nCtrl-C stops pinfold. Until then, you see here which members come and go.")
+	fmt.Fprintf(w, "To keep pinfold running without this terminal, stop it and type:\n  %s service install\n", dir.Program())
 }
 
 func printAddresses(w io.Writer, g daemon.StartInfo) {

@@ -53,7 +53,7 @@ func startVolunteer(c *cli.Context) error {
 		return err
 	}
 	if c.String("api") != "" {
-		return pinset.Invalid("volunteer does not work with --api").WithHint("run the command on the computer of that peer")
+		return pinset.Invalid("volunteer does not work with --api").WithHint("run the command on the computer where pinfold runs")
 	}
 
 	options, err := namingOptions(c)
@@ -147,7 +147,7 @@ func firstShare(c *cli.Context, dir datadir.Dir, source string) string {
 	running := client.New(dir.Socket(), "")
 	defer running.Close()
 	running.Notify = func() {
-		fmt.Fprintln(c.App.ErrWriter, "still reading the published list (after Ctrl-C, your peer goes on)")
+		fmt.Fprintln(c.App.ErrWriter, "still reading the published list (after Ctrl-C, pinfold goes on)")
 	}
 	s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: source})
 	if err != nil {

@@ -16,10 +16,10 @@ import (
 
 func vouchCommand() *cli.Command {
 	return &cli.Command{
-		Name: "vouch", Usage: "let this peer rely on the copies of new members", ArgsUsage: "[NAME...]",
+		Name: "vouch", Usage: "let this computer rely on the copies of new members", ArgsUsage: "[NAME...]",
 		Description: "The thief of an admin's key could let in computers of its own. So for the time\n" +
-			"in tracker.keep, your peer keeps copies that have moved to new members. If you\n" +
-			"know these members, vouch for them, and your peer frees that space.\n\n" +
+			"in tracker.keep, pinfold keeps copies that have moved to new members. If you\n" +
+			"know these members, vouch for them, and pinfold frees that space.\n\n" +
 			"This counts only on this computer, and not for members who join later.\n\n" +
 			"Example: pinfold peers vouch --all",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "list all new members, and vouch for them"}, yesFlag("do not ask")},
@@ -45,7 +45,7 @@ func vouch(c *cli.Context, running *client.Client) error {
 	}
 
 	printList(plain{W: c.App.ErrWriter}, "New members:", lines)
-	if err := insist(c, "This peer will delete its copies of data that has moved to them. Do you know who runs each of these computers?"); err != nil {
+	if err := insist(c, "This computer will delete its copies of data that has moved to them. Do you know who runs each of these computers?"); err != nil {
 		return err
 	}
 

@@ -13,15 +13,15 @@ import (
 // The endpoints of this package.
 var (
 	GetNetwork = api.Endpoint[api.None, pinset.Connectivity]{Method: "GET", Path: "/network", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Describe how this peer is connected to the Internet and to the other members."}
+		Doc: "Describe how this computer is connected to the Internet and to the other members."}
 	GetCapacity = api.Endpoint[api.None, pinset.Capacity]{Method: "GET", Path: "/capacity", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the disk space of all members together."}
 	GetDisk = api.Endpoint[api.None, pinset.RepoStat]{Method: "GET", Path: "/disk", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Return the disk usage of this peer's IPFS node."}
+		Doc: "Return the disk usage of this computer's IPFS node."}
 	ListMirrors = api.Endpoint[api.None, []pinset.Mirror]{Method: "GET", Path: "/mirrors", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "List the members that hold extra copies of all pins of another member."}
+		Doc: "List the members that hold extra copies of all items of another member."}
 	ListVersions = api.Endpoint[VersionQuery, []Version]{Method: "GET", Path: "/versions/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "List all versions of the item that a pin belongs to, the oldest first."}
+		Doc: "List all versions of the item that an item belongs to, the oldest first."}
 	ListFileVersions = api.Endpoint[FileQuery, []FileVersion]{Method: "GET", Path: "/versions/{cid}/file", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Say what each version of an item has at a path, the oldest first."}
 	ListDeleted = api.Endpoint[FileQuery, DeletedFiles]{Method: "GET", Path: "/versions/{cid}/deleted", Scope: pinset.ScopeRead, ForOwners: true,
@@ -29,7 +29,7 @@ var (
 	ListOnlyFiles = api.Endpoint[OnlyQuery, OnlyFiles]{Method: "GET", Path: "/versions/{cid}/only", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Name the files of a version that no other version has, neither at the same path nor with the same content."}
 	FindNameConflicts = api.Endpoint[NameQuery, []pinset.Pin]{Method: "POST", Path: "/name-conflicts", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Return the newest pin of each name that only other members or other folders have used. This changes nothing."}
+		Doc: "Return the newest item of each name that only other members or other folders have used. This changes nothing."}
 	ListFolder = api.Endpoint[FolderQuery, api.FolderPage]{Method: "GET", Path: "/folders/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return one page of a folder, or search it for names. Names without an extension come first, and the rest is sorted by name."}
 	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,

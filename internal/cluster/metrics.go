@@ -27,7 +27,7 @@ func (c *Cluster) Metrics() []metrics.Metric {
 			})},
 		{Name: "member_lent_bytes", Help: "Disk space that a member lends.", Labels: []string{"peer", "name"},
 			Read: perMember(func(m pinset.Peer) uint64 { return m.Lent })},
-		{Name: "member_used_bytes", Help: "Disk space that a member uses for pins of the cluster, according to its latest status report.", Labels: []string{"peer", "name"},
+		{Name: "member_used_bytes", Help: "Disk space that a member uses for items of the cluster, according to its latest status report.", Labels: []string{"peer", "name"},
 			Read: perMember(func(m pinset.Peer) uint64 { return m.Used })},
 	}
 }

@@ -53,7 +53,7 @@ func TestAddAndRemoveMirror(t *testing.T) {
 		say  string
 	}{
 		{p.AddMirror, "peer7", pinset.KindNotFound, `"peer7"`},
-		{p.AddMirror, "peer0", pinset.KindInvalid, "this peer"},
+		{p.AddMirror, "peer0", pinset.KindInvalid, "this computer"},
 		{p.RemoveMirror, "peer1", pinset.KindNotFound, "mirrors no member"},
 	} {
 		if err := tc.do(t.Context(), tc.of); pinset.KindOf(err) != tc.kind || !strings.Contains(err.Error(), tc.say) || pinset.HintOf(err) == "" {

@@ -370,7 +370,7 @@ func (c *Cluster) unpinExpired(ctx context.Context, expired []pinset.Pin) error 
 			continue
 		}
 		if _, err := c.state.Commit(ctx, ops...); err != nil {
-			return fmt.Errorf("remove %d expired pins: %w", len(ops), err)
+			return fmt.Errorf("remove %d expired items: %w", len(ops), err)
 		}
 		c.log.Info("removed expired pins", "count", len(ops))
 	}

@@ -25,7 +25,7 @@ func JoinAgain(ctx context.Context, o Options, invite string) (api.Joined, error
 		return api.Joined{}, err
 	}
 	if len(clusters) == 0 {
-		return api.Joined{}, pinset.NotFound("this peer is in no cluster yet").WithHint("leave out --again")
+		return api.Joined{}, pinset.NotFound("this computer is in no cluster yet").WithHint("leave out --again")
 	}
 	return o.joinAgain(ctx, clusters[0], invite)
 }
@@ -53,7 +53,7 @@ func (o Options) joinAgain(ctx context.Context, c datadir.Cluster, text string) 
 		return api.Joined{}, pinset.Invalid("%v", err).WithHint("copy the whole long line from your friend’s message")
 	}
 	if invite.Cluster != c.ID {
-		return api.Joined{}, pinset.NotFound("the invite is for cluster %q, but this peer is in %q", invite.Name, c.LocalName()).
+		return api.Joined{}, pinset.NotFound("the invite is for cluster %q, but this computer is in %q", invite.Name, c.LocalName()).
 			WithHint("choose the cluster with --cluster NAME. To join a new one, leave out --again")
 	}
 

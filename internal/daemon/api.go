@@ -140,7 +140,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 		return api.Joined{}, errReplacing()
 	}
 
-	joining := pinset.Errorf(pinset.KindUnavailable, "this peer is joining another cluster").WithHint("try again in a few seconds")
+	joining := pinset.Errorf(pinset.KindUnavailable, "this computer is joining another cluster").WithHint("try again in a few seconds")
 	d.timed.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
 	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.dir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
 	if err != nil {
@@ -172,7 +172,7 @@ func checkAPISettings(changes map[string]string) error {
 	for _, s := range config.Settings() {
 		if _, ok := changes[s.Key]; ok && !s.Has("live") {
 			return pinset.Forbidden("%s cannot be changed through the API", s.Key).
-				WithHint("on the computer of that peer, type: %s", pinset.DoConfigSet.With(s.Key, "VALUE"))
+				WithHint("on the computer where pinfold runs, type: %s", pinset.DoConfigSet.With(s.Key, "VALUE"))
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func (d *Daemon) stopWith(cause error) {
 	time.AfterFunc(200*time.Millisecond, func() { d.stop(cause) })
 }
 
-var errLeft = errors.New("this peer has left the cluster")
+var errLeft = errors.New("this computer has left the cluster")
 
 func (d *Daemon) authorise(_ context.Context, text string) (httpserver.Grant, error) {
 	if d.password.matches(text) {
@@ -207,7 +207,7 @@ func (d *Daemon) authorise(_ context.Context, text string) (httpserver.Grant, er
 func (d *Daemon) authorisePeer(_ context.Context, id peer.ID) (httpserver.Grant, error) {
 	l, ok := d.state.Authority().Link(id)
 	if !ok {
-		return httpserver.Grant{}, pinset.Errorf(pinset.KindUnauthorised, "peer %s has no link to this cluster", id)
+		return httpserver.Grant{}, pinset.Errorf(pinset.KindUnauthorised, "computer %s has no link to this cluster", id)
 	}
 
 	d.links.NoteLink(id)

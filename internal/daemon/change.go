@@ -46,7 +46,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 	for _, s := range config.Touched(change) {
 		if !s.Has("live") && !s.Has("token") && !api.CallerOf(ctx).Local {
 			return api.ConfigChanged{}, pinset.Forbidden("a token may not change %s", s.Key).
-				WithHint("on the computer of that peer, type: %s", pinset.DoConfigSet.With(s.Key, "VALUE"))
+				WithHint("on the computer where pinfold runs, type: %s", pinset.DoConfigSet.With(s.Key, "VALUE"))
 		}
 	}
 
@@ -59,7 +59,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 		return api.ConfigChanged{Warnings: warnings}, err
 	}
 	if d.opts.Program == nil {
-		return api.ConfigChanged{}, pinset.Errorf(pinset.KindConflict, "this change needs a restart, but another program runs this peer")
+		return api.ConfigChanged{}, pinset.Errorf(pinset.KindConflict, "this change needs a restart, but another program runs pinfold")
 	}
 	if err := d.opts.checkChange(ctx, change, next); err != nil {
 		return api.ConfigChanged{}, err
@@ -109,7 +109,7 @@ func (a apiDaemon) LastChange(context.Context) (api.ConfigChanged, error) {
 		return api.ConfigChanged{Restarts: true}, nil
 	}
 	if err := a.d.opts.undone; err != nil {
-		return api.ConfigChanged{}, pinset.Errorf(pinset.KindConflict, "nothing has changed, because the peer cannot start with the new settings: %v", err).
+		return api.ConfigChanged{}, pinset.Errorf(pinset.KindConflict, "nothing has changed, because pinfold cannot start with the new settings: %v", err).
 			WithHint("%s", pinset.TodoOf(err))
 	}
 	return api.ConfigChanged{Warnings: a.d.node.notes}, nil

@@ -19,14 +19,14 @@ type Autostart interface {
 
 func (a apiDaemon) Autostart(ctx context.Context) (api.Autostart, error) {
 	if a.d.opts.Autostart == nil {
-		return api.Autostart{Text: "Another program runs this peer."}, nil
+		return api.Autostart{Text: "Another program runs pinfold."}, nil
 	}
 	return a.d.opts.Autostart.State(ctx), nil
 }
 
 func (a apiDaemon) EnableAutostart(ctx context.Context) error {
 	if a.d.opts.Autostart == nil {
-		return pinset.Errorf(pinset.KindConflict, "another program runs this peer")
+		return pinset.Errorf(pinset.KindConflict, "another program runs pinfold")
 	}
 	return a.d.opts.Autostart.Enable(ctx)
 }

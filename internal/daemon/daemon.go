@@ -251,7 +251,7 @@ func movedPortsNote(moved []config.MovedPort) string {
 	for _, m := range moved {
 		each = append(each, fmt.Sprintf("%d in place of %d (%s)", m.To, m.From, m.Key))
 	}
-	return "some of the usual ports are in use, so this peer keeps these: " + strings.Join(each, ", ")
+	return "some of the usual ports are in use, so pinfold keeps these: " + strings.Join(each, ", ")
 }
 
 // StartInfo describes this peer and the problems that were found when it started.

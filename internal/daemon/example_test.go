@@ -44,5 +44,5 @@ func Example() {
 	if err := <-done; err != nil {
 		log.Fatal(err)
 	}
-	// Output: alice is a member of "alice's archive"
+	// Output: alice is a member of "alice's cluster"
 }

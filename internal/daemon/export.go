@@ -26,7 +26,7 @@ func Export(ctx context.Context, d datadir.Dir) iter.Seq2[[]byte, error] {
 			return e, nil, d.WriteError("read", err)
 		}
 		if len(clusters) != 1 || !clusters[0].Has("state") || !disk.Exists(d.KeyFile()) {
-			return e, nil, pinset.NotFound("there is no peer with a list of items in %s", d).
+			return e, nil, pinset.NotFound("there is no list of items in %s", d).
 				WithHint("name its data directory with --dir. To save the files from its disk: %s", pinset.DoGet.With("--all", "--disk", "DIR", "-o", "OUT"))
 		}
 

@@ -112,7 +112,7 @@ func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Join
 }
 
 func errReplacing() error {
-	return pinset.Errorf(pinset.KindUnavailable, "this peer is restarting, or changing to another cluster").WithHint("try again in a few seconds")
+	return pinset.Errorf(pinset.KindUnavailable, "pinfold is restarting, or changing to another cluster").WithHint("try again in a few seconds")
 }
 
 // PrepareFirstStart makes sure that a computer without a cluster can start a peer, and so show the

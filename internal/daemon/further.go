@@ -148,7 +148,7 @@ func (d *Daemon) endCluster() error {
 	d.timed.refuseCommits(pinset.Errorf(pinset.KindUnavailable, "%w", errLeft))
 	err := checkEmpty(d.state)
 	if err != nil {
-		err = pinset.Errorf(pinset.KindConflict, "this peer is the last member, so leaving would end the cluster and lose its items").
+		err = pinset.Errorf(pinset.KindConflict, "this computer is the last member, so leaving would end the cluster and lose its items").
 			WithHint("if you no longer need them, remove them first: %s pin rm", d.opts.Dir.Program())
 	} else {
 		err = disk.WriteFile(d.dir.Path("leaving"), nil)

@@ -188,7 +188,7 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 // also writes the given files into the cluster's directory.
 func (o Options) createCluster(ctx context.Context, name string, cfg config.Config, files map[string][]byte) (datadir.Cluster, error) {
 	if _, isFirstHost := files[foundedBySecretFile]; usesSecret(cfg) && !isFirstHost {
-		return datadir.Cluster{}, pinset.Errorf(pinset.KindConflict, "a peer with the settings secret or peers gets its cluster together with the other hosts, when it starts").
+		return datadir.Cluster{}, pinset.Errorf(pinset.KindConflict, "a computer with the settings secret or peers gets its cluster together with the other hosts, when it starts").
 			WithHint("%s up", o.Dir.Program())
 	}
 	if name == "" {
@@ -272,7 +272,7 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 
 	known := len(have) > 0
 	if known && (len(o.Flags) == 0 || clusterName != "") {
-		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "the peer in %s is already a member of cluster %s", o.Dir, have[0].ID).
+		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "%s already belongs to cluster %s", o.Dir, have[0].ID).
 			WithHint("%s up", o.Dir.Program())
 	}
 
@@ -295,7 +295,7 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 }
 
 func defaultClusterName(member string) string {
-	if name := member + "'s archive"; len(name) <= pinset.MaxName {
+	if name := member + "'s cluster"; len(name) <= pinset.MaxName {
 		return name
 	}
 	return member

@@ -78,7 +78,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	var replaced []byte
 	for _, c := range old {
 		if c.Has("leaving") { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
-			return joined, pinset.Errorf(pinset.KindConflict, "this peer has left a cluster, but the cluster's pins are still on the IPFS node").
+			return joined, pinset.Errorf(pinset.KindConflict, "this computer has left a cluster, but the cluster's pins are still on the IPFS node").
 				WithHint("make sure that the IPFS node runs, then start pinfold, which removes these pins: %s up", o.Dir.Program())
 		}
 		if c.ID == invite.Cluster {

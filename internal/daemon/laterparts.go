@@ -35,7 +35,7 @@ func (o onceReady) CountsGarbage() bool { return o.d.ready.Load() && o.d.tracker
 
 func (o onceReady) BeforeGC(ctx context.Context) error {
 	if !o.d.ready.Load() {
-		return errors.New("the peer has not started yet")
+		return errors.New("pinfold has not started yet")
 	}
 	return o.d.tracker.KeepFetched(ctx)
 }

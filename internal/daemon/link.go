@@ -85,7 +85,7 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 	dir := d.opts.Dir
 	invite, lent, err := dir.ReadLink()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, pinset.Invalid("ipfs.node is \"link\", but this peer has no link to another cluster").
+		return nil, pinset.Invalid("ipfs.node is \"link\", but this computer has no link to another cluster").
 			WithHint("create one: %s link join", dir.Program())
 	}
 	if err != nil {
@@ -238,7 +238,7 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []datadir.Cluster) (*link.UsedCluster, error) {
 	for _, c := range own {
 		if c.ID == invite.Cluster {
-			return nil, pinset.Errorf(pinset.KindConflict, "loop: this peer is a member of cluster %q, so it cannot use that cluster as its IPFS node", invite.Name)
+			return nil, pinset.Errorf(pinset.KindConflict, "loop: this computer is a member of cluster %q, so it cannot use that cluster as its IPFS node", invite.Name)
 		}
 	}
 
@@ -278,7 +278,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 			if err != nil {
 				return nil, err
 			}
-			return nil, pinset.Errorf(pinset.KindConflict, "another peer already uses this invite").
+			return nil, pinset.Errorf(pinset.KindConflict, "another computer already uses this invite").
 				WithHint("ask an admin of cluster %s for an invite of your own: %s", invite.Name, pinset.DoLinkInvite.With("NAME").Elsewhere())
 		}
 	}

@@ -15,9 +15,9 @@ func (d *Daemon) metricList() []metrics.Metric {
 	return []metrics.Metric{
 		{Name: "build_info", Help: "Constant 1, labeled with the version of pinfold.", Labels: []string{"version"},
 			Read: func(add metrics.Add) { add(1, d.opts.Version) }},
-		{Name: "pins", Help: "Pins in the cluster, of all owners.",
+		{Name: "pins", Help: "Items in the cluster, of all owners.",
 			Read: func(add metrics.Add) { add(d.state.Summary().Count) }},
-		{Name: "items", Help: "CIDs on this peer by status.", Labels: []string{"status"},
+		{Name: "items", Help: "CIDs on this computer by status.", Labels: []string{"status"},
 			Read: func(add metrics.Add) {
 				items := d.tracker.Stats().Items
 				for s := pinset.StatusPinned; s <= pinset.StatusClusterError; s++ {
@@ -31,15 +31,15 @@ func (d *Daemon) metricList() []metrics.Metric {
 				add(uint64(s.Postponed), "retry")
 				add(uint64(s.Fetching), "fetching")
 			}},
-		{Name: "fetches_total", Help: "Attempts of this peer to fetch a CID, by result.", Counter: true, Labels: []string{"result"},
+		{Name: "fetches_total", Help: "Attempts of this computer to fetch a CID, by result.", Counter: true, Labels: []string{"result"},
 			Read: func(add metrics.Add) {
 				s := d.tracker.Stats()
 				add(s.Fetched, "pinned")
 				add(s.Failed, "failed")
 			}},
-		{Name: "lent_bytes", Help: "Disk space that this peer lends.",
+		{Name: "lent_bytes", Help: "Disk space that this computer lends.",
 			Read: func(add metrics.Add) { add(d.tracker.Stats().Lent) }},
-		{Name: "used_bytes", Help: "Disk space that this peer uses for pins of the cluster.",
+		{Name: "used_bytes", Help: "Disk space that this computer uses for items of the cluster.",
 			Read: func(add metrics.Add) { add(d.tracker.Stats().Used) }},
 		{Name: "reserved_bytes", Help: "Disk space reserved for fetches that are running.",
 			Read: func(add metrics.Add) { add(d.tracker.Stats().Reserved) }},

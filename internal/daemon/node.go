@@ -71,7 +71,7 @@ func (d *Daemon) collectGarbage() func(context.Context) error {
 func (n *ipfsNode) readers(cfg config.Config, p identity.Policy) string {
 	switch {
 	case n.link != nil:
-		return fmt.Sprintf("everyone who can fetch data from cluster %q, because this peer stores its data there", n.link.invite.Name)
+		return fmt.Sprintf("everyone who can fetch data from cluster %q, because this computer stores its data there", n.link.invite.Name)
 	case n.Node == nil || n.IgnoresPolicy:
 		return "everyone on the Internet who knows the CID, because Kubo gives data to everybody"
 	case p.Isolated:
@@ -180,7 +180,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 	d.closers = append(d.closers, node.Close)
 	n := &ipfsNode{Node: node, NodeKind: config.NodeKinds["embedded"], run: node.Run, health: node.Health, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
 	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
-		n.notes = append(n.notes, fmt.Sprintf("this peer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
+		n.notes = append(n.notes, fmt.Sprintf("this computer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
 			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
 	}
 	return n, nil

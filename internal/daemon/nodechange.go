@@ -100,9 +100,9 @@ func (o Options) checkLeavingNode(ctx context.Context, last config.Config, next 
 		return nil
 	}
 
-	return pinset.Errorf(pinset.KindConflict, "this peer would lose sight of the copies on its present IPFS node (%s), which has %d", last.IPFS.Node, copies).
+	return pinset.Errorf(pinset.KindConflict, "this computer would lose sight of the copies on its present IPFS node (%s), which has %d", last.IPFS.Node, copies).
 		WithHint("while it runs with that node, hand the copies over with %q. Copies of removed items stay until an admin types %q. Once it holds nothing, change the node, and type %q. "+
-			"If no other member can take them, give the new node a peer of its own: %s",
+			"If no other member can take them, give the new node a member of its own: %s",
 			pinset.DoDrain, pinset.DoTrashEmpty, pinset.DoDrainStop, pinset.DoWithDir.With("OTHER", "join"))
 }
 

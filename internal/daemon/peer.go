@@ -29,7 +29,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	switch len(have) {
 	case 0:
 		if disk.Exists(d.opts.Dir.JoinFailedFile()) {
-			return pinset.Errorf(pinset.KindConflict, "this peer has no cluster yet, because the last attempt to join failed").
+			return pinset.Errorf(pinset.KindConflict, "this computer has no cluster yet, because the last attempt to join failed").
 				WithHint("try again: %s join. Or create your own cluster: %s init", d.opts.Dir.Program(), d.opts.Dir.Program())
 		}
 		files := map[string][]byte{}

@@ -47,9 +47,9 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 		return err
 	case cfg.Secret == "":
 		return pinset.Invalid("PINFOLD_PEERS names hosts, but there is no secret").
-			WithHint("give all peers the same PINFOLD_SECRET. To make one: openssl rand -hex 32")
+			WithHint("give all computers the same PINFOLD_SECRET. To make one: openssl rand -hex 32")
 	case o.Dir.HasLeft():
-		return pinset.Errorf(pinset.KindConflict, "this peer has left its cluster, so it does not use the secret by itself").
+		return pinset.Errorf(pinset.KindConflict, "this computer has left its cluster, so it does not use the secret by itself").
 			WithHint("to join again, ask for an invite, and type: %s join. Or, if you need no data from it, delete %s", o.Dir.Program(), o.Dir)
 	}
 
@@ -104,7 +104,7 @@ func (o Options) joinOrFound(ctx context.Context, cfg config.Config, waiting *wa
 			return err
 		}
 
-		waiting.tell("waiting for a member who can let this peer in: "+pinset.Message(err), pinset.TodoOf(err))
+		waiting.tell("waiting for a member who can let this computer in: "+pinset.Message(err), pinset.TodoOf(err))
 		if err := wait.Sleep(ctx, joinPause); err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (o Options) beginWaiting() (*waitingPeer, error) {
 
 func (w *waitingPeer) refuse(rw http.ResponseWriter, _ *http.Request) {
 	f := w.finding.Load()
-	err := pinset.Errorf(pinset.KindUnavailable, "this peer has no cluster yet, and is %s", f.Title).
+	err := pinset.Errorf(pinset.KindUnavailable, "this computer has no cluster yet, and is %s", f.Title).
 		WithHint("%s. To change its settings, first stop it: %s", f.Todo.Or("wait a moment"), pinset.DoDown)
 	writeJSON(rw, http.StatusServiceUnavailable, api.NewProblem(err, 0))
 }

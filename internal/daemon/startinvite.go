@@ -35,7 +35,7 @@ func (o Options) joinOnce(ctx context.Context, text string) error {
 		case err == nil && !c.Has("joining"): // a peer that is still joining may need a newer invite
 			return nil
 		case err != nil && o.Dir.WasIn(invite.Cluster):
-			return pinset.Errorf(pinset.KindConflict, "this peer has left cluster %q, whose invite is in %s", invite.Name, InviteEnv).
+			return pinset.Errorf(pinset.KindConflict, "this computer has left cluster %q, whose invite is in %s", invite.Name, InviteEnv).
 				WithHint("remove that variable; to join again: %s join", o.Dir.Program())
 		}
 	}

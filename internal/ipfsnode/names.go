@@ -23,7 +23,7 @@ func (n *Node) NameRecord(ctx context.Context, name ipns.Name) ([]byte, error) {
 	case errors.Is(err, routing.ErrNotFound), errors.Is(err, ds.ErrNotFound):
 		missing := pinset.NotFound("the IPFS node has found no record for /ipns/%s", name)
 		if n.swarm.dht == nil {
-			return nil, missing.WithHint("this peer does not use the public IPFS network, because network.bootstrap is empty")
+			return nil, missing.WithHint("this computer does not use the public IPFS network, because network.bootstrap is empty")
 		}
 		return nil, missing
 	case err != nil:

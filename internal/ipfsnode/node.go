@@ -182,7 +182,7 @@ func (p *pins) checkNone(blocks string) error {
 		return err
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "the IPFS node has pins, but its blocks are not in %s", blocks).
-		WithHint("mount the disk with the blocks. To use a new place, stop the peer, and move its folder of blocks to that path first. "+
+		WithHint("mount the disk with the blocks. To use a new place, stop pinfold, and move its folder of blocks to that path first. "+
 			"Only if they are lost, remove %s, and pinfold fetches what other members have", p.db.Path())
 }
 

@@ -59,8 +59,8 @@ func (n *Node) lockFolder() error {
 		return nil // some file systems have no locks; there, only CheckMark notices another node
 	}
 	other, _ := blockdir.ReadMark(n.cfg.Blocks) // without a mark, the message lacks the directory
-	return pinset.Errorf(pinset.KindConflict, "another peer is using the blocks in %s: the one with the IPFS node in %s", n.cfg.Blocks, other.Dir).
-		WithHint("stop that peer, or set ipfs.path to another folder, which can be on the same disk")
+	return pinset.Errorf(pinset.KindConflict, "another pinfold is using the blocks in %s: the one with the IPFS node in %s", n.cfg.Blocks, other.Dir).
+		WithHint("stop that pinfold, or set ipfs.path to another folder, which can be on the same disk")
 }
 
 // ownFolder compares the block folder with the database, and then marks it as this node's.
@@ -175,7 +175,7 @@ func (n *Node) CheckMark() error {
 	}
 	if mark.Start != n.folder.start {
 		return pinset.Errorf(pinset.KindUnavailable, "the IPFS node in %s has used the blocks in %s since this one started", mark.Dir, n.cfg.Blocks).
-			WithHint("stop the other peer, and restart this one")
+			WithHint("stop the other pinfold, and restart this one")
 	}
 	return nil
 }

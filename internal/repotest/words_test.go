@@ -23,7 +23,7 @@ var retiredWords = []struct {
 	{word: `(this|that|your|one|another|other|new) machines?\b`, instead: "computer"},
 	{word: `different homes|homes? or region`, instead: "household"},
 	{word: `members? (can |must )?takes? over`, instead: "become the steward, or get the copies"},
-	{word: `\b(a|the|this) (cluster|peer|pin)\b|>cluster\b|\bpinset\b`, instead: "archive, computer or item", in: "internal/frontend/web/templates/"},
+	{word: `\b(a|the|this) (peer|pin)\b|\bpinset\b`, instead: "computer or item", in: "internal/frontend/web/templates/"},
 	{word: `\b(an?|each|every|all|no|only|new|removed|split|unnamed|list|list of) pins?\b|\bthe pinset\b`, instead: "item", in: "internal/cli/"},
 	{word: `\b(a|each|every|list of) \*?pins?\b`, instead: "item", in: "README.md"},
 	{word: `list [“*]Removed`, instead: "trash"},
@@ -83,7 +83,6 @@ func textsForUsers(t *testing.T) map[string]string {
 		}
 	}
 
-	texts["internal/frontend/web/templates/clusters.html"] = strings.Replace(texts["internal/frontend/web/templates/clusters.html"], "guides call it a cluster", "", 1)
 	return texts
 }
 

@@ -160,7 +160,7 @@ func (t *Tracker) Recover(ctx context.Context, c cid.Cid) error {
 		return pinset.Wrap(pinset.KindUnavailable, err, "recover %s", c)
 	}
 	if !e.Exists() {
-		return pinset.NotFound("recover %s: this peer has no copy, and does not need one", c)
+		return pinset.NotFound("recover %s: this computer has no copy, and does not need one", c)
 	}
 	t.scheduler.Check(k)
 	return nil

@@ -18,7 +18,7 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 		return nil, nil // after an error, the member would go on relying on earlier answers
 	}
 	if !t.holders.HasPinset() {
-		return nil, pinset.Errorf(pinset.KindUnavailable, "this peer does not have the complete pinset yet")
+		return nil, pinset.Errorf(pinset.KindUnavailable, "this computer does not have the whole list of items yet")
 	}
 
 	var kept []pinset.Local

@@ -341,7 +341,7 @@ func testTemporaryCopyWithoutSpace(t *testing.T, size uint64) {
 		if used := r.Stats().Used; used != gb {
 			t.Errorf("%d bytes are used", used)
 		}
-		if l := r.wantStatus(p.CID, pinset.StatusRefused); !strings.Contains(l.Error, "lent by this peer are used") {
+		if l := r.wantStatus(p.CID, pinset.StatusRefused); !strings.Contains(l.Error, "lent by this computer are used") {
 			t.Errorf("refused since %q", l.Error)
 		}
 

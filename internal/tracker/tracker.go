@@ -45,7 +45,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	cfg.Log = cfg.Log.With("component", "tracker")
 	led, err := ledger.Open(ctx, deps.Ledger, cfg.Cluster)
 	if err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of copies on this computer")
 	}
 
 	t := &Tracker{cfg: cfg, state: deps.State, resyncNow: make(chan struct{}, 1)}
@@ -61,7 +61,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		NodeID: cfg.NodeID, KeepsUnpinned: cfg.KeepsUnpinned, Checks: cfg.Checks, Log: cfg.Log,
 	})
 	if err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of copies on this computer")
 	}
 
 	t.account, err = account.Open(ctx, account.Config{
@@ -69,7 +69,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		Lent: cfg.Lent, Reserve: cfg.Reserve, TrafficLimits: cfg.TrafficLimits, Checks: cfg.Checks, Log: cfg.Log,
 	})
 	if err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of copies on this computer")
 	}
 
 	t.scheduler = scheduler.New(scheduler.Config{
@@ -82,7 +82,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 		TrashPeriod: cfg.TrashPeriod, Keep: cfg.Keep, Stale: cfg.Stale, Splits: cfg.Splits, Log: cfg.Log,
 	})
 	if err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the list of copies on this computer")
 	}
 
 	t.planner = planner.New(planner.Config{
@@ -103,7 +103,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Tracker, error) {
 	t.departure = reconciler.NewDeparture(t.reconciler)
 
 	if err := t.trash.FindUnlisted(ctx); err != nil {
-		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the list of pins on this peer with the pinset")
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "compare the copies on this computer with the list of items")
 	}
 
 	led.RecordHeads(func() []cid.Cid { return deps.State.Summary().Heads })
@@ -122,7 +122,7 @@ func PinName(prefix, name string) string { return ledger.PinPrefix(prefix).PinNa
 // ledger fails.
 func (t *Tracker) Run(ctx context.Context) error {
 	if err := t.account.Count(ctx); err != nil {
-		return pinset.Wrap(pinset.KindUnavailable, err, "read the list of pins on this peer")
+		return pinset.Wrap(pinset.KindUnavailable, err, "read the list of copies on this computer")
 	}
 	t.node.Start(ctx)
 

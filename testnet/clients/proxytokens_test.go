@@ -51,7 +51,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 	}{
 		{"nobody", "", "pin/ls", 200, ""},
 		{"nobody", "", "pin/rm?arg=" + hello, 403, "scope pin"},
-		{"a stranger", "pinfold-token-of-nobody", "pin/ls", 401, "unknown token (create a token on that peer: pinfold token add NOTE --scope read)"},
+		{"a stranger", "pinfold-token-of-nobody", "pin/ls", 401, "unknown token (create a token on that computer: pinfold token add NOTE --scope read)"},
 		{"reader", readText, "pin/ls", 200, ""},
 		{"reader", readText, "pin/rm?arg=" + hello, 403, "pin/rm needs scope pin, but reader has read (pinfold token add NOTE --scope pin)"},
 		{"alice", addText, "repo/gc", 403, "alice has add, pin, read"},

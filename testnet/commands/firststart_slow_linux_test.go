@@ -61,7 +61,7 @@ func TestFirstStartNeedsOnlyThePage(t *testing.T) {
 	bob.prints(`"volunteer":true`, "--json", "cluster", "ls")
 	b.open(page + "/computer")
 	b.submit("#leave-dialog .danger", nil)
-	b.sees("You have left the archive")
+	b.sees("You have left the cluster")
 }
 
 // testPhone begins on the second page of the first start.
@@ -97,7 +97,7 @@ func testPhone(t *testing.T, b browser, c freshComputer) {
 
 	c.pinfold("down")
 	b.open(c.pinfold("web"))
-	b.sees("The archive is empty")
+	b.sees("The cluster is empty")
 	if status, _ := get(session); status != http.StatusOK {
 		t.Errorf("after a restart, the phone gets status %d", status)
 	}

@@ -164,7 +164,7 @@ var (
 	invite    = regexp.MustCompile(`pinfold1\S{50,}`)
 
 	// endless has the other commands that run until Ctrl-C, and what they print when they work.
-	endless = map[string]string{"pinfold testnet": "The peers run on", "pinfold events --follow": "\n"}
+	endless = map[string]string{"pinfold testnet": "The members run on", "pinfold events --follow": "\n"}
 )
 
 // run types a command, and returns what it prints. It fails the test unless the command

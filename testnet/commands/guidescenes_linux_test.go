@@ -118,7 +118,7 @@ var scenes = map[string]func(*reader){
 		r.let("NAME", "nas")
 	},
 	"several-clusters": func(r *reader) {
-		r.bob.run(`pinfold init --cluster "Alice's archive"`)
+		r.bob.run(`pinfold init --cluster "Alice's cluster"`)
 		r.bob.up()
 		r.bob.run("pinfold invite")
 		r.alice.up()

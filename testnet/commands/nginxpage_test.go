@@ -93,7 +93,7 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 	}
 
 	b.open(strings.TrimSpace(link))
-	b.sees("The archive is empty")
+	b.sees("The cluster is empty")
 	b.check("the address", `if (!location.href.startsWith('`+public+`/session/')) return location.href`)
 
 	p.Expect(testnettest.Command{Args: "pin add bafkqablimvwgy3y"})

@@ -175,6 +175,6 @@ func TestJoinWithoutOnlineMembers(t *testing.T) {
 func TestJoinTheOwnClusterAgain(t *testing.T) {
 	t.Parallel()
 	p := testnettest.StartPeer(t, "alice", "")
-	p.Expect(testnettest.Command{Args: "join --name bob --give 5GB " + p.Invite(), Code: 0, Text: []string{"this peer is already in cluster \"alice's archive\"",
+	p.Expect(testnettest.Command{Args: "join --name bob --give 5GB " + p.Invite(), Code: 0, Text: []string{"this computer is already in cluster \"alice's cluster\"",
 		"the options were ignored", "pinfold --dir DIR join"}})
 }

@@ -83,7 +83,7 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *daemontest.Peer) { fakeOf(p).Start() }) }},
 		{"without the data", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: no provider found; p.: no provider found",
 			func(_ *testing.T, c *clusterBelow) { c.missing.Store(true) }, func(_ *testing.T, c *clusterBelow) { c.missing.Store(false) }},
-		{"full", pinset.StatusRefused, "cluster base: 0 of 2 copies: p.: the data needs 700 MB, but 700 MB of the 1 GB lent by this peer are used",
+		{"full", pinset.StatusRefused, "cluster base: 0 of 2 copies: p.: the data needs 700 MB, but 700 MB of the 1 GB lent by this computer are used",
 			func(t *testing.T, c *clusterBelow) {
 				eachPeer(c.Rig, func(p *daemontest.Peer) { setGive(t, p, "1GB") })
 			},
@@ -322,7 +322,7 @@ func TestLinkInviteWorksOnlyForOnePeer(t *testing.T) {
 			}
 		}
 
-		if _, err := second.UseCluster(invite); err == nil || !strings.Contains(err.Error(), "another peer already uses this invite") {
+		if _, err := second.UseCluster(invite); err == nil || !strings.Contains(err.Error(), "another computer already uses this invite") {
 			t.Errorf("a peer outside of that cluster: %v", err)
 		}
 	})

@@ -109,7 +109,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	if home := daemontest.Must(url.Parse(first)).Path; !strings.Contains(renamed, `class="archive" href="`+home+`"`) {
 		t.Errorf("the name of the archive does not link to %s", home)
 	}
-	visit(first+"web/clusters/change", url.Values{"form": {up["archive"].Cluster}, "cluster": {"photos"}, "name": {"Family"}}, "already has an archive called")
+	visit(first+"web/clusters/change", url.Values{"form": {up["archive"].Cluster}, "cluster": {"photos"}, "name": {"Family"}}, "already has a cluster called")
 
 	friend := computerOptions(t, "bob")
 	runComputer(t, friend, "choir")

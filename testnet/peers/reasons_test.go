@@ -217,7 +217,6 @@ func (s *reasonScene) read(why pinset.Reason, c reasonCase) error {
 	}
 
 	words := strings.ToLower(strings.TrimPrefix(why.Words(), "is "))
-	words = strings.ReplaceAll(words, "the cluster", "the archive")
 	if got := s.page("/web/items/" + id); !strings.Contains(strings.ToLower(got), words) {
 		return fmt.Errorf("the page lacks %q:\n%s", words, got)
 	}

@@ -167,7 +167,7 @@ func TestPinRefusedByFullMemberGoesToNext(t *testing.T) {
 // awaitRefused waits until a member is shown to refuse a CID, in all lists.
 func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 	r.T.Helper()
-	const why = "lent by this peer are used"
+	const why = "lent by this computer are used"
 	kubotest.Eventually(r.T, daemontest.Timeout, "the member refuses the pin", func() error {
 		s, err := r.Peers[0].Status(r.T.Context(), c, false)
 		if err != nil {

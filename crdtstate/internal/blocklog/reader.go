@@ -17,7 +17,7 @@ import (
 )
 
 // ErrUnknown means that a block is not in the log.
-var ErrUnknown = errors.New("this peer does not have the block")
+var ErrUnknown = errors.New("this computer does not have the block")
 
 // Reader reads a log from the store. It is safe for concurrent use.
 type Reader struct {

@@ -42,7 +42,7 @@ func (d Dir) Current() (uint64, error) {
 		return n, nil
 	case n > 0:
 		return 0, pinset.Errorf(pinset.KindUnavailable, "the current state in %s is missing: %v", d.epoch(n), formatErr).
-			WithOpenHint("restore the directory, or move all of %s away and restart pinfold. This peer then downloads the state from the other members", d.Root)
+			WithOpenHint("restore the directory, or move all of %s away and restart pinfold. This computer then downloads the state from the other members", d.Root)
 	}
 
 	numbers, err := d.epochs()
@@ -52,8 +52,8 @@ func (d Dir) Current() (uint64, error) {
 
 	numbers = append(numbers, 0) // epoch-0 can be missing in a new directory, or incomplete after a crash
 	if newest := slices.Max(numbers); newest > 0 {
-		return 0, pinset.Errorf(pinset.KindUnavailable, "files are missing in %s, where pinfold keeps the list of pins", d.Root).
-			WithHint("if only the file CURRENT is missing, write %d into it. Otherwise, restore the directory, or move it away and restart pinfold. This peer then downloads the list of pins from the other members", newest)
+		return 0, pinset.Errorf(pinset.KindUnavailable, "files are missing in %s, where pinfold keeps the list of items", d.Root).
+			WithHint("if only the file CURRENT is missing, write %d into it. Otherwise, restore the directory, or move it away and restart pinfold. This computer then downloads the list of items from the other members", newest)
 	}
 	return 0, nil
 }
@@ -139,7 +139,7 @@ func (d Dir) Open(n uint64) (store.DB, error) {
 		return nil, fmt.Errorf("read state directory: %w", err)
 	case string(have) != want:
 		return nil, pinset.Invalid("%s has the format %q, but the settings require %q", dir, strings.TrimSpace(string(have)), strings.TrimSpace(want)).
-			WithHint("start pinfold with the version and the setting state.store that the state was made with. To change either, export the pinset and import it again")
+			WithHint("start pinfold with the version and the setting state.store that the state was made with. To change either, export the list of items and import it again")
 	}
 
 	db, err := store.Open(d.Store, filepath.Join(dir, "store"))

@@ -156,7 +156,7 @@ func (e *Epoch) recount() error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("count the pins: %w", err)
+		return fmt.Errorf("count the items: %w", err)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (c *KeyState) encode() []byte {
 	return b
 }
 
-var errKeyState = errors.New("the stored list of pins is damaged")
+var errKeyState = errors.New("the stored list of items is damaged")
 
 // DecodeKeyState returns a KeyState whose Value is a part of the given slice.
 func DecodeKeyState(b []byte) (c KeyState, err error) {

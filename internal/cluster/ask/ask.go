@@ -145,7 +145,7 @@ func (m *Mux) Answer(ctx context.Context, from peer.ID, raw []byte, yield func([
 	}
 	h, ok := m.handlers.Load(r.Name)
 	if !ok {
-		return pinset.Errorf(pinset.KindUnavailable, "unknown request %q: this peer is still starting, or has an older version of pinfold", Clean(r.Name))
+		return pinset.Errorf(pinset.KindUnavailable, "unknown request %q: pinfold is still starting, or has an older version of pinfold", Clean(r.Name))
 	}
 	return h.(handler)(ctx, from, raw, yield)
 }

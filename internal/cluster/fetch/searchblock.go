@@ -10,7 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-var errNoGateway = pinset.NotFound("the pin names no gateway that may be asked")
+var errNoGateway = pinset.NotFound("the item names no gateway that may be asked")
 
 // GatewayBlock asks the gateways of p, and of the other pins of its CID, for one block, and checks it.
 // The request is brief unless patient is true. It waits for a slot at each gateway's host, so many

@@ -26,7 +26,7 @@ func (rc recordChange) Check() error {
 	if rc.Command == "drain" || rc.Command == "undrain" || rc.Command == "replace" && rc.Peer != "" {
 		return nil
 	}
-	return errors.New("the change is unknown, or the peer to replace is missing")
+	return errors.New("the change is unknown, or the member to replace is missing")
 }
 
 func (rc recordChange) apply(r *identity.Record) error {

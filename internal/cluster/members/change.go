@@ -181,7 +181,7 @@ func (p *plan) undoSince(ms *Members, c Change) {
 		return isSuspect && ms.arrivals.isSince(id, from)
 	})
 	if first := ms.arrivals.firstSync(); first.After(from) && ms.self != p.now.Founding().Founder() {
-		p.notes = append(p.notes, "this peer has known the cluster only since "+first.Local().Format("2006-01-02 15:04")+", so it cannot undo earlier changes")
+		p.notes = append(p.notes, "this computer has known the cluster only since "+first.Local().Format("2006-01-02 15:04")+", so it cannot undo earlier changes")
 	}
 }
 
@@ -255,7 +255,7 @@ func (p *plan) evict(ms *Members, c Change) error {
 	a, id := p.now, c.Member
 	if a.IsMember(id) && !(a.IsMember(ms.self) && a.IsAdmin(ms.self)) {
 		votes, voters, _ := a.AbsenceVotes(id, ms.self)
-		return ms.leadToClaim(pinset.Errorf(pinset.KindForbidden, "this peer is not an admin and cannot evict members").
+		return ms.leadToClaim(pinset.Errorf(pinset.KindForbidden, "this computer is not an admin and cannot evict members").
 			WithHint("ask an admin. Without an admin, %s is evicted when they have been offline for %s and more than half of the members have voted for that. So far: offline for %s, votes of %d of %d members",
 				ms.NameOf(id), pinset.FormatDuration(a.Policy().Absent), pinset.FormatRoughly(ms.presence.of(id).offline), votes, voters))
 	}

@@ -13,23 +13,23 @@ import (
 // The endpoints of this package.
 var (
 	GetAgreement = api.Endpoint[api.None, pinset.Agreement]{Method: "GET", Path: "/agreement", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Show whether the members have the same pins."}
+		Doc: "Show whether the members have the same items."}
 	Drain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/drain", Scope: pinset.ScopeAdmin,
 		Doc: "Make a member hand over its copies to other members and take no new ones."}
 	Undrain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/undrain", Scope: pinset.ScopeAdmin,
-		Doc: "Give a draining member its share of the pins again."}
+		Doc: "Give a draining member its share of the items again."}
 	SetRole = api.Endpoint[RoleChange, api.None]{Method: "POST", Path: "/peers/{id}/role", Scope: pinset.ScopeAdmin,
-		Doc: "Change the role of a member. This peer must be an admin."}
+		Doc: "Change the role of a member. This computer must be an admin."}
 	Replace = api.Endpoint[Replacement, api.None]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin,
 		Doc: "Move the copies of this member to another one. The old member then drains."}
 	RotateSecret = api.Endpoint[api.None, Rotated]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin,
-		Doc: "Give the cluster a new rendezvous key, and close the invites without limits. If this peer's shared secret is new, open it. This peer must be an admin."}
+		Doc: "Give the cluster a new rendezvous key, and close the invites without limits. If this computer's shared secret is new, open it. This computer must be an admin."}
 	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the cluster's policy."}
 	SetPolicy = api.Endpoint[api.Body[map[string]string], []pinset.Rule]{Method: "POST", Path: "/policy", Scope: pinset.ScopeAdmin,
 		Doc: "Change keys of the cluster's policy. If one of the values is invalid, nothing changes."}
 	AddMirror = api.Endpoint[Mirrored, api.None]{Method: "POST", Path: "/mirrors/{of...}", Scope: pinset.ScopeAdmin,
-		Doc: "Make this peer hold copies of all pins of another member."}
+		Doc: "Make this computer hold copies of all items of another member."}
 	RemoveMirror = api.Endpoint[Mirrored, api.None]{Method: "DELETE", Path: "/mirrors/{of...}", Scope: pinset.ScopeAdmin,
 		Doc: "Stop mirroring a member."}
 	Invite = api.Endpoint[InviteOptions, pinset.Invite]{Method: "POST", Path: "/cluster/invite", Scope: pinset.ScopeAdmin,
@@ -37,7 +37,7 @@ var (
 	ListInvites = api.Endpoint[api.None, InviteList]{Method: "GET", Path: "/invites", Scope: pinset.ScopeRead,
 		Doc: "List all invites with their limits, and who has joined with them."}
 	CloseInvite = api.Endpoint[ByInvite, api.None]{Method: "DELETE", Path: "/invites/{id}", Scope: pinset.ScopeAdmin,
-		Doc: "Close an invite. This peer must be its maker or an admin."}
+		Doc: "Close an invite. This computer must be its maker or an admin."}
 )
 
 // ByID is the parameter of an endpoint that is about one member.
@@ -112,7 +112,7 @@ func Routes(s service) []api.Route {
 		api.Answer(ListNewcomers, s.ListNewcomers),
 		api.Act(Vouch, func(ctx context.Context, in api.Body[[]peer.ID]) error {
 			if !api.CallerOf(ctx).Local {
-				return pinset.Forbidden("a token may not vouch for new members").WithHint("on the computer of that peer, run: %s", pinset.DoPeersVouchAll.Elsewhere())
+				return pinset.Forbidden("a token may not vouch for new members").WithHint("on the computer where pinfold runs, run: %s", pinset.DoPeersVouchAll.Elsewhere())
 			}
 			return s.Vouch(ctx, in.Value)
 		}),

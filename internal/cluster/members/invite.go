@@ -89,7 +89,7 @@ func (ms *Members) inviteWith(key identity.Key, peers []peer.AddrInfo) (invite i
 
 // NoAddressError returns the error for an invite without an address.
 func NoAddressError() error {
-	return pinset.Errorf(pinset.KindUnavailable, "invite: others cannot reach this peer, because it has no address").
+	return pinset.Errorf(pinset.KindUnavailable, "invite: others cannot reach this computer, because it has no address").
 		WithHint("check the setting network.listen: %s", pinset.DoConfigShow)
 }
 

@@ -21,13 +21,13 @@ func (ms *Members) Left() <-chan struct{} { return ms.left.Done() }
 func (ms *Members) Leave(ctx context.Context) error {
 	a := ms.state.Authority()
 	if founder := a.Founding().Founder(); len(a.Members()) < 2 && founder != ms.self && !a.EverMember(founder) {
-		return pinset.Errorf(pinset.KindUnavailable, "this peer has not received the list of members yet").
-			WithHint("wait until %q lists the other members. To leave without them, stop pinfold and delete the folder \"clusters\" in this peer's directory", pinset.DoPeers)
+		return pinset.Errorf(pinset.KindUnavailable, "this computer has not received the list of members yet").
+			WithHint("wait until %q lists the other members. To leave without them, stop pinfold and delete the folder \"clusters\" in its directory", pinset.DoPeers)
 	}
 	if a.IsMember(ms.self) && !ms.IsEvicted() {
 		if len(a.Members()) < 2 && a.CanWrite(ms.self) { // a keeper that is left alone can only take its data to a new cluster
-			return pinset.Errorf(pinset.KindConflict, "this peer is the last member, so leaving would end the cluster").
-				WithHint("stop pinfold, and remove its directory if you no longer need the pinset")
+			return pinset.Errorf(pinset.KindConflict, "this computer is the last member, so leaving would end the cluster").
+				WithHint("stop pinfold, and remove its directory if you no longer need the items")
 		}
 		if a.Steward() == ms.self {
 			return ms.handOverFirstError()

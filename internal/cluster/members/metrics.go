@@ -10,9 +10,9 @@ func (ms *Members) Metrics() []metrics.Metric {
 	return []metrics.Metric{
 		{Name: "members", Help: "Members of the cluster.",
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Members)) }},
-		{Name: "members_online", Help: "Members that are online, including this peer.",
+		{Name: "members_online", Help: "Members that are online, including this computer.",
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Online)) }},
-		{Name: "members_in_sync", Help: "Members that have the same pinset as this peer.",
+		{Name: "members_in_sync", Help: "Members that have the same list of items as this computer.",
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Agree)) }},
 		{Name: "sync_lag_seconds", Help: "Longest time for which this computer and a member that is online have differed, without coming closer.",
 			Read: func(add metrics.Add) { add(uint64(ms.SyncLag().Seconds())) }},

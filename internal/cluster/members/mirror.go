@@ -20,12 +20,12 @@ func (ms *Members) AddMirror(ctx context.Context, of string) error {
 			return err
 		}
 		if m.Peer == ms.self {
-			return pinset.Invalid("mirror %q: that is this peer", of).WithHint("%s", pinset.DoPeers)
+			return pinset.Invalid("mirror %q: that is this computer", of).WithHint("%s", pinset.DoPeers)
 		}
 		setting = cmp.Or(m.Replaces, m.Peer).String() // all later replacements name the first member, too
 	}
 	if a.Role(ms.self) == identity.RoleObserver {
-		return pinset.Errorf(pinset.KindForbidden, "mirror %q: this peer is an observer, which stores nothing", of).
+		return pinset.Errorf(pinset.KindForbidden, "mirror %q: this computer is an observer, which stores nothing", of).
 			WithHint("ask an admin of the cluster for the role keeper. If all admins are gone, a member can become the steward: %s", pinset.DoStewardClaim)
 	}
 

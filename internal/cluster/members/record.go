@@ -75,7 +75,7 @@ func (rc *Record) change(ctx context.Context, change func(*identity.Record) erro
 	a := rc.cfg.State.Authority()
 	old, ok := a.Member(rc.cfg.Key.ID())
 	if !ok {
-		return pinset.Errorf(pinset.KindConflict, "this peer is not a member of the cluster").WithHint("to see why: %s", pinset.DoHealth)
+		return pinset.Errorf(pinset.KindConflict, "this computer is not a member of the cluster").WithHint("to see why: %s", pinset.DoHealth)
 	}
 
 	r := old
@@ -91,7 +91,7 @@ func (rc *Record) change(ctx context.Context, change func(*identity.Record) erro
 func (rc *Record) write(ctx context.Context, r identity.Record) error {
 	value, err := r.Seal(rc.cfg.Key, rc.founding.ID())
 	if err != nil {
-		return pinset.Wrap(pinset.KindInvalid, err, "change this peer's record")
+		return pinset.Wrap(pinset.KindInvalid, err, "change this computer's record")
 	}
 	_, err = rc.cfg.State.Commit(ctx, pinset.Op{Key: identity.MemberKey(r.Peer), Value: value})
 	return err

@@ -31,7 +31,7 @@ type Return struct {
 	isOver atomic.Bool
 }
 
-var errReturning = errors.New("this peer has started with an empty disk, and has not heard from enough members yet")
+var errReturning = errors.New("this computer has started with an empty disk, and has not heard from enough members yet")
 
 // OpenReturn returns a Return that lasts as long as the given file exists.
 func OpenReturn(file string, self peer.ID, state State) *Return {

@@ -288,7 +288,7 @@ func (ms *Members) handOver(ctx context.Context, c Change) (Outcome, error) {
 	if c.DryRun || waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Steward() == c.Member }) {
 		out.Changes = append([]string{name + " becomes the steward"}, out.Changes...)
 	} else {
-		out.Notes = append(out.Notes, name+" becomes the steward as soon as their peer has got this change. Until then, keep this peer running")
+		out.Notes = append(out.Notes, name+" becomes the steward as soon as their computer has got this change. Until then, keep pinfold running")
 	}
 	return out, nil
 }
@@ -298,7 +298,7 @@ func (p *plan) handOver(ms *Members, to peer.ID) error {
 		return err
 	}
 	if to == ms.self {
-		return pinset.Errorf(pinset.KindConflict, "this peer is the steward already")
+		return pinset.Errorf(pinset.KindConflict, "this computer is the steward already")
 	}
 	if slices.Contains(ms.Offline(), to) {
 		return pinset.Errorf(pinset.KindUnavailable, "%s must be online to get the role, but is offline", ms.NameOf(to)).
@@ -317,7 +317,7 @@ func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
 	c.Revive = true // the user's own changes
 	out, err := ms.change(ctx, c)
 	if !caughtUp {
-		out.Notes = append(out.Notes, "this peer could not fetch all changes of the members that are online")
+		out.Notes = append(out.Notes, "this computer could not fetch all changes of the members that are online")
 	}
 	if err != nil || c.DryRun {
 		return out, err
@@ -358,9 +358,9 @@ func (ms *Members) catchUp(ctx context.Context) bool {
 func (p *plan) claim(ms *Members, roleName string) error {
 	switch a := p.now; {
 	case a.Steward() == ms.self:
-		return pinset.Errorf(pinset.KindConflict, "this peer is the steward already")
+		return pinset.Errorf(pinset.KindConflict, "this computer is the steward already")
 	case !a.EverMember(ms.self) || a.HasLeft(ms.self):
-		return pinset.Forbidden("only a member can become the steward").WithHint("to see why this peer is none: %s", pinset.DoHealth)
+		return pinset.Forbidden("only a member can become the steward").WithHint("to see why this computer is none: %s", pinset.DoHealth)
 	case roleName != "" && roleName != identity.RoleWriter.String():
 		return pinset.Invalid("the old steward can only be evicted, or get the role writer")
 	}
@@ -434,7 +434,7 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	}
 	out.Changes = slices.Concat(earlier, out.Changes)
 	if !before.EverMember(c.Member) {
-		out.Notes = append(out.Notes, "this peer does not know the new steward yet, and anybody can choose a name. Ask whether their peer ID is "+c.Member.String())
+		out.Notes = append(out.Notes, "this computer does not know the new steward yet, and anybody can choose a name. Ask whether their peer ID is "+c.Member.String())
 	}
 	if c.DryRun {
 		return out, nil
@@ -446,7 +446,7 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 		return Outcome{Changes: slices.Concat(earlier, differences(before, ms.state.Authority()))}, nil
 	}
 
-	out.Notes = []string{"this peer obeys the new steward as soon as it has got the changes. If that takes long: pinfold health"}
+	out.Notes = []string{"this computer obeys the new steward as soon as it has got the changes. If that takes long: pinfold health"}
 	return out, nil
 }
 
@@ -462,13 +462,13 @@ func (ms *Members) claimOf(id peer.ID) (Claim, error) {
 	case !c.Confirmed && s.ID == id:
 		return c, pinset.Errorf(pinset.KindConflict, "%s is the steward already", name)
 	case c.line == nil:
-		return c, pinset.NotFound("this peer has not heard that %s claims the role of steward", name).
+		return c, pinset.NotFound("this computer has not heard that %s claims the role of steward", name).
 			WithHint("wait until %s is online. If they stay offline here, ask them for an invite, and run: %s", name, pinset.DoJoinAgain)
 	case !c.Confirmed:
-		return c, pinset.Errorf(pinset.KindConflict, "%s, so this peer cannot accept it", c.WhyUnconfirmed()).
+		return c, pinset.Errorf(pinset.KindConflict, "%s, so this computer cannot accept it", c.WhyUnconfirmed()).
 			WithHint("wait until %s is online. If they stay offline here, ask them for an invite, and run: %s", name, pinset.DoJoinAgain)
 	case c.Rival:
-		return c, pinset.Errorf(pinset.KindConflict, "this peer has obeyed another steward than %s, so the two have different histories", name).
+		return c, pinset.Errorf(pinset.KindConflict, "this computer has obeyed another steward than %s, so the two have different histories", name).
 			WithHint("ask %s for an invite, and run: %s", name, pinset.DoJoinAgain)
 	}
 	return c, nil

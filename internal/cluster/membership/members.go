@@ -93,28 +93,28 @@ func CheckWriter(a *identity.Authority, self peer.ID) error {
 	case !a.IsMember(self) && a.EverMember(self):
 		return RemovedError(a, self)
 	case !a.IsMember(self):
-		return pinset.Errorf(pinset.KindUnavailable, "this peer is not a member yet: it is still syncing for the first time").WithHint("%s", pinset.DoStatus)
+		return pinset.Errorf(pinset.KindUnavailable, "this computer is not a member yet: it is still syncing for the first time").WithHint("%s", pinset.DoStatus)
 	}
-	return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s and may not change items", a.Role(self)).
+	return pinset.Errorf(pinset.KindForbidden, "this computer has the role %s and may not change items", a.Role(self)).
 		WithHint("ask an admin of the cluster for the role writer")
 }
 
 // RemovedError explains to the user of a removed peer how to get back into a cluster.
 func RemovedError(a *identity.Authority, self peer.ID) error {
-	e := pinset.Errorf(pinset.KindForbidden, "this peer was removed from the cluster")
+	e := pinset.Errorf(pinset.KindForbidden, "this computer was removed from the cluster")
 	if a.MayReturn(self) {
 		return e.WithHint("it was offline for too long. It becomes a member again when it can connect to another member. To see the connections: %s", pinset.DoPeers)
 	}
 	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
-	return e.WithHint("if a thief of an admin's key has done this, keep this peer, and see %q or %q. Otherwise, leave the cluster with %q. To join again, start a new peer with its own key: %s",
+	return e.WithHint("if a thief of an admin's key has done this, keep this computer, and see %q or %q. Otherwise, leave the cluster with %q. To join again, start a new member with its own key: %s",
 		pinset.DoSteward, pinset.DoJoinAgain, pinset.DoLeave, pinset.DoWithDir.With("OTHER", "join"))
 }
 
 // DroppedError explains to a guest who has lost its place how to get back into the cluster.
 func DroppedError() error {
-	return pinset.Errorf(pinset.KindForbidden, "this peer was a guest, and the member who let it in has lost the right to do so").
+	return pinset.Errorf(pinset.KindForbidden, "this computer was a guest, and the member who let it in has lost the right to do so").
 		WithHint("an admin can bring it back with %q. Or ask a member for a new invite, and run: %s", pinset.DoPeersConfirm.With("NAME"), pinset.DoJoin.With("NEW-INVITE"))
 }
 
@@ -124,7 +124,7 @@ func CheckAdmin(a *identity.Authority, self, target peer.ID) error {
 	case !a.IsMember(target):
 		return notMember(target)
 	case !a.IsMember(self) || a.Role(self) != identity.RoleAdmin:
-		return pinset.Errorf(pinset.KindForbidden, "this peer has the role %s; only an admin can do this", a.Role(self)).
+		return pinset.Errorf(pinset.KindForbidden, "this computer has the role %s; only an admin can do this", a.Role(self)).
 			WithHint("ask an admin of the cluster. To see who is an admin: %s. If all admins are gone: %s", pinset.DoPeers, pinset.DoSteward)
 	}
 	return nil
@@ -187,9 +187,9 @@ func FindMirror(a *identity.Authority, settings []string, text string) (string, 
 	}
 
 	if len(settings) == 0 {
-		return "", pinset.NotFound("mirror %q: this peer mirrors no member", text).WithHint("%s", pinset.DoMirrorAdd.With("NAME"))
+		return "", pinset.NotFound("mirror %q: this computer mirrors no member", text).WithHint("%s", pinset.DoMirrorAdd.With("NAME"))
 	}
-	return "", pinset.NotFound("mirror %q: this peer does not mirror this member", text).WithHint("%s", pinset.DoMirrorLs)
+	return "", pinset.NotFound("mirror %q: this computer does not mirror this member", text).WithHint("%s", pinset.DoMirrorLs)
 }
 
 // Offered returns how many bytes a member lends for new pins.

@@ -82,7 +82,7 @@ func policyKeys() []policyKey {
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Retention }),
 		key("trash", "how long the holders keep the data of a removed item, so that the removal can be undone; 0s means not at all",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Trash }),
-		key("mass_removal", "percentage of all items that one peer may remove within ten minutes without --force",
+		key("mass_removal", "percentage of all items that one member may remove within ten minutes without --force",
 			number, parseNumber, func(p *identity.Policy) *uint64 { return &p.MassRemoval }),
 		key("fill_days", "number of days in which a member with a daily traffic limit must be able to fetch all data assigned to it",
 			number, parseNumber, func(p *identity.Policy) *uint64 { return &p.FillDays }),

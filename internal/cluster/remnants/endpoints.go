@@ -15,7 +15,7 @@ import (
 
 // ListMissing is the endpoint of this package.
 var ListMissing = api.Stream[api.ByCID, MissingFile]{Method: "GET", Path: "/remnants/{cid}/missing", Scope: pinset.ScopeRead,
-	Doc: "List the files that are missing from a pin of which only a part exists."}
+	Doc: "List the files that are missing from an item of which only a part exists."}
 
 // MissingFile is a file or folder of which the members lack all or some.
 type MissingFile struct {

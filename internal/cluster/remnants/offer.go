@@ -112,7 +112,7 @@ func (ct *Controller) answerOffer(ctx context.Context, from peer.ID, o offer) (a
 	case err != nil || !ct.needsRemnant(f.item) || f.lists(o.CID):
 		return ask.None{}, err
 	case !ct.members.Reports().View().Has(from):
-		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "only members who hold pins can offer remnants")
+		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "only members who hold items can offer remnants")
 	case len(f.listed) >= maxOffered:
 		return ask.None{}, pinset.Errorf(pinset.KindRefused, "%s has too many remnants", o.Item)
 	}

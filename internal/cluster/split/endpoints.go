@@ -13,9 +13,9 @@ import (
 // The endpoints of this package.
 var (
 	ListParts = api.Stream[api.ByCID, Part]{Method: "GET", Path: "/split-pins/{cid}/parts", Scope: pinset.ScopeRead,
-		Doc: "List the parts of a split pin with their holders, the fewest copies first."}
+		Doc: "List the parts of a split item with their holders, the fewest copies first."}
 	ListFilesAtRisk = api.Stream[api.ByCID, FileAtRisk]{Method: "GET", Path: "/split-pins/{cid}/files", Scope: pinset.ScopeRead,
-		Doc: "List the files of a split pin that have too few copies, or none online."}
+		Doc: "List the files of a split item that have too few copies, or none online."}
 )
 
 // Part is a part of a split pin.

@@ -123,7 +123,7 @@ func (rp *Reporter) askExceptions(ctx context.Context, id peer.ID, r copies.Inco
 func (rp *Reporter) sendExceptions(_ context.Context, _ peer.ID, args exceptionsArgs, reply ask.Reply[exceptionsFrame]) error {
 	entries, isWhole, ok := rp.reports.Difference(peer.ID(args.Author), [32]byte(args.Have), [32]byte(args.Want))
 	if !ok {
-		return pinset.NotFound("this peer does not have this list of missing pins")
+		return pinset.NotFound("this computer does not have this list of missing items")
 	}
 
 	for chunk := range slices.Chunk(entries, frameEntries) {

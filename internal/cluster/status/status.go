@@ -108,7 +108,7 @@ func (rp *Reporter) askItem(ctx context.Context, k cid.Cid, id peer.ID, w *watch
 
 const cannotServe = "the IPFS node or the disk of this member does not work"
 
-const failedChallenge = "this member could not send a part of the data when this peer asked for it"
+const failedChallenge = "this member could not send a part of the data when this computer asked for it"
 
 // markDisputed stops counting the copies of members that have failed a challenge.
 func (rp *Reporter) markDisputed(k cid.Cid, holdings []pinset.Holding) {

@@ -99,7 +99,7 @@ func (rp *Reporter) listOf(ctx context.Context, id peer.ID) iter.Seq2[pinset.Loc
 		for f, err := range members.AskList(ctx, rp.members, id, allRequest, ask.None{}) {
 			for _, l := range f {
 				if last.Defined() && pinset.CompareCIDs(l.CID, last) <= 0 {
-					err = pinset.Errorf(pinset.KindUnavailable, "the list of pins from member %s is not sorted", id)
+					err = pinset.Errorf(pinset.KindUnavailable, "the list of items from member %s is not sorted", id)
 					break
 				}
 				if !yield(l, nil) {

@@ -223,7 +223,7 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 		full.Tracker.Holding.RefusedTemporary = []cid.Cid{memberstest.CID(1)}
 		full.Tracker.Mu.Unlock()
 		memberstest.Must(t, 0, full.Publish(t.Context()))
-		full.Tracker.Set(pinset.Local{CID: memberstest.CID(1), Status: pinset.StatusRefused, Error: "all of the 1 GB lent by this peer are used"})
+		full.Tracker.Set(pinset.Local{CID: memberstest.CID(1), Status: pinset.StatusRefused, Error: "all of the 1 GB lent by this computer are used"})
 		time.Sleep(80 * time.Second)
 		if got := p.Declined(memberstest.CID(1)); !slices.Equal(got, []peer.ID{full.ID()}) || len(p.Declined(memberstest.CID(2))) > 0 {
 			t.Errorf("refused by %v, and another CID by %v", got, p.Declined(memberstest.CID(2)))
@@ -237,7 +237,7 @@ func TestRefusedTemporaryCopyIsReported(t *testing.T) {
 
 		s, err := p.Status(t.Context(), memberstest.CID(1), false)
 		memberstest.Must(t, 0, err)
-		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: all of the 1 GB lent by this peer are used" {
+		if s.Short != 1 || s.Reason != p.NameOf(full.ID())+" refuses a temporary copy: all of the 1 GB lent by this computer are used" {
 			t.Errorf("short by %d: %q", s.Short, s.Reason)
 		}
 

@@ -95,7 +95,7 @@ func (rp *Reporter) sendChanges(ctx context.Context, _ peer.ID, _ ask.None, repl
 		}
 	})
 	if tooMany {
-		return pinset.Errorf(pinset.KindUnavailable, "this peer already reports changes to %d other members; try again later", maxListeners)
+		return pinset.Errorf(pinset.KindUnavailable, "this computer already reports changes to %d other members; try again later", maxListeners)
 	}
 	defer w.locked(func() { delete(w.listeners, l) })
 

@@ -56,8 +56,8 @@ listen = [ # my ports
 	}
 
 	got := save()
-	want := strings.NewReplacer("\n\n# the big", "\n# disk space that this peer lends to the cluster; with '0', it stores nothing\ngive = 5000000000\n\n# the big", "concurrency = 3", "concurrency = 8",
-		"listen = [ # my ports\n  \"/ip4/0.0.0.0/tcp/1\", # the first\n]", "listen = [\"/ip4/0.0.0.0/tcp/2\"] # my ports # the first\n# let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this peer, not even from Kubo\npublic = false").Replace(text)
+	want := strings.NewReplacer("\n\n# the big", "\n# disk space that this computer lends to the cluster; with '0', it stores nothing\ngive = 5000000000\n\n# the big", "concurrency = 3", "concurrency = 8",
+		"listen = [ # my ports\n  \"/ip4/0.0.0.0/tcp/1\", # the first\n]", "listen = [\"/ip4/0.0.0.0/tcp/2\"] # my ports # the first\n# let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this computer, not even from Kubo\npublic = false").Replace(text)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

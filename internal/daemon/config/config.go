@@ -35,16 +35,16 @@ import (
 // A client with an admin token can change settings with "live" or "token", so these must never
 // run a program, name a file, open a port or protect data.
 type Config struct {
-	Name      string       `key:"name" default:"name of the computer" options:"live" doc:"name of this peer, as other members see it"`
-	Give      OptionalSize `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this peer lends to the cluster; with '0', it stores nothing"`
-	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this peer, such as 'ssd'; items can require peers with certain tags"`
-	Region    string       `key:"region" options:"live" doc:"region in which this peer is; copies are spread over regions"`
-	Household string       `key:"household" options:"live" doc:"household in which this peer is; copies are kept in different households where possible"`
+	Name      string       `key:"name" default:"name of the computer" options:"live" doc:"name of this computer, as other members see it"`
+	Give      OptionalSize `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this computer lends to the cluster; with '0', it stores nothing"`
+	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this computer, such as 'ssd'; items can require members with certain tags"`
+	Region    string       `key:"region" options:"live" doc:"region in which this computer is; copies are spread over regions"`
+	Household string       `key:"household" options:"live" doc:"household in which this computer is; copies are kept in different households where possible"`
 
-	Secret string   `key:"secret" options:"secret" doc:"shared secret with which this peer joins or founds its cluster, and lets others join; 'openssl rand -hex 32' makes one"`
+	Secret string   `key:"secret" options:"secret" doc:"shared secret with which this computer joins or founds its cluster, and lets others join; 'openssl rand -hex 32' makes one"`
 	Peers  []string `key:"peers" doc:"hosts that have the same secret, each as HOST or HOST:PORT; the first one founds the cluster"`
 
-	KeySeed string `key:"key_seed" options:"secret" doc:"second secret, from which a peer without a key derives its key and so stays the same member on an empty disk; needs 'name'; hosts with the same seed can act as each other"`
+	KeySeed string `key:"key_seed" options:"secret" doc:"second secret, from which a member without a key derives its key and so stays the same member on an empty disk; needs 'name'; hosts with the same seed can act as each other"`
 
 	IPFS struct {
 		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise"`
@@ -54,15 +54,15 @@ type Config struct {
 		GC        bool     `key:"ipfs.gc" doc:"collect garbage on Kubo when pinfold needs space; this also deletes everything that you have not pinned"`
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
 		Path      string   `key:"ipfs.path" default:"pinfold's directory" doc:"directory on another disk where the embedded node keeps its data; the disk may be exFAT"`
-		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this peer, not even from Kubo"`
+		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this computer, not even from Kubo"`
 		SendRate  uint64   `key:"ipfs.send_rate" options:"token" doc:"upload limit of the embedded node, and of the blocks that pinfold sends itself, in bytes per second, such as '2MB'; strangers get at most half of it; '0' means no limit"`
 		FetchRate uint64   `key:"ipfs.fetch_rate" options:"token" doc:"download limit of the embedded node in bytes per second; '0' means no limit"`
 	}
 
 	Network struct {
 		Listen    []string      `key:"network.listen" default:"port 9096, TCP and QUIC" doc:"addresses for connections from other members; port 0 selects a free port and keeps it"`
-		Announce  []string      `key:"network.announce" doc:"further addresses of this peer that it cannot find out by itself, such as /dns4/home.example.org/tcp/9096"`
-		Bootstrap []string      `key:"network.bootstrap" default:"those of Kubo" doc:"addresses through which this peer joins the public IPFS network, besides the nodes that it remembers; if the list is empty, this peer dials no stranger, and may not find members behind routers, or data that no member has"`
+		Announce  []string      `key:"network.announce" doc:"further addresses of this computer that it cannot find out by itself, such as /dns4/home.example.org/tcp/9096"`
+		Bootstrap []string      `key:"network.bootstrap" default:"those of Kubo" doc:"addresses through which this computer joins the public IPFS network, besides the nodes that it remembers; if the list is empty, this computer dials no stranger, and may not find members behind routers, or data that no member has"`
 		Delegated []string      `key:"network.delegated" doc:"delegated routers: web servers that the embedded node asks who has a file, in addition to the DHT; not used if network.bootstrap is empty"`
 		MDNS      bool          `key:"network.mdns" doc:"find members on the local network"`
 		PortMap   bool          `key:"network.port_map" doc:"ask the router to forward the port"`
@@ -74,7 +74,7 @@ type Config struct {
 	}
 
 	Node struct {
-		Listen      []string `key:"node.listen" doc:"addresses at which this peer offers a public cluster as one IPFS node, such as '/ip4/0.0.0.0/tcp/4012'; empty turns it off"`
+		Listen      []string `key:"node.listen" doc:"addresses at which this computer offers a public cluster as one IPFS node, such as '/ip4/0.0.0.0/tcp/4012'; empty turns it off"`
 		Announce    []string `key:"node.announce" doc:"further addresses of that node, such as '/dns4/home.example.org/tcp/4012'"`
 		PrivateKubo bool     `key:"node.private_kubo" doc:"let the cluster's IPFS node give strangers any block of your Kubo, including your own files, although your Kubo is not in the public IPFS network"`
 	}
@@ -126,17 +126,17 @@ type Config struct {
 	}
 
 	Notify struct {
-		Webhook  string `key:"notify.webhook" options:"live,secret" doc:"URL to which this peer sends each event as JSON"`
-		Command  string `key:"notify.command" doc:"command that this peer runs for each event; the variable PINFOLD_EVENT_TEXT contains its description"`
+		Webhook  string `key:"notify.webhook" options:"live,secret" doc:"URL to which this computer sends each event as JSON"`
+		Command  string `key:"notify.command" doc:"command that this computer runs for each event; the variable PINFOLD_EVENT_TEXT contains its description"`
 		Severity string `key:"notify.severity" options:"live" doc:"which events to send: 'error', 'warning' (also errors) or 'info' (all)"`
 	}
 
 	Tracker struct {
 		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many items to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
 		Reserve     uint64        `key:"tracker.reserve" doc:"disk space that pinfold always leaves free for other programs"`
-		Grace       time.Duration `key:"tracker.grace" doc:"how long this peer keeps a copy after it has moved to other members; '0s' means the time in the cluster's policy"`
-		Keep        time.Duration `key:"tracker.keep" doc:"how long this peer keeps the data of a removed item at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`
-		Outage      time.Duration `key:"tracker.outage" doc:"time after which this peer makes temporary copies of an offline member's items"`
+		Grace       time.Duration `key:"tracker.grace" doc:"how long this computer keeps a copy after it has moved to other members; '0s' means the time in the cluster's policy"`
+		Keep        time.Duration `key:"tracker.keep" doc:"how long this computer keeps the data of a removed item at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`
+		Outage      time.Duration `key:"tracker.outage" doc:"time after which this computer makes temporary copies of an offline member's items"`
 	}
 
 	Traffic struct {

@@ -45,7 +45,7 @@ func (c Config) validateSecret() error {
 		return pinset.Invalid("key_seed: %w", err).WithHint("make one with: openssl rand -hex 32")
 	}
 	if c.KeySeed != "" && strings.EqualFold(strings.TrimSpace(c.KeySeed), strings.TrimSpace(c.Secret)) {
-		return pinset.Invalid("key_seed is the same as secret, so everybody who may join could act as this peer").
+		return pinset.Invalid("key_seed is the same as secret, so everybody who may join could act as this computer").
 			WithHint("make another one with: openssl rand -hex 32")
 	}
 

@@ -36,7 +36,7 @@ func (d Dir) readChoices() (choices, error) {
 	}
 	if json.Unmarshal(raw, &all) != nil || all == nil {
 		return nil, pinset.Invalid("%s is damaged", d.Path(choicesFile)).
-			WithHint("restore the file from a backup. Without one, remove it, and check ipfs.public and the other settings before you start the peer")
+			WithHint("restore the file from a backup. Without one, remove it, and check ipfs.public and the other settings before you start pinfold")
 	}
 	return all, nil
 }
@@ -113,7 +113,7 @@ func (d Dir) Protect(data string, values map[string]string) error {
 
 // KeepPrivate sets ipfs.public to false, so that strangers cannot fetch what remains of a cluster.
 func (d Dir) KeepPrivate() error {
-	return d.Protect("the files of a private cluster that this peer was in", map[string]string{"ipfs.public": "false"})
+	return d.Protect("the files of a private cluster that this computer was in", map[string]string{"ipfs.public": "false"})
 }
 
 // KeepName chooses the computer's name for a peer that has none, because that name can change.

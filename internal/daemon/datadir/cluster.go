@@ -87,7 +87,7 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 func (d Dir) CreateCluster(f *identity.Founding, rendezvousKeys *identity.RendezvousKeys, files map[string][]byte) (Cluster, error) {
 	c := Cluster{d, f.ID()}
 	if disk.Exists(c.Path()) {
-		return c, pinset.Errorf(pinset.KindConflict, "this peer is already a member of cluster %s", f.ID())
+		return c, pinset.Errorf(pinset.KindConflict, "this computer is already a member of cluster %s", f.ID())
 	}
 
 	newDir := c.Path() + ".new"

@@ -140,7 +140,7 @@ var ErrRunning = errors.New("pinfold is already running")
 
 func (d Dir) alreadyRunning() error {
 	return pinset.Errorf(pinset.KindConflict, "%w in %s", ErrRunning, d).
-		WithHint("to see its state, use %q. To change it, stop it first with %q; %q does not need that. To run a second peer, use another directory: %s",
+		WithHint("to see its state, use %q. To change it, stop it first with %q; %q does not need that. To run a second member, use another directory: %s",
 			pinset.DoStatus, pinset.DoDown, pinset.DoConfigSet, pinset.DoWithDir.With("DIR", "up"))
 }
 

@@ -103,7 +103,7 @@ func (errBeforeRelease) Unwrap() error { return identity.ErrOlder }
 
 func (d Dir) olderError(why error) error {
 	return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, why).
-		WithHint("nothing in it was changed. Save the items with that version: %s. Keep its peers running, found a new cluster in another directory, and run there: %s",
+		WithHint("nothing in it was changed. Save the items with that version: %s. Keep it running, found a new cluster in another directory, and run there: %s",
 			pinset.DoStateExport.With(pinset.Shell(">"), "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
 }
 

@@ -110,7 +110,7 @@ func (d Dir) CheckOwnBlocks(cfg config.Config) error {
 		}
 		other, _ := dir.LoadConfig(nil) // a peer with a mistake in its file does not start
 		if theirs, err := os.Stat(other.IPFS.Path); err == nil && os.SameFile(own, theirs) {
-			return pinset.Errorf(pinset.KindConflict, "ipfs.path %s contains the data of the peer in %s, and two clusters cannot share it", cfg.IPFS.Path, dir).
+			return pinset.Errorf(pinset.KindConflict, "ipfs.path %s contains the data of the cluster in %s, and two clusters cannot share it", cfg.IPFS.Path, dir).
 				WithHint("set ipfs.path to another folder, which can be inside this one")
 		}
 	}

@@ -124,8 +124,8 @@ func (c Cluster) SaveInvitePeers(invite identity.Invite) error {
 			return !slices.ContainsFunc(known, func(k peer.AddrInfo) bool { return k.ID == p.ID })
 		})
 		if len(invite.Peers) == 0 {
-			return pinset.Invalid("this invite may be forged: it contains neither the rendezvous key nor a member that this peer knows of your cluster %q", invite.Name).
-				WithHint("if this peer cannot connect to the cluster, ask for an invite from a member that it has met before")
+			return pinset.Invalid("this invite may be forged: it contains neither the rendezvous key nor a member that this computer knows of your cluster %q", invite.Name).
+				WithHint("if this computer cannot connect to the cluster, ask for an invite from a member that it has met before")
 		}
 	}
 

@@ -43,7 +43,7 @@ func (d Dir) checkOwners(isTrusted func(uid int) bool) error {
 				continue // a running peer has just removed the file
 			}
 			if uid, known := disk.OwnerOf(info); known && !isTrusted(uid) {
-				return pinset.Invalid("%s belongs to the user %s, who could control this peer with it", path, userName(uid)).
+				return pinset.Invalid("%s belongs to the user %s, who could control pinfold with it", path, userName(uid)).
 					WithHint("remove it. If you have checked it and trust it, make it yours: sudo chown -R %d %s", os.Geteuid(), pinset.ShellWord(path))
 			}
 		}

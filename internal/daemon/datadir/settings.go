@@ -164,8 +164,8 @@ func (d Dir) checkStore(s config.Setting, next config.Config) error {
 		return nil
 	}
 	if have := crdtstate.StoreIn(current[0].Path("state")); have != "" && have != next.State.Store {
-		return pinset.Errorf(pinset.KindConflict, "state.store is fixed after the first start, and this peer uses %s", have).
-			WithHint("to use %s, make a new peer, and join with it: %s", next.State.Store, pinset.DoWithDir.With("OTHER", "config", "set", "state.store", next.State.Store))
+		return pinset.Errorf(pinset.KindConflict, "state.store is fixed after the first start, and this computer uses %s", have).
+			WithHint("to use %s, make a new member, and join with it: %s", next.State.Store, pinset.DoWithDir.With("OTHER", "config", "set", "state.store", next.State.Store))
 	}
 	return nil
 }

@@ -17,13 +17,13 @@ var (
 	Get = api.Endpoint[Query, Audit]{Method: "GET", Path: "/audit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Compare what the members reported earlier with what they report now."}
 	GetReceipt = api.Endpoint[api.ByCID, SignedReceipt]{Method: "GET", Path: "/allocations/{cid}/receipt", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Return a signed document that proves which members hold a CID. For a split pin, it is an audit report. Its format is described in docs/protocol.md."}
+		Doc: "Return a signed document that proves which members hold a CID. For a split item, it is an audit report. Its format is described in docs/protocol.md."}
 	GetReport = api.Endpoint[ReportQuery, SignedReceipt]{Method: "GET", Path: "/audit/report", Scope: pinset.ScopeRead,
 		Doc: "Ask all members, and return a signed audit report: who holds what, when they last read it, what was repaired, and how many members may be lost."}
 	GetReportPage = api.Endpoint[ReportQuery, ReportPage]{Method: "GET", Path: "/audit/report/page", Scope: pinset.ScopeRead,
 		Doc: "Return an audit report as a web page for printing."}
 	VerifyReceipt = api.Endpoint[VerifyQuery, ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "Check a receipt or an audit report, and whether the steward has signed its list of members. Without that signature, compare the list with the one that this peer knows."}
+		Doc: "Check a receipt or an audit report, and whether the steward has signed its list of members. Without that signature, compare the list with the one that this computer knows."}
 )
 
 // Query contains the parameters of Get.
@@ -82,7 +82,7 @@ func (h handlers) receipt(ctx context.Context, in api.ByCID) (SignedReceipt, err
 		// The signature covers the pins of all owners, so the pins of other owners cannot be
 		// removed from the receipt.
 		if slices.ContainsFunc(doc.Claims.Pins, func(p ReceiptPin) bool { return p.Owner != owner }) {
-			return doc, pinset.Errorf(pinset.KindForbidden, "the receipt of %s would also show pins of other owners than %q", in.CID, owner)
+			return doc, pinset.Errorf(pinset.KindForbidden, "the receipt of %s would also show items of other owners than %q", in.CID, owner)
 		}
 	}
 	return doc, err

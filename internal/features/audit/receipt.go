@@ -266,7 +266,7 @@ func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.St
 		return "the status report was made before the policy changed, so it does not count"
 	}
 	if !s.Except.IsKnown() {
-		return "the list of missing pins that the status report names is not there"
+		return "the list of missing items that the status report names is not there"
 	}
 	if s.Except.Lacks(copies.ItemHash(r.CID)) {
 		return "the status report lists the CID as missing"
@@ -278,7 +278,7 @@ func (r *Receipt) whyNotCovered(log copies.Log, v *allocation.View, s *copies.St
 		switch {
 		case !v.Holds(s.Author, allocation.ItemOf(p.Pin, r.Size)):
 		case !s.Knows(log, p.By.Author, p.By.Seq), sizeMatters && !s.Knows(log, r.SizeBy.Author, r.SizeBy.Seq):
-			why = "the status report was made before the pin changed, so it does not count"
+			why = "the status report was made before the item changed, so it does not count"
 		default:
 			return ""
 		}

@@ -208,17 +208,17 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			says   string
 		}{
 			{"nothing", func(*audit.Receipt) {}, ""},
-			{"another CID", func(r *audit.Receipt) { r.CID = memberstest.CID(2) }, "the receipt contains a pin of another CID"},
-			{"no pin", func(r *audit.Receipt) { r.Pins = nil }, "the receipt contains no pin"},
+			{"another CID", func(r *audit.Receipt) { r.CID = memberstest.CID(2) }, "the receipt contains an item of another CID"},
+			{"no pin", func(r *audit.Receipt) { r.Pins = nil }, "the receipt contains no item"},
 			{"a pin that is assigned to others", func(x *audit.Receipt) {
 				x.Pins[0].Pin.Include = []peer.ID{r.IDs.ID(1)}
 				x.Pins[0].Value = memberstest.Value(x.Pins[0].Pin.Encode())
 			}, "not assigned to this member"},
-			{"a pin made later", func(x *audit.Receipt) { x.Pins[0].By.Seq += 1000 }, "before the pin"},
+			{"a pin made later", func(x *audit.Receipt) { x.Pins[0].By.Seq += 1000 }, "before the item"},
 			{"a policy made later", func(x *audit.Receipt) { x.PolicyBy = audit.Change{Author: r.IDs.ID(0), Seq: 1000} }, "before the policy"},
 			{"a size found later", func(x *audit.Receipt) {
 				x.Size, x.SizeBy = 1<<31, audit.Change{Author: r.IDs.ID(0), Seq: 1000}
-			}, "before the pin"},
+			}, "before the item"},
 			{"another membership", func(x *audit.Receipt) { x.View[3] ^= 1 }, "do not match their checksum"},
 			{"a record left out", func(x *audit.Receipt) { x.Evidence = x.Evidence[1:] }, "do not match their checksum"},
 			{"a record with a wrong signature", func(x *audit.Receipt) {

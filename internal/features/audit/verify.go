@@ -207,7 +207,7 @@ func (v *verification) checkSteward(known trust) {
 func (v *verification) compareMembers(issuer peer.ID, own *identity.Authority) {
 	for _, m := range v.authority.Members() {
 		if !own.EverMember(m.Peer) {
-			v.fault("%s (%s) was never a member, as far as this peer knows", m.Name, m.Peer)
+			v.fault("%s (%s) was never a member, as far as this computer knows", m.Name, m.Peer)
 			return
 		}
 	}
@@ -215,22 +215,22 @@ func (v *verification) compareMembers(issuer peer.ID, own *identity.Authority) {
 		v.fault("the issuer %s is evicted or has lost its place, and the steward has not signed the list of members", issuer)
 		return
 	}
-	v.note("this peer belongs to the cluster, and has checked the list of members itself")
+	v.note("this computer belongs to the cluster, and has checked the list of members itself")
 }
 
 func (v *verification) checkPins() {
 	if len(v.Pins) == 0 {
-		v.fault("the receipt contains no pin")
+		v.fault("the receipt contains no item")
 	}
 	last := ""
 	for _, p := range v.Pins {
 		key := p.Pin.Key()
 		if key <= last {
-			v.fault("the pins in the receipt are not sorted")
+			v.fault("the items in the receipt are not sorted")
 		}
 		last = key
 		if !pinset.V1(p.Pin.CID).Equals(pinset.V1(v.CID)) {
-			v.fault("the receipt contains a pin of another CID, %s", p.Pin.CID)
+			v.fault("the receipt contains an item of another CID, %s", p.Pin.CID)
 		}
 		v.claims.Needed = max(v.claims.Needed, v.view.Allocate(allocation.ItemOf(p.Pin, v.Size)).Required)
 		v.claims.Pins = append(v.claims.Pins, ReceiptPin{Owner: p.Pin.Owner, Name: p.Pin.Name, Mode: p.Pin.Mode.String(), Author: p.By.Author, Seq: p.By.Seq})

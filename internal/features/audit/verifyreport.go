@@ -208,7 +208,7 @@ func (t *tally) arePositions(list []uint32) bool {
 
 func (t *tally) readItems(items []itemEntry) error {
 	if t.CID.Defined() && len(items) == 0 {
-		return errors.New("it contains no pin")
+		return errors.New("it contains no item")
 	}
 	t.first = map[uint32]usage{}
 	for _, it := range items {

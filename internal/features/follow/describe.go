@@ -143,7 +143,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 	case newest.State == pinset.StateSafe:
 		return StateSafe, "", nil
 	case newest.State == pinset.StateUnknown:
-		return StateUnknown, "this peer hears no other member", nil
+		return StateUnknown, "this computer hears no other member", nil
 	case newest.State == pinset.StateShortOfCopies && newest.Shortage != pinset.NoReason:
 		return StateShort, "the cluster has too few members for all copies", nil
 	case newest.State.IsAlarm():
@@ -166,7 +166,7 @@ func (s source) reviveAdvice() pinset.Todo {
 	}
 	advice := pinset.Advise("run %q on the computer that has the source", s.addAgain())
 	if s.def.kind() == KindNode {
-		advice = pinset.Advise("%s (for another Kubo than the peer's own, write node:ADDRESS)", advice)
+		advice = pinset.Advise("%s (for another Kubo than the one that pinfold uses, write node:ADDRESS)", advice)
 	}
 	if s.checkMayStop() != nil {
 		return advice
@@ -395,7 +395,7 @@ type Count struct {
 // Metrics returns the metrics about sources. further returns those that another package follows.
 func (f *Follower) Metrics(further func() []Count) []metrics.Metric {
 	return []metrics.Metric{
-		{Name: "sources", Help: "Followed sources, by their most urgent problem on this peer.", Labels: []string{"problem"},
+		{Name: "sources", Help: "Followed sources, by their most urgent problem on this computer.", Labels: []string{"problem"},
 			Read: func(add metrics.Add) {
 				count := map[SourceState]uint64{}
 				for _, s := range f.defined() {
@@ -412,7 +412,7 @@ func (f *Follower) Metrics(further func() []Count) []metrics.Metric {
 					add(count[state], string(state))
 				}
 			}},
-		{Name: "source_pins", Help: "Pins of followed sources, at the last count.",
+		{Name: "source_pins", Help: "Items of followed sources, at the last count.",
 			Read: func(add metrics.Add) {
 				var pins uint64
 				for _, s := range f.defined() {

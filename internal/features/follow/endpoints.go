@@ -17,7 +17,7 @@ var (
 	List = api.Endpoint[api.None, []Source]{Method: "GET", Path: "/sources", Scope: pinset.ScopeRead,
 		Doc: "List the sources that the cluster follows."}
 	Add = api.Endpoint[api.Body[SourceRequest], Source]{Method: "POST", Path: "/sources", Scope: pinset.ScopeAdmin,
-		Doc: "Follow a source, and make the first pass. All sources but IPNS names need the peer's unix socket."}
+		Doc: "Follow a source, and make the first pass. All sources but IPNS names need the unix socket."}
 	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Look at a source now."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
@@ -139,7 +139,7 @@ func Routes(s service) []api.Route {
 		api.Handle(Add, func(ctx context.Context, in api.Body[SourceRequest]) (Source, error) {
 			if (Definition{Source: in.Value.Source}).kind() != KindName && !api.CallerOf(ctx).Local {
 				return Source{}, pinset.Forbidden("%s may follow only names that begin with /ipns/", api.CallerOf(ctx).Name).
-					WithHint("to follow a folder or a node, run %q on the peer's own computer, without --api", pinset.DoFollowAdd)
+					WithHint("to follow a folder or a node, run %q on the computer where pinfold runs, without --api", pinset.DoFollowAdd)
 			}
 			return s.AddSource(ctx, in.Value)
 		}),

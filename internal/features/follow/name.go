@@ -156,7 +156,7 @@ type mfsNode interface {
 func (s source) readMFS(ctx context.Context, versions []pinset.Pin) (content, error) {
 	node, ok := s.cfg.Node.(mfsNode)
 	if !ok {
-		return content{}, pinset.Errorf(pinset.KindRefused, "the IPFS node of this peer has no mutable file system")
+		return content{}, pinset.Errorf(pinset.KindRefused, "the IPFS node of this computer has no mutable file system")
 	}
 
 	lookup, cancel := context.WithTimeout(ctx, resolveTimeout)

@@ -56,7 +56,7 @@ func (s source) abandoned() string {
 	case kind == KindName:
 		return ""
 	case !s.members.IsMember(s.def.Peer):
-		return "the peer that watched it is not a member"
+		return "the computer that watched it is not a member"
 	case s.def.StoppedBy != "":
 		return "it was stopped by " + s.members.NameOf(s.def.StoppedBy)
 	case s.def.Peer == s.members.ID() && s.at.Kind != kind:
@@ -224,7 +224,7 @@ func (s source) allPins(ctx context.Context) (pins, unfinished []pinset.Pin, err
 	var held []cid.Cid
 	for p, err := range s.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: s.owner(), Owned: true}) {
 		if err != nil {
-			return nil, nil, fmt.Errorf("list the pins of %q: %w", s.name, err)
+			return nil, nil, fmt.Errorf("list the items of %q: %w", s.name, err)
 		}
 		if p.IsPlaceholder() {
 			unfinished = append(unfinished, p)

@@ -16,16 +16,16 @@ import (
 // The endpoints of this package.
 var (
 	ListRemoved = api.Stream[Query, Removed]{Method: "GET", Path: "/removed", Scope: pinset.ScopeRead, ForOwners: true,
-		Doc: "List removed pins that can be restored, the latest removal first."}
+		Doc: "List removed items that can be restored, the latest removal first."}
 	Restore = api.Stream[RestoreQuery, Restored]{Method: "POST", Path: "/removed/restore", Scope: pinset.ScopePin, ForOwners: true,
-		Doc: "Pin removed pins again, and undo changes that have left a pin only one holder."}
+		Doc: "Pin removed items again, and undo changes that have left an item only one holder."}
 	EmptyTrash = api.Endpoint[EmptyQuery, Emptied]{Method: "POST", Path: "/trash/empty", Scope: pinset.ScopeAdmin,
-		Doc: "Ask the members that are online to delete the data of removed pins. Each does so when its owner accepts, or when its tracker.keep is over. " +
-			"Through the unix socket, this peer deletes its data at once. This cannot be undone. This peer must be an admin."}
+		Doc: "Ask the members that are online to delete the data of removed items. Each does so when its owner accepts, or when its tracker.keep is over. " +
+			"Through the unix socket, this computer deletes its data at once. This cannot be undone. This computer must be an admin."}
 	AcceptEmptying = api.Endpoint[api.None, pinset.Amount]{Method: "POST", Path: "/trash/accept", Scope: pinset.ScopeAdmin,
-		Doc: "Delete the data in this peer's trash that an admin has asked to delete. This works only through the unix socket."}
+		Doc: "Delete the data in this computer's trash that an admin has asked to delete. This works only through the unix socket."}
 	ListMassRemovals = api.Endpoint[api.None, []MassRemoval]{Method: "GET", Path: "/removed/mass", Scope: pinset.ScopeRead,
-		Doc: "List the removals of a large part of the pins that nobody has undone, the oldest first."}
+		Doc: "List the removals of a large part of the items that nobody has undone, the oldest first."}
 	ListMerges = api.Endpoint[api.None, []Merge]{Method: "GET", Path: "/merges", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List merges of concurrent changes, the latest first."}
 )
@@ -102,7 +102,7 @@ func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
 	case err != nil:
 		return Emptied{}, err
 	case everything && !q.All:
-		return Emptied{}, pinset.Invalid("the request does not say which data to delete").WithHint("select pins with the parameter cids, name, since, by or owner, or all of them with all=true")
+		return Emptied{}, pinset.Invalid("the request does not say which data to delete").WithHint("select items with the parameter cids, name, since, by or owner, or all of them with all=true")
 	case everything:
 		return h.EmptyTrash(ctx, nil, byOwner)
 	}
@@ -111,7 +111,7 @@ func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
 
 func (h handlers) accept(ctx context.Context) (pinset.Amount, error) {
 	if !api.CallerOf(ctx).Local {
-		return pinset.Amount{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer of that peer, type: %s", pinset.DoTrashAccept)
+		return pinset.Amount{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer where pinfold runs, type: %s", pinset.DoTrashAccept)
 	}
 	return h.AcceptEmptying(ctx)
 }
@@ -122,7 +122,7 @@ func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[Restore
 	c := api.CallerOf(ctx)
 	f, err := q.filter(c)
 	if err == nil && !q.All && !q.selects() {
-		err = pinset.Invalid("the request does not say which pins to restore").WithHint("select them with the parameter cids, name or since, or all of them with all=true")
+		err = pinset.Invalid("the request does not say which items to restore").WithHint("select them with the parameter cids, name or since, or all of them with all=true")
 	}
 	if err == nil {
 		_, err = c.Changed(q.Owner) // fails if the client may not change pins of this owner

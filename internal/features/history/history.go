@@ -131,22 +131,22 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 
 	var err error
 	if h.progress, err = h.storedProgress().Load(ctx); err != nil { // if the stored position is damaged, read the whole log again
-		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed items: %w", err)
 	}
 	if h.removed, err = openRemovedPins(ctx, store); err != nil {
-		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed items: %w", err)
 	}
 	if h.merges, err = openMergeLog(ctx, store); err != nil {
-		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed items: %w", err)
 	}
 	if h.mass, err = openMassRemovals(ctx, store); err != nil {
-		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed items: %w", err)
 	}
 	if h.late, err = openLateChanges(ctx, store); err != nil {
-		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed items: %w", err)
 	}
 	if err = h.policy.load(ctx, store); err != nil {
-		return nil, fmt.Errorf("open the record of removed and changed pins: %w", err)
+		return nil, fmt.Errorf("open the record of removed and changed items: %w", err)
 	}
 
 	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
@@ -170,7 +170,7 @@ func (h *History) Run(ctx context.Context) error {
 	g.Go(func() error {
 		for {
 			if _, err := h.cfg.Feed.Next(ctx); err != nil {
-				return pinset.Wrap(pinset.KindInternal, err, "read changes of the pinset")
+				return pinset.Wrap(pinset.KindInternal, err, "read changes of the list of items")
 			}
 			wait.Signal(h.wake)
 		}
@@ -336,7 +336,7 @@ func (h *History) storedProgress() stored.Value[progress] {
 
 func (h *History) saveProgress(ctx context.Context) error {
 	if err := errors.Join(h.merges.save(ctx), h.storedProgress().Save(ctx, h.progress)); err != nil {
-		return fmt.Errorf("write the record of removed and changed pins: %w", err)
+		return fmt.Errorf("write the record of removed and changed items: %w", err)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (l *lateChanges) put(ctx context.Context, key string, v any) error {
 		err = l.store.Put(ctx, ds.RawKey(key), raw)
 	}
 	if err != nil {
-		return fmt.Errorf("write the record of removed and changed pins: %w", err)
+		return fmt.Errorf("write the record of removed and changed items: %w", err)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (l *lateChanges) forget(ctx context.Context, keys []string) error {
 			continue
 		}
 		if err := l.store.Delete(ctx, ds.RawKey(lateValues+key)); err != nil {
-			return fmt.Errorf("write the record of removed and changed pins: %w", err)
+			return fmt.Errorf("write the record of removed and changed items: %w", err)
 		}
 		delete(l.values, key)
 	}

@@ -71,7 +71,7 @@ func (h *History) notePolicy(ctx context.Context, accept bool) error {
 		return nil
 	}
 	if err := storedPolicy(h.cfg.Store).Save(ctx, next); err != nil {
-		return fmt.Errorf("write the record of removed and changed pins: %w", err)
+		return fmt.Errorf("write the record of removed and changed items: %w", err)
 	}
 
 	h.policy.state = next

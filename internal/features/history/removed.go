@@ -84,7 +84,7 @@ func (p *removedPins) add(ctx context.Context, name string, rec removalRecord) e
 		err = p.store.Put(ctx, ds.NewKey(key), raw)
 	}
 	if err != nil {
-		return fmt.Errorf("store removed pins: %w", err)
+		return fmt.Errorf("store removed items: %w", err)
 	}
 
 	p.mu.Lock()
@@ -115,7 +115,7 @@ func (p *removedPins) prune(ctx context.Context, before time.Time) error {
 	p.mu.Unlock()
 	for _, r := range expired {
 		if err := p.store.Delete(ctx, ds.NewKey(r.key)); err != nil {
-			return fmt.Errorf("delete removed pins: %w", err)
+			return fmt.Errorf("delete removed items: %w", err)
 		}
 	}
 
@@ -176,7 +176,7 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 				continue // prune has deleted the record in the meantime
 			}
 			if err != nil {
-				yield(Removed{}, pinset.Wrap(pinset.KindUnavailable, err, "list removed pins"))
+				yield(Removed{}, pinset.Wrap(pinset.KindUnavailable, err, "list removed items"))
 				return
 			}
 

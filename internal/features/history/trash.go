@@ -195,7 +195,7 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 	}
 
 	if len(cids) == 0 {
-		return nil, pinset.NotFound("this peer knows no removed item that matches").WithHint("list them with: %s", pinset.DoTrash)
+		return nil, pinset.NotFound("this computer knows no removed item that matches").WithHint("list them with: %s", pinset.DoTrash)
 	}
 	slices.SortFunc(cids, pinset.CompareCIDs)
 	for part := range slices.Chunk(slices.Compact(cids), ask.BatchStatuses) {

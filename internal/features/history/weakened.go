@@ -78,7 +78,7 @@ func (h *History) storedWeakened(key string) stored.Value[weakened] {
 func (h *History) readWeakened(ctx context.Context, key string) (w weakened, err error) {
 	w, err = h.storedWeakened(key).Load(ctx)
 	if err != nil {
-		return w, fmt.Errorf("read the record of removed and changed pins: %w", err)
+		return w, fmt.Errorf("read the record of removed and changed items: %w", err)
 	}
 	if h.isOld(w) {
 		return weakened{}, nil
@@ -114,7 +114,7 @@ func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut, exp
 
 		switch before := (pinset.RemovedKey{Key: r.Key, Value: w.Value}); {
 		case err != nil:
-			return nil, nil, fmt.Errorf("write the record of removed and changed pins: %w", err)
+			return nil, nil, fmt.Errorf("write the record of removed and changed items: %w", err)
 		case expiresEarlier(old, p) && !isRoutine(p, r, e.Author):
 			expiring = append(expiring, before)
 		case isCut(view, old, p):
@@ -169,7 +169,7 @@ func (h *History) removalsOf(ctx context.Context, e pinset.LogEntry) (byMember m
 			}
 			r.Value, r.SetBy = w.Value, nil
 			if err := h.cfg.Store.Delete(ctx, weakenedKey(r.Key)); err != nil {
-				return nil, nil, fmt.Errorf("write the record of removed and changed pins: %w", err)
+				return nil, nil, fmt.Errorf("write the record of removed and changed items: %w", err)
 			}
 		}
 		byMember[by] = append(byMember[by], r)
@@ -185,7 +185,7 @@ func (h *History) pruneWeakened(ctx context.Context) error {
 	var old []ds.Key
 	for row, err := range ds.QueryIter(ctx, h.cfg.Store, query.Query{Prefix: weakenedPrefix}) {
 		if err != nil {
-			return fmt.Errorf("read the record of removed and changed pins: %w", err)
+			return fmt.Errorf("read the record of removed and changed items: %w", err)
 		}
 		var w weakened
 		if cbor.Unmarshal(row.Value, &w) != nil || h.isOld(w) {
@@ -195,7 +195,7 @@ func (h *History) pruneWeakened(ctx context.Context) error {
 
 	for _, key := range old {
 		if err := h.cfg.Store.Delete(ctx, key); err != nil {
-			return fmt.Errorf("write the record of removed and changed pins: %w", err)
+			return fmt.Errorf("write the record of removed and changed items: %w", err)
 		}
 	}
 	return nil

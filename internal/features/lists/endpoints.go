@@ -20,7 +20,7 @@ var (
 	Links = api.Stream[LinksQuery, Link]{Method: "GET", Path: "/lists/{name}/links", Scope: pinset.ScopeRead,
 		Doc: "Find the addresses that the saved data of a list contains, and name what cannot be read."}
 	Remove = api.Endpoint[RemoveQuery, RemovedList]{Method: "DELETE", Path: "/lists/{name}", Scope: pinset.ScopeAdmin,
-		Doc: "Remove all pins of a list. They can be restored like any others."}
+		Doc: "Remove all items of a list. They can be restored like any others."}
 )
 
 // ByName names a list.

@@ -143,7 +143,7 @@ func (s *Simulation) give(text, rest string) error {
 func (s *Simulation) mirror(text, rest string) error {
 	name, other, ok := strings.Cut(rest, "=")
 	if !ok {
-		return pinset.Invalid("--if %q: want mirror:NAME=OTHER, or mirror:NAME=* for the whole pinset", text)
+		return pinset.Invalid("--if %q: want mirror:NAME=OTHER, or mirror:NAME=* for all items", text)
 	}
 
 	i, err := s.find(text, name)

@@ -15,7 +15,7 @@ import (
 // The endpoints of this package.
 var (
 	List = api.Endpoint[api.None, []Listed]{Method: "GET", Path: "/rules", Scope: pinset.ScopeRead,
-		Doc: "List the rules that give pins more copies."}
+		Doc: "List the rules that give items more copies."}
 	Set = api.Endpoint[Change, Listed]{Method: "POST", Path: "/rules/{id}", Scope: pinset.ScopeAdmin,
 		Doc: "Add or replace a rule, and apply it."}
 	Remove = api.Endpoint[ByID, api.None]{Method: "DELETE", Path: "/rules/{id}", Scope: pinset.ScopeAdmin,

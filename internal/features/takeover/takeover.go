@@ -26,7 +26,7 @@ import (
 
 // Run is the endpoint of this package.
 var Run = api.Stream[Request, pinset.TakeOver]{Method: "POST", Path: "/state/take-over", Scope: pinset.ScopeAdmin,
-	Doc: "Take over the pins that a stopped ipfs-cluster peer has made on this peer's Kubo, and return one line for each pin."}
+	Doc: "Take over the pins that a stopped ipfs-cluster peer has made on this computer's Kubo, and return one line for each pin."}
 
 // Request contains the parameters of Run.
 type Request struct {
@@ -75,7 +75,7 @@ func (t Taker) check(ctx context.Context, q Request) error {
 	}
 
 	if !t.OnKubo(ctx) {
-		return pinset.Errorf(pinset.KindConflict, "this peer does not use a Kubo, so it has no pins of ipfs-cluster").
+		return pinset.Errorf(pinset.KindConflict, "this computer does not use a Kubo, so it has no pins of ipfs-cluster").
 			WithHint("run this command on a member that uses the Kubo of an old peer")
 	}
 	if answers(ctx, q.OldAPI, q.Peer) {
@@ -92,7 +92,7 @@ func objection(p pinset.PinObject, old peer.ID) string {
 	case p.Type != "pin":
 		return "it belongs to a sharded pin"
 	case !everywhere && !slices.Contains(p.Allocations, old):
-		return "ipfs-cluster did not allocate it to this peer"
+		return "ipfs-cluster did not allocate it to this computer"
 	}
 	return ""
 }

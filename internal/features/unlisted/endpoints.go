@@ -12,7 +12,7 @@ import (
 // The endpoints of this package.
 var (
 	List = api.Endpoint[api.None, []Item]{Method: "GET", Path: "/unlisted", Scope: pinset.ScopeAdmin,
-		Doc: "List the data on this peer that no pin of the cluster lists, and that nobody has removed."}
+		Doc: "List the data on this computer that no item of the cluster lists, and that nobody has removed."}
 	Pin = api.Endpoint[Selection, Result]{Method: "POST", Path: "/unlisted/pin", Scope: pinset.ScopeAdmin,
 		Doc: "Pin unlisted data again. Without a selection, this leaves out fragments."}
 	Delete = api.Endpoint[Selection, Result]{Method: "POST", Path: "/unlisted/delete", Scope: pinset.ScopeAdmin,
@@ -78,7 +78,7 @@ func Routes(s service) []api.Route {
 		api.Answer(List, s.ListUnlisted), api.Handle(Pin, s.PinUnlisted),
 		api.Handle(Delete, func(ctx context.Context, in Selection) (Result, error) {
 			if !api.CallerOf(ctx).Local {
-				return Result{}, pinset.Forbidden("a token may not delete unlisted data").WithHint("use the command or the web page on the computer of that peer")
+				return Result{}, pinset.Forbidden("a token may not delete unlisted data").WithHint("use the command or the web page on the computer where pinfold runs")
 			}
 			return s.DeleteUnlisted(ctx, in)
 		}),

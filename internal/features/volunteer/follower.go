@@ -423,7 +423,7 @@ func (fl *Follower) pins(ctx context.Context) (map[string]pinset.Pin, error) {
 	held := 0
 	for p, err := range fl.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: Owner(fl.members.ID()), Owned: true}) {
 		if err != nil {
-			return nil, fmt.Errorf("list the volunteer's pins: %w", err)
+			return nil, fmt.Errorf("list the volunteer's items: %w", err)
 		}
 		pins[keyOf(p.CID)] = p
 		if follow.IsHeldByGuard(p) {

@@ -142,7 +142,7 @@ func (r *Registry) hasVolunteers() bool {
 	return r.list != nil && len(r.tally.volunteers) > 0
 }
 
-var errNotPublishing = errors.New("this peer publishes no list")
+var errNotPublishing = errors.New("this computer publishes no list")
 
 // handle answers one request. It holds no lock while it waits for the stranger.
 func (r *Registry) handle(ctx context.Context, from peer.ID, body io.Reader) ([]byte, error) {

@@ -15,7 +15,7 @@ import (
 // The endpoints of a volunteer. To look at the list now, or to stop, use those of the sources.
 var (
 	GetShare = api.Endpoint[api.None, Share]{Method: "GET", Path: "/volunteer", Scope: pinset.ScopeRead,
-		Doc: "Show what this peer keeps of another cluster as a volunteer."}
+		Doc: "Show what this computer keeps of another cluster as a volunteer."}
 	Change = api.Endpoint[api.Body[Settings], api.None]{Method: "POST", Path: "/volunteer", Scope: pinset.ScopeAdmin,
 		Doc: "Replace the settings of a volunteer, and keep its data. Only through the unix socket."}
 )

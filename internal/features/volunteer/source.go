@@ -64,7 +64,7 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 	wasActive := fl.IsVolunteer()
 	err := fl.edit(ctx, func(m *memory) error {
 		if m.isActive() && m.Address != address {
-			return pinset.Errorf(pinset.KindConflict, "this peer already helps %s", m.Address).
+			return pinset.Errorf(pinset.KindConflict, "this cluster already helps %s", m.Address).
 				WithHint("help the other archive in a cluster of its own: %s", pinset.DoWithCluster.With("NAME", "volunteer", address, "--give", "SIZE"))
 		}
 		m.Name = cleanName(r.Name)

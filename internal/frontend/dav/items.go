@@ -105,7 +105,7 @@ func (c *catalog) update(ctx context.Context) error {
 	}
 	items, err := readItems(ctx, c.state)
 	if err != nil {
-		return fmt.Errorf("list the pins: %w", err)
+		return fmt.Errorf("list the items: %w", err)
 	}
 	c.items, c.tops, c.digest = items, map[string]entry{}, digest
 	c.nextRead = start.Add(pauseFactor * time.Since(start))

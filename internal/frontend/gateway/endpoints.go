@@ -17,7 +17,7 @@ var (
 	ListShares = api.Endpoint[api.None, Shares]{Method: "GET", Path: "/shares", Scope: pinset.ScopeRead,
 		Doc: "List the share links, and say who can open them."}
 	AddShare = api.Endpoint[api.Body[ShareRequest], Shares]{Method: "POST", Path: "/shares", Scope: pinset.ScopeAdmin,
-		Doc: "Share a pin, or a file or folder in it. The answer lists this share, and then those that other members have made of the same content."}
+		Doc: "Share an item, or a file or folder in it. The answer lists this share, and then those that other members have made of the same content."}
 	RemoveShare = api.Endpoint[api.ByCID, api.None]{Method: "DELETE", Path: "/shares/{cid}", Scope: pinset.ScopeAdmin,
 		Doc: "End a share link, whoever has made it."}
 	OpenSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/open", Scope: pinset.ScopeAdmin,
@@ -114,7 +114,7 @@ func Routes(s service) []api.Route {
 func onlyLocal(do func(context.Context) (Reach, error)) func(context.Context) (Reach, error) {
 	return func(ctx context.Context) (Reach, error) {
 		if !api.CallerOf(ctx).Local {
-			return Reach{}, pinset.Forbidden("a token may not do this").WithHint("use the command or the web page on the computer of that peer")
+			return Reach{}, pinset.Forbidden("a token may not do this").WithHint("use the command or the web page on the computer where pinfold runs")
 		}
 		return do(ctx)
 	}

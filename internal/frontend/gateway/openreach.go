@@ -56,7 +56,7 @@ func sharePortReach(host string, port uint16, router *portmap.Forwarding, mayAsk
 		out.Audience, out.Note = Internet, unencrypted
 		out.Who = fmt.Sprintf("everybody who has the share link can open it, if no firewall blocks port %d; pinfold has not checked that", port)
 	case !mayAsk:
-		out.Who, out.Missing, out.Todo = unknown, "this peer is set up not to ask the router to forward ports", byHand
+		out.Who, out.Missing, out.Todo = unknown, "this computer is set up not to ask the router to forward ports", byHand
 	case router == nil:
 		out.Who, out.Missing, out.Todo = unknown, "the router has not answered yet", pinset.Advise("look again in a minute: %s", pinset.DoShareLs)
 	case !router.HasRouter:

@@ -146,7 +146,7 @@ func (g *Gateway) describe(ctx context.Context, q ShareRequest) (cid.Cid, record
 			WithHint("open the newest version, and share from there")
 	}
 	if !found || pin.Mode != pinset.Recursive {
-		return cid.Undef, record{}, pinset.NotFound("the cluster has no recursive pin of %s", root).
+		return cid.Undef, record{}, pinset.NotFound("the cluster has no recursive item with the CID %s", root).
 			WithHint("to share a file in a folder, name the folder too: %s", pinset.DoShare.With("FOLDER/FILE"))
 	}
 

@@ -38,7 +38,7 @@ func AdminRoutes(a Admin, web Web) []api.Route {
 		api.Act(api.Compact, func(context.Context, api.None) error { a.Compact(); return nil }),
 		api.Handle(api.JoinCluster, func(ctx context.Context, in api.Body[api.Join]) (api.Joined, error) {
 			if in.Value.Again && in.Value.Key != "" {
-				return api.Joined{}, pinset.Invalid("a peer that joins again keeps its key")
+				return api.Joined{}, pinset.Invalid("a member that joins again keeps its key")
 			}
 			if in.Value.Again {
 				return a.JoinAgain(ctx, in.Value.Invite)
@@ -92,7 +92,7 @@ func (h adminHandlers) setConfig(ctx context.Context, in api.Body[map[string]str
 
 func (h adminHandlers) loginLinks(ctx context.Context) ([]string, error) {
 	if h.web == nil {
-		return nil, pinset.NotFound("this peer has no web page")
+		return nil, pinset.NotFound("this computer has no web page")
 	}
 	return h.web.LoginLinks(ctx), nil
 }

@@ -42,5 +42,5 @@ func onlyLocal(do func(context.Context) error) func(context.Context, api.None) e
 }
 
 func errNotLocal() error {
-	return pinset.Forbidden("a token may not do this").WithHint("use the command or the web page on the computer of that peer")
+	return pinset.Forbidden("a token may not do this").WithHint("use the command or the web page on the computer where pinfold runs")
 }

@@ -58,7 +58,7 @@ func (p params) addOptions() pinset.AddOptions {
 	if text := p.Get("version-of"); text != "" {
 		var err error
 		if o.VersionOf, err = cid.Decode(text); err != nil || o.From == "" || o.Name == "" {
-			p.bad("version-of", "the CID of a pin, and from and name as well")
+			p.bad("version-of", "the CID of an item, and from and name as well")
 		}
 	}
 
@@ -100,7 +100,7 @@ func (s *Server) add(c *call) error {
 	opts := c.params.addOptions()
 	stream := c.params.flagOr("stream-channels", true)
 	if c.params.Get("wait") != "" {
-		c.params.bad("wait", "no value, because pinfold always waits until this peer has pinned the data")
+		c.params.bad("wait", "no value, because pinfold always waits until this computer has pinned the data")
 	}
 
 	template, err := c.withOptions(pinset.Pin{})

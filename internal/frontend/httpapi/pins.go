@@ -182,7 +182,7 @@ func (p params) change() (ch change) {
 	if v := p.Get("pin-update"); v != "" {
 		var err error
 		if ch.from, err = parseCID(v); err != nil {
-			p.bad("pin-update", "the CID of a pin")
+			p.bad("pin-update", "the CID of an item")
 		}
 	}
 	if ch.unpin && !ch.from.Defined() {
@@ -195,7 +195,7 @@ func (p params) change() (ch change) {
 // in the parameter pin-update.
 func (ch change) template(c *call, id cid.Cid, owner string) (pinset.Pin, error) {
 	if pinset.V1(ch.from).Equals(pinset.V1(id)) {
-		return pinset.Pin{}, pinset.Invalid("query parameter pin-update: %s is the CID that this request pins, so use the CID of another pin", ch.from)
+		return pinset.Pin{}, pinset.Invalid("query parameter pin-update: %s is the CID that this request pins, so use the CID of another item", ch.from)
 	}
 	old, err := c.daemon.PinOf(c.ctx(), ch.from, owner)
 	if err != nil {

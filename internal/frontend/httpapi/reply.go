@@ -52,7 +52,7 @@ func (c *call) explainShutdown(err error) error {
 	if c.ctx().Err() == nil || !errors.Is(err, context.Canceled) || pinset.KindOf(err) != pinset.KindInternal {
 		return err
 	}
-	return pinset.Errorf(pinset.KindUnavailable, "the peer was stopped before it had finished").
+	return pinset.Errorf(pinset.KindUnavailable, "pinfold was stopped before it had finished").
 		WithHint("check that it runs again (%s), then repeat the command", pinset.DoHealth)
 }
 

@@ -196,7 +196,7 @@ func (r *importReader) end(text []byte) error {
 		return err
 	}
 	if n, sum := r.digest.Sum(); n != want.Pins || sum != want.Digest {
-		return pinset.Invalid("the export was changed after it was signed (%d pins now, %d pins then)", n, want.Pins)
+		return pinset.Invalid("the export was changed after it was signed (%d items now, %d items then)", n, want.Pins)
 	}
 
 	r.signed = true

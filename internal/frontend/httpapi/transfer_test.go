@@ -73,7 +73,7 @@ func TestImportVerifiesExport(t *testing.T) {
 		{"a pin is missing", append(append([]string{}, good[:3]...), good[4:]...), 4, "6: the export was changed"},
 		{"a pin came twice", append(append([]string{}, good[:3]...), good[2:]...), 5, "4: out of order"},
 		{"cut off", good[:5], 4, "6: cut off"},
-		{"cut off in a line", append(append([]string{}, good[:4]...), good[4][:40]), 3, "5: not a pin"},
+		{"cut off in a line", append(append([]string{}, good[:4]...), good[4][:40]), 3, "5: not an item"},
 		{"somebody else's name", change(0, `"home"`, `"away"`), 5, "1: signature"},
 		{"another end", change(6, `pins":5`, `pins":4`), 5, "7: signature"},
 		{"something follows", append(append([]string{}, good...), good[2]), 5, "8: after the last line"},
@@ -114,7 +114,7 @@ func TestImportReportsInvalidLines(t *testing.T) {
 	s.key = identitytest.Key(t, 1)
 	id := testCID("x").String()
 	for _, tc := range []struct{ name, line, want string }{
-		{"no JSON", "pin this", "not a pin"},
+		{"no JSON", "pin this", "not an item"},
 		{"no pin", `{"a":1}`, `unknown field "a"`},
 		{"no cid", `{"name":"x"}`, "cid: missing"},
 		{"a wrong cid", `{"cid":"bafyx"}`, `"bafyx"`},

@@ -78,7 +78,7 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request) (status int, bo
 	return 0, nil, &httpserver.StatusError{Status: http.StatusMethodNotAllowed, Err: pinset.Invalid("%s %s: this path supports only %s", r.Method, r.URL.Path, allowed)}
 }
 
-var tokenHint = pinset.Advise("the user who runs the peer can create a token: %s", pinset.DoTokenAdd.With("--psa", "NAME").Elsewhere())
+var tokenHint = pinset.Advise("the user who runs pinfold can create a token: %s", pinset.DoTokenAdd.With("--psa", "NAME").Elsewhere())
 
 // authorise returns what the client's token allows, or an error if that is not enough.
 func (s *Service) authorise(r *http.Request) (g httpserver.Grant, err error) {

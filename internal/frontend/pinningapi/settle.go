@@ -283,6 +283,6 @@ func predecessors(all []request, ids ...string) map[string]bool {
 var errOverQuota = errors.New("the data exceeds the quota")
 
 func errQuota(used, quota uint64) error {
-	return pinset.Errorf(pinset.KindRefused, "%w of %s, of which other pins use %s. Remove some pins, or ask for a larger quota",
+	return pinset.Errorf(pinset.KindRefused, "%w of %s, of which other items use %s. Remove some items, or ask for a larger quota",
 		errOverQuota, pinset.FormatSize(quota), pinset.FormatSize(used))
 }

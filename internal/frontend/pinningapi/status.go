@@ -90,7 +90,7 @@ func (s *Service) withoutPin(ctx context.Context, r request) (progress, error) {
 	if latest.Failed == "" && time.Since(r.created()).Abs() < pinDelay {
 		return progress{status: queued}, err
 	}
-	return progress{status: failed, details: cmp.Or(latest.Failed, "the pin was removed from the cluster. Pin the CID again")}, err
+	return progress{status: failed, details: cmp.Or(latest.Failed, "the item was removed from the cluster. Pin the CID again")}, err
 }
 
 // withQuota corrects the progress of a request that waits for the check of its quota, or has just

@@ -155,7 +155,7 @@ func TestUploadFails(t *testing.T) {
 	a.change(func() { a.members[0].Used = a.members[0].Lent })
 	b.await("document.querySelector('[data-room]').dataset.room === '0'")
 	b.drop(long)
-	b.sees("It is 4 B, and this computer has 0 B left for the archive.")
+	b.sees("It is 4 B, and this computer has 0 B left for the cluster.")
 	b.press("Dismiss")
 	b.await("document.getElementById('uploads').children.length === 0")
 }

@@ -79,7 +79,7 @@ func (s *Server) chooseAdmin(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Invalid("choose a member")
 	}
-	return &notice{Text: "The archive now has a second admin"}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: "admin"})
+	return &notice{Text: "The cluster now has a second admin"}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: "admin"})
 }
 
 // saveKey sends this peer's key as a download.

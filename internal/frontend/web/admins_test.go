@@ -129,7 +129,7 @@ func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
 			b.sees("A new computer has joined as attic")
 			b.views("successor")
 			b.press("Confirm")
-			b.sees("Keep attic out of the archive?")
+			b.sees("Evict attic from the cluster?")
 
 			a.change(func() {
 				if want := "POST /peers/" + old.String() + "/replace?by=" + testPeer("attic").String(); !slices.Contains(a.requests, want) {

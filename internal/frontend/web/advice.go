@@ -26,11 +26,11 @@ var (
 
 // pageActions has a row for each kind of action.
 var pageActions = map[pinset.ActionKind]pageAction{
-	pinset.DoClusterLs:            {url: "/web/clusters", text: "Show your archives"},
+	pinset.DoClusterLs:            {url: "/web/clusters", text: "Show your clusters"},
 	pinset.DoConfigSetGive:        {url: "/web/computer#disk", text: "Change what you lend"},
 	pinset.DoConfigSetTrafficDay:  {url: "/web/computer#traffic", text: "Change the limits"},
 	pinset.DoConfirmRole:          {text: "choose “Change role” in the menu of that member"},
-	pinset.DoDrainStop:            {url: "/web/computer#leave", text: "Leave the archive, or stay"},
+	pinset.DoDrainStop:            {url: "/web/computer#leave", text: "Leave the cluster, or stay"},
 	pinset.DoEvents:               {url: "/web/computer?events", text: "Show all events"},
 	pinset.DoFollowLs:             {url: "/web/sources", text: "Show sources"},
 	pinset.DoFollowRm:             {url: "/web/sources", text: "Choose “Stop following” under Sources"},
@@ -40,11 +40,11 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoInvite:               {url: "/web/members?invite", text: "Invite someone"},
 	pinset.DoInviteLs:             {url: "/web/members", text: "Show the invites"},
 	pinset.DoInviteRm:             {url: "/web/members", text: "Close the invite"},
-	pinset.DoJoin:                 {url: "/web/clusters#join", text: "Join an archive"},
+	pinset.DoJoin:                 {url: "/web/clusters#join", text: "Join a cluster"},
 	pinset.DoJoinAgain:            {url: "/web/members?steward=again", text: "Join again"},
 	pinset.DoKeyRestore:           inTerminal,
 	pinset.DoKeySave:              {url: "/web/computer#key", text: "Save my key"},
-	pinset.DoLeave:                {url: "/web/computer#leave", text: "Leave the archive, or stay"},
+	pinset.DoLeave:                {url: "/web/computer#leave", text: "Leave the cluster, or stay"},
 	pinset.DoPeers:                {url: "/web/members", text: "Show the members"},
 	pinset.DoPeersEvict:           {url: "/web/members", text: "Show the members", unlessNamed: true},
 	pinset.DoPeersReplace:         {url: "/web/members#successors", text: "Confirm the new computer"},
@@ -155,7 +155,7 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 	var shown []string
 	texts := todo.Split()
 	for i := range texts {
-		texts[i] = pageWords(strings.NewReplacer(slot, "", "`", "").Replace(texts[i]))
+		texts[i] = strings.NewReplacer(slot, "", "`", "").Replace(texts[i])
 	}
 
 	for i, a := range todo.Actions {
@@ -182,7 +182,7 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 
 	var lines []string
 	for line := range strings.Lines(strings.Join(texts, slot)) {
-		lines = append(lines, escape(v.Sentence(line)))
+		lines = append(lines, escape(v.Say(line)))
 	}
 
 	out := strings.Join(lines, " ")
@@ -196,22 +196,19 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 // that the user has to fill in.
 func isNamed(a pinset.Action) bool { return len(a.Args) > 0 && a.Args[0] != strings.ToUpper(a.Args[0]) }
 
-// Sentence is like sentence, but a name at the beginning keeps its small letter.
-func (v *view) Sentence(text string) string {
+// Say is like sentence, but a name at the beginning keeps its small letter.
+func (v *view) Say(text string) string {
 	text = strings.TrimSpace(text)
 	beginsWith := func(name string) bool {
 		rest, found := strings.CutPrefix(text, name)
 		next, _ := utf8.DecodeRuneInString(rest)
 		return found && name != "" && !unicode.IsLetter(next) && !unicode.IsDigit(next)
 	}
-	if beginsWith("pinfold") || slices.ContainsFunc(v.Members, func(m memberBar) bool { return beginsWith(m.Name) }) {
+	if slices.ContainsFunc(v.Members, func(m memberBar) bool { return beginsWith(m.Name) }) {
 		return withPeriod(text)
 	}
 	return sentence(text)
 }
-
-// Say returns a message of the peer as a sentence, in the words of the page.
-func (v *view) Say(text string) string { return v.Sentence(pageWords(text)) }
 
 // problem returns what the page says about an error.
 func (v *view) problem(form string, err error) *problem {

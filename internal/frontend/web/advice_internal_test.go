@@ -12,8 +12,6 @@ import (
 func TestAdviceShowsEachActionInTheWayOfThePage(t *testing.T) {
 	v := &view{Program: "pinfold --dir /x", Members: []memberBar{{Name: "bob"}}}
 	for want, todo := range map[string]pinset.Todo{
-		"Wait until the lists of items are in sync. This computer has 1 item.": pinset.Advise("wait until the pinsets are in sync. This peer has 1 pin"),
-
 		`Any words at all <a href="/web/items">Show items</a> and more.`:                 pinset.Advise("any words at all %q and more", pinset.DoPinLs),
 		`Ask, and <a href="/web/members?steward=again">Join again</a>.`:                  pinset.Advise("ask, and run: %s", pinset.DoJoinAgain),
 		`Reworded<a href="/web/rules">Show the rules</a>.`:                               {Advice: "reworded", Actions: []pinset.Action{{Kind: pinset.DoRuleLs}}},

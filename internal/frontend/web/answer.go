@@ -88,7 +88,7 @@ func (a answer) withRemoval(v *view) answer {
 		return a
 	}
 	return answer{
-		Icon: "triangle-alert", Title: "This computer was removed from the archive", Short: "Removed",
+		Icon: "triangle-alert", Title: "This computer was removed from the cluster", Short: "Removed",
 		Text: v.Say(v.Findings[i].Detail) + " " + v.plainAdvice(v.Findings[i].Todo),
 	}
 }
@@ -112,8 +112,8 @@ func (a answer) withSources(o *overview.Overview, inactive *inactiveFolder, now 
 	}
 
 	return answer{
-		Icon: "triangle-alert", Title: strings.TrimSuffix(message(f.Title), "."), Short: "Check a source",
-		Text: message(f.Detail), Actions: []action{next},
+		Icon: "triangle-alert", Title: strings.TrimSuffix(sentence(f.Title), "."), Short: "Check a source",
+		Text: sentence(f.Detail), Actions: []action{next},
 	}
 }
 
@@ -133,7 +133,7 @@ func allRemoved(last *history.Removed) answer {
 
 // answerTo adds the page's explanation and buttons to the verdict.
 func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
-	a := answer{Tone: tones[o.Verdict], Title: pageWords(o.Title)}
+	a := answer{Tone: tones[o.Verdict], Title: o.Title}
 	counted := 0
 	for _, state := range o.About {
 		counted += o.Counts[state]
@@ -201,7 +201,7 @@ func firstProblem(o *overview.Overview) string {
 	if len(o.Findings) == 0 {
 		return ""
 	}
-	return message(o.Findings[0].Title)
+	return sentence(o.Findings[0].Title)
 }
 
 // howBusy says how far the members are with some items.

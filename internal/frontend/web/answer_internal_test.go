@@ -91,7 +91,7 @@ func TestAloneInANewArchiveIsNeitherAnAlarmNorSafe(t *testing.T) {
 
 func TestReasonCallsTheClusterAnArchive(t *testing.T) {
 	got := reasonAndCure(judge.MissingCopy{Reason: pinset.ReasonTooFewMembers})
-	if want := "The archive has too few members. Invite a friend."; got != want {
+	if want := "The cluster has too few members. Invite a friend."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

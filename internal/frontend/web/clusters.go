@@ -27,7 +27,7 @@ func (s *Server) addClusters(v *view) {
 }
 
 func (s *Server) clusterPage(r *http.Request, v *view) (_ string, err error) {
-	v.Title = "Your archives"
+	v.Title = "Your clusters"
 	v.Data, err = client.Get(r.Context(), s.API, api.ListClusters)
 	return "clusters", err
 }
@@ -59,22 +59,22 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 	}
 
 	if setting == "web.listen" {
-		s.fail(w, r, pinset.Errorf(pinset.KindConflict, "phones cannot open the page of that archive").
-			WithHint("on the computer, switch to that archive, and choose “Open on your phone” under “This computer”"))
+		s.fail(w, r, pinset.Errorf(pinset.KindConflict, "phones cannot open the page of that cluster").
+			WithHint("on the computer, switch to that cluster, and choose “Open on your phone” under “This computer”"))
 		return
 	}
 
-	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that archive is off, because its setting %s is empty", setting).
+	s.fail(w, r, pinset.Errorf(pinset.KindConflict, "the page of that cluster is off, because its setting %s is empty", setting).
 		WithHint("type: %s", pinset.DoWithCluster.With("NAME", "config", "set", setting, "ADDRESS")))
 }
 
 func (s *Server) changeCluster(r *http.Request) (*notice, error) {
 	which := api.ByCluster{Cluster: r.PostForm.Get("cluster")}
 	if r.PostForm.Get("do") == "default" {
-		return &notice{Text: "Commands now use this archive."}, client.Do(r.Context(), s.API, api.DefaultCluster, which)
+		return &notice{Text: "Commands now use this cluster."}, client.Do(r.Context(), s.API, api.DefaultCluster, which)
 	}
 	name := strings.TrimSpace(r.PostForm.Get("name"))
-	return &notice{Text: fmt.Sprintf("The archive is now called “%s” on this computer.", name)},
+	return &notice{Text: fmt.Sprintf("The cluster is now called “%s” on this computer.", name)},
 		client.Do(r.Context(), s.API, api.RenameCluster, api.Rename{ByCluster: which, Name: name})
 }
 

@@ -40,5 +40,5 @@ func TestFollowFolderFromTheEmptyOverview(t *testing.T) {
 
 	b.press("Follow a folder")
 	b.press("Pictures")
-	b.sees("The archive follows this folder as Photos")
+	b.sees("The cluster follows this folder as Photos")
 }

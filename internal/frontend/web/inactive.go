@@ -57,7 +57,7 @@ func (a answer) withInactive(o *overview.Overview, f *inactiveFolder, now time.T
 	name := "“" + isolate(f.name) + "”"
 	download := action{"Bring the files back", "/web/download?cid=" + refOf(&f.item.Pin)}
 	if isUrgent(o) {
-		a.Text = strings.TrimSpace(a.Text + " The archive still has the files of " + name + ", but no computer saves new ones.")
+		a.Text = strings.TrimSpace(a.Text + " The cluster still has the files of " + name + ", but no computer saves new ones.")
 		a.Actions = slices.Concat(a.Actions[:min(len(a.Actions), 1)], []action{download})
 		return a
 	}
@@ -70,7 +70,7 @@ func (a answer) withInactive(o *overview.Overview, f *inactiveFolder, now time.T
 	saved := date(f.item.Pin.Created, now, "today at 15:04", "on Monday at 15:04", "on 2 Jan 2006")
 	return answer{
 		Icon: "triangle-alert", Title: title, Short: "Check a source",
-		Text: "The archive has them as they were " + saved + ". New files are not saved, because no computer follows the folder now. " +
+		Text: "The cluster has them as they were " + saved + ". New files are not saved, because no computer follows the folder now. " +
 			"Download the files, unpack them, and follow the folder again under the same name.",
 		Actions: []action{download, {"Follow a folder", followPath}, {"Show sources", "/web/sources"}},
 	}

@@ -191,7 +191,7 @@ func TestRemoveFollowedFolder(t *testing.T) {
 	b := open(t, a, "/web/items/"+p.CID.String(), phone)
 	b.press("Remove")
 	b.press("Remove for everyone")
-	b.sees("would come back, because the archive follows its source. Choose “Stop following” under Sources, and then remove it.")
+	b.sees("would come back, because the cluster follows its source. Choose “Stop following” under Sources, and then remove it.")
 	b.expectError("422")
 
 	a.change(func() { a.sources = nil })

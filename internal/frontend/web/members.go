@@ -39,7 +39,7 @@ var memberRoles = []struct{ ID, Name, Text string }{
 	{"admin", "Admin", "Adds and removes items, invites people, and changes members."},
 	{"writer", "Writer", "Adds and removes items, and can invite people unless the admins forbid it."},
 	{"keeper", "Storage only", "Keeps copies, but cannot add or remove items."},
-	{"observer", "Read only", "Sees the archive, but keeps no copies. Any that they have move to other members."},
+	{"observer", "Read only", "Sees the cluster, but keeps no copies. Any that they have move to other members."},
 }
 
 // members returns all members, sorted by name. Those with a problem come first.
@@ -130,13 +130,13 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 	case p.CannotWrite != pinset.NoReason:
 		return &memberState{"hard-drive", "short", strings.TrimSuffix(sentence(p.CannotWrite.Words()), ".")}
 	case p.State == "draining":
-		return &memberState{"circle-arrow-down", "busy", "Leaving: others copy the items"}
+		return &memberState{"circle-arrow-down", "busy", "Draining: others copy the items"}
 	case p.State == "joining":
 		return &memberState{"circle-arrow-down", "busy", "Joins now"}
 	case p.Error != "" && !p.Connected:
 		return &memberState{"triangle-alert", "short", "Online, but this computer cannot reach them"}
 	case p.Error != "":
-		return &memberState{"triangle-alert", "short", message(p.Error)}
+		return &memberState{"triangle-alert", "short", sentence(p.Error)}
 	case p.IPFS.Error != "":
 		return &memberState{"triangle-alert", "short", "The IPFS node does not answer"}
 	}
@@ -205,7 +205,7 @@ func (d *memberDialog) HasNamesake() bool {
 }
 
 func inviteMessage(cluster, invite string) string {
-	return "Hi! Would you like to join “" + cluster + `”? It is an archive that we keep together: each of us lends some disk space, and the program pinfold stores copies of everything on several of our computers.
+	return "Hi! Would you like to join “" + cluster + `”? It is a cluster in which we keep files together: each of us lends some disk space, and the program pinfold stores copies of everything on several of our computers.
 
 1. You need pinfold on your computer. If you do not have it yet, tell me whether you use Windows, macOS or Linux, and I will send it to you.
 
@@ -213,7 +213,7 @@ func inviteMessage(cluster, invite string) string {
 
 pinfold web
 
-3. A page opens in your browser. Choose “Join an archive”, and paste the long line at the end of this message. If you use pinfold already, choose “Join or start an archive” in the menu at the top.
+3. A page opens in your browser. Choose “Join a cluster”, and paste the long line at the end of this message. If you use pinfold already, choose “Join or start a cluster” in the menu at the top.
 
 The invite is secret, because anyone who has it can join. Please keep it to yourself:
 

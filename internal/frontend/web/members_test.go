@@ -27,7 +27,7 @@ func TestMembers(t *testing.T) {
 	b.sees("items wait for them")
 	b.views("members")
 	b.press("Actions for attic")
-	b.sees("Remove this member")
+	b.sees("Evict this member")
 	b.picture("members-menu")
 	b.press("Invite someone")
 	b.sees("Number of people")
@@ -35,7 +35,7 @@ func TestMembers(t *testing.T) {
 	b.press("Create the invite")
 	b.sees("They install pinfold")
 	b.views("members-invite")
-	for _, want := range []string{"“Harbour Street photos”", "\npinfold web\n", "Join an archive", "\npinfold1mz4kq7d2xw"} {
+	for _, want := range []string{"“Harbour Street photos”", "\npinfold web\n", "Join a cluster", "\npinfold1mz4kq7d2xw"} {
 		if message := b.text("#message"); !strings.Contains(message, want) {
 			t.Errorf("the message to a friend lacks %q:\n%s", want, message)
 		}
@@ -73,9 +73,9 @@ func TestChangeMembers(t *testing.T) {
 	b.press("Change role")
 	b.sees("Changed the role of attic")
 	b.sees("attic Kiel Online List of items: in sync 1.3 of 1.5 TB 6 Storage only")
-	ask("attic", "Move their copies to others", "The other members get their")
-	b.press("Move their copies")
-	b.sees("Leaving: others copy the items")
+	ask("attic", "Drain this member", "The other members get their")
+	b.press("Start draining")
+	b.sees("Draining: others copy the items")
 	b.press("Undo")
 	b.sees("attic keeps their copies")
 	ask("attic", "Replace this member", "The new member gets the copies")
@@ -86,11 +86,11 @@ func TestChangeMembers(t *testing.T) {
 		t.Errorf("the page has sent %s, want %s", got, want)
 	}
 
-	ask("attic", "Remove this member", "To join again, attic needs a new invite")
+	ask("attic", "Evict this member", "To join again, attic needs a new invite")
 	b.press("Cancel")
 	b.await("!document.querySelector('dialog')")
-	ask("attic", "Remove this member", "To join again, attic needs a new invite")
-	b.press("Remove attic")
+	ask("attic", "Evict this member", "To join again, attic needs a new invite")
+	b.press("Evict attic")
 	b.sees("attic is no longer a member")
 	b.sees("All 7 are online")
 }
@@ -143,10 +143,10 @@ func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
 	b.sees("attic has the only copy of 1 item")
 	b.sees("Any share links made by attic end.")
 	b.accessible()
-	b.press("Remove attic")
+	b.press("Evict attic")
 	b.sees("Nothing was changed")
 	b.press("Lose these items")
-	b.press("Remove attic")
+	b.press("Evict attic")
 	b.sees("attic is no longer a member")
 	b.expectError("422")
 }

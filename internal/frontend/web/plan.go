@@ -100,7 +100,7 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 		a.Text = "Each copy needs a member of its own. Invite someone, or keep fewer copies."
 	case short > int(p.Short.Before):
 		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", items(short, "would", "would")+" have too few copies"
-		a.Text = "Nothing would be lost, but the archive needs more members for this number of copies."
+		a.Text = "Nothing would be lost, but the cluster needs more members for this number of copies."
 	case lacking > 0:
 		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", "The members would need "+size(lacking)+" more disk space"
 		a.Text = fmt.Sprintf("Nothing would be lost. The members have room for %s of the %s that they would have to copy.", size(p.Moved.Bytes-min(p.Moved.Bytes, lacking)), size(p.Moved.Bytes))

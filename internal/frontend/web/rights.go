@@ -75,7 +75,7 @@ func (s *Server) checkLoss(r *http.Request, c members.Change, leaving []members.
 	if err != nil || lost.Total == 0 {
 		return err
 	}
-	return pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("move the copies to others first, or tick the box")
+	return pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("drain the member first, or tick the box")
 }
 
 // changeRights makes a change with the answers from the template "questions". If one is missing,
@@ -176,7 +176,7 @@ func stewardChange(r *http.Request) (c members.Change, err error) {
 func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 	if r.PostForm.Get("steward") == "again" {
 		_, err := client.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
-		return &notice{Text: "pinfold restarts, and fetches the archive’s list anew"}, err
+		return &notice{Text: "pinfold restarts, and fetches the cluster’s list anew"}, err
 	}
 
 	change, err := stewardChange(r)
@@ -193,12 +193,12 @@ func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 		s.claimInvite.Store(out.Invite)
 	}
 	if err := s.restoreRemovedBy(r, out.Undone, from); err != nil {
-		return &notice{Text: "You are the steward, but must restore the removed items yourself: " + pageWords(err.Error())}, nil
+		return &notice{Text: "You are the steward, but must restore the removed items yourself: " + err.Error()}, nil
 	}
 	if len(out.Notes) > 0 {
 		return &notice{Text: sentence(out.Notes[0])}, nil
 	}
-	return &notice{Text: "The archive has a new steward"}, nil
+	return &notice{Text: "The cluster has a new steward"}, nil
 }
 
 // restoreRemovedBy brings back the items that some keys have removed since a time.

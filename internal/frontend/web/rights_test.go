@@ -113,5 +113,5 @@ func TestStewardHandsOverAndMemberJoinsAgain(t *testing.T) {
 	b = open(t, a, "/web/members?steward=again", desktop)
 	b.enter("[name=again]", "pinfold1abc")
 	b.press("Join again")
-	b.sees("fetches the archive’s list anew")
+	b.sees("fetches the cluster’s list anew")
 }

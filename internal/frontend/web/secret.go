@@ -9,7 +9,7 @@ import (
 
 func (s *Server) rotateSecret(r *http.Request) (*notice, error) {
 	rotated, err := client.Get(r.Context(), s.API, members.RotateSecret)
-	text := "The archive has a new rendezvous key"
+	text := "The cluster has a new rendezvous key"
 	if rotated.Secret != "" {
 		text += ", and the shared secret is " + string(rotated.Secret)
 	}

@@ -15,7 +15,7 @@ func TestChangeSecret(t *testing.T) {
 	b.accessible()
 	b.picture("members-secret")
 	b.press("Make a new key")
-	b.sees("The archive has a new rendezvous key")
+	b.sees("The cluster has a new rendezvous key")
 	if got := a.lastRequest(); !strings.Contains(got, "/cluster/secret/rotate") {
 		t.Errorf("the page has sent %s", got)
 	}

@@ -81,7 +81,7 @@ func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
 			savesIt = source.Versions[0].CID.Equals(p.CID)
 		}
 		if savesIt && isWatched(source) {
-			return pinset.Errorf(pinset.KindRefused, "%s would come back, because the archive follows its source", nameOf(&p)).
+			return pinset.Errorf(pinset.KindRefused, "%s would come back, because the cluster follows its source", nameOf(&p)).
 				WithHint("%s, and then remove it", pinset.DoFollowRm.With(pinset.Quote(source.Name)))
 		}
 	}

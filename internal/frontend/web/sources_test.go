@@ -99,7 +99,7 @@ func TestPageShowsWhoCanFetch(t *testing.T) {
 	for page, text := range map[string]string{
 		"/web/sources": "you keep 1,204 of the 12,408 items of Maps (49 GB)",
 		"/web/members": "Gives files to strangers",
-		"/web/items/" + a.items[0].Pin.CID.String(): "This archive is isolated",
+		"/web/items/" + a.items[0].Pin.CID.String(): "This cluster is isolated",
 	} {
 		t.Run(text, func(t *testing.T) { open(t, a, page, desktop).sees(text) })
 	}

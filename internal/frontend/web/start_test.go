@@ -39,7 +39,7 @@ func TestFirstStartRestoresASavedKey(t *testing.T) {
 	a := harbourStreet()
 	a.items, a.members = nil, a.members[:1]
 	a.members[0].Used, a.members[0].Lent = 0, 20_000_000_000
-	a.clusters = []api.Cluster{{Name: "study-pc's archive", Current: true, FirstStart: true}}
+	a.clusters = []api.Cluster{{Name: "study-pc's cluster", Current: true, FirstStart: true}}
 	file := filepath.Join(t.TempDir(), "pinfold.key")
 	if err := os.WriteFile(file, []byte("the key"), 0o600); err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestFirstStart(t *testing.T) {
 	a := harbourStreet()
 	a.items, a.members = nil, a.members[:1]
 	a.members[0].Used, a.members[0].Lent = 0, 265_300_000_000
-	a.clusters = []api.Cluster{{Name: "study-pc's archive", Current: true, FirstStart: true}}
+	a.clusters = []api.Cluster{{Name: "study-pc's cluster", Current: true, FirstStart: true}}
 	b := open(t, a, "/", desktop)
 	b.sees("Welcome to pinfold")
 	b.sees("This computer uses Kubo")
@@ -71,7 +71,7 @@ func TestFirstStart(t *testing.T) {
 
 	b.pick("do", 1)
 	b.enter("[name=invite]", "hello")
-	b.press("Join the archive")
+	b.press("Join the cluster")
 	b.sees("This is not an invite. Copy the whole long line from your friend’s message.")
 	b.expectError("422")
 	b.views("first-start-join")
@@ -83,7 +83,7 @@ func TestFirstStart(t *testing.T) {
 	b.sees("Help a public archive")
 	b.pick("readers", 1)
 	b.enter("#more [name=member]", "Alice")
-	b.press("Start the archive")
+	b.press("Start the cluster")
 	b.sees("You are in Family photos")
 	a.expectCreated(t, api.NewCluster{Name: "Family photos", Isolated: true, Settings: map[string]string{"name": "Alice", "give": "265GB"}})
 	b.views("welcome")
@@ -102,7 +102,7 @@ func TestFirstStart(t *testing.T) {
 	b.sees("Access is on")
 	b.await("location.search === ''")
 	b.press("Go to the overview")
-	b.sees("The archive is empty")
+	b.sees("The cluster is empty")
 }
 
 func twoClusters() *archive {
@@ -120,7 +120,7 @@ func TestCreateFurtherClusters(t *testing.T) {
 	b.views("clusters")
 	b.enter("#new [name=name]", "Papers")
 	b.pick("readers", 1)
-	b.press("Start the archive")
+	b.press("Start the cluster")
 	b.sees("You have created “Papers”")
 	a.expectCreated(t, api.NewCluster{Name: "Papers", Isolated: true})
 	b.enter("[name=archive]", "/ipns/archive.example.org")
@@ -139,7 +139,7 @@ func TestKeepOutFormerMember(t *testing.T) {
 	b.picture("former")
 	b.do(chromedp.Navigate(b.address + "/web/members?former=" + a.former[0].ID.String()))
 	b.views("former-dialog")
-	b.press("Keep them out")
+	b.press("Evict them")
 	b.sees("old-laptop can no longer return")
 	b.await("!document.getElementById('former')")
 }
@@ -156,16 +156,16 @@ func TestAdviceAndLeaving(t *testing.T) {
 	b.sees("pinfold tries <b>again</b>. Check all blocks: pinfold --cluster harbour verify (in a terminal).")
 	b.picture("advice")
 	eval[string](b, "location.hash = 'leave'") // as the links in advice do
-	b.press("Leave the archive")
+	b.press("Leave the cluster")
 	b.views("leave")
 	b.press("Leave now")
 	b.sees("The others still need 2 items (1 GB) from this computer")
 	b.expectError("422")
-	b.press("Move my copies to others")
+	b.press("Drain this computer")
 	b.sees("The others are copying what this computer has")
 	a.change(func() { a.needed = pinset.Amount{} })
-	b.press("Leave the archive")
+	b.press("Leave the cluster")
 	b.press("Leave now")
-	b.sees("You have left the archive")
+	b.sees("You have left the cluster")
 	b.accessible()
 }

@@ -13,7 +13,7 @@ import (
 
 // onlyUnlisted is the answer if the list of items is empty, but the disk is not.
 var onlyUnlisted = answer{
-	Icon: "triangle-alert", Title: "This computer has files that the archive does not list", Short: "Files found",
+	Icon: "triangle-alert", Title: "This computer has files that the cluster does not list", Short: "Files found",
 	Text: "They may have no other copy. pinfold keeps them until you decide.",
 }
 
@@ -37,7 +37,7 @@ func (s *Server) pinUnlisted(r *http.Request) (*notice, error) {
 		text += ". This computer has only some parts of " + english.Plural(done.Partial, "large item", "") + ", so the disks of other members are needed too"
 	}
 	if done.Left > 0 {
-		text += ". The rest are only fragments of files or archives"
+		text += ". The rest are only fragments of files or split items"
 	}
 	return &notice{Text: text}, nil
 }

@@ -36,7 +36,7 @@ func why(m judge.MissingCopy, now time.Time) string {
 	case m.Reason == pinset.ReasonOffline:
 		return "is " + offline(m, now)
 	case m.Reason == pinset.ReasonNodeError && m.Error != "":
-		return words + ": " + pageWords(m.Error)
+		return words + ": " + m.Error
 	case m.Cause == judge.CausePaused && !m.Retry.IsZero() && m.Retry.Sub(now) < 24*time.Hour:
 		return words + ", and goes on at " + m.Retry.Local().Format("15:04")
 	}
@@ -46,7 +46,7 @@ func why(m judge.MissingCopy, now time.Time) string {
 // reasonText returns the reason of a missing copy as a sentence.
 func reasonText(m judge.MissingCopy) string {
 	if m.Name == "" {
-		return message(m.Reason.Text(""))
+		return sentence(m.Reason.Text(""))
 	}
 	return m.Reason.Text(isolate(m.Name)) + "."
 }
@@ -128,9 +128,9 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		case judge.CauseDiskAway, judge.CauseFull:
 			r.Text = "Waits for " + m.Name + ", who " + why(m, now) + "."
 		case judge.CauseTooFew:
-			r.Text = fmt.Sprintf("It needs %d copies, but %s.", it.Want, pageWords(m.Reason.Words()))
+			r.Text = fmt.Sprintf("It needs %d copies, but %s.", it.Want, m.Reason.Words())
 			if it.IsCoded() {
-				r.Text = fmt.Sprintf("It has the code %s, but %s.", it.Split.Raid, pageWords(m.Reason.Words()))
+				r.Text = fmt.Sprintf("It has the code %s, but %s.", it.Split.Raid, m.Reason.Words())
 			}
 		}
 	case it.State == pinset.StateLost, it.State == pinset.StateNotFound:

@@ -85,6 +85,10 @@ func sentence(text string) string {
 	if text == "" {
 		return ""
 	}
+	if strings.HasPrefix(text, "pinfold") { // the name keeps its small letter
+		return withPeriod(text)
+	}
+
 	first, n := utf8.DecodeRuneInString(text)
 	return withPeriod(string(unicode.ToUpper(first)) + text[n:])
 }

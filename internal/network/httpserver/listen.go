@@ -133,7 +133,7 @@ func (c Config) openSocket(path string) (Listener, error) {
 	}
 	if conn, err := disk.WithSocketPath(path, func(at string) (net.Conn, error) { return net.Dial("unix", at) }); err == nil {
 		_ = conn.Close()
-		return Listener{}, pinset.Errorf(pinset.KindConflict, "%s socket %s: another peer is already running", c.Name, path).
+		return Listener{}, pinset.Errorf(pinset.KindConflict, "%s socket %s: pinfold is already running", c.Name, path).
 			WithHint("stop it first, or use another directory")
 	}
 

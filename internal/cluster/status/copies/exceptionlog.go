@@ -199,7 +199,7 @@ func (s *Store) SaveExceptions(ctx context.Context, all bool) error {
 
 func (s *Store) saveExceptions(ctx context.Context, id peer.ID, x Exceptions) error {
 	if err := s.data.Put(ctx, exceptionsKey(id), x.Bytes()); err != nil {
-		return fmt.Errorf("save the list of missing pins: %w", err)
+		return fmt.Errorf("save the list of missing items: %w", err)
 	}
 
 	s.mu.Lock()

@@ -152,7 +152,7 @@ func (x Exceptions) Rebuild(base Exceptions, encoded []byte) (Exceptions, error)
 
 	rebuilt := exceptionsOf(difference(base.entries, diff))
 	if rebuilt.digest != x.digest || rebuilt.size != x.size {
-		return x, errors.New("the list of missing pins does not match its digest")
+		return x, errors.New("the list of missing items does not match its digest")
 	}
 	return rebuilt, nil
 }

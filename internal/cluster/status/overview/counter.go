@@ -124,7 +124,7 @@ func (sv *Surveyor) await(ctx context.Context) (*snapshot, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-sv.tasks.Context().Done():
-		return nil, pinset.Errorf(pinset.KindUnavailable, "count the copies: the peer is stopping")
+		return nil, pinset.Errorf(pinset.KindUnavailable, "count the copies: pinfold is stopping")
 	}
 }
 

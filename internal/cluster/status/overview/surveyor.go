@@ -118,7 +118,7 @@ func (sv *Surveyor) Metrics() []metrics.Metric {
 				}
 			}},
 		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. " +
-			"Items are unknown, and not safe, while this peer hears no other member or is counting them.", Labels: []string{"state"},
+			"Items are unknown, and not safe, while this computer hears no other member or is counting them.", Labels: []string{"state"},
 			Read: func(add metrics.Add) {
 				counts := current().Counts
 				for _, s := range pinset.States() {
@@ -131,7 +131,7 @@ func (sv *Surveyor) Metrics() []metrics.Metric {
 					add(uint64(max(e.First.Unix(), 0)))
 				}
 			}},
-		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It grows beyond two seconds only while this peer is counting.",
+		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It grows beyond two seconds only while this computer is counting.",
 			Read: func(add metrics.Add) { add(uint64(sv.age().Seconds())) }},
 		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
 			Read: func(add metrics.Add) { add(sv.last().bytes) }},

@@ -144,7 +144,7 @@ func wholeSizes(lines []Line) map[dagKey]uint64 {
 }
 
 func errTooLong() error {
-	return pinset.Invalid("the published list has more than %d pins and parts", MaxPins)
+	return pinset.Invalid("the published list has more than %d items and parts", MaxPins)
 }
 
 // longestFirst sorts lines by how long they stay.

@@ -105,7 +105,7 @@ func Write(lines iter.Seq2[[]byte, error], about About, parent string, put func(
 	}
 
 	if root.End == nil {
-		return cid.Undef, pinset.Errorf(pinset.KindUnavailable, "the export is incomplete, because the peer did not send all of it")
+		return cid.Undef, pinset.Errorf(pinset.KindUnavailable, "the export is incomplete, because pinfold did not send all of it")
 	}
 	w.endChunk()
 	root.Pinset = w.storeValue(w.chunks)
@@ -134,7 +134,7 @@ func (w *writer) addPin(line []byte, text, owner string) {
 	k, err := cid.Decode(text)
 	w.pins++
 	if w.pins > MaxPins {
-		err = pinset.Errorf(pinset.KindRefused, "there are more than %d pins", MaxPins).WithHint("export them to a file: %s", pinset.DoStateExport.With("FILE"))
+		err = pinset.Errorf(pinset.KindRefused, "there are more than %d items", MaxPins).WithHint("export them to a file: %s", pinset.DoStateExport.With("FILE"))
 	}
 	if w.err = cmp.Or(w.err, err); w.err != nil {
 		return

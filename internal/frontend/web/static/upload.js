@@ -44,7 +44,7 @@ function uploadNext() {
 	const fitsInParts = !next.into && next.stored <= shared && next.stored >= 4 << 20
 	if (next.stored > room && !fitsInParts) {
 		const left = size(room) === size(next.stored) ? 'slightly less' : size(room)
-		return fail(next, `It is ${size(next.stored)}, and this computer has ${left} left for the archive.`, true)
+		return fail(next, `It is ${size(next.stored)}, and this computer has ${left} left for the cluster.`, true)
 	}
 	current = next
 	if (next.choice || next.into) send(next)

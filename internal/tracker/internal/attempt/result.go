@@ -64,7 +64,7 @@ var (
 	errOverQuota   = stop{end: OverQuota, err: account.ErrOverQuota}
 	errNearQuota   = stop{end: NearQuota, err: errors.New("the disk space lent to pinfold is nearly used up")}
 	errDiskLow     = stop{end: DiskLow, err: account.ErrDiskReserve}
-	errAbandoned   = stop{end: Abandoned, err: errors.New("no longer assigned to this peer")}
+	errAbandoned   = stop{end: Abandoned, err: errors.New("no longer assigned to this computer")}
 )
 
 func overTraffic(d quota.Decision) stop {

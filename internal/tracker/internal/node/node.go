@@ -96,7 +96,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 
 	if found {
 		n.outageIsStored.Store(true)
-		n.status.Outage.Set(errors.New("the IPFS node does not work: it has not answered since this peer started"))
+		n.status.Outage.Set(errors.New("the IPFS node does not work: it has not answered since pinfold started"))
 	}
 	return n, nil
 }

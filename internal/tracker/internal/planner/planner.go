@@ -110,7 +110,7 @@ func (pl *Planner) listen(ctx context.Context, out chan<- pinset.Changes) error 
 	for {
 		c, err := pl.cfg.Feed.Next(ctx)
 		if err != nil {
-			return pinset.Wrap(pinset.KindInternal, err, "read changes of the pinset")
+			return pinset.Wrap(pinset.KindInternal, err, "read changes of the list of items")
 		}
 		if c.Rescan {
 			pl.cfg.Trash.NoteRescan()

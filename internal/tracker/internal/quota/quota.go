@@ -365,9 +365,9 @@ func excess(a, b uint64) uint64 { return a - min(a, b) }
 // unknown.
 func (s Space) Reason(need uint64) string {
 	if need == 0 {
-		return fmt.Sprintf("%s of the %s lent by this peer are used", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutOverhead() + s.aboutTrash()
+		return fmt.Sprintf("%s of the %s lent by this computer are used", pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutOverhead() + s.aboutTrash()
 	}
-	return fmt.Sprintf("the data needs %s, but %s of the %s lent by this peer are used",
+	return fmt.Sprintf("the data needs %s, but %s of the %s lent by this computer are used",
 		pinset.FormatSize(need), pinset.FormatSize(s.Used), pinset.FormatSize(s.Lent)) + s.aboutOverhead() + s.aboutTrash()
 }
 
@@ -392,7 +392,7 @@ func (s Space) Refusal(need uint64) (why pinset.Reason, details string) {
 	case s.Over(max(need, 1)):
 		return pinset.ReasonLentSpace, s.Reason(need)
 	case s.Wanted > 0 && s.Over(need+s.Wanted):
-		return pinset.ReasonExtraCopy, "this copy is an extra one, and this peer needs its remaining space for pins with too few copies"
+		return pinset.ReasonExtraCopy, "this copy is an extra one, and this computer needs its remaining space for items with too few copies"
 	case s.Inodes.Lack(1):
 		return s.WhyDiskIsLow(), s.Inodes.Shortage()
 	case s.Known && (s.Free < s.Reserve || need > s.Free-s.Reserve):

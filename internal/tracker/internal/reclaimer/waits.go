@@ -57,7 +57,7 @@ func (r *Reclaimer) announceWait(ctx context.Context, timeout time.Duration) (en
 	w, announced := &Wait{Since: time.Now()}, make(chan struct{})
 	timer := time.AfterFunc(silentWait, func() {
 		defer close(announced)
-		what := "other members to confirm data that this peer can then delete"
+		what := "other members to confirm data that this computer can then delete"
 		if r.account.Collectable() > 0 {
 			what = "the IPFS node to collect garbage"
 		}

@@ -71,7 +71,7 @@ func (d *Departure) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResu
 	}
 
 	err = errors.Join(err, d.rc.account.Flush(context.WithoutCancel(ctx)))
-	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this peer has left")
+	return w, pinset.Wrap(pinset.KindOf(err), err, "unpin the copies of the cluster that this computer has left")
 }
 
 // ConsentToLeave records whether the person at this computer has decided to leave.

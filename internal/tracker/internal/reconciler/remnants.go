@@ -152,7 +152,7 @@ func (rc *Reconciler) makeRemnant(ctx context.Context, parent *scheduler.Lease) 
 	k := parent.CID()
 	isCluster := rc.node.IsCluster() // that one makes its own remnants
 	if rc.cfg.Remnants == nil || isCluster {
-		return remnant.Found{}, pinset.NotFound("this peer makes no remnants")
+		return remnant.Found{}, pinset.NotFound("this computer makes no remnants")
 	}
 
 	began := time.Now()

@@ -33,7 +33,7 @@ const (
 // See the tracker's method of this name.
 func (im *Importer) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
 	if !im.rc.holders.HasPinset() {
-		return pinset.TakeOver{}, pinset.Errorf(pinset.KindUnavailable, "this peer does not have the whole list of pins yet").WithHint("try again when another member is online")
+		return pinset.TakeOver{}, pinset.Errorf(pinset.KindUnavailable, "this computer does not have the whole list of items yet").WithHint("try again when another member is online")
 	}
 	out, err := im.planTakeOver(ctx, c, o)
 	if err != nil || o.DryRun || out.Outcome != pinset.PinTaken {

@@ -71,7 +71,7 @@ func (s *Scheduler) DescribeAll(ctx context.Context) iter.Seq2[pinset.Local, err
 
 		for it, err := range s.account.All(ctx) {
 			if err != nil {
-				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer"))
+				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this computer"))
 				return
 			}
 			if !s.isHidden(it.CID, it.Entry) && !yield(s.describe(it.CID, it.Entry, workers[it.CID]), nil) {

@@ -248,7 +248,7 @@ func (t *Trash) Unlisted(ctx context.Context) (out []pinset.Unlisted, err error)
 	}
 	for it, err := range t.account.All(ctx) {
 		if err != nil {
-			return nil, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this peer")
+			return nil, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this computer")
 		}
 		if e := it.Entry; e.IsUnlisted() {
 			mode := max(e.Actual, e.Handoff)
