@@ -3,6 +3,7 @@ package api_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -274,5 +275,21 @@ func BenchmarkEncodePin(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		buf = e.Pin(buf[:0], p)
+	}
+}
+
+func TestCauseOfAnErrorPassesThroughTheAPI(t *testing.T) {
+	sent := fmt.Errorf("read: %w", pinset.NotFound("any words").WithCause(pinset.ErrNoSuchPath))
+	body, err := json.Marshal(api.NewProblem(sent, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	got := api.DecodeProblem(404, body)
+	if !errors.Is(got, pinset.ErrNoSuchPath) || errors.Is(got, pinset.ErrOtherData) {
+		t.Errorf("the error of %s has the wrong cause", body)
+	}
+	if want := "read: any words"; got.Error() != want {
+		t.Errorf("text = %q, want %q", got, want)
 	}
 }

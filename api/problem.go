@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -20,6 +21,7 @@ type Problem struct {
 	Code    int             `json:"code"`
 	Message string          `json:"message"`
 	Type    string          `json:"type"` // name of the error's pinset.Kind
+	Cause   pinset.Cause    `json:"cause,omitempty"`
 	Title   string          `json:"title"`
 	Status  int             `json:"status"`
 	Hint    string          `json:"hint,omitempty"`
@@ -34,13 +36,17 @@ func NewProblem(err error, status int) Problem {
 		status = pinset.HTTPStatus(err)
 	}
 	todo := pinset.TodoOf(err)
-	return Problem{Code: status, Message: pinset.Message(err), Type: info.Name,
+	cause, _ := errors.AsType[pinset.Cause](err)
+	return Problem{Code: status, Message: pinset.Message(err), Type: info.Name, Cause: cause,
 		Title: http.StatusText(status), Status: status, Hint: todo.Advice, Actions: todo.Actions}
 }
 
 // Err converts the problem back to a *pinset.Error.
 func (p Problem) Err() error {
 	err := &pinset.Error{Kind: pinset.KindNamed(p.Type), Msg: p.Message}
+	if p.Cause != "" {
+		err = err.WithCause(p.Cause)
+	}
 	return err.WithHint("%s", pinset.Todo{Advice: p.Hint, Actions: p.Actions})
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const joinProtocol protocol.ID = "/pinfold/join/1"
@@ -32,14 +34,30 @@ const (
 )
 
 // ErrUnreachable means that none of the peers in the invite answered.
-var ErrUnreachable = errors.New("cannot reach any of the members in the invite: they may be offline, or the invite may be wrong")
+var ErrUnreachable = joinLater("cannot reach any of the members in the invite: they may be offline, or the invite may be wrong")
 
 // ErrJoinRefused means that the peers in the invite answered, but did not let this peer
 // join.
 var ErrJoinRefused = errors.New("the members refused this invite: ask for a new one")
 
 // ErrNoWriter means that members answered, but none of them can let this peer in yet.
-var ErrNoWriter = errors.New("no member who can let you in is online: that takes a writer or an admin who knows the invite")
+var ErrNoWriter = joinLater("no member who can let you in is online: that takes a writer or an admin who knows the invite")
+
+func joinLater(text string) error {
+	return pinset.Errorf(pinset.KindUnavailable, "%s", text).WithCause(pinset.ErrJoinLater)
+}
+
+// refusalError returns the error for the text with which a member has refused a newcomer. These
+// five texts are frozen; see docs/protocol.md.
+func refusalError(text string) error {
+	err := pinset.Forbidden("%w: %s", errRefused, text)
+	for _, known := range []error{identity.ErrEvicted, identity.ErrFull, identity.ErrInviteClosed, identity.ErrInviteUsedUp, identity.ErrInviteExpired} {
+		if strings.Contains(text, known.Error()) {
+			return err.WithCause(known)
+		}
+	}
+	return err
+}
 
 func (n *Network) serveJoin(ctx context.Context, s wire.TimedStream) error {
 	p := s.Conn().RemotePeer()
@@ -148,7 +166,7 @@ func requestJoin(ctx context.Context, h host.Host, p peer.ID, req wire.JoinReque
 		return nil, fmt.Errorf("read join response of %s: %w", p, err)
 	}
 	if resp.Refused != "" {
-		return resp, fmt.Errorf("%w: %s", errRefused, resp.Refused)
+		return resp, refusalError(resp.Refused)
 	}
 	return resp, nil
 }

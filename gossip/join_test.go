@@ -154,7 +154,7 @@ func TestFullClusterAdmitsNobody(t *testing.T) {
 
 		c.addMember(last)
 		_, err := FetchFounding(t.Context(), c.config(late), c.invite(a), c.record(late))
-		if !errors.Is(err, ErrJoinRefused) || !strings.Contains(err.Error(), identity.ErrFull.Error()) {
+		if !errors.Is(err, ErrJoinRefused) || !errors.Is(err, identity.ErrFull) {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -180,7 +180,9 @@ func kuboError(e *RPCError) error {
 		kind = pinset.KindRefused
 	case e.Status == http.StatusServiceUnavailable:
 		kind = pinset.KindUnavailable
-	case containsAny(e.Message, "is not pinned", "not pinned or pinned indirectly", "no link named", "called on wrong kind", "could not find", "not found locally", "file does not exist"):
+	case containsAny(e.Message, "no link named"):
+		return pinset.NotFound("ipfs: %w", e).WithCause(pinset.ErrNoSuchPath)
+	case containsAny(e.Message, "is not pinned", "not pinned or pinned indirectly", "called on wrong kind", "could not find", "not found locally", "file does not exist"):
 		kind = pinset.KindNotFound
 	case containsAny(e.Message, "is pinned recursively", "already pinned recursively"):
 		kind = pinset.KindConflict

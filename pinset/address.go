@@ -30,7 +30,7 @@ func (a Address) String() string {
 func ParseAddress(text string) (Address, error) {
 	at, name, isURL := withoutHost(strings.TrimSpace(text))
 	if strings.HasPrefix(at, "/ipns/") {
-		return Address{}, Invalid("%s is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item", text)
+		return Address{}, Invalid("%s is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item", text).WithCause(ErrIPNSAddress)
 	}
 
 	at = strings.TrimPrefix(strings.TrimLeft(at, "/"), "ipfs/")

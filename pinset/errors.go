@@ -83,6 +83,27 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 	return &c
 }
 
+// Cause is the code of an error that callers treat in a way of its own. Unlike other errors, it
+// passes through the REST API, so that clients can test it with errors.Is.
+type Cause string
+
+const (
+	ErrNoSuchPath  Cause = "no-such-path" // a folder has no entry of this name
+	ErrOtherData   Cause = "other-data"   // the data is neither a file nor a directory
+	ErrIPNSAddress Cause = "ipns-address" // an IPNS address stands where a CID must
+	ErrJoinLater   Cause = "join-later"   // no member who can let a newcomer in is online
+)
+
+func (c Cause) Error() string { return string(c) }
+
+// WithCause returns a copy of the error that has the same text, and also wraps cause.
+func (e *Error) WithCause(cause error) *Error {
+	c := *e
+	c.Msg, c.Err = e.Error(), nil
+	c.cause = errors.Join(e.Unwrap(), cause)
+	return &c
+}
+
 // Suggest adds the hint "did you mean X?" if a known word is similar to the typed one.
 func (e *Error) Suggest(typed string, known []string) *Error {
 	if near := Nearest(typed, known); near != "" {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"io"
 	"iter"
 	"maps"
@@ -122,9 +123,7 @@ func (c *Client) Stat(ctx context.Context, path string) (l api.Link, err error) 
 }
 
 // IsOtherData reports whether Stat has failed because the data is neither a file nor a directory.
-func IsOtherData(err error) bool {
-	return pinset.KindOf(err) == pinset.KindInvalid && strings.Contains(err.Error(), "is neither a file nor a directory")
-}
+func IsOtherData(err error) bool { return errors.Is(err, pinset.ErrOtherData) }
 
 // BlockLinks yields the links in a block of any codec.
 func (c *Client) BlockLinks(ctx context.Context, path string) iter.Seq2[api.Link, error] {

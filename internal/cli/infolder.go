@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,7 +80,7 @@ func statInFolder(c *cli.Context, running *client.Client, arg string, at api.Fol
 		}
 	}
 	entry, err := running.Stat(c.Context, at.CID.String()+"/"+at.Path)
-	if isNoSuchPath(err) {
+	if errors.Is(err, pinset.ErrNoSuchPath) {
 		item := strings.TrimSuffix(strings.TrimRight(arg, "/"), "/"+at.Path)
 		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithHint("list its files with: pinfold ls -r %s", pinset.Quote(item))
 	}
@@ -249,18 +250,12 @@ func checkIsNoFile(c *cli.Context, running *client.Client, name, id string) erro
 	}
 
 	file := above + name[at:]
-	if _, err := running.Stat(c.Context, file); isNoSuchPath(err) {
+	if _, err := running.Stat(c.Context, file); errors.Is(err, pinset.ErrNoSuchPath) {
 		return nil
 	}
 
 	return pinset.Errorf(pinset.KindConflict, "nothing was removed: %q is the name of an item, and can also be a path in another one", name).
 		WithHint("for the item, use %s. For the path, use %s", id, file)
-}
-
-// isNoSuchPath reports whether a path leads nowhere. Missing data has the same kind of error, so
-// only the text tells them apart.
-func isNoSuchPath(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "no link named")
 }
 
 // removeFromFolders is `pinfold pin rm NAME/PATH`. It checks all paths before it removes the first.

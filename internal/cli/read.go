@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -169,8 +170,7 @@ func checkResolved(c *cli.Context, running *client.Client, path string) error {
 // user has typed, and path is the same with a CID in place of the item's name.
 func withVersionsHint(err error, asked, path string) error {
 	root, _, _ := strings.Cut(path, "/")
-	isAbsent := pinset.KindOf(err) == pinset.KindNotFound && strings.Contains(err.Error(), "no link named")
-	if !isAbsent || strings.Contains(asked, root) {
+	if !errors.Is(err, pinset.ErrNoSuchPath) || strings.Contains(asked, root) {
 		return err
 	}
 	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: pinfold pin versions %s", pinset.Quote(asked))

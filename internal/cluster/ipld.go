@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"os"
@@ -81,7 +82,7 @@ func (c *Cluster) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, 
 // dag.Get, and no others. The error is KindNotFound if a name does not exist.
 func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (k cid.Cid, reading int, err error) {
 	if err := verifcid.ValidateCid(verifcid.DefaultAllowlist, at.Root); err != nil {
-		return cid.Undef, 0, pinset.Invalid("path /ipfs/%s: %w", at, err)
+		return cid.Undef, 0, pinset.Invalid("path /ipfs/%s: %w", at, WrongPath(err.Error()))
 	}
 
 	lacking := ""
@@ -95,8 +96,13 @@ func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (k cid.
 		}
 		lacking = cmp.Or(lacking, name)
 	}
-	return cid.Undef, 0, pinset.NotFound("path /ipfs/%s: %q does not exist", at, lacking)
+	return cid.Undef, 0, pinset.NotFound("path /ipfs/%s: %w", at, WrongPath(fmt.Sprintf("%q does not exist", lacking)))
 }
+
+// WrongPath is the part of an error of Follow that says what is wrong, without the path.
+type WrongPath string
+
+func (w WrongPath) Error() string { return string(w) }
 
 // CheckData returns an error of KindInvalid if no IPFS node can fetch a CID on a path.
 func CheckData(k cid.Cid) error {

@@ -161,8 +161,7 @@ func (o Options) RetryJoin(ctx context.Context, join func() error) error {
 	backoff := wait.Backoff{First: time.Second, Max: 15 * time.Second}
 	for isFirst := true; ; isFirst = false {
 		err := join()
-		if err == nil || !o.KeepTrying ||
-			!strings.Contains(err.Error(), gossip.ErrUnreachable.Error()) && !strings.Contains(err.Error(), gossip.ErrNoWriter.Error()) {
+		if !o.KeepTrying || !errors.Is(err, pinset.ErrJoinLater) {
 			return err
 		}
 		if isFirst && o.Event != nil {
@@ -197,17 +196,17 @@ func idEnd(id peer.ID) string {
 }
 
 func joinError(err error, name string) error {
-	if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), identity.ErrEvicted.Error()) { // the other member sends its error only as text
+	if errors.Is(err, identity.ErrEvicted) {
 		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrEvicted).
 			WithHint("join as a new member: %s", pinset.DoWithDir.With("OTHER", "join"))
 	}
 
-	if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), identity.ErrFull.Error()) {
+	if errors.Is(err, identity.ErrFull) {
 		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrFull)
 	}
 
 	for _, ended := range []error{identity.ErrInviteClosed, identity.ErrInviteUsedUp, identity.ErrInviteExpired} {
-		if errors.Is(err, gossip.ErrJoinRefused) && strings.Contains(err.Error(), ended.Error()) {
+		if errors.Is(err, ended) {
 			return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, ended).WithHint("ask a member for a new one")
 		}
 	}

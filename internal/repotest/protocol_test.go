@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,6 +37,37 @@ func examples(t *testing.T) map[string][]string {
 		}
 	}
 	return out
+}
+
+func TestFrozenTextsAreThoseOfTheProtocol(t *testing.T) {
+	raw, err := os.ReadFile("docs/protocol.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(raw), "### Frozen texts")
+	table, _, _ = strings.Cut(table, "###")
+
+	refusals := map[string]error{
+		"ErrInviteExpired": identity.ErrInviteExpired,
+		"ErrInviteUsedUp":  identity.ErrInviteUsedUp,
+		"ErrInviteClosed":  identity.ErrInviteClosed,
+		"ErrEvicted":       identity.ErrEvicted,
+		"ErrFull":          identity.ErrFull,
+	}
+	for name, refusal := range refusals {
+		if !strings.Contains(table, "| `"+refusal.Error()+"` | `"+name+"` |") {
+			t.Errorf("%s is %q, but older members compare it with the text in docs/protocol.md", name, refusal)
+		}
+	}
+
+	for _, row := range regexp.MustCompile("`(.*)` \\| `(\\w+)`").FindAllStringSubmatch(table, -1) {
+		text, name := row[1], row[2]
+		constant := regexp.MustCompile(name + ` += "` + regexp.QuoteMeta(text) + `"`)
+		declares := func(s source) bool { return !s.test && constant.Match(s.text) }
+		if refusals[name] == nil && !slices.ContainsFunc(sources(t), declares) {
+			t.Errorf("%s is frozen, and must be %q", name, text)
+		}
+	}
 }
 
 func fromHex(t *testing.T, lines []string) []byte {

@@ -89,7 +89,10 @@ func (r *resolver) resolve(ctx context.Context, at pinset.Address) pinset.Resolu
 	switch {
 	case w.isStuck, ctx.Err() != nil:
 	case err != nil:
-		text := strings.TrimPrefix(pinset.Message(err), fmt.Sprintf("path /ipfs/%s: ", at))
+		if wrong, ok := errors.AsType[cluster.WrongPath](err); ok {
+			err = wrong
+		}
+		text := pinset.Message(err)
 		found.Wrong = strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 	default:
 		found.Target, found.Reading = target.String(), uint8(reading)

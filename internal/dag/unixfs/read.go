@@ -226,7 +226,8 @@ func Stat(ctx context.Context, dag ipld.DAGService, path string) (pinset.Link, e
 func StatNode(nd ipld.Node, path string) (pinset.Link, error) {
 	out := pinset.Link{Name: gopath.Base(path), CID: nd.Cid(), Size: uint64(len(nd.RawData()))}
 	if nd.Cid().Type() != cid.Raw && !Describe(&out, nd) {
-		return out, pinset.Invalid("%s is neither a file nor a directory", path).WithHint("to save it as a CAR file: ipfs dag export %s", nd.Cid())
+		return out, pinset.Invalid("%s is neither a file nor a directory", path).WithCause(pinset.ErrOtherData).
+			WithHint("to save it as a CAR file: ipfs dag export %s", nd.Cid())
 	}
 	if size, err := nd.Size(); err == nil && out.Dir {
 		out.Size = size
@@ -343,14 +344,14 @@ func resolveNext(ctx context.Context, dag ipld.DAGService, nd ipld.Node, names [
 	if err == nil {
 		next, err := dir.Find(ctx, names[0])
 		if errors.Is(err, os.ErrNotExist) {
-			err = pinset.NotFound("no link named %q under %s", names[0], nd.Cid())
+			err = pinset.NotFound("no link named %q under %s", names[0], nd.Cid()).WithCause(pinset.ErrNoSuchPath)
 		}
 		return next, names[1:], err
 	}
 
 	link, rest, err := nd.ResolveLink(names)
 	if err != nil || link == nil {
-		return nil, nil, pinset.NotFound("no link named %q under %s", names[0], nd.Cid())
+		return nil, nil, pinset.NotFound("no link named %q under %s", names[0], nd.Cid()).WithCause(pinset.ErrNoSuchPath)
 	}
 
 	next, err := dag.Get(ctx, link.Cid)

@@ -302,18 +302,18 @@ func (s *Simulation) describe(id peer.ID, p *PlannedMember) {
 	if r, ok := s.authority.Member(id); ok {
 		p.Name, p.Site, p.Lent.Before = r.Name, allocation.Site(r.Domains()), r.Lent
 	} else {
-		p.Peer, p.Name, p.Note = "", fmt.Sprintf("joiner %d", 1+slices.Index(s.joiners, id)), "joins"
+		p.Peer, p.Name, p.Note = "", fmt.Sprintf("joiner %d", 1+slices.Index(s.joiners, id)), NoteJoins
 	}
 
 	i := slices.IndexFunc(s.members, func(m allocation.Member) bool { return m.ID == id })
 	if i < 0 {
-		p.Note = "leaves"
+		p.Note = NoteLeaves
 		return
 	}
 
 	switch m := s.members[i]; {
 	case m.State == allocation.Draining:
-		p.Note = "draining"
+		p.Note = NoteDraining
 	case m.Mirror || len(m.Mirrors) > 0:
 		p.Note = "mirror"
 	}

@@ -33,6 +33,13 @@ type BeforeAfter struct {
 	After  uint64 `json:"after"`
 }
 
+// Values of PlannedMember.Note that views test.
+const (
+	NoteJoins    = "joins"
+	NoteLeaves   = "leaves"
+	NoteDraining = "draining"
+)
+
 // PlannedMember predicts how a change affects one member.
 type PlannedMember struct {
 	Peer   peer.ID       `json:"peer,omitempty"` // peer ID of the member; "" for a member that would join

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -74,7 +75,7 @@ func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
 
 // addressError says in the words of the page why pinset.ParseAddress has refused a text.
 func addressError(err error) error {
-	if strings.Contains(err.Error(), "is an IPNS address") {
+	if errors.Is(err, pinset.ErrIPNSAddress) {
 		return pinset.Invalid("this is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item").
 			WithHint("to keep each of its versions, choose “Follow a website or an IPNS name that changes” below")
 	}

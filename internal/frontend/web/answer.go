@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -207,7 +209,7 @@ func firstProblem(o *overview.Overview) string {
 // howBusy says how far the members are with some items.
 func howBusy(o *overview.Overview, busy int) (text string) {
 	if safe := o.Counts[pinset.StateSafe]; safe > 0 && safe+busy == o.Items {
-		text = fmt.Sprintf("The other %s safe. ", strings.Replace(items(safe, "is", "are"), " items", "", 1))
+		text = "The other " + count(safe) + english.PluralWord(safe, " item is", " are") + " safe. "
 	}
 	if o.Left > 0 {
 		text += "About " + left(o.Left) + "."
@@ -317,17 +319,20 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	}
 
 	if o.NeedSpace > 0 {
-		help, actions := "or invite someone", []action{inviteSomeone}
+		help, actions := "", []action{inviteSomeone}
 		other := slices.IndexFunc(o.NeedAt, func(n overview.SpaceNeed) bool { return !n.Self })
 		if o.NeedHere() > 0 && !diskIsFull {
-			help, actions = "lend "+size(o.NeedHere())+" more, "+help, []action{lendMore, inviteSomeone}
+			help, actions = "lend "+size(o.NeedHere())+" more, ", []action{lendMore, inviteSomeone}
 		} else if other >= 0 {
-			help = "ask " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, " + help
+			help = "ask " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, "
 		}
 		if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == judge.CauseOffline }); i >= 0 {
 			help = "ask " + isolate(o.Obstacles[i].Name) + " to switch their computer on, " + help
 		}
-		return text + sentence(strings.TrimPrefix(help, "or ")), actions
+		if help != "" {
+			help += "or "
+		}
+		return text + sentence(help+"invite someone"), actions
 	}
 
 	if len(o.Obstacles) > 0 {

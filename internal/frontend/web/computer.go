@@ -268,7 +268,7 @@ func pauseEnd(end, now time.Time) string {
 	case daysBetween(now, end) == 1:
 		return "until tomorrow " + end.Format("15:04")
 	}
-	return "until " + strings.TrimPrefix(when(end, now), "Today ")
+	return "until " + date(end, now, "15:04", "Monday", "2 Jan 2006")
 }
 
 func (s *Server) changeSettings(r *http.Request) (*notice, error) {

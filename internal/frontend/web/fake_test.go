@@ -645,7 +645,7 @@ func (a *archive) data(w http.ResponseWriter, r *http.Request, path string) {
 		}
 	case file == otherData && r.URL.Query().Get("format") != "car":
 		w.WriteHeader(http.StatusBadRequest)
-		_ = json.NewEncoder(w).Encode(api.NewProblem(pinset.Invalid("%s is neither a file nor a directory", path), 0))
+		_ = json.NewEncoder(w).Encode(api.NewProblem(pinset.Invalid("%s is neither a file nor a directory", path).WithCause(pinset.ErrOtherData), 0))
 	case r.URL.Query().Get("format") == "stat":
 		isDir := slices.ContainsFunc(slices.Collect(maps.Keys(a.files)), func(name string) bool { return strings.HasPrefix(name, path+"/") })
 		if !isFile && !isDir {

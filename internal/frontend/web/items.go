@@ -224,8 +224,8 @@ func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, er
 
 func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons *icons, now time.Time) {
 	for _, r := range removed {
-		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: icons.of(&r.Pin, len(r.Holders) > 0), Text: "Removed " + strings.Replace(when(r.At, now), "Today", "today at", 1)}
-		row.Text = strings.TrimSuffix(sentence(r.Done()), ".") + strings.TrimPrefix(row.Text, "Removed")
+		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: icons.of(&r.Pin, len(r.Holders) > 0)}
+		row.Text = strings.TrimSuffix(sentence(r.Done()), ".") + " " + date(r.At, now, "today at 15:04", "Monday", "2 Jan 2006")
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
 		}

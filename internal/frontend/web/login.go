@@ -201,11 +201,11 @@ func browserName(agent string) string {
 		}
 	}
 
+	place := ""
 	for _, system := range []string{"Windows", "Macintosh", "Linux", "iPhone", "iPad", "Android"} {
 		if strings.Contains(agent, system) {
-			name, _, _ = strings.Cut(name, " on ")
-			name += " on " + strings.Replace(system, "Macintosh", "macOS", 1)
+			place = " on " + strings.Replace(system, "Macintosh", "macOS", 1)
 		}
 	}
-	return name
+	return name + place
 }

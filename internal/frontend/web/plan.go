@@ -164,10 +164,10 @@ func (d *planData) addRows(p *plan.Plan) {
 		return cmp.Or(cmp.Compare(b.Note, a.Note), cmp.Compare(max(b.Lent.Before, b.Lent.After), max(a.Lent.Before, a.Lent.After)))
 	})
 	for _, m := range members {
-		row := planRow{Name: m.Name, Holds: size(m.Before.Bytes), Fetches: size(m.In.Bytes), Away: m.Note == "leaves" || m.Note == "draining",
+		row := planRow{Name: m.Name, Holds: size(m.Before.Bytes), Fetches: size(m.In.Bytes), Away: m.Note == plan.NoteLeaves || m.Note == plan.NoteDraining,
 			Lent: percent(m.Lent.After, largest), Keeps: percent(m.After.Bytes-m.In.Bytes, largest), Gets: percent(m.In.Bytes, largest)}
 		switch {
-		case m.Note == "joins":
+		case m.Note == plan.NoteJoins:
 			row.Name, row.Holds = "New member", "–"
 		case row.Away:
 			row.Fetches, row.Lent, row.Keeps = "Leaves", percent(m.Lent.Before, largest), percent(m.Before.Bytes, largest)

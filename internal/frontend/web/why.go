@@ -83,7 +83,7 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 	if it.Remnant != nil {
 		r.Text += " What exists: " + it.Remnant.Amount() + "."
 	}
-	if !strings.Contains(r.Text, it.State.Words()) {
+	if it.State != pinset.StateFetching || len(it.Missing) == 0 { // otherwise, the text says who is fetching
 		r.Text = strings.TrimSpace(sentence(it.State.Words()) + " " + r.Text)
 	}
 	return r
