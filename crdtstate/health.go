@@ -126,7 +126,7 @@ func (s *State) rollbackFindings() []health.Finding {
 
 	return []health.Finding{kindStateIncomplete.Found(health.Args{
 		"reason": r.reason,
-	}).From(r.since).WithCure(pinset.Advise("connect this peer to another member. %s", s.lastMemberHint()))}
+	}).From(r.since).WithCure(pinset.Advise("connect this computer to another member. %s", s.lastMemberHint()))}
 }
 
 func (s *State) compactionFindings() (out []health.Finding) {

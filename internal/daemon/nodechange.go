@@ -43,7 +43,7 @@ func (d *Daemon) recordNode() {
 		return
 	}
 	if err := disk.WriteFile(d.opts.Dir.Path(nodeFile), raw); err != nil { // a peer must also start on a full disk
-		d.log.Warn("cannot save which IPFS node this peer uses", "err", err)
+		d.log.Warn("cannot save which IPFS node this computer uses", "err", err)
 	}
 }
 
@@ -95,7 +95,7 @@ func (o Options) checkLeavingNode(ctx context.Context, last config.Config, next 
 		return nil
 	}
 	if o.nodeID(ctx, last) != holder {
-		o.Logger().Warn("the IPFS node that has this peer's copies does not answer, and is being replaced. If it is only stopped, start it, and undo the change",
+		o.Logger().Warn("the IPFS node that has this computer's copies does not answer, and is being replaced. If it is only stopped, start it, and undo the change",
 			"node", last.IPFS.Node, "copies", copies)
 		return nil
 	}

@@ -1,6 +1,7 @@
 package repotest
 
 import (
+	"cmp"
 	"go/ast"
 	"go/token"
 	"os"
@@ -39,6 +40,31 @@ func TestTextsHaveNoRetiredWords(t *testing.T) {
 			}
 			if found := word.FindString(text); found != "" {
 				t.Errorf("%s has %q; the word is: %s", path, found, r.instead)
+			}
+		}
+	}
+}
+
+// oldWords are those that the program no longer says. Guides may use them to explain how it works.
+var oldWords = []struct{ word, instead, except string }{
+	{word: `\b(this|your|their|its) peer\b`, instead: "computer, or pinfold", except: `peer ID`},
+	{word: ` pinsets?\b`, instead: "list of items"},
+	{word: `\b(an|the|this|that|your|new|other) archives?\b`, instead: "cluster", except: `help this archive|(address|people|members) of the archive|the archive (decides|last heard)`},
+}
+
+func TestViewsHaveOneVocabulary(t *testing.T) {
+	texts := textsForUsers(t)
+	for _, old := range oldWords {
+		word := regexp.MustCompile(`(?i)` + old.word)
+		allowed := regexp.MustCompile(`(?i)` + cmp.Or(old.except, `^$`))
+		for path, text := range texts {
+			isGuide := strings.HasSuffix(path, ".md")
+			helpsArchive := old.instead == "cluster" && (strings.Contains(path, "/volunteer/") || strings.Contains(path, "/listname/"))
+			if isGuide || helpsArchive || !word.MatchString(text) {
+				continue
+			}
+			if found := word.FindString(allowed.ReplaceAllString(text, "")); found != "" {
+				t.Errorf("%s has %q; the word is: %s", path, found, old.instead)
 			}
 		}
 	}

@@ -139,7 +139,7 @@ func TestRefusalByAnObserverBlocksNothing(t *testing.T) {
 
 		for _, victim := range honest {
 			victim.start()
-			victim.awaitWarning("refused-by-member", "B refuses this peer and says that it was evicted. No admin has confirmed that")
+			victim.awaitWarning("refused-by-member", "B refuses this computer and says that it was evicted. No admin has confirmed that")
 			if title := victim.warning("not-a-member"); title != "" {
 				c.t.Errorf("%s believes it: %s", victim, title)
 			}

@@ -62,7 +62,7 @@ func (ms *Members) answerChange(ctx context.Context, from peer.ID, r recordChang
 	if !a.IsMember(from) || a.Role(from) != identity.RoleAdmin {
 		return ask.None{}, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
 	}
-	ms.cfg.Log.Info("an admin has run a command for this peer", "peer", from, "command", r.Command)
+	ms.cfg.Log.Info("an admin has run a command for this computer", "peer", from, "command", r.Command)
 	return ask.None{}, ms.cfg.Record.change(ctx, r.apply)
 }
 

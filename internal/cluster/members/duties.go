@@ -59,7 +59,7 @@ func (ms *Members) beginTerm(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ms.cfg.Log.Info("the steward has handed over to this peer", "peer", a.Steward())
+	ms.cfg.Log.Info("the steward has handed over to this computer", "peer", a.Steward())
 	return ms.commit(ctx, e)
 }
 

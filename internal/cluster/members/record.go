@@ -116,7 +116,7 @@ func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Reco
 		if cluster := rc.founding.ID(); !r.HasValidIPFSProof(cluster) {
 			r.IPFSProof, err = rc.cfg.Node.Sign(ctx, identity.IPFSProofMessage(cluster, id))
 			if err != nil {
-				rc.cfg.Log.Debug("the IPFS node did not sign that it belongs to this peer. This only matters if several members use the same node", "err", err) // for example, because the login for Kubo's API does not allow key/sign
+				rc.cfg.Log.Debug("the IPFS node did not sign that it belongs to this computer. This only matters if several members use the same node", "err", err) // for example, because the login for Kubo's API does not allow key/sign
 			}
 			if !r.HasValidIPFSProof(cluster) {
 				r.IPFSProof = nil

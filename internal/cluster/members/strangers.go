@@ -19,7 +19,7 @@ func (ms *Members) checkStrangers() []health.Finding {
 
 	advice := kindServesStrangers.Cure
 	if slices.Contains(open, ms.self) {
-		advice = pinset.Advise("%s. To stop this peer from serving strangers, see %s", advice, pinset.Document("guide/who-can-fetch.md"))
+		advice = pinset.Advise("%s. To stop this computer from serving strangers, see %s", advice, pinset.Document("guide/who-can-fetch.md"))
 	}
 
 	return []health.Finding{kindServesStrangers.Found(health.Args{"members": membership.Names(a, open)}).WithCure(advice)}

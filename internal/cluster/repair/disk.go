@@ -99,7 +99,7 @@ func (n *Node) checkDisk(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		n.cfg.Log.Error("the copies on this peer do not count until the disk of the IPFS node is back", "err", err)
+		n.cfg.Log.Error("the copies on this computer do not count until the disk of the IPFS node is back", "err", err)
 	} else {
 		n.cfg.Log.Info("the disk of the IPFS node is back")
 	}

@@ -36,7 +36,7 @@ func (s *Server) healthOf(c *call) error {
 	ready, strict := c.params.flag("ready"), c.params.flag("strict")
 	if ready {
 		if faults := c.daemon.Faults(); len(faults) > 0 {
-			return unhealthy("this peer has problems", faults)
+			return unhealthy("this computer has problems", faults)
 		}
 	}
 

@@ -163,7 +163,7 @@ func (n *Node) BeginOutage(since time.Time) bool {
 		return false
 	}
 
-	n.cfg.Log.Error("the copies on this peer do not count until the IPFS node works again", "err", offline.Err)
+	n.cfg.Log.Error("the copies on this computer do not count until the IPFS node works again", "err", offline.Err)
 	n.status.Outage = Problem{since, fmt.Errorf("the IPFS node does not work: %w", offline.Err)}
 	return true
 }
