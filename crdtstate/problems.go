@@ -8,7 +8,7 @@ import (
 // The problems that this package reports; see docs/problems.md.
 var (
 	kindDiskFull = health.Declare(health.Kind{
-		Code: "state-disk-full", Severity: health.Error, For: health.TenMinutes,
+		Code: "state-disk-full", Severity: health.Error,
 		HiddenBy: []string{"disk-reserve", "ipfs-disk-full"},
 		Title:    "the disk is full, so no changes are possible",
 		Cure:     pinset.Advise("free some disk space; pinfold then continues by itself"),

@@ -29,14 +29,14 @@ var (
 	})
 
 	kindIPFSDiskFull = health.Declare(health.Kind{
-		Code: "ipfs-disk-full", Severity: health.Error, For: health.TenMinutes,
+		Code: "ipfs-disk-full", Severity: health.Error,
 		HiddenBy: []string{"disk-reserve"},
 		Title:    "the disk of the IPFS node is full; nothing new is stored",
 		Cure:     pinset.Advise("free some disk space; pinfold continues by itself"),
 	})
 
 	kindIPFSReadOnly = health.Declare(health.Kind{
-		Code: "ipfs-read-only", Severity: health.Error, For: health.TenMinutes,
+		Code: "ipfs-read-only", Severity: health.Error,
 		Title: "the IPFS node cannot write to its repository; nothing new is stored",
 		Cure:  pinset.Advise("check the disk and the permissions of the repository"),
 	})
@@ -49,7 +49,7 @@ var (
 	})
 
 	kindDiskReserve = health.Declare(health.Kind{
-		Code: "disk-reserve", Severity: health.Error, For: health.TenMinutes,
+		Code: "disk-reserve", Severity: health.Error,
 		Title: "the disk of the IPFS node is nearly full; nothing new is fetched",
 		Cure:  pinset.Advise("free some disk space; pinfold continues by itself"),
 	})
