@@ -430,7 +430,7 @@ func (s *State) signAgain() error {
 			if !authority.IsMember(s.self) {
 				return nil // keep the delta in case this peer becomes a member again
 			}
-			s.log.Warn("some old changes are lost, because this computer has no permission for them; if a pin is missing, ask an admin to add it", "changes", len(d.Elements)+len(d.Tombstones))
+			s.log.Warn("some old changes are lost, because this computer has no permission for them; if an item is missing, ask an admin to add it", "changes", len(d.Elements)+len(d.Tombstones))
 		} else if err := s.prepareWrite(); err != nil {
 			return err
 		} else if _, err := s.writeDelta(d); err != nil {

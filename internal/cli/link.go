@@ -40,7 +40,7 @@ func linkCommand() *cli.Command {
 			Flags:  settingFlags(),
 			Action: linkJoin,
 		}, {
-			Name: "ls", Usage: "list this cluster's links, and the cluster that this computer uses",
+			Name: "ls", Usage: "list this cluster's links, and the cluster that you use",
 			Action: shows(link.List, printLinks),
 		}, {
 			Name: "rm", Usage: "remove a link", ArgsUsage: "NAME",

@@ -123,7 +123,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"add .", 2, []string{"is a directory", "pinfold add -r ."}},
 		{"--dir NONE join hello", 2, []string{"invite", "whole long line"}},
 		{"--dir NONE join hello --give 5XB", 2, []string{`setting give: size "5XB"`, "500GB"}},
-		{"testnet --peers 0", 2, []string{"0 peers", "1 to 50"}},
+		{"testnet --peers 0", 2, []string{"0 members", "1 to 50"}},
 		{"testnet bogus", 2, []string{"testnet bogus"}},
 		{"up --set give", 2, []string{"KEY=VALUE"}},
 		{"--dir NONE up --set netwrok.mdns=false", 2, []string{`unknown key "netwrok.mdns"`, "did you mean network.mdns?"}},

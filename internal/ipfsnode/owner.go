@@ -104,7 +104,7 @@ func (n *Node) noticeNewBlocks(last folderRecord) error {
 	if last.Shards == "" || !n.store.HasBlocks() || last.Shards == n.store.Fingerprint() {
 		return nil
 	}
-	n.cfg.Log.Info("the blocks have changed while this computer was stopped; pinfold keeps all of them", "blocks", n.cfg.Blocks)
+	n.cfg.Log.Info("the blocks have changed while pinfold was stopped; it keeps all of them", "blocks", n.cfg.Blocks)
 	n.store.Recount()
 	return n.pins.orderSearch()
 }

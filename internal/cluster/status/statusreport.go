@@ -29,7 +29,7 @@ func (rp *Reporter) Run(ctx context.Context) error {
 	// It takes long to make a status report if many pins are missing. Spend at most 5 % of
 	// the time on this.
 	loop := wait.Loop{Pause: statusReportInterval, PauseFactor: 20, Failed: func(err error) {
-		rp.log.Error("cannot report to the other members which pins this computer holds, will retry", "err", err)
+		rp.log.Error("cannot report to the other members which items this computer holds, will retry", "err", err)
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		err := rp.Publish(ctx)
