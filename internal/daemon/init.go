@@ -272,7 +272,7 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 
 	known := len(have) > 0
 	if known && (len(o.Flags) == 0 || clusterName != "") {
-		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "%s already belongs to cluster %s", o.Dir, have[0].ID).
+		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "the pinfold in %s is already a member of cluster %s", o.Dir, have[0].ID).
 			WithHint("%s up", o.Dir.Program())
 	}
 

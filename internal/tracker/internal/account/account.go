@@ -91,7 +91,7 @@ func (a *Account) Count(ctx context.Context) error {
 	}
 
 	if err := a.cfg.Ledger.TakeGarbage(ctx); err != nil {
-		a.cfg.Log.Warn("data of clusters that you have left can count as used disk space even after it was deleted; to correct this, restart your peer", "err", err)
+		a.cfg.Log.Warn("data of clusters that you have left can count as used disk space even after it was deleted; to correct this, restart pinfold", "err", err)
 	}
 	for it, err := range a.All(ctx) {
 		if err != nil {
