@@ -104,11 +104,18 @@ func (x *crossing) vitalHolders() (holders []*computer) {
 	return holders
 }
 
-// letHoldersSleep switches off all members that the data depends on, for some minutes.
+// letHoldersSleep switches off all members that the data depends on, for some minutes and then for a day.
 func (x *crossing) letHoldersSleep() {
 	x.putToSleep(x.vitalHolders()...)
 	x.expectViews()
+
+	time.Sleep(time.Minute) // the members store what they have seen
+	x.pause(day)
+	x.isLong = true
+	x.expectViews()
+
 	x.wakeAll()
+	x.endTrouble()
 }
 
 // letHoldersDie loses the data for good, and then removes its pins.

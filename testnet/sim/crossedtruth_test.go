@@ -29,6 +29,7 @@ type sample struct {
 // trouble is what the test has done to the members, and not yet undone.
 type trouble struct {
 	asleep     []*computer
+	isLong     bool      // whether they have slept for over a day
 	cannotSave *computer // its followed folder is incomplete, or its disk is full
 	diskIsFull bool
 }
@@ -113,12 +114,14 @@ func (x *crossing) truthFor(c *computer) truth {
 		isDropped = isDropped || s.isDropped
 	}
 
-	mustAct := x.cannotSave != nil && (c == x.cannotSave || c == x.steward())
+	mustAct := x.cannotSave != nil && (c == x.cannotSave || c == x.steward() && !x.diskIsFull)
+	isPending := x.diskIsFull && c == x.steward() // its owner has a day to mend it
+	isInDanger := states["lost"] > 0 || states["no_copy_online"] > 0 && x.isLong
 	t.lacksSource = x.data.Way.Name == "followed" && x.wanted != nil && !slices.Contains(slices.Concat(x.living, x.asleep), x.author)
 	hasNote := isDropped || x.cannotSave != nil || len(x.asleep) > 0
-	t.verdicts = verdictsFor(states, mustAct || t.lacksSource, hasNote)
+	t.verdicts = verdictsFor(states, isInDanger, mustAct || t.lacksSource, isPending, hasNote)
 	t.isSpaceShort = x.isSpaceShort
-	t.mustNotify = mustAct || states["lost"] > 0
+	t.mustNotify = mustAct || isInDanger
 	t.mayNotify = t.mustNotify || states["short_of_copies"] > 0 || x.isAlarming || t.lacksSource
 	return t
 }
@@ -147,13 +150,13 @@ func (x *crossing) stateOf(s sample, online, all placement) string {
 	return "safe"
 }
 
-func verdictsFor(states tally, mustAct, hasNote bool) []string {
+func verdictsFor(states tally, isInDanger, mustAct, isPending, hasNote bool) []string {
 	switch {
-	case cmp.Or(states["lost"], states["no_copy_online"]) > 0:
+	case isInDanger:
 		return []string{"danger"}
 	case states["short_of_copies"] > 0 || mustAct:
 		return []string{"attention"}
-	case cmp.Or(states["waiting"], states["unknown"]) > 0: // a member that is alone has every item
+	case cmp.Or(states["waiting"], states["unknown"], states["no_copy_online"]) > 0 || isPending:
 		return []string{"busy"}
 	case cmp.Or(states["partly_found"], states["not_found"]) > 0 || hasNote:
 		return []string{"noted"}

@@ -62,7 +62,7 @@ func TestEventsOfCluster(t *testing.T) {
 				}
 			}
 		}
-		want = append(want, "1 item has no copy online")
+		want = append(want, "1 item has no copy online: "+name(h)+" is offline")
 		if got := happened(t, asker, events.Query{}); len(got) != len(want) {
 			t.Errorf("nothing is solved yet, but the events are %q", got)
 		}

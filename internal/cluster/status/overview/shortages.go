@@ -151,6 +151,7 @@ func (g *shortage) finding(kind *health.Kind, now time.Time) health.Finding {
 	f := kind.Found(health.Args{"summary": strings.Join(clauses, ", "), "member": missing.Name}).Counting(count).From(g.example.began)
 	switch {
 	case kind == kindNoCopyOnline && missing.Cause == judge.CauseOffline:
+		f.Detail = reasonFor(missing)
 		f.LastGood = missing.Since
 	case kind == kindNoCopyOnline:
 		f.Detail = reasonFor(missing)
