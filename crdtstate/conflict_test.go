@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 )
 
 // A member signs two proposals with the same number, and sends a different one to each of
@@ -62,8 +63,10 @@ func TestConflictingProposals(t *testing.T) {
 		}
 
 		c.Commit(b.state, crdtstatetest.PinOp(crdtstatetest.Pin(2))) // writing still works while the compaction waits
+		alarm := healthtest.Raised(t, "state-conflict", a.state.Health())
 		c.remove(cheater)
 		c.meet(5, 6*time.Second)
+		alarm.Ended(a.state.Health())
 		for _, p := range []*testPeer{a, b} {
 			if p.state.Epoch() != 1 || p.state.Summary().Count != 3 {
 				info, err := p.state.Info()

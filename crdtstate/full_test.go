@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,6 +51,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	if n, err := crdtstatetest.Deliver(ctx, s, other); n != 0 || pinset.KindOf(err) != pinset.KindRefused {
 		t.Errorf("receive: %d, %v", n, err)
 	}
+	alarm := healthtest.Raised(t, "state-disk-full", s.Health())
 	if h := s.Health(); len(h) != 1 || h[0].Code != "state-disk-full" {
 		t.Errorf("health %+v", h)
 	}
@@ -60,6 +62,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	check(t, s)
 
 	free.Store(1 << 40)
+	alarm.Ended(s.Health())
 	if h := s.Health(); len(h) != 0 {
 		t.Errorf("health with free space, before the first write: %+v", h)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -172,6 +173,7 @@ func TestPartlyWrittenBatch(t *testing.T) {
 			if _, err := s.Commit(context.Background(), ops...); pinset.KindOf(err) != pinset.KindUnavailable {
 				t.Fatalf("the partly written commit: %v", err)
 			}
+			alarm := healthtest.Raised(t, "state-store", s.Health())
 			if len(s.Health()) != 1 {
 				t.Errorf("health %+v", s.Health())
 			}
@@ -183,6 +185,7 @@ func TestPartlyWrittenBatch(t *testing.T) {
 
 			c.Commit(s, crdtstatetest.PinOp(crdtstatetest.Pin(20)))
 			check(t, s)
+			alarm.Ended(s.Health())
 			if len(s.Health()) != 0 {
 				t.Errorf("health after recovery %+v", s.Health())
 			}

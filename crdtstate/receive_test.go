@@ -7,12 +7,16 @@ import (
 	"io"
 	"math/rand"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 var errCut = errors.New("connection cut")
@@ -134,6 +138,28 @@ func TestForksAreReported(t *testing.T) {
 			t.Errorf("health %+v", h)
 		}
 	}
+}
+
+func TestForkAndForgeryAreReportedForADay(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
+	synctest.Test(t, func(t *testing.T) {
+		c := crdtstatetest.New(t, 2)
+		s := c.All()[1]
+		one := forge(t, c, s, func(*forgery) {})
+		two := forge(t, c, s, func(f *forgery) { f.delta.Elements = nil })
+		if _, err := receive(s, one, two); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := receive(s, forge(t, c, s, element("/n/new", "x"))); !errors.Is(err, crdtstate.ErrRefused) {
+			t.Fatalf("a forbidden change: %v", err)
+		}
+		fork := healthtest.Raised(t, "state-fork", s.Health())
+		refused := healthtest.Raised(t, "state-refused", s.Health())
+
+		time.Sleep(25 * time.Hour)
+		fork.Ended(s.Health())
+		refused.Ended(s.Health())
+	})
 }
 
 // Send leaves out the deltas that the receiver already has, and sends parents before

@@ -15,6 +15,8 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -240,6 +242,25 @@ func TestNewerFeatureLevel(t *testing.T) {
 	if _, err := s.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(1))); pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("own commit above the own level: %v", err)
 	}
+}
+
+// A test cannot update its program. So it writes the same history twice: for a program that is one level
+// behind, and for one that has caught up.
+func TestProgramAtTheFeatureLevelIsNotTooOld(t *testing.T) {
+	behindBy := func(levels uint64) []health.Finding {
+		c := crdtstatetest.New(t, 1)
+		s := c.Founded()
+		r := nextRecord(c)
+		r.Level = identity.OwnLevel + levels
+		c.Commit(s, pinset.Op{Key: identityKey(c), Value: c.Seal(0, r)})
+		level, err := identity.EncodeFormat(r.Level)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Commit(s, pinset.Op{Key: identity.FormatKey, Value: level})
+		return s.Health()
+	}
+	healthtest.Raised(t, "state-version", behindBy(1)).Ended(behindBy(0))
 }
 
 // When a member leaves, its last delta often arrives from two peers at the same time. The

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 )
 
 // strictEpochs refuses all compaction records.
@@ -75,5 +77,9 @@ func TestHealthNamesPeersWithInvalidMessages(t *testing.T) {
 		}
 		eventually(t, "health names the peer that requests too many heads", func() bool { return hasFinding(a.Health(), "invalid-message", c.keys[3].ID().String()) })
 		checkDelivery(t, a, b)
+
+		alarm := healthtest.Raised(t, "invalid-message", a.Health())
+		time.Sleep(blameTime + time.Minute)
+		alarm.Ended(a.Health())
 	})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 )
 
 // said returns the answer of a peer at an address of a host. The peer "self" is the one that asks.
@@ -121,6 +122,11 @@ func TestListedHostIsReportedOnceItHasHadTimeToJoin(t *testing.T) {
 			t.Errorf("after %v: %+v", step.after, got)
 		}
 	}
+
+	o.set(began.Add(5*time.Minute), stranger)
+	alarm := healthtest.Raised(t, "host-not-a-member", o.findings(new(identity.Authority)))
+	o.set(began.Add(6*time.Minute), nil) // it has joined, or is no longer listed
+	alarm.Ended(o.findings(new(identity.Authority)))
 }
 
 func TestManInTheMiddleLearnsNothingAndConvincesNobody(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -40,6 +41,8 @@ func TestStatusNamesAnotherClusterThatLacksCopies(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 
+	alarm := healthtest.Raised(t, "other-cluster", checkOtherCluster(t.Context(), api.Cluster{Name: "family", Directory: dir}))
+
 	l, err := net.Listen("unix", datadir.Dir(dir).Socket())
 	if err != nil {
 		t.Fatal(err)
@@ -51,6 +54,7 @@ func TestStatusNamesAnotherClusterThatLacksCopies(t *testing.T) {
 	defer srv.Close()
 
 	got := checkOtherCluster(t.Context(), api.Cluster{Name: "family", Directory: dir})
+	alarm.Ended(got)
 	if len(got) != 1 || got[0].Severity != health.Note || got[0].Title != `cluster "family": 1 item is waiting` {
 		t.Errorf("findings: %+v", got)
 	}

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -93,5 +96,29 @@ func TestEveryAlarmHasACureAndCanBeHeard(t *testing.T) {
 	}
 	for code := range causes {
 		follow(code)
+	}
+}
+
+func TestEveryAlarmHasATest(t *testing.T) {
+	call := regexp.MustCompile(`healthtest\.(?:Raised|Await)\([\w.]+, "([\w-]+)"`)
+	isTested := map[string]bool{}
+	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		for _, match := range call.FindAllSubmatch(source, -1) {
+			isTested[string(match[1])] = true
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, k := range health.Kinds() {
+		if k.CanAlarm() && !isTested[k.Code] {
+			t.Errorf("no test raises %s and sees it end; see package healthtest", k.Code)
+		}
 	}
 }

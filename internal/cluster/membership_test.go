@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -90,13 +91,14 @@ func TestEvictionIsKnownAfterRestart(t *testing.T) {
 	if self := p.Self(t.Context()); self.State != "left" {
 		t.Errorf("its state is %s", self.State)
 	}
-	if !clustertest.HasProblem(p, "not-a-member") || !clustertest.HasProblem(p, "unshared-pins") {
-		t.Errorf("health: %v", clustertest.Problems(p))
-	}
+	removed := healthtest.Raised(t, "not-a-member", p.Health(t.Context()))
+	unshared := healthtest.Raised(t, "unshared-pins", p.Health(t.Context()))
 
 	memberstest.Must(t, 0, p.Leave(t.Context()))
 	clear(r.Cut) // it is connected again
 	memberstest.Must(t, 0, p.Monitor(t.Context(), 0))
+	removed.Ended(p.Health(t.Context()))
+	unshared.Ended(p.Health(t.Context()))
 	if _, _, err := p.Pin(t.Context(), pinset.Pin{CID: memberstest.CID(2)}); err != nil {
 		t.Errorf("pinning, after the others have said that it is a member: %v", err)
 	}

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient"
 )
 
@@ -37,8 +39,41 @@ func TestKuboIsCheckedWhenItStartsLater(t *testing.T) {
 	want("before the first check", codeKuboUnchecked, health.Unknown)
 	checks.update(t.Context())
 	want("while Kubo is away", codeKuboUnchecked, health.Unknown)
+	alarm := healthtest.Raised(t, "ipfs-unchecked", checks.health())
 
 	isRunning.Store(true)
 	checks.update(t.Context())
 	want("when Kubo runs", "ipfs-hash-on-read", health.Info)
+	alarm.Ended(checks.health())
+}
+
+func TestAlarmsEndWhenTheIPFSNodeIsSetUpWell(t *testing.T) {
+	var isKubo, syncs atomic.Bool
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !isKubo.Load() {
+			w.Header().Set("Server", "ipfs-cluster/ipfsproxy/1.1.4")
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"ID": "12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA", "Version": "0.42.0", "Datastore": {"Spec": {"sync":%t}}}`, syncs.Load())
+	}))
+	defer node.Close()
+
+	// This address reaches the server too, but looks like another computer, whose disk pinfold cannot sync.
+	client, err := ipfsclient.New(ipfsclient.Config{API: strings.Replace(node.URL, "127.0.0.1", "0.0.0.0", 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	checks := kuboChecks{client: client}
+	check := func() []health.Finding {
+		checks.update(t.Context())
+		return checks.health()
+	}
+
+	alarm := healthtest.Raised(t, "ipfs-cluster", check())
+	isKubo.Store(true)
+	alarm.Ended(check())
+
+	alarm = healthtest.Raised(t, "ipfs-sync", check())
+	syncs.Store(true)
+	alarm.Ended(check())
 }

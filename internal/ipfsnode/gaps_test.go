@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -45,10 +46,9 @@ func TestBlocksBelowALostBlockAreNotGarbage(t *testing.T) {
 			t.Errorf("deleted %d blocks, want only the one that was never pinned; health: %v", deleted, n.Health())
 		}
 
+		alarm := healthtest.Raised(t, "garbage-kept", n.Health())
 		c.end(n, root)
-		if saysGarbageIsKept(n) {
-			t.Errorf("%s: %v", name, n.Health())
-		}
+		alarm.Ended(n.Health())
 		if deleted := collect(t, n); deleted != c.want {
 			t.Errorf("%s: deleted %d blocks, want %d", name, deleted, c.want)
 		}

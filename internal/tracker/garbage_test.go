@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/reclaimer"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -62,19 +63,14 @@ func TestUnpinnedDataCountsUntilItIsGone(t *testing.T) {
 			t.Errorf("%d bytes on the disk, %+v", r.onDisk(), s)
 		}
 
-		found := false
-		for _, h := range r.Health() {
-			found = found || h.Code == "garbage"
-		}
+		alarm := healthtest.Raised(t, "garbage", r.Health())
 
-		if !found {
-			t.Errorf("health does not mention it: %+v", r.Health())
-		}
 		if err := r.collectGarbage(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
 		settle(2 * time.Minute)
+		alarm.Ended(r.Health())
 		r.wantStatus(second.CID, pinset.StatusPinned)
 		if s := r.Stats(); s.Used != 60*mb || s.Garbage != 0 {
 			t.Errorf("after a garbage collection: %+v", s)

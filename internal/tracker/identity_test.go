@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -50,6 +51,7 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 			if n := other.Calls("pin"); n != 0 || len(r.exceptions()) != 2 {
 				t.Errorf("%d fetches onto another node, %d items reported as missing", n, len(r.exceptions()))
 			}
+			alarm := healthtest.Raised(t, "wrong-ipfs-node", r.Health())
 			if h := r.Health(); len(h) == 0 || h[0].Code != "wrong-ipfs-node" {
 				t.Errorf("health %+v", h)
 			}
@@ -63,6 +65,7 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 
 			r.start()
 			settle(2 * time.Hour)
+			alarm.Ended(r.Health())
 			r.wantStatus(old.CID, pinset.StatusPinned)
 			r.wantStatus(next.CID, pinset.StatusPinned)
 			r.wantPinned(removed.CID, "")

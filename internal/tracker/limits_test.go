@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
@@ -364,12 +365,14 @@ func TestIdleTrackerNoticesOfflineNode(t *testing.T) {
 		r.wantStatus(testCID(1), pinset.StatusPinned)
 		r.node.Stop()
 		settle(6 * time.Second)
+		alarm := healthtest.Raised(t, "ipfs-offline", r.Health())
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ipfs-offline" {
 			t.Errorf("health seconds later: %+v, want that the node is away", h)
 		}
 
 		r.node.Start()
 		settle(time.Minute)
+		alarm.Ended(r.Health())
 		if h := r.Health(); len(h) != 0 {
 			t.Errorf("health when it is back: %+v, want none", h)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -101,6 +102,7 @@ func TestHealthReportsDiskFilledByOthers(t *testing.T) {
 		settle(time.Minute)
 		r.node.Occupy(10 * gb)
 		settle(time.Minute)
+		alarm := healthtest.Raised(t, "disk-reserve", r.Health())
 		if h := r.Health(); len(h) != 1 || h[0].Code != "disk-reserve" || !strings.Contains(h[0].Detail, "0 B are free") {
 			t.Errorf("health %+v", h)
 		}
@@ -113,6 +115,7 @@ func TestHealthReportsDiskFilledByOthers(t *testing.T) {
 
 		r.node.Occupy(0)
 		settle(15 * time.Second)
+		alarm.Ended(r.Health())
 		r.wantStatus(testCID(1), pinset.StatusPinned)
 		if h := r.Health(); len(h) != 0 {
 			t.Errorf("health %+v, and there is room", h)
@@ -278,12 +281,14 @@ func TestLedgerFindingDisappears(t *testing.T) {
 		r.store.(*disk).failWith(syscall.ENOSPC)
 		r.Relayed(1000)
 		settle(time.Minute)
+		alarm := healthtest.Raised(t, "ledger", r.Health())
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ledger" {
 			t.Errorf("health with a full disk: %+v", h)
 		}
 
 		r.store.(*disk).failWith(nil)
 		settle(time.Minute)
+		alarm.Ended(r.Health())
 		if h := r.Health(); len(h) != 0 {
 			t.Errorf("health after the disk was freed: %+v", h)
 		}

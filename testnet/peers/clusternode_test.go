@@ -19,6 +19,8 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -159,6 +161,19 @@ func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
 	if got, err := daemontest.KuboCat(t, stranger, diary, 2*time.Second, io.Discard); err == nil {
 		t.Errorf("the stranger has read %q", got)
 	}
-	awaitFindingCode(t, offering, "node-incomplete")
-	awaitFindingCode(t, r.Peers[1], "ipfs-silent")
+	incomplete := healthtest.Await(t, "node-incomplete", healthOf(t, offering.Client))
+	restartWith(r, r.Peers[1], map[string]string{"node.private_kubo": "true"})
+	incomplete.AwaitEnd(func() []health.Finding {
+		_, _ = daemontest.KuboCat(t, stranger, diary, 2*time.Second, io.Discard)
+		return offering.Warnings(t)
+	})
+
+	// Kubo is not restarted, because it would then look for the public network.
+	silent := healthtest.Await(t, "ipfs-silent", healthOf(t, r.Peers[1].Client))
+	silent.AwaitEnd(func() []health.Finding {
+		if f := daemontest.Finding(t, r.Peers[1], silent.Code); f != nil { // it names one setting at a time
+			private.Run(f.Actions[0].Args[1:]...)
+		}
+		return r.Peers[1].Warnings(t)
+	})
 }

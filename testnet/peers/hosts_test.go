@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -221,8 +222,9 @@ func TestEvictedHostGainsNothingFromAnEmptySteward(t *testing.T) {
 		t.Fatalf("the steward confirms her new key, or does not say why not: %v", err)
 	}
 
+	alarm := healthtest.Await(t, "returning", healthOf(t, steward.Client))
 	r.Start(honest)
-	r.await("the steward has returned", func() bool { return daemontest.Finding(t, steward, "returning") == nil })
+	alarm.AwaitEnd(healthOf(t, steward.Client))
 	if a := steward.Daemon.State().Authority(); !a.IsEvicted(evictedID) || a.HasOpenSecret() || a.IsConfirmed(newKey.ID(t)) {
 		t.Error("the eviction is undone")
 	}

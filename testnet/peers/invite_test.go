@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -131,10 +132,12 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 		}
 
 		awaitFinding(true)
+		alarm := healthtest.Await(t, "invite-overused", healthOf(t, alice.Client))
 		if err := client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: invite.ID}); err != nil {
 			t.Fatal(err)
 		}
 		awaitFinding(false)
+		alarm.AwaitEnd(healthOf(t, alice.Client))
 	})
 }
 
@@ -165,15 +168,16 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 				if a, err := client.Get(t.Context(), alice, members.GetAgreement); err != nil || a.Members != 1 {
 					t.Fatalf("want 1 member: %+v, %v", a, err)
 				}
-				if !late.WarnsOf(t, "invite-ended") {
-					t.Errorf("the peer does not say why it stays outside: %+v", late.Warnings(t))
-				}
+				ended := healthtest.Await(t, "invite-ended", healthOf(t, late.Client))
+				joining := healthtest.Await(t, "not-a-member", healthOf(t, late.Client))
 
 				r.End(late)
 				_, err = daemon.Join(t.Context(), late.Options(), newInvite(t, alice, members.DefaultInvite()))
 				daemontest.NoError(t, err)
 				r.Start(late)
 				daemontest.AwaitMembers(t, alice, 2)
+				joining.AwaitEnd(healthOf(t, late.Client))
+				ended.AwaitEnd(healthOf(t, late.Client))
 			})
 		})
 	}

@@ -1,16 +1,13 @@
 package peers_test
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
-	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
 // TestLostStateUnpinsNothing deletes a peer's state but not its ledger. The peer must not
@@ -34,18 +31,13 @@ func TestLostStateUnpinsNothing(t *testing.T) {
 		}
 
 		r.Run(bob)
-		kubotest.Eventually(t, daemontest.Timeout, "it waits for another member", func() error {
-			_, h, err := bob.Health(t.Context())
-			if err == nil && !slices.ContainsFunc(h, func(e health.Finding) bool { return e.Code == "state-incomplete" }) {
-				err = fmt.Errorf("health: %+v", h)
-			}
-			return err
-		})
+		alarm := healthtest.Await(t, "state-incomplete", healthOf(t, bob.Client))
 
 		r.Peers = r.Peers[:1]
 		r.Start(alice)
 		r.Peers = append(r.Peers, bob)
 		r.AwaitPins(1)
+		alarm.AwaitEnd(healthOf(t, bob.Client))
 		r.Holders(1, self)
 		if n := bob.Node.(*ipfsclienttest.Fake).Calls(ipfsclienttest.OpUnpin); n != 0 {
 			t.Errorf("%d pins were removed", n)

@@ -22,7 +22,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/daemon/program"
-	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -177,9 +177,12 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 
 	daemontest.Must(family.Set(t.Context(), map[string]string{"give": "5MB"})) // lending less always works
 	_, findings, err := family.Health(t.Context())
-	if !slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Code == "lent-too-much" }) {
-		t.Errorf("health: %+v, %v; want a warning", findings, err)
-	}
+	daemontest.NoError(t, err)
+	alarm := healthtest.Raised(t, "lent-too-much", findings)
+
+	daemontest.Must(archive.Set(t.Context(), map[string]string{"give": "5MB"}))
+	daemontest.Must(family.Set(t.Context(), map[string]string{"give": "4MB"})) // it looks at the disk again now
+	alarm.AwaitEnd(healthOf(t, family))
 }
 
 func TestFurtherPeersGetFreePorts(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -53,6 +54,17 @@ func reportsAt(t *testing.T, p *daemontest.Peer, code string) bool {
 	_, found, err := p.Health(t.Context())
 	daemontest.NoError(t, err)
 	return slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == code })
+}
+
+// healthOf returns a function that asks a peer for its findings.
+func healthOf(t *testing.T, c *client.Client) func() []health.Finding {
+	return func() (found []health.Finding) {
+		kubotest.Eventually(t, time.Minute, "the peer answers", func() (err error) {
+			_, found, err = c.Health(t.Context())
+			return err
+		})
+		return found
+	}
 }
 
 func appoint(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
@@ -137,15 +149,11 @@ func TestAdminDiesWithTheNewSecret(t *testing.T) {
 
 		r.End(dies)
 		time.Sleep(3 * time.Minute)
-		if !reportsAt(t, writers[0], "rendezvous-key-missing") {
-			t.Error("health does not say that the rendezvous key is missing")
-		}
+		alarm := healthtest.Await(t, "rendezvous-key-missing", healthOf(t, writers[0].Client))
 
 		r.Run(heir)
 		awaitSecret(t, r.Peers[1:]...)
-		if reportsAt(t, writers[0], "rendezvous-key-missing") {
-			t.Error("health still says that the rendezvous key is missing")
-		}
+		alarm.AwaitEnd(healthOf(t, writers[0].Client))
 	})
 }
 
@@ -302,5 +310,9 @@ func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
 		if after := reportsAt(t, admin, "link-exposed"); before || !after {
 			t.Errorf("reported before the eviction: %t, after it: %t", before, after)
 		}
+		alarm := healthtest.Await(t, "link-exposed", healthOf(t, admin.Client))
+
+		daemontest.NoError(t, client.Do(t.Context(), admin, link.Remove, link.ByName{Name: "south"}))
+		alarm.AwaitEnd(healthOf(t, admin.Client))
 	})
 }

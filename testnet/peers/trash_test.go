@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -67,6 +68,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 			}
 		}
 
+		alarm := healthtest.Await(t, "mass-removal", healthOf(t, admin.Client))
 		mass, err := client.Get(t.Context(), admin, history.ListMassRemovals)
 		if err != nil || len(mass) != 1 {
 			t.Fatalf("%+v, %v", mass, err)
@@ -75,6 +77,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		for range client.Stream(t.Context(), admin, history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
 		}
 		r.AwaitPins(pins)
+		alarm.AwaitEnd(healthOf(t, admin.Client))
 		time.Sleep(time.Minute)
 		if f := daemontest.Finding(t, writer, history.MassRemovalCode); f != nil {
 			t.Errorf("after the undo: %+v", f)
@@ -98,9 +101,11 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 				if daemontest.Finding(t, p, pinset.TrashRequestCode) == nil || daemontest.Finding(t, p, history.MassRemovalCode) == nil {
 					t.Error("a member does not see the request, or no longer sees the removal")
 				}
+				request := healthtest.Await(t, "trash-request", healthOf(t, p.Client))
 				if _, err := client.Get(t.Context(), p, history.AcceptEmptying); err != nil {
 					t.Fatal(err)
 				}
+				request.AwaitEnd(healthOf(t, p.Client))
 			}
 
 			if n := r.NodePins(); n != 3*step.left {
@@ -265,7 +270,9 @@ func TestPolicyOfOneCopyCanBeUndone(t *testing.T) {
 			t.Fatalf("%d copies are left; %+v", n, f)
 		}
 
+		alarm := healthtest.Await(t, "mass-removal", healthOf(t, r.Peers[1].Client))
 		r.SetPolicy("replication", "2..3")
+		alarm.AwaitEnd(healthOf(t, r.Peers[1].Client))
 		time.Sleep(time.Minute)
 		if f := daemontest.Finding(t, r.Peers[1], history.MassRemovalCode); f != nil {
 			t.Errorf("after the undo: %+v", f)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -131,15 +132,11 @@ func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 		}()
 
 		time.Sleep(32 * time.Minute)
-		if a.warning("split-stalled") == "" {
-			t.Error("no finding while the handover waits")
-		}
+		alarm := healthtest.Await(w.t, "split-stalled", a.problems)
 
 		comeBack()
 		w.must(<-ended)
-		if text := a.warning("split-stalled"); text != "" {
-			t.Errorf("after the handover: %s", text)
-		}
+		alarm.AwaitEnd(a.problems)
 	})
 }
 

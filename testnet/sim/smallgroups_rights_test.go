@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -173,9 +174,10 @@ func TestOldStewardBelievesTheOneThatItAccepts(t *testing.T) {
 		c.founder.shutDown()
 		c.mallory.does(takeover())
 		c.founder.start()
-		c.founder.awaitFinding("refused-by-member")
+		alarm := healthtest.Await(c.t, "refused-by-member", c.founder.problems)
 		c.founder.accepts(c.mallory)
 		c.founder.awaitFinding("not-a-member")
+		alarm.AwaitEnd(c.founder.problems)
 	})
 }
 
@@ -258,10 +260,14 @@ func TestFalseStewardCannotHideBeforeTheTrueOne(t *testing.T) {
 			c.t.Fatalf("accept the false line: %v", err)
 		}
 
+		alarm := healthtest.Await(c.t, "steward-unconfirmed", carol.problems)
 		bob.start()
 		carol.accepts(bob)
 		c.awaitAdmins([]*computer{carol}, bob)
 		c.awaitPins([]*computer{carol})
+
+		c.mallory.joinsAgain(bob.invite(members.DefaultInvite()))
+		alarm.AwaitEnd(carol.problems)
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -101,6 +102,10 @@ func (g *snapshotGroup) rogueAdmin() {
 	g.compact(g.running())
 	g.m.forge(pinset.PinPrefix)
 	g.expectIgnored(g.without(g.m), "admin")
+	alarm := healthtest.Await(g.t, "snapshot-not-signed", g.steward.problems)
+
+	g.m.joinsAgain(g.steward.invite(members.DefaultInvite()))
+	alarm.AwaitEnd(g.steward.problems)
 }
 
 func (g *snapshotGroup) thiefOmitsRights() {
@@ -113,6 +118,10 @@ func (g *snapshotGroup) thiefOmitsRights() {
 	}
 	g.awaitEpoch(victims, 1)
 	g.awaitPins(victims)
+	alarm := healthtest.Await(g.t, "snapshot-lacks-rights", g.m.problems)
+
+	g.m.joinsAgain(g.steward.invite(members.DefaultInvite()))
+	alarm.AwaitEnd(g.m.problems)
 }
 
 // The members take the false list, but keep the data. One claims and pins it again, and the
@@ -123,10 +132,12 @@ func (g *snapshotGroup) thiefOmitsPins() {
 	victims := g.without(g.steward)
 	g.awaitEpoch(victims, 2)
 	g.awaitUnlisted(victims, g.photos)
+	alarm := healthtest.Await(g.t, "unlisted-data", g.m.problems)
 
 	g.steward.discard()
 	invite := g.m.does(takeover()).Invite
 	g.m.pinsUnlisted()
+	alarm.AwaitEnd(g.m.problems)
 	for _, c := range g.friends {
 		c.joinsAgain(invite.Text)
 	}

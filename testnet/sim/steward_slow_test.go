@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -37,6 +38,7 @@ func TestGroupRecoversFromATheft(t *testing.T) {
 		invite := b.does(members.Change{Action: members.ClaimSteward, Since: time.Since(stolen) + time.Minute}).Invite
 		w.divide(thief, puppet)
 		c.awaitFinding("steward-rival")
+		alarm := healthtest.Await(w.t, "steward-rival", c.problems)
 		c.refuses(acceptance(b), pinset.KindConflict)
 		c.joinsAgain(invite.Text)
 		d.shutDown()
@@ -52,6 +54,7 @@ func TestGroupRecoversFromATheft(t *testing.T) {
 		w.awaitMembers(honest)
 		w.awaitPins(honest)
 		w.awaitCopies(honest)
+		alarm.AwaitEnd(c.problems)
 		for _, at := range honest {
 			if got := at.rights().policy; !slices.Equal(got, want.policy) {
 				w.t.Errorf("%s has the policy %v", at, got)

@@ -9,6 +9,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,6 +24,13 @@ func (c *computer) awaitFinding(code string) {
 		}
 		return nil
 	})
+}
+
+func (c *computer) problems() []api.Finding {
+	c.w.t.Helper()
+	_, found, err := c.api.Health(c.w.t.Context())
+	c.w.must(err)
+	return found
 }
 
 // refuses fails the test unless the peer refuses a change with an error of the given kind.
@@ -82,7 +90,7 @@ func TestClaimCountsWhereItIsAccepted(t *testing.T) {
 		b.does(takeover())
 		d.accepts(b)
 		w.awaitAdmins([]*computer{b, d}, b)
-		c.awaitFinding("steward-claim")
+		claim := healthtest.Await(w.t, "steward-claim", c.problems)
 		w.awaitAdmins([]*computer{c}, a)
 
 		for range 3 {
@@ -90,12 +98,32 @@ func TestClaimCountsWhereItIsAccepted(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute) // tracker.outage
 		w.awaitCopies([]*computer{b, d})
-		b.awaitFinding("steward-not-accepted")
+		unaccepted := healthtest.Await(w.t, "steward-not-accepted", b.problems)
 
 		c.accepts(b)
+		unaccepted.AwaitEnd(b.problems)
+		claim.AwaitEnd(c.problems)
 		w.awaitAdmins(w.computers[1:], b)
 		w.awaitMembers(w.computers[1:])
 		w.awaitPins(w.computers[1:])
+	})
+}
+
+func TestAcceptedStewardIsAwaitedUntilItIsOnline(t *testing.T) {
+	tiertest.Second(t, "several peers run for a long virtual time")
+	t.Parallel()
+	group(t, 3, func(w *world) {
+		a, b, c := w.computers[0], w.computers[1], w.computers[2]
+		a.discard()
+		b.does(takeover())
+		c.awaitFinding("steward-claim")
+		b.shutDown()
+		c.accepts(b)
+		alarm := healthtest.Await(w.t, "steward-awaited", c.problems)
+
+		b.start()
+		w.awaitAdmins([]*computer{c}, b)
+		alarm.AwaitEnd(c.problems)
 	})
 }
 

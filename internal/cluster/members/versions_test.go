@@ -8,6 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -53,5 +54,9 @@ func TestMemberBelowTheFeatureLevelIsNamed(t *testing.T) {
 		if !slices.Contains(titles, "pinfold is too old for this cluster on peer2") {
 			t.Error(strings.Join(titles, "\n"))
 		}
+
+		alarm := healthtest.Raised(t, "member-too-old", r.Peers[0].Members.Health())
+		r.Rewrite(2, func(rec *identity.Record) { rec.Level = 2 })
+		alarm.Ended(r.Peers[0].Members.Health())
 	})
 }

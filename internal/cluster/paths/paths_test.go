@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
@@ -13,6 +14,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -144,6 +146,24 @@ func TestSharedTargetSatisfiesAllAliases(t *testing.T) {
 	}
 	r.commit(pinset.Op{Key: few.Key()}, nil)
 	r.expect()
+}
+
+func TestFailedPassIsReportedAndRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.peer.MustPin(r.alias("1.png"))
+		r.peer.State.Fail = pinset.ErrDiskFull
+		_, err := r.note(t.Context(), pinset.Changes{Rescan: true})
+		r.must(err)
+		time.Sleep(time.Minute)
+		r.work(t.Context())
+		alarm := healthtest.Raised(t, "paths-failed", r.Health())
+
+		r.peer.State.Fail = nil
+		time.Sleep(time.Minute)
+		r.work(t.Context())
+		alarm.Ended(r.Health())
+	})
 }
 
 func TestFalseResolutionRemovesNothing(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -109,11 +110,13 @@ func TestDamageOutlastsARestart(t *testing.T) {
 	}
 	n := r.open()
 	r.wantDamaged("after a restart", n, true)
+	alarm := healthtest.Raised(t, "damaged-copies", n.Health())
 	r.add()
 	if err := n.Pin(t.Context(), r.root, pinset.PinOptions{Name: "ours"}); err != nil {
 		t.Fatal(err)
 	}
 	r.wantDamaged("after the repair", n, false)
+	alarm.Ended(n.Health())
 	r.wantDamaged("after the repair and a restart", r.open(), false)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -58,12 +59,14 @@ func TestFailedStatusReportIsRetriedAndReported(t *testing.T) {
 
 		stop := r.Run(t, 0)
 		time.Sleep(time.Minute)
+		alarm := healthtest.Raised(t, "report", p.Health(t.Context()))
 		if !clustertest.HasProblem(p, "report") || p.Net.Shares() != 0 {
 			t.Errorf("faults %v, %d shared", clustertest.Problems(p), p.Net.Shares())
 		}
 
 		p.Holds()
 		time.Sleep(time.Minute)
+		alarm.Ended(p.Health(t.Context()))
 		if clustertest.HasProblem(p, "report") || p.Net.Shares() != 1 {
 			t.Errorf("afterwards: faults %v, %d shared", clustertest.Problems(p), p.Net.Shares())
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/features/audit"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -216,8 +217,10 @@ func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 		synctest.Wait()
 		me.Net.Set(1, nil)
 		want("after the hourly challenges", 0, 1)
+		alarm := healthtest.Raised(t, "failed-challenge", r.auditors[0].Health())
 		go func() { _ = r.auditors[0].Run(t.Context()) }()
 		time.Sleep(25 * time.Minute) // the pause between two requests is a tenth of the dispute's age
 		want("after the repair", 1, 0)
+		alarm.Ended(r.auditors[0].Health())
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 )
 
 func TestWebhookGetsEventAsJSON(t *testing.T) {
@@ -85,14 +86,13 @@ func TestFailedNotificationsAreRepeated(t *testing.T) {
 			tries = append(tries, time.Since(start))
 			return answer
 		}}
-		config := func() Notify { return Notify{Severity: "warning"} }
+		config := func() Notify { return Notify{Severity: "warning", Command: "true"} }
 		event := health.Event{Time: start, Severity: health.Error}
 		answer = http.ErrHandlerTimeout
+		var whileFailing []health.Finding
 		go func() {
 			time.Sleep(time.Minute)
-			if len(n.Health(n.failed)) != 1 {
-				t.Error("pinfold health does not show the failure")
-			}
+			whileFailing = n.Health(n.failed)
 			answer = nil
 		}()
 
@@ -100,9 +100,7 @@ func TestFailedNotificationsAreRepeated(t *testing.T) {
 		if diff := cmp.Diff([]time.Duration{0, 5 * time.Second, 15 * time.Second, 35 * time.Second, 75 * time.Second}, tries); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
-		if len(n.Health(n.failed)) != 0 {
-			t.Error("the failure remains")
-		}
+		healthtest.Raised(t, "notifications", whileFailing).Ended(n.Health(n.failed))
 
 		tries, answer = nil, http.ErrHandlerTimeout
 		n.notify(t.Context(), config, event)

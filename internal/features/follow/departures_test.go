@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -120,7 +121,9 @@ func TestNothingExpiresUntilTheSuccessorHasArrived(t *testing.T) {
 				t.Errorf("the source is %q: %s", got.State, got.Detail)
 			}
 
+			alarm := healthtest.Raised(t, "source-waiting", f.s.findings(t.Context()))
 			f.deliver(dump)
+			alarm.Ended(f.s.findings(t.Context()))
 			f.expectSays("when a dump has arrived", "")
 		})
 	}
@@ -209,7 +212,9 @@ func TestOverwrittenFilesRaiseAnAlarm(t *testing.T) {
 			t.Errorf("a first alarm offers to ignore such losses: %s", advice)
 		}
 
+		alarm := healthtest.Raised(t, "source-held", f.s.findings(t.Context()))
 		f.look(span(17, 37), true)
+		alarm.Ended(f.s.findings(t.Context()))
 		f.wait(day)
 		f.live(span(34, 54), 1)
 		if advice := f.describe().Advice; !strings.Contains(advice, "--renews 34") {

@@ -26,6 +26,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -349,14 +350,18 @@ func TestWhoCanStopAFolder(t *testing.T) {
 
 	memberstest.Must(t, 0, admin.RemoveSource(admin.ctx, RemoveQuery{Name: "Photos"}))
 	expect("an admin has stopped it", "source-stopped")
+	stopped := healthtest.Raised(t, "source-stopped", owner.Health())
 	owner.add(dir)
 	expect("it was added again", "")
+	stopped.Ended(owner.Health())
 
 	pins := memberstest.Value(owner.source("Photos", Definition{}).pins(t.Context()))
 	memberstest.Value(r.Peers[2].State.Commit(t.Context(), pinset.Op{Key: pins[0].Key()}))
 	expect("a writer has removed its version", "source-overdue")
+	overdue := healthtest.Raised(t, "source-overdue", owner.Health())
 	owner.sync("Photos")
 	expect("it was saved again", "")
+	overdue.Ended(owner.Health())
 
 	memberstest.Must(t, 0, owner.RemoveSource(owner.ctx, RemoveQuery{Name: "Photos", Unpin: true}))
 	expect("the owner has removed it", "")

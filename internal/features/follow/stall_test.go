@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -45,8 +46,10 @@ func TestSourceWhosePassHangsIsNotSaved(t *testing.T) {
 			t.Errorf("while it hangs: %q", got)
 		}
 
+		alarm := healthtest.Raised(t, "source-overdue", m.Health())
 		close(resume)
 		err := <-ended
+		alarm.Ended(m.Health())
 		if got := m.warnings(); got != "" || err != nil {
 			t.Errorf("after it has ended: %q, %v", got, err)
 		}

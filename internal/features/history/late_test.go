@@ -13,8 +13,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/dag/parts"
-	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -87,9 +86,7 @@ func TestLateChangesAreUndone(t *testing.T) {
 			tc.do(r)
 			memberstest.Must(t, 0, peer.ReadLog(ctx))
 			memberstest.Must(t, 0, peer.ReopenLateChanges(ctx))
-			if !slices.ContainsFunc(peer.History.Health(), func(f health.Finding) bool { return f.Code == history.LateChangeCode }) {
-				t.Error("no warning")
-			}
+			alarm := healthtest.Raised(t, "late-change", peer.History.Health())
 
 			for range 2 {
 				memberstest.Must(t, 0, peer.UndoLateChanges(ctx))
@@ -104,6 +101,9 @@ func TestLateChangesAreUndone(t *testing.T) {
 			if got := values[tc.key]; !slices.Equal(got, tc.want) {
 				t.Errorf("value %q, want %q", got, tc.want)
 			}
+
+			now = now.Add(25 * time.Hour)
+			alarm.Ended(peer.History.Health())
 		})
 	}
 }

@@ -12,7 +12,9 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 type willingNamer struct{ ipfsclient.Namer }
@@ -45,16 +47,33 @@ func TestNameNeedsTheStewardAndAnotherAdmin(t *testing.T) {
 			t.Errorf("without the steward: %+v", p)
 		}
 		warns("the steward")
+		alarm := healthtest.Raised(t, "publishers-missing", steward.Health())
 
 		name := memberstest.Value(steward.StartPublishing(t.Context())).Name
 		if p := memberstest.Value(admin.StartPublishing(t.Context())); p.Share != name || p.Warning != "" {
 			t.Errorf("with the steward: %+v", p)
 		}
 		warns("")
+		alarm.Ended(steward.Health())
 
 		time.Sleep(4 * 24 * time.Hour)
 		memberstest.Value(steward.StartPublishing(t.Context()))
 		warns("only")
+	})
+}
+
+func TestFailedPublicationIsReportedUntilARetryWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, steward, _ := twoAdmins(t)
+		memberstest.Value(steward.StartPublishing(t.Context()))
+		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1)})
+		r.Peers[0].Node.Stop()
+		_ = steward.publishIfActive(t.Context())
+		alarm := healthtest.Raised(t, "publish-failed", steward.Health())
+
+		r.Peers[0].Node.Start()
+		memberstest.Must(t, 0, steward.publishIfActive(t.Context()))
+		alarm.Ended(steward.Health())
 	})
 }
 

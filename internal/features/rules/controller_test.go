@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -104,17 +105,13 @@ func TestFailedRoundIsReportedAndRetried(t *testing.T) {
 		r.broken.Store(true)
 		r.pin(1, "")
 		r.expect("while commits fail", 0)
-		if len(r.rules.Health()) == 0 {
-			t.Error("no warning")
-		}
+		alarm := healthtest.Raised(t, "rules-failed", r.rules.Health())
 
 		r.broken.Store(false)
 		r.expect("during the backoff", 0)
 		time.Sleep(time.Minute)
 		r.expect("after the backoff", 1)
-		if found := r.rules.Health(); len(found) > 0 {
-			t.Error(found)
-		}
+		alarm.Ended(r.rules.Health())
 	})
 }
 

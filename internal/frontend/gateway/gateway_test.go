@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -369,6 +370,20 @@ func TestTakenPortIsOnlyAFinding(t *testing.T) {
 	if s.open() == nil || s.Health() != nil {
 		t.Errorf("the port is free, and the findings are %+v", s.Health())
 	}
+}
+
+func TestTakenPortIsAnAlarmIfOthersUseTheGateway(t *testing.T) {
+	other, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	s := newSite(t, func(c *Config) { c.Listen, c.URL = other.Addr().String(), "https://example.org" })
+	alarm := healthtest.Raised(t, "gateway-port", s.Health())
+
+	other.Close()
+	s.open()
+	alarm.Ended(s.Health())
 }
 
 func TestReachSaysWhoCanOpenALink(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/network/portmap"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -76,11 +77,13 @@ func TestTakenSharePortIsAWarning(t *testing.T) {
 	saved := other.Addr().String()
 	s := newSite(t, withSharePort(&saved), func(c *Config) { c.Listen = "" })
 	s.restoreSharePort()
+	alarm := healthtest.Raised(t, "share-port", s.SharePortHealth())
 	if r := s.reach(); len(s.SharePortHealth()) != 1 || !strings.Contains(r.Missing, "another program") {
 		t.Errorf("got %+v and the findings %+v", r, s.SharePortHealth())
 	}
 
 	r, err := s.OpenSharePort(t.Context())
+	alarm.Ended(s.SharePortHealth())
 	if err != nil || s.SharePortHealth() != nil || statusOf(r.URL) != 404 {
 		t.Errorf("the advice does not help: %+v (%v)", r, err)
 	}

@@ -1,10 +1,11 @@
 // Package healthtest lets a test show that an alarm begins and ends. TestEveryAlarmHasATest wants a call
-// of Raised for each code that can alarm.
+// of Raised or Await for each code that can alarm.
 package healthtest
 
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
 )
@@ -40,6 +41,30 @@ func (a *Alarm) Ended(findings []health.Finding) {
 	a.hasEnded = true
 	if i := index(findings, a.Code); i >= 0 {
 		a.t.Errorf("the alarm %s has not ended: %+v", a.Code, findings[i])
+	}
+}
+
+// Await is like Raised, but polls until the alarm is there. Use it for whole peers.
+func Await(t testing.TB, code string, findings func() []health.Finding) *Alarm {
+	t.Helper()
+	return Raised(t, code, poll(findings, code, true))
+}
+
+// AwaitEnd is like Ended, but polls until the alarm is gone.
+func (a *Alarm) AwaitEnd(findings func() []health.Finding) {
+	a.t.Helper()
+	a.Ended(poll(findings, a.Code, false))
+}
+
+func poll(findings func() []health.Finding, code string, want bool) []health.Finding {
+	deadline := time.Now().Add(2 * time.Minute)
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		found := findings()
+		isThere := index(found, code) >= 0
+		if isThere == want || time.Now().After(deadline) {
+			return found
+		}
+		time.Sleep(pause)
 	}
 }
 

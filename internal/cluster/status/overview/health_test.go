@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -78,6 +79,11 @@ func TestPinWithoutProviderIsReported(t *testing.T) {
 		if len(found) != 1 || found[0].Severity != health.Error || found[0].Title != "1 item is lost" {
 			t.Errorf("health says %+v", found)
 		}
+
+		alarm := healthtest.Raised(t, "lost", found)
+		_, _, err := r.Peers[0].Unpin(t.Context(), pinset.Removal{CID: pin.CID})
+		memberstest.Must(t, 0, err)
+		alarm.Ended(r.Peers[0].Health(t.Context()))
 	})
 }
 

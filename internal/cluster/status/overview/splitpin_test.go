@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -79,9 +80,11 @@ func TestUnfinishedAddIsAProblemOnlyIfItStops(t *testing.T) {
 		}
 
 		time.Sleep(time.Hour)
-		if !clustertest.HasProblem(me, "unfinished-add") {
-			t.Errorf("after it has stopped: %v", clustertest.Problems(me))
-		}
+		alarm := healthtest.Raised(t, "unfinished-add", me.Health(t.Context()))
+
+		r.PinSplit(pinset.Pin{CID: pinset.PlaceholderCID("films"), Name: "films"}, 4)
+		time.Sleep(time.Minute)
+		alarm.Ended(me.Health(t.Context()))
 	})
 }
 
