@@ -133,7 +133,11 @@ func (s *State) compactionFindings() (out []health.Finding) {
 	s.compactor.mu.Lock()
 	conflicts := s.compactor.records.Conflicts()
 	s.compactor.mu.Unlock()
+	a := s.Authority()
 	for _, id := range slices.Sorted(maps.Keys(conflicts)) {
+		if !a.IsMember(id) && id != a.Steward() { // a compaction waits for nobody else
+			continue
+		}
 		out = append(out, kindStateConflict.Found(health.Args{"member": id, "messages": conflicts[id]}).About(id.String()))
 	}
 	return out
