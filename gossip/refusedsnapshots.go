@@ -66,6 +66,11 @@ func (n *Network) snapshotFindings() (out []health.Finding) {
 
 	var lacking []health.Finding // all members offer the same snapshot, so one finding is enough
 	refused := n.refusedSnapshots.current(n.deps.Epochs.Epoch())
+	for _, s := range n.Peers() {
+		if r := refused[s.ID]; s.Epoch < r.epoch && s.LastSeen.After(r.last) { // it has given that snapshot up
+			delete(refused, s.ID)
+		}
+	}
 	for _, p := range slices.Sorted(maps.Keys(refused)) {
 		switch r := refused[p]; {
 		case r.lacksRights:
