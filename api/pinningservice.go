@@ -24,7 +24,7 @@ func (t MadeToken) PinningService() PinningService {
 
 // Command returns the command that adds the service to Kubo.
 func (p PinningService) Command() string {
-	return strings.Join([]string{"ipfs pin remote service add", p.Nickname, p.Endpoint, p.Secret}, " ")
+	return pinset.DoOtherProgram.With("ipfs", "pin", "remote", "service", "add", p.Nickname, p.Endpoint, p.Secret).String()
 }
 
 // IsLocal reports whether only programs on the peer's computer can reach the endpoint.

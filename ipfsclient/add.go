@@ -211,8 +211,8 @@ func (c *Client) PinAdded(ctx context.Context, root cid.Cid, name string, base p
 	_, err := c.pinAdded(ctx, root, pinset.PinOptions{Name: name, Base: base})
 	if isNotFound(err) {
 		return pinset.Invalid("the uploaded data is incomplete: %w", err).
-			WithHint("upload all blocks, for example a complete CAR file from %q. To fetch the rest from the network: ipfs pin add %s",
-				pinset.DoOtherProgram.With("ipfs", "dag", "export"), root)
+			WithHint("upload all blocks, for example a complete CAR file from %q. To fetch the rest from the network: %s",
+				pinset.DoOtherProgram.With("ipfs", "dag", "export"), pinset.DoOtherProgram.With("ipfs", "pin", "add", root))
 	}
 	return err
 }

@@ -56,3 +56,26 @@ func TestQueueExplainsAStoppedNodeOnce(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestEachCommandEndsItsLineAndStaysWhole(t *testing.T) {
+	a := app(Streams{})
+	a.Metadata = map[string]any{"program": "pinfold --dir d", "home": "pinfold --dir d"}
+	long := strings.Repeat("a,  (b)\u3000`c`: pinfold gc. It's ", 4)
+	hostile := pinset.DoDrain.With(long)
+	printed := "pinfold --dir d drain " + pinset.ShellWord(long)
+
+	for want, todo := range map[string]pinset.Todo{
+		printed: pinset.Advise("%s", hostile),
+		"if so:\n" + printed + "\nOtherwise: pinfold gc":              pinset.Advise("if so: %s. Otherwise: %s", hostile, pinset.DoGC.Elsewhere()),
+		"run: pinfold --dir d gc\nand: pinfold --dir d up\nthen wait": pinset.Advise("run %q and %q, then wait", pinset.DoGC, pinset.DoUp),
+		"check it: pinfold --dir d health\nthen wait":                 pinset.Advise("check it (%s), then wait", pinset.DoHealth),
+		`pinfold --dir d peers replace "Dr." No`:                      pinset.Advise("%s.", pinset.DoPeersReplace.With("Dr.", "No")),
+	} {
+		if got := wrap(layOut(a, todo), 0); got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+	if got := inCluster(a, hostile.String()); got != printed {
+		t.Errorf("got %s, want %s", got, printed)
+	}
+}

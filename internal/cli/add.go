@@ -232,7 +232,7 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 		return in, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
 	}
 	if info.IsDir() && !c.Bool("recursive") {
-		return in, pinset.Invalid("%s is a directory", arg).WithHint("pinfold add -r %s", pinset.ShellWord(arg))
+		return in, pinset.Invalid("%s is a directory", arg).WithHint("%s", pinset.DoAdd.With("-r", pinset.Name(arg)))
 	}
 	if in.path, err = filepath.Abs(arg); err != nil {
 		return in, err

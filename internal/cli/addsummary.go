@@ -80,7 +80,7 @@ func printOmissions(c *cli.Context, omitted []folder.Omission) {
 		}
 		printProblem(c.App.ErrWriter, kind, o.Text)
 		if o.Advice != "" {
-			printProblem(c.App.ErrWriter, "hint", o.Advice)
+			printProblem(c.App.ErrWriter, "hint", layOut(c.App, o.Todo))
 		}
 	}
 }

@@ -105,7 +105,7 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 		}
 		if time.Now().After(end) {
 			return s, pinset.Errorf(pinset.KindTimeout, "%s is stored, but has only %d of %d copies so far%s. The members continue in the background", summaryName(s), s.Copies, want, missingCopies(s)).
-				WithHint("pinfold status %s", id)
+				WithHint("%s", pinset.DoStatus.With(id))
 		}
 
 		if whom := awaited(s); whom != noted {

@@ -130,7 +130,7 @@ func (a *autostart) install(ctx context.Context) (installedService, error) {
 	}
 	if err != nil && platform == windowsService {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "install the service: %w", err).
-			WithHint("in a terminal with administrator rights, type `pinfold down`, and then: pinfold service install")
+			WithHint("in a terminal with administrator rights, type %q, and then: %s", pinset.DoDown, pinset.DoService.With("install"))
 	}
 	if err != nil {
 		return nil, serviceError("install", err)

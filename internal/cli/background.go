@@ -55,7 +55,7 @@ func down(c *cli.Context) error {
 	if err := stopProgram(c.Context, dir); err != nil {
 		return err
 	}
-	return printDone(c, "pinfold has stopped. To start it again: "+dir.Program()+" web")
+	return printDone(c, "pinfold has stopped. To start it again: "+dir.Do(pinset.DoWeb).String())
 }
 
 // stopProgram asks the program that runs in dir to stop, and waits until it has.
@@ -114,7 +114,7 @@ func startInBackground(c *cli.Context) error {
 		}
 	}
 
-	printProblem(c.App.ErrWriter, "note", "pinfold now runs in the background, so you can close this terminal. To stop it: "+dir.Program()+" down")
+	printProblem(c.App.ErrWriter, "note", "pinfold now runs in the background, so you can close this terminal. To stop it: "+dir.Do(pinset.DoDown).String())
 	return nil
 }
 
@@ -140,7 +140,7 @@ func startProcess(c *cli.Context, options daemon.Options) error {
 	}
 
 	if anyPeer(dir) == nil {
-		return startError(dir, logged).WithHint("to see all its messages: %s up", dir.Program())
+		return startError(dir, logged).WithHint("to see all its messages: %s", dir.Do(pinset.DoUp))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	o, err := client.Get(ctx, client.New(dir.Socket(), ""), overview.Get)
 	if err != nil {
 		f := kindOtherClusterFails.Found(health.Args{"cluster": k.Name, "problem": "it does not answer"}).About(k.Name)
-		return []health.Finding{f.WithCure(pinset.Advise("to see why: %s cluster ls", dir.Program()))}
+		return []health.Finding{f.WithCure(pinset.Advise("to see why: %s", dir.Do(pinset.DoClusterLs)))}
 	}
 
 	kind := kindOtherClusterNote
@@ -71,7 +71,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	}
 
 	f := kind.Found(health.Args{"cluster": k.Name, "problem": problem}).About(k.Name)
-	return []health.Finding{f.WithCure(pinset.Advise("to see more: %s status", dir.Program()))}
+	return []health.Finding{f.WithCure(pinset.Advise("to see more: %s", dir.Do(pinset.DoStatus)))}
 }
 
 // withOtherClusters returns all findings that a command shows, the most severe first.

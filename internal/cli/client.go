@@ -61,9 +61,9 @@ func connect(c *cli.Context) (*client.Client, error) {
 		address, token = dir.Socket(), ""
 		if !listening(address) {
 			if other := anyPeer(dir); other != nil {
-				return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold does not run in %s", dir).WithHint("to see why: %s cluster ls", dir.Program())
+				return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold does not run in %s", dir).WithHint("to see why: %s", dir.Do(pinset.DoClusterLs))
 			}
-			return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold is not running in %s", dir).WithHint("start it in another terminal: %s up", dir.Program())
+			return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold is not running in %s", dir).WithHint("start it in another terminal: %s", dir.Do(pinset.DoUp))
 		}
 	} else if name := clusterOption(c); name != os.Getenv(clusterEnv) {
 		return nil, pinset.Invalid("--cluster does not work with --api, because each cluster has its own address and tokens").WithHint("leave out --cluster")

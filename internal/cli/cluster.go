@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
-	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -100,7 +97,7 @@ func newCluster(c *cli.Context) error {
 		return err
 	}
 
-	next, err := startCluster(c, datadir.Dir(made.Directory), "invite")
+	next, err := startCluster(c, datadir.Dir(made.Directory), pinset.DoInvite)
 	if err != nil {
 		return err
 	}
@@ -122,10 +119,10 @@ func anyPeer(dir datadir.Dir) *client.Client {
 
 // startCluster starts the peer in dir if pinfold runs, and returns once it is online. It
 // returns the line that tells the user what to type next: the given command, or `up`.
-func startCluster(c *cli.Context, dir datadir.Dir, command string) (next string, err error) {
+func startCluster(c *cli.Context, dir datadir.Dir, command pinset.ActionKind) (next string, err error) {
 	running := anyPeer(dir)
 	if running == nil {
-		return "next: " + dir.Program() + " up", nil
+		return "next: " + dir.Do(pinset.DoUp).String(), nil
 	}
 
 	all, err := client.Get(c.Context, running, api.StartClusters)
@@ -135,10 +132,10 @@ func startCluster(c *cli.Context, dir datadir.Dir, command string) (next string,
 
 	for _, k := range all {
 		if at, _ := dir.Select(k.ID); at == dir && k.Error != "" {
-			return "", pinset.Errorf(pinset.KindUnavailable, "cluster %q is saved, but cannot start: %s", k.Name, k.Error).WithHint("%s", k.Advice)
+			return "", pinset.Errorf(pinset.KindUnavailable, "cluster %q is saved, but cannot start: %s", k.Name, k.Error).WithHint("%s", k.Todo)
 		}
 	}
-	return "next: " + dir.Program() + " " + command, nil
+	return "next: " + dir.Do(command).String(), nil
 }
 
 func listClusters(c *cli.Context) error {
@@ -197,7 +194,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 			fmt.Fprintf(c.App.Writer, "\n%s\n", wrap(k.Name+" cannot start: "+k.Error, 2))
 		}
 		if k.Advice != "" {
-			fmt.Fprintf(c.App.Writer, "  %s\n", wrap("what to do: "+k.Advice, 2))
+			fmt.Fprintf(c.App.Writer, "  %s\n", wrap("what to do: "+layOut(c.App, k.Todo), 2))
 		}
 	}
 }
@@ -218,60 +215,9 @@ func printOnline(w io.Writer, dir datadir.Dir, g daemon.StartInfo, first, verbos
 		printAddresses(w, g)
 	}
 
-	fmt.Fprintf(w, "  commands   %s status\n", dir.Program())
+	fmt.Fprintf(w, "  commands   %s\n", dir.Do(pinset.DoStatus))
 	for _, note := range g.Notes {
 		fmt.Fprintf(w, "  note: %s\n", wrap(note, 8))
 	}
 	fmt.Fprintln(w)
-}
-
-// noteCluster remembers the beginning of commands for the peer in --dir and --cluster; see inCluster.
-func noteCluster(c *cli.Context) {
-	if clusterOption(c) == os.Getenv(clusterEnv) && c.String("dir") == os.Getenv("PINFOLD_PATH") {
-		return
-	}
-	if dir, err := directory(c); err == nil {
-		c.App.Metadata = map[string]any{"program": dir.Program(), "home": dir.Home().Command()}
-	}
-}
-
-// adviceInCluster is like inCluster, but leaves the commands for other computers as they are.
-func adviceInCluster(a *cli.App, todo pinset.Todo) string {
-	var out strings.Builder
-	rest := todo.Advice
-	for _, action := range todo.Actions {
-		before, after, found := strings.Cut(rest, action.String())
-		if !found {
-			break
-		}
-
-		command := action.String()
-		if !action.Remote {
-			command = inCluster(a, command)
-		}
-		out.WriteString(inCluster(a, before) + command)
-		rest = after
-	}
-	return out.String() + inCluster(a, rest)
-}
-
-// commandInHint matches the beginning of a command. It also matches what only looks like one, so that
-// this stays as it is: a path that ends in "pinfold", and the value of --dir or --cluster.
-var commandInHint = regexp.MustCompile(`--(dir|cluster) ("[^"]*"|'[^']*'|\S+)|[\w./\\-]*pinfold (cluster secret|[a-z]+)`)
-
-// inCluster adds the user's --dir and --cluster to the commands in a hint or in advice. Without it, they
-// would change the default cluster.
-func inCluster(a *cli.App, hint string) string {
-	program, selected := a.Metadata["program"].(string)
-	return commandInHint.ReplaceAllStringFunc(hint, func(found string) string {
-		name, isCommand := strings.CutPrefix(found, "pinfold ")
-		command, _, _ := strings.Cut(name, " ")
-		if !selected || !isCommand || findCommand(a.Commands, command) == nil {
-			return found
-		}
-		if name == "cluster" || name == "join" { // these are about the computer, not about one of its clusters
-			return fmt.Sprint(a.Metadata["home"], " ", name)
-		}
-		return program + " " + name
-	})
 }

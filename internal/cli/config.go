@@ -42,7 +42,7 @@ func configCommand() *cli.Command {
 			Action: func(c *cli.Context) error {
 				keys := c.Args().Slice()
 				if i := slices.IndexFunc(keys, isPolicyKey); i >= 0 {
-					return policyKeyError(keys[i]).WithHint("pinfold policy set %s=VALUE", keys[i])
+					return policyKeyError(keys[i]).WithHint("%s", pinset.DoPolicySet.With(keys[i]+"=VALUE"))
 				}
 				return changeConfig(c, api.ConfigChange{Unset: keys})
 			},
@@ -116,7 +116,7 @@ func setSettings(c *cli.Context) error {
 	change := api.ConfigChange{Set: map[string]string{}}
 	for _, a := range given {
 		if isPolicyKey(a.key) {
-			return policyKeyError(a.key).WithHint("pinfold policy set %s", a)
+			return policyKeyError(a.key).WithHint("%s", pinset.DoPolicySet.With(a))
 		}
 
 		key, value := a.key, a.value
@@ -183,9 +183,9 @@ func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) err
 		return err
 	}
 	if anyPeer(dir) == nil {
-		return printDone(c, fmt.Sprintf("Saved for the next start: %s up", dir.Program()))
+		return printDone(c, fmt.Sprintf("Saved for the next start: %s", dir.Do(pinset.DoUp)))
 	}
-	if _, err := startCluster(c, dir, "status"); err != nil {
+	if _, err := startCluster(c, dir, pinset.DoStatus); err != nil {
 		return fmt.Errorf("the change is saved, but: %w", err)
 	}
 	return printDone(c, savedText(change)+" pinfold has started.")

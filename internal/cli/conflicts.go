@@ -36,7 +36,7 @@ func warnOfConflicts(c *cli.Context, running *client.Client, item pinset.Item) {
 			text += unmergedFiles(c, running, item.Versions[i], ". Left out: ")
 		}
 		printProblem(c.App.ErrWriter, "warning", text)
-		printProblem(c.App.ErrWriter, "hint", overview.ConflictAdvice(item, i).Advice)
+		printProblem(c.App.ErrWriter, "hint", layOut(c.App, overview.ConflictAdvice(item, i)))
 	}
 }
 

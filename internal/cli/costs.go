@@ -34,12 +34,12 @@ func checkOnlyCopies(c *cli.Context, running *client.Client, leaving []members.L
 		return nil
 	}
 
-	var drains []string
+	var drains pinset.Todo
 	for _, name := range holders {
-		drains = append(drains, "`pinfold drain "+pinset.ShellWord(name)+"`")
+		drains = pinset.Advise("%srun: %s\n", drains, pinset.DoDrain.With(name))
 	}
 	return pinset.Errorf(pinset.KindRefused, "%s", text).
-		WithHint("run %s, and wait until the others have copied the data. To lose it instead, repeat the command with --force", strings.Join(drains, " and "))
+		WithHint("%sThen wait until the others have copied the data. To lose it instead, repeat the command with --force", drains)
 }
 
 // onlyCopies says which items would be lost without some members, or returns "". It also returns

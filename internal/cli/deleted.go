@@ -56,7 +56,7 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 	versions = slices.DeleteFunc(versions, func(v cluster.FileVersion) bool { return v.Change == "absent" || v.Change == "same" })
 	if len(versions) == 0 {
 		item := strings.TrimSuffix(strings.TrimRight(c.Args().First(), "/"), "/"+q.Path)
-		return pinset.NotFound("no version has %q", q.Path).WithHint("list the deleted files: pinfold pin deleted %s", pinset.Quote(item))
+		return pinset.NotFound("no version has %q", q.Path).WithHint("list the deleted files: %s", pinset.DoPinDeleted.With(pinset.Quote(item)))
 	}
 
 	return show(c, versions, func(c *cli.Context, versions []cluster.FileVersion) {
@@ -73,7 +73,7 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 		}
 
 		if last > 0 && !strings.Contains(c.Args().First(), q.CID.String()) {
-			fmt.Fprint(c.App.ErrWriter, inCluster(c.App, fmt.Sprintf("to fetch one: pinfold get %s --version %d\n", pinset.Quote(c.Args().First()), last)))
+			fmt.Fprint(c.App.ErrWriter, advise(c, "to fetch one: %s\n", pinset.DoGet.With(pinset.Quote(c.Args().First()), "--version", last)))
 		}
 	})
 }
@@ -105,7 +105,7 @@ func listDeleted(c *cli.Context, running *client.Client) error {
 	}
 	if err == nil && len(found.Unread) > 0 {
 		return pinset.NotFound("more files may have been deleted: %s could not be compared", count(len(found.Unread), "version")).
-			WithHint("see which members are offline: pinfold peers. Then run the same command again")
+			WithHint("see which members are offline: %s. Then run the same command again", pinset.DoPeers)
 	}
 	return err
 }
@@ -119,5 +119,5 @@ func printDeleted(c *cli.Context, files []cluster.DeletedFile) {
 	for _, f := range files {
 		fmt.Fprintf(c.App.Writer, "%s  %10d  %10s  %s\n", f.Gone.Local().Format("2006-01-02 15:04"), f.Version, pinset.FormatSize(f.File.Size), oneLine(f.File.Name))
 	}
-	fmt.Fprint(c.App.ErrWriter, inCluster(c.App, fmt.Sprintf("to bring %s back: pinfold pin deleted %s --restore DIR\n", count(len(files), "file"), pinset.Quote(c.Args().First()))))
+	fmt.Fprint(c.App.ErrWriter, advise(c, "to bring %s back: %s\n", count(len(files), "file"), pinset.DoPinDeleted.With(pinset.Quote(c.Args().First()), "--restore", "DIR")))
 }

@@ -158,7 +158,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
 	if s.OnRequest && !r.Once {
-		has += "\nit looks again only when you run: " + inCluster(c.App, fmt.Sprintf("pinfold follow sync %s", pinset.Quote(s.Name)))
+		has += "\nit looks again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(pinset.Quote(s.Name)))
 	}
 	if s.ReadsAll != "" {
 		has += "\n" + wrap(s.ReadsAll, 2)
@@ -352,12 +352,12 @@ func sourceNotes(app *cli.App, s follow.Source) (notes []string) {
 		add(s.Detail)
 	}
 	if s.Advice != "" {
-		notes = append(notes, "what to do: "+adviceInCluster(app, s.Todo))
+		notes = append(notes, "what to do: "+layOut(app, s.Todo))
 	}
 	if kept := s.Untold(); kept != nil {
 		add(kept.Detail)
 		if kept.Advice != "" {
-			notes = append(notes, "what to do: "+adviceInCluster(app, kept.Todo))
+			notes = append(notes, "what to do: "+layOut(app, kept.Todo))
 		}
 	}
 	if s.Renews > 0 {

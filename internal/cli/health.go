@@ -200,7 +200,7 @@ func printFindings(c *cli.Context, findings []health.Finding) {
 			fmt.Fprintf(out, "  %s\n", wrap(f.Detail, 2))
 		}
 		if f.Advice != "" {
-			fmt.Fprintf(out, "  to do: %s\n", wrap(adviceInCluster(c.App, f.Todo), 9))
+			fmt.Fprintf(out, "  to do: %s\n", wrap(layOut(c.App, f.Todo), 9))
 		}
 	}
 }

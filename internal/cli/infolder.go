@@ -82,7 +82,7 @@ func statInFolder(c *cli.Context, running *client.Client, arg string, at api.Fol
 	entry, err := running.Stat(c.Context, at.CID.String()+"/"+at.Path)
 	if errors.Is(err, pinset.ErrNoSuchPath) {
 		item := strings.TrimSuffix(strings.TrimRight(arg, "/"), "/"+at.Path)
-		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithHint("list its files with: pinfold ls -r %s", pinset.Quote(item))
+		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithHint("list its files with: %s", pinset.DoLs.With("-r", pinset.Quote(item)))
 	}
 	return entry, err
 }

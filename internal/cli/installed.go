@@ -142,7 +142,7 @@ func startService(ctx context.Context, s installedService, dir datadir.Dir) erro
 		return err
 	}
 	if !serviceAnswers(dir) {
-		return startError(dir, logged).WithHint("to see its state and its log: %s service status", dir.Program())
+		return startError(dir, logged).WithHint("to see its state and its log: %s", dir.Do(pinset.DoService, "status"))
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func upAsService(c *cli.Context, s installedService, options daemon.Options) err
 	if err := startService(c.Context, s, dir); err != nil {
 		return err
 	}
-	return printDone(c, fmt.Sprintf("pinfold runs as a service, so you can close this terminal.\n\n  log   %s\n  stop  %s down", dir.Home().Log(), dir.Program()))
+	return printDone(c, fmt.Sprintf("pinfold runs as a service, so you can close this terminal.\n\n  log   %s\n  stop  %s", dir.Home().Log(), dir.Do(pinset.DoDown)))
 }
 
 // pageLoadTime lets a browser load the answer to "Start pinfold automatically" from the

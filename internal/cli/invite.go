@@ -67,7 +67,7 @@ func createInvite(c *cli.Context, running *client.Client) error {
 	}
 
 	fmt.Fprintln(c.App.ErrWriter)
-	printInviteNotes(c.App.ErrWriter, invite, inCluster(c.App, "pinfold invite rm "+invite.ID))
+	printInviteNotes(c.App.ErrWriter, invite, advise(c, "%s", pinset.DoInviteRm.With(invite.ID)))
 	if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
 		fmt.Fprintln(c.App.ErrWriter, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
 	}

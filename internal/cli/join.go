@@ -116,11 +116,11 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		dir = options.Dir
 	}
 
-	next := "pinfold is restarting\nnext: " + dir.Program() + " status"
+	next := "pinfold is restarting\nnext: " + dir.Do(pinset.DoStatus).String()
 	if !joined.Restarts && c.String("api") != "" {
-		next = "next: " + dir.Home().Command() + " cluster ls"
+		next = "next: " + pinset.DoClusterLs.With().At(dir.Home().Command()).String()
 	} else if !joined.Restarts {
-		if next, err = startCluster(c, dir, "status"); err != nil {
+		if next, err = startCluster(c, dir, pinset.DoStatus); err != nil {
 			return err
 		}
 	}
@@ -136,7 +136,7 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		text += "\nthis computer replaces the old one, and `pinfold health` tells an admin how to remove that"
 	}
 	if joined.ServesStrangers {
-		cure := "To give them to members only, type this before you start pinfold: " + dir.Program() + " config set ipfs.node embedded"
+		cure := "To give them to members only, type this before you start pinfold: " + dir.Do(pinset.DoConfigSet, "ipfs.node", "embedded").String()
 		if joined.Restarts || anyPeer(dir) != nil { // it fetches already, and cannot change its node with copies on it
 			cure = "To change that, see docs/guide/who-can-fetch.md."
 		}
@@ -178,7 +178,7 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 		running, err = connect(c)
 	case !listening(options.Dir.Socket()):
 		if joined, err = daemon.JoinAgain(c.Context, options, invite); err == nil {
-			next, err = startCluster(c, options.Dir, "status")
+			next, err = startCluster(c, options.Dir, pinset.DoStatus)
 		}
 		return joined, next, err
 	}
@@ -186,7 +186,7 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 	if err == nil {
 		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
 	}
-	return joined, "pinfold is restarting\nnext: " + options.Dir.Program() + " status", err
+	return joined, "pinfold is restarting\nnext: " + options.Dir.Do(pinset.DoStatus).String(), err
 }
 
 // joinWithPeer joins with the selected peer or a further one.
@@ -231,11 +231,11 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, cluster string) string {
 	if len(options.Flags) > 0 {
 		printProblem(c.App.ErrWriter, "warning", "the options were ignored, because this computer was already a member")
-		printProblem(c.App.ErrWriter, "hint", "to change this computer: "+dir.Program()+" config set KEY VALUE")
+		printProblem(c.App.ErrWriter, "hint", "to change this computer: "+dir.Do(pinset.DoConfigSet, "KEY", "VALUE").String())
 		printProblem(c.App.ErrWriter, "hint", "to add a second member on this computer: pinfold --dir DIR join")
 	}
 	if c.String("api") == "" && wasRemoved(c, client.New(dir.Socket(), "")) {
-		return wrap(fmt.Sprintf("this computer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s health", cluster, dir.Program()), 0)
+		return wrap(fmt.Sprintf("this computer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s", cluster, dir.Do(pinset.DoHealth)), 0)
 	}
 	return wrap(fmt.Sprintf("this computer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
 }
@@ -276,7 +276,7 @@ func leave(c *cli.Context, running *client.Client) error {
 		}
 		if n := preview.Needed; n.Copies > 0 {
 			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this computer%s", count(n.Copies, "item"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
-				WithHint("run `pinfold drain` and wait, or leave anyway: pinfold leave --force")
+				WithHint("run %q and wait, or leave anyway: %s", pinset.DoDrain, pinset.DoLeaveForce)
 		}
 	}
 	if self.State == "left" && !c.Bool("force") {
@@ -285,7 +285,7 @@ func leave(c *cli.Context, running *client.Client) error {
 			return err
 		}
 		if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "unshared-pins" }); i >= 0 {
-			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: pinfold leave --force", findings[i].Advice)
+			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: %s", findings[i].Todo, pinset.DoLeaveForce)
 		}
 	}
 

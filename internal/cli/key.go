@@ -18,17 +18,17 @@ func keyCommand() *cli.Command {
 			"Each cluster has its own key. To restore that of a further cluster, give any\n" +
 			"name for it with --cluster, and join it before you restore the next one.\n\nExample: pinfold key save /media/stick/pinfold.key",
 		Subcommands: []*cli.Command{
-			{Name: "save", Usage: "copy the key to a file", ArgsUsage: "FILE", Action: keyAction(saveKey,
-				"Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s key restore FILE")},
-			{Name: "restore", Usage: "use a saved key on this computer", ArgsUsage: "FILE", Action: keyAction(restoreKey,
-				"Your key is restored. Never run pinfold on the old computer again.\nnext: ask a member for an invite, and run: %s join\nA computer with a shared secret needs no invite: just start it.")},
+			{Name: "save", Usage: "copy the key to a file", ArgsUsage: "FILE", Action: keyAction(saveKey, pinset.DoKeyRestore.With("FILE"),
+				"Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s")},
+			{Name: "restore", Usage: "use a saved key on this computer", ArgsUsage: "FILE", Action: keyAction(restoreKey, pinset.DoJoin.With(),
+				"Your key is restored. Never run pinfold on the old computer again.\nnext: ask a member for an invite, and run: %s\nA computer with a shared secret needs no invite: just start it.")},
 		},
 	}
 }
 
 // keyAction returns the action of a command that copies the key. In the text done, %s stands for
-// the program with its options, which do returns.
-func keyAction(do func(*cli.Context) (id peer.ID, program string, err error), done string) cli.ActionFunc {
+// the next command, at the program that do returns.
+func keyAction(do func(*cli.Context) (id peer.ID, program string, err error), next pinset.Action, done string) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.String("api") != "" {
 			return pinset.Invalid("the API never sends the key").WithHint("run this command on the computer where pinfold runs, without --api")
@@ -37,7 +37,7 @@ func keyAction(do func(*cli.Context) (id peer.ID, program string, err error), do
 		if err != nil {
 			return err
 		}
-		return printResult(c, map[string]peer.ID{"id": id}, fmt.Sprintf(done, program))
+		return printResult(c, map[string]peer.ID{"id": id}, fmt.Sprintf(done, next.At(program)))
 	}
 }
 

@@ -101,8 +101,8 @@ func linkJoin(c *cli.Context) error {
 		return err
 	}
 
-	return printResult(c, used, fmt.Sprintf("this computer now uses cluster %q as its IPFS node, with space for %s\nnext: %s up",
-		used.Name, pinset.FormatSize(used.Free), options.Dir.Program()))
+	return printResult(c, used, fmt.Sprintf("this computer now uses cluster %q as its IPFS node, with space for %s\nnext: %s",
+		used.Name, pinset.FormatSize(used.Free), options.Dir.Do(pinset.DoUp)))
 }
 
 func printLinks(c *cli.Context, l link.ClusterLinks) {

@@ -288,12 +288,12 @@ func removeAddressList(c *cli.Context, running *client.Client) error {
 	list := listNamed(c)
 	removed, err := client.Call(c.Context, running, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
 	if pinset.KindOf(err) == pinset.KindRefused && !c.Bool("force") {
-		return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("to remove it anyway: pinfold list rm --force %s", pinset.ShellWord(list.Name))
+		return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("to remove it anyway: %s", pinset.DoListRm.With("--force", pinset.Name(list.Name)))
 	}
 	if err != nil {
 		return err
 	}
 
-	undo := inCluster(c.App, fmt.Sprintf("to undo: pinfold pin restore --owner %s --since %s", pinset.ShellWord(removed.Owner), removed.Since.Format(time.RFC3339)))
+	undo := advise(c, "to undo: %s", pinset.DoPinRestore.With("--owner", pinset.Name(removed.Owner), "--since", removed.Since.Format(time.RFC3339)))
 	return printResult(c, removed, fmt.Sprintf("removed the list %s with %s\n%s\n%s", list.Name, count(removed.Pins, "item"), pinset.UndoNote, undo))
 }

@@ -71,7 +71,7 @@ func statusOfList(c *cli.Context, running *client.Client, path string) error {
 	list, _ := listfolder.ListOf(path)
 	if path != listfolder.Path(list) || c.Bool("local") {
 		return pinset.Invalid("status: the name of a list does not work with a path or with --local").
-			WithHint("give the name or the address of one row. To see them: pinfold list show %s", pinset.ShellWord(list.Name))
+			WithHint("give the name or the address of one row. To see them: %s", pinset.DoListShow.With(list.Name))
 	}
 
 	printRow := func(r lists.Row) error {
@@ -117,6 +117,6 @@ func statusOfList(c *cli.Context, running *client.Client, path string) error {
 			printed++
 		}
 	}
-	_, err = fmt.Fprintln(c.App.Writer, inCluster(c.App, "to see all addresses: pinfold list show "+pinset.ShellWord(list.Name)))
+	_, err = fmt.Fprintln(c.App.Writer, advise(c, "to see all addresses: %s", pinset.DoListShow.With(list.Name)))
 	return err
 }

@@ -249,7 +249,7 @@ func drainCommand() *cli.Command {
 
 			text := inCluster(c.App, "This computer hands over its data. `pinfold status` shows when you can leave.")
 			if preview, err := running.PreviewLeave(c.Context); err == nil && preview.Needed.Copies > 0 { // the drain has begun even if this fails
-				text += "\nNow " + draining(preview, namesOf(c, running)) + "."
+				text += "\nNow " + inCluster(c.App, draining(preview, namesOf(c, running)))
 			}
 			return text, nil
 		}),
@@ -304,21 +304,21 @@ func replace(c *cli.Context, running *client.Client, old peer.ID) error {
 		return err
 	}
 
-	evict := inCluster(c.App, "pinfold peers evict")
-	text := fmt.Sprintf("%s now gets the data of %s. `pinfold status` on %[2]s shows when it can leave.\nIf %[2]s is offline and will not be back: %[3]s %[4]s", newName, oldName, evict, pinset.Quote(oldName))
+	text := advise(c, "%s now gets the data of %s. To see when it can leave, run on %[2]s: %[3]s\nIf %[2]s is offline and will not be back: %[4]s",
+		newName, oldName, pinset.DoStatus.Elsewhere(), pinset.DoPeersEvict.With(pinset.Quote(oldName)))
 	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
-		text = fmt.Sprintf("%s has taken the place of the old member, which is removed.\nThe old key can return. If others may have its disk, ban the key,\nwhich also closes a shared secret:\n  %s %s", newName, evict, old)
+		text = advise(c, "%s has taken the place of the old member, which is removed.\nThe old key can return. If others may have its disk, ban the key,\nwhich also closes a shared secret:\n  %s", newName, pinset.DoPeersEvict.With(old))
 	}
 
 	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
 	for p, err := range running.KnownPeers(c.Context) {
 		if err == nil && p.ID == by && steward.MustPromote(p) {
-			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: pinfold peers role %s admin", steward.Name, pinset.ShellWord(newName)), 0)
+			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: %s", steward.Name, pinset.DoPeersRole.With(newName, "admin")), 0)
 		}
 	}
 
 	if steward.ID == old && steward.Self {
-		text += inCluster(c.App, "\nThis computer is the steward. Before it leaves: pinfold steward give ") + newName
+		text += advise(c, "\nThis computer is the steward. Before it leaves: %s", pinset.DoStewardGive.With(newName))
 	} else if steward.ID == old {
 		text += "\n" + wrap(oldName+" is the steward. It must hand that role over, or if it is gone, a member takes it: pinfold steward claim", 0)
 	}

@@ -127,23 +127,15 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 		}
 
 		if name := removedName.find(ctx, here, arg); name != "" {
-			return notFound.WithHint("it was removed. To bring it back: pinfold pin restore %s", asArgument(name))
+			return notFound.WithHint("it was removed. To bring it back: %s", pinset.DoPinRestore.With(pinset.Name(name)))
 		}
 		for _, dir := range others {
 			if name := removedName.find(ctx, client.New(dir.Socket(), ""), arg); name != "" {
-				return notFound.WithHint("it was removed from another cluster. To bring it back: %s pin restore %s", dir.Program(), asArgument(name))
+				return notFound.WithHint("it was removed from another cluster. To bring it back: %s", dir.Do(pinset.DoPinRestore, pinset.Name(name)))
 			}
 		}
 	}
 	return cause
-}
-
-// asArgument returns a name as the last argument of a command, even if it looks like a flag.
-func asArgument(name string) string {
-	if strings.HasPrefix(name, "-") {
-		return "-- " + pinset.ShellWord(name)
-	}
-	return pinset.ShellWord(name)
 }
 
 // otherPeers returns the directories of this computer's peers in the other clusters. With --api, there are none.
@@ -161,16 +153,16 @@ func otherPeers(c *cli.Context) (others []datadir.Dir) {
 }
 
 // lineInCluster returns a command line for the peer in dir, in place of the one that the line selects.
-func lineInCluster(line []string, dir datadir.Dir) string {
-	words := []string{dir.Program()}
+func lineInCluster(line []string, dir datadir.Dir) pinset.Action {
+	words := []any{pinset.Shell(dir.Program())}
 	for i := 0; i < len(line); i++ {
 		flag, _, hasValue := strings.Cut(line[i], "=")
 		switch {
 		case flag != "--dir" && flag != "--cluster":
-			words = append(words, pinset.ShellWord(line[i]))
+			words = append(words, line[i])
 		case !hasValue:
 			i++
 		}
 	}
-	return strings.Join(words, " ")
+	return pinset.DoOtherProgram.With(words...) // the user has typed the flags, so they stay as they are
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func printNetwork(out io.Writer, n pinset.Connectivity, now time.Time) {
+func printNetwork(a *cli.App, n pinset.Connectivity, now time.Time) {
+	out := a.Writer
 	fmt.Fprintln(out, wrap(n.Summary(), 0)+"\n")
 	facts := tableTo(out)
 	facts.Row("Internet connection", internetConnection(n))
@@ -36,7 +36,7 @@ func printNetwork(out io.Writer, n pinset.Connectivity, now time.Time) {
 
 	advice := "nothing, all is well"
 	if n.Advice != "" {
-		advice = n.Advice
+		advice = layOut(a, n.Todo)
 	}
 	fmt.Fprintln(out, "\nTo do: "+wrap(advice, 7))
 }
@@ -84,7 +84,7 @@ func networkCommand() *cli.Command {
 		Name: "network", Usage: "show how this computer and the members are connected",
 		Description: "Explains whether other members can reach this computer, and what would help.",
 		Action: shows(cluster.GetNetwork, func(c *cli.Context, n pinset.Connectivity) {
-			printNetwork(c.App.Writer, n, time.Now())
+			printNetwork(c.App, n, time.Now())
 		}),
 	}
 }

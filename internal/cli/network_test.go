@@ -32,7 +32,7 @@ func TestNetwork(t *testing.T) {
 		"no way to connect": {pinset.Connectivity{Online: true, PublicNetwork: true, HolePunching: "fails", Relays: []peer.ID{"relay"}, Members: []pinset.Peer{me, dave}}, []string{"cannot reach this computer", "possible  no\n"}},
 	} {
 		var out strings.Builder
-		printNetwork(&out, tc.network, noon)
+		printNetwork(app(Streams{Out: &out}), tc.network, noon)
 		contains(t, name, out.String(), tc.want...)
 	}
 }

@@ -214,7 +214,7 @@ func findPinned(c *cli.Context, running *client.Client, arg string) (cid.Cid, []
 		return cid.Undef, nil, err
 	}
 	if len(pins) == 0 {
-		return cid.Undef, nil, pinset.NotFound("%s is not an item of its own", arg).WithHint("leave out the path, or find the CID with: pinfold ls --wide %s", pinset.ShellWord(arg))
+		return cid.Undef, nil, pinset.NotFound("%s is not an item of its own", arg).WithHint("leave out the path, or find the CID with: %s", pinset.DoLs.With("--wide", pinset.Name(arg)))
 	}
 
 	isChosen := func(p pinset.Pin) bool { return p.Owner == c.String("owner") }
@@ -317,7 +317,7 @@ func unknownName(c *cli.Context, running *client.Client, arg string) error {
 	if path, _ := findInList(c, running, arg); path != "" { // an error only costs the better message
 		list, _ := listfolder.ListOf(path)
 		return pinset.NotFound("%q is a list, and this command needs the name or the address of one row", list.Name).
-			WithHint("`pinfold list show %s` shows the rows, and `pinfold list rm %[1]s` removes them all", pinset.ShellWord(list.Name))
+			WithHint("to see the rows: %s\nTo remove them all: %s", pinset.DoListShow.With(list.Name), pinset.DoListRm.With(pinset.Name(list.Name)))
 	}
 
 	var longer []string
@@ -458,7 +458,7 @@ func printPinned(c *cli.Context, p api.Pin) error {
 	}
 
 	what := shownAddress(p.Pin)
-	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%snext: %s %s\n", state, what, note, inCluster(c.App, "pinfold status"), pinset.ShellWord(what))
+	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%s%s\n", state, what, note, advise(c, "next: %s", pinset.DoStatus.With(what)))
 	return err
 }
 

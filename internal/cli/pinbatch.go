@@ -115,7 +115,7 @@ func checkCAR(name string) error {
 	defer f.Close()
 
 	if _, err := car.NewBlockReader(f); err != nil {
-		return pinset.Invalid("%s is not a CAR file: %v", name, err).WithHint("to keep it as a file: pinfold add %s", pinset.Quote(name))
+		return pinset.Invalid("%s is not a CAR file: %v", name, err).WithHint("to keep it as a file: %s", pinset.DoAdd.With(pinset.Quote(name)))
 	}
 	return nil
 }

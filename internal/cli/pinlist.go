@@ -222,7 +222,7 @@ func restore(c *cli.Context, running *client.Client) error {
 			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --filter short")
 	}
 	if err == nil && n == 0 {
-		return pinset.NotFound("this computer knows no removed item that matches").WithHint("list them with `pinfold pin ls --removed`, here or on another member")
+		return pinset.NotFound("this computer knows no removed item that matches").WithHint("list them, here or on another member: pinfold pin ls --removed")
 	}
 	return err
 }
@@ -298,12 +298,12 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 
 // unknownRemovedName is like unknownName for removed pins.
 func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
-	hint := "list removed items with: pinfold pin ls --removed"
+	hint := pinset.Advise("list removed items with: pinfold pin ls --removed")
 	list, _ := pinset.PurposeList.NameOf(name)
 	owner := pinset.ListOwner + list
 	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
 		if err == nil {
-			hint = fmt.Sprintf("it is a list. To bring back all its removed rows: pinfold pin restore --all --owner %s", pinset.Quote(owner))
+			hint = pinset.Advise("it is a list. To bring back all its removed rows: %s", pinset.DoPinRestore.With("--all", "--owner", pinset.Quote(owner)))
 			break
 		}
 	}

@@ -221,7 +221,7 @@ func printBalance(c *cli.Context, b plan.Balance) {
 	for _, l := range b.Limits {
 		fmt.Fprintf(out, "- %s\n", wrap(l.Title, 2))
 		if l.Advice != "" {
-			fmt.Fprintf(out, "  to do: %s\n", wrap(l.Advice, 9))
+			fmt.Fprintf(out, "  to do: %s\n", wrap(layOut(c.App, l.Todo), 9))
 		}
 	}
 }

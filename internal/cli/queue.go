@@ -68,7 +68,7 @@ func recoverCommand() *cli.Command {
 					return err
 				}
 				if isUnknown(sum) {
-					return pinset.NotFound("%s is not pinned", id).WithHint("pinfold pin add %s", id)
+					return pinset.NotFound("%s is not pinned", id).WithHint("%s", pinset.DoPinAdd.With(id))
 				}
 				if err := printSummary(c, sum); err != nil {
 					return err

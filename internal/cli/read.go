@@ -24,7 +24,7 @@ func catCommand() *cli.Command {
 			return download(c, func(running *client.Client, path string) error {
 				body, err := listfolder.NewReader(running).ReadFrom(c.Context, path, 0)
 				if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
-					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: pinfold ls %s", pinset.ShellWord(c.Args().First()))
+					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: %s", pinset.DoLs.With(pinset.Name(c.Args().First())))
 				}
 				if err != nil {
 					return err
@@ -163,7 +163,7 @@ func checkResolved(c *cli.Context, running *client.Client, path string) error {
 	case s.Path.Wrong != "":
 		return pinset.NotFound("the address of %q is wrong: %s", c.Args().First(), s.Path.Wrong).WithHint("remove it, and add the correct address")
 	}
-	return pinset.NotFound("the members have not found this address yet").WithHint("pinfold status %s", pinset.ShellWord(c.Args().First()))
+	return pinset.NotFound("the members have not found this address yet").WithHint("%s", pinset.DoStatus.With(pinset.Name(c.Args().First())))
 }
 
 // withVersionsHint replaces the error about a path that an item does not have. asked is what the
@@ -173,5 +173,5 @@ func withVersionsHint(err error, asked, path string) error {
 	if !errors.Is(err, pinset.ErrNoSuchPath) || strings.Contains(asked, root) {
 		return err
 	}
-	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: pinfold pin versions %s", pinset.Quote(asked))
+	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: %s", pinset.DoPinVersions.With(pinset.Quote(asked)))
 }

@@ -107,7 +107,7 @@ func (r *changed) restore(c *cli.Context, running *client.Client, by peer.ID, fr
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --filter short", count(missing, "restored item")))
 	}
 	if err != nil {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot bring back the removed items: %v. Try again: pinfold pin restore --by %s --since %s", err, by, from.UTC().Format(time.RFC3339)))
+		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot bring back the removed items: %v. Try again: %s", err, pinset.DoPinRestore.With("--by", by, "--since", from.UTC().Format(time.RFC3339))))
 	}
 }
 

@@ -97,14 +97,14 @@ func printError(a *cli.App, args []string, s Streams, err error) int {
 
 	if wantsJSON(args) {
 		problem := api.NewProblem(err, 0)
-		problem.Message, problem.Hint = text, adviceInCluster(a, pinset.TodoOf(err))
+		problem.Message, problem.Hint = text, layOut(a, pinset.TodoOf(err))
 		_ = json.NewEncoder(s.Err).Encode(problem) // there is no other place to report a failure
 		return pinset.KindOf(err).Info().Exit
 	}
 
 	printProblem(s.Err, "error", text)
 	if hint := pinset.TodoOf(err); hint.Advice != "" {
-		printProblem(s.Err, "hint", adviceInCluster(a, hint))
+		printProblem(s.Err, "hint", layOut(a, hint))
 	}
 	return pinset.KindOf(err).Info().Exit
 }

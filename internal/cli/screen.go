@@ -145,7 +145,7 @@ func (s *screen) verdict() string {
 		}
 		lines = append(lines, "Next, invite a friend who keeps another copy: pinfold invite")
 	case len(slugs) > 0:
-		lines = append(lines, "To see which: pinfold status --filter "+strings.Join(slugs, ","))
+		lines = append(lines, "To see which: "+pinset.DoStatus.With("--filter", strings.Join(slugs, ",")).String())
 	}
 	if o.Ending.Items > 0 {
 		lines = append(lines, o.Ending.Text(s.now)+". To see the dates: pinfold pin ls")
@@ -201,7 +201,7 @@ func (s *screen) entries() []string {
 func (s *screen) entry(text string, cure pinset.Todo) string {
 	text = wrap(clip(oneLine(text), 3*width), 2) + "\n"
 	if cure.Advice != "" {
-		text += "  " + wrap(adviceInCluster(s.app, cure), 2) + "\n"
+		text += "  " + wrap(layOut(s.app, cure), 2) + "\n"
 	}
 	return text
 }

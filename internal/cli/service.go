@@ -95,7 +95,7 @@ func installService(c *cli.Context) error {
 	}
 	if findService(c.Context, dir) != nil {
 		return pinset.Errorf(pinset.KindConflict, "the service for %s is already installed", dir).
-			WithHint("to install it again, first type: %s service uninstall", dir.Program())
+			WithHint("to install it again, first type: %s", dir.Do(pinset.DoService, "uninstall"))
 	}
 	if err := daemon.SaveSettings(c.Context, options); err != nil {
 		return err
@@ -114,8 +114,8 @@ func installService(c *cli.Context) error {
 	}
 
 	return printResult(c, map[string]string{"directory": string(dir), "log": dir.Log()},
-		fmt.Sprintf("pinfold now runs in the background, in %s. %s\n\n  log     %s\n  status  %s service status\n  stop    %s service uninstall",
-			dir, when, dir.Log(), dir.Program(), dir.Program()))
+		fmt.Sprintf("pinfold now runs in the background, in %s. %s\n\n  log     %s\n  status  %s\n  stop    %s",
+			dir, when, dir.Log(), dir.Do(pinset.DoService, "status"), dir.Do(pinset.DoService, "uninstall")))
 }
 
 // checkPermanent refuses a program in a temporary folder, which the system can empty.
@@ -162,7 +162,7 @@ func uninstallService(c *cli.Context) error {
 	if err := s.Uninstall(); err != nil {
 		return serviceError("uninstall", err)
 	}
-	return printDone(c, fmt.Sprintf("The service is stopped and removed. Your data stays in %s\nTo start pinfold in this terminal: %s up", dir, dir.Program()))
+	return printDone(c, fmt.Sprintf("The service is stopped and removed. Your data stays in %s\nTo start pinfold in this terminal: %s", dir, dir.Do(pinset.DoUp)))
 }
 
 type serviceStatus struct {
@@ -179,7 +179,7 @@ func printServiceStatus(c *cli.Context) error {
 
 	s := findService(c.Context, dir)
 	if s == nil {
-		return printResult(c, serviceStatus{}, fmt.Sprintf("not installed\nto install it: %s service install", dir.Program()))
+		return printResult(c, serviceStatus{}, fmt.Sprintf("not installed\nto install it: %s", dir.Do(pinset.DoService, "install")))
 	}
 
 	now := serviceStatus{Installed: true, Running: serviceAnswers(dir), Log: dir.Log()}
@@ -192,9 +192,9 @@ func printServiceStatus(c *cli.Context) error {
 	case state == serviceFailed:
 		text = "failed; the log says why"
 	case dir.IsUp():
-		text = "not running, but pinfold runs outside the service\nto replace it with the service: " + dir.Program() + " up"
+		text = "not running, but pinfold runs outside the service\nto replace it with the service: " + dir.Do(pinset.DoUp).String()
 	default:
-		text = "not running\nto start it: " + dir.Program() + " up"
+		text = "not running\nto start it: " + dir.Do(pinset.DoUp).String()
 	}
 
 	text += "\nlog: " + now.Log

@@ -62,8 +62,7 @@ const assignmentsUsage = "KEY=VALUE [KEY=VALUE …]"
 // assignment is a key of `config set` or `policy set`, with its new value.
 type assignment struct{ key, value string }
 
-// String returns the assignment as an argument for a shell.
-func (a assignment) String() string { return a.key + "=" + pinset.ShellWord(a.value) }
+func (a assignment) String() string { return a.key + "=" + a.value }
 
 // parseAssignments reads any mix of KEY=VALUE and KEY VALUE.
 func parseAssignments(args []string) ([]assignment, error) {
@@ -118,7 +117,7 @@ func setPolicy(c *cli.Context) error {
 	changes := map[string]string{}
 	for _, a := range given {
 		if config.CheckKey(a.key) == nil {
-			return pinset.Invalid("%s is a setting of this computer, and not part of the cluster's policy", a.key).WithHint("pinfold config set %s", a)
+			return pinset.Invalid("%s is a setting of this computer, and not part of the cluster's policy", a.key).WithHint("%s", pinset.DoConfigSet.With(a))
 		}
 		changes[a.key] = a.value
 	}

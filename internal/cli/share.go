@@ -126,7 +126,7 @@ const publicShares = "the cluster is public, so everybody who knows a CID can re
 func printReach(c *cli.Context, r gateway.Reach) {
 	fmt.Fprintln(c.App.Writer, wrap(r.Who, 2))
 	if r.Missing != "" {
-		fmt.Fprintf(c.App.Writer, "%s\n%s\n", wrap("why: "+r.Missing, 2), wrap("what to do: "+r.Advice, 2))
+		fmt.Fprintf(c.App.Writer, "%s\n%s\n", wrap("why: "+r.Missing, 2), wrap("what to do: "+layOut(c.App, r.Todo), 2))
 	}
 	if r.Note != "" {
 		fmt.Fprintln(c.App.Writer, wrap(r.Note, 2))
@@ -228,7 +228,7 @@ func sharesAfterEviction(c *cli.Context, running *client.Client, before gateway.
 
 	for _, name := range after.NamesOfLatest() {
 		text += fmt.Sprintf("\n%s can still read new versions of %q through its share link.\n  To end it: %s",
-			member, name, inCluster(c.App, fmt.Sprintf("pinfold share rm %s", pinset.Quote(name))))
+			member, name, advise(c, "%s", pinset.DoShareRm.With(pinset.Quote(name))))
 	}
 	return text
 }

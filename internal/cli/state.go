@@ -296,7 +296,7 @@ func piped(write func(io.Writer) error) io.Reader {
 func reportImport(c *cli.Context, i pinset.Import, err error) error {
 	if err == nil && i.Bad == i.Lines && i.Source != "pinfold" {
 		return pinset.Invalid("%s contains no items", c.Args().First()).
-			WithHint("export the items with `pinfold state export` or `ipfs-cluster-ctl --enc=json pin ls`")
+			WithHint("export the items with %q or %q", pinset.DoStateExport, pinset.DoOtherProgram.With("ipfs-cluster-ctl", "--enc=json", "pin", "ls"))
 	}
 	if err == nil {
 		err = show(c, i, func(c *cli.Context, i pinset.Import) {
@@ -408,7 +408,7 @@ func printUsualReplication(c *cli.Context, i pinset.Import) {
 		return
 	}
 	text := fmt.Sprintf("The old items keep their number of copies, which is mostly %q. But new ones get %q. To keep the old behaviour, type:", i.UsualReplication, i.PolicyReplication)
-	fmt.Fprintf(c.App.Writer, "\n%s\n  %s\n", wrap(text, 0), inCluster(c.App, "pinfold policy set replication="+i.UsualReplication))
+	fmt.Fprintf(c.App.Writer, "\n%s\n  %s\n", wrap(text, 0), advise(c, "%s", pinset.DoPolicySetReplication.With(i.UsualReplication)))
 }
 
 func printImported(out io.Writer, i pinset.Import) {

@@ -204,7 +204,7 @@ func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 // waitsFor names the members that a leaving peer waits for, as the end of a sentence.
 func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	if len(preview.Guests) > 0 {
-		return "; the copies of guests do not count until an admin runs `pinfold peers confirm " + pinset.ShellWord(preview.Guests[0]) + "`"
+		return "; the copies of guests do not count until an admin runs: " + pinset.DoPeersConfirm.With(preview.Guests[0]).String()
 	}
 	if why := preview.Shortage; why != pinset.NoReason {
 		return "; nobody can take over, because " + why.Words() + "; " + why.Cure("").Advice

@@ -74,7 +74,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 			say(fmt.Sprintf("Other members obey %s. Agree on one steward. The other side then gets an invite from that member, and runs: pinfold join --again", claim.Name))
 			continue
 		}
-		say(fmt.Sprintf("%s wants to replace %s. %s If you have heard this from %[1]s in person: pinfold steward accept %[1]s", claim.Name, s.Name, aboutClaim(claim)))
+		say(fmt.Sprintf("%s wants to replace %s. %s If you have heard this from %[1]s in person: %[4]s", claim.Name, s.Name, aboutClaim(claim), pinset.DoStewardAccept.With(claim.Name)))
 	}
 
 	if s.Away && !s.HasConfirmedClaim() {
@@ -145,7 +145,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	fmt.Fprintf(c.App.Writer, "Tell each other member in person, and ask it to run: pinfold steward accept %s\n", pinset.ShellWord(cmp.Or(now.Name, "NAME")))
+	fmt.Fprintf(c.App.Writer, "Tell each other member in person, and ask it to run: %s\n", pinset.DoStewardAccept.With(cmp.Or(now.Name, "NAME")))
 	if done.Invite != nil {
 		fmt.Fprintf(c.App.Writer, "If a member does not see your claim, send it this invite in a private message,\nfor `pinfold join --again`:\n%s\n", done.Invite.Text)
 		fmt.Fprintf(c.App.Writer, "It is valid until %s, and a stranger could join with it as an observer.\n", done.Invite.Expires.Local().Format(inviteTime))
@@ -175,8 +175,8 @@ func printClaimInTheWay(c *cli.Context, running *client.Client, a pinset.Agreeme
 	_, findings, _ := running.Health(c.Context) // the rest of the output is true without this
 	for _, f := range findings {
 		if slices.Contains([]string{"steward-claim", "steward-rival", "steward-unconfirmed", "steward-not-accepted"}, f.Code) {
-			text := fmt.Sprintf("Waiting will not bring the members in sync, because %s. What to do: %s", f.Title, f.Advice)
-			fmt.Fprintln(c.App.Writer, wrap(inCluster(c.App, text), 0))
+			text := advise(c, "Waiting will not bring the members in sync, because %s. What to do: %s", f.Title, f.Todo)
+			fmt.Fprintln(c.App.Writer, wrap(text, 0))
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -130,57 +129,6 @@ func (t *table) widths() (widths []int, last int) {
 		}
 	}
 	return widths, last
-}
-
-// wrap breaks text into lines. Commands stay on one line, so that users can copy them.
-func wrap(text string, indent int) string {
-	text = sentenceAfterCommand.ReplaceAllString(text, "$1\n$2")
-	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		lines[i] = wrapLine(strings.TrimSpace(line), indent)
-	}
-	return strings.Join(lines, "\n"+strings.Repeat(" ", indent))
-}
-
-func wrapLine(line string, indent int) string {
-	var b strings.Builder
-	column := indent
-	for i, word := range words(line) {
-		n := utf8.RuneCountInString(word)
-		switch {
-		case i == 0:
-		case column+1+n > width:
-			b.WriteString("\n" + strings.Repeat(" ", indent))
-			column = indent
-		default:
-			b.WriteByte(' ')
-			column++
-		}
-		b.WriteString(word)
-		column += n
-	}
-	return b.String()
-}
-
-// sentenceAfterCommand matches a command, its period, and the start of the next sentence. A command
-// has to end its line, or people paste the rest with it.
-var sentenceAfterCommand = regexp.MustCompile(`(: pinfold (?:"[^"]*"|'[^']*'|[^"',;(\n])+?)\. ([A-Z])`)
-
-// commandInText matches commands in backquotes, and those after a colon.
-var commandInText = regexp.MustCompile("`[^`]*`|" + `: (pinfold|ipfs) ("(\\.|[^"\\])*"|'[^']*'|[^(,]|,[^ ])*$`)
-
-func words(line string) []string {
-	const space = "\x00" // stands for a space inside a command, so that strings.Fields does not split the command
-	out := strings.Fields(commandInText.ReplaceAllStringFunc(line, func(c string) string {
-		if text, ok := strings.CutPrefix(c, ": "); ok {
-			return ": " + strings.ReplaceAll(text, " ", space)
-		}
-		return strings.ReplaceAll(c, " ", space)
-	}))
-	for i := range out {
-		out[i] = strings.ReplaceAll(out[i], space, " ")
-	}
-	return out
 }
 
 func ago(t time.Time) string {

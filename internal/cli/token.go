@@ -103,15 +103,15 @@ func tokenRights(c *cli.Context) (t api.Token, err error) {
 	t.Note = c.Args().First()
 	switch {
 	case c.Bool("dav") && (c.IsSet("scope") || c.IsSet("psa")):
-		return t, pinset.Invalid("token add: --dav cannot be combined with --scope or --psa").WithHint("pinfold token add --dav %s", pinset.ShellWord(t.Note))
+		return t, pinset.Invalid("token add: --dav cannot be combined with --scope or --psa").WithHint("%s", pinset.DoTokenAdd.With("--dav", pinset.Name(t.Note)))
 	case c.Bool("dav"):
 		t = dav.Token(t.Note)
 	case c.Bool("psa") && c.IsSet("scope"):
-		return t, pinset.Invalid("token add: --psa cannot be combined with --scope").WithHint("pinfold token add --psa %s", pinset.ShellWord(t.Note))
+		return t, pinset.Invalid("token add: --psa cannot be combined with --scope").WithHint("%s", pinset.DoTokenAdd.With("--psa", pinset.Name(t.Note)))
 	case c.Bool("psa"):
 		t = api.PinningToken(t.Note, 0)
 	case !c.IsSet("scope"):
-		return t, pinset.Invalid("token add: --scope is missing").WithHint("pinfold token add %s --scope read --scope pin", pinset.ShellWord(t.Note))
+		return t, pinset.Invalid("token add: --scope is missing").WithHint("%s", pinset.DoTokenAdd.With(pinset.Name(t.Note), "--scope", "read", "--scope", "pin"))
 	default:
 		t.Scopes = strings.Split(strings.Join(c.StringSlice("scope"), ","), ",")
 	}

@@ -90,7 +90,7 @@ func printLoweredPolicy(c *cli.Context, running *client.Client) bool {
 	all, _ := client.Get(c.Context, running, history.ListMassRemovals) // a token that is bound to an owner may not ask
 	i := slices.IndexFunc(all, func(m history.MassRemoval) bool { return m.OldReplication != "" })
 	if i >= 0 {
-		fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("the further copies of all items, because the policy now asks for one copy\n  an admin can undo that: pinfold policy set replication=%s\n", all[i].OldReplication)))
+		fmt.Fprint(c.App.Writer, advise(c, "the further copies of all items, because the policy now asks for one copy\n  an admin can undo that: %s\n", pinset.DoPolicySetReplication.With(all[i].OldReplication)))
 	}
 	return i >= 0
 }
@@ -157,11 +157,11 @@ func mentionTrashWith(c *cli.Context, note, name string) {
 	if c.Bool("json") {
 		return
 	}
-	name = pinset.ShellWord(cmp.Or(name, "NAME"))
+	name = cmp.Or(name, "NAME")
 
 	fmt.Fprintln(c.App.ErrWriter, note)
-	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  to bring it back: pinfold pin restore"), name)
-	fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "  an admin can delete it: pinfold trash empty"), name)
+	fmt.Fprintln(c.App.ErrWriter, advise(c, "  to bring it back: %s", pinset.DoPinRestore.With(pinset.Name(name))))
+	fmt.Fprintln(c.App.ErrWriter, advise(c, "  an admin can delete it: %s", pinset.DoTrashEmpty.With(name)))
 }
 
 // confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.

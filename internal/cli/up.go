@@ -112,7 +112,7 @@ func initCommand() *cli.Command {
 			}
 
 			return printResult(c, map[string]string{"cluster": string(made.Cluster), "directory": string(dir)},
-				fmt.Sprintf("%s\nnext: %s up", done, dir.Program()))
+				fmt.Sprintf("%s\nnext: %s", done, dir.Do(pinset.DoUp)))
 		},
 	}
 }
@@ -178,7 +178,7 @@ func webLine(dir datadir.Dir, url string) string {
 	if strings.Contains(url, loginPath) {
 		return url
 	}
-	return fmt.Sprintf("%s (to log in: %s web)", url, dir.Program())
+	return fmt.Sprintf("%s (to log in: %s)", url, dir.Do(pinset.DoWeb))
 }
 
 func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose bool) {
@@ -200,13 +200,13 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 	}
 	next := tableTo(w)
 	next.Wide = true // do not shorten commands, so that users can copy them
-	next.Row("  "+dir.Program()+" add FILE", "add a file, or a directory with -r")
-	next.Row("  "+dir.Program()+" invite", "invite a friend")
-	next.Row("  "+dir.Program()+" status", "show whether everything is all right")
+	next.Row("  "+dir.Do(pinset.DoAdd, "FILE").String(), "add a file, or a directory with -r")
+	next.Row("  "+dir.Do(pinset.DoInvite).String(), "invite a friend")
+	next.Row("  "+dir.Do(pinset.DoStatus).String(), "show whether everything is all right")
 	fmt.Fprintln(w, "\nnext, in another terminal:")
 	next.Flush()
 	fmt.Fprintln(w, "\nCtrl-C stops pinfold. Until then, you see here which members come and go.")
-	fmt.Fprintf(w, "To keep pinfold running without this terminal, stop it and type:\n  %s service install\n", dir.Program())
+	fmt.Fprintf(w, "To keep pinfold running without this terminal, stop it and type:\n  %s\n", dir.Do(pinset.DoService, "install"))
 }
 
 func printAddresses(w io.Writer, g daemon.StartInfo) {

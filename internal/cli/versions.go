@@ -61,7 +61,7 @@ func listVersions(c *cli.Context, running *client.Client) error {
 			if v.Conflict && versions[len(versions)-1].Pin.Type().Purpose == pinset.PurposeSource {
 				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; copy them to the source to keep both")
 			} else if v.Conflict {
-				fmt.Fprintln(c.App.Writer, inCluster(c.App, "     the newest version lacks these changes; to keep both: pinfold pin merge"), v.Pin.CID)
+				fmt.Fprintln(c.App.Writer, advise(c, "     the newest version lacks these changes; to keep both: %s", pinset.DoPinMerge.With(v.Pin.CID)))
 			}
 			if !v.Pin.ExpireAt.IsZero() {
 				fmt.Fprintf(c.App.Writer, "     expires on %s\n", v.Pin.ExpireAt.Local().Format("2006-01-02 15:04"))
@@ -122,7 +122,7 @@ func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) 
 	}
 	n, name := c.Int("version"), versions[0].Name
 	if n < 1 || n > len(versions) {
-		return nil, pinset.NotFound("%q has %s, so there is no version %d", name, count(len(versions), "version"), n).WithHint("pinfold pin versions %s", pinset.Quote(name))
+		return nil, pinset.NotFound("%q has %s, so there is no version %d", name, count(len(versions), "version"), n).WithHint("%s", pinset.DoPinVersions.With(pinset.Quote(name)))
 	}
 	return versions[n-1 : n], nil
 }
@@ -161,7 +161,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 		name := versions[0].Name
 		if ask := asker(c); ask == nil || !ask(fmt.Sprintf("Remove all %d versions of %q?", len(versions), name)) {
 			return nil, pinset.Errorf(pinset.KindConflict, "nothing was removed: %q has %d versions", name, len(versions)).
-				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: pinfold pin versions %s", pinset.Quote(name))
+				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(pinset.Quote(name)))
 		}
 	}
 

@@ -66,7 +66,7 @@ func startVolunteer(c *cli.Context) error {
 	}
 	if !c.IsSet("give") {
 		return pinset.Invalid("say how much disk space you lend").
-			WithHint("pinfold volunteer %s --give 50GB\nIf you already help this archive, name your cluster for it with --cluster", pinset.ShellWord(settings.Address))
+			WithHint("%s\nIf you already help this archive, name your cluster for it with --cluster", pinset.DoVolunteer.With(pinset.Name(settings.Address), "--give", "50GB"))
 	}
 
 	options.Volunteer = settings.Address
@@ -80,7 +80,7 @@ func startVolunteer(c *cli.Context) error {
 	}
 
 	dir := datadir.Dir(made.Directory)
-	next, err := startCluster(c, dir, "follow ls")
+	next, err := startCluster(c, dir, pinset.DoFollowLs)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func startVolunteer(c *cli.Context) error {
 // changeVolunteer gives new settings to the volunteer in an existing cluster.
 func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[string]string) error {
 	if !listening(dir.Socket()) {
-		return pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", name).WithHint("%s up", dir.Program())
+		return pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", name).WithHint("%s", dir.Do(pinset.DoUp))
 	}
 
 	running := client.New(dir.Socket(), "")

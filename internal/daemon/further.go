@@ -149,7 +149,7 @@ func (d *Daemon) endCluster() error {
 	err := checkEmpty(d.state)
 	if err != nil {
 		err = pinset.Errorf(pinset.KindConflict, "this computer is the last member, so leaving would end the cluster and lose its items").
-			WithHint("if you no longer need them, remove them first: %s pin rm", d.opts.Dir.Program())
+			WithHint("if you no longer need them, remove them first: %s", d.opts.Dir.Do(pinset.DoPinRm))
 	} else {
 		err = disk.WriteFile(d.dir.Path("leaving"), nil)
 	}

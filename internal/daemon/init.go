@@ -189,7 +189,7 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 func (o Options) createCluster(ctx context.Context, name string, cfg config.Config, files map[string][]byte) (datadir.Cluster, error) {
 	if _, isFirstHost := files[foundedBySecretFile]; usesSecret(cfg) && !isFirstHost {
 		return datadir.Cluster{}, pinset.Errorf(pinset.KindConflict, "a computer with the settings secret or peers gets its cluster together with the other hosts, when it starts").
-			WithHint("%s up", o.Dir.Program())
+			WithHint("%s", o.Dir.Do(pinset.DoUp))
 	}
 	if name == "" {
 		name = o.askText("Name of the new cluster", o.Dir.FreeName(defaultClusterName(cfg.Name)), func(name string) error { return o.Dir.CheckName(name, o.Dir) })
@@ -273,7 +273,7 @@ func Init(ctx context.Context, o Options, clusterName string) (api.Joined, error
 	known := len(have) > 0
 	if known && (len(o.Flags) == 0 || clusterName != "") {
 		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "the pinfold in %s is already a member of cluster %s", o.Dir, have[0].ID).
-			WithHint("%s up", o.Dir.Program())
+			WithHint("%s", o.Dir.Do(pinset.DoUp))
 	}
 
 	cfg, err := o.configure(ctx)

@@ -6,6 +6,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // isIsolated reports whether this peer's cluster is isolated, or will be when it is created.
@@ -80,6 +81,6 @@ func (o Options) keepIsolatedData() error {
 func (d *Daemon) warnOfOverruled() {
 	for key, data := range d.opts.Dir.Overruled(d.cfg) {
 		d.log.Warn("pinfold ignores "+key+" in config.toml, to protect "+data,
-			"do", "remove it there, or confirm it: "+d.opts.Dir.Program()+" config set "+key+" VALUE")
+			"do", "remove it there, or confirm it: "+d.opts.Dir.Do(pinset.DoConfigSet, key, "VALUE").String())
 	}
 }

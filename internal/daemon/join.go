@@ -79,7 +79,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	for _, c := range old {
 		if c.Has("leaving") { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
 			return joined, pinset.Errorf(pinset.KindConflict, "this computer has left a cluster, but the cluster's pins are still on the IPFS node").
-				WithHint("make sure that the IPFS node runs, then start pinfold, which removes these pins: %s up", o.Dir.Program())
+				WithHint("make sure that the IPFS node runs, then start pinfold, which removes these pins: %s", o.Dir.Do(pinset.DoUp))
 		}
 		if c.ID == invite.Cluster {
 			joined.Known = true
@@ -185,8 +185,8 @@ func (o Options) askReplace(name string, w *gossip.Welcome, self peer.ID) bool {
 	if o.Ask != nil {
 		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
 	}
-	o.Logger().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: pinfold peers replace %s %s",
-		text, idEnd(w.Namesake), idEnd(self)))
+	o.Logger().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: %s",
+		text, pinset.DoPeersReplace.With(idEnd(w.Namesake), idEnd(self))))
 	return false
 }
 

@@ -86,7 +86,7 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 	invite, lent, err := dir.ReadLink()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, pinset.Invalid("ipfs.node is \"link\", but this computer has no link to another cluster").
-			WithHint("create one: %s link join", dir.Program())
+			WithHint("create one: %s", dir.Do(pinset.DoLinkJoin))
 	}
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the link")

@@ -30,7 +30,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	case 0:
 		if disk.Exists(d.opts.Dir.JoinFailedFile()) {
 			return pinset.Errorf(pinset.KindConflict, "this computer has no cluster yet, because the last attempt to join failed").
-				WithHint("try again: %s join. Or create your own cluster: %s init", d.opts.Dir.Program(), d.opts.Dir.Program())
+				WithHint("try again: %s. Or create your own cluster: %s", d.opts.Dir.Do(pinset.DoJoin), d.opts.Dir.Do(pinset.DoInit))
 		}
 		files := map[string][]byte{}
 		if d.opts.isUnasked() {

@@ -36,7 +36,7 @@ func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
 	if dir := o.Dir.RestoredPeer(); dir != "" {
 		if there, err := identity.ReadKeyCopy(dir.KeyFile()); err == nil && there.ID() != key.ID() {
 			return "", pinset.Errorf(pinset.KindConflict, "the key that you restored before has not joined its cluster yet").
-				WithHint("first run: %s join. If that was the wrong key, remove %s", o.Dir.Home().Command(), dir)
+				WithHint("first run: %s. If that was the wrong key, remove %s", pinset.DoJoin.With().At(o.Dir.Home().Command()), dir)
 		}
 		return dir.RestoreKey(path)
 	}

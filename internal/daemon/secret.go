@@ -50,7 +50,7 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 			WithHint("give all computers the same PINFOLD_SECRET. To make one: openssl rand -hex 32")
 	case o.Dir.HasLeft():
 		return pinset.Errorf(pinset.KindConflict, "this computer has left its cluster, so it does not use the secret by itself").
-			WithHint("to join again, ask for an invite, and type: %s join. Or, if you need no data from it, delete %s", o.Dir.Program(), o.Dir)
+			WithHint("to join again, ask for an invite, and type: %s. Or, if you need no data from it, delete %s", o.Dir.Do(pinset.DoJoin), o.Dir)
 	}
 
 	release := cfg.ReservePorts()

@@ -36,7 +36,7 @@ func (o Options) joinOnce(ctx context.Context, text string) error {
 			return nil
 		case err != nil && o.Dir.WasIn(invite.Cluster):
 			return pinset.Errorf(pinset.KindConflict, "this computer has left cluster %q, whose invite is in %s", invite.Name, InviteEnv).
-				WithHint("remove that variable; to join again: %s join", o.Dir.Program())
+				WithHint("remove that variable; to join again: %s", o.Dir.Do(pinset.DoJoin))
 		}
 	}
 	_, err := Join(ctx, o, text)

@@ -16,7 +16,6 @@ var notAdvice = map[string][]string{
 	"internal/cluster/members/steward.go":              {"obeys the new steward"},
 	"crdtstate/internal/epoch/dir.go":                  {"pinfold state 1"},
 	"internal/daemon/config/file.go":                   {"# pinfold's configuration"},
-	"internal/daemon/datadir/dir.go":                   {"pinfold --dir "},
 	"internal/daemon/node.go":                          {"what to do: "},
 	"identity/invite.go":                               {"<>*_|"},
 	"internal/storage/zipfile/zipfile.go":              {"keeps them where it can"},
@@ -97,4 +96,39 @@ func isTagOrLog(n ast.Node) bool {
 	}
 	_, isField := n.(*ast.Field)
 	return isField
+}
+
+// With takes a flag for a name, unless the kind declares it.
+func TestFlagsOfActionsAreDeclared(t *testing.T) {
+	kinds := sourceText(t, "pinset/actions.go")
+	call := regexp.MustCompile(`(Do\w+)\.With\(((?:[^()]|\((?:[^()]|\([^()]*\))*\))*)\)`)
+	flag := regexp.MustCompile(`"--?[a-z][\w-]*"`)
+
+	for _, s := range sources(t) {
+		if s.test {
+			continue
+		}
+		for _, m := range call.FindAllStringSubmatch(string(s.text), -1) {
+			_, row, _ := strings.Cut(kinds, m[1]+":")
+			row, _, _ = strings.Cut(row, "\n")
+			isFree := m[1] == "DoOtherProgram" || strings.HasPrefix(m[1], "DoWith")
+			for _, name := range flag.FindAllString(m[2], -1) {
+				if !isFree && !strings.Contains(row, name) {
+					t.Errorf("%s passes %s to %s; add it to actionFlags in pinset/actions.go", s.path, name, m[1])
+				}
+			}
+		}
+	}
+}
+
+func TestNoCommandIsGluedToAVariable(t *testing.T) {
+	glued := regexp.MustCompile(`(?:: |Hint\("|App, "|\x60)pinfold [a-z][a-z -]*[ =](?:%|" ?\+)|\.Program\(\) ?\+`)
+	for _, s := range sources(t) {
+		if s.test || s.dir != "internal/cli" && !strings.HasPrefix(s.dir, "internal/daemon") {
+			continue
+		}
+		if found := glued.Find(s.text); found != nil {
+			t.Errorf("%s has %q; build the command with ActionKind.With or Dir.Do", s.path, found)
+		}
+	}
 }

@@ -8,8 +8,8 @@ import (
 
 // mayReadMetadata lists the files that may look into a field named Metadata.
 var mayReadMetadata = []string{
-	"internal/cli/cluster.go", // the field of the command-line library
-	"internal/cli/up.go",      // likewise
+	"internal/cli/advice.go", // the field of the command-line library
+	"internal/cli/up.go",     // likewise
 }
 
 // Every token and every link can set any metadata, so none may have a meaning for pinfold.

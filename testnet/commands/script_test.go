@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -33,6 +34,7 @@ const scriptTimeout = 5 * time.Minute
 //	exit CODE ARG...      runs pinfold and expects this exit code
 //	until TEXT ARG...     runs pinfold repeatedly until it prints the text
 //	keep NAME [REGEXP]    stores the output of the last command, or a part of it, in a variable
+//	paste TEXT            runs the printed command that has the text in sh, up to the end of its line
 //	interrupt DIR         stops the peer that runs in the background, as Ctrl-C does
 //
 // The variable $P contains a directory for peers. Its path is short, because the path of
@@ -48,6 +50,7 @@ func TestScripts(t *testing.T) {
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exit":      exits,
 			"interrupt": interrupt,
+			"paste":     paste,
 			"keep":      testnettest.Keep,
 			"until": func(ts *testscript.TestScript, _ bool, args []string) {
 				testnettest.Poll(scriptFailer{t, ts}, scriptTimeout, strings.Join(args, " "), func() error {
@@ -121,6 +124,15 @@ func interrupt(ts *testscript.TestScript, _ bool, args []string) {
 		}
 	}
 	ts.Fatalf("no peer runs in %s", dir)
+}
+
+func paste(ts *testscript.TestScript, _ bool, args []string) {
+	printed := ts.ReadFile("stdout") + ts.ReadFile("stderr")
+	command := regexp.MustCompile(`pinfold .*` + regexp.QuoteMeta(args[0]) + `.*`).FindString(printed)
+	if command == "" {
+		ts.Fatalf("no command with %q was printed", args[0])
+	}
+	ts.Check(ts.Exec("sh", "-c", command))
 }
 
 func exits(ts *testscript.TestScript, _ bool, args []string) {

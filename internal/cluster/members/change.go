@@ -454,9 +454,9 @@ func commandFor(a *identity.Authority, v identity.VoidChange) pinset.Action {
 		return pinset.DoLinkInvite.With(v.Link.Name)
 	}
 
-	command := pinset.DoPolicySet.With()
+	var rules []any
 	for _, r := range changedRules(a.Policy(), *v.Policy) {
-		command.Args = append(command.Args, r.Key+"="+r.Value)
+		rules = append(rules, r.Key+"="+r.Value)
 	}
-	return command
+	return pinset.DoPolicySet.With(rules...)
 }

@@ -34,7 +34,8 @@ var OtherPorts = map[string]string{
 // CheckPorts returns an error that names all configured ports that other programs use. Its
 // hint contains a command that begins with program, such as "pinfold --dir DIR".
 func (c Config) CheckPorts(program string) error {
-	var used, instead []string
+	var used []string
+	var instead []any
 	for _, s := range Settings() {
 		other, hasPorts := OtherPorts[s.Key]
 		if !hasPorts {
@@ -42,7 +43,7 @@ func (c Config) CheckPorts(program string) error {
 		}
 		if addrs := c.busyAddrs(s); len(addrs) > 0 {
 			used = append(used, s.Key+" "+strings.Join(addrs, ", "))
-			instead = append(instead, s.Key+" "+unusedFrom(other))
+			instead = append(instead, s.Key, unusedFrom(other))
 		}
 	}
 
@@ -50,7 +51,7 @@ func (c Config) CheckPorts(program string) error {
 		return nil
 	}
 	return pinset.Errorf(pinset.KindConflict, "other programs use these ports: %s", strings.Join(used, "; ")).
-		WithHint("stop these programs, or choose other ports: %s config set %s", program, strings.Join(instead, " "))
+		WithHint("stop these programs, or choose other ports: %s", pinset.DoConfigSet.With(instead...).At(program))
 }
 
 // unusedFrom returns the addresses with the first port that is not in use, in steps of ten.

@@ -93,6 +93,11 @@ func (d Dir) Blocks(cfg config.Config) string {
 // --dir DIR". Messages to users contain such commands as advice.
 func (d Dir) Program() string { return d.Home().Command() + d.Selector() }
 
+// Do returns an action for the peer in this directory.
+func (d Dir) Do(kind pinset.ActionKind, args ...any) pinset.Action {
+	return kind.With(args...).At(d.Program())
+}
+
 // ProgramFor is like Program, for a cluster that the computer is not in yet.
 func (d Dir) ProgramFor(cluster string) string {
 	return d.Home().Command() + " --cluster " + shortName(cluster)
@@ -103,7 +108,7 @@ func (d Dir) Command() string {
 	if def, err := DefaultDir(); err == nil && string(d) == def {
 		return "pinfold"
 	}
-	return "pinfold --dir " + pinset.ShellWord(string(d))
+	return pinset.DoWithDir.With(d).String()
 }
 
 // Lock creates and locks the directory, and upgrades it to the format of this version.
@@ -140,7 +145,7 @@ var ErrRunning = errors.New("pinfold is already running")
 
 func (d Dir) alreadyRunning() error {
 	return pinset.Errorf(pinset.KindConflict, "%w in %s", ErrRunning, d).
-		WithHint("to see its state, use %q. To change it, stop it first with %q; %q does not need that. To run a second member, use another directory: %s",
+		WithHint("to see its state, use %q. To change it, stop it first with %q. For a setting, you need only %q. To run a second member, use another directory: %s",
 			pinset.DoStatus, pinset.DoDown, pinset.DoConfigSet, pinset.DoWithDir.With("DIR", "up"))
 }
 

@@ -113,7 +113,7 @@ func (d Dir) Find(name string) (LocalCluster, error) {
 	}
 
 	return LocalCluster{}, pinset.NotFound("this computer has no cluster called %q", name).
-		WithHint("list the clusters with: %s cluster ls", d.Home().Command()).Suggest(name, names)
+		WithHint("list the clusters with: %s", pinset.DoClusterLs.With().At(d.Home().Command())).Suggest(name, names)
 }
 
 // Select returns the data directory of the cluster with the given name or ID. For "", it

@@ -48,7 +48,7 @@ func (d Dir) KeySavedFile() string { return d.Path("key-saved") }
 // Only a copy on another disk ends the reminder to save the key; elsewhere reports whether it is one.
 func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if !disk.Exists(d.KeyFile()) {
-		return "", false, pinset.NotFound("there is no member in %s", d).WithHint("%s up", d.Program())
+		return "", false, pinset.NotFound("there is no member in %s", d).WithHint("%s", d.Do(pinset.DoUp))
 	}
 	key, err := d.LoadKey()
 	if err != nil {
@@ -109,7 +109,7 @@ func (d Dir) RestoreKey(path string) (peer.ID, error) {
 
 func (d Dir) belongsToAnother() error {
 	return pinset.Errorf(pinset.KindConflict, "%s already belongs to another member", d).
-		WithHint("if the key is for a further cluster, choose a name for that: %s --cluster NAME key restore FILE", d.Home().Command())
+		WithHint("if the key is for a further cluster, choose a name for that: %s", pinset.DoKeyRestore.With("FILE").At(d.Home().Command()+" --cluster NAME"))
 }
 
 // ReadSavedKey reads a file that SaveKey or the web page has made.

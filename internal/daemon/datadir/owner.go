@@ -44,7 +44,7 @@ func (d Dir) checkOwners(isTrusted func(uid int) bool) error {
 			}
 			if uid, known := disk.OwnerOf(info); known && !isTrusted(uid) {
 				return pinset.Invalid("%s belongs to the user %s, who could control pinfold with it", path, userName(uid)).
-					WithHint("remove it. If you have checked it and trust it, make it yours: sudo chown -R %d %s", os.Geteuid(), pinset.ShellWord(path))
+					WithHint("remove it. If you have checked it and trust it, make it yours: %s", pinset.DoOtherProgram.With("sudo", "chown", "-R", os.Geteuid(), path))
 			}
 		}
 		return nil
@@ -91,7 +91,7 @@ func (d Dir) checkRoot() error {
 
 	name := userName(uid)
 	return pinset.Invalid("%s belongs to the user %s, who could not open the files that root writes there", path, name).
-		WithHint("run pinfold as that user, without sudo or with: sudo -u '%s' %s", name, pinset.DoWithDir.With(d, "…"))
+		WithHint("run pinfold as that user, without sudo or with: %s", pinset.DoOtherProgram.With("sudo", "-u", name, "pinfold", "--dir", d, "…"))
 }
 
 func userName(uid int) string {

@@ -123,7 +123,7 @@ func (d Definition) pinOptions() (text string) {
 		case name == "split" && value == "true":
 			text += " --split"
 		default:
-			text += " --" + name + "=" + pinset.ShellWord(value)
+			text += " " + pinset.ShellWord("--"+name) + "=" + pinset.ShellWord(value)
 		}
 	}
 	return text

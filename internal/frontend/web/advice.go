@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"html/template"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -134,13 +135,14 @@ func (v *view) Command(words string) string { return cmp.Or(v.Program, "pinfold"
 
 // Advice returns advice as sentences, with links for the actions that the page can do.
 func (v *view) Advice(todo pinset.Todo) template.HTML {
-	return template.HTML(v.advice(todo, template.HTMLEscapeString, func(url, text string) string {
+	lines := v.advice(todo, template.HTMLEscapeString, func(url, text string) string {
 		text = template.HTMLEscapeString(text)
 		if url == "" {
 			return "<code>" + text + "</code>"
 		}
 		return `<a href="` + url + `">` + text + `</a>`
-	}))
+	})
+	return template.HTML(strings.ReplaceAll(lines, "\n", "<br>"))
 }
 
 // plainAdvice is like Advice, for places that cannot have links.
@@ -149,7 +151,7 @@ func (v *view) plainAdvice(todo pinset.Todo) string {
 }
 
 // advice turns each line of advice into a sentence. It formats words with escape, and links and
-// commands with mark. A command has no URL.
+// commands with mark. A command has no URL, and ends its line.
 func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(url, text string) string) string {
 	const slot = "\uFFFC" // stands for an action while the words around it become sentences
 	var shown []string
@@ -169,9 +171,9 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 
 		switch {
 		case a.Remote || page.choosesPeer:
-			shown = append(shown, mark("", a.String()))
+			shown = append(shown, mark("", a.String())+"\n")
 		case page.text == "" || page.unlessNamed && isNamed(a):
-			shown = append(shown, mark("", v.Command(strings.TrimPrefix(a.String(), "pinfold ")))+" (in a terminal)")
+			shown = append(shown, mark("", a.At(v.Program).String())+" (in a terminal)\n")
 		case page.url == "":
 			shown = append(shown, escape(page.text))
 		default:
@@ -185,16 +187,21 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 		lines = append(lines, escape(v.Say(line)))
 	}
 
-	out := strings.Join(lines, " ")
-	for _, action := range shown {
-		out = strings.Replace(out, slot, action, 1)
+	between := strings.Split(strings.Join(lines, " "), slot)
+	out := between[0]
+	for i, action := range shown {
+		out += action + between[i+1]
 	}
-	return out
+	return strings.TrimSpace(punctuationAfterBreak.ReplaceAllString(out, "$1\n"))
 }
+
+var punctuationAfterBreak = regexp.MustCompile(`\n([.,;:)]*) *`)
 
 // isNamed reports whether an action is about something particular, and not about a word in capitals
 // that the user has to fill in.
-func isNamed(a pinset.Action) bool { return len(a.Args) > 0 && a.Args[0] != strings.ToUpper(a.Args[0]) }
+func isNamed(a pinset.Action) bool {
+	return len(a.Args) > 0 && (a.Args[0] == "--" || a.Args[0] != strings.ToUpper(a.Args[0]))
+}
 
 // Say is like sentence, but a name at the beginning keeps its small letter.
 func (v *view) Say(text string) string {

@@ -18,7 +18,9 @@ func TestAdviceShowsEachActionInTheWayOfThePage(t *testing.T) {
 		"If so, choose “Change role” in the menu of that member.":                        pinset.Advise("if so, %s", pinset.DoConfirmRole),
 		"Or: <code>pinfold --dir /x peers evict &#34;&lt;b&#34;</code> (in a terminal).": pinset.Advise("or: %s", pinset.DoPeersEvict.With("<b")),
 		"Ask each of them to run: <code>pinfold steward accept bob</code>.":              pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With("bob").Elsewhere()),
-		"Run <code>ipfs repo gc</code> there.":                                           pinset.Advise("run %q there", pinset.DoOtherProgram.With("ipfs", "repo", "gc")),
+		"Run <code>ipfs repo gc</code><br>there.":                                        pinset.Advise("run %q there", pinset.DoOtherProgram.With("ipfs", "repo", "gc")),
+
+		"First: <code>pinfold --dir /x gc</code> (in a terminal).<br>Then: <code>pinfold --dir /x peers evict -- -x</code> (in a terminal).": pinset.Advise("first: %s. Then: %s", pinset.DoGC, pinset.DoPeersEvict.With("-x")),
 
 		"bob refuses it. Bobsleighs do not. pinfold waits.": pinset.Advise("bob refuses it\nbobsleighs do not\npinfold waits"),
 	} {
