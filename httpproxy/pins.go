@@ -305,7 +305,7 @@ func (c *call) pinVerify() error {
 	}
 
 	out := c.newStream()
-	for s, err := range c.s.deps.Cluster.StatusAll(c.ctx, false) {
+	for s, err := range c.s.deps.Cluster.JudgeAll(c.ctx) {
 		if err != nil {
 			return out.end(err)
 		}
@@ -329,18 +329,27 @@ func (c *call) pinVerify() error {
 	return out.end(c.ctx.Err())
 }
 
-// verify returns an error if the data of a pin is damaged or missing. If this peer holds
+// verify returns an error if the data of a pin is damaged, missing or offline. If this peer holds
 // the data, it reads every block. Otherwise, it checks whether enough members report a
 // copy.
 func (c *call) verify(s pinset.Summary) error {
+	if s.State.IsOutOfReach() {
+		return fmt.Errorf("the state of the item is %q", s.State.Words())
+	}
+
+	hasOnlyParts := s.Split != nil && !slices.Contains(s.Split.Whole, c.s.cfg.Self)
 	for _, h := range s.Holdings {
-		if h.Age == 0 && h.Status == pinset.StatusPinned && h.Peer == c.s.cfg.Self {
+		isHere := h.Age == 0 && h.Status == pinset.StatusPinned && h.Peer == c.s.cfg.Self
+		if isHere && !hasOnlyParts {
 			_, err := c.s.deps.Node.DAGSize(c.ctx, s.CID, pinset.Recursive)
 			return err
 		}
 	}
 	if !s.Stored() {
 		return fmt.Errorf("the item has %d copies, but needs %d", s.Copies, max(1, s.Want.Min))
+	}
+	if s.State == pinset.StateUnknown {
+		return errorf("it is not known whether a copy is online")
 	}
 	return nil
 }

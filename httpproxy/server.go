@@ -116,6 +116,8 @@ type Cluster interface {
 	WillSplit(ctx context.Context, p pinset.Pin) bool
 	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error]
+	// JudgeAll is like StatusAll, and also sets the state of each CID.
+	JudgeAll(ctx context.Context) iter.Seq2[pinset.Summary, error]
 	Open(ctx context.Context, path string) (files.Node, error)
 	RemoteReader(ctx context.Context, path string) ipld.DAGService
 	ConnectForPath(ctx context.Context, path string)

@@ -24,6 +24,7 @@ func pinListCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Usage: "list items", ArgsUsage: "[CID …]",
 		Description: "Lists the name, size and CID of all items, or of those that match the options.\n" +
+			"The line of an item that is not safe also has its state.\n" +
 			"With --json or --quiet, the items come in the order of their CIDs, by default.\n\n" +
 			"If there are more items than --limit, the last line shows how to continue.\n\n" +
 			"Example: pinfold pin ls --name 'holiday*'",
@@ -107,9 +108,12 @@ func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.
 	out, rest := c.App.Writer, ""
 	filter.Set("newest", newestOnly(c))
 	sortsHere := false
+	unsafe := unsafeItems{}
+	lacksStates := false
 	if !c.Bool("json") && !c.Bool("quiet") {
 		filter.Set("sizes", "true")
 		sortsHere = len(cids) == 0 && orderByName(filter)
+		lacksStates = unsafe.load(c.Context, running, cids) != nil
 	}
 
 	pins := running.QueryPins(c.Context, filter, func(cursor string) { rest = cursor })
@@ -117,7 +121,7 @@ func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.
 		pins = pinsOf(c, running, cids)
 	}
 
-	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out), isInConflict: conflictMarks(c, running)}
+	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out), isInConflict: conflictMarks(c, running), unsafe: unsafe}
 	listed, err := forEach(pins, func(p pinset.Pin) (err error) {
 		switch {
 		case c.Bool("json"):
@@ -131,6 +135,10 @@ func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.
 	})
 
 	err = cmp.Or(err, table.flush())
+	if lacksStates && listed > 0 {
+		printProblem(c.App.ErrWriter, "note", advise(c, "some states are missing, so other items may not be safe either. To check: %s", pinset.DoStatus))
+	}
+
 	switch {
 	case err == nil && listed == 0 && c.NumFlags() == 0 && !c.Bool("json"):
 		fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "there are no items; to add one: pinfold add FILE"))

@@ -28,6 +28,7 @@ type pinTable struct {
 	wide         bool
 	columns      int                   // width of the terminal, or 0 to print one line for each pin
 	isInConflict func(pinset.Pin) bool // can be nil
+	unsafe       unsafeItems
 	rows         []pinRow
 	lists        map[string]bool // names of the lists that addItem has shown
 }
@@ -51,7 +52,7 @@ func (t *pinTable) addItem(p pinset.Pin) error {
 	}
 
 	t.lists[name] = true
-	return t.addRow(pinRow{name, fmt.Sprintf("%-*s  %8s  a list of addresses\n", nameColumn, oneLine(name), "-")})
+	return t.addRow(pinRow{name, fmt.Sprintf("%-*s  %8s%s  a list of addresses\n", nameColumn, oneLine(name), "-", t.unsafe.mark(p.Owner))})
 }
 
 func (t *pinTable) addRow(row pinRow) error {
@@ -88,10 +89,12 @@ func (t *pinTable) format(p pinset.Pin) string {
 	if end := p.Until(); !end.IsZero() {
 		name += " (" + pinset.FormatUntil(end, time.Now()) + ")"
 	}
+
+	state := t.unsafe.mark(stateKey(p.CID))
 	if t.wide {
-		return fmt.Sprintf("%-30s  %10s  %-7s  %-9s  %s\n", name, bytes, replicationText(p.Replication), p.Mode, shownAddress(p))
+		return fmt.Sprintf("%-30s  %10s  %-7s  %-9s%s  %s\n", name, bytes, replicationText(p.Replication), p.Mode, state, shownAddress(p))
 	}
-	start := fmt.Sprintf("%-*s  %8s", nameColumn, name, bytes)
+	start := fmt.Sprintf("%-*s  %8s", nameColumn, name, bytes) + state
 	line := start + "  " + shownAddress(p)
 	if t.columns > 0 && utf8.RuneCountInString(line) > t.columns {
 		line = start + "\n  " + shownAddress(p)

@@ -36,6 +36,10 @@ func (c proxyCluster) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return c.Cluster.GC(ctx)
 }
 
+func (c proxyCluster) JudgeAll(ctx context.Context) iter.Seq2[pinset.Summary, error] {
+	return status.Answers{Reporter: c.Reporter}.StatusAll(ctx, false)
+}
+
 func (d *Daemon) openProxy(context.Context) (err error) {
 	at := d.cfg.Proxy
 	if at.Listen == "" && at.Socket == "" && !at.Members {

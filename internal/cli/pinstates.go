@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// These limit what the states add to the time of `pin ls`.
+const (
+	statesTime = 5 * time.Second
+	statesPage = 1000
+	maxStates  = 5000
+)
+
+var errTooManyStates = errors.New("too many items are not safe")
+
+// unsafeItems has the states of the items that are not safe, by stateKey, or by the owner of a list.
+type unsafeItems map[string]pinset.State
+
+// stateKey is the same for both versions of a CID.
+func stateKey(k cid.Cid) string { return cid.NewCidV1(k.Type(), k.Hash()).KeyString() }
+
+// mark returns what stands in front of an item's CID. Scripts expect the CID at the end of the line.
+func (u unsafeItems) mark(key string) string {
+	if state, isUnsafe := u[key]; isUnsafe {
+		return "  " + state.Words()
+	}
+	return ""
+}
+
+// load asks for the states of some CIDs, or of all items if there are none. It reads the peer's last
+// count, because asking the members about each item would be slow. After an error, some are missing.
+func (u unsafeItems) load(ctx context.Context, running *client.Client, cids []cid.Cid) error {
+	ctx, cancel := context.WithTimeout(ctx, statesTime)
+	defer cancel()
+
+	o, err := client.Get(ctx, running, overview.Get)
+	if err != nil || o.State == pinset.StateSafe {
+		return err
+	}
+
+	searches := []string{" "} // only a search has the rows of lists, and a space finds all
+	if len(cids) > 0 {
+		searches = nil
+	}
+	for _, k := range cids {
+		searches = append(searches, k.String())
+	}
+	for _, search := range searches {
+		if err := u.find(ctx, running, search, o.CutOff); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u unsafeItems) find(ctx context.Context, running *client.Client, search string, isCutOff bool) error {
+	states := slices.DeleteFunc(pinset.States(), func(s pinset.State) bool { return s == pinset.StateSafe })
+	q := overview.ItemQuery{Search: search, States: states, Order: overview.ItemsByName, Limit: statesPage}
+	for ; q.Offset < maxStates; q.Offset += q.Limit {
+		page, err := client.Call(ctx, running, overview.ListItems, q)
+		if err != nil {
+			return err
+		}
+
+		for _, it := range page.Items {
+			state := judge.Proven(it.State, !page.Counting && !isCutOff)
+			switch {
+			case state == pinset.StateSafe: // it has got its copies since the count
+			case it.List != nil:
+				u[pinset.ListOwner+it.List.Name] = state
+			default:
+				u[stateKey(it.Pin.CID)] = state
+			}
+		}
+		if q.Offset+q.Limit >= page.Total {
+			return nil
+		}
+	}
+	return errTooManyStates
+}
