@@ -40,7 +40,7 @@ says NRestarts=0 systemctl --user show --property=NRestarts pinfold
 cp /opt/pinfold /opt/new
 touch --date=2001-01-01 /opt/new
 mv /opt/new /opt/pinfold
-says "warning: the running pinfold is older" pinfold health
+says "note: the running pinfold is older" pinfold health
 alice systemctl --user restart pinfold
 eventually says running pinfold service status
 alice pinfold --json health --alive >/health
