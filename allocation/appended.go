@@ -129,14 +129,14 @@ func (v *View) InPinsetOf(id peer.ID) func(Item) bool {
 	}
 }
 
-// Mirrors reports whether a member has asked to mirror a pin that has the given placement.
-func (v *View) Mirrors(id peer.ID, it Item, at Placement) bool {
+// Mirrors reports whether a member has asked to mirror a pin.
+func (v *View) Mirrors(id peer.ID, it Item) bool {
 	i := slices.IndexFunc(v.mirrors, func(m mirror) bool { return v.members[m.member].ID == id })
 	if i < 0 {
 		return false
 	}
 
 	m := v.mirrors[i]
-	holders := slices.DeleteFunc(slices.Clone(m.of.holders), func(j int32) bool { return !slices.Contains(at.Holders, v.members[j].ID) })
-	return m.wants(&it, holders)
+	isMirrored := func(of peer.ID) bool { return v.InPinsetOf(of)(it) }
+	return m.all || slices.ContainsFunc(v.members[m.member].Mirrors, isMirrored)
 }

@@ -116,12 +116,18 @@ func (s *State) Health() []health.Finding {
 	return slices.Concat(s.health.findings(), s.rollbackFindings(), s.compactionFindings())
 }
 
+// joinTime is how long a new peer searches for members before it says how to go on without them.
+const joinTime = time.Minute
+
 func (s *State) rollbackFindings() []health.Finding {
 	s.rollback.mu.Lock()
 	defer s.rollback.mu.Unlock()
 	r := &s.rollback
 	if r.reason == "" {
 		return nil
+	}
+	if s.cfg.PauseSigning && time.Since(r.since) < joinTime {
+		return []health.Finding{kindFirstSync.Found(nil).From(r.since).Because(r.reason)}
 	}
 
 	return []health.Finding{kindStateIncomplete.Found(health.Args{

@@ -52,6 +52,12 @@ var (
 		Cure:   pinset.Advise("connect this computer to another member"),
 	})
 
+	kindFirstSync = health.Declare(health.Kind{
+		Code: "state-incomplete", Severity: health.Info,
+		Title: "changes are possible as soon as this computer reaches another member",
+		Cure:  pinset.Advise("wait a few seconds: this is normal for the first start after joining"),
+	})
+
 	kindStateConflict = health.Declare(health.Kind{
 		Code: "state-conflict", Severity: health.Warning,
 		Title:  "the history cannot be compacted, because {member} has signed contradictory messages about the compaction",

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -28,6 +29,12 @@ func printAlive(c *cli.Context, h api.Health) {
 	n := map[health.Severity]int{}
 	for _, f := range findings {
 		n[f.Severity]++
+	}
+	isPending := func(f health.Finding) bool { return f.State == health.Pending }
+	if h.OK && slices.ContainsFunc(h.Entries, isPending) {
+		fmt.Fprintln(c.App.Writer, "alive, with a pending problem")
+		printFindings(c, findings)
+		return
 	}
 	if n[health.Error]+n[health.Warning] == 0 {
 		fmt.Fprintln(c.App.Writer, "alive")

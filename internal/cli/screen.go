@@ -112,6 +112,7 @@ func clip(text string, n int) string {
 func (s *screen) verdict() string {
 	o := &s.overview
 	text := o.Title + "."
+	hasState := func(f health.Finding) bool { return f.State != "" }
 	switch {
 	case s.self.State == "left":
 		return "This computer is no longer a member, and gets no new items.\n"
@@ -121,7 +122,7 @@ func (s *screen) verdict() string {
 		return wrap(text+" It is not known yet whether your items are safe.", 0) + "\n"
 	case o.Verdict == pinset.VerdictNoted && o.Holes:
 		text += " The members keep searching."
-	case o.Verdict == pinset.VerdictBusy && len(o.About) > 0 && len(o.Obstacles) == 0 && !o.Counting && !o.IsAboutAlarm():
+	case o.Verdict == pinset.VerdictBusy && len(o.About) > 0 && len(o.Obstacles) == 0 && !o.Counting && !slices.ContainsFunc(o.Findings, hasState):
 		text += " You need to do nothing."
 	case o.Verdict == pinset.VerdictOK && o.Items > 0 && len(s.findings) == len(o.Findings): // no other cluster has anything to say
 		text += " Everything is all right."
@@ -223,7 +224,7 @@ func (s *screen) problems(selects func(health.Finding) bool) (entries []string) 
 		rest = slices.DeleteFunc(others, func(g health.Finding) bool { return g.Code == f.Code && g.Peer != "" && f.Peer != "" })
 
 		text := f.Title
-		if f.IsAlarm() || f.State == health.Muted {
+		if f.IsAlarm() || f.State == health.Pending || f.State == health.Muted {
 			text = gravity(f) + ": " + text
 		}
 		if alike := len(others) - len(rest); alike > 0 {

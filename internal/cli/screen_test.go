@@ -62,7 +62,7 @@ func TestStatusFitsOneScreen(t *testing.T) {
 
 func TestStatusNamesEachCauseOnceAndOnlyMembersWithTrouble(t *testing.T) {
 	s := shortScreen(100)
-	s.findings = []health.Finding{{Code: "copies-missing", Severity: health.Warning}}
+	s.findings = []health.Finding{{Code: "copies-missing", Severity: health.Warning, InOverview: true}}
 	s.addObstacle(s.peers[1], pinset.ReasonOffline)
 	s.addObstacle(s.peers[2], pinset.ReasonOffline)
 	s.peers[3].Agrees = false
@@ -88,7 +88,7 @@ To see which: pinfold status --filter short-of-copies
 func TestBeingAloneIsANextStepOnlyInANewCluster(t *testing.T) {
 	s := shortScreen(1)
 	s.addObstacle(pinset.Peer{}, pinset.ReasonTooFewMembers)
-	s.findings = []health.Finding{{Code: "only-member", Severity: health.Warning}}
+	s.findings = []health.Finding{{Code: "only-member", Severity: health.Warning, InOverview: true}}
 	contains(t, "after the others have left", s.String(), "are short of copies", "pinfold invite")
 
 	s.overview.New = true

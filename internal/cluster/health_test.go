@@ -29,7 +29,7 @@ func TestHealthReportsOnlyLastingProblems(t *testing.T) {
 	clockOf := func(ahead time.Duration) func(*clustertest.Peer) {
 		return func(p *clustertest.Peer) {
 			for i := 1; i < 3; i++ {
-				p.Net.Hears(i, &pinset.PeerState{LastSeen: time.Now(), Digest: p.State.Summary().Digest, ClockAhead: ahead})
+				p.Net.Hears(i, &pinset.PeerState{Connected: true, LastSeen: time.Now(), Digest: p.State.Summary().Digest, ClockAhead: ahead})
 			}
 		}
 	}
@@ -48,8 +48,8 @@ func TestHealthReportsOnlyLastingProblems(t *testing.T) {
 		{"alone, just after the start", split, 29 * time.Second, []string{"cut-off"}},
 		{"alone", split, 30 * time.Second, []string{"cut-off", "alone"}},
 		{"a member is offline", func(p *clustertest.Peer) { p.Rig().Split(1) }, 30 * time.Second, []string{"members-offline"}},
-		{"changes are on their way", diverge, 80 * time.Second, nil},
-		{"changes do not arrive", diverge, 3 * time.Minute, []string{"disagreement"}},
+		{"changes are on their way", diverge, 9 * time.Minute, nil},
+		{"changes do not arrive", diverge, 10 * time.Minute, []string{"disagreement"}},
 		{"clocks differ a little", clockOf(2*time.Minute - 1), 0, nil},
 		{"a slow clock", clockOf(2 * time.Minute), 0, []string{"clock"}},
 		{"writes fail", func(p *clustertest.Peer) {
@@ -98,10 +98,13 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 		check("nothing", p)
 		check("neighbours' first the worst", r.Peers[1], "bad-one", "info-one")
 		check("nothing lent", r.Peers[3], "nothing-lent")
-		p.Net.Hears(1, &pinset.PeerState{Connected: true, LastSeen: time.Now().Add(time.Hour), Digest: [32]byte{1}})
+		p.Net.Hears(1, &pinset.PeerState{Connected: true, LastSeen: time.Now().Add(time.Hour), Heads: p.State.Summary().Heads, Digest: [32]byte{1}})
 		time.Sleep(time.Minute)
 		check("a short disagreement", p)
-		time.Sleep(3 * time.Minute)
+		for _, o := range r.Peers {
+			o.Says()
+		}
+		time.Sleep(10 * time.Minute)
 		check("a long disagreement", p, "disagreement")
 		p.Net.Hears(1, nil)
 		time.Sleep(time.Minute)
@@ -114,7 +117,7 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 
 		r.Split(0)
 		time.Sleep(time.Minute)
-		check("alone", p, "alone")
+		check("alone", p, "cut-off", "alone")
 		p.Net.Hears(1, &pinset.PeerState{Connected: true, LastSeen: time.Now()})
 		check("heard since", p, "members-offline")
 		memberstest.Must(t, 0, r.Peers[1].Leave(t.Context()))

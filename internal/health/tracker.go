@@ -188,8 +188,8 @@ func (t *Tracker) Judge(m Moment, found []Finding) []Finding {
 		if f.State != Firing && f.State != Hidden {
 			f.Severity = Note
 		}
-		if r := t.records[f.Problem()]; f.State == Muted {
-			f.MutedUntil = r.Mute.Until
+		if f.State == Muted {
+			f.MutedUntil = t.records[f.Problem()].Mute.Until
 			f.InOverview = false
 		}
 	}

@@ -63,7 +63,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			})
 
 			p.Expect(
-				testnettest.Command{Args: "health", Code: 7, Text: []string{tc.why, tc.do}},
+				testnettest.Command{Args: "health", Code: 0, Text: []string{"pending: ", tc.why, tc.do}},
 				testnettest.Command{Args: "add trouble_test.go", Code: 7, Text: []string{tc.why, tc.do}},
 				testnettest.Command{Args: "pin add " + testnettest.MissingCID, Code: 0, Text: []string{"accepted"}},
 			)
@@ -76,7 +76,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			})
 
 			p.Expect(
-				testnettest.Command{Args: "status", Code: 0, Text: []string{"error: the IPFS node does not work", tc.why, "1 item"}},
+				testnettest.Command{Args: "status", Code: 0, Text: []string{"pending: the IPFS node does not work", tc.why, "1 item"}},
 				testnettest.Command{Args: "status " + testnettest.MissingCID, Code: 0, Text: []string{": 0 of", tc.why}},
 				testnettest.Command{Args: "queue", Code: 0, Text: []string{"error: the IPFS node does not work", "1 waiting"}},
 			)

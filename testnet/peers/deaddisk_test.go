@@ -39,7 +39,7 @@ func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 		r.HeldBy(root, alice.ID(t), bob.ID(t))
 		disk.FailDisk()
 		time.Sleep(time.Minute)
-		if !bob.WarnsOf(t, "disk-away") || !alice.WarnsOf(t, "member-disk-away") {
+		if !bob.WaitsToWarnOf(t, "disk-away") || !alice.WaitsToWarnOf(t, "member-disk-away") {
 			t.Error(alice.Warnings(t), bob.Warnings(t))
 		}
 
@@ -50,7 +50,7 @@ func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 
 		disk.RestoreDisk()
 		time.Sleep(time.Minute)
-		if needed() != 0 || alice.WarnsOf(t, "member-disk-away") {
+		if needed() != 0 || alice.WaitsToWarnOf(t, "member-disk-away") {
 			t.Error("the copy does not count after the disk has returned")
 		}
 	})

@@ -179,7 +179,7 @@ func TestFollowFolder(t *testing.T) {
 		if err := os.Rename(dir, dir+".away"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := client.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name}); err == nil || !p.WarnsOf(t, "source-failed") {
+		if _, err := client.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name}); err == nil || !p.WaitsToWarnOf(t, "source-failed") {
 			t.Errorf("missing folder: %v, %+v", err, p.Warnings(t))
 		}
 
@@ -188,7 +188,7 @@ func TestFollowFolder(t *testing.T) {
 		awaitSource(t, p, name, "the last good version is held", func(s follow.Source) bool {
 			return s.State == follow.StateHeld && len(s.Versions) == 3 && s.Versions[1].Held != "" && s.Versions[1].Expires.IsZero()
 		})
-		if !p.WarnsOf(t, "source-held") || p.WarnsOf(t, "source-failed") {
+		if !p.WarnsOf(t, "source-held") || p.WaitsToWarnOf(t, "source-failed") {
 			t.Errorf("health shows %+v", p.Warnings(t))
 		}
 	}

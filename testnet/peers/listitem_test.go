@@ -56,7 +56,7 @@ func TestListIsOneItem(t *testing.T) {
 			if it := page.Items[0]; it.List == nil || it.State != state || page.Items[1].Pin.Name != "own" {
 				t.Errorf("%s: the items are %+v", when, page.Items)
 			}
-			if warns := p.WarnsOf(t, "copies-missing"); warns != state.IsAlarm() {
+			if warns := p.WarnsOf(t, "copies-missing") || p.WaitsToWarnOf(t, "copies-missing"); warns != state.IsAlarm() {
 				t.Errorf("%s: health warns: %t", when, warns)
 			}
 		}

@@ -129,6 +129,8 @@ func TestLossFailsHealthButNotReadiness(t *testing.T) {
 
 		check("at first", pinset.VerdictOK, http.StatusNoContent, http.StatusNoContent)
 		node.Stop()
+		check("while the node restarts", pinset.VerdictBusy, http.StatusServiceUnavailable, http.StatusNoContent)
+		time.Sleep(10 * time.Minute)
 		check("without the node", pinset.VerdictAttention, http.StatusServiceUnavailable, http.StatusServiceUnavailable)
 		node.Start()
 		k := p.AddNamed(t, "letter", "Dear all")

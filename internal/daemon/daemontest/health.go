@@ -34,3 +34,9 @@ func Finding(t *testing.T, p *Peer, code string) *health.Finding {
 	}
 	return nil
 }
+
+// WaitsToWarnOf reports whether the peer has a pending problem with this code.
+func (p *Peer) WaitsToWarnOf(t *testing.T, code string) bool {
+	f := Finding(t, p, code)
+	return f != nil && f.State == health.Pending
+}

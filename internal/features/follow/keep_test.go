@@ -445,7 +445,7 @@ func TestShortSpaceRemovesNoVersion(t *testing.T) {
 	if s := m.sync("Photos"); len(s.Versions) != 2 || !s.Versions[1].Expires.IsZero() || m.warnings() != "old-versions" {
 		t.Fatalf("%+v, %+v", s, m.Health())
 	}
-	if f := m.Health()[1]; !strings.Contains(f.Title, "up to 5") || !strings.Contains(f.Advice, `pinfold pin rm "Photos" --version 1`) {
+	if f := m.Health()[1]; !strings.Contains(f.Title, "up to 5") || !strings.Contains(f.Advice, `pinfold pin rm Photos --version 1`) {
 		t.Errorf("%+v", f)
 	}
 }

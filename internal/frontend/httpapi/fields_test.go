@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,6 +27,9 @@ func fill(t *testing.T, v reflect.Value) {
 		v.Set(reflect.ValueOf(time.Now().Add(time.Hour).UTC().Truncate(time.Second)))
 		return
 	case pinset.Adders: // only stored, and never sent
+		return
+	case health.Finding: // the fields for the tracker are not sent
+		v.Set(reflect.ValueOf(health.Finding{Code: "x", Severity: "x", Title: "x", Subject: "x", Count: 1, State: "x", InOverview: true}))
 		return
 	case pinset.Raid:
 		v.SetUint(4<<8 | 2)

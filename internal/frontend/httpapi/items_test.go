@@ -10,7 +10,6 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,7 +22,6 @@ func TestOverviewAndItems(t *testing.T) {
 	defer alice.Close()
 
 	fill(t, reflect.ValueOf(&s.overview).Elem())
-	s.overview.Findings = []health.Finding{{Code: "lost", Severity: health.Error, State: health.Firing}} // some other fields are not in JSON
 	it := &s.overview.Fetching[0]
 	it.Pin.CID = testCID("x")
 	got, err := client.Get(t.Context(), c, overview.Get)

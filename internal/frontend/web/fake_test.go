@@ -410,6 +410,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			break
 		}
 		lines = append(lines, []history.MassRemoval{{By: a.members[1].ID, Name: "attic", Since: time.Now(), Pins: len(a.removed), Of: uint64(len(a.items) + len(a.removed))}})
+	case "POST /health/mutes/disk-reserve":
+		lines = append(lines, health.Finding{State: health.Muted})
 	case "POST /trash/accept":
 		a.findings = nil
 		lines = append(lines, pinset.Amount{Copies: 1, Bytes: 2 * gb})

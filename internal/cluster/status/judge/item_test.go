@@ -14,7 +14,7 @@ import (
 
 func TestStateOfAnItem(t *testing.T) {
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
-	monday, justNow := now.Add(-66*time.Hour), now.Add(-time.Minute)
+	monday, justNow := now.Add(-73*time.Hour), now.Add(-time.Minute)
 	at := func(id peer.ID, s pinset.Status) pinset.Holding {
 		return pinset.Holding{Peer: id, Assigned: true, Local: pinset.Local{Status: s, Since: monday}}
 	}

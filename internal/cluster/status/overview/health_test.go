@@ -43,7 +43,9 @@ func TestMissingCopiesAreReportedAfterAWhile(t *testing.T) {
 		memberstest.Must(t, 0, p.ScanCopies(t.Context()))
 		want("a second one", health.Info, "2 items are waiting")
 		time.Sleep(time.Hour)
-		want("after an hour", health.Warning, "2 items are waiting")
+		want("after an hour", health.Note, "2 items are waiting")
+		time.Sleep(10 * time.Minute)
+		want("when that has lasted", health.Warning, "2 items are waiting")
 		for _, o := range r.Peers {
 			o.Says()
 		}
@@ -185,13 +187,13 @@ func TestNothingIsSafeWithTwoOfThreeMembersDown(t *testing.T) {
 		r.Split(0)
 		check("just after the start", pinset.StateUnknown, pinset.VerdictBusy)
 		time.Sleep(time.Minute)
-		check("later", pinset.StateUnknown, pinset.VerdictBusy) // it has the item itself
+		check("later", pinset.StateUnknown, pinset.VerdictBusy)
 		time.Sleep(judge.MaxOffline)
-		check("after a day", pinset.StateUnknown, pinset.VerdictUnknown)
+		check("after three days", pinset.StateUnknown, pinset.VerdictUnknown)
 	})
 }
 
-func TestHealthWarnsAsSoonAsTheOverviewDoes(t *testing.T) {
+func TestHealthWarnsTenMinutesAfterTheOverviewDoes(t *testing.T) {
 	for _, members := range []int{1, 2} {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, members)
@@ -200,7 +202,9 @@ func TestHealthWarnsAsSoonAsTheOverviewDoes(t *testing.T) {
 			for _, o := range r.Peers {
 				o.Says()
 			}
-			if o := memberstest.Value(p.Overview(t.Context())); o.State != pinset.StateShortOfCopies || !hasWarning(t, p) {
+			o := memberstest.Value(p.Overview(t.Context()))
+			time.Sleep(10 * time.Minute)
+			if o.State != pinset.StateShortOfCopies || !hasWarning(t, p) {
 				t.Errorf("%d members: the overview says %s, and health %+v", members, o.State, p.Health(t.Context()))
 			}
 		})
@@ -215,7 +219,7 @@ func TestIncompleteStateIsNeverSafe(t *testing.T) {
 		r.Pin0(pinset.Replication{Min: 2, Max: 2})
 		check := func(when string, state pinset.State, title string) {
 			t.Helper()
-			if o := memberstest.Value(p.Overview(t.Context())); o.State != state || o.Title != title || o.Verdict.Passes() != (state == pinset.StateSafe) {
+			if o := memberstest.Value(p.Overview(t.Context())); o.State != state || o.Title != title || (o.Verdict == pinset.VerdictOK) != (state == pinset.StateSafe) {
 				t.Errorf("%s: %s, %q", when, o.State, o.Title)
 			}
 		}

@@ -81,7 +81,7 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 		}
 
 		w.Named = w.Named || slices.Contains(p.Include, h.cfg.Self)
-		w.Mirrored = w.Mirrored || view.Mirrors(h.cfg.Self, it, at)
+		w.Mirrored = w.Mirrored || view.Mirrors(h.cfg.Self, it)
 		needed = needed || rank < at.Required || w.Named || h.takesOver(ctx, p, at, rank)
 		w.Required = w.Required || rank < at.Required
 		if w.Depth == ledger.Nothing || p.Priority.Before(w.Priority) {
