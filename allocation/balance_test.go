@@ -138,6 +138,7 @@ func TestSolvedSharesAreTheTargets(t *testing.T) {
 }
 
 func TestCountedSharesAreTheTargets(t *testing.T) {
+	tiertest.Second(t, "allocates very many pins")
 	items := amount(t, 25_000, 250_000, 1_000_000)
 	for _, c := range []struct{ n, r int }{{5, 2}, {5, 4}, {10, 1}, {10, 3}, {30, 3}, {100, 2}, {100, 3}, {100, 4}} {
 		d := dice(c.n*10 + c.r)
@@ -215,6 +216,7 @@ func estimate(sample []float64) (mean, half float64) {
 // GiB are cut into shards of 256 MiB. The table in the specification is for items that
 // are all cut into such shards.
 func TestMembersAreNotOverfull(t *testing.T) {
+	tiertest.Second(t, "allocates very many pins")
 	none := func(*View, *plan) {}
 	for _, c := range []struct {
 		n, clusters int
@@ -288,6 +290,7 @@ func moved(d *dice, items, r int, a, b *View) (copies, least float64) {
 }
 
 func TestAChangeMovesLittleMoreThanItMust(t *testing.T) {
+	tiertest.Second(t, "allocates very many pins")
 	items := amount(t, 10_000, 20_000, 200_000)
 	for _, c := range []struct {
 		n   int

@@ -53,6 +53,7 @@ func unevenness(v *View, items []Item, copies int) (worst float64) {
 // the worst member is 5 to 12 % away from its share. With a Balancer
 // it is at most 5 %, also when many peers pin and when a member has joined since.
 func TestChoicesFillTwentyPeersEvenly(t *testing.T) {
+	tiertest.Second(t, "allocates very many pins")
 	const copies, within = 3, 0.05
 	for _, authors := range []int{1, 5, 20} {
 		for seed := range amount(t, 1, 3, 100) {

@@ -35,6 +35,7 @@ var errFault = errors.New("the disk fails")
 // The disk reports an error although it has made the next epoch current. The peer
 // continues in the new epoch, and can begin the next one without a restart.
 func TestEpochBeginsDespiteError(t *testing.T) {
+	tiertest.Second(t, "takes seconds")
 	synctest.Test(t, func(t *testing.T) {
 		c := gathered(t, 3, nil)
 		defer c.end()

@@ -33,6 +33,7 @@ func next(t *testing.T, f *crdtstate.Feed) pinset.Changes {
 }
 
 func TestFeed(t *testing.T) {
+	tiertest.Second(t, "takes seconds")
 	c := crdtstatetest.New(t, 2)
 	s := c.All()
 	f := s[1].Subscribe()

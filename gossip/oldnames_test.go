@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 func TestEveryOldSecretGetsItsTurn(t *testing.T) {
@@ -62,6 +63,7 @@ func (p *testPeer) publishNow(t *testing.T) {
 }
 
 func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
+	tiertest.Second(t, "takes seconds")
 	t.Parallel()
 	for name, absent := range map[string]bool{"a member": false, "removed for its absence": true} {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // sendWithoutReading sends requests on many streams and reads no answers. It returns the
@@ -41,6 +42,7 @@ func inUse() uint64 {
 // A member sends requests on a hundred streams and never reads the answers. Memory and
 // goroutines must stay bounded, and other members must be served.
 func TestPeerThatNeverReadsUsesFewResources(t *testing.T) {
+	tiertest.Second(t, "takes seconds")
 	const streams, statusReport = 100, 400 << 10
 	c := newTestClusterOverTCP(t, 3) // not parallel, because it counts goroutines
 	for _, tc := range []struct {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -65,6 +66,7 @@ func TestMembersWithTheSameName(t *testing.T) {
 // TestFollowEventsWhileThePeerRestarts checks that `pinfold events --follow` continues
 // with the next event after the peer has restarted.
 func TestFollowEventsWhileThePeerRestarts(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -50,6 +51,7 @@ func TestGCKeepsTheBlocksThatAVersionHasFromItsBase(t *testing.T) {
 }
 
 func TestPinWithABase(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	t.Run("embedded", func(t *testing.T) { testPinWithABase(t, testNode(t)) })
 	t.Run("Kubo", func(t *testing.T) { testPinWithABase(t, kubo(t)) })

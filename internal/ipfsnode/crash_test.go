@@ -315,6 +315,7 @@ func acknowledged(pins map[string]string, output, script []string) (interrupted 
 }
 
 func TestCancelledPinContinuesWhereItStopped(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	source := testNode(t)
 	dir := t.TempDir()

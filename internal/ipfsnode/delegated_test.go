@@ -14,10 +14,12 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestDelegatedRouterFindsProvider(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	provider, bootstrap := testNode(t), testNode(t)
 	root := add(t, provider, file(noise(1, 1000)), pinset.AddOptions{CIDVersion: 1}, "")

@@ -20,6 +20,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 	"github.com/pinfold/pinfold/internal/network/trustless"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -39,6 +40,7 @@ func TestFetchOverWebSocket(t *testing.T) {
 }
 
 func TestHTTPSProviders(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	source, member := testNode(t), testNode(t).swarm.host
 	root := add(t, source, file(noise(1, 1000)), pinset.AddOptions{CIDVersion: 1}, "")

@@ -266,6 +266,7 @@ func TestReconnectsToMembers(t *testing.T) {
 }
 
 func TestDirectoryIsLocked(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	n := testNode(t)
 	if _, err := New(config(n.cfg.Dir)); pinset.KindOf(err) != pinset.KindUnavailable {

@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 func TestAnotherProcessIsBlamedOnlyForItsLock(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	locked, damaged := t.TempDir(), t.TempDir()
 	other, err := openPins(locked)

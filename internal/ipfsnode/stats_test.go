@@ -7,11 +7,13 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestNetworkStats(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	a, b := testNode(t), testNode(t)
 	connect(t, b, a)
@@ -35,6 +37,7 @@ func TestNetworkStats(t *testing.T) {
 }
 
 func TestExchangedBytesOfMembersAndOthers(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
 	t.Parallel()
 	a, b := testNode(t), testNode(t, func(c *Config) { c.Allowed = func(peer.ID) bool { return false } })
 	connect(t, b, a)

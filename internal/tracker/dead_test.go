@@ -56,6 +56,7 @@ func (r *rig) goodTime(dead int, before time.Duration, sizes []uint64) time.Dura
 // 10,000 CIDs without a provider delay 100 CIDs with one by less than a tenth, whenever
 // they were pinned.
 func TestDeadCIDsDelayGoodOnesByLessThanATenth(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(7, 8))
 	for i := range tiertest.Pick[int64](t, 1, 6) {

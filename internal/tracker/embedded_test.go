@@ -18,6 +18,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/internal/ipfsnode"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -150,6 +151,7 @@ func TestAnEmbeddedNodeNeverHasAByteTooMuch(t *testing.T) {
 // Two pins have lost a block, and no other node has it. The blocks that are left count
 // towards the disk quota, and nothing else does.
 func TestRepairOfDamagedPinsStaysWithinQuota(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	const size, lent = 10 << 20, 60 << 20
 	dir := t.TempDir()
 	node, r := embeddedNodeIn(t, dir), newRig(t)

@@ -152,6 +152,7 @@ func TestRemovedRescueCountsAsRoomAfterItsHour(t *testing.T) {
 
 // No remnants.Controller runs, so the remnant gets no pin by itself.
 func TestRemnantIsAsFreshAsItsItem(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	for name, tc := range map[string]struct {
 		rescued bool
 		listed  bool          // the remnant has had a pin, and is in the trash before its item

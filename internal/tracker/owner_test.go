@@ -13,6 +13,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -198,6 +199,7 @@ func TestLostPinIsFetchedAgain(t *testing.T) {
 }
 
 func TestModes(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	for _, tc := range []struct {
 		name string
 		do   func(r *rig, p pinset.Pin)

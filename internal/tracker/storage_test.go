@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -24,6 +25,7 @@ import (
 // A node that cannot write does not count as offline. Each item shows the reason, and the
 // health finding says what to do. Once the node can write again, everything is pinned.
 func TestReadOnlyNodeIsNotOffline(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	for _, tc := range []struct {
 		code string
 		err  error

@@ -56,6 +56,7 @@ func TestEveryRemovalGoesIntoTheTrash(t *testing.T) {
 }
 
 func TestTrashCountsAsUsedUntilItsTimeIsOver(t *testing.T) {
+	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
 		r.cfg.TrashPeriod, r.cfg.Lent = func() time.Duration { return 5 * time.Hour }, func() uint64 { return 1500 }

@@ -241,6 +241,7 @@ func TestRepairSurvivesAnotherLoss(t *testing.T) {
 
 // A root declares 1 kB for a file that is larger than what any member lends.
 func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		const lent = 2_000_000

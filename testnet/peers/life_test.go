@@ -72,6 +72,7 @@ func TestLiveSettingsReachOthers(t *testing.T) {
 }
 
 func TestSettingsThatNeedRestart(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 1, nil)
 		p := r.Peers[0]
@@ -217,6 +218,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 }
 
 func TestAdminCommandsOnRunningPeers(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
@@ -248,6 +250,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 }
 
 func TestSharedIPFSNodeIsReported(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
@@ -308,6 +311,7 @@ func TestOfflineMemberIsEvictedAndComesBack(t *testing.T) {
 
 // TestPinWithUnknownTagWaitsForMember pins with a tag that no member has yet.
 func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
@@ -341,6 +345,7 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 // TestMoreCopiesThanMembers asks for more copies than there are members. The pin is
 // accepted and reported as short, until another member joins.
 func TestMoreCopiesThanMembers(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
@@ -367,6 +372,7 @@ func TestMoreCopiesThanMembers(t *testing.T) {
 }
 
 func TestPauseSurvivesRestart(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
@@ -461,6 +467,7 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 // While a pin update waits for copies of the new version, somebody pins the old version
 // again. The update must not remove it.
 func TestPinUpdateKeepsOldVersionIfPinnedAgain(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		ann, bob := r.Peers[0], r.Peers[1]

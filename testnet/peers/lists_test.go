@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -133,6 +134,7 @@ func TestListFromAddToRestore(t *testing.T) {
 }
 
 func TestRemovalOfALongOldListNeedsForce(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		p := daemontest.New(t, 1, nil).Peers[0]
@@ -154,6 +156,7 @@ func TestRemovalOfALongOldListNeedsForce(t *testing.T) {
 }
 
 func TestPathsAndLinks(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -203,6 +206,7 @@ func TestPathsAndLinks(t *testing.T) {
 }
 
 func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := newRig(t, nil)

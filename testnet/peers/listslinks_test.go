@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -81,6 +82,7 @@ func TestTokensWithADeadPictureArePartlySaved(t *testing.T) {
 }
 
 func TestRowWithTooFewCopiesIsShortAndHasASize(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		one := daemontest.SimulatedCID(1)
@@ -94,6 +96,7 @@ func TestRowWithTooFewCopiesIsShortAndHasASize(t *testing.T) {
 }
 
 func TestReadingTriesAPathLiterallyAndThenAsAURL(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		p := newRig(t, nil).Peers[0]

@@ -24,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/program"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -147,6 +148,7 @@ func inviteFrom(t *testing.T, c *client.Client) string {
 }
 
 func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	o := computerOptions(t, "ann")
 	most := pinset.FormatSize(daemontest.Must(disk.Free(string(o.Dir))) / 10 * 7)
@@ -186,6 +188,7 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 }
 
 func TestFurtherPeersGetFreePorts(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	busy := daemontest.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer busy.Close()
@@ -209,6 +212,7 @@ func TestFurtherPeersGetFreePorts(t *testing.T) {
 
 // The first peer's addresses lead to its own ports, where the links of another cluster do not work.
 func TestFurtherPeersDoNotInheritPublicAddresses(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	o := computerOptions(t, "ann")
 	o.Flags["api.url"], o.Flags["gateway.url"] = "https://pins.example.org", "https://files.example.org"
@@ -221,6 +225,7 @@ func TestFurtherPeersDoNotInheritPublicAddresses(t *testing.T) {
 }
 
 func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	o := computerOptions(t, "")
 	delete(o.Flags, "name")
@@ -242,6 +247,7 @@ func TestNewPeerAsksForNamesAndSpace(t *testing.T) {
 }
 
 func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	const all = "add,files,gc,pin,read"
 	type cluster struct {
@@ -269,6 +275,7 @@ func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
 }
 
 func TestStopDuringARestartIsNoError(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	friend := computerOptions(t, "bob")
 	runComputer(t, friend, "choir")

@@ -271,6 +271,7 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 }
 
 func TestRotateSecret(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
@@ -297,6 +298,7 @@ func TestRotateSecret(t *testing.T) {
 }
 
 func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)

@@ -15,10 +15,12 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // Each block of these DAGs is fine, but a reader must not keep all of them. They have no end.
 func TestEndlessFoldersAreRefused(t *testing.T) {
+	tiertest.Second(t, "takes seconds")
 	endless := func(data []byte, names ...string) ipld.DAGService {
 		return unixfs.NewReader(1, func(_ context.Context, k cid.Cid) ([]byte, error) {
 			nd := merkledag.NodeWithData(data)

@@ -9,11 +9,14 @@ import (
 	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 func hashOf(i int) multihash.Multihash { return block(i, 8).Cid().Hash() }
 
 func TestLeafTableKnowsWhatWasAddedAndNothingElse(t *testing.T) {
+	tiertest.Second(t, "takes seconds")
 	const count = 3000
 	for name, spoil := range map[string]func(path string, size int64) error{
 		"intact":  func(string, int64) error { return nil },
