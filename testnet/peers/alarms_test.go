@@ -263,3 +263,37 @@ func (l *life) ruinFolder() []*person {
 	l.folders = l.folders[1:]
 	return l.people[:1]
 }
+
+// Two of four members cannot remove the others for absence.
+func TestCopiesOfSilentMembersStopCounting(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, map[string]string{"network.heartbeat": "60s"})
+		keptIn(r, 5, 3)
+		time.Sleep(time.Minute)
+		r.End(r.Peers[2])
+		r.End(r.Peers[3])
+
+		after := func(off, on time.Duration, want pinset.State) {
+			t.Helper()
+			r.End(r.Peers[0])
+			r.End(r.Peers[1])
+			time.Sleep(off)
+			r.Run(r.Peers[0])
+			r.Run(r.Peers[1])
+			time.Sleep(on)
+			if o := overviewOf(t, r.Peers[0]); o.State != want {
+				t.Errorf("after %s off and %s on, the state is %s, want %s: %+v", off, on, o.State, want, o.Obstacles)
+			}
+		}
+		after(29*24*time.Hour, 15*time.Minute, pinset.StateSafe)
+		after(24*time.Hour, 15*time.Minute, pinset.StateShortOfCopies)
+		after(time.Hour, 2*time.Minute, pinset.StateShortOfCopies)
+		if have := held(t, r.Peers[:2], 5); slices.Min(have) < 2 {
+			t.Errorf("the members that are left have %v copies, want 2 of each", have)
+		}
+
+		r.Run(r.Peers[2])
+		after(0, 15*time.Minute, pinset.StateSafe)
+	})
+}

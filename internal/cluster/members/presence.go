@@ -57,6 +57,7 @@ func (o outages) equal(p outages) bool {
 		maps.Equal(o.absent, p.absent) &&
 		maps.Equal(o.doubted, p.doubted) &&
 		maps.Equal(o.unable, p.unable) &&
+		maps.Equal(o.uncounted, p.uncounted) &&
 		maps.Equal(o.asleep, p.asleep)
 }
 
