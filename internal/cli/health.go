@@ -70,7 +70,12 @@ func changeMute(endpoint api.Endpoint[overview.MuteRequest, health.Finding]) cli
 		if err != nil {
 			return err
 		}
-		return printResult(c, f, wrap(gravity(f)+": "+f.Title, 2))
+
+		done := "not muted"
+		if f.State == health.Muted {
+			done = gravity(f)
+		}
+		return printResult(c, f, wrap(done+": "+f.Title, 2))
 	})
 }
 

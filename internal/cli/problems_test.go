@@ -26,6 +26,7 @@ const problemsIntro = `# Problems
 
 These are the codes that *pinfold health* prints. [Get told when something is wrong](guide/monitoring.md) explains
 delays, messages and mutes. A word in capitals stands for a name or a number. A code can have several stages.
+Unless a row says otherwise, an alarm is for the computer that has the problem and for the admins. The others get a note.
 `
 
 func TestProblemsAreDocumented(t *testing.T) {

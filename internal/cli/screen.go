@@ -157,12 +157,13 @@ func (s *screen) verdict() string {
 // titleHasCounts reports whether all items have one state, and the title says which.
 func (s *screen) titleHasCounts() bool {
 	o := &s.overview
-	for state := range o.Counts {
-		if !strings.Contains(o.Title, state.Words()) && o.Verdict != pinset.VerdictAlone {
-			return false
-		}
+	switch {
+	case len(o.Counts) != 1, o.Verdict == pinset.VerdictUnknown, o.IsAboutSource():
+		return false
+	case o.State == pinset.StateSafe:
+		return !o.Volunteer && o.Fewest != 1
 	}
-	return len(o.Counts) == 1
+	return len(o.About) > 0 || o.Verdict == pinset.VerdictAlone
 }
 
 // counts returns a text such as "12 items: 10 safe, 2 not found".
@@ -269,7 +270,12 @@ func (s *screen) causes() (entries []string) {
 		if isHere {
 			helper = ""
 		}
-		entries = append(entries, s.entry(o.Reasons[reason].String()+": "+reason.Text(subject), reason.Cure(helper)))
+
+		cure := reason.Cure(helper)
+		if reason == pinset.ReasonOffline && !o.IsAboutAlarm() { // they may just be asleep
+			cure = pinset.Todo{}
+		}
+		entries = append(entries, s.entry(o.Reasons[reason].String()+": "+reason.Text(subject), cure))
 	}
 	return entries
 }

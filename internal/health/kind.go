@@ -26,8 +26,9 @@ type Kind struct {
 	// HiddenBy has the codes of the problems that cause this one, or say the same about the same computer.
 	HiddenBy []string
 
-	AffectsAll bool // whether it also hides problems on other computers
-	InOverview bool // see Finding.InOverview
+	CountsLosses bool // whether each rise of its count is worse, as for an error
+	AffectsAll   bool // whether it also hides problems on other computers
+	InOverview   bool // see Finding.InOverview
 
 	Title   string
 	Detail  string

@@ -1,6 +1,12 @@
 package health
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pinfold/pinfold/pinset"
+)
 
 // mute says that a person has accepted a problem as it was.
 type mute struct {
@@ -36,7 +42,7 @@ func (t *Tracker) updateMute(r *record, now time.Time) {
 			t.setMute(r, mute{ByCommand: true})
 		}
 	case r.Mute.ByCommand && f.IsConfirmed:
-	case r.Mute.ByCommand, f.level().isWorseThan(r.Mute.level):
+	case r.Mute.ByCommand, f.isWorseThan(r.Mute.level):
 		r.Told = nil
 		t.endMute(r, "because it has got worse")
 	case !r.Mute.Until.IsZero() && !now.Before(r.Mute.Until):
@@ -53,4 +59,16 @@ func (t *Tracker) setMute(r *record, m mute) {
 func (t *Tracker) endMute(r *record, why string) {
 	r.Mute = nil
 	t.note(r, EventUnmuted, "no longer muted, "+why+": "+r.last.Title)
+}
+
+// withoutMute leaves out the line of a cure that advises a mute.
+func withoutMute(cure pinset.Todo) pinset.Todo {
+	i := slices.IndexFunc(cure.Actions, func(a pinset.Action) bool { return a.Kind == pinset.DoHealthMute })
+	if i < 0 {
+		return cure
+	}
+
+	hasMute := func(line string) bool { return strings.HasSuffix(line, cure.Actions[i].String()) }
+	lines := slices.DeleteFunc(strings.Split(cure.Advice, "\n"), hasMute)
+	return pinset.Todo{Advice: strings.Join(lines, "\n"), Actions: slices.Delete(slices.Clone(cure.Actions), i, i+1)}
 }

@@ -16,14 +16,30 @@ type level struct {
 
 func (f Finding) level() level { return level{f.Severity, f.Count} }
 
-func (l level) isWorseThan(before level) bool {
+func (f Finding) isWorseThan(before level) bool {
 	switch {
-	case l.Severity != before.Severity:
-		return l.Severity.AtLeast(before.Severity)
-	case l.Severity == Error:
-		return l.Count > before.Count
+	case f.Severity != before.Severity:
+		return f.Severity.AtLeast(before.Severity)
+	case f.Severity == Error, f.Kind.CountsLosses:
+		return f.Count > before.Count
 	}
-	return l.Count >= max(2*before.Count, before.Count+leastRise)
+	return f.Count >= max(2*before.Count, before.Count+leastRise)
+}
+
+// noteImprovement lowers the counts that were told and accepted, so that new trouble below the old peak
+// is worse. A count can also fall because a member is asleep, unless it counts losses.
+func (r *record) noteImprovement(m Moment) {
+	seesAll := len(m.Unheard) == 0 || r.last.Kind.CountsLosses
+	if !seesAll || !m.isSettled() || m.Now.Sub(r.counted) < settleTime {
+		return
+	}
+
+	if r.Told != nil {
+		r.Told.Count = min(r.Told.Count, r.last.Count)
+	}
+	if r.Mute != nil {
+		r.Mute.Count = min(r.Mute.Count, r.last.Count)
+	}
 }
 
 // message is the last event that has told of a problem.
@@ -82,7 +98,7 @@ func (r *record) isNews(now time.Time) bool {
 	switch {
 	case r.Told == nil, !r.Told.Severity.AtLeast(r.last.Severity):
 		return true
-	case r.last.level().isWorseThan(r.Told.level):
+	case r.last.isWorseThan(r.Told.level):
 		return now.Sub(r.Told.At) >= worseInterval
 	}
 	return now.Sub(r.Told.At) >= repeatInterval

@@ -42,8 +42,9 @@ type record struct {
 	Mute      *mute     `json:"mute,omitempty"`
 	IsUnmuted bool      `json:"unmuted,omitempty"` // whether a person has ended a mute, so that no command begins another
 
-	last Finding       // as its check has last returned it; zero after a restart
-	gone time.Duration // for how long the checks could have found it since then
+	last    Finding       // as its check has last returned it; zero after a restart
+	gone    time.Duration // for how long the checks could have found it since then
+	counted time.Time     // when its count has last changed
 }
 
 // Moment describes the peer at the time of a look at its problems.
@@ -117,6 +118,9 @@ func (t *Tracker) see(m Moment, f Finding) {
 		t.put(r)
 	}
 
+	if f.Count != r.last.Count {
+		r.counted = m.Now
+	}
 	r.last = f
 	r.Peer = f.Peer
 	r.gone = 0
@@ -130,6 +134,7 @@ func (t *Tracker) see(m Moment, f Finding) {
 	if isDue && r.Fired.IsZero() {
 		r.Fired = m.Now
 	}
+	r.noteImprovement(m)
 	t.updateMute(r, m.Now)
 }
 
@@ -191,6 +196,7 @@ func (t *Tracker) Judge(m Moment, found []Finding) []Finding {
 		if f.State == Muted {
 			f.MutedUntil = t.records[f.Problem()].Mute.Until
 			f.InOverview = false
+			f.Todo = withoutMute(f.Todo)
 		}
 	}
 

@@ -170,6 +170,7 @@ func TestWorseIsNews(t *testing.T) {
 		"a small count must rise by 20": {held, 1, 20, 21},
 		"a large count must double":     {held, 100, 199, 200},
 		"each rise of an error counts":  {lost, 5, 5, 6},
+		"each further removal counts":   {&Kind{Severity: Warning, CountsLosses: true}, 16, 16, 17},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newComputer(t)
@@ -181,6 +182,19 @@ func TestWorseIsNews(t *testing.T) {
 			c.off(day).run(time.Hour, f.Counting(1000)).want(Firing, f.Title)
 		})
 	}
+}
+
+func TestNewLossBelowTheOldPeakIsNews(t *testing.T) {
+	c := newComputer(t)
+	f := lost.Found(nil)
+	c.run(day, f.Counting(5)).want(Firing, "lost")
+	c.run(time.Hour, f.Counting(1)).run(time.Hour, f.Counting(3)).want(Firing, "lost")
+
+	c.Mute(f.Problem(), time.Time{})
+	c.Unheard = []peer.ID{bob}
+	c.run(time.Hour, f.Counting(1)).run(time.Hour, f.Counting(3)).want(Muted)
+	c.Unheard = nil
+	c.run(time.Hour, f.Counting(1)).run(time.Hour, f.Counting(2)).want(Firing, "lost")
 }
 
 func TestLostMessageIsSentAgain(t *testing.T) {

@@ -78,7 +78,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			p.Expect(
 				testnettest.Command{Args: "status", Code: 0, Text: []string{"pending: the IPFS node does not work", tc.why, "1 item"}},
 				testnettest.Command{Args: "status " + testnettest.MissingCID, Code: 0, Text: []string{": 0 of", tc.why}},
-				testnettest.Command{Args: "queue", Code: 0, Text: []string{"error: the IPFS node does not work", "1 waiting"}},
+				testnettest.Command{Args: "queue", Code: 0, Text: []string{"pending: the IPFS node does not work", "1 waiting"}},
 			)
 		})
 	}

@@ -97,13 +97,21 @@ func (rp *Reporter) Spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 
 // absentHolders returns the offline members that have had the item, although their copies no longer count.
 // They have been away for too long, or the policy has changed since their last report. Or they are in doubt,
-// and their namesake may have taken the item from their share.
+// and their namesake may have taken the item from their share. Or they have uploaded it, and were switched off
+// before their next report.
 func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (out []peer.ID) {
 	doubted := rp.members.Doubted()
 	for id := range offline {
 		isAssigned := slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id && h.Assigned })
 		hasHad := func(p pinset.Pin) bool { return rp.reports.CoveredEarlier(ctx, p, id) }
-		if (isAssigned || doubted[id]) && slices.ContainsFunc(s.Pins, hasHad) {
+		hasJustUploaded := func(p pinset.Pin) bool {
+			r := rp.reports.Latest(id)
+			isUploader := p.Size > 0 && p.By.Overlaps(pinset.AddersOf(id))
+			return isUploader && (r == nil || !rp.reports.Knows(ctx, r, p.Key()))
+		}
+
+		wasHolder := (isAssigned || doubted[id]) && slices.ContainsFunc(s.Pins, hasHad)
+		if wasHolder || slices.ContainsFunc(s.Pins, hasJustUploaded) {
 			out = append(out, id)
 		}
 	}

@@ -241,7 +241,19 @@ func (r *Recorder) add(ctx context.Context, now time.Time, e health.Event) error
 	for _, text := range []*string{&e.Text, &e.Detail, &e.Name} { // replace control characters, because names of members and pins can contain them
 		*text = strings.Join(strings.FieldsFunc(*text, unicode.IsControl), " ")
 	}
+	e.Advice = oneCommandPerLine(e.Todo)
 	return r.Add(ctx, e)
+}
+
+// oneCommandPerLine returns advice in which nothing follows a command on its line, so that people can copy
+// it from a message.
+func oneCommandPerLine(todo pinset.Todo) string {
+	texts := todo.Split()
+	out := texts[0]
+	for i, action := range todo.Actions {
+		out += action.String() + "\n" + strings.TrimLeft(texts[i+1], " ,;.\n")
+	}
+	return strings.TrimSpace(out)
 }
 
 // areVersionsOfOneItem reports whether items lists all of several pins, and they have one name.

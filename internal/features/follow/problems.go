@@ -44,7 +44,7 @@ var (
 	})
 
 	ProblemHeld = health.Declare(health.Kind{
-		Code: "source-held", Severity: health.Warning,
+		Code: "source-held", Severity: health.Warning, CountsLosses: true,
 		Title:   `source "{source}" has lost much at once{stays}`,
 		Cure:    pinset.Advise("get the files back. If the loss was intended: %s", pinset.DoFollowSyncForce.With("{source}")),
 		Meaning: "a source has lost much at once, and the cluster keeps that",
@@ -62,7 +62,7 @@ var (
 		HiddenBy: []string{"cut-off", "source-inactive"},
 		Title:    `source "{source}" has not been saved for over two weeks`,
 		Detail:   "what has changed since then is only on the computer of {member}",
-		Cure:     pinset.Advise("ask {member} to switch that computer on, and to look at its problems"),
+		Cure:     pinset.Advise("ask {member} to switch that computer on. If its next look at the source does not end this, its list of problems says why"),
 	})
 
 	kindIncomplete = health.Declare(health.Kind{

@@ -22,15 +22,15 @@ var (
 	})
 
 	kindMassRemoval = health.Declare(health.Kind{
-		Code: MassRemovalCode, Severity: health.Warning,
+		Code: MassRemovalCode, Severity: health.Warning, CountsLosses: true,
 		Title:   "{member} has {removed} {number} of {items}",
-		Cure:    pinset.Advise("to undo this: %s\nIf it was intended, end this warning, which deletes nothing: %s\nOr an admin can free the space, which ends the undo: %s", pinset.DoPinRestore.With("--by", "{id}", "--since", "{time}"), pinset.DoHealthMute.With(MassRemovalCode, "{member}"), pinset.DoTrashEmpty),
+		Cure:    pinset.Advise("to undo this: %s\nIf it was intended, and the data may stay in the trash: %s\nAn admin can also delete the data for good: %s", pinset.DoPinRestore.With("--by", "{id}", "--since", "{time}"), pinset.DoHealthMute.With(MassRemovalCode, "{member}"), pinset.DoTrashEmpty),
 		Meaning: "a member has removed many items, or put them at risk",
 	})
 
 	kindPolicyLowered = health.Declare(health.Kind{
 		Code: MassRemovalCode, Severity: health.Warning,
 		Title: "an admin has changed the policy, so that items need only one copy",
-		Cure:  pinset.Advise("an admin can undo this: %s\nIf it was intended, end this warning, which deletes nothing: %s\nOr an admin can free the space, which ends the undo: %s", pinset.DoPolicySetReplication.With("{copies}"), pinset.DoHealthMute.With(MassRemovalCode, policySubject), pinset.DoTrashEmpty),
+		Cure:  pinset.Advise("an admin can undo this: %s\nIf it was intended, and the data may stay in the trash: %s\nAn admin can also delete the data for good: %s", pinset.DoPolicySetReplication.With("{copies}"), pinset.DoHealthMute.With(MassRemovalCode, policySubject), pinset.DoTrashEmpty),
 	})
 )

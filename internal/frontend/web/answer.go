@@ -55,7 +55,8 @@ var (
 	addFiles      = action{"Add files", "/web/add"}
 )
 
-// answer explains the verdict in v.Overview. Whatever words it chooses, the colour is that of the verdict.
+// answer explains the verdict in v.Overview. Whatever words it chooses, the colour is that of the verdict,
+// or grey if the title is about a muted problem.
 func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 	o := &v.Overview
 	a := answerTo(o, v.Now, v.DiskIsFull())
@@ -80,6 +81,10 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 	}
 
 	a.Tone = tones[o.Verdict]
+	if o.Verdict == pinset.VerdictNoted && (o.IsAboutAlarm() || o.CutOff) { // green would call them safe
+		a.Tone = toneUnknown
+		a.Text += " You have muted this problem."
+	}
 	return a, nil
 }
 

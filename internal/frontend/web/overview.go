@@ -26,25 +26,27 @@ const maxListed = 20
 const maxNewest = 8 // two rows of covers
 
 type overviewData struct {
-	Problems    []health.Finding // problems of this computer, such as a full disk
-	Elsewhere   []health.Finding // problems on the computers of other members
-	Notes       []health.Finding // worth knowing, although nothing is wrong
-	Removals    []history.MassRemoval
-	Request     *health.Finding // an admin's request to empty the trash, or nil
-	Unlisted    *health.Finding
-	Reasons     []reason
-	Fetches     []fetch
-	FetchLeft   string
-	MoreFetches int
-	Newest      []itemRow // items that were added last
-	Plots       []plot
-	Online      string // number of members that are online
-	Members     []memberBar
-	AllMembers  int
-	MoreMembers bool
-	Offline     string // what happens if members stay offline, or "" if there is nothing to say
-	Room        string // disk space that is left for new items
-	Volunteers  string // what they report, or ""
+	Problems         []health.Finding // problems of this computer, such as a full disk
+	Elsewhere        []health.Finding // problems on the computers of other members
+	Notes            []health.Finding // worth knowing, although nothing is wrong
+	Muted            []health.Finding
+	AsksAboutRemoval bool // whether one of the Removals is not muted
+	Removals         []history.MassRemoval
+	Request          *health.Finding // an admin's request to empty the trash, or nil
+	Unlisted         *health.Finding
+	Reasons          []reason
+	Fetches          []fetch
+	FetchLeft        string
+	MoreFetches      int
+	Newest           []itemRow // items that were added last
+	Plots            []plot
+	Online           string // number of members that are online
+	Members          []memberBar
+	AllMembers       int
+	MoreMembers      bool
+	Offline          string // what happens if members stay offline, or "" if there is nothing to say
+	Room             string // disk space that is left for new items
+	Volunteers       string // what they report, or ""
 }
 
 // reason says why copies of some items are missing.
@@ -98,11 +100,15 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 }
 
 // ownSections are the codes of findings that the overview shows in another way.
-var ownSections = []string{history.MassRemovalCode, pinset.TrashRequestCode, unlisted.Code, "members-offline", "same-name"}
+var ownSections = []string{pinset.TrashRequestCode, unlisted.Code, "members-offline", "same-name"}
 
 func (d *overviewData) addProblems(o *overview.Overview) {
 	for _, f := range o.Findings {
 		switch {
+		case f.State == health.Muted:
+			d.Muted = append(d.Muted, f)
+		case f.Code == history.MassRemovalCode:
+			d.AsksAboutRemoval = true
 		case f.Severity == health.Info || f.InOverview || slices.Contains(ownSections, f.Code):
 		case f.Peer != "":
 			d.Elsewhere = append(d.Elsewhere, f)

@@ -68,8 +68,9 @@ func (a *Answer) StallsAt(since time.Time, unheard []peer.ID) (at time.Time, ok 
 }
 
 // WaitsFor returns the missing copy that explains best why an item is not safe, and the zero value if none
-// is missing. So that the choice does not change each night, members that may just be asleep come last.
-func (a *Answer) WaitsFor(now time.Time) MissingCopy {
+// is missing. The choice must not change each night, so refusing has the members whose last report refuses
+// the item, even if they are asleep now.
+func (a *Answer) WaitsFor(now time.Time, refusing []peer.ID) MissingCopy {
 	if len(a.Missing) == 0 {
 		return MissingCopy{}
 	}
@@ -78,7 +79,10 @@ func (a *Answer) WaitsFor(now time.Time) MissingCopy {
 	}
 
 	rank := func(m MissingCopy) int {
-		return slices.Index([]bool{!comesLater(m, now), m.Cause != CauseOffline, true}, true)
+		if comesLater(m, now) && !slices.Contains(refusing, m.Peer) {
+			return 1
+		}
+		return 0
 	}
 	return slices.MinFunc(a.Missing, func(m, n MissingCopy) int { return cmp.Or(rank(m)-rank(n), cmp.Compare(m.Peer, n.Peer)) })
 }

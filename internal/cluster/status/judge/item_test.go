@@ -201,3 +201,13 @@ func TestDateAndOmittedEntries(t *testing.T) {
 		}
 	}
 }
+
+func TestItemWaitsForTheSameMemberAtNight(t *testing.T) {
+	now := time.Now()
+	a := judge.Answer{State: pinset.StateWaiting, Missing: []judge.MissingCopy{{Peer: "cat", Cause: judge.CauseFull}, {Peer: "bob", Cause: judge.CauseOffline, Since: now}}}
+	for want, refusing := range map[peer.ID][]peer.ID{"bob": {"bob", "cat"}, "cat": {"cat"}} {
+		if got := a.WaitsFor(now, refusing).Peer; got != want {
+			t.Errorf("with %d members that refuse, it waits for %s, want %s", len(refusing), string(got), string(want))
+		}
+	}
+}

@@ -110,13 +110,21 @@ func (sv *Surveyor) findProblem(ctx context.Context, r MuteRequest, command pins
 		return all[i], nil
 	}
 
-	switch {
-	case len(all) == 0 || r.Subject != "":
-		return health.Finding{}, pinset.NotFound("there is no alarm %q on this computer", strings.TrimSpace(r.Code+" "+r.Subject)).
-			WithHint("notes need no mute. To see the codes and subjects: %s", pinset.DoHealth)
-	case len(all) > 1:
-		return health.Finding{}, pinset.Invalid("%d problems have the code %s", len(all), r.Code).
-			WithHint("name the subject, as in: %s", command.With(r.Code, all[0].Subject))
+	if len(all) == 1 && r.Subject == "" {
+		return all[0], nil
 	}
-	return all[0], nil
+
+	unknown := pinset.NotFound("there is no alarm %q on this computer", strings.TrimSpace(r.Code+" "+r.Subject))
+	if len(all) == 0 {
+		return health.Finding{}, unknown.WithHint("the codes and subjects stand in brackets in: %s", pinset.DoHealth)
+	}
+
+	example := command.With(r.Code)
+	if all[0].Subject != "" {
+		example = command.With(r.Code, pinset.Name(all[0].Subject))
+	}
+	if r.Subject != "" {
+		return health.Finding{}, unknown.WithHint("perhaps you mean: %s", example)
+	}
+	return health.Finding{}, pinset.Invalid("%d problems have the code %s", len(all), r.Code).WithHint("name the subject, as in: %s", example)
 }

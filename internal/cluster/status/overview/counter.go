@@ -196,7 +196,7 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 		return err
 	}
 
-	current := situation{now: sv.members.Now(), unheard: sv.members.Offline(), queues: c.queues.moved}
+	current := situation{now: sv.members.Now(), unheard: sv.members.Offline(), queues: c.queues.moved, refusing: sv.reports.Declined}
 	if len(sv.state.Authority().EverMembers()) == 1 {
 		current.lone = kindOnlyFounder
 	} else if isAlone {

@@ -276,3 +276,18 @@ func TestNewPolicyDoesNotHideThatNoCopyIsOnline(t *testing.T) {
 		}
 	})
 }
+
+func TestUploadOfALaptopThatHasNotReportedItIsNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		r.Peers[1].Says()
+		r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Size: 100})
+		r.Split(1)
+		time.Sleep(5 * time.Minute)
+
+		o := memberstest.Value(r.Peers[0].Overview(t.Context()))
+		if o.State != pinset.StateNoCopyOnline || o.Verdict != pinset.VerdictBusy {
+			t.Errorf("the item is %s and the verdict %s, want no_copy_online and busy", o.State, o.Verdict)
+		}
+	})
+}

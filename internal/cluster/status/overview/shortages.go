@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -30,6 +31,8 @@ type situation struct {
 	unheard []peer.ID
 	queues  map[peer.ID]time.Time // when each member's queue has last moved
 	lone    *health.Kind          // the kind of a shortage while this peer is the only member, or else nil
+
+	refusing func(cid.Cid) []peer.ID // returns the members whose last report refuses a CID
 }
 
 type shortageKey struct {
@@ -40,6 +43,7 @@ type shortageKey struct {
 type shortage struct {
 	states  map[pinset.State]Affected
 	example oldest
+	missing judge.MissingCopy // what the example waits for
 }
 
 func newShortages(s situation) shortages {
@@ -48,7 +52,12 @@ func newShortages(s situation) shortages {
 
 // add takes a CID that lacks a copy.
 func (s *shortages) add(it Item, e *entry) {
-	missing := it.WaitsFor(s.now)
+	var refusing []peer.ID
+	if e.lacksFor(judge.CauseOffline) {
+		refusing = s.refusing(it.Pin.CID)
+	}
+
+	missing := it.WaitsFor(s.now, refusing)
 	key := shortageKey{kindCopiesMissing, missing.Peer}
 	since := e.since()
 	switch {
@@ -72,6 +81,9 @@ func (s *shortages) add(it Item, e *entry) {
 	}
 	g.states[e.state] = g.states[e.state].with(it)
 	g.example.add(it.Pin.CID, e, since)
+	if g.example.cid == it.Pin.CID {
+		g.missing = missing
+	}
 }
 
 // addWait reports whether a CID that waits for a member has stalled.
@@ -125,7 +137,7 @@ func (sv *Surveyor) checkShortages(s *shortages) (out []health.Finding) {
 		if key.kind == kindCopiesComing && sv.members.Now().Sub(g.example.began) < newPinTime {
 			continue
 		}
-		f := g.finding(key.kind, s.now).About(key.member.String())
+		f := g.finding(key.kind, sv.self).About(key.member.String())
 		if key.member != "" && key.member != sv.self {
 			f = f.On(key.member)
 		}
@@ -138,7 +150,7 @@ func (sv *Surveyor) checkShortages(s *shortages) (out []health.Finding) {
 	return out
 }
 
-func (g *shortage) finding(kind *health.Kind, now time.Time) health.Finding {
+func (g *shortage) finding(kind *health.Kind, self peer.ID) health.Finding {
 	var clauses []string
 	count := 0
 	for _, state := range slices.Backward(slices.Sorted(maps.Keys(g.states))) {
@@ -147,7 +159,7 @@ func (g *shortage) finding(kind *health.Kind, now time.Time) health.Finding {
 	}
 
 	it := g.example.item(g.example.cid)
-	missing := it.WaitsFor(now)
+	missing := g.missing
 	f := kind.Found(health.Args{"summary": strings.Join(clauses, ", "), "member": missing.Name}).Counting(count).From(g.example.began)
 	switch {
 	case kind == kindNoCopyOnline && missing.Cause == judge.CauseOffline:
@@ -164,6 +176,14 @@ func (g *shortage) finding(kind *health.Kind, now time.Time) health.Finding {
 		if count > 1 && f.Detail != "" { // the reason explains only the item that has lacked copies longest
 			f.Detail = "for example, " + f.Detail
 		}
+	}
+
+	helper := missing.Name
+	if missing.Peer == self {
+		helper = ""
+	}
+	if cure := missing.Reason.Cure(helper); kind == kindCopiesMissing && cure.Advice != "" {
+		f.Todo = pinset.Advise("%s\nTo see which: %s", cure, pinset.DoStatusFilterShort)
 	}
 	return f
 }

@@ -180,6 +180,11 @@ func (o *Overview) IsAboutAlarm() bool {
 	return slices.ContainsFunc(o.About, pinset.State.IsAlarm) || o.Stalled > 0
 }
 
+// IsAboutSource reports whether the title is about a source that needs attention, and counts no items.
+func (o *Overview) IsAboutSource() bool {
+	return o.Verdict == pinset.VerdictAttention && !o.IsAboutAlarm() && slices.ContainsFunc(o.Findings, health.Finding.IsSourceAlarm)
+}
+
 // Ending counts the items that will go, without older versions.
 type Ending struct {
 	Items int       `json:"items"`

@@ -1,12 +1,10 @@
 package overview
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -51,7 +49,7 @@ func (o *Overview) setTitle() {
 	o.Title, o.About = o.aboutItems()
 	isAboutSomethingElse := o.Verdict == pinset.VerdictAttention && !o.IsAboutAlarm()
 	switch {
-	case isAboutSomethingElse && slices.ContainsFunc(o.Findings, health.Finding.IsSourceAlarm): // the items may be safe, but out of date
+	case o.IsAboutSource(): // the items may be safe, but out of date
 		o.Title = "A source needs your attention"
 	case o.Reading || o.CutOff:
 	case isAboutSomethingElse && len(o.About) > 0:
