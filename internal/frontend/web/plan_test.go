@@ -13,7 +13,7 @@ func TestAskPlan(t *testing.T) {
 	b.await("document.readyState === 'complete' && document.querySelector('nav [aria-current=true]')?.innerText === 'Members'")
 	b.choose("select[name=who]", "Oma")
 	b.sees("537 items would get a new copy")
-	b.choose("select[name=does]", "hands")
+	b.choose("select[name=does]", "drains")
 	b.await("location.search.includes('does=drain')")
 	b.choose("select[name=who]", "so")
 	b.sees("All items would stay safe")
