@@ -1,5 +1,3 @@
-//go:build secondtier
-
 package crdtstate_test
 
 import (
@@ -37,7 +35,6 @@ var errFault = errors.New("the disk fails")
 // The disk reports an error although it has made the next epoch current. The peer
 // continues in the new epoch, and can begin the next one without a restart.
 func TestEpochBeginsDespiteError(t *testing.T) {
-	tiertest.Second(t, "takes seconds")
 	synctest.Test(t, func(t *testing.T) {
 		c := gathered(t, 3, nil)
 		defer c.end()
