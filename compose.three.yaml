@@ -11,22 +11,31 @@ x-peer: &peer
 
 x-settings: &settings
   PINFOLD_SECRET: ${PINFOLD_SECRET:?write the output of openssl rand -hex 32 into the file .env, as PINFOLD_SECRET}
-  PINFOLD_KEY_SEED: ${PINFOLD_KEY_SEED:?write another output of openssl rand -hex 32 into the file .env, as PINFOLD_KEY_SEED}
   PINFOLD_PEERS: peer0,peer1,peer2
   PINFOLD_GIVE: ${PINFOLD_GIVE:-10GB}
 
+# Each peer has its own seed, so that none can act as another.
 services:
   peer0:
     <<: *peer
-    environment: {<<: *settings, PINFOLD_NAME: peer0}
+    environment:
+      <<: *settings
+      PINFOLD_NAME: peer0
+      PINFOLD_KEY_SEED: ${PEER0_SEED:?write another output of openssl rand -hex 32 into the file .env, as PEER0_SEED}
     volumes: ["peer0:/data"]
   peer1:
     <<: *peer
-    environment: {<<: *settings, PINFOLD_NAME: peer1}
+    environment:
+      <<: *settings
+      PINFOLD_NAME: peer1
+      PINFOLD_KEY_SEED: ${PEER1_SEED:?write another output of openssl rand -hex 32 into the file .env, as PEER1_SEED}
     volumes: ["peer1:/data"]
   peer2:
     <<: *peer
-    environment: {<<: *settings, PINFOLD_NAME: peer2}
+    environment:
+      <<: *settings
+      PINFOLD_NAME: peer2
+      PINFOLD_KEY_SEED: ${PEER2_SEED:?write another output of openssl rand -hex 32 into the file .env, as PEER2_SEED}
     volumes: ["peer2:/data"]
 
 volumes:

@@ -140,3 +140,15 @@ func TestErrorIsJSONIfTheOutputIs(t *testing.T) {
 		t.Errorf("exit code %d, output %q, error %q", exit, &out, &errs)
 	}
 }
+
+func TestCountOfCopiesSaysHowManyAreOnline(t *testing.T) {
+	pinned := pinset.Local{Status: pinset.StatusPinned}
+	s := pinset.Summary{
+		Pins: []pinset.Pin{{Name: "letter"}}, Copies: 2, State: pinset.StateSafe,
+		Holdings: []pinset.Holding{{Peer: "a", Local: pinned}, {Peer: "b", Local: pinned, Offline: true}},
+	}
+
+	var out strings.Builder
+	writeSummary(&out, s, false)
+	contains(t, "status", out.String(), "letter: 2 copies, 1 online (safe)")
+}

@@ -24,7 +24,7 @@ func evictCommand() *cli.Command {
 			"them by themselves, and let them return. To keep such a member out, or one\n" +
 			"that has left, evict it.\n\nExample: pinfold peers evict bob",
 		Flags: []cli.Flag{
-			loseFlag(), sinceFlag("the member"), guestsFlag(),
+			loseFlag(), sinceFlag("the member"), guestsFlag(), yesFlag("do not ask; without a terminal, needed only to close a shared secret"),
 		},
 		Action: onMember(evict),
 	}
@@ -50,6 +50,19 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
 	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the rendezvous key.", name)
 	return done.print(c, text+closedInvites(before, after, name)+sharesAfterEviction(c, running, shares, name)+stillLetIn(c, running, after, id, name))
+}
+
+// confirmEviction asks on a terminal. A script has to answer only if a shared secret ends, too.
+func confirmEviction(c *cli.Context, plan members.Outcome) error {
+	if asker(c) == nil && !plan.ClosesSecret {
+		return nil
+	}
+
+	question := "Evict " + oneLine(c.Args().First())
+	if plan.ClosesSecret {
+		question += ", and close the shared secret"
+	}
+	return insist(c, question+"? Its key can never join again, and its invites are closed. It keeps the files that it has.")
 }
 
 // closedInvites returns a line about the invites that an eviction has closed, or "". The secret has its own note.

@@ -53,6 +53,11 @@ func changeRights(c *cli.Context, running *client.Client, change members.Change)
 	if !c.Bool("json") {
 		printNotes(plain{W: c.App.ErrWriter}, plan.Costs)
 	}
+	if change.Action == members.Evict {
+		if err := confirmEviction(c, plan); err != nil {
+			return changed{}, err
+		}
+	}
 	return commitChange(c, running, change)
 }
 

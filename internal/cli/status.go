@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
@@ -85,13 +86,13 @@ func statusOf(c *cli.Context, running *client.Client, arg string) error {
 		return err
 	}
 
-	copies := reportedCopies(c, running, sum)
+	reported := reportedCopies(c, running, sum)
 	if c.Bool("json") {
-		return printJSON(c, reportedStatus{api.NewStatus(sum), copies})
+		return printJSON(c, reportedStatus{api.NewStatus(sum), reported})
 	}
 
 	writeSummary(c.App.Writer, sum, c.Bool("local"))
-	printReportedCopies(c, copies)
+	printReportedCopies(c, reported)
 	return nil
 }
 
@@ -262,6 +263,22 @@ func addressOf(s pinset.Summary) string {
 	return s.CID.String()
 }
 
+// onlineNote says how many copies of an item are online, unless all are.
+func onlineNote(s pinset.Summary) string {
+	offline := map[peer.ID]time.Time{}
+	for _, h := range s.Holdings {
+		if h.Offline {
+			offline[h.Peer] = h.Since
+		}
+	}
+
+	n := copies.CountWhole(copies.HoldersOf(s.Pins, s.Holdings, offline))
+	if n.Online == n.Copies {
+		return ""
+	}
+	return fmt.Sprintf(", %d online", n.Online)
+}
+
 // writeSummary prints an item with its copies.
 func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	if s.Split != nil {
@@ -276,9 +293,9 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	case s.Remnant != nil:
 		line += ": " + describeRemnant(s.Remnant)
 	case s.Short > 0:
-		line += fmt.Sprintf(": %d of %d copies", s.Copies, s.Copies+s.Short)
+		line += fmt.Sprintf(": %d of %d copies", s.Copies, s.Copies+s.Short) + onlineNote(s)
 	default:
-		line += ": " + count(s.Copies, "copy")
+		line += ": " + count(s.Copies, "copy") + onlineNote(s)
 	}
 
 	fmt.Fprintf(out, "%s%s\n  %s\n", line, stateNote(s, local), addressOf(s))

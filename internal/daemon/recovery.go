@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -80,7 +81,7 @@ func (d *Daemon) checkSteward() (found []health.Finding) {
 	if !d.opts.keyOutlivesDisk(d.settings.config(), d.key) {
 		found = append(found, kindKeyNotSaved.Found(nil))
 	}
-	if len(a.AllAdmins()) == 1 {
+	if len(a.AllAdmins()) == 1 && !slices.ContainsFunc(d.members.IDs(), d.members.SharesSeed) {
 		found = append(found, kindOnlyAdmin.Found(nil))
 	}
 	return found

@@ -75,13 +75,21 @@ func Declare(k Kind) *Kind {
 // Kinds returns the kinds of all packages that are linked into the program, sorted by code.
 func Kinds() []*Kind {
 	return slices.SortedFunc(slices.Values(declared), func(a, b *Kind) int {
-		return cmp.Or(cmp.Compare(a.Code, b.Code), b.Severity.rank()-a.Severity.rank(), cmp.Compare(a.Title, b.Title))
+		return cmp.Or(cmp.Compare(a.Code, b.Code), b.Severity.rank()-a.Severity.rank(), cmp.Compare(a.Title, b.Title), cmp.Compare(b.For, a.For), cmp.Compare(a.Meaning, b.Meaning))
 	})
 }
 
 // Milder declares a stage of the same problem that needs nothing from anybody.
 func (k *Kind) Milder(s Severity, meaning string) *Kind {
 	return Declare(Kind{Code: k.Code, Severity: s, InOverview: k.InOverview, Title: k.Title, Detail: k.Detail, Cure: k.Cure, Meaning: meaning})
+}
+
+// OnServers declares the same problem for computers that never sleep.
+func (k *Kind) OnServers() *Kind {
+	sooner := *k
+	sooner.For = TenMinutes
+	sooner.Meaning = "the same among hosts with a shared secret, which never sleep"
+	return Declare(sooner)
 }
 
 // CanAlarm reports whether a problem of this kind can make `pinfold health` fail.

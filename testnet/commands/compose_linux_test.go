@@ -126,7 +126,10 @@ func readComposeFile(t *testing.T) (all []*container) {
 	}
 	check(t, yaml.Unmarshal([]byte(read(t, "compose.three.yaml")), &file))
 
-	dotEnv := map[string]string{"PINFOLD_SECRET": testnettest.NewSecret(), "PINFOLD_KEY_SEED": testnettest.NewSecret()}
+	dotEnv := map[string]string{}
+	for _, name := range []string{"PINFOLD_SECRET", "PEER0_SEED", "PEER1_SEED", "PEER2_SEED"} {
+		dotEnv[name] = testnettest.NewSecret()
+	}
 	expand := func(expression string) string {
 		name, _, _ := strings.Cut(expression, ":")
 		_, fallback, _ := strings.Cut(expression, ":-")

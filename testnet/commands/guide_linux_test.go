@@ -129,6 +129,7 @@ func (r *reader) next() string {
 	}
 	command = largeOffer.ReplaceAllString(command, "give ${1}MB")
 	command = strings.Replace(command, "set public=true", "set --yes public=true", 1) // there is no terminal for the question
+	command = strings.Replace(command, "peers evict", "peers evict --yes", 1)
 	return r.at.run(strings.NewReplacer(r.replace...).Replace(command))
 }
 

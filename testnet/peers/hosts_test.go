@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -113,7 +114,9 @@ type hostRig struct {
 }
 
 // newHostRig starts three hosts, and waits until all know that all are confirmed.
-func newHostRig(t *testing.T) (*hostRig, []*daemontest.Peer) {
+func newHostRig(t *testing.T) (*hostRig, []*daemontest.Peer) { return newHostRigWith(t, nil) }
+
+func newHostRigWith(t *testing.T, set map[string]string) (*hostRig, []*daemontest.Peer) {
 	tiertest.Second(t, "hosts ask each other in real time")
 	t.Parallel()
 	r := &hostRig{Rig: daemontest.NewOverTCP(t, 0, nil), t: t}
@@ -121,6 +124,7 @@ func newHostRig(t *testing.T) (*hostRig, []*daemontest.Peer) {
 		r.addrs = append(r.addrs, "127.0.0.1:"+testnettest.FreePort(t))
 	}
 	r.set = map[string]string{"peers": r.addrs[0], "secret": testnettest.NewSecret(), "key_seed": testnettest.NewSecret()}
+	maps.Copy(r.set, set)
 
 	var hosts []*daemontest.Peer
 	for i := range 3 {
@@ -247,4 +251,51 @@ func TestAllIsRightAfterAMemberHasLeft(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestCopiesOfADeadHostAreReplacedAfterTheOutage(t *testing.T) {
+	r, hosts := newHostRigWith(t, map[string]string{"tracker.outage": "10s"})
+	r.Peers = hosts
+	const n = 20
+	r.SetPolicy("replication", "2")
+	daemontest.PinAll(t, hosts[0], 1, 0, n)
+	r.AwaitPins(n)
+	for _, p := range hosts {
+		r.await("all copies are reported", func() bool { return overviewOf(t, p).Counts[pinset.StateSafe] == n })
+	}
+
+	dead := hosts[0].ID(t)
+	r.End(hosts[0])
+	r.await("each item has two copies online", func() bool { return slices.Min(held(t, hosts[1:], n)) == 2 })
+	if ms := hosts[1].Daemon.Members(); !ms.IsMember(dead) || ms.Absent()[dead] || ms.Doubted()[dead] {
+		t.Error("the host is removed, absent or in doubt, although only its copies should stop counting")
+	}
+}
+
+func TestHostsWithOneSeedKnowThatTheyCanActAsEachOther(t *testing.T) {
+	r, hosts := newHostRig(t)
+	steward := hosts[0]
+	if newcomers := steward.Daemon.Members().Newcomers(); len(newcomers) > 0 {
+		t.Errorf("the steward should vouch for %+v", newcomers)
+	}
+	if f := daemontest.Finding(t, steward, "only-admin"); f != nil {
+		t.Errorf("the steward is told: %s", f.Title)
+	}
+
+	plan := daemontest.Must(steward.Daemon.Members().Change(t.Context(), members.Change{Action: members.Evict, Member: hosts[2].ID(t), DryRun: true}))
+	if costs := strings.Join(plan.Costs, "; "); !strings.Contains(costs, "host2 has the key seed") {
+		t.Errorf("an eviction does not mention the seed: %s", costs)
+	}
+
+	// A host returns beside its old IPFS node, with a mistyped seed.
+	r.End(hosts[2])
+	r.set["key_seed"] = testnettest.NewSecret()
+	stranger := r.emptyHost(2, "host2")
+	stranger.Node = hosts[2].Node
+	r.Start(stranger)
+	r.await("it suspects its seed first", func() bool {
+		f := daemontest.Finding(t, stranger, "same-name")
+		return f != nil && strings.HasPrefix(f.Advice, "the key seed")
+	})
+	r.await("the steward gets one advice", func() bool { return steward.WarnsOf(t, "same-name") && !steward.WarnsOf(t, "shared-ipfs-node") })
 }

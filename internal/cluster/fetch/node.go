@@ -101,6 +101,9 @@ func (ft *Fetcher) nodeOf(ctx context.Context, id peer.ID) (pinset.NodeID, error
 func (ft *Fetcher) Health() (out []health.Finding) {
 	a := ft.members.Authority()
 	for _, g := range ft.members.Totals().Shared.Groups {
+		if ft.members.IsReplacement(g.Members) {
+			continue
+		}
 		if !slices.ContainsFunc(g.Members, func(id peer.ID) bool { return len(ft.nodes.get(id).Addresses) > 0 }) {
 			// This peer may not know the addresses yet, so ask the members. Members that use another
 			// cluster as their IPFS node have no address. Several of them may use the same cluster.

@@ -68,6 +68,8 @@ type Outcome struct {
 	Costs   []string       `json:"costs,omitempty"`   // what stops working, such as share links
 	Notes   []string       `json:"notes,omitempty"`   // what else the user should know
 	Invite  *pinset.Invite `json:"invite,omitempty"`  // after a claim: for `pinfold join --again` on peers that were cut off
+
+	ClosesSecret bool `json:"closes_secret,omitempty"` // whether a shared secret is closed for good
 }
 
 // Guest is a member that no admin has confirmed.
@@ -117,6 +119,7 @@ func (ms *Members) change(ctx context.Context, c Change) (Outcome, error) {
 	}
 
 	out := p.outcome(ms.self, c)
+	out.Costs = append(out.Costs, ms.seedCosts(out.Leaving)...)
 	if c.DryRun {
 		return out, nil
 	}
@@ -204,6 +207,8 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 	after := p.now.After(self, p.elems...)
 	out.Changes = differences(p.now, after)
 	if p.now.HasOpenSecret() && (p.newKey || !after.HasOpenSecret()) {
+		out.ClosesSecret = true
+		out.Costs = append(out.Costs, closedSecretCost)
 		out.Notes = append(out.Notes, closedSecretNote)
 	} else {
 		out.Notes = append(out.Notes, openSecretNote(p.now, after)...)

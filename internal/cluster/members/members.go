@@ -27,6 +27,8 @@ type Config struct {
 
 	Secret          *identity.Secret // from the settings; nil if there is none
 	FoundedBySecret bool             // whether this peer has founded the cluster as the first host
+	KeySeed         *identity.Secret // from the settings; nil if there is none
+	ListsHosts      bool             // whether the settings name a host other than localhost
 
 	State   State
 	Network Network
@@ -107,6 +109,7 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
 
+	ms.presence.listsHosts = cfg.ListsHosts
 	ms.wasEvicted.Store(evicted)
 	ms.left, ms.leave = context.WithCancel(context.Background())
 	ask.Handle(cfg.Mux, changeRequest, ms.answerChange)

@@ -86,18 +86,37 @@ func (ms *Members) checkNamesakes() (out []health.Finding) {
 			kind = kindSameName
 		}
 
-		f := kind.Found(health.Args{
-			"member": n.old.Name,
-		}).About(n.old.Name).SeenWith(n.by.Peer).From(ms.LastSeen(old)).WithCure(pinset.Advise("if the online member has replaced the offline one, and should have the role %s, run this as an admin: %s", a.Role(old), n.advice(a)))
+		f := kind.Found(health.Args{"member": n.old.Name}).About(n.old.Name).SeenWith(n.by.Peer).From(ms.LastSeen(old))
+		f.Todo = pinset.Advise("if the online member has replaced the offline one, and should have the role %s, run this as an admin: %s", a.Role(old), n.advice(a))
 		if doubted[old] {
 			f.Detail = "its disk may be lost, so its copies do not count until it returns"
 		}
 		if doubted[old] && slices.Equal(a.AllAdmins(), []peer.ID{old}) {
 			f.Todo = pinset.Advise("it was the only admin, so first follow the advice about the steward")
 		}
+		if doubted[old] {
+			f = ms.withSeedAdvice(f, old)
+		}
 		out = append(out, f)
 	}
 	return out
+}
+
+// IsReplacement reports whether some members have one name, and only one of them is online. The problem
+// same-name then explains why they have one IPFS node.
+func (ms *Members) IsReplacement(ids []peer.ID) bool {
+	a := ms.state.Authority()
+	offline := ms.Offline()
+	names := map[string]bool{}
+	online := 0
+	for _, id := range ids {
+		m, _ := a.Member(id)
+		names[m.Name] = true
+		if !slices.Contains(offline, id) {
+			online++
+		}
+	}
+	return len(names) == 1 && online == 1
 }
 
 // advice returns the commands that end the old membership. An eviction would close an open secret.

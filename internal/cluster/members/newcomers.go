@@ -98,7 +98,7 @@ func (ms *Members) Vouch(ctx context.Context, ids []peer.ID) error {
 
 // Newcomers returns the peers that other admins have confirmed since this peer's first sync, and
 // those who came with a shared secret, because nobody has chosen them. It leaves out those for
-// whom the user has vouched. The caller must not change the slice.
+// whom the user has vouched, and those who could act as this peer anyway. The caller must not change the slice.
 func (ms *Members) Newcomers() []pinset.Newcomer {
 	a, c := ms.state.Authority(), ms.newcomers
 	c.mu.Lock()
@@ -123,7 +123,7 @@ func (ms *Members) Newcomers() []pinset.Newcomer {
 
 	c.of, c.list = a, nil
 	for id, n := range first {
-		if !ownChoice[id] && !n.At.IsZero() {
+		if !ownChoice[id] && !n.At.IsZero() && !ms.SharesSeed(id) {
 			c.list = append(c.list, n)
 		}
 	}

@@ -23,7 +23,7 @@ import (
 
 // Away returns the members that have been offline, or unable to serve their copies, for longer
 // than Config.Outage. The second map contains those whose copies no longer count, because they are
-// Absent, Doubted or silent. They are in the first one, too. The channel is closed
+// Absent, Doubted, silent or servers. They are in the first one, too. The channel is closed
 // when the caller should check its pins again. Do not modify the maps.
 func (ms *Members) Away() (away, uncounted map[peer.ID]bool, changed <-chan struct{}) {
 	ms.presence.mu.Lock()
@@ -48,7 +48,7 @@ func (ms *Members) Doubted() map[peer.ID]bool {
 // outages lists the members on whom the others cannot rely. The methods of Members with the same names describe the maps.
 type outages struct {
 	away, absent, doubted, unable map[peer.ID]bool
-	uncounted                     map[peer.ID]bool // absent, doubted or silent
+	uncounted                     map[peer.ID]bool // absent, doubted, silent, or a server that is offline
 	asleep                        map[peer.ID]time.Time
 }
 
@@ -65,6 +65,8 @@ func (o outages) equal(p outages) bool {
 type presence struct {
 	stored stored.Value[presenceRecord]
 	outage time.Duration // time offline after which other members make temporary copies of the member's pins
+
+	listsHosts bool // see Members.IsServer
 
 	mu      sync.Mutex
 	members map[peer.ID]memberPresence
@@ -277,6 +279,9 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		hasListened := now.Sub(p.awake) > p.outage || m.offline >= p.outage/10 && a.Online >= 2
 		if now.Sub(m.lastSeen) > p.outage && hasListened {
 			away[id] = true
+			if p.listsHosts && isHost(authority, id) {
+				uncounted[id] = true
+			}
 			if absentAfter > 0 && m.offline >= absentAfter && now.Sub(p.awake) > p.outage {
 				absent[id] = true
 			}

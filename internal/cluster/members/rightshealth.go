@@ -112,7 +112,8 @@ func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 		return nil
 	}
 	if isDoubted {
-		return []health.Finding{kindStewardInDoubt.Found(health.Args{"steward": s.Name}).From(s.LastSeen)}
+		f := kindStewardInDoubt.Found(health.Args{"steward": s.Name}).From(s.LastSeen)
+		return []health.Finding{ms.withSeedAdvice(f, s.ID)}
 	}
 
 	f := kindStewardAway.Found(health.Args{"steward": s.Name}).From(s.LastSeen)

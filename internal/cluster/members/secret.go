@@ -108,6 +108,9 @@ func (ms *Members) checkSecret() []health.Finding {
 
 var closedSecretNote = pinset.Advise("this closes the shared secret for good, so no new host can join with it. To open a new one, set it on all hosts, restart them, and run: %s", pinset.DoSecretRotate).Advice
 
+const closedSecretCost = "the shared secret ends for good. Everybody who has it must remove it from their settings: " +
+	"a computer that loses its disk could otherwise join the evicted member with it"
+
 // openSecretNote warns if a change lowers a role that a new key would get back with the secret.
 func openSecretNote(before, after *identity.Authority) []string {
 	isLowered := func(m identity.Record) bool { return after.Role(m.Peer) < before.Role(m.Peer) }

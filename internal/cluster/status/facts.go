@@ -101,7 +101,12 @@ func (rp *Reporter) Spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 // before their next report.
 func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (out []peer.ID) {
 	doubted := rp.members.Doubted()
-	for id := range offline {
+	_, uncounted, _ := rp.members.Away()
+	for _, id := range rp.members.IDs() {
+		if _, isOffline := offline[id]; !isOffline && !uncounted[id] { // a peer that hears nobody calls nobody offline
+			continue
+		}
+
 		isAssigned := slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id && h.Assigned })
 		hasHad := func(p pinset.Pin) bool { return rp.reports.CoveredEarlier(ctx, p, id) }
 		hasJustUploaded := func(p pinset.Pin) bool {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,11 +20,25 @@ func (c Config) SharedSecret() *identity.Secret {
 
 // KeyFromSeed returns the key that follows from the settings key_seed and name. It returns false if there is no seed.
 func (c Config) KeyFromSeed() (identity.Key, bool) {
-	seed, err := identity.ParseSecret(c.KeySeed)
-	if err != nil {
+	seed := c.Seed()
+	if seed == nil {
 		return identity.Key{}, false
 	}
 	return seed.HostKey(c.Name), true
+}
+
+// Seed returns the setting key_seed, or nil if there is none.
+func (c Config) Seed() *identity.Secret {
+	seed, err := identity.ParseSecret(c.KeySeed)
+	if err != nil {
+		return nil
+	}
+	return seed
+}
+
+// ListsHosts reports whether the setting peers has more than localhost, with which friends found a cluster.
+func (c Config) ListsHosts() bool {
+	return slices.ContainsFunc(c.Hosts(), func(host string) bool { return !strings.HasPrefix(host, "localhost:") })
 }
 
 // Hosts returns the setting peers, with a port for each host.

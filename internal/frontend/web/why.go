@@ -222,9 +222,10 @@ func fetchers(it *overview.Item) (who []string, bytes uint64, longest time.Durat
 
 // copiesBar shows how many copies an item has, with a small box for each.
 type copiesBar struct {
-	Boxes []string // "full", "coming" or "missing"
-	Text  string
-	State pinset.State
+	Online string   // "" if all copies are
+	Boxes  []string // "full", "coming" or "missing"
+	Text   string
+	State  pinset.State
 }
 
 const maxBoxes = 5
@@ -234,6 +235,7 @@ func newCopiesBar(it *overview.Item) copiesBar {
 		kept := *it
 		kept.Remnant, kept.Split = nil, nil
 		kept.Copies, kept.Want = r.Copies, r.Copies+r.Short
+		kept.Online = r.Copies // a remnant has no such count
 		return newCopiesBar(&kept)
 	}
 
@@ -248,6 +250,10 @@ func newCopiesBar(it *overview.Item) copiesBar {
 		b.Text = "1 copy"
 	default:
 		b.Text = fmt.Sprintf("%d copies", it.Copies)
+	}
+
+	if it.Online < it.Copies && !it.IsCoded() {
+		b.Online = fmt.Sprintf("%d online", it.Online)
 	}
 
 	coming, _, _ := fetchers(it)

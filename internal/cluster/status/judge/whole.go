@@ -56,7 +56,7 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 		}
 
 		switch {
-		case isOffline && (isPinned || slices.Contains(f.AbsentHolders, h.Peer)):
+		case isOffline && isPinned, slices.Contains(f.AbsentHolders, h.Peer):
 			unreachable = append(unreachable, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen})
 		case isPinned:
 			online++

@@ -40,11 +40,12 @@ var (
 
 	kindNoCopyOnline = health.Declare(health.Kind{
 		Code: judge.CodeNoCopyOnline, Severity: health.Error, For: health.Day, CuredBy: health.Anybody, InOverview: true,
-		HiddenBy: []string{"ipfs-offline", "disk-away", "wrong-ipfs-node"},
+		HiddenBy: []string{"cut-off", "ipfs-offline", "disk-away", "wrong-ipfs-node"},
 		Title:    "{summary}",
 		Cure:     pinset.Advise("ask {member} to switch their computer on. To see who is offline: %s", pinset.DoPeers),
 		Meaning:  "only members that are offline, or whose disk is away, have some items",
 	})
+	kindNoServerOnline = kindNoCopyOnline.OnServers()
 
 	kindCopiesMissing = health.Declare(health.Kind{
 		Code: judge.CodeCopiesMissing, Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Anybody, InOverview: true,
@@ -117,6 +118,7 @@ var (
 		Title:    "this computer hears no other member, so it cannot tell whether your items are safe",
 		Cure:     pinset.Advise("check the network, and ask the others to switch their computers on. To see the members: %s", pinset.DoPeers),
 	})
+	kindCutOffFromServers = kindCutOff.OnServers()
 
 	kindReportLate = health.Declare(health.Kind{
 		Code: judge.CodeReportLate, Severity: health.Unknown,

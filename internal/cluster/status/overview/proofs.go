@@ -67,7 +67,12 @@ func (sv *Surveyor) checkProofs(p proofs, isReading bool, countErr error) (out [
 	}
 
 	if gaps.Heard != "" && !sv.members.IsOut() { // a finding of the members says why, and what helps
-		f := kindCutOff.Found(nil).From(sv.lastContact())
+		kind := kindCutOff
+		if slices.ContainsFunc(sv.members.Offline(), sv.members.IsServer) {
+			kind = kindCutOffFromServers
+		}
+
+		f := kind.Found(nil).From(sv.lastContact())
 		f.LastGood = f.Since
 		out = append(out, f)
 	}

@@ -137,6 +137,10 @@ func (sv *Surveyor) checkShortages(s *shortages) (out []health.Finding) {
 		if key.kind == kindCopiesComing && sv.members.Now().Sub(g.example.began) < newPinTime {
 			continue
 		}
+		if key.kind == kindNoCopyOnline && sv.members.IsServer(key.member) {
+			key.kind = kindNoServerOnline
+		}
+
 		f := g.finding(key.kind, sv.self).About(key.member.String())
 		if key.member != "" && key.member != sv.self {
 			f = f.On(key.member)
@@ -162,10 +166,10 @@ func (g *shortage) finding(kind *health.Kind, self peer.ID) health.Finding {
 	missing := g.missing
 	f := kind.Found(health.Args{"summary": strings.Join(clauses, ", "), "member": missing.Name}).Counting(count).From(g.example.began)
 	switch {
-	case kind == kindNoCopyOnline && missing.Cause == judge.CauseOffline:
+	case kind.Code == judge.CodeNoCopyOnline && missing.Cause == judge.CauseOffline:
 		f.Detail = reasonFor(missing)
 		f.LastGood = missing.Since
-	case kind == kindNoCopyOnline:
+	case kind.Code == judge.CodeNoCopyOnline:
 		f.Detail = reasonFor(missing)
 		f.Todo = pinset.Advise("to see which and why: %s", show(pinset.StateNoCopyOnline))
 	case kind.Code == judge.CodeCopiesMissing:
