@@ -238,7 +238,7 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 	}
 
 	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
-		add(ProblemHeld.Found(args).Counting(int(seen.surplus.lost.Files)).Because(detail).WithCure(advice))
+		add(ProblemHeld.Found(args).Counting(len(seen.held)).Because(detail).WithCure(advice))
 	}
 	if !s.isWatchedHere() {
 		seen.delay = Delay{}
