@@ -124,20 +124,21 @@ type Collected struct {
 // Join is the body of POST /cluster/join.
 type Join struct {
 	Invite   string            `json:"invite"`
-	Settings map[string]string `json:"settings"`        // settings of the peer to change, such as "name" and "give"
-	Again    bool              `json:"again,omitempty"` // forget the state of the present cluster, and take the steward and the state from the maker of the invite
-	Key      string            `json:"key,omitempty"`   // contents of a saved key file, to join as the member that has saved it
+	Settings map[string]string `json:"settings"`           // settings of the peer to change, such as "name" and "give"
+	Again    bool              `json:"again,omitempty"`    // forget the state of the present cluster, and take the steward and the state from the maker of the invite
+	Key      string            `json:"key,omitempty"`      // contents of a saved key file, to join as the member that has saved it
+	Replaces bool              `json:"replaces,omitempty"` // refuse unless the key or the invite gives this computer the place of a member
 }
 
 // Joined is the response of POST /cluster/join.
 type Joined struct {
-	Cluster   string `json:"cluster"`
-	Name      string `json:"name"`
-	Known     bool   `json:"known"`               // the peer already belonged to the cluster
-	Added     bool   `json:"added,omitempty"`     // the computer has got a further peer for the cluster
-	Restarts  bool   `json:"restarts,omitempty"`  // the peer that has answered now restarts in the cluster
-	Directory string `json:"directory,omitempty"` // data directory of the cluster's peer
-	Replaced  string `json:"replaced,omitempty"`  // last characters of the ID of the offline member that this peer replaces
+	Cluster   string  `json:"cluster"`
+	Name      string  `json:"name"`
+	Known     bool    `json:"known"`               // the peer already belonged to the cluster
+	Added     bool    `json:"added,omitempty"`     // the computer has got a further peer for the cluster
+	Restarts  bool    `json:"restarts,omitempty"`  // the peer that has answered now restarts in the cluster
+	Directory string  `json:"directory,omitempty"` // data directory of the cluster's peer
+	Replaced  peer.ID `json:"replaced,omitempty"`  // the member whose place this peer asks for
 
 	ServesStrangers bool `json:"serves_strangers,omitempty"` // the peer's IPFS node will give the cluster's files to anybody who knows their CIDs
 }

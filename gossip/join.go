@@ -107,15 +107,18 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	return resp
 }
 
-// offlineNamesake returns the ID of the offline member with the given name that was seen
+// offlineNamesake returns the ID of the offline or absent member with the given name that was seen
 // most recently, and how many seconds ago that was.
 func (n *Network) offlineNamesake(name string) (id []byte, seen uint64) {
-	members := n.deps.Authority().Members()
+	a := n.deps.Authority()
+	members := slices.Concat(a.Members(), a.Absentees())
 	var last time.Time
 	for _, m := range members {
 		s := n.state(m.Peer)
 		isOnline := m.Peer == n.ID() || s.Connected || time.Since(s.LastSeen) < 3*n.scaled(n.cfg.Heartbeat)
-		isReplaced := slices.ContainsFunc(members, func(o identity.Record) bool { return o.Replaces == m.Peer })
+		isReplaced := slices.ContainsFunc(members, func(o identity.Record) bool {
+			return a.IsConfirmed(o.Peer) && a.Original(o.Peer) == a.Original(m.Peer) && a.JoinHeight(o.Peer) > a.JoinHeight(m.Peer)
+		})
 		if m.Name == name && !isOnline && !isReplaced && (id == nil || s.LastSeen.After(last)) {
 			id, last = []byte(m.Peer), s.LastSeen
 		}

@@ -418,10 +418,11 @@ func (a *Authority) admission(id peer.ID) *grant {
 }
 
 // OwnGuests returns the guests that an admin's peer confirms by itself: members that came with the
-// admin's own invite, if Admit would let them in now. The result is sorted.
+// admin's own invite, if Admit would let them in now. One that asks for another member's place needs
+// a yes to that instead. The result is sorted.
 func (a *Authority) OwnGuests(admin peer.ID, now time.Time) (out []peer.ID) {
 	for _, m := range a.Members() {
-		if !a.IsGuest(m.Peer) {
+		if !a.IsGuest(m.Peer) || m.Replaces != "" {
 			continue
 		}
 		j := a.guests[m.Peer].what.(admission)

@@ -36,6 +36,7 @@ type Invite struct {
 	RendezvousKey RendezvousKey   // only finds the addresses of members
 	Peers         []peer.AddrInfo // members to connect to first
 	Nodes         []ma.Multiaddr  // nodes of the public IPFS network, in case the bootstrap nodes are gone
+	Replaces      peer.ID         // the member for whose new computer the invite is, or ""
 
 	// The newcomer trusts the maker of its invite, and so takes these from it.
 	Stewards Line   // the stewards after the founder
@@ -72,6 +73,7 @@ type inviteBody struct {
 	Nodes    []ma.Multiaddr `cbor:"b,omitempty"`
 	Stewards Line           `cbor:"o,omitempty"`
 	Snapshot []byte         `cbor:"h,omitempty"`
+	Replaces peer.ID        `cbor:"r,omitempty"`
 }
 
 type invitePeer struct {
@@ -81,7 +83,7 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes}
+	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces}
 	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
@@ -140,6 +142,7 @@ func ParseInvite(text string) (Invite, error) {
 	}
 
 	i.RendezvousKey, i.Nodes, i.Stewards, i.Snapshot = RendezvousKey(body.RendezvousKey), body.Nodes, body.Stewards, body.Snapshot
+	i.Replaces = body.Replaces
 	return i, nil
 }
 

@@ -33,6 +33,7 @@ const (
 	DoInit                 ActionKind = "init"
 	DoInvite               ActionKind = "invite"
 	DoInviteLs             ActionKind = "invite ls"
+	DoInviteReplace        ActionKind = "invite --replace"
 	DoInviteRm             ActionKind = "invite rm"
 	DoJoin                 ActionKind = "join"
 	DoJoinAgain            ActionKind = "join --again"

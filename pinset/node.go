@@ -1,6 +1,7 @@
 package pinset
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -208,6 +209,7 @@ func (o AddOptions) IsRoot(e Added) bool {
 type Peer struct {
 	ID         peer.ID   `json:"id"`
 	Name       string    `json:"peername"`
+	Ref        string    `json:"ref,omitempty"` // set if another member has the name, such as "alice (new computer)"; commands take it
 	Self       bool      `json:"self,omitempty"`
 	Connected  bool      `json:"connected"`
 	Addresses  []string  `json:"addresses"`
@@ -252,6 +254,9 @@ type Peer struct {
 
 	Exchange *Exchange `json:"exchange,omitempty"` // traffic of the member's IPFS node, known only for the responding peer
 }
+
+// Title returns what people call the member.
+func (p Peer) Title() string { return cmp.Or(p.Ref, p.Name) }
 
 // SyncText says how the member's pinset compares with that of the responding peer, such as "in sync" or
 // "3 changes behind". Of a member that does not answer, only the past is known.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -128,9 +129,9 @@ func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, 
 	var names, matches []string
 	_, err := forEach(running.Peers(c.Context), func(m pinset.Peer) error {
 		names = append(names, m.Name)
-		if id := m.ID.String(); m.Name == name || len(name) >= idEnd && strings.HasSuffix(id, name) {
+		if id := m.ID.String(); m.Name == name || m.Title() == name || len(name) >= idEnd && strings.HasSuffix(id, name) {
 			found = m.ID
-			matches = append(matches, fmt.Sprintf("\n  %s  %s", id[len(id)-idEnd:], memberState(m, !m.Self && !m.Connected, time.Now())))
+			matches = append(matches, fmt.Sprintf("\n  %s  %s", pinset.Quote(cmp.Or(m.Ref, id[len(id)-idEnd:])), memberState(m, !m.Self && !m.Connected, time.Now())))
 		}
 		return nil
 	})
@@ -142,7 +143,7 @@ func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, 
 		return found, nil
 	case len(matches) > 1:
 		return "", pinset.Invalid("%d members have the name %q:%s", len(matches), name, strings.Join(matches, "")).
-			WithHint("instead of the name, type the six characters in front of the member that you mean")
+			WithHint("instead of the name, type the beginning of the line that you mean")
 	}
 	return "", pinset.NotFound("no member has the name or peer ID %q", name).WithHint("list the members with: pinfold peers").Suggest(name, names)
 }
@@ -153,7 +154,7 @@ func namesOf(c *cli.Context, running *client.Client) func(peer.ID) string {
 		if err != nil {
 			break // continue without names: the command then prints peer IDs
 		}
-		names[p.ID] = p.Name
+		names[p.ID] = p.Title()
 	}
 
 	return func(id peer.ID) string {

@@ -21,12 +21,15 @@ func inviteCommand() *cli.Command {
 		Description: "The invite works once, and for 7 days. It is a secret: anyone who has it can use\n" +
 			"it. Send it in a private message. Your friend then runs `pinfold join`, pastes\n" +
 			"the invite, and runs `pinfold up`.\n\n" +
+			"If a member's computer has died: pinfold invite --replace NAME\n" +
 			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` members join; 0 means any number"},
 			&cli.StringFlag{Name: "expire-in", Value: lasts, DefaultText: lasts, Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
 			&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"},
+			&cli.StringFlag{Name: "replace", Usage: "invite the new computer of the member `NAME`"},
+			yesFlag("with --replace: do not ask"),
 		},
 		Action: withPeer(createInvite),
 		Subcommands: []*cli.Command{{
@@ -56,6 +59,10 @@ func createInvite(c *cli.Context, running *client.Client) error {
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "pinfold is still looking for its public address; this takes up to ten seconds")
 	}
+	if c.IsSet("replace") {
+		return inviteReplacement(c, running, expireIn)
+	}
+
 	invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
 		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"),
 	})
@@ -67,7 +74,7 @@ func createInvite(c *cli.Context, running *client.Client) error {
 	}
 
 	fmt.Fprintln(c.App.ErrWriter)
-	printInviteNotes(c.App.ErrWriter, invite, advise(c, "%s", pinset.DoInviteRm.With(invite.ID)))
+	printInviteNotes(c.App.ErrWriter, invite, invite.Role, advise(c, "%s", pinset.DoInviteRm.With(invite.ID)))
 	if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
 		fmt.Fprintln(c.App.ErrWriter, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
 	}
@@ -77,16 +84,16 @@ func createInvite(c *cli.Context, running *client.Client) error {
 const inviteTime = "2006-01-02 15:04"
 
 // printInviteNotes explains an invite. Only the command that closes it is typed on this computer.
-func printInviteNotes(out io.Writer, invite pinset.Invite, closeCommand string) {
+func printInviteNotes(out io.Writer, invite pinset.Invite, newcomer, closeCommand string) {
 	if invite.LocalOnly == "" {
 		fmt.Fprintln(out, "Friends can join with this invite from anywhere.")
 	} else {
 		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
 	}
 
-	who, until := "any number of "+invite.Role+"s", "you close it"
+	who, until := "any number of "+newcomer+"s", "you close it"
 	if invite.Uses > 0 {
-		who = count(invite.Uses, invite.Role)
+		who = count(invite.Uses, newcomer)
 	}
 	if !invite.Expires.IsZero() {
 		until = invite.Expires.Local().Format(inviteTime)

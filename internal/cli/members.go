@@ -55,7 +55,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 	slices.SortStableFunc(peers, func(a, b pinset.Peer) int { return strings.Compare(a.Name, b.Name) })
 	names := map[peer.ID]string{}
 	for _, p := range peers {
-		names[p.ID] = p.Name
+		names[p.ID] = p.Title()
 	}
 
 	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
@@ -74,7 +74,7 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		node := cmp.Or(p.IPFS.Peer, p.ID)
 		usedByNode[node] = max(usedByNode[node], p.Used)
 		offline := slices.Contains(agreement.Offline, p.ID)
-		cells := []string{p.Name, memberState(p, offline, now),
+		cells := []string{p.Title(), memberState(p, offline, now),
 			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p.RoundTrip)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), markedRole(p, peers, wide)}
 		if hasHouseholds {
 			cells = append(cells, p.Household)
@@ -109,6 +109,8 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 func markedRole(p pinset.Peer, all []pinset.Peer, wide bool) string {
 	isOtherAdmin := func(o pinset.Peer) bool { return o.Role == "admin" && !o.Steward }
 	switch {
+	case p.Guest && p.Ref != "":
+		return p.Role + " (waits for a yes)"
 	case p.Guest:
 		return p.Role + " (guest)"
 	case p.Steward && (wide || slices.ContainsFunc(all, isOtherAdmin)):
@@ -278,51 +280,6 @@ func roleCommand() *cli.Command {
 			return done.print(c, fmt.Sprintf("%s now has the role %s.", name, role))
 		}),
 	}
-}
-
-func replaceCommand() *cli.Command {
-	return &cli.Command{
-		Name: "replace", Usage: "move a member's data to a new member (admins only)", ArgsUsage: "OLD NEW",
-		Description: "Both must be members. OLD hands over its data to NEW, and gets no new items.\n" +
-			"The other members keep what they have if NEW lends as much disk space as OLD.\n" +
-			"NEW becomes a confirmed member. If both have the same name, NEW also gets the\n" +
-			"role of OLD, and its place if NEW has set none. Only the steward can pass on\n" +
-			"the role admin. If OLD is already gone, use its peer ID instead of its name.\n" +
-			"An offline OLD with the same name is removed at once, but its key can return.\n\n" +
-			"Example: pinfold peers replace old-nas new-nas",
-		Action: onMember(replace),
-	}
-}
-
-func replace(c *cli.Context, running *client.Client, old peer.ID) error {
-	oldName, newName := c.Args().Get(0), c.Args().Get(1)
-	by, err := memberNamed(c, running, newName)
-	if err != nil {
-		return err
-	}
-	if err := client.Do(c.Context, running, members.Replace, members.Replacement{ID: old, By: by}); err != nil {
-		return err
-	}
-
-	text := advise(c, "%s now gets the data of %s. To see when it can leave, run on %[2]s: %[3]s\nIf %[2]s is offline and will not be back: %[4]s",
-		newName, oldName, pinset.DoStatus.Elsewhere(), pinset.DoPeersEvict.With(pinset.Quote(oldName)))
-	if invites, _ := client.Get(c.Context, running, members.ListInvites); slices.ContainsFunc(invites.Former, func(m members.FormerMember) bool { return m.ID == old }) {
-		text = advise(c, "%s has taken the place of the old member, which is removed.\nThe old key can return. If others may have its disk, ban the key,\nwhich also closes a shared secret:\n  %s", newName, pinset.DoPeersEvict.With(old))
-	}
-
-	steward, _ := client.Get(c.Context, running, members.GetSteward) // the member is replaced even if this fails
-	for p, err := range running.KnownPeers(c.Context) {
-		if err == nil && p.ID == by && steward.MustPromote(p) {
-			text += "\n" + wrap(fmt.Sprintf("Only the steward can pass on the role admin. Ask %s to run: %s", steward.Name, pinset.DoPeersRole.With(newName, "admin")), 0)
-		}
-	}
-
-	if steward.ID == old && steward.Self {
-		text += advise(c, "\nThis computer is the steward. Before it leaves: %s", pinset.DoStewardGive.With(newName))
-	} else if steward.ID == old {
-		text += "\n" + wrap(oldName+" is the steward. It must hand that role over, or if it is gone, a member takes it: pinfold steward claim", 0)
-	}
-	return printDone(c, text)
 }
 
 // memberAction returns the action of a command that changes one member, by default this

@@ -173,8 +173,10 @@ func printClaimInTheWay(c *cli.Context, running *client.Client, a pinset.Agreeme
 		return
 	}
 	_, findings, _ := running.Health(c.Context) // the rest of the output is true without this
+	steward, _ := client.Get(c.Context, running, members.GetSteward)
 	for _, f := range findings {
-		if slices.Contains([]string{"steward-claim", "steward-rival", "steward-unconfirmed", "steward-not-accepted"}, f.Code) {
+		asksForYes := f.Code == members.NewComputerCode && steward.HasConfirmedClaim()
+		if asksForYes || slices.Contains([]string{"steward-claim", "steward-rival", "steward-unconfirmed", "steward-not-accepted"}, f.Code) {
 			text := advise(c, "Waiting will not bring the members in sync, because %s. What to do: %s", f.Title, f.Todo)
 			fmt.Fprintln(c.App.Writer, wrap(text, 0))
 		}

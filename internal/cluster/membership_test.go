@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/pinfold/pinfold/identity"
@@ -15,42 +14,9 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-// The disk of a computer has died, and the computer has joined again with a new key.
-func TestComputerTakesThePlaceOfItsOldSelf(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.NewWith(t, 4, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
-			if i > 1 {
-				rec.Name = "attic"
-			}
-		})
-
-		p, old, by := r.Peers[0], r.IDs.ID(2), r.IDs.ID(3)
-		time.Sleep(time.Minute)
-		if clustertest.HasProblem(p, "same-name") {
-			t.Error("health finds a problem while both are online")
-		}
-
-		r.Split(2)
-		time.Sleep(2 * time.Minute)
-		oldEnd, byEnd := old.String()[len(old.String())-6:], by.String()[len(by.String())-6:]
-		want := "pinfold peers replace " + oldEnd + " " + byEnd + "; then pinfold peers evict " + oldEnd
-		found := slices.DeleteFunc(p.Health(t.Context()), func(f health.Finding) bool { return f.Code != "same-name" })
-		if len(found) != 1 || !strings.HasSuffix(found[0].Advice, want) {
-			t.Fatalf("health says %+v, want the advice %q", found, want)
-		}
-
-		memberstest.Must(t, 0, p.Replace(t.Context(), old, by)) // works although the old member is offline
-		memberstest.Must(t, 0, p.Remove(t.Context(), old))
-		if m, _ := r.Shared.Current.Member(by); m.Replaces != old || clustertest.HasProblem(p, "same-name") {
-			t.Errorf("afterwards: %+v, %v", m, clustertest.Problems(p))
-		}
-	})
-}
 
 // recordOwnChange records this peer's latest change in the history, as one that sets the
 // given pins.

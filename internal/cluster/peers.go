@@ -54,8 +54,13 @@ func (c *Cluster) recordedPeer(id peer.ID) pinset.Peer {
 		held = s.Items
 	}
 
+	ref := c.members.NameOf(id)
+	if ref == m.Name {
+		ref = ""
+	}
+
 	return pinset.Peer{
-		Held: held, ID: id, Name: m.Name, Role: a.Role(id).String(), InvitedBy: a.InvitedBy(id), State: string(m.State), Tags: m.Tags,
+		Held: held, ID: id, Name: m.Name, Ref: ref, Role: a.Role(id).String(), InvitedBy: a.InvitedBy(id), State: string(m.State), Tags: m.Tags,
 		Region: m.Region, Household: m.Household, Mirrored: c.members.IsMirrorOf(m),
 		Lent: m.Lent, InPerDay: m.InPerDay, IPFS: pinset.NodeID{Peer: m.IPFSPeer}, Share: t.Share(m), SharesIPFS: t.Shared.Others(id),
 		Steward: a.Steward() == id, Guest: a.IsGuest(id),

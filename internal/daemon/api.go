@@ -127,13 +127,19 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 
 	o := d.opts
 	o.Flags, o.Ask, o.AskText, o.ClusterName = settings, nil, nil, "" // do not ask questions here, because the user is at another terminal
+	parsed, unreadable := identity.ParseInvite(invite)                // joinAs explains a bad invite
+	makesNewMember := unreadable == nil && parsed.Replaces == "" && in.Key == ""
+	if in.Replaces && makesNewMember {
+		return api.Joined{}, pinset.Invalid("this invite is for a new member, and you have given no saved key").
+			WithHint("ask a member for an invite that replaces your old computer")
+	}
 	if in.Key != "" {
 		if err := o.Dir.CheckSavedKey(in.Key, invite); err != nil {
 			return api.Joined{}, err
 		}
 		o.savedKey = []byte(in.Key)
 	}
-	if parsed, err := identity.ParseInvite(invite); err == nil && parsed.Cluster != d.dir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
+	if unreadable == nil && parsed.Cluster != d.dir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)
 	}
 	if !d.replacing.TryLock() {

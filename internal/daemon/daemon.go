@@ -74,7 +74,8 @@ type Options struct {
 
 	Autostart Autostart // nil if the program cannot install a service for itself
 
-	savedKey []byte // contents of the key file with which the peer joins; nil for its own key
+	savedKey     []byte // contents of the key file with which the peer joins; nil for its own key
+	takesOldName bool   // whether the peer joins as a new computer, so that it need not ask for a name
 
 	undone error // why the peer could not start with the last change of its settings, or nil
 

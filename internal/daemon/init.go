@@ -118,7 +118,9 @@ func (o Options) askText(question, suggestion string, check func(string) error) 
 func (o Options) askName(cfg config.Config) string {
 	_, flag := o.Flags["name"]
 	_, env := o.Dir.Environment()["name"]
-	if flag || env || disk.Exists(o.Dir.KeyFile()) || disk.Exists(o.Dir.Config()) && o.Dir == o.Dir.Home() {
+	isGiven := flag || env || o.takesOldName
+	isSetUp := disk.Exists(o.Dir.KeyFile()) || disk.Exists(o.Dir.Config()) && o.Dir == o.Dir.Home()
+	if isGiven || isSetUp {
 		return cfg.Name
 	}
 	return o.askText("Your name, as the other members see it", cfg.Name, func(name string) error {

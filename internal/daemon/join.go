@@ -97,6 +97,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if err := o.keepIsolatedData(); err != nil {
 		return joined, err
 	}
+	o.takesOldName = invite.Replaces != ""
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return joined, err
@@ -146,9 +147,13 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if o.savedKey != nil {
 		files[datadir.RestoredKeyFile] = o.savedKey
 	}
-	if f.Namesake != "" && o.askReplace(cfg.Name, f, key.ID()) {
-		joined.Replaced = idEnd(f.Namesake)
-		files[replacedMember] = []byte(f.Namesake.String())
+
+	joined.Replaced = invite.Replaces
+	if joined.Replaced == "" && f.Namesake != "" && o.askReplace(cfg.Name, f) {
+		joined.Replaced = f.Namesake
+	}
+	if joined.Replaced != "" {
+		files[replacedMember] = []byte(joined.Replaced.String())
 	}
 
 	_, err = o.createClusterDir(f.Founding, identity.NewRendezvousKeys(f.RendezvousKeys[0], f.RendezvousKeys[1:]...), files)
@@ -173,11 +178,11 @@ func (o Options) RetryJoin(ctx context.Context, join func() error) error {
 	}
 }
 
-// replacedMember is a file with the ID of the member that this peer replaces.
+// replacedMember is a file with the ID of the member whose place this peer asks for while it joins.
 const replacedMember = "replaced-member"
 
 // askReplace asks whether this computer replaces an offline member with the same name.
-func (o Options) askReplace(name string, w *gossip.Welcome, self peer.ID) bool {
+func (o Options) askReplace(name string, w *gossip.Welcome) bool {
 	text := fmt.Sprintf("The cluster already has a member called %s, which is offline", name)
 	if !w.NamesakeSeen.IsZero() {
 		text += " since " + w.NamesakeSeen.Format("2006-01-02 15:04")
@@ -185,14 +190,8 @@ func (o Options) askReplace(name string, w *gossip.Welcome, self peer.ID) bool {
 	if o.Ask != nil {
 		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
 	}
-	o.Logger().Warn(fmt.Sprintf("%s. This computer joins as a new member. If it replaces the old one, start it, and then run this as an admin: %s",
-		text, pinset.DoPeersReplace.With(idEnd(w.Namesake), idEnd(self))))
+	o.Logger().Warn(fmt.Sprintf("%s. If this computer replaces it, start pinfold, and see: %s", text, o.Dir.Do(pinset.DoHealth)))
 	return false
-}
-
-func idEnd(id peer.ID) string {
-	text := id.String()
-	return text[max(0, len(text)-6):]
 }
 
 func joinError(err error, name string) error {

@@ -308,10 +308,17 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Store: d.store,
 		Checks: d.findings, Probe: d.probeNode, Observe: d.observe, IsVolunteer: d.follower.IsVolunteer,
 	})
+	replacer, err := d.openReplacer(ctx)
+	if err != nil {
+		return err
+	}
+
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
 		Problems: d.overview,
-		Urgent:   func() []health.Finding { return append(ms.RightsHealth(), d.history.LateHealth()...) },
+		Urgent: func() []health.Finding {
+			return slices.Concat(ms.RightsHealth(), replacer.Health(), d.history.LateHealth())
+		},
 	})
 	if err != nil {
 		return err
@@ -359,6 +366,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		{name: "other clusters", health: d.otherClusters},
 		{name: "program", health: thisProgram.health},
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
+		{name: "new computers", run: replacer.Run, routes: members.ReplacerRoutes(replacer), health: replacer.Health},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},

@@ -88,14 +88,14 @@ var (
 	kindKeyNotSaved = health.Declare(health.Kind{
 		Code: "key-not-saved", Severity: health.Info,
 		Title:  "only you can appoint admins, and your key has no copy",
-		Detail: "whoever has it can hand over your role. Without it, somebody must accept a new steward on every computer",
+		Detail: "whoever has it can hand over your role. Without it, every member must say yes when you have a new computer",
 		Cure:   pinset.Advise("save your key on another disk: %s", pinset.DoKeySave.With("FILE")),
 	})
 
 	kindOnlyAdmin = health.Declare(health.Kind{
 		Code: "only-admin", Severity: health.Info,
 		Title:  "you are the only admin",
-		Detail: "while this computer is off, nobody can confirm or evict a member",
+		Detail: "while this computer is off, nobody can confirm or remove a member",
 		Cure:   pinset.Advise("appoint a second admin: %s", pinset.DoPeersRole.With("NAME", "admin")),
 	})
 

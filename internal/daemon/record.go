@@ -12,7 +12,7 @@ import (
 type ownRecord struct{ *Daemon }
 
 func (r ownRecord) WithSettings(have identity.Record) identity.Record {
-	if err := r.recallSettings(have); err != nil {
+	if err := r.recallSettings(&have); err != nil {
 		r.log.Warn("cannot restore the name and place of the old computer; set them with `pinfold config set`", "err", err)
 	}
 	have.Version = r.opts.Version
@@ -21,16 +21,21 @@ func (r ownRecord) WithSettings(have identity.Record) identity.Record {
 
 func (r ownRecord) Joining() bool     { return r.joining() }
 func (r ownRecord) Replaces() peer.ID { return r.replaced() }
-func (r ownRecord) Joined() error     { return os.Remove(r.dir.Path("joining")) }
+
+func (r ownRecord) Joined() error {
+	if r.dir.Has(replacedMember) {
+		if err := os.Rename(r.dir.Path(replacedMember), r.dir.Path(placeTaken)); err != nil {
+			return err
+		}
+	}
+	return os.Remove(r.dir.Path("joining"))
+}
 
 func (d *Daemon) replaced() peer.ID {
 	text, _ := os.ReadFile(d.dir.Path(replacedMember)) // if the file does not exist, this peer joins as a new member
 	old, err := peer.Decode(string(text))
-	if err != nil {
+	if err != nil || !d.joining() {
 		return ""
-	}
-	if m, ok := d.state.Authority().Member(old); ok && m.Replaces != "" {
-		return m.Replaces // in a chain of replacements, return the first member
 	}
 	return old
 }

@@ -1,8 +1,8 @@
 package daemon
 
 import (
-	"errors"
-	"io/fs"
+	"cmp"
+	"context"
 	"os"
 	"slices"
 	"strings"
@@ -10,6 +10,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
@@ -92,19 +95,25 @@ const placeTaken = "place-taken"
 
 // recallSettings gives a new computer the name, place and tags of the one that has died. A peer
 // that joins with a restored key finds them in its own last record. A peer with a new key finds
-// them in the record of the namesake that it replaces.
-func (d *Daemon) recallSettings(have identity.Record) error {
+// them in the record of the member whose place it asks for, and also takes the mirrors into have.
+func (d *Daemon) recallSettings(have *identity.Record) error {
 	a := d.state.Authority()
 	if own, ok := a.LastRecord(d.key.ID()); ok && d.joining() {
 		return d.fillSettings(own)
 	}
 
-	old, ok := a.LastRecord(have.Replaces)
-	if !ok || old.Name != have.Name {
+	if old, ok := a.LastRecord(d.replaced()); ok {
+		have.Mirrors = old.Mirrors
+		return d.fillSettings(old)
+	}
+
+	// An admin can also give it the place later. Under another name, it gets only the data.
+	old, ok := a.LastRecord(membership.Predecessor(a, d.key.ID()))
+	if !ok || old.Name != have.Name || d.dir.Has(placeTaken) {
 		return nil
 	}
-	if _, err := os.Stat(d.dir.Path(placeTaken)); !errors.Is(err, fs.ErrNotExist) {
-		return err
+	if len(have.Mirrors) == 0 {
+		have.Mirrors = old.Mirrors
 	}
 	if err := d.fillSettings(old); err != nil {
 		return err
@@ -128,4 +137,21 @@ func (d *Daemon) fillSettings(old identity.Record) error {
 		return nil
 	}
 	return d.settings.choose(changes)
+}
+
+// openReplacer needs d.overview and d.gateway only once the peer runs.
+func (d *Daemon) openReplacer(ctx context.Context) (*members.Replacer, error) {
+	return members.NewReplacer(ctx, d.members, members.ReplacerConfig{
+		Replaces: d.replaced(),
+		Links: func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error) {
+			return d.gateway.Adopt(ctx, maker)
+		},
+		OnlyCopies: func(ctx context.Context, holder peer.ID) (names []string, total int, err error) {
+			page, err := d.overview.Items(ctx, overview.ItemQuery{Holder: holder, Only: true, Limit: 5})
+			for _, item := range page.Items {
+				names = append(names, cmp.Or(item.Pin.Title(), item.Pin.CID.String()))
+			}
+			return names, page.Total, err
+		},
+	})
 }

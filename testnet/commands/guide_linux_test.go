@@ -129,9 +129,12 @@ func (r *reader) next() string {
 	}
 	command = largeOffer.ReplaceAllString(command, "give ${1}MB")
 	command = strings.Replace(command, "set public=true", "set --yes public=true", 1) // there is no terminal for the question
-	command = strings.Replace(command, "peers evict", "peers evict --yes", 1)
+	command = asksFirst.ReplaceAllString(command, "$0 --yes")
 	return r.at.run(strings.NewReplacer(r.replace...).Replace(command))
 }
+
+// asksFirst matches the commands that want an answer on a terminal.
+var asksFirst = regexp.MustCompile(`peers (evict|replace)|steward (claim|accept)|invite --replace \w+|join --again`)
 
 // largeOffer matches disk space that the computer of the test may not have.
 var largeOffer = regexp.MustCompile(`give (\d+)GB`)

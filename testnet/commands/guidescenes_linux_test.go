@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
@@ -34,7 +35,8 @@ var scenes = map[string]func(*reader){
 		stop()
 		r.bob.run("echo film," + r.bob.add("film.mkv") + " > tokens.csv")
 	},
-	"shared-secret": (*reader).replaceHosts,
+	"shared-secret":     (*reader).replaceHosts,
+	"computer-has-died": (*reader).replaceComputers,
 	"mirrors": func(r *reader) {
 		r.alice.up()
 		r.alice.add("holiday")
@@ -264,7 +266,6 @@ func (r *reader) replaceHosts() {
 	hosts[2].run("export PINFOLD_KEY_SEED=")
 	hosts[2].up()
 	steward.await("pinfold --json health | grep 'peers replace'")
-	r.let("peers replace OLD NEW", r.find(`peers replace \w+ \w+`, steward.run("pinfold --json health || true")))
 	r.through("pinfold peers replace")
 	settles(3)
 
@@ -289,4 +290,73 @@ func (r *reader) replaceHosts() {
 	}
 	r.find("secret is open", r.through("pinfold cluster secret rotate"))
 	steward.run("pinfold cat holiday/readme.txt")
+}
+
+// anotherComputer returns one like Bob's, whose user is called name. With "", nobody has chosen a name.
+func (r *reader) anotherComputer(home, name string) *computer {
+	c := r.newComputer(filepath.Dir(r.alice.home), home)
+	c.env = slices.DeleteFunc(slices.Concat(r.bob.env, c.env), func(v string) bool { return strings.HasPrefix(v, "PINFOLD_NAME=") })
+	if name != "" {
+		c.env = append(c.env, "PINFOLD_NAME="+name)
+	}
+	return c
+}
+
+// replaceComputers lets the computer of the founder die twice. Then keys are stolen.
+func (r *reader) replaceComputers() {
+	r.alice.up()
+	r.bobJoins()
+	carol := r.anotherComputer("carol", "carol")
+	r.alice.run("pinfold invite")
+	carol.run("pinfold join")
+	carol.up()
+	r.alice.run("mv holiday Pictures && pinfold follow add Pictures")
+	for _, c := range []*computer{r.bob, carol} {
+		c.await(`pinfold --json status Pictures | grep '"copies":3' && ! pinfold peers | grep guest`)
+	}
+	dies := func(c *computer) {
+		c.stopPeer()
+		r.bob.await("pinfold health | grep 'alice is offline'")
+	}
+	dies(r.alice)
+
+	second := r.anotherComputer("second", "")
+	second.up()
+	r.at = r.bob
+	r.through("pinfold invite --replace")
+	r.at = second
+	r.through("pinfold join")
+	r.bob.await("pinfold peers | grep 'alice  *online.*admin'")
+	r.through("pinfold follow add")
+	second.run("diff -r Pictures ../alice/Pictures")
+
+	r.at = carol
+	carol.await("pinfold health | grep 'alice has a new computer'")
+	r.through("pinfold peers replace")
+
+	// The second time, she has saved her key.
+	r.let("/media/stick", r.alice.home)
+	r.at = second
+	r.through("pinfold key save")
+	dies(second)
+	r.bob.run("pinfold invite")
+	third := r.anotherComputer("third", "")
+	r.at = third
+	r.through("pinfold up")
+	third.await("pinfold steward | grep 'alice (this computer)'")
+	dies(third)
+
+	r.at = r.bob
+	r.let("claim --yes", "claim --yes --old writer")
+	r.through("pinfold steward claim")
+	r.at = carol
+	carol.await("pinfold health | grep 'bob wants to replace'")
+	r.through("pinfold steward accept")
+
+	r.let("2d", "1s") // all of this has happened today
+	r.at = r.bob
+	r.through("pinfold peers evict")
+	r.at = carol
+	r.through("pinfold steward claim")
+	r.at = r.bob
 }

@@ -170,25 +170,6 @@ func TestAlarmEndsWhenTheDataOfASplitPinTurnsUp(t *testing.T) {
 	})
 }
 
-func TestAlarmsEndWhenALostStewardIsReplaced(t *testing.T) {
-	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 2, nil)
-		steward, heir := r.Peers[0], r.Peers[1]
-		appoint(t, r, heir)
-		time.Sleep(time.Minute)
-		r.End(steward)
-		r.Peers = r.Peers[1:]
-		joinAsNamesake(t, r, map[string]string{"name": "p1"})
-		doubt := healthtest.Await(t, "steward-in-doubt", healthOf(t, heir.Client))
-		name := healthtest.Await(t, "same-name", healthOf(t, heir.Client))
-
-		daemontest.Must(heir.Daemon.Members().Change(t.Context(), members.Change{Action: members.ClaimSteward}))
-		doubt.AwaitEnd(healthOf(t, heir.Client))
-		name.AwaitEnd(healthOf(t, heir.Client))
-	})
-}
-
 func TestAlarmAboutAVoidChangeEndsAfterAnHour(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {

@@ -57,7 +57,7 @@ func TestNamesakeCastsDoubtUntilTheyHaveMet(t *testing.T) {
 				t.Errorf("pin %d has %d copies without the old disk", i, copies)
 			}
 		}
-		if !admin.WarnsOf(t, "same-name") {
+		if !admin.WarnsOf(t, "new-computer") {
 			t.Error("the admin is not warned")
 		}
 
@@ -67,14 +67,12 @@ func TestNamesakeCastsDoubtUntilTheyHaveMet(t *testing.T) {
 		r.End(admin)
 		r.Run(admin)
 		time.Sleep(20 * time.Minute)
-		if doubted := admin.Daemon.Members().Doubted(); len(doubted) > 0 || admin.WarnsOf(t, "same-name") {
+		if doubted := admin.Daemon.Members().Doubted(); len(doubted) > 0 || admin.WarnsOf(t, "new-computer") {
 			t.Errorf("the two have met, but these are in doubt: %v", doubted)
 		}
 
-		daemontest.NoError(t, client.Do(t.Context(), admin, members.Replace, members.Replacement{ID: oldID, By: next.ID(t)}))
+		daemontest.NoError(t, sayYes(t, admin, oldID, next))
 		daemontest.AwaitMembers(t, next, 3)
-		r.Run(old)
-		daemontest.AwaitMembers(t, next, 4)
 	})
 }
 
@@ -294,8 +292,34 @@ func TestHostsWithOneSeedKnowThatTheyCanActAsEachOther(t *testing.T) {
 	stranger.Node = hosts[2].Node
 	r.Start(stranger)
 	r.await("it suspects its seed first", func() bool {
-		f := daemontest.Finding(t, stranger, "same-name")
+		f := daemontest.Finding(t, stranger, "new-computer")
 		return f != nil && strings.HasPrefix(f.Advice, "the key seed")
 	})
-	r.await("the steward gets one advice", func() bool { return steward.WarnsOf(t, "same-name") && !steward.WarnsOf(t, "shared-ipfs-node") })
+	r.await("the steward gets one advice", func() bool { return steward.WarnsOf(t, "new-computer") && !steward.WarnsOf(t, "shared-ipfs-node") })
+}
+
+func TestReplacingAHostLeavesTheSecretOpen(t *testing.T) {
+	r, hosts := newHostRigWith(t, map[string]string{"key_seed": ""})
+	steward, old := hosts[0], hosts[2].ID(t)
+	r.End(hosts[2])
+	next := r.emptyHost(3, "host2")
+	r.Start(next)
+	alarm := healthtest.Await(t, "new-computer", healthOf(t, steward.Client))
+
+	daemontest.NoError(t, sayYes(t, steward, old, next))
+	alarm.AwaitEnd(healthOf(t, steward.Client))
+	if a := steward.Daemon.State().Authority(); !a.MayReturn(old) || !a.HasOpenSecret() {
+		t.Errorf("the old host may return: %t, the secret is open: %t; want both", a.MayReturn(old), a.HasOpenSecret())
+	}
+}
+
+func TestAlarmEndsWhenALostStewardIsReplaced(t *testing.T) {
+	r, hosts := newHostRigWith(t, map[string]string{"key_seed": ""})
+	heir := hosts[1]
+	r.End(hosts[0])
+	r.Start(r.emptyHost(0, "host0"))
+	doubt := healthtest.Await(t, "steward-in-doubt", healthOf(t, heir.Client))
+
+	daemontest.Must(heir.Daemon.Members().Change(t.Context(), members.Change{Action: members.ClaimSteward, Guests: members.KeepGuests}))
+	doubt.AwaitEnd(healthOf(t, heir.Client))
 }

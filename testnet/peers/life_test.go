@@ -444,7 +444,7 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 
 		by := r.Join(map[string]string{"tracker.grace": "10m"})
 		daemontest.AwaitMembers(t, r.Peers[0], 4)
-		if err := client.Do(t.Context(), r.Peers[0], members.Replace, members.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
+		if _, err := client.Call(t.Context(), r.Peers[0], members.Replace, members.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
 

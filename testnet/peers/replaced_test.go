@@ -4,19 +4,21 @@ package peers_test
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
-	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // A computer whose disk has died joins again under its old name. It then takes the place of
@@ -45,28 +47,223 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 				t.Errorf("the namesake is online, but the user was asked: %s", question)
 			}
 
-			oldID := old.ID(t).String()
+			oldID := old.ID(t)
 			r.End(old)
 			time.Sleep(time.Hour)
 			joined, question, p := join()
 			if !strings.Contains(question, "a member called p2, which is offline since 2000-01-01 00:0") {
 				t.Errorf("question: %s", question)
 			}
-			if agrees != (joined.Replaced != "") || !strings.HasSuffix(oldID, joined.Replaced) {
-				t.Errorf("it replaces %q, want the end of %s", joined.Replaced, oldID)
+			if agrees != (joined.Replaced == oldID) {
+				t.Errorf("it replaces %q, although the answer was %t", joined.Replaced, agrees)
 			}
 
 			r.Start(p)
-			kubotest.Eventually(t, daemontest.Timeout, "health offers what is left to do", func() error {
-				_, found, err := boss.Health(t.Context())
-				i := slices.IndexFunc(found, func(f health.Finding) bool { return f.Code == "same-name" })
-				if err != nil || i < 0 {
-					return errors.Join(err, errors.New("no finding about the namesakes"))
+			alarm := healthtest.Await(t, "new-computer", healthOf(t, boss.Client))
+			if advice := daemontest.Finding(t, boss, "new-computer").Advice; !strings.HasSuffix(advice, "pinfold peers replace p2") {
+				t.Errorf("advice: %s", advice)
+			}
+
+			daemontest.NoError(t, sayYes(t, boss, oldID, p))
+			alarm.AwaitEnd(healthOf(t, boss.Client))
+		})
+	}
+}
+
+func sayYes(t *testing.T, at *daemontest.Peer, old peer.ID, next *daemontest.Peer) error {
+	_, err := client.Call(t.Context(), at, members.Replace, members.Replacement{ID: old, By: next.ID(t)})
+	return err
+}
+
+// relatives is a cluster with one member for each standing. Alice is the one whose computer dies.
+type relatives struct {
+	*daemontest.Rig
+	t *testing.T
+
+	steward, admin, writer, alice *daemontest.Peer
+	old                           peer.ID // Alice's first computer
+}
+
+// amongRelatives runs a test in which Alice has a role, or is the "steward".
+func amongRelatives(t *testing.T, role string, test func(*relatives)) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 4, nil)
+		h := &relatives{Rig: r, t: t, steward: r.Peers[0], admin: r.Peers[1], writer: r.Peers[2], alice: r.Peers[3]}
+		h.giveRole(h.admin.ID(t), "admin")
+		if role == "steward" {
+			h.alice = h.steward
+		} else {
+			h.giveRole(h.alice.ID(t), role)
+		}
+		h.old = h.alice.ID(t)
+		test(h)
+	})
+}
+
+func (h *relatives) giveRole(id peer.ID, role string) {
+	daemontest.NoError(h.t, client.Do(h.t.Context(), h.steward, members.SetRole, members.RoleChange{ID: id, Role: role}))
+	time.Sleep(time.Minute)
+}
+
+func (h *relatives) switchOff(p *daemontest.Peer) {
+	h.End(p)
+	time.Sleep(5 * time.Minute)
+}
+
+func (h *relatives) inviteAt(maker *daemontest.Peer) string {
+	return daemontest.Must(client.Call(h.t.Context(), maker, members.InviteReplacement, members.ReplacementInvite{ID: h.old})).Text
+}
+
+// paste starts a new computer with an invite, and gives all peers the time to act.
+func (h *relatives) paste(invite string) *daemontest.Peer {
+	p := h.Prepare(nil)
+	daemontest.Must(daemon.Join(h.t.Context(), p.Options(), invite))
+	h.Start(p)
+	time.Sleep(2 * time.Minute)
+	return p
+}
+
+// expect checks what a member believes about the new computer, and whether it has evicted the old one.
+func (h *relatives) expect(at, next *daemontest.Peer, want string) {
+	h.t.Helper()
+	a := at.Daemon.State().Authority()
+	id := next.ID(h.t)
+	got := a.Role(id).String()
+	if a.IsGuest(id) {
+		got = "guest"
+	} else if a.Steward() == id {
+		got = "steward"
+	}
+	if a.IsEvicted(h.old) {
+		got += ", old evicted"
+	}
+	if got != want {
+		h.t.Errorf("%s sees %q, want %q", at.Daemon.Members().NameOf(at.ID(h.t)), got, want)
+	}
+}
+
+func TestOnlyWhoMayEvictSaysYesToANewComputer(t *testing.T) {
+	t.Parallel()
+	for _, role := range []string{"keeper", "writer", "admin"} {
+		for i, makersRole := range []string{"steward", "admin", "writer"} {
+			t.Run(makersRole+" invites "+role, func(t *testing.T) {
+				amongRelatives(t, role, func(h *relatives) {
+					maker := h.Peers[i]
+					h.switchOff(h.alice)
+					_, refusal := maker.Daemon.Members().Change(h.t.Context(), members.Change{Action: members.Evict, Member: h.old, DryRun: true})
+					next := h.paste(h.inviteAt(maker))
+
+					if refusal != nil {
+						for _, p := range []*daemontest.Peer{maker, next} {
+							if err := sayYes(h.t, p, h.old, next); pinset.KindOf(err) != pinset.KindForbidden {
+								h.t.Errorf("a yes without the right to evict: %v", err)
+							}
+						}
+						h.expect(h.steward, next, "guest")
+						if next.Daemon.State().Authority().CanWrite(next.ID(h.t)) == (role == "keeper") {
+							h.t.Error("the invite has not given the role of the old computer")
+						}
+						daemontest.NoError(h.t, sayYes(h.t, h.steward, h.old, next))
+						time.Sleep(time.Minute)
+					}
+					h.expect(h.writer, next, role+", old evicted")
+				})
+			})
+		}
+	}
+}
+
+func TestEverybodySaysYesToTheStewardsNewComputer(t *testing.T) {
+	amongRelatives(t, "steward", func(h *relatives) {
+		h.switchOff(h.alice)
+		next := h.paste(h.inviteAt(h.writer))
+		h.expect(h.writer, next, "steward, old evicted")
+		h.expect(h.admin, next, "guest")
+
+		alarm := healthtest.Await(h.t, "new-computer", healthOf(h.t, h.admin.Client))
+		if h.admin.WarnsOf(h.t, "steward-claim") {
+			h.t.Error("one cause has two advices")
+		}
+		daemontest.NoError(h.t, sayYes(h.t, h.admin, h.old, next))
+		alarm.AwaitEnd(healthOf(h.t, h.admin.Client))
+		h.expect(h.admin, next, "steward, old evicted")
+	})
+}
+
+func TestRunningStewardHandsOverToItsNewComputer(t *testing.T) {
+	amongRelatives(t, "steward", func(h *relatives) {
+		next := h.paste(h.inviteAt(h.alice))
+		h.expect(h.writer, next, "steward")
+		if old, _ := next.Daemon.State().Authority().Member(h.old); old.State != identity.Draining {
+			h.t.Errorf("the old computer is %s, want draining", old.State)
+		}
+	})
+}
+
+func TestInviteForANewComputerEndsWithWhatItsMakerKnew(t *testing.T) {
+	t.Parallel()
+	for name, happen := range map[string]func(*relatives){
+		"the old computer returns": func(h *relatives) { h.Run(h.alice) },
+		"it is demoted":            func(h *relatives) { h.giveRole(h.old, "keeper") },
+		"it is evicted":            func(h *relatives) { daemontest.NoError(h.t, h.steward.RemovePeer(h.t.Context(), h.old)) },
+		"it is replaced":           func(h *relatives) { h.paste(h.inviteAt(h.steward)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			amongRelatives(t, "writer", func(h *relatives) {
+				h.switchOff(h.alice)
+				invite := h.inviteAt(h.admin)
+				h.switchOff(h.admin)
+				happen(h)
+				h.Run(h.admin)
+				time.Sleep(2 * time.Minute)
+
+				if _, err := daemon.Join(h.t.Context(), h.Prepare(nil).Options(), invite); !errors.Is(err, identity.ErrInviteClosed) {
+					h.t.Errorf("joining returns %v, want that the invite is closed", err)
 				}
-				if advice := found[i].Advice; strings.Contains(advice, "pinfold peers replace") == agrees || !strings.Contains(advice, "pinfold peers evict "+oldID[len(oldID)-6:]) {
-					t.Errorf("advice: %s", advice)
+			})
+		})
+	}
+}
+
+func TestInviteNeverGivesUpAnOnlyCopy(t *testing.T) {
+	amongRelatives(t, "writer", func(h *relatives) {
+		h.PinAt(h.alice, 1, h.old)
+		time.Sleep(time.Minute)
+		h.End(h.alice)
+		time.Sleep(2 * time.Minute)
+
+		next := h.paste(h.inviteAt(h.admin))
+		h.expect(h.admin, next, "guest")
+		if err := sayYes(h.t, h.admin, h.old, next); pinset.KindOf(err) != pinset.KindRefused {
+			h.t.Errorf("a yes without force: %v", err)
+		}
+		if !h.admin.WarnsOf(h.t, "new-computer") {
+			h.t.Error("the maker of the invite is not asked")
+		}
+	})
+}
+
+func TestDecisionThatCrossesAReplacementWarnsItsAuthor(t *testing.T) {
+	t.Parallel()
+	for name, decide := range map[string]func(*relatives){
+		"demotion": func(h *relatives) { h.giveRole(h.old, "observer") },
+		"eviction": func(h *relatives) { daemontest.NoError(h.t, h.steward.RemovePeer(h.t.Context(), h.old)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			amongRelatives(t, "writer", func(h *relatives) {
+				for _, p := range []*daemontest.Peer{h.alice, h.writer, h.admin} {
+					h.switchOff(p)
 				}
-				return nil
+				decide(h)
+				h.switchOff(h.steward)
+				h.Run(h.admin)
+				next := h.paste(h.inviteAt(h.admin))
+
+				h.Run(h.steward)
+				alarm := healthtest.Await(h.t, "decision-missed", healthOf(h.t, h.steward.Client))
+				h.giveRole(next.ID(h.t), "observer")
+				alarm.AwaitEnd(healthOf(h.t, h.steward.Client))
 			})
 		})
 	}

@@ -76,45 +76,6 @@ func (ms *Members) Undrain(ctx context.Context, id peer.ID) error {
 	return ms.changeMember(ctx, id, recordChange{Command: "undrain"})
 }
 
-// Replace makes one member take over the pins of another. The old member then drains, if
-// it has not left yet. The new member is confirmed, and gets the old role if both have the same name.
-// An offline namesake is removed as for its absence, so its key can return.
-func (ms *Members) Replace(ctx context.Context, old, by peer.ID) error {
-	a := ms.state.Authority()
-	if err := ms.CheckAdmin(by); err != nil {
-		return err
-	}
-
-	switch {
-	case old == by:
-		return pinset.Invalid("cannot replace %s with itself", ms.NameOf(old))
-	case !a.EverMember(old):
-		return pinset.NotFound("%s was never a member", old).WithHint("%s", pinset.DoPeers)
-	}
-
-	original := old
-	if m, ok := a.Member(old); ok && m.Replaces != "" {
-		original = m.Replaces // if B replaced A, and C now replaces B, then C's record names A
-	}
-	if err := ms.changeMember(ctx, by, recordChange{Command: "replace", Peer: original}); err != nil {
-		return err
-	}
-	if _, err := ms.Change(ctx, Change{Action: Confirm, Member: by}); err != nil {
-		return err
-	}
-	if err := ms.passOnRole(ctx, old, by); err != nil || !a.IsMember(old) {
-		return err
-	}
-	if old != ms.self && !ms.Connected()[old] {
-		return ms.removeNamesake(ctx, old, by)
-	}
-	if err := ms.Drain(ctx, old); err != nil {
-		return pinset.Errorf(pinset.KindOf(err), "%s now gets the items of %s, but the old member does not hand over their data yet: %w", ms.NameOf(by), ms.NameOf(old), err).
-			WithHint("try again: %s", pinset.DoDrain.With(ms.NameOf(old)))
-	}
-	return nil
-}
-
 // CheckAdmin returns an error unless this peer is an admin and target is a member.
 func (ms *Members) CheckAdmin(target peer.ID) error {
 	a := ms.state.Authority()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -141,15 +142,21 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 	holders := func(i int) []peer.ID {
 		return slices.Sorted(slices.Values(r.Peers[0].View().Allocate(allocation.Item{Hash: memberstest.CID(i).Hash()}).Holders))
 	}
+	replace := func(at *memberstest.Peer, old, by peer.ID) error {
+		replacer := memberstest.Value(members.NewReplacer(t.Context(), at.Members, members.ReplacerConfig{}))
+		_, err := replacer.Replace(t.Context(), members.Replacement{ID: old, By: by})
+		return err
+	}
+
 	var before [][]peer.ID
 	for i := range 200 {
 		before = append(before, holders(i))
 	}
 
-	if err := r.Peers[1].Replace(context.Background(), old, by); pinset.KindOf(err) != pinset.KindForbidden {
+	if err := replace(r.Peers[1], old, by); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("by a member that is not an admin: %v", err)
 	}
-	if err := r.Peers[0].Replace(context.Background(), old, by); err != nil {
+	if err := replace(r.Peers[0], old, by); err != nil {
 		t.Fatal(err)
 	}
 
@@ -171,7 +178,7 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 		t.Errorf("the old one is %s, %d items moved", m.State, moved)
 	}
 	r.Split(3)
-	if err := r.Peers[0].Replace(context.Background(), r.IDs.ID(3), r.IDs.ID(4)); err != nil {
+	if err := replace(r.Peers[0], r.IDs.ID(3), r.IDs.ID(4)); err != nil {
 		t.Errorf("an offline member: %v", err)
 	}
 }

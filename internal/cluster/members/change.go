@@ -111,10 +111,16 @@ func (ms *Members) Change(ctx context.Context, c Change) (Outcome, error) {
 
 // change computes a Change, and commits it as one block.
 func (ms *Members) change(ctx context.Context, c Change) (Outcome, error) {
+	return ms.commitPlan(ctx, c, func(p *plan) error { return p.add(ms, c) })
+}
+
+// commitPlan commits the block that fill makes, if c answers its questions.
+func (ms *Members) commitPlan(ctx context.Context, c Change, fill func(*plan) error) (Outcome, error) {
 	ms.changing.Lock()
 	defer ms.changing.Unlock()
-	p, err := newPlan(ms, c)
-	if err != nil {
+	a := ms.state.Authority()
+	p := &plan{now: a, base: a}
+	if err := fill(p); err != nil {
 		return Outcome{}, err
 	}
 
@@ -152,28 +158,26 @@ func (ms *Members) commit(ctx context.Context, elems ...identity.Element) error 
 	return err
 }
 
-func newPlan(ms *Members, c Change) (*plan, error) {
-	a := ms.state.Authority()
-	p := &plan{now: a, base: a}
+func (p *plan) add(ms *Members, c Change) error {
 	if c.Since > 0 {
 		p.undoSince(ms, c)
 	}
 
 	switch c.Action {
 	case Evict:
-		return p, p.evict(ms, c)
+		return p.evict(ms, c)
 	case GiveRole:
-		return p, p.giveRole(ms, c)
+		return p.giveRole(ms, c)
 	case Confirm:
-		return p, p.confirm(ms, c.Member)
+		return p.confirm(ms, c.Member)
 	case ChangePolicy:
-		return p, p.changePolicy(ms, c.Policy)
+		return p.changePolicy(ms, c.Policy)
 	case GiveSteward:
-		return p, p.handOver(ms, c.Member)
+		return p.handOver(ms, c.Member)
 	case ClaimSteward:
-		return p, p.claim(ms, c.Role)
+		return p.claim(ms, c.Role)
 	}
-	return nil, pinset.Invalid("unknown action %q: want evict, role, confirm, policy, give, claim or accept", c.Action)
+	return pinset.Invalid("unknown action %q: want evict, role, confirm, policy, give, claim or accept", c.Action)
 }
 
 // undoSince sets p.base. A thief can have appointed any admin, so a claim goes back for all authors.
@@ -370,16 +374,16 @@ func (p *plan) changePolicy(ms *Members, changes map[string]string) error {
 	return pinset.Wrap(pinset.KindInvalid, err, "change policy")
 }
 
-// differences describes what changes between two states, in sentences for users.
-func differences(before, after *identity.Authority) []string {
+// differences describes what changes between two states, in sentences for users, except for some peers.
+func differences(before, after *identity.Authority, except ...peer.ID) []string {
 	out := []string{}
-	if before.Steward() != after.Steward() {
+	if before.Steward() != after.Steward() && !slices.Contains(except, after.Steward()) {
 		out = append(out, lastName(after, after.Steward())+" becomes the steward")
 	}
 
 	for _, id := range after.EverMembers() {
-		if text := difference(before, after, id); text != "" {
-			out = append(out, nameAmongAll(after, id)+" "+text)
+		if text := difference(before, after, id); text != "" && !slices.Contains(except, id) {
+			out = append(out, membership.Ref(after, id)+" "+text)
 		}
 	}
 
@@ -398,15 +402,6 @@ func differences(before, after *identity.Authority) []string {
 		}
 	}
 	return out
-}
-
-// nameAmongAll adds the end of the peer ID to a name that another peer has or had.
-func nameAmongAll(a *identity.Authority, id peer.ID) string {
-	name := lastName(a, id)
-	if slices.ContainsFunc(a.EverMembers(), func(other peer.ID) bool { return other != id && lastName(a, other) == name }) {
-		return name + " (" + endOf(id) + ")"
-	}
-	return name
 }
 
 // difference returns what changes for one peer, or "".

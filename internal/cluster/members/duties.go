@@ -39,6 +39,8 @@ func (ms *Members) doDuties(ctx context.Context) error {
 	if !ms.IsMember(ms.self) || ms.IsEvicted() {
 		return noted
 	}
+
+	wait.Signal(ms.looked)
 	return errors.Join(noted, ms.beginTerm(ctx), ms.keepSecrets(ctx), ms.confirmOwnGuests(ctx), ms.dismissDeparted(ctx))
 }
 

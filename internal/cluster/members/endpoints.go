@@ -20,8 +20,6 @@ var (
 		Doc: "Give a draining member its share of the items again."}
 	SetRole = api.Endpoint[RoleChange, api.None]{Method: "POST", Path: "/peers/{id}/role", Scope: pinset.ScopeAdmin,
 		Doc: "Change the role of a member. This computer must be an admin."}
-	Replace = api.Endpoint[Replacement, api.None]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin,
-		Doc: "Move the copies of this member to another one. The old member then drains."}
 	RotateSecret = api.Endpoint[api.None, Rotated]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin,
 		Doc: "Give the cluster a new rendezvous key, and close the invites without limits. If this computer's shared secret is new, open it. This computer must be an admin."}
 	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true,
@@ -67,12 +65,6 @@ type RoleChange struct {
 	Role string  `query:"role" required:"true"` // admin, writer, keeper, observer or default
 }
 
-// Replacement contains the parameters of Replace.
-type Replacement struct {
-	ID peer.ID `path:"id"`                  // peer ID of a member
-	By peer.ID `query:"by" required:"true"` // peer ID of the new member
-}
-
 // Mirrored is the parameter of AddMirror and RemoveMirror.
 type Mirrored struct {
 	Of string `path:"of"` // name or peer ID of the mirrored member, or * for all pins in the cluster
@@ -84,7 +76,6 @@ type service interface {
 	Drain(ctx context.Context, id peer.ID) error
 	Undrain(ctx context.Context, id peer.ID) error
 	SetRole(ctx context.Context, id peer.ID, role string) error
-	Replace(ctx context.Context, old, by peer.ID) error
 	Change(ctx context.Context, c Change) (Outcome, error)
 	Steward(ctx context.Context) (Steward, error)
 	ListNewcomers(ctx context.Context) ([]NewMember, error)
@@ -106,7 +97,6 @@ func Routes(s service) []api.Route {
 		api.Act(Drain, func(ctx context.Context, in ByID) error { return s.Drain(ctx, in.ID) }),
 		api.Act(Undrain, func(ctx context.Context, in ByID) error { return s.Undrain(ctx, in.ID) }),
 		api.Act(SetRole, func(ctx context.Context, in RoleChange) error { return s.SetRole(ctx, in.ID, in.Role) }),
-		api.Act(Replace, func(ctx context.Context, in Replacement) error { return s.Replace(ctx, in.ID, in.By) }),
 		api.Handle(ChangeRights, func(ctx context.Context, in api.Body[Change]) (Outcome, error) { return s.Change(ctx, in.Value) }),
 		api.Answer(GetSteward, s.Steward),
 		api.Answer(ListNewcomers, s.ListNewcomers),

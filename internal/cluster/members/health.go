@@ -18,8 +18,8 @@ import (
 
 // Health returns the problems with members, and with this peer's membership.
 func (ms *Members) Health() []health.Finding {
-	return slices.Concat(ms.checkOffline(), ms.checkNamesakes(), ms.checkDivergence(), ms.checkMembership(), ms.checkClock(), ms.checkAbsence(), ms.checkDraining(), ms.checkStrangers(),
-		ms.RightsHealth(), ms.checkSuccessors(), ms.checkInvites(), ms.checkRendezvousKey(), ms.checkSecret(), ms.checkLateGuests(), ms.checkLinksOfEvicted(), ms.checkVersions())
+	return slices.Concat(ms.checkOffline(), ms.checkDivergence(), ms.checkMembership(), ms.checkClock(), ms.checkAbsence(), ms.checkDraining(), ms.checkStrangers(),
+		ms.RightsHealth(), ms.checkInvites(), ms.checkRendezvousKey(), ms.checkSecret(), ms.checkLateGuests(), ms.checkLinksOfEvicted(), ms.checkVersions())
 }
 
 // Present puts findings into the words of users. It replaces the IDs of members by their names, because
@@ -147,7 +147,7 @@ func (ms *Members) whyRemoved(a *identity.Authority) string {
 	case excluded == identity.Dropped, !a.HasPlace(ms.self) && !a.IsEvicted(ms.self) && excluded == "":
 		return "it was a guest, and the member who let it in has lost the right to do so"
 	case excluded != "", a.IsEvicted(ms.self):
-		return "an admin's key has evicted it"
+		return "an admin's key has removed it for good"
 	case a.MayReturn(ms.self):
 		return "it was offline for too long"
 	}
@@ -194,7 +194,7 @@ func (ms *Members) checkClock() []health.Finding {
 func (ms *Members) checkAbsence() (out []health.Finding) {
 	a := ms.state.Authority()
 	for _, m := range a.Members() {
-		if ms.presence.of(m.Peer).isSilent {
+		if ms.presence.of(m.Peer).isSilent && !ms.isInQuestion(m.Peer) {
 			args := health.Args{"member": ms.NameOf(m.Peer), "time": pinset.FormatDuration(silenceLimit(a.Policy().Absent))}
 			out = append(out, kindSilent.Found(args).On(m.Peer).From(ms.LastSeen(m.Peer)))
 			continue
@@ -204,11 +204,11 @@ func (ms *Members) checkAbsence() (out []health.Finding) {
 		if votes == 0 {
 			continue
 		}
-		out = append(out, kindMemberAbsent.Found(health.Args{"member": m.Name, "votes": votes, "all": active}).On(m.Peer))
+		out = append(out, kindMemberAbsent.Found(health.Args{"member": ms.NameOf(m.Peer), "votes": votes, "all": active}).On(m.Peer))
 	}
 
 	for _, m := range a.Absentees() {
-		if m.Peer == ms.self || isReplacedHost(a, m) {
+		if m.Peer == ms.self || isReplacedHost(a, m) || ms.isInQuestion(m.Peer) {
 			continue
 		}
 		out = append(out, kindMemberRemoved.Found(health.Args{"member": ms.LastNameOf(m.Peer)}).On(m.Peer).From(ms.LastSeen(m.Peer)))

@@ -24,8 +24,8 @@ const (
 // Invite creates an invite, which contains the addresses of some members. It waits up to five
 // seconds until another writer knows the invite.
 func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, error) {
-	if len(ms.state.Authority().Members()) >= identity.MaxMembers {
-		return pinset.Invite{}, pinset.Errorf(pinset.KindForbidden, "invite: %w", identity.ErrFull)
+	if err := ms.checkRoom(); err != nil {
+		return pinset.Invite{}, err
 	}
 
 	waitUntil(ctx, 5*time.Second, func() bool { // a newcomer should not notice that it is a guest for a moment
@@ -35,12 +35,24 @@ func (ms *Members) Invite(ctx context.Context, o InviteOptions) (pinset.Invite, 
 	return ms.newInvite(ctx, o, true)
 }
 
+// checkRoom returns an error if the cluster can take no further member.
+func (ms *Members) checkRoom() error {
+	if len(ms.state.Authority().Members()) >= identity.MaxMembers {
+		return pinset.Errorf(pinset.KindForbidden, "invite: %w", identity.ErrFull)
+	}
+	return nil
+}
+
 func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter bool) (pinset.Invite, error) {
 	key, err := identity.NewKey()
 	if err != nil {
 		return pinset.Invite{}, err
 	}
+	return ms.inviteAs(ctx, key, "", o, waitForWriter)
+}
 
+// inviteAs creates an invite with the given key. It is for the new computer of a member, unless replaces is "".
+func (ms *Members) inviteAs(ctx context.Context, key identity.Key, replaces peer.ID, o InviteOptions, waitForWriter bool) (pinset.Invite, error) {
 	terms, e, err := ms.newTerms(key.ID(), o)
 	if err != nil {
 		return pinset.Invite{}, err
@@ -55,6 +67,7 @@ func (ms *Members) newInvite(ctx context.Context, o InviteOptions, waitForWriter
 	if err != nil {
 		return pinset.Invite{}, err
 	}
+	invite.Replaces = replaces
 	if out.Text = invite.String(); out.Text == "" {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
 	}

@@ -20,9 +20,6 @@ import (
 
 // newTerms checks that this peer may create an invite, and returns the change that does so.
 func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e identity.Element, err error) {
-	if !ms.IsMember(ms.self) || ms.IsEvicted() {
-		return t, e, ms.CheckWriter()
-	}
 	t = identity.Terms{Uses: uint64(o.Uses), Note: o.Note}
 	if t.Role, err = identity.ParseRole(cmp.Or(o.Role, "default")); err != nil || t.Role == identity.RoleAdmin {
 		return t, e, pinset.Invalid("an invite cannot give the role %q", o.Role).
@@ -34,14 +31,25 @@ func (ms *Members) newTerms(key peer.ID, o InviteOptions) (t identity.Terms, e i
 	if o.ExpireIn > 0 {
 		t.Expire = ms.Now().Add(o.ExpireIn).Add(time.Second - 1).Truncate(time.Second).UTC()
 	}
-	if err := ms.state.Authority().CheckInviter(ms.self, t.Role); errors.Is(err, identity.ErrGuest) {
-		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin to run: %s", pinset.DoPeersConfirm.With(ms.NameOf(ms.self)).Elsewhere())
-	} else if err != nil {
-		return t, e, pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: %s", pinset.DoPeers)
+	if err := ms.checkInviter(t.Role); err != nil {
+		return t, e, err
 	}
 
 	e, err = t.Element(key)
 	return t, e, pinset.Wrap(pinset.KindInvalid, err, "invite")
+}
+
+// checkInviter returns an error unless this peer may invite with a role.
+func (ms *Members) checkInviter(gives identity.Role) error {
+	if !ms.IsMember(ms.self) || ms.IsEvicted() {
+		return ms.CheckWriter()
+	}
+	if err := ms.state.Authority().CheckInviter(ms.self, gives); errors.Is(err, identity.ErrGuest) {
+		return pinset.Forbidden("%v", err).WithHint("ask an admin to run: %s", pinset.DoPeersConfirm.With(ms.NameOf(ms.self)).Elsewhere())
+	} else if err != nil {
+		return pinset.Forbidden("%v", err).WithHint("ask an admin for the invite. To see who is one: %s", pinset.DoPeers)
+	}
+	return nil
 }
 
 // roleGiven returns the role of those who join with an invite now.
@@ -82,10 +90,10 @@ type InviteList struct {
 	Invites []ListedInvite `json:"invites"` // oldest first
 	Roles   []string       `json:"roles"`   // roles with which this peer may invite, the default first; empty if it may not invite
 
-	SecretOpen bool `json:"secret_open,omitempty"` // whether peers can join with a shared secret, which an eviction would close
-
 	Former   []FormerMember `json:"former,omitempty"`   // those who need no invite to return, unless an admin evicts them
 	Excluded []FormerMember `json:"excluded,omitempty"` // those who were evicted, and guests who have lost their place
+
+	Replaceable []FormerMember `json:"replaceable,omitempty"` // those of them whose place and name nobody has taken
 }
 
 // FormerMember is a peer that was a member.
@@ -113,7 +121,6 @@ var inviteStates = map[error]string{nil: "open", identity.ErrInviteUsedUp: "used
 // Invites returns all invites, including those that have ended.
 func (ms *Members) Invites(context.Context) (InviteList, error) {
 	a, out := ms.state.Authority(), InviteList{Invites: []ListedInvite{}, Roles: []string{}}
-	out.SecretOpen = a.HasOpenSecret()
 	member := a.IsMember(ms.self) && !ms.IsEvicted()
 	for _, s := range a.Invites() {
 		i := ListedInvite{
@@ -128,11 +135,19 @@ func (ms *Members) Invites(context.Context) (InviteList, error) {
 	}
 
 	for _, m := range a.FormerMembers() {
-		out.Former = append(out.Former, FormerMember{ID: m.Peer, Name: m.Name, InvitedBy: a.InvitedBy(m.Peer)})
+		out.Former = append(out.Former, FormerMember{ID: m.Peer, Name: membership.Ref(a, m.Peer), InvitedBy: a.InvitedBy(m.Peer)})
 	}
 	for _, id := range a.EverMembers() {
 		if !a.HasPlace(id) {
-			out.Excluded = append(out.Excluded, FormerMember{ID: id, Name: lastName(a, id), InvitedBy: a.InvitedBy(id)})
+			out.Excluded = append(out.Excluded, FormerMember{ID: id, Name: membership.Ref(a, id), InvitedBy: a.InvitedBy(id)})
+		}
+	}
+
+	for _, m := range out.Excluded {
+		computers := membership.Computers(a, m.ID)
+		last, _ := membership.FindLast(a, m.Name)
+		if last == m.ID && slices.Index(computers, m.ID) == len(computers)-1 {
+			out.Replaceable = append(out.Replaceable, m)
 		}
 	}
 

@@ -64,6 +64,7 @@ type Members struct {
 
 	tasks      *wait.Tasks
 	wake       chan struct{} // makes Run look at the members at once
+	looked     chan struct{} // wakes the Replacer after each look at the members
 	presence   *presence
 	newcomers  *newcomers
 	arrivals   *arrivals
@@ -94,6 +95,7 @@ func New(ctx context.Context, cfg Config) (_ *Members, err error) {
 	cfg.Log = cfg.Log.With("component", "cluster")
 	ms := &Members{cfg: cfg, self: cfg.Key.ID(), state: cfg.State, network: cfg.Network, reports: cfg.Reports, tasks: wait.NewTasks()}
 	ms.wake = make(chan struct{}, 1)
+	ms.looked = make(chan struct{}, 1)
 	ms.probes.silent = map[peer.ID]time.Time{}
 	evicted, err := cfg.Store.Has(ctx, evictedKey)
 	if err == nil {

@@ -6,9 +6,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/membership"
-	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // A host that has lost its disk returns with its old name and a new key. So an offline member is in
@@ -72,38 +69,8 @@ func (ms *Members) mayDoubtMore() bool {
 	return slices.ContainsFunc(ms.unmetNamesakes(), func(n namesakes) bool { return !doubted[n.old.Peer] })
 }
 
-// checkNamesakes reports offline members that may have joined again under the same name.
-func (ms *Members) checkNamesakes() (out []health.Finding) {
-	a, offline, doubted := ms.state.Authority(), ms.Offline(), ms.Doubted()
-	for _, n := range namesakesIn(a) {
-		old := n.old.Peer
-		if !slices.Contains(offline, old) || slices.Contains(offline, n.by.Peer) {
-			continue
-		}
-
-		kind := kindNamesakes
-		if doubted[old] || a.HasOpenSecret() { // hosts overlap when they are moved
-			kind = kindSameName
-		}
-
-		f := kind.Found(health.Args{"member": n.old.Name}).About(n.old.Name).SeenWith(n.by.Peer).From(ms.LastSeen(old))
-		f.Todo = pinset.Advise("if the online member has replaced the offline one, and should have the role %s, run this as an admin: %s", a.Role(old), n.advice(a))
-		if doubted[old] {
-			f.Detail = "its disk may be lost, so its copies do not count until it returns"
-		}
-		if doubted[old] && slices.Equal(a.AllAdmins(), []peer.ID{old}) {
-			f.Todo = pinset.Advise("it was the only admin, so first follow the advice about the steward")
-		}
-		if doubted[old] {
-			f = ms.withSeedAdvice(f, old)
-		}
-		out = append(out, f)
-	}
-	return out
-}
-
 // IsReplacement reports whether some members have one name, and only one of them is online. The problem
-// same-name then explains why they have one IPFS node.
+// new-computer then explains why they have one IPFS node.
 func (ms *Members) IsReplacement(ids []peer.ID) bool {
 	a := ms.state.Authority()
 	offline := ms.Offline()
@@ -117,19 +84,6 @@ func (ms *Members) IsReplacement(ids []peer.ID) bool {
 		}
 	}
 	return len(names) == 1 && online == 1
-}
-
-// advice returns the commands that end the old membership. An eviction would close an open secret.
-func (n namesakes) advice(a *identity.Authority) pinset.Todo {
-	old := membership.Ref(a, n.old.Peer)
-	replace := pinset.DoPeersReplace.With(old, membership.Ref(a, n.by.Peer))
-	switch {
-	case a.HasOpenSecret():
-		return pinset.Advise("%s", replace)
-	case n.by.Replaces == n.old.Peer && !lacksRole(a, n.old.Peer, n.by.Peer):
-		return pinset.Advise("%s", pinset.DoPeersEvict.With(old))
-	}
-	return pinset.Advise("%s; then %s", replace, pinset.DoPeersEvict.With(old))
 }
 
 // isReplacedHost reports whether a former member has a namesake in a cluster that uses a shared secret. That is

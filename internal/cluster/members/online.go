@@ -47,10 +47,10 @@ func (ms *Members) Answering() map[peer.ID]bool {
 // IsMember reports whether a peer is a member now.
 func (ms *Members) IsMember(id peer.ID) bool { return ms.state.Authority().IsMember(id) }
 
-// NameOf returns the name of a member, as users type it in a command.
+// NameOf returns the name of a current or former member, as users type it in a command.
 func (ms *Members) NameOf(id peer.ID) string { return membership.Ref(ms.state.Authority(), id) }
 
-// LastNameOf is like NameOf, but also knows the names of former members.
+// LastNameOf is like NameOf, but never returns a whole peer ID.
 func (ms *Members) LastNameOf(id peer.ID) string { return ms.uniqueName(ms.state.Authority(), id) }
 
 // DiskAway reports whether a member's latest report says that its IPFS node or its disk does not work.

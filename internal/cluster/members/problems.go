@@ -5,6 +5,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// NewComputerCode is the code of the problems about a NewComputer.
+const NewComputerCode = "new-computer"
+
 // The problems that this package reports; see docs/problems.md.
 var (
 	kindAlone = health.Declare(health.Kind{
@@ -42,7 +45,7 @@ var (
 
 	kindDisagreement = health.Declare(health.Kind{
 		Code: "disagreement", Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Anybody,
-		HiddenBy: []string{"state-disk-full", "state-store", "state-version", "snapshot-lacks-rights", "snapshot-not-signed", "steward-claim", "steward-rival", "steward-awaited", "steward-not-accepted", "refused-by-member"},
+		HiddenBy: []string{"state-disk-full", "state-store", "state-version", "snapshot-lacks-rights", "snapshot-not-signed", NewComputerCode, "steward-claim", "steward-rival", "steward-awaited", "steward-not-accepted", "refused-by-member"},
 		Title:    "this computer has a different list of items than {member}",
 		Detail:   "both are online, and one of them does not catch up",
 		Cure:     pinset.Advise("to see why, run this on the other computer: %s", pinset.DoHealth.Elsewhere()),
@@ -93,7 +96,8 @@ var (
 		Code: "member-removed", Severity: health.Note,
 		Title:  "{member} was removed, because they were offline for too long",
 		Detail: "their copies no longer count",
-		Cure:   pinset.Advise("they return when they start pinfold. If they will not be back, an admin can run: %s", pinset.DoPeersEvict.With("{member}")),
+		Cure: pinset.Advise("they return when they start pinfold. If they have a new computer: %s. If they will not be back, an admin can run: %s",
+			pinset.DoInviteReplace.With("{member}"), pinset.DoPeersEvict.With("{member}")),
 	})
 
 	kindDraining = health.Declare(health.Kind{
@@ -106,7 +110,8 @@ var (
 		Code: "member-silent", Severity: health.Note,
 		Title:  "{member} has not been heard for over {time}",
 		Detail: "their copies no longer count",
-		Cure:   pinset.Advise("they count again when that computer is online. If it is gone for good, an admin can run: %s", pinset.DoPeersEvict.With("{member}")),
+		Cure: pinset.Advise("they count again when that computer is online. If they have a new one: %s. If they are gone for good, an admin can run: %s",
+			pinset.DoInviteReplace.With("{member}"), pinset.DoPeersEvict.With("{member}")),
 	})
 
 	kindInviteOverused = health.Declare(health.Kind{
@@ -116,13 +121,53 @@ var (
 		Cure:   pinset.Advise("if one of them should not be a member: %s. If all are welcome: %s", pinset.DoPeersEvict.With("NAME"), pinset.DoInviteRm.With("{invite}")),
 	})
 
-	kindSameName = health.Declare(health.Kind{
-		Code: "same-name", Severity: health.Warning, CuredBy: health.Admins,
-		Title:  "there are two members called {member}, and one of them is offline",
-		Detail: "its copies still count, because both have run at the same time. If both stay, rename one",
-		Cure:   pinset.Advise("if the online member has replaced the offline one: %s", pinset.DoPeersReplace.With("OLD", "NEW")),
+	kindNewComputer = health.Declare(health.Kind{
+		Code: NewComputerCode, Severity: health.Warning,
+		Title:  "{member} has a new computer, invited by {inviter}",
+		Detail: "anybody can say that, so it gets the place and the role of the old one only with your yes",
+		Cure:   pinset.Advise("if you have heard this from {member} in person: %s", pinset.DoPeersReplace.With("{member}")),
 	})
-	kindNamesakes = kindSameName.Milder(health.Note, "two members with one name have run at the same time")
+
+	kindNewSteward = health.Declare(health.Kind{
+		Code: NewComputerCode, Severity: health.Warning, Message: health.AtOnce,
+		Title:   kindNewComputer.Title,
+		Detail:  "with your yes, it could remove anybody. Until then, this computer gets no changes from those who have said yes",
+		Cure:    kindNewComputer.Cure,
+		Meaning: "the same for the steward, on every computer",
+	})
+
+	kindOwnNewComputer = health.Declare(health.Kind{
+		Code: NewComputerCode, Severity: health.Warning,
+		Title: "this may be the new computer of {member}",
+		Cure:  pinset.Advise("if it should replace the old one: %s", pinset.DoPeersReplace.With("{member}")),
+	})
+
+	kindNewComputerWaits = health.Declare(health.Kind{
+		Code: NewComputerCode, Severity: health.Note,
+		Title:  "a new computer, invited by {inviter}, waits to replace the old one of {member}",
+		Detail: "it can read the files already",
+		Cure:   pinset.Advise("an admin must say yes"),
+	})
+
+	kindNamesakes = health.Declare(health.Kind{
+		Code: NewComputerCode, Severity: health.Note,
+		Title: "two computers are called {member}, and the older one is offline",
+		Cure:  pinset.Advise("if both stay, rename one. If the new computer replaces the old one: %s", pinset.DoPeersReplace.With("{member}")),
+	})
+
+	kindDemotionMissed = health.Declare(health.Kind{
+		Code: "decision-missed", Severity: health.Warning, Message: health.AtOnce,
+		Title:  "the new computer of {member} has the role {role}, although you gave the old one the role {lower}",
+		Detail: "{admin} had not heard of that when they replaced it",
+		Cure:   pinset.Advise("to repeat your change: %s. To leave it as it is: %s", pinset.DoPeersRole.With("{member}", "{lower}"), pinset.DoPeersRole.With("{member}", "{role}")),
+	})
+
+	kindEvictionMissed = health.Declare(health.Kind{
+		Code: "decision-missed", Severity: health.Warning, Message: health.AtOnce,
+		Title:  "{member} has a new computer, although you have evicted the old one",
+		Detail: "{admin} had not heard of that when they replaced it, and has kept its share links and its guests",
+		Cure:   pinset.Advise("to repeat your change: %s. To leave it as it is: %s", pinset.DoPeersEvict.With("{member}"), pinset.DoPeersRole.With("{member}", "{role}")),
+	})
 
 	kindRendezvousKeyMissing = health.Declare(health.Kind{
 		Code: "rendezvous-key-missing", Severity: health.Warning, For: health.Day,
@@ -181,12 +226,6 @@ var (
 		Cure:   pinset.Advise("no action is needed if the files are not secret. Otherwise keep them in another cluster: %s", pinset.DoClusterNew.With("NAME", "--isolated")),
 	})
 
-	kindSuccessor = health.Declare(health.Kind{
-		Code: "successor", Severity: health.Info,
-		Title: "{member} has the name of a former member with the role {role}",
-		Cure:  pinset.Advise("if it is the same person, {admin} can give them the old place and role: %s", pinset.DoPeersReplace.With("{old}", "{new}")),
-	})
-
 	kindMemberTooOld = health.Declare(health.Kind{
 		Code: "member-too-old", Severity: health.Warning,
 		Title:  "pinfold is too old for this cluster on {members}",
@@ -237,6 +276,13 @@ var (
 		Cure:   pinset.Advise("ask each of them to run: %s", pinset.DoStewardAccept.With("{steward}").Elsewhere()),
 	})
 
+	kindYesMissing = health.Declare(health.Kind{
+		Code: "steward-not-accepted", Severity: health.Warning, Message: health.AtOnce,
+		Title:  "these members have not said yes to the new computer of {steward} yet: {members}",
+		Detail: kindStewardNotAccepted.Detail,
+		Cure:   pinset.Advise("tell them in person. Each says yes on their page, or with: %s", pinset.DoPeersReplace.With("{steward}").Elsewhere()),
+	})
+
 	kindRefusedByMember = health.Declare(health.Kind{
 		Code: "refused-by-member", Severity: health.Warning,
 		Title:  "{member} refuses this computer and says that {reason}. No admin has confirmed that",
@@ -255,8 +301,9 @@ var (
 	kindStewardAway = health.Declare(health.Kind{
 		Code: "steward-away", Severity: health.Note,
 		Title:  "{steward}, who appoints the admins, has not been seen for a long time",
-		Detail: "without this steward, nobody can change who is an admin",
-		Cure:   pinset.Advise("no action is needed if they will be back; %s", claimAdvice),
+		Detail: "without them, nobody can change who is an admin",
+		Cure: pinset.Advise("no action is needed if they will be back. If they have a new computer: %s. If they are gone for good, see %s",
+			pinset.DoInviteReplace.With("{steward}"), pinset.Document("guide/computer-has-died.md#if-they-never-return")),
 	})
 
 	kindChangeVoid = health.Declare(health.Kind{

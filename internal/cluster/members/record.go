@@ -130,8 +130,8 @@ func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Reco
 	}
 
 	r.Incarnation = a.NextIncarnation(id)
-	if old := rc.cfg.Peer.Replaces(); joining && old != "" {
-		r.Replaces = old
+	if old := rc.cfg.Peer.Replaces(); joining && a.EverMember(old) && !a.EverMember(id) {
+		r.Replaces = a.Original(old)
 	}
 	return r, joining || a.MayReturn(id) || rc.founding.Founder() == id && !a.EverMember(id)
 }

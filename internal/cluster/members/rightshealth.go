@@ -36,6 +36,8 @@ func (ms *Members) checkClaims(s Steward) (out []health.Finding) {
 			kind = kindStewardRival
 		} else if ms.state.Stewards().BeginsWith(c.line) {
 			kind = kindStewardAwaited
+		} else if ms.isAskedAbout(c) {
+			continue
 		}
 
 		f := kind.Found(health.Args{"member": c.Name, "steward": s.Name}).About(c.Name)
@@ -81,7 +83,11 @@ func (ms *Members) checkBehind() []health.Finding {
 	}
 	name := lastName(a, a.Steward())
 	ids := slices.Sorted(maps.Keys(behind))
-	return []health.Finding{kindStewardNotAccepted.Found(health.Args{"steward": name, "members": membership.Names(a, ids)}).SeenWith(ids...)}
+	kind := kindStewardNotAccepted
+	if a.StewardHasNewComputer() {
+		kind = kindYesMissing
+	}
+	return []health.Finding{kind.Found(health.Args{"steward": name, "members": membership.Names(a, ids)}).SeenWith(ids...)}
 }
 
 // checkRefusals reports the members that refuse this peer, although they could not evict it.
@@ -107,18 +113,13 @@ func (ms *Members) checkRefusals() (out []health.Finding) {
 }
 
 func (ms *Members) checkStewardAway(s Steward) []health.Finding {
-	isDoubted := ms.Doubted()[s.ID]
-	if !s.Away && !isDoubted || s.HasConfirmedClaim() {
+	if !s.Away || s.HasConfirmedClaim() || ms.isInQuestion(s.ID) {
 		return nil
-	}
-	if isDoubted {
-		f := kindStewardInDoubt.Found(health.Args{"steward": s.Name}).From(s.LastSeen)
-		return []health.Finding{ms.withSeedAdvice(f, s.ID)}
 	}
 
 	f := kindStewardAway.Found(health.Args{"steward": s.Name}).From(s.LastSeen)
 	if len(s.Admins) == 0 {
-		f.Detail = "without an admin, nobody can change roles or the policy, or evict a member"
+		f.Detail = "without an admin, nobody can change roles or the policy, or remove a member"
 	}
 	return []health.Finding{f}
 }
@@ -167,7 +168,8 @@ func (ms *Members) checkGuests() []health.Finding {
 	a := ms.state.Authority()
 	var guests []peer.ID
 	for _, m := range a.Members() {
-		if a.IsGuest(m.Peer) && (m.Peer == ms.self || a.IsAdmin(ms.self)) && !ms.isAboutToBeConfirmed(a, m.Peer) {
+		isOfConcern := a.IsGuest(m.Peer) && (m.Peer == ms.self || a.IsAdmin(ms.self))
+		if isOfConcern && !ms.isAboutToBeConfirmed(a, m.Peer) && !ms.isInQuestion(m.Peer) {
 			guests = append(guests, m.Peer)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -47,6 +48,9 @@ type Claim struct {
 
 	line identity.Line
 }
+
+// isDirect reports whether the claimer would follow this peer's steward, with nobody between them.
+func (c Claim) isDirect() bool { return c.Confirmed && !c.Rival && len(c.Between) == 0 }
 
 // HasConfirmedClaim reports whether somebody has really claimed the role.
 func (s Steward) HasConfirmedClaim() bool {
@@ -161,16 +165,17 @@ func sortClaims(claims []Claim, lines map[peer.ID]identity.Line) {
 	slices.SortStableFunc(claims, func(x, y Claim) int { return cmp.Compare(rank(x), rank(y)) })
 }
 
-// uniqueName is like lastName, but takes the name of a steward that this peer does not know from the
-// other members. It returns the end of the peer ID if another member has the name. Otherwise a
+// uniqueName is like NameOf, but takes the name of a steward that this peer does not know from the
+// other members. It returns the end of the peer ID if another member has that name. Otherwise a
 // claimer could pose as that member.
 func (ms *Members) uniqueName(a *identity.Authority, id peer.ID) string {
-	name, others := lastName(a, id), a.Members()
-	if !a.EverMember(id) {
-		name = cmp.Or(ms.network.StewardName(id), name)
-		others = slices.Concat(others, a.FormerMembers())
+	if a.EverMember(id) {
+		return membership.Ref(a, id)
 	}
-	if slices.ContainsFunc(others, func(m identity.Record) bool { return m.Name == name && m.Peer != id }) {
+
+	name := ms.network.StewardName(id)
+	others := slices.Concat(a.Members(), a.FormerMembers())
+	if name == "" || slices.ContainsFunc(others, func(m identity.Record) bool { return m.Name == name }) {
 		return endOf(id)
 	}
 	return name
@@ -190,12 +195,6 @@ func (ms *Members) yetToAccept(a *identity.Authority) (ids []peer.ID) {
 		}
 	}
 	return ids
-}
-
-// MustPromote reports whether a member has the name of an admin, but not the role. That is so
-// after another admin than the steward has let it replace that admin.
-func (s Steward) MustPromote(p pinset.Peer) bool {
-	return p.Role != identity.RoleAdmin.String() && (p.Name == s.Name || slices.Contains(s.Admins, p.Name))
 }
 
 // linesOf returns the stewards that each other member has accepted, as far as this peer knows.

@@ -12,22 +12,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// refLength is how many characters at the end of a peer id tell the members apart.
-const refLength = 6
-
-// Ref returns a member's name, or the end of its id if several members have the name.
-func Ref(a *identity.Authority, id peer.ID) string {
-	name := Name(a, id)
-	for _, m := range a.Members() {
-		if m.Peer != id && m.Name == name {
-			text := id.String()
-			return text[len(text)-refLength:]
-		}
-	}
-	return name
-}
-
-// Find returns the member with the given name, peer id or end of a peer id. The error has
+// Find returns the member with the given name, Ref, peer id or end of a peer id. The error has
 // KindNotFound, or KindInvalid if several members match.
 func Find(a *identity.Authority, text string) (identity.Record, error) {
 	if id, err := peer.Decode(text); err == nil {
@@ -40,7 +25,8 @@ func Find(a *identity.Authority, text string) (identity.Record, error) {
 	var found []identity.Record
 	var names []string
 	for _, r := range a.Members() {
-		if r.Name == text || len(text) >= refLength && strings.HasSuffix(r.Peer.String(), text) {
+		endsID := len(text) >= refLength && strings.HasSuffix(r.Peer.String(), text)
+		if r.Name == text || Ref(a, r.Peer) == text || endsID {
 			found = append(found, r)
 		}
 		names = append(names, r.Name)
@@ -55,7 +41,7 @@ func Find(a *identity.Authority, text string) (identity.Record, error) {
 	}
 
 	return identity.Record{}, pinset.Invalid("%d members have the name %q", len(found), text).
-		WithHint("use the end of the id instead, %s or %s", Ref(a, found[0].Peer), Ref(a, found[1].Peer))
+		WithHint("type %q or %q instead", Ref(a, found[0].Peer), Ref(a, found[1].Peer))
 }
 
 func notMember(id peer.ID) *pinset.Error {
@@ -74,8 +60,8 @@ func Name(a *identity.Authority, id peer.ID) string {
 func Names(a *identity.Authority, ids []peer.ID) string {
 	var out []string
 	for _, id := range ids {
-		if m, ok := a.Member(id); ok {
-			out = append(out, m.Name)
+		if a.IsMember(id) {
+			out = append(out, Ref(a, id))
 		}
 	}
 	slices.Sort(out)
@@ -108,8 +94,9 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
-	return e.WithHint("if a thief of an admin's key has done this, keep this computer, and see %q or %q. Otherwise, leave the cluster with %q. To join again, start a new member with its own key: %s",
-		pinset.DoSteward, pinset.DoJoinAgain, pinset.DoLeave, pinset.DoWithDir.With("OTHER", "join"))
+	return e.WithHint("a new computer may have replaced it. It keeps its data; to save that, stop pinfold, and run: %s\n"+
+		"If a thief of an admin's key has done this, keep this computer, and see %q or %q. Otherwise, leave the cluster with %q. To join again, start a new member with its own key: %s",
+		pinset.DoGet.With("--all", "--disk", "DIR", "-o", "rescued"), pinset.DoSteward, pinset.DoJoinAgain, pinset.DoLeave, pinset.DoWithDir.With("OTHER", "join"))
 }
 
 // DroppedError explains to a guest who has lost its place how to get back into the cluster.

@@ -26,6 +26,8 @@ type Rights struct {
 	Admins  map[string]string `json:"admins"`  // names by peer ID, with the steward
 	Trash   time.Duration     `json:"trash"`
 	Public  bool              `json:"public"`
+
+	NewComputer bool `json:"-"` // whether the steward is the new computer of the one before
 }
 
 // rightsOf returns nil until this peer has the state of its cluster.
@@ -35,6 +37,7 @@ func rightsOf(ms *members.Members) *Rights {
 		return nil
 	}
 	r := &Rights{Steward: a.Steward().String(), Admins: map[string]string{}, Trash: a.Policy().Trash, Public: a.Policy().Public}
+	r.NewComputer = a.StewardHasNewComputer()
 	for _, id := range a.AllAdmins() {
 		r.Admins[id.String()] = id.String()
 		if record, ok := a.LastRecord(id); ok {
@@ -44,7 +47,7 @@ func rightsOf(ms *members.Members) *Rights {
 	return r
 }
 
-var askAdmins = pinset.Advise("no action is needed if you expected this. Otherwise ask the admins; a key may have been stolen. To see who they are: %s", pinset.DoSteward)
+var askAdmins = pinset.Advise("no action is needed if you expected this. Otherwise ask the admins; a key may have been stolen. To see who they are: %s", pinset.DoPeers)
 
 func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 	before := l.Rights
@@ -63,7 +66,10 @@ func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(now.Admins)) {
 		_, wasAdmin := before.Admins[id]
-		if id == now.Steward && id != before.Steward {
+		isNewSteward := id == now.Steward && id != before.Steward
+		if isNewSteward && now.NewComputer {
+			warn(EventSteward, id, "the new computer of "+now.Admins[id]+" now appoints the admins")
+		} else if isNewSteward {
 			warn(EventSteward, id, now.Admins[id]+" is now the steward, who appoints the admins")
 		} else if !wasAdmin {
 			warn(EventAdmin, id, now.Admins[id]+" is now an admin")

@@ -108,3 +108,43 @@ func (g *Gateway) removals(ctx context.Context, c cid.Cid) ([]pinset.Op, error) 
 	}
 	return ops, err
 }
+
+// Adopt returns the sorted names of a member's links, and the changes that sign them as this member's, so
+// that they outlive their maker. No link lasts longer because of that, and none of this member ends sooner.
+func (g *Gateway) Adopt(ctx context.Context, maker peer.ID) (names []string, ops []pinset.Op, err error) {
+	shares, err := g.readShares(ctx, records.Prefix())
+	if err != nil {
+		return nil, nil, err
+	}
+
+	// This member has room for one record of each CID.
+	longest := map[cid.Cid]madeShare{}
+	for _, s := range shares {
+		if s.maker == maker {
+			names = append(names, s.Name)
+		} else if s.maker != g.cfg.Members.ID() {
+			continue
+		}
+		if other, ok := longest[s.cid]; !ok || s.outlasts(other.record) {
+			longest[s.cid] = s
+		}
+	}
+
+	for _, s := range shares {
+		if s.maker != maker || longest[s.cid].id != s.id {
+			continue
+		}
+		op, err := records.Set(g.ownID(s.cid), s.record)
+		if err != nil {
+			return nil, nil, err
+		}
+		ops = append(ops, op)
+	}
+
+	slices.Sort(names)
+	return slices.Compact(names), ops, nil
+}
+
+func (r record) outlasts(o record) bool {
+	return o.Expire != 0 && (r.Expire == 0 || r.Expire > o.Expire)
+}

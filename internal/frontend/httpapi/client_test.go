@@ -443,7 +443,7 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 	if err := client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no role: %v", err)
 	}
-	if err := client.Do(ctx, c, members.Replace, members.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
+	if _, err := client.Call(ctx, c, members.Replace, members.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
 		t.Errorf("replace: %v, %v", s.adminCalls, err)
 	}
 

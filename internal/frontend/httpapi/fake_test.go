@@ -183,8 +183,20 @@ func (f *fake) Pause(_ context.Context, d time.Duration) error {
 }
 func (f *fake) Resume(context.Context) error { return f.recordCall("resume", testPeer("self")) }
 
-func (f *fake) Replace(_ context.Context, old, by peer.ID) error {
-	return f.recordCall("replace by "+by.String(), old)
+func (f *fake) Replace(_ context.Context, r members.Replacement) (members.ReplacementPlan, error) {
+	return members.ReplacementPlan{Old: r.ID, Effects: []string{}}, f.recordCall("replace by "+r.By.String(), r.ID)
+}
+
+func (f *fake) NewComputers(context.Context) ([]members.NewComputer, error) {
+	return []members.NewComputer{}, f.err
+}
+
+func (f *fake) PlanReplacement(context.Context, members.ReplacementQuery) (members.ReplacementPlan, error) {
+	return members.ReplacementPlan{Old: testPeer("bob"), Effects: []string{}}, f.err
+}
+
+func (f *fake) InviteReplacement(ctx context.Context, _ members.ReplacementInvite) (pinset.Invite, error) {
+	return f.Invite(ctx, members.InviteOptions{})
 }
 
 func (f *fake) Drain(_ context.Context, id peer.ID) error        { return f.recordCall("drain", id) }
@@ -817,7 +829,7 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 
 // routes returns the declared endpoints of all packages, which the fake answers.
 func (f *fake) routes() []api.Route {
-	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
+	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), members.ReplacerRoutes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
 		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeSplitPins{}),
 		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}), remnants.Routes(fakeRemnants{}),
 		volunteer.FollowerRoutes(fakeFollower{}),

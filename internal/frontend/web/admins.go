@@ -25,7 +25,7 @@ type adminNeeds struct {
 	KeyNotSaved bool        // this peer is the steward, and its key has no copy
 	Choices     []memberBar // members that can become an admin
 
-	Successors []successor // new members with the name of one that is away
+	NewComputers []members.NewComputer
 
 	Guests  []memberBar      // guests whom this peer could confirm
 	Steward *members.Steward // nil unless the steward is away, or somebody claims the role
@@ -42,14 +42,14 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	if has("guests-wait") {
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })
 	}
-	if has("same-name") || has("successor") {
-		if n.Successors, err = s.successors(r, v, has("successor")); err != nil {
+	if has(members.NewComputerCode) {
+		if n.NewComputers, err = client.Get(r.Context(), s.API, members.ListNewComputers); err != nil {
 			return n, err
 		}
 	}
 
 	n.Reports = slices.DeleteFunc(slices.Clone(v.Findings), func(f health.Finding) bool {
-		return !slices.Contains([]string{"steward-awaited", "steward-unconfirmed", "steward-not-accepted", "refused-by-member", "change-void"}, f.Code)
+		return !slices.Contains([]string{"steward-awaited", "steward-unconfirmed", "steward-not-accepted", "refused-by-member", "change-void", "decision-missed"}, f.Code)
 	})
 	if has("steward-claim") || has("steward-rival") || has("steward-away") {
 		steward, err := client.Get(r.Context(), s.API, members.GetSteward)
@@ -111,3 +111,15 @@ func (v *view) mayChange(m memberBar, do string) bool {
 	}
 	return v.IsAdmin()
 }
+
+// QuestionAbout returns the finding about a new computer, or nil.
+func (v *view) QuestionAbout(n members.NewComputer) *health.Finding {
+	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return f.Code == members.NewComputerCode && f.Subject == n.Ref })
+	if i < 0 {
+		return nil
+	}
+	return &v.Findings[i]
+}
+
+// replaced is temporary.
+func (v *view) replaced() []peer.ID { return nil }

@@ -3,7 +3,6 @@
 package web_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestOnlyAdminAppointsSecondOne(t *testing.T) {
@@ -111,31 +109,15 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 	}
 }
 
-func TestAdminConfirmsTheNewComputerOfAMember(t *testing.T) {
-	for name, hasLeft := range map[string]bool{"offline": false, "former": true} {
-		t.Run(name, func(t *testing.T) {
-			a := harbourStreet()
-			a.findings = []health.Finding{{Code: "same-name", Severity: health.Warning}}
-			old := testPeer("dead")
-			a.former = []members.FormerMember{{ID: old, Name: "attic"}} // at the latest after the confirmation
-			if hasLeft {
-				a.findings[0].Code = "successor"
-			} else {
-				a.members = append(a.members, pinset.Peer{ID: old, Name: "attic", Role: "writer"})
-				a.offline = append(a.offline, old)
-			}
+func TestAdminSaysYesToTheNewComputerOfAMember(t *testing.T) {
+	a := harbourStreet()
+	a.findings = []health.Finding{{Code: members.NewComputerCode, Severity: health.Warning, Subject: "attic", Title: "attic has a new computer"}}
 
-			b := open(t, a, "/", desktop)
-			b.sees("A new computer has joined as attic")
-			b.views("successor")
-			b.press("Confirm")
-			b.sees("Evict attic from the cluster?")
-
-			a.change(func() {
-				if want := "POST /peers/" + old.String() + "/replace?by=" + testPeer("attic").String(); !slices.Contains(a.requests, want) {
-					t.Errorf("the page has sent %q, want %q", a.requests, want)
-				}
-			})
-		})
-	}
+	b := open(t, a, "/", desktop)
+	b.sees("has a new computer")
+	b.views("new-computer")
+	b.press("Replace the old one")
+	b.sees("Have you heard this from attic in person?")
+	b.press("Yes, replace it")
+	b.sees("has replaced the old one")
 }

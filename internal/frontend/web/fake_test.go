@@ -430,6 +430,16 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				lines = append(lines, map[string]any{"pin": a.move(a.removed[i].Pin.CID.String(), &a.removed, &a.items)})
 			}
 		}
+	case "GET /new-computers":
+		lines = append(lines, []members.NewComputer{{ID: testPeer("attic"), Ref: "attic", Old: testPeer("dead"), Name: "attic", InvitedBy: "bilal-nas", MayAnswer: true}})
+	case "GET /replacement":
+		plan := members.ReplacementPlan{Old: testPeer("attic"), Name: "attic", Step: members.StepMove}
+		if r.URL.Query().Get("of") == testPeer("dead").String() {
+			plan = members.ReplacementPlan{Old: testPeer("dead"), Name: "attic", Step: members.StepEvict, Question: "Have you heard this from attic in person?"}
+		}
+		lines = append(lines, plan)
+	case "POST /peers/" + testPeer("dead").String() + "/replace", "POST /peers/" + testPeer("attic").String() + "/replace":
+		lines = append(lines, members.ReplacementPlan{Name: "attic", Step: members.Step(r.URL.Query().Get("step"))})
 	case "GET /steward":
 		lines = append(lines, a.steward)
 	case "POST /rights":

@@ -129,7 +129,8 @@ var formUses = map[string]formUse{
 
 	"follow-cancel": {After: "follow-folder"},
 	"key-save":      {Page: "/web/computer", Sends: "POST /web/computer/key"},
-	"successor":     {Given: withFormerAttic, Page: "/", Sends: "POST /peers/.*/replace"},
+	"member-move":   {Page: "/web/members?do=move&member=" + testPeer("attic").String(), Sends: "GET /web/members.*replace="},
+	"replace":       {After: "member-move", Sends: "POST /peers/.*/replace.*step=move"},
 	"guest-confirm": {Given: withGuest, Page: "/", Shows: "now a confirmed member"},
 	"second-admin":  {Given: withFinding("only-admin"), Page: "/", Fill: fields{"admin": "attic"}, Sends: "POST /peers/.*role=admin"},
 	"links-open":    {After: "share", Sends: "POST /shares/open"},
@@ -185,7 +186,6 @@ func withManyMembers(a *archive) {
 }
 
 func withFormerAttic(a *archive) {
-	withFinding("successor")(a)
 	a.former = []members.FormerMember{{ID: testPeer("dead"), Name: "attic"}}
 }
 

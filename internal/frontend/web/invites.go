@@ -17,12 +17,15 @@ type invitesData struct {
 	Form    bool         // whether to show the form for a new invite
 	Problem *problem
 
-	Former []members.FormerMember // those who can return without an invite; only for admins
-	Evict  *members.FormerMember  // the one that the dialog asks about, or nil
-	Plan   rightsPlan             // what else evicting it would do
+	Former   []members.FormerMember // those who can return without an invite
+	Excluded []members.FormerMember // those who cannot, and have no new computer
+	Admin    bool
+	Evict    *members.FormerMember // the one that the dialog asks about, or nil
+	Plan     rightsPlan            // what else evicting it would do
 
-	Invite  *pinset.Invite // the new invite, if the page shows it
-	Message string         // text with which the user invites a friend
+	Invite      *pinset.Invite // the new invite, if the page shows it
+	Message     string         // text with which the user invites a friend
+	ForComputer bool           // whether Invite is for the new computer of a member
 }
 
 type inviteRow struct {
@@ -39,10 +42,10 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 	}
 
 	d := &invitesData{Problem: v.Problem}
-	if v.IsAdmin() {
-		d.Former = list.Former
-	}
-	if i := slices.IndexFunc(d.Former, func(m members.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 {
+	d.Former = list.Former
+	d.Admin = v.IsAdmin()
+	d.Excluded = list.Replaceable
+	if i := slices.IndexFunc(d.Former, func(m members.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 && d.Admin {
 		d.Evict = &d.Former[i]
 		d.Plan, _ = s.planRights(r, members.Change{Action: members.Evict, Member: d.Evict.ID}) // if that fails, sending the form says why
 	}
@@ -75,6 +78,11 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		if made := s.invite.Load(); made != nil && made.ID == i.ID && r.Form.Has("invited") {
 			d.Invite, d.Message = made, inviteMessage(v.Cluster, made.Text)
 		}
+	}
+
+	if d.Invite != nil && r.FormValue("invited") == "computer" {
+		d.ForComputer = true
+		d.Message = replacementMessage(v.Cluster, d.Invite.Text)
 	}
 	return d, nil
 }

@@ -90,7 +90,7 @@ func (s *Server) addPause(r *http.Request, all []memberBar, now time.Time) error
 
 func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 	m := memberBar{
-		ID: p.ID.String(), Name: visible(p.Name, p.ID.String()), Amount: part(p.Used, p.Lent), Self: p.Self, Here: p.Self && !v.Remote, Offline: offline,
+		ID: p.ID.String(), Name: visible(p.Title(), p.ID.String()), Amount: part(p.Used, p.Lent), Self: p.Self, Here: p.Self && !v.Remote, Offline: offline,
 		Place: strings.Trim(p.Region+", "+p.Household, ", "), Items: int(p.Held), Peer: p,
 	}
 
@@ -182,26 +182,19 @@ type membersData struct {
 	Tree    []pinset.TreeCluster
 	Admin   bool // whether this peer may change other members
 	Dialog  *memberDialog
+	Replace *replaceDialog
 	Steward *stewardDialog
 	Invites *invitesData
 }
 
 type memberDialog struct {
-	Do      string // secret, or an action in memberActions
+	Do      string // secret, move, or an action in memberActions
 	Member  memberBar
 	Others  []memberBar // members that can take the place of Member
 	Roles   any
 	Role    string     // the chosen one, if Do is "role"
 	Plan    rightsPlan // what else removing the member or giving it Role would do
 	Problem *problem
-}
-
-// HasNamesake reports whether another member has the same name, and is online while Member is
-// offline, or the other way round. That happens after a computer was replaced.
-func (d *memberDialog) HasNamesake() bool {
-	return slices.ContainsFunc(d.Others, func(m memberBar) bool {
-		return m.Peer.Name == d.Member.Peer.Name && m.Offline != d.Member.Offline
-	})
 }
 
 func inviteMessage(cluster, invite string) string {
@@ -251,6 +244,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
+	d.Replace = s.replaceDialog(r, v)
 	d.Dialog, err = s.memberDialog(r, v, all)
 	v.Data = d
 	return "members", err
@@ -291,7 +285,8 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	}
 
 	i := slices.IndexFunc(all, func(m memberBar) bool { return m.ID == r.FormValue("member") })
-	if i < 0 || memberActions[d.Do] == nil || !v.mayChange(all[i], d.Do) {
+	isAction := memberActions[d.Do] != nil || d.Do == "move"
+	if i < 0 || !isAction || !v.mayChange(all[i], d.Do) {
 		return nil, nil
 	}
 
@@ -327,13 +322,6 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 	},
 	"undrain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		return &notice{Text: name + " keeps their copies"}, client.Do(r.Context(), s.API, members.Undrain, members.ByID{ID: id})
-	},
-	"replace": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		by, err := peer.Decode(r.PostForm.Get("by"))
-		if err != nil {
-			return nil, pinset.Invalid("choose the member that gets the copies")
-		}
-		return &notice{Text: "The copies of " + name + " now move to the other member"}, client.Do(r.Context(), s.API, members.Replace, members.Replacement{ID: id, By: by})
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		_, err := s.changeRights(r, members.Change{Action: members.Evict, Member: id})

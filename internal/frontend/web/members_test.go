@@ -78,11 +78,13 @@ func TestChangeMembers(t *testing.T) {
 	b.sees("Draining: others copy the items")
 	b.press("Undo")
 	b.sees("attic keeps their copies")
-	ask("attic", "Replace this member", "The new member gets the copies")
+	ask("attic", "Move their copies", "That member gets")
 	b.choose("select[name=by]", "yuki")
-	b.press("Replace this member")
+	b.press("Show what would change")
+	b.sees("Move the copies of attic?")
+	b.press("Move the copies")
 	b.sees("The copies of attic now move to the other member")
-	if got, want := a.lastRequest(), "/replace?by="+testPeer("yuki 雪").String(); !strings.HasSuffix(got, want) {
+	if got, want := a.lastRequest(), "/replace?by="+testPeer("yuki 雪").String()+"&step=move"; !strings.HasSuffix(got, want) {
 		t.Errorf("the page has sent %s, want %s", got, want)
 	}
 

@@ -81,7 +81,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 		a.outcome.Undone, a.outcome.Invite = []peer.ID{a.members[1].ID}, &pinset.Invite{Text: strings.Repeat("pinfold1again", 90)}
 	})
 	b.press("Actions for bilal-nas")
-	b.press("Their key is lost or stolen")
+	b.press("They are gone, or their key was stolen")
 	b.sees("Become the steward in place of bilal-nas?")
 	b.enter("[name=since]", "2d")
 	b.press("Show what would change")

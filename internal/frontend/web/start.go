@@ -72,9 +72,7 @@ func (s *Server) firstCluster(r *http.Request) (api.Joined, error) {
 // join joins the cluster of the invite in a form. With a saved key, the old name comes back.
 func (s *Server) join(r *http.Request) (api.Joined, error) {
 	in := api.Join{Invite: r.PostForm.Get("invite"), Settings: peerSettings(r.PostForm), Key: r.PostForm.Get("key")}
-	if r.PostForm.Has("key") && in.Key == "" {
-		return api.Joined{}, pinset.Invalid("the key file is empty").WithHint("choose the file that you saved on the old computer")
-	}
+	in.Replaces = r.PostForm.Has("replaces")
 	return client.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(in))
 }
 

@@ -50,7 +50,7 @@ func TestFirstStartRestoresASavedKey(t *testing.T) {
 	b.do(chromedp.SetUploadFiles("[name=key]", []string{file}))
 	b.enter("[data-for=restore] [name=invite]", "the invite")
 	b.views("first-start-restore")
-	b.press("Restore my key")
+	b.press("Replace my old computer")
 	b.sees("You are in")
 	a.change(func() { // no name is sent, so that the old one comes back
 		if want := (api.Join{Invite: "the invite", Key: "the key", Settings: map[string]string{"give": "20GB"}}); !reflect.DeepEqual(a.joined, want) {

@@ -4,7 +4,7 @@
 {
 	const form = document.getElementById('start')
 	const button = form.querySelector('button'), status = form.querySelector('[role=status]'), problem = form.querySelector('.problem')
-	const labels = { create: 'Start the cluster', join: 'Join the cluster', volunteer: 'Help this archive', restore: 'Restore my key' }
+	const labels = { create: 'Start the cluster', join: 'Join the cluster', volunteer: 'Help this archive', restore: 'Replace my old computer' }
 	const pause = (ms) => new Promise((done) => setTimeout(done, ms))
 
 	const showChoice = () => {

@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func replaceCommand() *cli.Command {
+	return &cli.Command{
+		Name: "replace", Usage: "say yes to a member's new computer", ArgsUsage: "NAME [NEW]",
+		Description: "The new computer gets the place and the role of the old one, and its share\n" +
+			"links go on. The old one can never return. If it is online, it hands over its\n" +
+			"copies instead. `pinfold health` says whose yes is needed.\n\n" +
+			"If NEW has another name, and has not asked for the place, it only gets the\n" +
+			"copies, and becomes a confirmed member. The other members keep what they have\n" +
+			"if NEW lends as much disk space as NAME.\n\n" +
+			"Example: pinfold peers replace alice\nExample: pinfold peers replace old-nas new-nas",
+		Flags:  []cli.Flag{loseFlag(), yesFlag("do not ask")},
+		Action: withPeer(replace),
+	}
+}
+
+func replace(c *cli.Context, running *client.Client) error {
+	query, err := replacementOf(c, running)
+	if err != nil {
+		return err
+	}
+	plan, err := client.Call(c.Context, running, members.PlanReplacement, query)
+	if err != nil {
+		return err
+	}
+	if err := confirmReplacement(c, plan); err != nil {
+		return err
+	}
+
+	yes := members.Replacement{ID: plan.Old, By: query.By, Step: plan.Step, Force: c.Bool("force")}
+	if _, err := client.Call(c.Context, running, members.Replace, yes); err != nil {
+		return err
+	}
+
+	text := "The new computer of " + plan.Name + " has replaced the old one."
+	switch plan.Step {
+	case members.StepMove:
+		text = advise(c, "%s now gets the data of %s. To see when it can leave, run on %[2]s: %[3]s", c.Args().Get(1), plan.Name, pinset.DoStatus.Elsewhere())
+	case members.StepDrain:
+		text += advise(c, "\nTo see when the old one can leave, run there: %s", pinset.DoStatus.Elsewhere())
+	case members.StepClaim:
+		text += "\nEach of the other members must say yes, too. Their pinfold asks them."
+	}
+	return printDone(c, text)
+}
+
+// replacementOf finds the two computers that the arguments mean.
+func replacementOf(c *cli.Context, running *client.Client) (members.ReplacementQuery, error) {
+	name := c.Args().First()
+	var by peer.ID
+	requests, err := client.Get(c.Context, running, members.ListNewComputers)
+	if err == nil && c.NArg() > 1 {
+		by, err = memberNamed(c, running, c.Args().Get(1))
+	}
+	if err != nil {
+		return members.ReplacementQuery{}, err
+	}
+
+	requests = slices.DeleteFunc(requests, func(n members.NewComputer) bool {
+		isMeant := n.Name == name || n.Ref == name || n.Old.String() == name
+		return !isMeant || by != "" && n.ID != by
+	})
+	switch {
+	case len(requests) == 1:
+		return members.ReplacementQuery{Of: requests[0].Old.String(), By: requests[0].ID}, nil
+	case by != "":
+		old, err := memberOrFormer(c, running, name)
+		return members.ReplacementQuery{Of: old.String(), By: by}, err
+	case len(requests) == 0:
+		return members.ReplacementQuery{}, pinset.NotFound("no new computer asks for the place of %s", name).
+			WithHint("to invite one: %s", pinset.DoInviteReplace.With(pinset.Name(name)))
+	}
+
+	choices := pinset.Advise("ask %s who has invited them.", name)
+	for _, n := range requests {
+		choices = pinset.Advise("%s\nIf it was %s: %s", choices, n.InvitedBy, pinset.DoPeersReplace.With(pinset.Name(name), pinset.Name(n.Ref)))
+	}
+	return members.ReplacementQuery{}, pinset.Errorf(pinset.KindConflict, "%d computers ask for the place of %s", len(requests), name).WithHint("%s", choices)
+}
+
+// confirmReplacement says what a yes does, and asks for it. A script that names both members has to answer
+// only if the steward changes, as with the commands for which this one stands.
+func confirmReplacement(c *cli.Context, plan members.ReplacementPlan) error {
+	if plan.Step == members.StepMove {
+		return nil
+	}
+	if plan.NeedsForce() && !c.Bool("force") {
+		return pinset.Errorf(pinset.KindRefused, "%s", plan.Loss).
+			WithHint("if that computer still works, start it, and try again. To go on without its copies, repeat the command with --force")
+	}
+
+	printReplacement(c, plan)
+	if c.NArg() > 1 && asker(c) == nil && !plan.ChangesSteward {
+		return nil
+	}
+	return insist(c, oneLine(plan.Question))
+}
+
+func printReplacement(c *cli.Context, plan members.ReplacementPlan) {
+	if c.Bool("json") {
+		return
+	}
+	printList(plain{W: c.App.ErrWriter}, "With your yes:", plan.Effects)
+	if plan.Loss != "" {
+		printProblem(c.App.ErrWriter, "warning", plan.Loss)
+	}
+}
+
+// inviteReplacement is `pinfold invite --replace NAME`.
+func inviteReplacement(c *cli.Context, running *client.Client, expireIn time.Duration) error {
+	if slices.ContainsFunc([]string{"uses", "role", "note"}, c.IsSet) {
+		return pinset.Invalid("an invite for a new computer works once, and gives the role of the old one").WithHint("leave out --uses, --role and --note")
+	}
+
+	plan, err := client.Call(c.Context, running, members.PlanReplacement, members.ReplacementQuery{Of: c.String("replace")})
+	if err != nil {
+		return err
+	}
+	printReplacement(c, plan)
+	if err := insist(c, oneLine(plan.Question)); err != nil {
+		return err
+	}
+
+	invite, err := client.Call(c.Context, running, members.InviteReplacement, members.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn})
+	if err != nil {
+		return err
+	}
+	if err := printResult(c, invite, invite.Text); err != nil || c.Bool("json") {
+		return err
+	}
+
+	fmt.Fprintln(c.App.ErrWriter)
+	invite.OnlyHere = false // the last line says more
+	printInviteNotes(c.App.ErrWriter, invite, "new computer", advise(c, "%s", pinset.DoInviteRm.With(invite.ID)))
+	fmt.Fprintln(c.App.ErrWriter, "Keep pinfold running here until the new computer has joined.")
+	return nil
+}

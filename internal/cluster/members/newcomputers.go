@@ -1,0 +1,254 @@
+package members
+
+import (
+	"context"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A newcomer asks for a member's place by naming it in its record, or by having its name while it is
+// gone. Anybody can do both, so a request gives no right. It only raises the question that Replacer answers.
+
+// NewComputer is a member that asks for the place of another one.
+type NewComputer struct {
+	ID        peer.ID `json:"id"`
+	Ref       string  `json:"ref"`        // what commands call it, such as "alice (new computer)"
+	Old       peer.ID `json:"old"`        // current or former member whose place it asks for
+	Name      string  `json:"name"`       // name of that member
+	InvitedBy string  `json:"invited_by"` // name of the member who has let it in
+	MayAnswer bool    `json:"may_answer"` // whether this peer can say yes
+
+	hasAsked bool // false if it only has the name
+}
+
+// newComputers returns the requests that have had no yes, at most one for each member.
+func (ms *Members) newComputers() (out []NewComputer) {
+	a := ms.state.Authority()
+	if !a.IsMember(ms.self) || ms.IsEvicted() {
+		return nil
+	}
+
+	everybody := slices.Concat(a.Members(), a.Absentees())
+	for _, m := range a.Members() {
+		n := NewComputer{ID: m.Peer, Old: membership.Predecessor(a, m.Peer), hasAsked: true}
+		if n.Old == "" || !isSamePerson(a, n.Old, n.ID) || hasHadYes(a, n.Old, n.ID) {
+			n.Old = ms.goneNamesake(a, m, everybody)
+			n.hasAsked = false
+		}
+		if n.Old == "" {
+			continue
+		}
+
+		_, refusal := ms.stepFor(a, n.Old, n.ID)
+		n.MayAnswer = refusal == nil
+		n.Ref = membership.Ref(a, n.ID)
+		n.Name = lastName(a, n.Old)
+		n.InvitedBy = membership.Ref(a, a.InvitedBy(n.ID))
+		out = append(out, n)
+	}
+	return out
+}
+
+// isSamePerson reports whether a member should get the role of another one, and not only its data. A
+// member that has got only the data also has Record.Replaces, but is confirmed.
+func isSamePerson(a *identity.Authority, old, id peer.ID) bool {
+	hasAsked := a.IsGuest(id) && a.Original(id) == a.Original(old)
+	return hasAsked || lastName(a, old) == lastName(a, id)
+}
+
+// hasHadYes reports whether a yes has nothing left to do.
+func hasHadYes(a *identity.Authority, old, id peer.ID) bool {
+	if !a.IsConfirmed(id) || a.Original(id) != a.Original(old) {
+		return false
+	}
+	before, _ := a.LastRecord(old)
+	hasEnded := !a.HasPlace(old) || a.HasLeft(old) || before.State == identity.Draining
+	return hasEnded || !a.IsMember(old) && isReplacedHost(a, before)
+}
+
+// goneNamesake returns an older peer with the name of an online member, if that is offline or absent.
+func (ms *Members) goneNamesake(a *identity.Authority, m identity.Record, among []identity.Record) peer.ID {
+	for _, old := range among {
+		if old.Name != m.Name || old.Peer == m.Peer || a.JoinHeight(old.Peer) > a.JoinHeight(m.Peer) {
+			continue
+		}
+		if ms.isRunning(m.Peer) && !ms.isRunning(old.Peer) && !hasHadYes(a, old.Peer, m.Peer) {
+			return old.Peer
+		}
+	}
+	return ""
+}
+
+// isRunning reports whether a peer is a member that is online.
+func (ms *Members) isRunning(id peer.ID) bool {
+	return ms.IsMember(id) && (ms.Answering()[id] || !slices.Contains(ms.Offline(), id))
+}
+
+// isInQuestion reports whether a peer is the old or the new computer of a request. Other advice about
+// it would compete with the question.
+func (ms *Members) isInQuestion(id peer.ID) bool {
+	return slices.ContainsFunc(ms.newComputers(), func(n NewComputer) bool { return n.ID == id || n.Old == id })
+}
+
+// isAskedAbout reports whether the question about a new computer stands for a claim to the steward's role.
+func (ms *Members) isAskedAbout(c Claim) bool {
+	steward := ms.state.Authority().Steward()
+	isClaimer := func(n NewComputer) bool { return n.ID == c.ID && n.Old == steward && n.MayAnswer }
+	return c.isDirect() && slices.ContainsFunc(ms.newComputers(), isClaimer)
+}
+
+// Predecessors returns the earlier computers of this peer's user, whose place it has taken or has asked for.
+// While a yes is missing, or the old computer is still a member, it also returns an error that says so.
+// Nothing of theirs may be taken over then.
+func (ms *Members) Predecessors() ([]peer.ID, error) {
+	a := ms.state.Authority()
+	gone := slices.DeleteFunc(membership.EarlierComputers(a, ms.self), a.IsMember)
+	for _, n := range ms.newComputers() {
+		if n.ID == ms.self && !ms.haveRunTogether(n) {
+			return append(gone, n.Old), pinset.Errorf(pinset.KindConflict, "this computer has not replaced the old one of %s yet", n.Name).
+				WithHint("%s", ms.whoSaysYes(a, n))
+		}
+	}
+
+	if old := membership.Predecessor(a, ms.self); a.IsMember(old) {
+		return append(gone, old), pinset.Errorf(pinset.KindConflict, "%s is still a member", ms.NameOf(old)).
+			WithHint("when that computer has handed over its copies, run there: %s", pinset.DoLeave.With().Elsewhere())
+	}
+	return gone, nil
+}
+
+// haveRunTogether reports whether two computers probably just have the same name.
+func (ms *Members) haveRunTogether(n NewComputer) bool {
+	return !n.hasAsked && ms.hasHeardOf(n.Old, n.ID)
+}
+
+// whoSaysYes says whose yes a request needs next.
+func (ms *Members) whoSaysYes(a *identity.Authority, n NewComputer) pinset.Todo {
+	yes := pinset.DoPeersReplace.With(pinset.Name(n.Name))
+	if n.MayAnswer {
+		return pinset.Advise("if it should: %s", yes)
+	}
+
+	who := ms.whoMayEvict(a, n.Old)
+	if n.Old == a.Steward() && !ms.isRunning(n.Old) {
+		who = n.Ref
+	}
+	return pinset.Advise("%s must say yes, on their page or with: %s", who, yes.Elsewhere())
+}
+
+func (ms *Members) whoMayEvict(a *identity.Authority, id peer.ID) string {
+	if a.IsAdmin(id) || len(a.Admins()) == 0 {
+		return ms.NameOf(a.Steward())
+	}
+	if admins := a.Admins(); len(admins) == 1 {
+		return ms.NameOf(admins[0])
+	}
+	return "an admin (" + membership.Names(a, a.Admins()) + ")"
+}
+
+// NewComputers returns the members that ask for the place of another one.
+func (r *Replacer) NewComputers(context.Context) ([]NewComputer, error) {
+	return append([]NewComputer{}, r.ms.newComputers()...), nil
+}
+
+// Health asks about new computers, and reports the decisions of this peer that have missed one.
+func (r *Replacer) Health() (out []health.Finding) {
+	a := r.ms.state.Authority()
+	for _, n := range r.ms.newComputers() {
+		out = append(out, r.question(a, n))
+	}
+	return append(out, r.ms.checkMissedDecisions(a)...)
+}
+
+func (r *Replacer) question(a *identity.Authority, n NewComputer) health.Finding {
+	ms := r.ms
+	args := health.Args{"member": n.Name, "inviter": n.InvitedBy}
+	step, _ := ms.stepFor(a, n.Old, n.ID)
+	isDoubted := ms.Doubted()[n.Old]
+	isHost := a.HasOpenSecret() && !n.hasAsked
+
+	// Hosts overlap when they are moved, and a majority removes the old one in the end.
+	canWait := ms.haveRunTogether(n)
+	if isHost {
+		canWait = !a.IsMember(n.Old)
+	}
+
+	var f health.Finding
+	switch {
+	case r.promises.has(a, n.ID):
+		f = kindNewComputerWaits.Found(args).WithCure(pinset.Advise("no action is needed: this computer says yes by itself"))
+	case step == StepAccept:
+		f = kindNewSteward.Found(args)
+	case isHost && isDoubted && n.Old == a.Steward():
+		return ms.withSeedAdvice(kindStewardInDoubt.Found(health.Args{"steward": n.Name}).From(ms.LastSeen(n.Old)), n.Old)
+	case !n.MayAnswer:
+		f = kindNewComputerWaits.Found(args).WithCure(ms.whoSaysYes(a, n))
+	case canWait:
+		f = kindNamesakes.Found(args)
+	case n.ID == ms.self:
+		f = kindOwnNewComputer.Found(args)
+	default:
+		f = kindNewComputer.Found(args)
+	}
+
+	if ms.isRunning(n.Old) {
+		f.Title += ", but the old one is online, too"
+	}
+	if !n.hasAsked {
+		f = f.SeenWith(n.ID)
+	}
+	if isDoubted {
+		f = ms.withSeedAdvice(f, n.Old)
+	}
+	return f.About(n.ID.String())
+}
+
+// checkMissedDecisions reports this admin's demotions and evictions that another admin did not know when
+// it replaced their target. Any role that the new computer is given ends that.
+func (ms *Members) checkMissedDecisions(a *identity.Authority) (out []health.Finding) {
+	all := a.Decisions()
+	last := func(kind identity.DecisionKind, id, author peer.ID) (found identity.Decision) {
+		for _, d := range all {
+			if d.Kind == kind && d.Peer == id && (author == "" || d.Author == author) {
+				found = d
+			}
+		}
+		return found
+	}
+
+	for _, m := range a.Members() {
+		old := membership.Predecessor(a, m.Peer)
+		if old == "" || a.IsAdmin(m.Peer) || !a.IsAdmin(ms.self) {
+			continue
+		}
+
+		// A yes that knew of an eviction has neither removed nor drained the old computer.
+		before, _ := a.LastRecord(old)
+		tookPlace := membership.WasRemovedFor(a, old, m.Peer) || before.State == identity.Draining && before.Name == m.Name
+		yes := last(identity.Confirms, m.Peer, "")
+		isOthersYes := yes.Author != "" && yes.Author != ms.self
+		if !tookPlace || !isOthersYes || last(identity.GivesRole, m.Peer, "").Height > yes.Height {
+			continue
+		}
+
+		isMissed := func(d identity.Decision) bool {
+			isOwnYes := slices.ContainsFunc(membership.Computers(a, old), func(id peer.ID) bool {
+				return last(identity.Confirms, id, ms.self).SharesBlock(d)
+			})
+			return d.Author == ms.self && !isOwnYes && ms.arrivals.timeOf(d.ID, ms.Now()).Before(ms.arrivals.timeOf(yes.ID, ms.Now()))
+		}
+		args := health.Args{"member": ms.NameOf(m.Peer), "admin": ms.NameOf(yes.Author), "role": a.Role(m.Peer), "lower": a.Role(old)}
+		if isMissed(last(identity.Evicts, old, ms.self)) {
+			out = append(out, kindEvictionMissed.Found(args).About(m.Peer.String()))
+		} else if a.Role(old) < a.Role(m.Peer) && isMissed(last(identity.GivesRole, old, "")) {
+			out = append(out, kindDemotionMissed.Found(args).About(m.Peer.String()))
+		}
+	}
+	return out
+}

@@ -1,0 +1,266 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/storage/stored"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// promise is a yes that the user has given in advance: by making an invite for a new computer, or by
+// joining as one. It is only on this peer's disk, so that nobody else can forge it. It holds only for
+// what the user was told. If it is lost or ends, the user gets the question.
+type promise struct {
+	Old  peer.ID `cbor:"old"`
+	Step Step    `cbor:"step"`
+	New  peer.ID `cbor:"new,omitempty"` // this peer, or "" for whoever uses the invite
+
+	Invite   peer.ID  `cbor:"invite,omitempty"` // public key
+	Standing standing `cbor:"standing"`         // when the invite was made
+	Seen     int64    `cbor:"seen"`             // the old computer has returned if it is seen after this time, in Unix milliseconds
+}
+
+// standing is what an invite for a new computer assumes about the old one.
+type standing struct {
+	Role      identity.Role `cbor:"role"`
+	IsSteward bool          `cbor:"steward"`
+	HasPlace  bool          `cbor:"place"`
+	Computers int           `cbor:"computers"` // how many have had the place; it rises with each replacement
+	HasSecret bool          `cbor:"secret"`    // whether a shared secret is open
+}
+
+func standingOf(a *identity.Authority, old peer.ID) standing {
+	return standing{
+		Role: a.Role(old), IsSteward: old == a.Steward(), HasPlace: a.HasPlace(old),
+		Computers: len(membership.Computers(a, old)), HasSecret: a.HasOpenSecret(),
+	}
+}
+
+// invite returns the zero value if the promise has none, or if it is not in the state.
+func (p promise) invite(a *identity.Authority) identity.InviteState {
+	for _, s := range a.Invites() {
+		if s.Key == p.Invite {
+			return s
+		}
+	}
+	return identity.InviteState{}
+}
+
+// newcomer returns the peer to which the promise applies, or "".
+func (p promise) newcomer(a *identity.Authority) peer.ID {
+	if joined := p.invite(a).Joined; len(joined) == 1 {
+		return joined[0]
+	}
+	return p.New
+}
+
+// promises contains the open promises of this peer.
+type promises struct {
+	stored stored.Value[[]promise]
+
+	mu   sync.Mutex
+	open []promise // replaced, and never changed
+}
+
+func openPromises(ctx context.Context, store ds.Datastore) (_ *promises, err error) {
+	ps := &promises{stored: stored.CBOR[[]promise](store, ds.NewKey("/promises"))}
+	ps.open, err = ps.stored.Load(ctx)
+	return ps, err
+}
+
+func (ps *promises) all() []promise {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return ps.open
+}
+
+func (ps *promises) has(a *identity.Authority, newcomer peer.ID) bool {
+	return slices.ContainsFunc(ps.all(), func(p promise) bool { return p.newcomer(a) == newcomer })
+}
+
+func (ps *promises) add(ctx context.Context, p promise) error    { return ps.replace(ctx, p, p) }
+func (ps *promises) remove(ctx context.Context, p promise) error { return ps.replace(ctx, p) }
+
+func (ps *promises) replace(ctx context.Context, old promise, by ...promise) error {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	open := slices.DeleteFunc(slices.Clone(ps.open), func(p promise) bool { return p == old })
+	open = append(open, by...)
+	if err := ps.stored.SaveAndSync(ctx, open); err != nil {
+		return err
+	}
+	ps.open = open
+	return nil
+}
+
+// ReplacementInvite contains the parameters of InviteReplacement.
+type ReplacementInvite struct {
+	ID       peer.ID       `path:"id"`                                    // peer ID of a current or former member
+	ExpireIn time.Duration `query:"expire-in" default:"168h" zero:"true"` // how long the invite works, such as 720h, or 0s for ever
+}
+
+func (r *Replacer) planInvite(ctx context.Context, a *identity.Authority, old peer.ID) (ReplacementPlan, error) {
+	ms := r.ms
+	if !a.EverMember(old) {
+		return ReplacementPlan{}, pinset.NotFound("%s was never a member", old).WithHint("%s", pinset.DoPeers)
+	}
+	if err := ms.checkRoom(); err != nil {
+		return ReplacementPlan{}, err
+	}
+	if err := ms.checkInviter(identity.RoleDefault); err != nil {
+		return ReplacementPlan{}, ms.leadToClaim(err)
+	}
+
+	step := ms.endOfOld(a, old)
+	if old == a.Steward() && old != ms.self {
+		if step == StepDrain {
+			return ReplacementPlan{}, pinset.Errorf(pinset.KindConflict, "the old computer of %s is online, and appoints the admins", lastName(a, old)).
+				WithHint("make the invite on that computer. If it was stolen, see %s", theftGuide)
+		}
+		step = StepAccept
+	}
+
+	p, err := r.describe(ctx, a, old, "", step)
+	p.Question = "Whoever uses this invite becomes " + p.Name + ". Have you heard from " + p.Name + " in person that they have a new computer?"
+	if old == ms.self {
+		p.Question = "Whoever uses this invite replaces this computer. Do you have a new one?"
+	}
+
+	switch {
+	case step == StepAccept && len(a.Members())+len(a.Absentees()) > 2:
+		p.Effects = append(p.Effects, "each of the other members must then say yes, too")
+	case step != StepAccept && !ms.mayEvict(a, old):
+		p.Effects = append(p.Effects, "all that happens only when "+ms.whoMayEvict(a, old)+" has said yes")
+	}
+	if a.HasPlace(old) && old != ms.self {
+		p.Effects = append(p.Effects, "if the old computer was stolen, lock the thief out first, or what they have done stays: see "+theftGuide)
+	}
+	return p, err
+}
+
+var theftGuide = pinset.Document("guide/computer-has-died.md#if-a-key-was-stolen")
+
+// termsFor returns the options of an invite that gives no more than the role of the old computer.
+func termsFor(a *identity.Authority, old peer.ID) InviteOptions {
+	o := InviteOptions{Uses: 1, Note: "new computer of " + lastName(a, old)}
+	if a.Role(old) < a.Role("") {
+		o.Role = a.Role(old).String()
+	}
+	return o
+}
+
+// InviteReplacement creates an invite for the new computer of a current or former member. It works once,
+// and is this peer's yes. Errors are those of Members.Invite, and KindConflict for a steward that is online.
+func (r *Replacer) InviteReplacement(ctx context.Context, q ReplacementInvite) (pinset.Invite, error) {
+	ms := r.ms
+	a := ms.state.Authority()
+	plan, err := r.planInvite(ctx, a, q.ID)
+	if err != nil {
+		return pinset.Invite{}, err
+	}
+	key, err := identity.NewKey()
+	if err != nil {
+		return pinset.Invite{}, err
+	}
+
+	seen := max(ms.Now().UnixMilli(), ms.LastSeen(q.ID).UnixMilli()) // its clock may have been ahead
+	o := termsFor(a, q.ID)
+	o.ExpireIn = q.ExpireIn
+	invite, err := ms.inviteAs(ctx, key, q.ID, o, true)
+	if err != nil {
+		return pinset.Invite{}, err
+	}
+
+	err = r.promises.add(ctx, promise{Old: q.ID, Step: plan.Step, Invite: key.ID(), Standing: standingOf(a, q.ID), Seen: seen})
+	return invite, pinset.Wrap(pinset.KindUnavailable, err, "store your yes")
+}
+
+const (
+	// listenTime is how long a peer listens for the old computer after a start, before it keeps a promise.
+	listenTime = 10 * time.Second
+	// promiseInterval is how often it then looks whether it can. Claims come with heartbeats, which wake nobody.
+	promiseInterval = time.Second
+)
+
+// Run keeps the promises of this peer, and closes the invites of those that no longer hold, until ctx ends.
+func (r *Replacer) Run(ctx context.Context) error {
+	ms := r.ms
+	loop := wait.Loop{Wake: ms.looked, Failed: func(err error) { ms.cfg.Log.Debug("cannot replace a member, will retry", "err", err) }}
+	return loop.Run(ctx, func(ctx context.Context) (idle time.Duration, failed error) {
+		idle = wait.UntilWoken
+		if !ms.IsMember(ms.self) || ms.IsEvicted() || ms.state.SigningPaused() != nil {
+			return idle, nil
+		}
+
+		for _, p := range r.promises.all() {
+			isOver, err := r.keep(ctx, p)
+			if isOver && err == nil {
+				err = r.promises.remove(ctx, p)
+			} else if err == nil && ms.IsMember(p.newcomer(ms.state.Authority())) {
+				idle = promiseInterval
+			}
+			failed = errors.Join(failed, err)
+		}
+		return idle, failed
+	})
+}
+
+// keep acts on a promise if its time has come. It reports whether the promise is kept, or never will be.
+func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error) {
+	ms := r.ms
+	a := ms.state.Authority()
+	if !r.holds(a, p) {
+		if s := p.invite(a); s.Key != "" && !s.Removed && len(s.Joined) <= 1 { // invite-overused reports the others
+			return true, ms.commit(ctx, identity.CloseInvite(p.Invite))
+		}
+		return true, nil
+	}
+
+	by := p.newcomer(a)
+	if !a.IsMember(by) || len(ms.Answering()) == 0 || ms.Now().Sub(ms.AwakeSince()) < listenTime {
+		return false, nil
+	}
+	if step, _ := ms.stepFor(a, p.Old, by); step != p.Step {
+		return p.Step != StepAccept, nil // the claim is still to come
+	}
+
+	// The others may know of a demotion. If so, the next round sees it.
+	if ms.catchUp(ctx); a != ms.state.Authority() {
+		return false, nil
+	}
+
+	plan, err := r.planYes(ctx, a, p.Old, by, true)
+	isAsAgreed := plan.Step == p.Step && plan.Loss == "" && (!plan.closesSecret || p.Standing.HasSecret)
+	if err == nil && isAsAgreed {
+		err = r.carryOut(ctx, plan, by)
+	}
+	if err != nil && ctx.Err() == nil {
+		ms.cfg.Log.Warn("cannot say yes to a new computer, so you will be asked", "peer", by, "err", err)
+	}
+	return true, ctx.Err()
+}
+
+// holds reports whether all is still as the user was told.
+func (r *Replacer) holds(a *identity.Authority, p promise) bool {
+	ms := r.ms
+	if p.New == ms.self {
+		return p.Old == a.Steward() && !ms.isRunning(p.Old) && !ms.hasHeardOf(p.Old, ms.self)
+	}
+
+	s := p.invite(a)
+	hasExpired := !s.Expire.IsZero() && !ms.Now().Before(s.Expire)
+	isUsable := s.Maker == ms.self && !s.Closed && !hasExpired
+	wasOffline := p.Step != StepDrain && p.Standing.HasPlace
+	hasReturned := wasOffline && (ms.LastSeen(p.Old).UnixMilli() > p.Seen || ms.hasHeardOf(p.Old, p.newcomer(a)))
+	return isUsable && len(s.Joined) <= 1 && !hasReturned && standingOf(a, p.Old) == p.Standing
+}
