@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cli/save"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/pinset"
 )
 

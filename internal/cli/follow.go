@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
@@ -33,6 +35,8 @@ func followCommand() *cli.Command {
 				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
 				"For list:/ipns/NAME, see `pinfold volunteer --help`.\n" +
 				"To change the options of a source, add it again with all of them.\n" +
+				"On your new computer, a folder first gets the files that it lacks, and then\n" +
+				"goes on with its old options. No file is overwritten.\n" +
 				"A folder keeps its last 3 versions, and one for each of the last 7 days,\n" +
 				"12 months and all years. With any --keep option, only those you give apply.\n\n" +
 				"Example: pinfold follow add ~/Photos",
@@ -47,6 +51,8 @@ func followCommand() *cli.Command {
 					DefaultText: "names 10 minutes, folders 1 hour, MFS 1 minute"},
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
 				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
+				&cli.StringFlag{Name: "from", Usage: "on a new computer, bring back the version with this `CID`", DefaultText: "the newest"},
+				&cli.BoolFlag{Name: "yes", Usage: "do not ask before files are brought back"},
 				force, renews,
 			}, slices.Concat(folderFlags(), options)...),
 			Action: withPeer(followAdd),
@@ -144,7 +150,15 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		r.Options[name] = options.Get(name)
 	}
 
-	running.Notify = func() { fmt.Fprintln(c.App.ErrWriter, "still reading the source (Ctrl-C cancels)") }
+	if err := askAboutEarlier(c, running, &r); err != nil {
+		return err
+	}
+
+	doing := "reading the source"
+	if r.From.Defined() {
+		doing = "bringing the files back"
+	}
+	running.Notify = func() { fmt.Fprintf(c.App.ErrWriter, "still %s (Ctrl-C cancels)\n", doing) }
 	s, err := client.Call(c.Context, running, follow.Add, api.BodyOf(r))
 	if err != nil {
 		return err
@@ -160,7 +174,9 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if s.OnRequest && !r.Once {
 		has += "\nit looks again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(pinset.Quote(s.Name)))
 	}
-	if s.ReadsAll != "" {
+	if s.Earlier != nil {
+		has += "\nits files are back in " + oneLine(r.Source) + "\n" + earlierOptions(s.Earlier)
+	} else if s.ReadsAll != "" {
 		has += "\n" + wrap(s.ReadsAll, 2)
 	}
 	if s.IsFirst && s.Kind == follow.KindFolder {
@@ -186,6 +202,40 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	return unreadableError(s.Omitted) // no later pass and no health check will tell
 }
 
+// askAboutEarlier sets r.From, on a terminal, if the request brings back a folder of an earlier computer.
+func askAboutEarlier(c *cli.Context, running *client.Client, r *follow.SourceRequest) error {
+	if asker(c) == nil || c.Bool("yes") || r.From.Defined() {
+		return nil
+	}
+	sources, err := client.Get(c.Context, running, follow.List)
+	i := slices.IndexFunc(sources, r.Continues)
+	if i < 0 {
+		return err
+	}
+	e := sources[i].Earlier
+	if e.Waits != "" || len(e.Versions) == 0 { // the peer refuses, or writes nothing
+		return nil
+	}
+
+	out := plain{W: c.App.ErrWriter}
+	fmt.Fprintf(out, "your earlier computer has followed %q\n%s\n", sources[i].Name, earlierOptions(e))
+	fmt.Fprintf(out, "%s gets the files that it lacks, and no file is overwritten\n", oneLine(r.Source))
+	if e.Doubt != "" {
+		printProblem(c.App.ErrWriter, "warning", e.Doubt)
+	}
+	for _, v := range e.Versions {
+		if asker(c)(fmt.Sprintf("Bring back %s (%s)?", v.Label(), pinset.FormatSize(v.Size))) {
+			r.From = v.CID
+			return nil
+		}
+	}
+	return pinset.Errorf(pinset.KindRefused, "nothing has changed").WithHint("to follow the folder as a new item, choose another name with --name")
+}
+
+func earlierOptions(e *follow.Earlier) string {
+	return strings.TrimSpace(e.Warning + "\nits options: " + oneLine(cmp.Or(e.Options, "the defaults")))
+}
+
 func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	r = follow.SourceRequest{Source: c.Args().First(), Name: c.String("name"), Options: map[string]string{},
 		Folder: folderOptions(c), Once: c.Bool("once"), Force: c.Bool("force")}
@@ -199,6 +249,11 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 		}
 	}
 
+	if c.IsSet("from") {
+		if r.From, err = cid.Decode(c.String("from")); err != nil {
+			return r, pinset.Invalid("--from %q: want the CID of a version", c.String("from"))
+		}
+	}
 	if n := c.Int("keep-last"); c.IsSet("keep-last") && (n < 1 || n > math.MaxInt32) {
 		return r, pinset.Invalid("--keep-last %d: want at least 1", n)
 	}

@@ -14,16 +14,21 @@ import (
 )
 
 // AddSource makes the first pass of a source, and stores its definition if that succeeds. If the
-// source exists already, AddSource replaces its options.
+// source exists already, AddSource replaces its options. For a folder of an earlier computer, see earlier.go.
 func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, error) {
 	s, err := f.newSource(r)
 	if err != nil {
 		return Source{}, err
 	}
-	if r.Name == "" && s.def.Peer != "" && s.def.hasVersions() {
-		if s, err = s.withFreeName(ctx); err != nil {
-			return Source{}, err
-		}
+	old, err := f.findEarlier(ctx, r)
+	switch {
+	case old != nil:
+		s.name, s.watcher = old.name, old.watcher
+	case err == nil && r.Name == "" && s.def.Peer != "" && s.def.hasVersions():
+		s, err = s.withFreeName(ctx)
+	}
+	if err != nil {
+		return Source{}, err
 	}
 
 	unlock, err := s.lock(ctx)
@@ -36,7 +41,8 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	if err := s.checkNameIsFree(ctx); err != nil {
 		return Source{}, err
 	}
-	if s, err = s.withKnownRenews(ctx); err != nil {
+	s, earlier, err := s.goOn(ctx, r)
+	if err != nil {
 		return Source{}, err
 	}
 	if s.def.kind() == KindFolder {
@@ -60,7 +66,25 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 
 	added, err := s.describe(ctx)
 	added.IsFirst = len(before) == 0
+	added.Earlier = earlier
 	return added, err
+}
+
+// goOn returns the source with what it takes over from an existing one of its name.
+func (s source) goOn(ctx context.Context, r SourceRequest) (source, *Earlier, error) {
+	r.Name = s.name
+	old, err := s.findEarlier(ctx, r) // another request can have had the turn before
+	switch {
+	case err != nil:
+		return s, nil, err
+	case old != nil:
+		return old.bringBack(ctx, r)
+	case r.From.Defined():
+		return s, nil, pinset.Invalid("%q is not a folder of your earlier computer, so there is nothing to bring back", s.name)
+	}
+
+	s, err = s.withKnownRenews(ctx)
+	return s, nil, err
 }
 
 // withKnownRenews returns a source that keeps its value of --renews, which `follow sync` can have set.
@@ -113,6 +137,7 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 		def.Peer = f.members.ID()
 	}
 
+	def.Format = r.Folder.format()
 	at.FolderOptions, at.Auth = r.Folder, r.Auth
 	at.Keep, at.Hold, at.Every, at.Options = def.Keep, def.Hold, def.Every, def.Options
 	at.Schedule = def.Schedule

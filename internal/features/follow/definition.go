@@ -41,6 +41,41 @@ type Definition struct {
 	// Renews is the number of files that the source ordinarily replaces in a day, or 0 if the user has
 	// not said so. With it, the marks rise only to what the source has kept up for a week.
 	Renews uint32 `cbor:"renews,omitempty"`
+
+	Format Format `cbor:"format,omitzero"`
+}
+
+// Format contains the FolderOptions that decide the CIDs. Without them, a new computer would store all data again.
+type Format struct {
+	Chunker    string `cbor:"chunker,omitzero"`
+	CIDVersion *int   `cbor:"cid_version,omitzero"`
+	RawLeaves  *bool  `cbor:"raw_leaves,omitzero"`
+	NoMtime    bool   `cbor:"no_mtime,omitzero"`
+	NoMode     bool   `cbor:"no_mode,omitzero"`
+}
+
+func (o FolderOptions) format() Format {
+	return Format{Chunker: o.Chunker, CIDVersion: o.CIDVersion, RawLeaves: o.RawLeaves, NoMtime: o.NoMtime, NoMode: o.NoMode}
+}
+
+// options is like Definition.keepOptions.
+func (f Format) options() (text string) {
+	if f.Chunker != "" {
+		text += " --chunker " + pinset.ShellWord(f.Chunker)
+	}
+	if f.CIDVersion != nil {
+		text += " --cid-version " + strconv.Itoa(*f.CIDVersion)
+	}
+	if f.RawLeaves != nil {
+		text += " --raw-leaves=" + strconv.FormatBool(*f.RawLeaves)
+	}
+	if f.NoMtime {
+		text += " --preserve-mtime=false"
+	}
+	if f.NoMode {
+		text += " --preserve-mode=false"
+	}
+	return text
 }
 
 // MaxRenews is the highest value of Definition.Renews.

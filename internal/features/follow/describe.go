@@ -65,6 +65,10 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])
 	}
 
+	if is, _ := s.isEarlier(); is {
+		d.Earlier = s.describeEarlier(ctx, pins)
+	}
+
 	d.Omitted = s.omitted()
 	d.Renews = s.def.Renews
 	d.OnRequest = s.def.Every == Never
@@ -165,6 +169,10 @@ func (s source) reviveAdvice() pinset.Todo {
 		return pinset.Advise("%s", remove)
 	}
 	advice := pinset.Advise("run %q on the computer that has the source", s.addAgain())
+	if s.mayContinue() {
+		advice = pinset.Advise("bring its files back, and go on with it: %s", pinset.DoFollowAdd.With("FOLDER", "--name", pinset.Quote(s.name)))
+		return pinset.Advise("%s\nOr remove it: %s", advice, remove)
+	}
 	if s.def.kind() == KindNode {
 		advice = pinset.Advise("%s (for another Kubo than the one that pinfold uses, write node:ADDRESS)", advice)
 	}
@@ -220,7 +228,7 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 		add(kindStoppedElsewhere.Found(args).Because(why))
 	case s.def.StoppedBy != "":
 		add(kindStopped.Found(args).Because(why).WithCure(s.reviveAdvice()))
-	case why != "" && !isOnHoliday:
+	case why != "" && (!isOnHoliday || s.mayContinue()):
 		add(kindInactive.Found(args).Because(why).WithCure(s.reviveAdvice()))
 	case len(stalled) > 0:
 		add(stalled[0])

@@ -17,7 +17,7 @@ var (
 	List = api.Endpoint[api.None, []Source]{Method: "GET", Path: "/sources", Scope: pinset.ScopeRead,
 		Doc: "List the sources that the cluster follows."}
 	Add = api.Endpoint[api.Body[SourceRequest], Source]{Method: "POST", Path: "/sources", Scope: pinset.ScopeAdmin,
-		Doc: "Follow a source, and make the first pass. All sources but IPNS names need the unix socket."}
+		Doc: "Follow a source, and make the first pass. A folder of an earlier computer first gets the files that it lacks. All sources but IPNS names need the unix socket."}
 	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Look at a source now."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
@@ -40,6 +40,8 @@ type SourceRequest struct {
 	Schedule Schedule `json:"schedule,omitzero"` // further versions that do not expire; the default applies only without this and keep
 
 	Folder FolderOptions `json:"folder,omitzero"` // only for a folder
+
+	From cid.Cid `json:"from,omitzero"` // for a folder of an earlier computer: the version to bring back, instead of the newest
 }
 
 // SyncQuery contains the parameters of Sync.
@@ -83,6 +85,8 @@ type Source struct {
 	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
 
 	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
+
+	Earlier *Earlier `json:"earlier,omitempty"` // set if adding the folder here brings its files back, and in the answer to that
 
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
 

@@ -14,6 +14,7 @@
 //   - What looks like damage stays until a person accepts it, or it returns; see guard.go.
 //   - All that stays beyond the source is reported, with its reason; see surplus.go.
 //   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
+//   - A folder is written to only when a new computer adds it, and no file is replaced; see earlier.go.
 //   - Paths and addresses of APIs never come from the replicated state; see local.go.
 package follow
 

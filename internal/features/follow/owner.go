@@ -44,6 +44,8 @@ func (f *Follower) needsRestoring(ctx context.Context, name string, def Definiti
 	switch {
 	case f.members.CheckWriter() != nil:
 		return false
+	case f.source(name, def).mayContinue(): // the files are back, and the first pass was cut off
+		return true
 	case def.Peer != f.members.ID():
 		return def.Source == "" // two members must not take a name from each other for ever
 	case def.StoppedBy == "":
@@ -138,9 +140,11 @@ func (s source) rememberUnpinned(newest cid.Cid) error {
 
 // ownName returns the name that a source of this member gets if another member has the plain one.
 func (f *Follower) ownName(name string) string {
-	suffix := " (" + shorten(f.members.NameOf(f.members.ID()), maxName/2) + ")"
+	suffix := ownSuffix(f.members.NameOf(f.members.ID()))
 	return shorten(name, maxName-len(suffix)) + suffix
 }
+
+func ownSuffix(member string) string { return " (" + shorten(member, maxName/2) + ")" }
 
 // resolveName returns the name of the source that this member means.
 func (f *Follower) resolveName(defs map[string]Definition, name string) string {

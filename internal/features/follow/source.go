@@ -37,6 +37,7 @@ func (f *Follower) source(name string, def Definition) source {
 		def.Keep, def.Hold, def.Every, def.Options = at.Keep, at.Hold, at.Every, at.Options
 		def.Schedule = at.Schedule
 		def.Renews = at.Renews
+		def.Format = at.format()
 	}
 	return source{f, f.watcherOf(name), name, def, at}
 }

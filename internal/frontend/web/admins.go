@@ -120,6 +120,3 @@ func (v *view) QuestionAbout(n members.NewComputer) *health.Finding {
 	}
 	return &v.Findings[i]
 }
-
-// replaced is temporary.
-func (v *view) replaced() []peer.ID { return nil }

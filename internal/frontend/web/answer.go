@@ -75,7 +75,7 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 	if o.Counting && o.Age > 0 {
 		a.Text = strings.TrimSpace(a.Text + " Still counting: these figures are from " + pinset.FormatRoughly(o.Age) + " ago.")
 	}
-	a = a.withSources(o, s.inactiveFolder(r.Context(), v.Findings, v.replaced()), v.Now).withRemoval(v)
+	a = a.withSources(o, s.inactiveFolder(r.Context(), v), v.Now).withRemoval(v)
 	if o.Items == 0 && v.unlistedData() != nil {
 		a = onlyUnlisted
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -150,16 +151,27 @@ func afterDeadLaptop() *archive {
 	return a
 }
 
-// Without the key, the dead laptop stays a member, which is only offline.
-func TestNewComputerIsOfferedTheFilesOfItsNamesake(t *testing.T) {
-	a := afterDeadLaptop()
-	old := &a.members[1]
-	a.findings, a.sources[0].State, a.sources[0].Peer = nil, follow.StateOffline, old.ID
-	a.offline = append(a.offline, old.ID)
-	for _, old.Name = range []string{old.Name, a.members[0].Name} {
-		_, page := getter(t, a)("/")
-		if got := strings.Contains(page, "Bring the files back"); got != (old.Name == a.members[0].Name) {
-			t.Errorf("offers the files of %s: %v", old.Name, got)
+func TestOnlyTheNewComputerIsOfferedToBringFilesBack(t *testing.T) {
+	const form = "/web/follow/back?source=Photos"
+	for name, row := range map[string]struct {
+		earlier *follow.Earlier
+		says    string
+	}{
+		"a relative": {nil, "nothing to bring back"},
+		"waiting":    {&follow.Earlier{Waits: "not yet", Todo: pinset.Advise("it needs a yes from sam")}, "a yes from sam"},
+		"ready":      {&follow.Earlier{Folder: "../.ssh"}, string(filepath.Separator) + `ssh" required`},
+		"held":       {&follow.Earlier{Doubt: "much was lost", Versions: []follow.SourceVersion{{LastGood: true}}}, "The last version before the loss"},
+	} {
+		a := afterDeadLaptop()
+		a.sources[0].Earlier = row.earlier
+		get := getter(t, a)
+		for _, path := range []string{"/", "/web/sources"} {
+			if _, page := get(path); strings.Contains(page, form) != (row.earlier != nil) {
+				t.Errorf("%s: %s has the wrong offer:\n%s", name, path, page)
+			}
+		}
+		if _, page := get(form); !strings.Contains(page, row.says) {
+			t.Errorf("%s: want %q in:\n%s", name, row.says, page)
 		}
 	}
 }

@@ -41,6 +41,7 @@ type followData struct {
 	HasHome    bool // whether the folder is the home folder or contains it, and so has all private files
 	Unreadable *problem
 	FollowedAs string // name of the source, if the archive follows this folder already
+	Earlier    string // name of the source, if an earlier computer has followed a folder of this name
 }
 
 // diskFolder is a folder of this computer.
@@ -56,29 +57,46 @@ func folderAt(path string) diskFolder {
 // URL returns the address of the folder in the chooser.
 func (f diskFolder) URL() string { return followPath + "?" + url.Values{"folder": {f.Path}}.Encode() }
 
-// followPage shows the chooser. It begins in the user's home folder.
-func (s *Server) followPage(r *http.Request, v *view) (string, error) {
+func homeFolder() string {
 	home, err := os.UserHomeDir()
 	if err != nil {
-		home = string(filepath.Separator)
+		return string(filepath.Separator)
 	}
-	path := r.FormValue("folder")
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(home, strings.TrimPrefix(path, "~"))
-	}
+	return home
+}
 
-	d := &followData{Here: folderAt(filepath.Clean(path))}
+// typedFolder returns the full path of a folder. A relative one begins in the home folder.
+func typedFolder(path string) string {
+	if filepath.IsAbs(path) {
+		return filepath.Clean(path)
+	}
+	return filepath.Join(homeFolder(), strings.TrimPrefix(path, "~"))
+}
+
+// hasHome reports whether a folder is the home folder, or contains it.
+func hasHome(path string) bool {
+	below, err := filepath.Rel(path, homeFolder())
+	return err == nil && filepath.IsLocal(below)
+}
+
+// followPage shows the chooser. It begins in the user's home folder.
+func (s *Server) followPage(r *http.Request, v *view) (string, error) {
+	d := &followData{Here: folderAt(typedFolder(r.FormValue("folder")))}
 	for at := d.Here.Path; filepath.Dir(at) != at; at = filepath.Dir(at) {
 		d.Above = slices.Insert(d.Above, 0, folderAt(filepath.Dir(at)))
 	}
 
-	below, err := filepath.Rel(d.Here.Path, home)
-	d.HasHome = err == nil && filepath.IsLocal(below)
+	d.HasHome = hasHome(d.Here.Path)
 	if err := d.list(); err != nil {
 		d.Unreadable = v.problem("", err)
 	}
 
-	d.FollowedAs, err = s.followedAs(r.Context(), d.Here.Path)
+	all, err := client.Get(r.Context(), s.API, follow.List)
+	d.FollowedAs = followedAs(all, d.Here.Path)
+	if i := slices.IndexFunc(all, follow.SourceRequest{Source: d.Here.Path}.Continues); i >= 0 {
+		d.Earlier = all[i].Name
+	}
+
 	v.Title, v.Data = "Follow a folder", d
 	return "follow", err
 }
@@ -120,14 +138,13 @@ func leadsToFolder(link string) bool {
 }
 
 // followedAs returns the name of the source under which this peer watches a folder, or "".
-func (s *Server) followedAs(ctx context.Context, path string) (string, error) {
-	all, err := client.Get(ctx, s.API, follow.List)
+func followedAs(all []follow.Source, path string) string {
 	for _, source := range all {
 		if isWatched(source) && source.Kind == follow.KindFolder && source.Path == path {
-			return source.Name, nil
+			return source.Name
 		}
 	}
-	return "", err
+	return ""
 }
 
 // followFolder follows the folder in the form. A long first pass goes on after the response.
@@ -137,16 +154,25 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 		return nil, pinset.Invalid("choose a folder of this computer")
 	}
 
-	name, err := s.followedAs(r.Context(), path)
+	all, err := client.Get(r.Context(), s.API, follow.List)
 	if err != nil {
 		return nil, err
 	}
-	if name != "" { // adding it again would reset its options, such as the files to leave out
+	if name := followedAs(all, path); name != "" { // adding it again would reset its options, such as the files to leave out
 		return &notice{Text: "Already following " + isolate(name)}, nil
 	}
 
 	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name"))}
-	result := s.firstPasses.start(path, func(ctx context.Context) error {
+	if slices.ContainsFunc(all, request.Continues) { // this form has promised not to change the folder
+		return nil, pinset.Errorf(pinset.KindConflict, "your earlier computer has followed a folder of this name").
+			WithHint("bring its files back on the page Sources, or choose another name")
+	}
+	return s.startFollowing(request, "", "Following "+isolate(folderAt(path).Name))
+}
+
+// startFollowing adds a folder, and says done if that ends soon. For earlier, see firstPass.
+func (s *Server) startFollowing(request follow.SourceRequest, earlier, done string) (*notice, error) {
+	result := s.firstPasses.start(request.Source, earlier, func(ctx context.Context) error {
 		_, err := client.Call(ctx, s.API, follow.Add, api.BodyOf(request))
 		return err
 	})
@@ -154,8 +180,8 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 	case <-time.After(quickPass):
 		return nil, nil
 	case err := <-result:
-		s.firstPasses.forget(path)
-		return &notice{Text: "Following " + isolate(folderAt(path).Name)}, err
+		s.firstPasses.forget(request.Source)
+		return &notice{Text: done}, err
 	}
 }
 
@@ -176,13 +202,22 @@ type firstPasses struct {
 
 type firstPass struct {
 	diskFolder
-	Err    error // nil while it runs
-	cancel context.CancelFunc
+	Earlier string // name of the source, if its files are brought back first
+	Err     error  // nil while it runs
+	cancel  context.CancelFunc
+}
+
+// RetryURL returns the address of the form that has started the pass.
+func (p firstPass) RetryURL() string {
+	if p.Earlier != "" {
+		return bringBackURL(p.Earlier)
+	}
+	return p.URL()
 }
 
 // start runs a pass in the background, and sends its result to the channel. If the folder is being
 // read already, that pass goes on, and the channel is nil.
-func (f *firstPasses) start(path string, run func(context.Context) error) <-chan error {
+func (f *firstPasses) start(path, earlier string, run func(context.Context) error) <-chan error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if slices.ContainsFunc(f.all, func(p *firstPass) bool { return p.Path == path && p.Err == nil }) {
@@ -190,7 +225,7 @@ func (f *firstPasses) start(path string, run func(context.Context) error) <-chan
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	pass := &firstPass{diskFolder: folderAt(path), cancel: cancel}
+	pass := &firstPass{diskFolder: folderAt(path), Earlier: earlier, cancel: cancel}
 	f.all = slices.DeleteFunc(f.all, func(p *firstPass) bool { return p.Path == path })
 	f.all = append(f.all, pass)
 
@@ -231,6 +266,16 @@ func (f *firstPasses) list() (out []firstPass) {
 		out = append(out, *p)
 	}
 	return out
+}
+
+// pathOf returns the folder into which the files of a source were last being brought back, or "".
+func (f *firstPasses) pathOf(source string) (path string) {
+	for _, p := range f.list() {
+		if p.Earlier == source {
+			path = p.Path
+		}
+	}
+	return path
 }
 
 // endedAfter reports whether a pass has ended after the given time.

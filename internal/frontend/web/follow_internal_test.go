@@ -21,10 +21,10 @@ func TestFirstPassStaysListedUnlessItSucceedsOrIsCancelled(t *testing.T) {
 		return ctx.Err()
 	}
 
-	<-f.start("/good", func(context.Context) error { return nil })
-	<-f.start("/bad", func(context.Context) error { return errors.New("the disk is full") })
-	long := f.start("/long", endless)
-	if f.start("/long", endless) != nil {
+	<-f.start("/good", "", func(context.Context) error { return nil })
+	<-f.start("/bad", "", func(context.Context) error { return errors.New("the disk is full") })
+	long := f.start("/long", "", endless)
+	if f.start("/long", "", endless) != nil {
 		t.Error("a folder is read twice at the same time")
 	}
 	if all := f.list(); len(all) != 2 || all[0].Err == nil || all[1].Err != nil {
@@ -33,7 +33,7 @@ func TestFirstPassStaysListedUnlessItSucceedsOrIsCancelled(t *testing.T) {
 
 	f.forget("/long")
 	<-long
-	<-f.start("/bad", func(context.Context) error { return nil })
+	<-f.start("/bad", "", func(context.Context) error { return nil })
 	if all := f.list(); len(all) > 0 {
 		t.Errorf("passes after a cancel and a second try: %+v", all)
 	}

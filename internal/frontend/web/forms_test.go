@@ -74,6 +74,7 @@ var formUses = map[string]formUse{
 	"deleted-restore": {Page: "/web/items/ITEM/deleted", Sends: "POST /versions/OLD/restore-file.*read"},
 
 	"follow-folder": {Given: withSlowDisk, Page: "/web/follow?folder=FOLDER", Fill: fields{"name": "Photos"}, Sends: "POST /sources.*Photos"},
+	"follow-back":   {Given: withEarlierFolder, Page: "/web/follow/back?source=Photos", Fill: fields{"folder": "FOLDER"}, Sends: `POST /sources.*Photos.*"from"`, Shows: "Bringing back Photos"},
 	"follow-path":   {Page: "/web/follow", Fill: fields{"folder": "FOLDER"}, Shows: "Follow this folder"},
 
 	"version-restore": {Page: "/web/items/OLD", Sends: "POST /versions/OLD/restore"},
@@ -226,4 +227,10 @@ func TestEveryFormHasABrowserTest(t *testing.T) {
 			t.Errorf("no template has the form %s", name)
 		}
 	}
+}
+
+func withEarlierFolder(a *archive) {
+	withSlowDisk(a)
+	a.sources = afterDeadLaptop().sources
+	a.sources[0].Earlier = &follow.Earlier{Folder: "Photos", Versions: a.sources[0].Versions}
 }

@@ -1,12 +1,16 @@
 package web
 
 import (
+	"cmp"
 	"context"
+	"net/http"
+	"net/url"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
@@ -19,32 +23,36 @@ import (
 type inactiveFolder struct {
 	name string
 	item overview.Item // the version to bring back
+
+	isOwn    bool // whether this browser can go on with it, because it is that of an earlier computer
+	isComing bool // whether its files are being brought back
 }
 
 // inactiveFolder returns the first such folder that has a version, or nil. It also returns nil after
-// an error, because a finding still warns the user then. replaced is the result of view.replaced.
-func (s *Server) inactiveFolder(ctx context.Context, findings []health.Finding, replaced []peer.ID) *inactiveFolder {
-	if len(replaced) == 0 && !slices.ContainsFunc(findings, isInactiveSource) {
+// an error, because a finding still warns the user then. The user's own folders come first.
+func (s *Server) inactiveFolder(ctx context.Context, v *view) *inactiveFolder {
+	if !slices.ContainsFunc(v.Findings, isInactiveSource) {
 		return nil
 	}
 
 	sources, _ := client.Get(ctx, s.API, follow.List)
-	i := slices.IndexFunc(sources, func(source follow.Source) bool {
-		isInactive := source.State == follow.StateInactive || slices.Contains(replaced, source.Peer)
-		return isInactive && source.Kind == follow.KindFolder && len(source.Versions) > 0
+	sources = slices.DeleteFunc(sources, func(source follow.Source) bool {
+		return source.State != follow.StateInactive || source.Kind != follow.KindFolder || len(source.Versions) == 0
 	})
-	if i < 0 {
+	if len(sources) == 0 {
 		return nil
 	}
+	source := sources[max(0, slices.IndexFunc(sources, v.mayBringBack))]
 
 	// Versions after the last good one can be damaged. Without such a loss, take the newest.
-	versions := sources[i].Versions
+	versions := source.Versions
 	good := max(0, slices.IndexFunc(versions, func(v follow.SourceVersion) bool { return v.LastGood }))
 	item, err := client.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: versions[good].CID})
 	if err != nil {
 		return nil
 	}
-	return &inactiveFolder{sources[i].Name, item}
+	isComing := slices.ContainsFunc(v.FirstPasses, func(p firstPass) bool { return p.Earlier == source.Name && p.Err == nil })
+	return &inactiveFolder{source.Name, item, v.mayBringBack(source), isComing}
 }
 
 func isInactiveSource(f health.Finding) bool {
@@ -55,10 +63,18 @@ func isInactiveSource(f health.Finding) bool {
 // that is more urgent, or that cannot tell, keeps its title.
 func (a answer) withInactive(o *overview.Overview, f *inactiveFolder, now time.Time) answer {
 	name := "“" + isolate(f.name) + "”"
-	download := action{"Bring the files back", "/web/download?cid=" + refOf(&f.item.Pin)}
+	offer := []action{{"Download the files", "/web/download?cid=" + refOf(&f.item.Pin)}}
+	next := "New files are not saved, because no computer follows the folder now."
+	if f.isComing {
+		offer = nil
+		next = "They are coming back to this computer."
+	} else if f.isOwn {
+		offer = []action{{"Bring the files back", bringBackURL(f.name)}}
+	}
+
 	if isUrgent(o) {
 		a.Text = strings.TrimSpace(a.Text + " The cluster still has the files of " + name + ", but no computer saves new ones.")
-		a.Actions = slices.Concat(a.Actions[:min(len(a.Actions), 1)], []action{download})
+		a.Actions = slices.Concat(a.Actions[:min(len(a.Actions), 1)], offer)
 		return a
 	}
 
@@ -70,8 +86,52 @@ func (a answer) withInactive(o *overview.Overview, f *inactiveFolder, now time.T
 	saved := date(f.item.Pin.Created, now, "today at 15:04", "on Monday at 15:04", "on 2 Jan 2006")
 	return answer{
 		Icon: "triangle-alert", Title: title, Short: "Check a source",
-		Text: "The cluster has them as they were " + saved + ". New files are not saved, because no computer follows the folder now. " +
-			"Download the files, unpack them, and follow the folder again under the same name.",
-		Actions: []action{download, {"Follow a folder", followPath}, {"Show sources", "/web/sources"}},
+		Text:    "The cluster has them as they were " + saved + ". " + next,
+		Actions: append(offer, action{"Show sources", "/web/sources"}),
 	}
+}
+
+const bringBackPath = followPath + "/back"
+
+func bringBackURL(source string) string {
+	return bringBackPath + "?" + url.Values{"source": {source}}.Encode()
+}
+
+// mayBringBack reports whether this browser is offered to go on with a folder of an earlier computer.
+func (v *view) mayBringBack(source follow.Source) bool {
+	return source.Earlier != nil && v.MayReadFolders && v.Writes()
+}
+
+type bringBackData struct {
+	*follow.Earlier // nil if there is nothing to bring back
+	Source          string
+	Path            string // the suggested folder
+}
+
+// bringBackPage asks where the files of an earlier computer's folder belong.
+func (s *Server) bringBackPage(r *http.Request, v *view) (string, error) {
+	d := &bringBackData{Source: r.FormValue("source")}
+	sources, err := client.Get(r.Context(), s.API, follow.List)
+	for _, source := range sources {
+		if source.Name == d.Source && v.mayBringBack(source) {
+			d.Earlier = source.Earlier
+			name := strings.TrimLeft(filepath.Base(d.Folder), ".") // any writer can have chosen it
+			d.Path = cmp.Or(r.PostFormValue("folder"), s.firstPasses.pathOf(d.Source), filepath.Join(homeFolder(), name))
+		}
+	}
+
+	v.Title, v.Data = "Bring the files back", d
+	return "bringback", err
+}
+
+// bringBack fetches the files into the folder in the form, and follows it. That can go on after the response.
+func (s *Server) bringBack(r *http.Request) (*notice, error) {
+	path := typedFolder(strings.TrimSpace(r.PostForm.Get("folder")))
+	if hasHome(path) || strings.HasPrefix(path, "/ipns/") {
+		return nil, pinset.Invalid("choose a folder for just these files, because every member can read all that is in it")
+	}
+
+	request := follow.SourceRequest{Source: path, Name: r.PostForm.Get("source")}
+	request.From, _ = cid.Decode(r.PostForm.Get("from")) // without it, the peer chooses, or refuses
+	return s.startFollowing(request, request.Name, "The files of "+isolate(request.Name)+" are back")
 }

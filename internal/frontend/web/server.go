@@ -121,6 +121,8 @@ func New(c Config) *Server {
 	s.action("POST /web/sources/change", s.sources, s.changeSource)
 	s.page("GET "+followPath, s.followPage)
 	s.action("POST "+followPath, s.followPage, s.followFolder)
+	s.page("GET "+bringBackPath, s.bringBackPage)
+	s.action("POST "+bringBackPath, s.bringBackPage, s.bringBack)
 	s.action("POST "+followPath+"/cancel", s.sources, s.cancelFirstPass)
 	s.page("GET /web/lists", s.listPage)
 	s.action("POST /web/lists", s.listPage, s.changeLists)

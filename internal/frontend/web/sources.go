@@ -19,6 +19,8 @@ type followed = follow.Source
 type sourceRow struct {
 	followed
 	Share volunteer.Share // zero unless the source is a volunteer's archive
+
+	MayBringBack bool
 }
 
 func (s *Server) sources(r *http.Request, v *view) (string, error) {
@@ -26,6 +28,7 @@ func (s *Server) sources(r *http.Request, v *view) (string, error) {
 	rows := make([]sourceRow, len(all))
 	for i, source := range all {
 		rows[i].followed = source
+		rows[i].MayBringBack = v.mayBringBack(source)
 		if source.Kind == volunteer.Kind {
 			rows[i].Share, err = client.Get(r.Context(), s.API, volunteer.GetShare)
 		}

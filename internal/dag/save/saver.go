@@ -58,6 +58,7 @@ type Options struct {
 	Name         string // name of a single file that is saved in an existing directory
 	IntoExisting bool   // whether the target may exist
 	Overwrite    bool   // whether files with other content are replaced
+	OnlyLacking  bool   // whether existing files count as saved, whatever they contain, and all that exists keeps its permissions
 	AsCAR        bool   // whether files and directories are saved as CAR files, too
 	IsForeign    bool   // whether strangers have made the data, so that the umask limits its permissions; All asks the pins
 	IsNamed      bool   // whether the user has chosen the name of the target
@@ -292,6 +293,10 @@ func (e entry) hasAttributes(st fs.FileInfo) bool {
 func (s *saver) saveLink(e *entry) error {
 	target := string(e.Target)
 	name, st := e.dir.claim(e.name)
+	if s.leavesAlone(st) {
+		return nil
+	}
+
 	var err error
 	if st == nil {
 		name, err = e.dir.create(e.name, func(name string) error { return e.dir.Symlink(target, name) })
@@ -326,6 +331,11 @@ var (
 	errOtherKind = errors.New("another kind of file has this name; move it away")
 )
 
+// leavesAlone reports whether an existing entry stands for a file or link without a comparison. old can be nil.
+func (s *saver) leavesAlone(old fs.FileInfo) bool {
+	return s.OnlyLacking && old != nil && old.Mode().Type()&^fs.ModeSymlink == 0
+}
+
 // checkReplace returns an error unless an existing entry may be replaced by a file or link.
 func (s *saver) checkReplace(e entry, old fs.FileInfo) error {
 	switch {
@@ -358,6 +368,9 @@ func (s *saver) openDir(e *entry) (*targetDir, error) {
 
 	if err != nil {
 		return nil, err
+	}
+	if s.OnlyLacking && st != nil {
+		e.Mode = uint32(st.Mode().Perm())
 	}
 	s.setName(e, name)
 	return newTargetDir(e.dir.OpenRoot(name))

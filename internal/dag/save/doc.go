@@ -7,7 +7,7 @@
 //   - The data can come from an attacker. Nothing is written outside the target, and no symbolic
 //     link is followed.
 //   - A file gets its name only when it is complete. An existing file counts as saved only if its
-//     content is right, and is replaced only on request.
+//     content is right (but see Options.OnlyLacking), and is replaced only on request.
 //   - What cannot be saved is listed in the Result, and does not stop the rest. The same call
 //     continues where an earlier one has stopped.
 //   - What cannot fit on the disk is not begun; see room.go.

@@ -16,6 +16,9 @@ import (
 
 func (s *saver) saveFile(e *entry) error {
 	name, old := e.dir.claim(e.name)
+	if s.leavesAlone(old) {
+		return nil
+	}
 	if e.isCAR && old != nil {
 		e.Size = uint64(old.Size()) // the right size is not known, so compare the content
 	}
@@ -127,6 +130,9 @@ func (s *saver) writeFile(e entry, name string, old fs.FileInfo) (string, error)
 	}
 
 	size, err := s.complete(f, e)
+	if err == nil && s.OnlyLacking { // the next run would keep a file that a power cut has emptied
+		err = f.Sync()
+	}
 	closeErr := f.Close()
 	if e.isCAR && isLost(err) && size > 0 && closeErr == nil {
 		return "", e.keepIncompleteCAR(size, err)

@@ -1,0 +1,304 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// A new computer goes on with the folders of its user's earlier ones. It first fetches what the folder
+// lacks. It stores nothing about the source until that is complete, so no pass can see half a folder.
+
+// Earlier describes a folder that an earlier computer of this peer's user has followed.
+type Earlier struct {
+	Folder  string `json:"folder"`            // name of the source, without that of its member
+	Waits   string `json:"waits,omitempty"`   // why this peer cannot go on with it yet
+	Keeps   string `json:"keeps"`             // which versions will stay, for people
+	Options string `json:"options,omitempty"` // the options with which it goes on, as on the command line
+	Warning string `json:"warning,omitempty"` // why these are not the old options
+
+	Versions []SourceVersion `json:"versions,omitempty"` // those to fetch from, the best first
+	Doubt    string          `json:"doubt,omitempty"`    // why a person must choose the version
+
+	pinset.Todo // ends the wait
+}
+
+// Continues reports whether a request for a folder goes on with a source of an earlier computer.
+func (r SourceRequest) Continues(s Source) bool {
+	return s.Earlier != nil && r.names(s.Name, s.Earlier.Folder)
+}
+
+func (r SourceRequest) names(source, folder string) bool {
+	kind, _, base, _ := parseSource(r.Source, "") // after an error, there is no kind
+	name := cmp.Or(r.Name, shorten(base, maxName))
+	return kind == KindFolder && (name == source || r.Name == "" && name == folder)
+}
+
+// isEarlier reports whether the source is a folder of an earlier computer, with this key or another.
+// If so, waits can say why this peer may not take it over yet.
+func (s source) isEarlier() (is bool, waits error) {
+	if s.def.kind() != KindFolder {
+		return false, nil
+	}
+	if s.def.Peer == s.members.ID() {
+		return s.local.get(s.name).Kind == "", nil
+	}
+
+	old, waits := s.members.Predecessors()
+	if !slices.Contains(old, s.def.Peer) {
+		return false, nil
+	}
+	return true, waits
+}
+
+// mayContinue reports whether this peer may take the source over from an earlier computer now.
+func (s source) mayContinue() bool {
+	is, waits := s.isEarlier()
+	return is && waits == nil
+}
+
+// isByUser reports whether this computer or an earlier one has written the value of a key.
+func (f *Follower) isByUser(ctx context.Context, key string) bool {
+	old, _ := f.members.Predecessors() // isEarlier returns the error
+	author, _, err := f.cfg.State.Origin(ctx, key)
+	return err == nil && (author == f.members.ID() || slices.Contains(old, author))
+}
+
+// folderName undoes ownName, unless this peer has another source with the plain name.
+func (s source) folderName() string {
+	member, _ := s.members.Authority().LastRecord(s.def.Peer)
+	plain := strings.TrimSuffix(s.name, ownSuffix(member.Name))
+	if s.local.get(plain).Kind != "" {
+		return s.name
+	}
+	return plain
+}
+
+// findEarlier returns the source that a request continues, or nil. It fails if that has to wait.
+func (f *Follower) findEarlier(ctx context.Context, r SourceRequest) (*source, error) {
+	defs, err := f.definitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(defs)) {
+		s := f.source(name, defs[name])
+		if is, waits := s.isEarlier(); is && r.names(name, s.folderName()) {
+			return &s, waits
+		}
+	}
+	return nil, nil
+}
+
+// describeEarlier describes a source of an earlier computer.
+func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Earlier {
+	e := &Earlier{Folder: s.folderName()}
+	if _, waits := s.isEarlier(); waits != nil {
+		e.Waits, e.Todo = pinset.Message(waits), pinset.TodoOf(waits)
+	}
+
+	def, isKnown := s.oldOptions(ctx)
+	e.showOptions(def)
+	if !isKnown {
+		e.Warning = "its old options do not apply, because another member may have changed them"
+	}
+	if len(versions) == 0 {
+		return e
+	}
+
+	offered := versions[len(versions)-1:]
+	if !s.isByUser(ctx, offered[0].Key()) { // any writer could otherwise put files on this disk unasked
+		e.Doubt = "another member may have made or changed the newest version"
+	}
+	held := slices.DeleteFunc(slices.Clone(versions[:len(versions)-1]), func(v pinset.Pin) bool { return !IsHeldByGuard(v) })
+	if len(held) > 0 {
+		e.Doubt = "the folder has lost much at once, so the newest version may be damaged"
+	}
+	for _, v := range slices.Concat(held, offered) {
+		e.Versions = append(e.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: v.Size, Held: v.Noted().Held, LastGood: isLastGood(v)})
+	}
+	return e
+}
+
+func (e *Earlier) showOptions(d Definition) {
+	e.Keeps = d.retention().String()
+	e.Options = strings.TrimSpace(d.keepOptions() + d.timeOptions() + d.pinOptions() + d.Format.options())
+}
+
+// Label says what one of Earlier.Versions is, for a person who chooses.
+func (v SourceVersion) Label() string {
+	what := "the newest version"
+	if v.LastGood {
+		what = "the last version before the loss"
+	} else if v.Held != "" {
+		what = "a version from the time of the loss"
+	}
+	return what + ", of " + v.Created.Local().Format("2 Jan 2006, 15:04")
+}
+
+// oldOptions returns the definition if the user has written it, and otherwise the defaults.
+func (s source) oldOptions(ctx context.Context) (def Definition, isKnown bool) {
+	if !s.isByUser(ctx, Records.Key(s.name)) {
+		return Definition{Source: KindFolder}, false
+	}
+
+	const on = "user-allocations"
+	holders := slices.DeleteFunc(strings.Split(s.def.Options[on], ","), func(text string) bool {
+		id, err := peer.Decode(text)
+		return err != nil || !s.members.IsMember(id)
+	})
+	def = s.def
+	def.Options = maps.Clone(def.Options)
+	delete(def.Options, on)
+	if len(holders) > 0 {
+		def.Options[on] = strings.Join(holders, ",")
+	}
+	return def, true
+}
+
+// orOptionsOf fills in the options that a request does not give.
+func (r SourceRequest) orOptionsOf(d Definition) SourceRequest {
+	if r.Keep == 0 && r.Schedule == (Schedule{}) {
+		r.Keep, r.Schedule = d.Keep, d.Schedule
+	}
+	if len(r.Options) == 0 {
+		r.Options = d.Options
+	}
+	r.Hold = cmp.Or(r.Hold, d.Hold)
+	r.Every = cmp.Or(r.Every, d.Every)
+	r.Renews = cmp.Or(r.Renews, d.Renews)
+
+	o := &r.Folder
+	o.Chunker = cmp.Or(o.Chunker, d.Format.Chunker)
+	o.CIDVersion = cmp.Or(o.CIDVersion, d.Format.CIDVersion)
+	o.RawLeaves = cmp.Or(o.RawLeaves, d.Format.RawLeaves)
+	o.NoMtime = o.NoMtime || d.Format.NoMtime
+	o.NoMode = o.NoMode || d.Format.NoMode
+	return r
+}
+
+// bringBack fetches what the folder of a request lacks. It returns the source that goes on with s.
+func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e *Earlier, err error) {
+	versions, err := s.pins(ctx)
+	if err != nil {
+		return next, nil, err
+	}
+	e = s.describeEarlier(ctx, versions)
+
+	old, _ := s.oldOptions(ctx)
+	if next, err = s.newSource(r.orOptionsOf(old)); err != nil {
+		return next, nil, err
+	}
+	e.showOptions(next.def)
+	if len(versions) == 0 {
+		return next, e, nil
+	}
+
+	root, err := e.choose(r.From, versions)
+	if err != nil {
+		return next, nil, err
+	}
+	hasHidden, err := next.fetchLacking(ctx, root)
+	if err == nil {
+		err = next.checkNameIsFree(ctx) // hours can have passed
+	}
+	if err != nil {
+		return next, nil, err
+	}
+
+	next.at.CIDVersion = cmp.Or(next.at.CIDVersion, new(int(root.Version()))) // the IPFS node can have another default
+	next.at.Hidden = next.at.Hidden || hasHidden
+	if next.at.Hidden {
+		e.Options = strings.TrimSpace(e.Options + " --hidden")
+	}
+	return next, e, nil
+}
+
+// choose returns the version to fetch from. asked can be undefined.
+func (e *Earlier) choose(asked cid.Cid, versions []pinset.Pin) (cid.Cid, error) {
+	if i := slices.IndexFunc(versions, func(v pinset.Pin) bool { return isRoot(v, asked) }); i >= 0 {
+		return versions[i].CID, nil
+	}
+	if !asked.Defined() && e.Doubt == "" {
+		return e.Versions[0].CID, nil
+	}
+
+	why := e.Doubt
+	if asked.Defined() {
+		why = "the folder has no such version"
+	}
+	var choices []string
+	for _, v := range e.Versions {
+		choices = append(choices, "for "+v.Label()+", add --from "+v.CID.String())
+	}
+	return cid.Undef, pinset.Errorf(pinset.KindConflict, "choose which files to bring back: %s", why).WithHint("%s", strings.Join(choices, "\n"))
+}
+
+// fetchLacking saves the entries of a version that the folder lacks, and fails unless it then has all.
+// It reports whether the version has hidden entries.
+func (s source) fetchLacking(ctx context.Context, root cid.Cid) (hasHidden bool, err error) {
+	if _, err := os.Stat(filepath.Dir(s.at.Path)); err != nil {
+		return false, pinset.NotFound("cannot find the folder %s", filepath.Dir(s.at.Path)).WithHint(mountHint)
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	version := &hiddenFinder{Source: save.FromDAG(s.cfg.Reader(ctx, root))}
+	hint := pinset.Advise("try again when the other members are online, or the cause is gone. What has arrived stays\n"+
+		"To go on without the rest, first stop following it, and then follow it under the same name: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)))
+	top, err := version.Stat(ctx, root.String())
+	switch {
+	case errors.Is(err, pinset.ErrMissing):
+		return false, pinset.NotFound("no member that is online has the files of %q", s.name).WithHint("%s", hint)
+	case err != nil:
+		return false, err
+	case !top.Dir:
+		return false, pinset.Invalid("that version is not a folder").WithHint("choose another one with --from")
+	}
+
+	result, err := save.One(ctx, version, root.String(), s.at.Path, save.Options{IntoExisting: true, OnlyLacking: true})
+	if err != nil || len(result.Problems) == 0 {
+		return version.found.Load(), err
+	}
+
+	first := result.Problems[0]
+	if first.IsLost() {
+		first.Reason = "no member that is online has it"
+	}
+	return false, pinset.Errorf(pinset.KindConflict, "%s did not come back, so the folder is not followed yet; the first is %q: %s",
+		english.Plural(len(result.Problems), "file or folder", "files or folders"), first.Path, first.Reason).WithHint("%s", hint)
+}
+
+// hiddenFinder notes whether a listed name begins with a dot.
+type hiddenFinder struct {
+	save.Source
+	found atomic.Bool
+}
+
+func (h *hiddenFinder) ListEntry(ctx context.Context, path, id string) iter.Seq2[api.Link, error] {
+	return func(yield func(api.Link, error) bool) {
+		for l, err := range h.Source.ListEntry(ctx, path, id) {
+			if strings.HasPrefix(l.Name, ".") {
+				h.found.Store(true)
+			}
+			if !yield(l, err) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package follow
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/clustertest"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// deadLaptop has followed a folder with the files a and sub/.notes. The member is its restored key on a new computer.
+type deadLaptop struct {
+	member
+	rig          *clustertest.Rig
+	old          member
+	oldDir, path string
+	version      pinset.Pin
+}
+
+func newDeadLaptop(t *testing.T) *deadLaptop {
+	r := clustertest.New(t, 3)
+	r.GiveRole(1, identity.RoleWriter)
+	d := &deadLaptop{member: newMember(t, r.Peers[1]), rig: r, old: newMember(t, r.Peers[1]), oldDir: newFolder(t, "a long photo"), path: filepath.Join(t.TempDir(), "Photos")}
+	d.write(d.oldDir, "sub/.notes", "who is who")
+	options := FolderOptions{Hidden: true, Chunker: "size-4", CIDVersion: new(1), RawLeaves: new(false), NoMtime: true, NoMode: true}
+	memberstest.Value(d.old.AddSource(d.ctx, SourceRequest{Source: d.oldDir, Keep: 50, Folder: options}))
+	d.version = d.versions()[0]
+	return d
+}
+
+func (d *deadLaptop) write(dir, name, text string) {
+	path := filepath.Join(dir, name)
+	memberstest.Must(d.t, 0, os.MkdirAll(filepath.Dir(path), 0o700))
+	memberstest.Must(d.t, 0, os.WriteFile(path, []byte(text), 0o600))
+}
+
+func (d *deadLaptop) versions() []pinset.Pin {
+	return memberstest.Value(d.source("Photos", Definition{}).pins(d.ctx))
+}
+
+func (d *deadLaptop) expectFile(name, want string) {
+	d.t.Helper()
+	if got, err := os.ReadFile(filepath.Join(d.path, name)); string(got) != want {
+		d.t.Errorf("%s has %q (%v), want %q", name, got, err, want)
+	}
+}
+
+// expectRefusal also checks that no version is made, and that nothing goes on after a restart.
+func (d *deadLaptop) expectRefusal(want string) {
+	d.t.Helper()
+	before := d.versions()
+	if _, err := d.AddSource(d.ctx, SourceRequest{Source: d.path, Force: true}); err == nil || !strings.Contains(err.Error(), want) {
+		d.t.Fatalf("got %v, want %q", err, want)
+	}
+	if stored := memberstest.Value(openLocal(d.cfg.Dir)).all(); len(stored) > 0 || !reflect.DeepEqual(d.versions(), before) {
+		d.t.Errorf("the refusal has left the sources %v and the versions %v", stored, d.versions())
+	}
+}
+
+func TestRestoredKeyGoesOnWithTheSameVersionAndOptions(t *testing.T) {
+	d := newDeadLaptop(t)
+	got := d.add(d.path)
+	d.expectFile("sub/.notes", "who is who")
+	if got.Pins != 1 || got.Keep != 50 || !strings.Contains(got.Earlier.Options, "--chunker size-4") {
+		t.Errorf("got %+v with %+v", got, got.Earlier)
+	}
+
+	d.write(d.path, "b", "another photo")
+	memberstest.Must(t, 0, os.Remove(filepath.Join(d.path, "a")))
+	d.add(d.path)
+	d.expectFile("a", "") // files come back only once
+}
+
+func TestSuccessorGoesOnOnlyAfterTheYes(t *testing.T) {
+	d := newDeadLaptop(t)
+	old, _ := d.members.Authority().Member(d.rig.IDs.ID(1))
+	d.rig.Rewrite(2, func(r *identity.Record) { r.Name, r.Replaces = old.Name, old.Peer })
+	d.member = newMember(t, d.rig.Peers[2])
+	d.cfg.Reader = d.old.cfg.Reader
+	_, waits := d.members.Predecessors()
+	d.expectRefusal(waits.Error())
+
+	memberstest.Value(d.rig.Peers[0].Members.Change(d.ctx, members.Change{Action: members.Evict, Member: old.Peer}))
+	stopped := make(chan struct{})
+	close(stopped)
+	restarted := d.cfg
+	d.stopping = stopped
+	d.cfg.PlanSplit = func(pinset.Pin, uint64, bool) (bool, error) { return false, context.Canceled }
+	if _, err := d.AddSource(d.ctx, SourceRequest{Source: d.path}); err == nil {
+		t.Fatal("the first pass was not cut off")
+	}
+
+	d.Follower = memberstest.Value(New(d.members, restarted))
+	defs := memberstest.Value(d.reload(d.ctx))
+	if got := d.sync("Photos"); len(defs) != 1 || got.Pins != 1 || got.Keep != 50 {
+		t.Errorf("got %+v among %d sources", got, len(defs))
+	}
+}
+
+func TestBringingBackChangesNothingThatExists(t *testing.T) {
+	d := newDeadLaptop(t)
+	d.write(d.path, "a", "edited")
+	outside, link := t.TempDir(), filepath.Join(d.path, "sub")
+	if os.Symlink(outside, link) == nil { // Windows may forbid it
+		d.expectRefusal("another kind of file")
+		memberstest.Must(t, 0, os.Remove(link))
+		memberstest.Must(t, 0, os.Remove(outside)) // fails unless it is empty
+	}
+
+	d.add(d.path)
+	d.expectFile("a", "edited")
+	d.expectFile("sub/.notes", "who is who")
+	if v := d.versions(); len(v) != 2 || v[0].ID() != v[1].ID() {
+		t.Errorf("got %v, want two versions of one item", v)
+	}
+}
+
+type lackingBlock struct {
+	ipld.DAGService
+	lost cid.Cid
+}
+
+func (l lackingBlock) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
+	if k == l.lost {
+		return nil, pinset.NotFound("%w", pinset.ErrMissing)
+	}
+	return l.DAGService.Get(ctx, k)
+}
+
+func TestIncompleteFetchMakesNoVersion(t *testing.T) {
+	d := newDeadLaptop(t)
+	dag := d.cfg.Reader(d.ctx, d.version.CID)
+	lost := memberstest.Value(unixfs.Stat(d.ctx, dag, d.version.CID.String()+"/sub")).CID
+	d.cfg.Reader = func(context.Context, cid.Cid) ipld.DAGService { return lackingBlock{dag, lost} }
+	d.expectRefusal("did not come back")
+	d.expectFile("a", "a long photo")
+
+	lost = cid.Undef
+	if got := d.add(d.path); got.Pins != 1 {
+		t.Errorf("after the second attempt, the folder differs from its version: %+v", got)
+	}
+}
+
+func TestHeldVersionNeedsAChoice(t *testing.T) {
+	d := newDeadLaptop(t)
+	d.write(d.oldDir, "a", "encrypted")
+	d.old.sync("Photos")
+	memberstest.Value(d.cfg.State.Commit(d.ctx, memberstest.PinOpOf(withHold(d.versions()[0], "all files were changed"))))
+	d.expectRefusal("may be damaged")
+
+	best := memberstest.Value(d.Sources(d.ctx))[0].Earlier.Versions[0]
+	memberstest.Value(d.AddSource(d.ctx, SourceRequest{Source: d.path, From: best.CID}))
+	d.expectFile("a", "a long photo")
+}
+
+func TestAnotherWriterChoosesNeitherFilesNorOptions(t *testing.T) {
+	d := newDeadLaptop(t)
+	forged := memberstest.Value(Records.Set("Photos", Definition{Source: KindFolder, Peer: d.members.ID(), Keep: 1, Renews: 1000}))
+	memberstest.Value(d.rig.Peers[2].State.Commit(d.ctx, forged, memberstest.PinOpOf(d.version)))
+	d.expectRefusal("another member")
+
+	got := memberstest.Value(d.AddSource(d.ctx, SourceRequest{Source: d.path, From: d.version.CID}))
+	if got.Keep != defaultKeep || got.Renews != 0 || got.Earlier.Warning == "" {
+		t.Errorf("got %+v with %+v", got, got.Earlier)
+	}
+}
+
+func TestFolderWithItsMembersNameGoesOn(t *testing.T) {
+	d := newDeadLaptop(t)
+	before := newMember(t, d.rig.Peers[2]).add(newFolder(t, "his photo"))
+	if got := newMember(t, d.rig.Peers[2]).add(d.path); got.Name != before.Name {
+		t.Errorf("got the name %q, want %q", got.Name, before.Name)
+	}
+	d.expectFile("a", "his photo")
+}
