@@ -6,6 +6,7 @@ metadata:
   name: pinfold
 stringData:
   secret: replace this by the output of openssl rand -hex 32
+  # With this seed, each pod can act as any other, even after an eviction.
   key-seed: replace this by another output of openssl rand -hex 32
 ---
 apiVersion: v1

@@ -59,7 +59,7 @@ type Urgency uint8
 
 const (
 	Soon   Urgency = iota // after a minute, or after an hour for the severity Unknown
-	AtOnce                // somebody may be taking over the cluster
+	AtOnce                // somebody may be taking over the cluster, or a server is down
 	Never                 // it is no news to its reader
 )
 
@@ -88,6 +88,7 @@ func (k *Kind) Milder(s Severity, meaning string) *Kind {
 func (k *Kind) OnServers() *Kind {
 	sooner := *k
 	sooner.For = TenMinutes
+	sooner.Message = AtOnce
 	sooner.Meaning = "the same among hosts with a shared secret, which never sleep"
 	return Declare(sooner)
 }

@@ -23,6 +23,8 @@ var (
 	asleep   = &Kind{Code: "asleep", Severity: Error, For: Day, CuredBy: Anybody, Title: "asleep"}
 	unproven = &Kind{Code: "unproven", Severity: Unknown, Title: "unproven"}
 
+	unprovenOnServers = unproven.OnServers()
+
 	bob, _ = peer.Decode("12D3KooWGfiiSyuEtKx2wWj3J6G1yDV12zUuBWEQXEnvh6zcoJHc")
 )
 
@@ -107,6 +109,13 @@ func TestMessagesWaitByKind(t *testing.T) {
 	c.run(time.Minute, all...).want(Firing, "claim")
 	c.run(58*time.Minute, all...).want(Firing, "held")
 	c.run(2*time.Minute, all...).want(Firing, "unproven")
+}
+
+func TestMessageAboutServersWaitsOnlyTenMinutes(t *testing.T) {
+	c := newComputer(t)
+	f := unprovenOnServers.Found(nil)
+	c.run(9*time.Minute, f).want(Pending)
+	c.run(2*time.Minute, f).want(Firing, "unproven")
 }
 
 func TestAgeRunsThroughRestarts(t *testing.T) {

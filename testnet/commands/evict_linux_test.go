@@ -1,0 +1,49 @@
+//go:build secondtier
+
+package commands
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/testnet/testnettest"
+)
+
+// The script secretends has the eviction that closes a secret, and therefore needs --yes.
+func TestEvictAsksOnlyOnATerminal(t *testing.T) {
+	tiertest.Second(t, "starts three peers")
+	t.Parallel()
+	alice := testnettest.StartPeer(t, "alice", "")
+	isMember := func(name string) bool {
+		_, out, _ := alice.Run("--json", "peers")
+		return strings.Contains(out, `"peername":"`+name+`"`)
+	}
+	for _, name := range []string{"bob", "carol"} {
+		testnettest.StartPeer(t, name, alice.Invite())
+		testnettest.Poll(t, time.Minute, name+" is a member", func() error {
+			if !isMember(name) {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+	}
+
+	for _, text := range []string{"", "no", "yes"} {
+		program, user := openTerminal(t)
+		go answer(user, text)
+		code := cli.Run(t.Context(), []string{"pinfold", "--dir", alice.Dir, "peers", "evict", "bob"}, cli.Streams{In: program, Out: io.Discard, Err: program})
+		program.Close()
+		if stays := isMember("bob"); stays != (text != "yes") {
+			t.Fatalf("after the answer %q, bob is a member: %v; exit code %d", text, stays, code)
+		}
+	}
+
+	if code, _, errs := alice.Run("peers", "evict", "carol"); code != 0 || isMember("carol") {
+		t.Errorf("without a terminal, carol is not evicted: exit code %d, %s", code, errs)
+	}
+}
