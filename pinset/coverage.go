@@ -59,7 +59,29 @@ func (a *SplitStatus) Coverage() string {
 		}
 		shares = append(shares, fmt.Sprintf("%d %% has %s", a.Percent(n), text))
 	}
-	return strings.Join(shares, ", ")
+
+	text := strings.Join(shares, ", ")
+	if a.Online < a.Copies {
+		text += "; each part has at least " + FormatCopies(a.Copies, 0, a.Online)
+	}
+	return text
+}
+
+// FormatCopies returns a text such as "2 copies", or "2 of 3 copies, 1 online".
+func FormatCopies(copies, missing, online int) string {
+	text := counted(copies, "copy", "copies")
+	if missing > 0 {
+		text = fmt.Sprintf("%d of %d copies", copies, copies+missing)
+	}
+	return text + OnlineNote(copies, online)
+}
+
+// OnlineNote returns what every view appends to a number of copies: ", 1 online", or "" if all are.
+func OnlineNote(copies, online int) string {
+	if online >= copies {
+		return ""
+	}
+	return fmt.Sprintf(", %d online", online)
 }
 
 // tolerance says how many more members a split pin with a code may lose.

@@ -230,8 +230,8 @@ type PartCopies struct {
 	IsSubtree bool      // whether the CID is that of a hole, and so belongs to the DAG itself
 	Holders   []peer.ID // members that have reported the part
 	Copies    int       // number of members that must be lost to lose the blocks
+	Online    int       // like Copies, but only on the members who are online
 	Want      int
-	Reachable bool // whether the members who are online have the blocks, or can rebuild them
 }
 
 // Handover says how far the members are with fetching the parts of data that a user adds.

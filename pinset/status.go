@@ -149,10 +149,11 @@ type PathStatus struct {
 // together, and has no CID and no count of files.
 type Remnant struct {
 	Kept
-	CID    string `json:"cid"`    // CID of the remnant, which links to all that is kept
-	Size   uint64 `json:"size"`   // in bytes
-	Copies int    `json:"copies"` // number of members that hold the remnant
-	Short  int    `json:"short"`  // number of missing copies
+	CID    string `json:"cid"`           // CID of the remnant, which links to all that is kept
+	Size   uint64 `json:"size"`          // in bytes
+	Copies int    `json:"copies"`        // number of members that hold the remnant
+	Online int    `json:"copies_online"` // like Copies, but only on the members who are online
+	Short  int    `json:"short"`         // number of missing copies
 }
 
 // Amount returns a text such as "298 of 300 files", or "29.8 MB kept" if the files are not counted.

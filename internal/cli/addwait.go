@@ -104,7 +104,8 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 			return s, nil
 		}
 		if time.Now().After(end) {
-			return s, pinset.Errorf(pinset.KindTimeout, "%s is stored, but has only %d of %d copies so far%s. The members continue in the background", summaryName(s), s.Copies, want, missingCopies(s)).
+			details := pinset.OnlineNote(s.Copies, copiesOnline(s)) + missingCopies(s)
+			return s, pinset.Errorf(pinset.KindTimeout, "%s is stored, but has only %d of %d copies so far%s. The members continue in the background", summaryName(s), s.Copies, want, details).
 				WithHint("%s", pinset.DoStatus.With(id))
 		}
 

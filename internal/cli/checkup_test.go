@@ -151,4 +151,8 @@ func TestCountOfCopiesSaysHowManyAreOnline(t *testing.T) {
 	var out strings.Builder
 	writeSummary(&out, s, false)
 	contains(t, "status", out.String(), "letter: 2 copies, 1 online (safe)")
+
+	s.Remnant = &pinset.Remnant{Copies: 2, Online: 1, Short: 1}
+	writeSummary(&out, s, false)
+	contains(t, "status of a remnant", out.String(), "2 of 3 copies, 1 online")
 }

@@ -209,7 +209,7 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 		if r.Note != "" {
 			name = strings.TrimSpace(name + " (" + r.Note + ")")
 		}
-		t.Row(string(address), state, fmt.Sprint(r.Copies), oneLine(name))
+		t.Row(string(address), state, fmt.Sprint(r.Copies)+pinset.OnlineNote(r.Copies, r.Online), oneLine(name))
 		return nil
 	})
 	if n > 0 {
@@ -246,7 +246,7 @@ func showAgainstFile(c *cli.Context, running *client.Client) error {
 	t := newTable(c, "LINE", "NAME", "STATE", "COPIES", "NOTE")
 	defer t.Flush()
 	_, err = forEach(report.Lines(), func(l lists.Line) error {
-		t.Row(fmt.Sprint(l.Line), oneLine(cmp.Or(l.Name, strings.Join(l.Addresses, " "))), l.Words(), fmt.Sprint(l.Copies), oneLine(l.Note))
+		t.Row(fmt.Sprint(l.Line), oneLine(cmp.Or(l.Name, strings.Join(l.Addresses, " "))), l.Words(), fmt.Sprint(l.Copies)+pinset.OnlineNote(l.Copies, l.Online), oneLine(l.Note))
 		return nil
 	})
 	return err

@@ -14,11 +14,7 @@ import (
 
 // describeRemnant returns a text such as "partly found, 298 of 300 files, 3 copies".
 func describeRemnant(r *pinset.Remnant) string {
-	copies := count(r.Copies, "copy")
-	if r.Short > 0 {
-		copies = fmt.Sprintf("%d of %d copies", r.Copies, r.Copies+r.Short)
-	}
-	return fmt.Sprintf("partly found, %s, %s", r.Amount(), copies)
+	return fmt.Sprintf("partly found, %s, %s", r.Amount(), pinset.FormatCopies(r.Copies, r.Short, r.Online))
 }
 
 // missingFiles lists the files that the remnant of a pin lacks.

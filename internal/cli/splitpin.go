@@ -114,7 +114,7 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 	}
 
 	n, err := forEach(client.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
-		state := count(f.Copies, "copy")
+		state := pinset.FormatCopies(f.Copies, 0, f.Online)
 		switch {
 		case f.Copies == 0 && s.Split != nil && s.Split.Raid != 0:
 			state = "cannot be rebuilt"

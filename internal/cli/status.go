@@ -263,8 +263,7 @@ func addressOf(s pinset.Summary) string {
 	return s.CID.String()
 }
 
-// onlineNote says how many copies of an item are online, unless all are.
-func onlineNote(s pinset.Summary) string {
+func copiesOnline(s pinset.Summary) int {
 	offline := map[peer.ID]time.Time{}
 	for _, h := range s.Holdings {
 		if h.Offline {
@@ -272,11 +271,10 @@ func onlineNote(s pinset.Summary) string {
 		}
 	}
 
-	n := copies.CountWhole(copies.HoldersOf(s.Pins, s.Holdings, offline))
-	if n.Online == n.Copies {
-		return ""
+	if len(offline) == 0 {
+		return s.Copies
 	}
-	return fmt.Sprintf(", %d online", n.Online)
+	return copies.CountOnline(s, offline)
 }
 
 // writeSummary prints an item with its copies.
@@ -292,10 +290,8 @@ func writeSummary(out io.Writer, s pinset.Summary, local bool) {
 	case len(s.Pins) == 0 || local:
 	case s.Remnant != nil:
 		line += ": " + describeRemnant(s.Remnant)
-	case s.Short > 0:
-		line += fmt.Sprintf(": %d of %d copies", s.Copies, s.Copies+s.Short) + onlineNote(s)
 	default:
-		line += ": " + count(s.Copies, "copy") + onlineNote(s)
+		line += ": " + pinset.FormatCopies(s.Copies, s.Short, copiesOnline(s))
 	}
 
 	fmt.Fprintf(out, "%s%s\n  %s\n", line, stateNote(s, local), addressOf(s))
@@ -439,7 +435,7 @@ func copyProgress(s pinset.Summary) string {
 	if a := s.Split; a != nil && s.Remnant == nil {
 		return a.Layout(s.SplitSize()) + "; " + a.Coverage()
 	}
-	out := fmt.Sprintf("%d of %d copies", s.Copies, s.Copies+s.Short)
+	out := fmt.Sprintf("%d of %d copies", s.Copies, s.Copies+s.Short) + pinset.OnlineNote(s.Copies, copiesOnline(s))
 	if s.Remnant != nil {
 		out = describeRemnant(s.Remnant)
 	}

@@ -434,6 +434,14 @@ func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.collectEverywhere(h)
 		w.expectFiles(h, h.leaves[1:])
+
+		b.shutDown()
+		time.Sleep(3 * time.Minute)
+		page, err := client.Call(w.t.Context(), a.api, overview.ListItems, overview.ItemQuery{Limit: 10})
+		w.must(err)
+		if r := page.Items[0].Remnant; r.Copies != 2 || r.Online != 1 {
+			w.t.Errorf("the remnant has %d copies, %d online; want 2 and 1", r.Copies, r.Online)
+		}
 	})
 }
 

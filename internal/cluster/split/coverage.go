@@ -103,7 +103,7 @@ func (s *Splitter) Gaps(ctx context.Context, k cid.Cid) ([]remnant.Gap, error) {
 		return tooMany == nil
 	}}
 	for _, block := range missing {
-		w.risks[string(block.Hash())] = risk{exists: true, unreachable: true}
+		w.risks[string(block.Hash())] = risk{exists: true}
 	}
 	err = w.entry(ctx, k, "", risk{}, level{})
 	return gaps.All, cmp.Or(tooMany, err)
@@ -131,15 +131,15 @@ func contentOf(ctx context.Context, c pinset.PartCopies, block remnant.GetBlock)
 
 // risk is the state of the worst of some blocks. The zero value means that all are safe.
 type risk struct {
-	exists, unreachable bool
-	copies              int
+	exists         bool
+	copies, online int
 }
 
 func (r risk) or(o risk) risk {
 	if !r.exists || !o.exists {
 		return cmp.Or(r, o)
 	}
-	return risk{true, r.unreachable || o.unreachable, min(r.copies, o.copies)}
+	return risk{true, min(r.copies, o.copies), min(r.online, o.online)}
 }
 
 // riskWalk finds the files that contain certain blocks. It reads no leaves of large files.
@@ -175,7 +175,7 @@ func filesAtRisk(ctx context.Context, a *pinset.SplitStatus, root cid.Cid, dag i
 		w := riskWalk{dag, map[string]risk{}, func(f FileAtRisk, _ bool) bool { return yield(f, nil) }}
 		unknown := 0
 		for _, c := range a.Each {
-			if c.Copies >= c.Want && c.Reachable {
+			if c.Copies >= c.Want && c.Online > 0 {
 				continue
 			}
 			content, err := contentOf(ctx, c, block)
@@ -186,7 +186,7 @@ func filesAtRisk(ctx context.Context, a *pinset.SplitStatus, root cid.Cid, dag i
 
 			for _, k := range content {
 				hash := string(k.Hash())
-				w.risks[hash] = w.risks[hash].or(risk{true, !c.Reachable, c.Copies})
+				w.risks[hash] = w.risks[hash].or(risk{true, c.Copies, c.Online})
 			}
 		}
 
@@ -209,12 +209,14 @@ func (w *riskWalk) read(ctx context.Context, k cid.Cid, isLeaf bool, above risk,
 	if at.depth > maxWalkDepth {
 		return nil, r, pinset.Invalid("the DAG has more than %d levels", maxWalkDepth)
 	}
-	if isLeaf || k.Type() == cid.Raw || r.unreachable {
+
+	isUnreachable := r.exists && r.online == 0
+	if isLeaf || k.Type() == cid.Raw || isUnreachable {
 		return nil, r, ctx.Err()
 	}
 	nd, err := w.dag.Get(ctx, k)
 	if pinset.KindOf(err) == pinset.KindNotFound || ipld.IsNotFound(err) {
-		return nil, r.or(risk{exists: true, unreachable: true}), ctx.Err()
+		return nil, r.or(risk{exists: true}), ctx.Err()
 	}
 	return nd, r, err
 }
@@ -236,7 +238,7 @@ func (w *riskWalk) entry(ctx context.Context, k cid.Cid, name string, above risk
 		}
 		return nil
 	}
-	if r, err = w.below(ctx, nd, r, at); err == nil && r.exists && !w.yield(FileAtRisk{name, r.copies, !r.unreachable}, nd != nil) {
+	if r, err = w.below(ctx, nd, r, at); err == nil && r.exists && !w.yield(FileAtRisk{name, r.copies, r.online, r.online > 0}, nd != nil) {
 		return errStopped
 	}
 	return err

@@ -58,9 +58,9 @@ func TestFilesAtRisk(t *testing.T) {
 		a.Each = append(a.Each, c)
 	}
 
-	addPart(pinset.PartCopies{Copies: 1, Reachable: true}, files[3].Links()[2].Cid)
+	addPart(pinset.PartCopies{Copies: 1, Online: 1}, files[3].Links()[2].Cid)
 	addPart(pinset.PartCopies{}, files[7].Cid())
-	addPart(pinset.PartCopies{Copies: 2, Reachable: true}, files[8].Cid())
+	addPart(pinset.PartCopies{Copies: 2, Online: 2}, files[8].Cid())
 	addPart(pinset.PartCopies{Copies: 2}, files[9].Links()[0].Cid)
 	a.Each = append(a.Each, pinset.PartCopies{CID: root.Cid(), Want: 2})
 	block := func(_ context.Context, k cid.Cid) ([]byte, error) {
@@ -80,7 +80,7 @@ func TestFilesAtRisk(t *testing.T) {
 	}
 
 	slices.Sort(got)
-	if !slices.Equal(got, []string{"incomplete", "{dir/f3 1 true}", "{dir/f7 0 false}", "{dir/f9 2 false}"}) {
+	if !slices.Equal(got, []string{"incomplete", "{dir/f3 1 1 true}", "{dir/f7 0 0 false}", "{dir/f9 2 0 false}"}) {
 		t.Errorf("got %q", got)
 	}
 }

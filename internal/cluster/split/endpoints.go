@@ -29,9 +29,10 @@ type Part struct {
 // FileAtRisk is a file with a block that has too few copies, or none online. If a folder cannot
 // be read, it stands for its files.
 type FileAtRisk struct {
-	Path      string `json:"path"`      // below the pin's CID; "" for the CID itself
-	Copies    int    `json:"copies"`    // number of members that must be lost to lose a block of the file; 0 if it is damaged
-	Reachable bool   `json:"reachable"` // whether the members who are online have all of the file, or can rebuild it
+	Path      string `json:"path"`          // below the pin's CID; "" for the CID itself
+	Copies    int    `json:"copies"`        // number of members that must be lost to lose a block of the file; 0 if it is damaged
+	Online    int    `json:"copies_online"` // like Copies, but only on the members who are online
+	Reachable bool   `json:"reachable"`     // whether the members who are online have all of the file, or can rebuild it
 }
 
 // service contains the methods of Splitter that the endpoints use.

@@ -118,7 +118,7 @@ func existingParts(a *pinset.SplitStatus) *pinset.Remnant {
 		return nil
 	}
 
-	r := &pinset.Remnant{Copies: a.Copies, Short: a.Short}
+	r := &pinset.Remnant{Copies: a.Copies, Online: a.Online, Short: a.Short}
 	for _, p := range a.Each {
 		if isParity := int(p.Shard) > a.Raid.Data(); p.Copies > 0 && !isParity {
 			r.Size += p.Size

@@ -106,6 +106,7 @@ func lowerTo(s, folder pinset.Summary) pinset.Summary {
 	if r := s.Remnant; r != nil && folder.Short > r.Short {
 		s.Remnant = new(*r)
 		s.Remnant.Copies, s.Remnant.Short = min(r.Copies, folder.Copies), folder.Short
+		s.Remnant.Online = min(r.Online, folder.Copies)
 	}
 	if s.Copies == 0 {
 		return s

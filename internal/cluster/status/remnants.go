@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,6 +25,8 @@ func (rp *Reporter) RemnantsOf(ctx context.Context, pins []pinset.Pin) (all []pi
 			}
 			if len(s.Pins) > 0 { // it may have just been removed
 				s.Remnant = &pinset.Remnant{Kept: p.Kept(), CID: p.CID.String(), Size: p.Size, Copies: s.Copies, Short: s.Short}
+				offline, _ := rp.members.OfflineSince()
+				s.Remnant.Online = copies.CountOnline(s, offline)
 				all = append(all, s)
 			}
 		}

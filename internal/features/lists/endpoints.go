@@ -133,6 +133,7 @@ type Row struct {
 	Name    string       `json:"name"`
 	State   pinset.State `json:"state"`
 	Copies  int          `json:"copies"`
+	Online  int          `json:"copies_online"`  // like Copies, but only on the members who are online
 	Bytes   uint64       `json:"bytes"`          // size, or 0 if it is not known
 	Note    string       `json:"note,omitempty"` // why the path is wrong or the fetch fails, or which links are not safe
 
@@ -142,7 +143,7 @@ type Row struct {
 	Direct   bool `json:"direct,omitempty"`   // whether only the root block is kept
 	Readable bool `json:"readable,omitempty"` // whether the members can send the data now, or a part of it
 
-	// Kept is set if no member has all of the data, but some is kept. Copies and Bytes are then about that.
+	// Kept is set if no member has all of the data, but some is kept. Copies, Online and Bytes are then about that.
 	Kept *pinset.Kept `json:"kept,omitempty"`
 }
 

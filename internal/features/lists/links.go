@@ -83,7 +83,7 @@ func (ls *Service) searchRow(ctx context.Context, key pinset.Pin, isNew func(cid
 		return err
 	}
 
-	row := rowOf(p, s)
+	row := rowOf(p, s, nil)
 	name := cmp.Or(row.Name, row.Address)
 	f := &linkFinder{
 		row: row.Address, isDirect: p.Mode == pinset.Direct, hasHoles: s.Copies == 0,

@@ -21,8 +21,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/health"
@@ -236,7 +238,8 @@ func (ls *Service) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] 
 			}
 
 			s, err := ls.cfg.Copies(ctx, p.CID)
-			row := rowOf(p, s)
+			offline, _ := ls.members.OfflineSince()
+			row := rowOf(p, s, offline)
 			row.State = judge.Proven(state, s.Short == 0) // the survey can be older than a loss, or than new options
 			row.Until = answers.Until(p.CID)
 			row.Direct = p.Mode == pinset.Direct
@@ -281,8 +284,8 @@ func (f filter) has(r Row) bool {
 }
 
 // rowOf returns the row of a pin, without its state.
-func rowOf(p pinset.Pin, s pinset.Summary) Row {
-	row := Row{Address: addressOf(p), Name: p.Name, Copies: s.Copies, Bytes: p.Size}
+func rowOf(p pinset.Pin, s pinset.Summary, offline map[peer.ID]time.Time) Row {
+	row := Row{Address: addressOf(p), Name: p.Name, Copies: s.Copies, Online: copies.CountOnline(s, offline), Bytes: p.Size}
 	if !p.IsAlias() {
 		row.CID = p.CID.String()
 	} else if s.Path != nil {
@@ -295,7 +298,8 @@ func rowOf(p pinset.Pin, s pinset.Summary) Row {
 	}
 
 	if r := s.Remnant; r != nil {
-		row.Copies, row.Bytes = r.Copies, r.Size
+		row.Copies, row.Online = r.Copies, r.Online
+		row.Bytes = r.Size
 		if r.Total > 0 {
 			row.Kept = &r.Kept
 		}

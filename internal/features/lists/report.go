@@ -78,6 +78,7 @@ type Line struct {
 	Addresses []string `json:"addresses"`
 	State     string   `json:"state"`  // the worst of its addresses, or not_added or left_out
 	Copies    int      `json:"copies"` // the fewest of its addresses
+	Online    int      `json:"copies_online"`
 	Note      string   `json:"note,omitempty"`
 }
 
@@ -108,7 +109,7 @@ func Against(records iter.Seq2[Record, error], rows iter.Seq2[Row, error], filte
 		if err != nil {
 			return nil, err
 		}
-		r.rows[RowCID(row.Address)] = Row{State: row.State, Reason: row.Reason, Copies: row.Copies, Note: cmp.Or(row.Note, row.kept())}
+		r.rows[RowCID(row.Address)] = Row{State: row.State, Reason: row.Reason, Copies: row.Copies, Online: row.Online, Note: cmp.Or(row.Note, row.kept())}
 	}
 	return r, nil
 }
@@ -133,10 +134,12 @@ func (r *Report) line(rec Record) (l Line, isWanted bool) {
 		row, isAdded := r.rows[RowCID(e.Address)]
 		l.Addresses = append(l.Addresses, e.Address)
 		if i == 0 {
-			worst, l.Copies = row.State, row.Copies
+			worst = row.State
+			l.Copies, l.Online = row.Copies, row.Online
 		}
 		worst = judge.Worse(worst, row.State)
 		l.Copies = min(l.Copies, row.Copies)
+		l.Online = min(l.Online, row.Online)
 		areAdded = areAdded && isAdded
 		isWrong = isWrong || row.Reason == pinset.ReasonWrongPath
 

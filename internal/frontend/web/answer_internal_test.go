@@ -54,6 +54,20 @@ func TestShardsAreNotCalledCopies(t *testing.T) {
 	}
 }
 
+func TestBarSaysHowManyAreOnline(t *testing.T) {
+	coded := &pinset.SplitStatus{Raid: 2<<8 | 1, Members: []pinset.SplitShare{{Held: 1}, {Held: 1}, {Held: 1, Offline: true}, {}}}
+	for want, a := range map[string]judge.Answer{
+		"":              {Copies: 2, Online: 2},
+		"1 online":      {Copies: 2, Online: 1},
+		"2 online":      {Remnant: &pinset.Remnant{Copies: 3, Online: 2}},
+		"2 of 3 online": {Copies: 2, Online: 1, Split: coded},
+	} {
+		if got := newCopiesBar(&overview.Item{Answer: a}).Online; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
 	all := make([]memberBar, 6)
 	all[0].Offline, all[0].Peer.Name = true, "attic"

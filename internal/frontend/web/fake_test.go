@@ -557,7 +557,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		} else if strings.HasPrefix(path, "GET /allocations/") && strings.HasSuffix(path, "/volunteers") {
 			lines = append(lines, a.reported)
 		} else if strings.HasPrefix(path, "GET /split-pins/") {
-			lines = append(lines, split.FileAtRisk{Path: "1998/summer.mkv", Copies: 1, Reachable: true}, split.FileAtRisk{Path: "2003/lake.mkv", Copies: 1})
+			lines = append(lines, split.FileAtRisk{Path: "1998/summer.mkv", Copies: 1, Online: 1, Reachable: true}, split.FileAtRisk{Path: "2003/lake.mkv", Copies: 1})
 		} else if name, found := strings.CutPrefix(path, "GET /items/"); found {
 			for _, it := range a.items {
 				if it.Pin.CID.String() == name {

@@ -26,7 +26,7 @@ func TestListIsAnItemThatOpensLikeAFolder(t *testing.T) {
 		}
 		id := testCID(name).String()
 		a.files[id] = content
-		a.rows = append(a.rows, lists.Row{Address: id, CID: id, Name: name, State: pinset.StateSafe, Copies: 3, Readable: true})
+		a.rows = append(a.rows, lists.Row{Address: id, CID: id, Name: name, State: pinset.StateSafe, Copies: 3, Online: 3, Readable: true})
 	}
 
 	b := open(t, a, "/", desktop)

@@ -61,7 +61,7 @@ func (s *Server) coverageOf(r *http.Request, it *overview.Item) *coverage {
 		if c.MoreFiles = err != nil || len(c.Files) == maxRiskRows; c.MoreFiles {
 			break
 		}
-		row := riskRow{cmp.Or(f.Path, nameOf(&it.Pin)), "Only " + copiesText(f.Copies)}
+		row := riskRow{cmp.Or(f.Path, nameOf(&it.Pin)), "Only " + pinset.FormatCopies(f.Copies, 0, f.Online)}
 		if f.Copies == 0 {
 			row.Text = "Damaged: no member has confirmed some of its data"
 		} else if !f.Reachable {

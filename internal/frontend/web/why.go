@@ -235,7 +235,7 @@ func newCopiesBar(it *overview.Item) copiesBar {
 		kept := *it
 		kept.Remnant, kept.Split = nil, nil
 		kept.Copies, kept.Want = r.Copies, r.Copies+r.Short
-		kept.Online = r.Copies // a remnant has no such count
+		kept.Online = r.Online
 		return newCopiesBar(&kept)
 	}
 
@@ -252,8 +252,9 @@ func newCopiesBar(it *overview.Item) copiesBar {
 		b.Text = fmt.Sprintf("%d copies", it.Copies)
 	}
 
-	if it.Online < it.Copies && !it.IsCoded() {
-		b.Online = fmt.Sprintf("%d online", it.Online)
+	b.Online = strings.TrimPrefix(pinset.OnlineNote(it.Copies, it.Online), ", ")
+	if b.Online != "" && it.IsCoded() {
+		b.Online = holdersOnline(it.Split)
 	}
 
 	coming, _, _ := fetchers(it)
@@ -271,4 +272,19 @@ func newCopiesBar(it *overview.Item) copiesBar {
 		b.Boxes = nil
 	}
 	return b
+}
+
+// holdersOnline counts the members that have shards, because shards are no copies.
+func holdersOnline(a *pinset.SplitStatus) string {
+	var all, online int
+	for _, m := range a.Members {
+		if m.Held == 0 {
+			continue
+		}
+		all++
+		if !m.Offline {
+			online++
+		}
+	}
+	return fmt.Sprintf("%d of %d online", online, all)
 }

@@ -61,6 +61,23 @@ func CountWhole(holders []Holder) (n Count) {
 	return n
 }
 
+// CountOnline returns how many of an item's copies are on members that are online.
+func CountOnline(s pinset.Summary, offline map[peer.ID]time.Time) int {
+	if s.Path != nil && len(s.Path.Pins) > 0 {
+		online := s.Copies
+		for _, needed := range s.Path.Pins {
+			online = min(online, CountOnline(needed, offline))
+		}
+		return online
+	}
+	if s.Split == nil {
+		return CountWhole(HoldersOf(s.Pins, s.Holdings, offline)).Online
+	}
+
+	whole := slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !slices.Contains(s.Split.Whole, h.Peer) })
+	return max(s.Split.Online, CountWhole(HoldersOf(s.Pins, whole, offline)).Online)
+}
+
 // CountStripe counts the copies of a stripe, given the holders of each shard. A shard that
 // several members have counts for only one of them. The result can then be too low, but it is
 // never too high, and it is 0 only if the stripe cannot be read.

@@ -110,7 +110,7 @@ func addPart(a *pinset.SplitStatus, p Part, n Count, needed int) {
 	own := CountWhole(p.Holders) // a data shard can be read even if its stripe cannot be rebuilt
 	each := pinset.PartCopies{
 		CID: p.Pin.CID, Size: p.Pin.Size, Shard: p.Pin.Shard, IsSubtree: p.Pin.IsHole(),
-		Copies: max(n.Copies, own.Copies), Want: needed, Reachable: n.Online > 0 || own.Online > 0,
+		Copies: max(n.Copies, own.Copies), Online: max(n.Online, own.Online), Want: needed,
 	}
 	for _, h := range p.Holders {
 		each.Holders = append(each.Holders, h.Member)
@@ -123,7 +123,7 @@ func addPart(a *pinset.SplitStatus, p Part, n Count, needed int) {
 
 	a.Bytes += p.Pin.Size
 	a.ByCopies[n.Copies] += p.Pin.Size
-	if isParity := int(p.Pin.Shard) > a.Raid.Data(); !each.Reachable && !isParity && !p.NeverHad {
+	if isParity := int(p.Pin.Shard) > a.Raid.Data(); each.Online == 0 && !isParity && !p.NeverHad {
 		a.Unreachable += p.Pin.Size
 	}
 	if own.Online == 0 || p.Pin.Shard == 0 && n.Copies < needed {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -37,7 +38,7 @@ func (f *Facts) split(now Circumstances, all Fetches) Answer {
 // ofParts is like ofHoldings, for a split pin. Its holders are the members that have some of it.
 func ofParts(s pinset.Summary, size uint64, c Circumstances, fetches Fetches) Answer {
 	a := s.Split
-	it := Answer{Size: size, Copies: s.Copies, Online: copiesOnline(s, c), Want: s.Copies + s.Short, Holders: slices.Clone(a.Whole), Split: a}
+	it := Answer{Size: size, Copies: s.Copies, Online: copies.CountOnline(s, c.Offline), Want: s.Copies + s.Short, Holders: slices.Clone(a.Whole), Split: a}
 	var offline []MissingCopy
 	for _, m := range a.Members {
 		if m.Held > 0 && !slices.Contains(it.Holders, m.Peer) {

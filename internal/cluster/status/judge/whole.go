@@ -42,7 +42,7 @@ func (f *Facts) whole(now Circumstances, fetches map[peer.ID]pinset.Local) Answe
 
 // ofHoldings returns the answer for data of which each holder has everything.
 func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
-	it := Answer{Size: f.Size, Copies: s.Copies, Online: copiesOnline(s, c), Want: s.Copies + s.Short}
+	it := Answer{Size: f.Size, Copies: s.Copies, Online: copies.CountOnline(s, c.Offline), Want: s.Copies + s.Short}
 	var unreachable []MissingCopy
 	coming, online := f.Spares, 0
 	for _, h := range s.Holdings {
@@ -124,15 +124,6 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 
 // wasNeverFound reports whether no member has ever had anything of a CID. Only such data waits for the network.
 func wasNeverFound(s pinset.Summary) bool { return s.Copies == 0 && !s.Had && s.Remnant == nil }
-
-// copiesOnline returns how many of an item's copies are on members that are online.
-func copiesOnline(s pinset.Summary, c Circumstances) int {
-	if s.Split == nil {
-		return copies.CountWhole(copies.HoldersOf(s.Pins, s.Holdings, c.Offline)).Online
-	}
-	whole := slices.DeleteFunc(slices.Clone(s.Holdings), func(h pinset.Holding) bool { return !slices.Contains(s.Split.Whole, h.Peer) })
-	return max(s.Split.Online, copies.CountWhole(copies.HoldersOf(s.Pins, whole, c.Offline)).Online)
-}
 
 // offlineCopy returns the copy that an offline member lacks.
 func (c Circumstances) offlineCopy(id peer.ID, name string) MissingCopy {
