@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,7 +130,11 @@ func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, 
 		names = append(names, m.Name)
 		if id := m.ID.String(); m.Name == name || m.Title() == name || len(name) >= idEnd && strings.HasSuffix(id, name) {
 			found = m.ID
-			matches = append(matches, fmt.Sprintf("\n  %s  %s", pinset.Quote(cmp.Or(m.Ref, id[len(id)-idEnd:])), memberState(m, !m.Self && !m.Connected, time.Now())))
+			ref := id[len(id)-idEnd:]
+			if m.Ref != "" {
+				ref = string(pinset.Quote(m.Ref))
+			}
+			matches = append(matches, fmt.Sprintf("\n  %s  %s", ref, memberState(m, !m.Self && !m.Connected, time.Now())))
 		}
 		return nil
 	})

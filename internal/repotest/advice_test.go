@@ -25,7 +25,7 @@ var notAdvice = map[string][]string{
 	"internal/tracker/internal/quota/quota.go":         {"are in the trash"},
 	"internal/tracker/internal/reconciler/takeover.go": {"; see `"},
 	"internal/frontend/web/advice.go":                  {"`"},
-	"internal/frontend/web/members.go":                 {"pinfold web\n"},
+	"internal/frontend/web/members.go":                 {"\npinfold web"},
 	"internal/frontend/web/session.go":                 {"pinfold web prefix"},
 }
 

@@ -8,8 +8,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/cookiejar"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 // submit fills in a form, and presses one of its buttons.
@@ -113,4 +118,85 @@ func testPhone(t *testing.T, b browser, c freshComputer) {
 	if status, _ := get(session); status == http.StatusOK {
 		t.Error("the phone is still logged in")
 	}
+}
+
+// follows opens the first link that a selector finds, as soon as the page has one.
+func (b browser) follows(selector string) {
+	b.t.Helper()
+	var address string
+	testnettest.Poll(b.t, testnettest.Timeout, "the page has "+selector, func() (err error) {
+		address, err = b.run(fmt.Sprintf("return document.querySelector(%q).href", selector))
+		return err
+	})
+	b.open(address)
+}
+
+var jargon = regexp.MustCompile(`(?i).*(steward|claim|guest|evict|shared secret|rendezvous|12D3Koo|alice \(\w{6}\)).*`)
+
+// readsPlainly waits for a text, and checks that the page has no word that a family should not need.
+func (b browser) readsPlainly(text string) {
+	b.t.Helper()
+	b.sees(text)
+	page, err := b.run("return document.body.innerText")
+	if line := jargon.FindString(page); line != "" || err != nil {
+		b.t.Errorf("the page with %q says %q (%v)", text, line, err)
+	}
+}
+
+func TestNewComputerNeedsOnlyThePage(t *testing.T) {
+	t.Parallel()
+
+	b := newBrowser(t)
+	alice, bob, carol := newFreshComputer(t), newFreshComputer(t), newFreshComputer(t)
+	alice.pinfold("init", "--name", "alice", "--cluster", "Family", "--give", "1GB")
+	alice.pinfold("web")
+	for name, c := range map[string]freshComputer{"bob": bob, "carol": carol} {
+		c.pinfold("join", "--name", name, "--give", "1GB", alice.pinfold("invite"))
+		c.pinfold("web")
+		c.prints("pinfold1", "invite") // Alice has confirmed them
+	}
+
+	pictures := filepath.Join(t.TempDir(), "Pictures")
+	check(t, os.Mkdir(pictures, 0o700))
+	check(t, os.WriteFile(filepath.Join(pictures, "cat.jpg"), []byte("a cat"), 0o600))
+	alice.pinfold("follow", "add", pictures)
+	for _, c := range []freshComputer{bob, carol} {
+		c.prints(`"copies":3`, "--json", "status", "Pictures")
+	}
+	old := regexp.MustCompile(`12D3\w+`).FindString(alice.pinfold("id"))
+	alice.pinfold("down")
+	check(t, os.RemoveAll(pictures))
+	bob.prints("alice is offline", "health")
+
+	b.open(bob.pinfold("web"))
+	b.follows(`a[href$="/web/members"]`)
+	b.follows(`a[href$="?replace=` + old + `"]`)
+	b.readsPlainly("Whoever uses this invite becomes alice")
+	b.submit("dialog .primary", nil)
+	b.readsPlainly("Invite the new computer")
+	message, err := b.run("return document.getElementById('message').textContent")
+	check(t, err)
+
+	next := newFreshComputer(t)
+	b.open(next.pinfold("web"))
+	b.readsPlainly("Replace my old computer")
+	b.submit("#start button", map[string]string{"do": "restore", "invite": message, "give": "1", "unit": "GB"})
+	b.readsPlainly("You are in Family")
+
+	b.open(carol.pinfold("web"))
+	b.readsPlainly("has a new computer, invited by bob")
+	b.follows("#new-computers .button")
+	b.readsPlainly("Have you heard this from alice in person?")
+	b.submit("dialog .primary", nil)
+	b.readsPlainly("has replaced the old one")
+
+	b.open(next.pinfold("web"))
+	b.readsPlainly("Bring the files back")
+	b.follows(`a[href*="/follow/back"]`)
+	b.readsPlainly("Pictures")
+	b.submit("[data-form=follow-back] .primary", map[string]string{"folder": pictures})
+	testnettest.Poll(t, testnettest.Timeout, "the file is back", func() error {
+		_, err := os.Stat(filepath.Join(pictures, "cat.jpg"))
+		return err
+	})
 }

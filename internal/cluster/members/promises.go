@@ -235,7 +235,8 @@ func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error)
 	}
 
 	// The others may know of a demotion. If so, the next round sees it.
-	if ms.catchUp(ctx); a != ms.state.Authority() {
+	ms.catchUp(ctx)
+	if a != ms.state.Authority() {
 		return false, nil
 	}
 

@@ -197,14 +197,14 @@ type memberDialog struct {
 	Problem *problem
 }
 
+const howToOpenThePage = "Open a terminal (on Windows: PowerShell), type this command, and press Enter:\n\npinfold web"
+
 func inviteMessage(cluster, invite string) string {
 	return "Hi! Would you like to join “" + cluster + `”? It is a cluster in which we keep files together: each of us lends some disk space, and the program pinfold stores copies of everything on several of our computers.
 
 1. You need pinfold on your computer. If you do not have it yet, tell me whether you use Windows, macOS or Linux, and I will send it to you.
 
-2. Open a terminal (on Windows: PowerShell), type this command, and press Enter:
-
-pinfold web
+2. ` + howToOpenThePage + `
 
 3. A page opens in your browser. Choose “Join a cluster”, and paste the long line at the end of this message. If you use pinfold already, choose “Join or start a cluster” in the menu at the top.
 

@@ -65,9 +65,7 @@ func (s *Server) inviteReplacement(r *http.Request) (*notice, error) {
 func replacementMessage(cluster, invite string) string {
 	return "Hi! With this invite, your new computer replaces the old one in “" + cluster + `”.
 
-1. Install pinfold on the new computer. Open a terminal (on Windows: PowerShell), type this command, and press Enter:
-
-pinfold web
+1. Install pinfold on the new computer. ` + howToOpenThePage + `
 
 2. A page opens in your browser. Choose “Replace my old computer”, and paste the long line at the end of this message.
 
