@@ -2,6 +2,7 @@ package identity
 
 import (
 	"math"
+	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 )
@@ -44,15 +45,15 @@ func (a *Authority) JoinHeight(id peer.ID) uint64 {
 func (a *Authority) ConfirmLike(id, model peer.ID) []Element {
 	role := min(a.chosenRole(model), RoleWriter)
 	elems := []Element{Confirmation(id, role)}
-	if a.given[id] != RoleDefault && !a.IsAdmin(id) { // that would outrank the confirmation
+	if a.given[id] != RoleDefault && !a.IsAdmin(id) && !a.IsAdmin(model) { // that would outrank the confirmation
 		elems = append(elems, RoleChange(id, role))
 	}
 	return elems
 }
 
-// GuestsOf returns the guests that a member has invited or admitted, sorted by peer id.
+// GuestsOf returns the guests that a member has invited or admitted, with those that are absent.
 func (a *Authority) GuestsOf(member peer.ID) (out []peer.ID) {
-	for _, m := range a.Members() {
+	for _, m := range slices.Concat(a.Members(), a.Absentees()) {
 		if a.IsGuest(m.Peer) && (a.InvitedBy(m.Peer) == member || a.guests[m.Peer].Author == member) {
 			out = append(out, m.Peer)
 		}

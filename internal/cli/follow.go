@@ -150,6 +150,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		r.Options[name] = options.Get(name)
 	}
 
+	awaitPlace(c, running)
 	if err := askAboutEarlier(c, running, &r); err != nil {
 		return err
 	}

@@ -117,7 +117,14 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 	}
 
 	next := "pinfold is restarting\nnext: " + dir.Do(pinset.DoStatus).String()
-	if !joined.Restarts && c.String("api") != "" {
+	if joined.Restarts && c.String("api") == "" { // so that the next command reaches the new cluster
+		restarted := client.New(dir.Socket(), "")
+		awaitPeer(c, func(ctx context.Context) bool {
+			self, _ := restarted.Self(ctx)
+			return self.ClusterID == joined.Cluster
+		})
+		next = "next: " + dir.Do(pinset.DoStatus).String()
+	} else if !joined.Restarts && c.String("api") != "" {
 		next = "next: " + pinset.DoClusterLs.With().At(dir.Home().Command()).String()
 	} else if !joined.Restarts {
 		if next, err = startCluster(c, dir, pinset.DoStatus); err != nil {

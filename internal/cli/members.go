@@ -110,7 +110,7 @@ func markedRole(p pinset.Peer, all []pinset.Peer, wide bool) string {
 	isOtherAdmin := func(o pinset.Peer) bool { return o.Role == "admin" && !o.Steward }
 	switch {
 	case p.Guest && p.Ref != "":
-		return p.Role + " (waits for a yes)"
+		return p.Role + " (waits)"
 	case p.Guest:
 		return p.Role + " (guest)"
 	case p.Steward && (wide || slices.ContainsFunc(all, isOtherAdmin)):

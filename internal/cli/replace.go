@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -85,15 +88,15 @@ func replacementOf(c *cli.Context, running *client.Client) (members.ReplacementQ
 			WithHint("to invite one: %s", pinset.DoInviteReplace.With(pinset.Name(name)))
 	}
 
-	choices := pinset.Advise("ask %s who has invited them.", name)
+	choices := pinset.Advise("ask %s who has invited them, and which ID `pinfold id` prints there.", name)
 	for _, n := range requests {
-		choices = pinset.Advise("%s\nIf it was %s: %s", choices, n.InvitedBy, pinset.DoPeersReplace.With(pinset.Name(name), pinset.Name(n.Ref)))
+		choices = pinset.Advise("%s\nInvited by %s: %s", choices, n.InvitedBy, pinset.DoPeersReplace.With(pinset.Name(name), n.ID))
 	}
 	return members.ReplacementQuery{}, pinset.Errorf(pinset.KindConflict, "%d computers ask for the place of %s", len(requests), name).WithHint("%s", choices)
 }
 
-// confirmReplacement says what a yes does, and asks for it. A script that names both members has to answer
-// only if the steward changes, as with the commands for which this one stands.
+// confirmReplacement says what a yes does, and asks for it. The new member decides whether it asks for the
+// role, so a script must answer, too.
 func confirmReplacement(c *cli.Context, plan members.ReplacementPlan) error {
 	if plan.Step == members.StepMove {
 		return nil
@@ -104,9 +107,6 @@ func confirmReplacement(c *cli.Context, plan members.ReplacementPlan) error {
 	}
 
 	printReplacement(c, plan)
-	if c.NArg() > 1 && asker(c) == nil && !plan.ChangesSteward {
-		return nil
-	}
 	return insist(c, oneLine(plan.Question))
 }
 
@@ -148,4 +148,32 @@ func inviteReplacement(c *cli.Context, running *client.Client, expireIn time.Dur
 	printInviteNotes(c.App.ErrWriter, invite, "new computer", advise(c, "%s", pinset.DoInviteRm.With(invite.ID)))
 	fmt.Fprintln(c.App.ErrWriter, "Keep pinfold running here until the new computer has joined.")
 	return nil
+}
+
+// settleTime is how long a command waits for what follows `pinfold join` by itself.
+const settleTime = 30 * time.Second
+
+// awaitPeer waits until the peer is ready, or for settleTime. The next request explains what is still missing.
+func awaitPeer(c *cli.Context, isReady func(context.Context) bool) {
+	ctx, cancel := context.WithTimeout(c.Context, settleTime)
+	defer cancel()
+	backoff := wait.Backoff{First: 20 * time.Millisecond, Max: 500 * time.Millisecond}
+	for !isReady(ctx) && wait.Sleep(ctx, backoff.Next()) == nil {
+	}
+}
+
+// awaitPlace waits while this computer has just joined, and its invite may still give it the place of the old one.
+func awaitPlace(c *cli.Context, running *client.Client) {
+	say := sync.OnceFunc(func() {
+		fmt.Fprintln(c.App.ErrWriter, "this computer has just joined, and waits for the other members")
+	})
+	awaitPeer(c, func(ctx context.Context) bool {
+		self, _ := running.Self(ctx)
+		requests, _ := client.Get(ctx, running, members.ListNewComputers)
+		waits := self.State == "joining" || slices.ContainsFunc(requests, func(n members.NewComputer) bool { return n.Starting })
+		if waits && !c.Bool("json") {
+			say()
+		}
+		return !waits
+	})
 }

@@ -309,7 +309,7 @@ func (s *screen) members() string {
 			online++
 		}
 
-		r := row{clip(oneLine(p.Name), maxCell), memberState(p, isOffline, s.now) + s.difference(p)}
+		r := row{clip(oneLine(p.Title()), maxCell), memberState(p, isOffline, s.now) + s.difference(p)}
 		nameWidth = max(nameWidth, utf8.RuneCountInString(r.name))
 		isObstacle := slices.ContainsFunc(s.overview.Obstacles, func(b overview.Obstacle) bool { return b.Peer == p.ID })
 		if strings.HasPrefix(r.state, "online") && !isObstacle {

@@ -146,8 +146,8 @@ func (d *Daemon) openReplacer(ctx context.Context) (*members.Replacer, error) {
 		Links: func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error) {
 			return d.gateway.Adopt(ctx, maker)
 		},
-		OnlyCopies: func(ctx context.Context, holder peer.ID) (names []string, total int, err error) {
-			page, err := d.overview.Items(ctx, overview.ItemQuery{Holder: holder, Only: true, Limit: 5})
+		OnlyCopies: func(ctx context.Context, holders []peer.ID) (names []string, total int, err error) {
+			page, err := d.overview.Items(ctx, overview.ItemQuery{Holder: holders[0], With: holders[1:], Only: true, Limit: 5})
 			for _, item := range page.Items {
 				names = append(names, cmp.Or(item.Pin.Title(), item.Pin.CID.String()))
 			}

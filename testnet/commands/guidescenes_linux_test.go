@@ -304,6 +304,9 @@ func (r *reader) anotherComputer(home, name string) *computer {
 
 // replaceComputers lets the computer of the founder die twice. Then keys are stolen.
 func (r *reader) replaceComputers() {
+	for _, c := range []*computer{r.alice, r.bob} {
+		c.run("export PINFOLD_NETWORK_HEARTBEAT=3s") // so that a death is noticed soon
+	}
 	r.alice.up()
 	r.bobJoins()
 	carol := r.anotherComputer("carol", "carol")
@@ -325,8 +328,6 @@ func (r *reader) replaceComputers() {
 	r.at = r.bob
 	r.through("pinfold invite --replace")
 	r.at = second
-	r.through("pinfold join")
-	r.bob.await("pinfold peers | grep 'alice  *online.*admin'")
 	r.through("pinfold follow add")
 	second.run("diff -r Pictures ../alice/Pictures")
 

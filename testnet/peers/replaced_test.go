@@ -188,6 +188,13 @@ func TestEverybodySaysYesToTheStewardsNewComputer(t *testing.T) {
 		daemontest.NoError(h.t, sayYes(h.t, h.admin, h.old, next))
 		alarm.AwaitEnd(healthOf(h.t, h.admin.Client))
 		h.expect(h.admin, next, "steward, old evicted")
+
+		h.switchOff(h.Peers[3]) // it would tell the old computer about the new one
+		h.Run(h.alice)
+		time.Sleep(2 * time.Minute)
+		if !h.alice.WarnsOf(h.t, "not-a-member") || h.alice.WarnsOf(h.t, "steward-claim") {
+			h.t.Errorf("the old computer wakes, and says: %+v", h.alice.Warnings(h.t))
+		}
 	})
 }
 
@@ -267,4 +274,18 @@ func TestDecisionThatCrossesAReplacementWarnsItsAuthor(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestInviteKeepsNothingThatItsMakerWasNotShown(t *testing.T) {
+	amongRelatives(t, "writer", func(h *relatives) {
+		hers := daemontest.Must(client.Call(h.t.Context(), h.alice, members.Invite, members.DefaultInvite()))
+		h.switchOff(h.alice)
+		invite := h.inviteAt(h.admin)
+		stranger := h.paste(hers.Text)
+
+		next := h.paste(invite)
+		h.expect(h.admin, stranger, "guest")
+		daemontest.NoError(h.t, sayYes(h.t, h.admin, h.old, next))
+		h.expect(h.admin, stranger, "writer, old evicted")
+	})
 }

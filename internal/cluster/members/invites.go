@@ -93,7 +93,7 @@ type InviteList struct {
 	Former   []FormerMember `json:"former,omitempty"`   // those who need no invite to return, unless an admin evicts them
 	Excluded []FormerMember `json:"excluded,omitempty"` // those who were evicted, and guests who have lost their place
 
-	Replaceable []FormerMember `json:"replaceable,omitempty"` // those of them whose place and name nobody has taken
+	Replaceable []FormerMember `json:"replaceable,omitempty"` // those of them whose place nobody has taken
 }
 
 // FormerMember is a peer that was a member.
@@ -145,8 +145,7 @@ func (ms *Members) Invites(context.Context) (InviteList, error) {
 
 	for _, m := range out.Excluded {
 		computers := membership.Computers(a, m.ID)
-		last, _ := membership.FindLast(a, m.Name)
-		if last == m.ID && slices.Index(computers, m.ID) == len(computers)-1 {
+		if len(computers) > 0 && computers[len(computers)-1] == m.ID {
 			out.Replaceable = append(out.Replaceable, m)
 		}
 	}

@@ -23,6 +23,7 @@ type NewComputer struct {
 	Name      string  `json:"name"`       // name of that member
 	InvitedBy string  `json:"invited_by"` // name of the member who has let it in
 	MayAnswer bool    `json:"may_answer"` // whether this peer can say yes
+	Starting  bool    `json:"starting"`   // whether it is this peer, and has just started, so that a yes may come by itself
 
 	hasAsked bool // false if it only has the name
 }
@@ -47,6 +48,7 @@ func (ms *Members) newComputers() (out []NewComputer) {
 
 		_, refusal := ms.stepFor(a, n.Old, n.ID)
 		n.MayAnswer = refusal == nil
+		n.Starting = n.ID == ms.self && ms.Starting()
 		n.Ref = membership.Ref(a, n.ID)
 		n.Name = lastName(a, n.Old)
 		n.InvitedBy = membership.Ref(a, a.InvitedBy(n.ID))
@@ -103,6 +105,14 @@ func (ms *Members) isAskedAbout(c Claim) bool {
 	return c.isDirect() && slices.ContainsFunc(ms.newComputers(), isClaimer)
 }
 
+// isOwnNewComputer reports whether a claim to this peer's role comes from a peer with its name. An old
+// computer that wakes knows nothing else about its successor.
+func (ms *Members) isOwnNewComputer(c Claim) bool {
+	a := ms.state.Authority()
+	name := ms.network.StewardName(c.ID)
+	return a.Steward() == ms.self && c.isDirect() && !a.EverMember(c.ID) && name == lastName(a, ms.self)
+}
+
 // Predecessors returns the earlier computers of this peer's user, whose place it has taken or has asked for.
 // While a yes is missing, or the old computer is still a member, it also returns an error that says so.
 // Nothing of theirs may be taken over then.
@@ -135,11 +145,10 @@ func (ms *Members) whoSaysYes(a *identity.Authority, n NewComputer) pinset.Todo 
 		return pinset.Advise("if it should: %s", yes)
 	}
 
-	who := ms.whoMayEvict(a, n.Old)
 	if n.Old == a.Steward() && !ms.isRunning(n.Old) {
-		who = n.Ref
+		return pinset.Advise("you are asked when the new computer is ready, which normally takes seconds. If not, its page says why")
 	}
-	return pinset.Advise("%s must say yes, on their page or with: %s", who, yes.Elsewhere())
+	return pinset.Advise("%s must say yes, on their page or with: %s", ms.whoMayEvict(a, n.Old), yes.Elsewhere())
 }
 
 func (ms *Members) whoMayEvict(a *identity.Authority, id peer.ID) string {
@@ -197,6 +206,9 @@ func (r *Replacer) question(a *identity.Authority, n NewComputer) health.Finding
 		f = kindNewComputer.Found(args)
 	}
 
+	if name := lastName(a, n.ID); name != n.Name {
+		f.Title += " (it is called " + name + ")"
+	}
 	if ms.isRunning(n.Old) {
 		f.Title += ", but the old one is online, too"
 	}

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -45,7 +46,7 @@ var (
 
 	kindDisagreement = health.Declare(health.Kind{
 		Code: "disagreement", Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Anybody,
-		HiddenBy: []string{"state-disk-full", "state-store", "state-version", "snapshot-lacks-rights", "snapshot-not-signed", NewComputerCode, "steward-claim", "steward-rival", "steward-awaited", "steward-not-accepted", "refused-by-member"},
+		HiddenBy: []string{"state-disk-full", "state-store", "state-version", "snapshot-lacks-rights", "snapshot-not-signed", NewComputerCode, "not-a-member", "steward-claim", "steward-rival", "steward-awaited", "steward-not-accepted", "refused-by-member"},
 		Title:    "this computer has a different list of items than {member}",
 		Detail:   "both are online, and one of them does not catch up",
 		Cure:     pinset.Advise("to see why, run this on the other computer: %s", pinset.DoHealth.Elsewhere()),
@@ -56,6 +57,13 @@ var (
 		Title:  "this computer was removed from the cluster",
 		Detail: "{reason}; it can read the list of items, but not change it. The members no longer talk to it, so they only seem to be offline",
 		Cure:   pinset.Advise("ask an admin why, and for a new invite"),
+	})
+
+	kindReplaced = health.Declare(health.Kind{
+		Code: "not-a-member", Severity: health.Warning, AffectsAll: true, Message: health.AtOnce,
+		Title:  "other members say that a new computer has replaced this one",
+		Detail: "they take no changes from it. Its files stay here",
+		Cure:   pinset.Advise("if that is right, stop pinfold here. If not, warn all members at once, and see %s", membership.RemovedGuide),
 	})
 
 	kindJoining = health.Declare(health.Kind{

@@ -28,6 +28,7 @@ type promise struct {
 	Invite   peer.ID  `cbor:"invite,omitempty"` // public key
 	Standing standing `cbor:"standing"`         // when the invite was made
 	Seen     int64    `cbor:"seen"`             // the old computer has returned if it is seen after this time, in Unix milliseconds
+	Shown    string   `cbor:"shown"`            // ReplacementPlan.belongings
 }
 
 // standing is what an invite for a new computer assumes about the old one.
@@ -62,6 +63,18 @@ func (p promise) newcomer(a *identity.Authority) peer.ID {
 		return joined[0]
 	}
 	return p.New
+}
+
+// covers reports whether a plan does only what the user was told, and loses nothing. A claim counts
+// only where it is accepted, so its guests and links are shown there.
+func (p promise) covers(plan ReplacementPlan) bool {
+	if plan.Step != p.Step || plan.Loss != "" {
+		return false
+	}
+	if p.Step == StepClaim {
+		return !plan.closesSecret
+	}
+	return plan.belongings() == p.Shown
 }
 
 // promises contains the open promises of this peer.
@@ -142,6 +155,11 @@ func (r *Replacer) planInvite(ctx context.Context, a *identity.Authority, old pe
 	case step != StepAccept && !ms.mayEvict(a, old):
 		p.Effects = append(p.Effects, "all that happens only when "+ms.whoMayEvict(a, old)+" has said yes")
 	}
+	for _, id := range a.EverMembers() { // anybody can take the name of a former member
+		if lastName(a, id) == p.Name && a.Original(id) != a.Original(old) {
+			p.Effects = append(p.Effects, "take care: another member has had this name. If you mean that one, it is "+id.String())
+		}
+	}
 	if a.HasPlace(old) && old != ms.self {
 		p.Effects = append(p.Effects, "if the old computer was stolen, lock the thief out first, or what they have done stays: see "+theftGuide)
 	}
@@ -181,7 +199,7 @@ func (r *Replacer) InviteReplacement(ctx context.Context, q ReplacementInvite) (
 		return pinset.Invite{}, err
 	}
 
-	err = r.promises.add(ctx, promise{Old: q.ID, Step: plan.Step, Invite: key.ID(), Standing: standingOf(a, q.ID), Seen: seen})
+	err = r.promises.add(ctx, promise{Old: q.ID, Step: plan.Step, Invite: key.ID(), Standing: standingOf(a, q.ID), Seen: seen, Shown: plan.belongings()})
 	return invite, pinset.Wrap(pinset.KindUnavailable, err, "store your yes")
 }
 
@@ -241,8 +259,7 @@ func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error)
 	}
 
 	plan, err := r.planYes(ctx, a, p.Old, by, true)
-	isAsAgreed := plan.Step == p.Step && plan.Loss == "" && (!plan.closesSecret || p.Standing.HasSecret)
-	if err == nil && isAsAgreed {
+	if err == nil && p.covers(plan) {
 		err = r.carryOut(ctx, plan, by)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -262,6 +279,7 @@ func (r *Replacer) holds(a *identity.Authority, p promise) bool {
 	hasExpired := !s.Expire.IsZero() && !ms.Now().Before(s.Expire)
 	isUsable := s.Maker == ms.self && !s.Closed && !hasExpired
 	wasOffline := p.Step != StepDrain && p.Standing.HasPlace
-	hasReturned := wasOffline && (ms.LastSeen(p.Old).UnixMilli() > p.Seen || ms.hasHeardOf(p.Old, p.newcomer(a)))
+	wasSeen := ms.isRunning(p.Old) || ms.LastSeen(p.Old).UnixMilli() > p.Seen
+	hasReturned := wasOffline && (wasSeen || ms.hasHeardOf(p.Old, p.newcomer(a)))
 	return isUsable && len(s.Joined) <= 1 && !hasReturned && standingOf(a, p.Old) == p.Standing
 }

@@ -3,6 +3,8 @@ package members
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,21 +65,30 @@ type ReplacementPlan struct {
 	Effects  []string `json:"effects"`        // one sentence for each
 	Loss     string   `json:"loss,omitempty"` // names the items of which the old computer has the only copy
 
-	ChangesSteward bool `json:"changes_steward,omitempty"` // whether the old member is the steward
-
-	closesSecret bool
-	links        []pinset.Op
+	closesSecret   bool
+	links          []pinset.Op
+	guests, rivals []peer.ID // the guests of the old member that stay, and those that lose their place
 }
 
 // NeedsForce reports whether Replace refuses the plan without Replacement.Force, as an eviction would.
 func (p ReplacementPlan) NeedsForce() bool { return p.Loss != "" && p.Step == StepEvict }
 
+// belongings returns a hash of the guests and the share links about which the plan decides.
+func (p ReplacementPlan) belongings() string {
+	h := sha256.New()
+	fmt.Fprintln(h, slices.Sorted(slices.Values(p.guests)), slices.Sorted(slices.Values(p.rivals)))
+	for _, op := range p.links {
+		fmt.Fprintf(h, "%q %q\n", op.Key, op.Value)
+	}
+	return hex.EncodeToString(h.Sum(nil))
+}
+
 // ReplacerConfig contains what a Replacer needs from the parts that stand on Members.
 type ReplacerConfig struct {
 	// Links returns the names of a member's share links, and the changes that sign them as this peer.
 	Links func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error)
-	// OnlyCopies returns the names of the first items that only one member has, and the number of all.
-	OnlyCopies func(ctx context.Context, holder peer.ID) ([]string, int, error)
+	// OnlyCopies returns the names of the first items that only some members have, and the number of all.
+	OnlyCopies func(ctx context.Context, holders []peer.ID) ([]string, int, error)
 
 	Replaces peer.ID // the member whose place this peer asks for, if it is joining
 }
@@ -147,7 +158,7 @@ func (ms *Members) stepFor(a *identity.Authority, old, id peer.ID) (Step, error)
 	}
 
 	if !ms.mayEvict(a, old) {
-		n := NewComputer{Old: old, Name: lastName(a, old), Ref: ms.NameOf(id)}
+		n := NewComputer{Old: old, Name: lastName(a, old)}
 		return "", pinset.Forbidden("this computer cannot give away the place of %s", n.Name).WithHint("%s", ms.whoSaysYes(a, n))
 	}
 	return ms.endOfOld(a, old), nil
@@ -202,11 +213,11 @@ func (r *Replacer) planYes(ctx context.Context, a *identity.Authority, old, by p
 
 // describe returns the plan of a step, without its question. by is "" if the new computer has not joined yet.
 func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by peer.ID, step Step) (ReplacementPlan, error) {
-	p := ReplacementPlan{Old: old, Name: lastName(a, old), Step: step, ChangesSteward: old == a.Steward()}
+	p := ReplacementPlan{Old: old, Name: lastName(a, old), Step: step}
 	say := func(format string, args ...any) { p.Effects = append(p.Effects, fmt.Sprintf(format, args...)) }
 
 	say("the new computer gets the place of %s, with the role %s", p.Name, a.Role(old))
-	if p.ChangesSteward {
+	if old == a.Steward() {
 		say("it then appoints the admins, and could remove anybody")
 	}
 
@@ -226,11 +237,15 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 		say("the old computer is online, so it hands over its copies, and can then leave")
 		return p, nil
 	case StepRemove:
-		say("the old computer is removed. Its key can return, and the shared secret stays open")
+		say("the old computer is removed. Its key can return with its role, and the shared secret stays open")
 	default:
 		say("the old computer can never return, but keeps the files that it has")
-		if guests := guestsOf(a, old, by); len(guests) > 0 {
-			say("those whom %s has let in stay, as full members: %s", p.Name, membership.Names(a, guests))
+		p.guests, p.rivals = guestsOf(a, old, by)
+		if len(p.guests) > 0 {
+			say("those whom %s has let in stay, as full members: %s", p.Name, r.ms.namesOf(p.guests))
+		}
+		if len(p.rivals) > 0 {
+			say("these computers, which also ask for a member's place, are removed: %s", r.ms.namesOf(p.rivals))
 		}
 		p.closesSecret = a.HasOpenSecret()
 		p.Effects = append(p.Effects, r.ms.seedCosts([]Leaver{{old, p.Name}})...)
@@ -239,7 +254,7 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 		say("%s", closedSecretCost)
 	}
 
-	items, total, err := r.cfg.OnlyCopies(ctx, old)
+	items, total, err := r.cfg.OnlyCopies(ctx, append([]peer.ID{old}, p.rivals...))
 	if err != nil {
 		p.Loss = "pinfold cannot check whether the old computer has the only copy of an item: " + pinset.Message(err)
 	} else if total > 0 {
@@ -259,9 +274,28 @@ func listOf(names []string, total int) string {
 	return text
 }
 
-// guestsOf returns the guests that would lose their place with a member, except its new computer.
-func guestsOf(a *identity.Authority, old, by peer.ID) []peer.ID {
-	return slices.DeleteFunc(a.GuestsOf(old), func(id peer.ID) bool { return id == by })
+// guestsOf returns the guests that would lose their place with a member, except its new computer. Rivals
+// are those that ask for a place themselves, which a confirmation could give them.
+func guestsOf(a *identity.Authority, old, by peer.ID) (guests, rivals []peer.ID) {
+	for _, id := range a.GuestsOf(old) {
+		switch {
+		case id == by:
+		case a.Original(id) != id || lastName(a, id) == lastName(a, old):
+			rivals = append(rivals, id)
+		default:
+			guests = append(guests, id)
+		}
+	}
+	return guests, rivals
+}
+
+func (ms *Members) namesOf(ids []peer.ID) string {
+	var names []string
+	for _, id := range ids {
+		names = append(names, ms.NameOf(id))
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
 }
 
 // otherEffectsOfClaim says what accepting a new computer as the steward changes besides that.
@@ -271,7 +305,8 @@ func (ms *Members) otherEffectsOfClaim(a *identity.Authority, old, by peer.ID) [
 	if !hasArrived {
 		return []string{"its changes have not arrived yet, so pinfold cannot say what else it has decided"}
 	}
-	return differences(a, after, append(guestsOf(a, old, by), old, by)...)
+	guests, _ := guestsOf(a, old, by)
+	return differences(a, after, append(guests, old, by)...)
 }
 
 // Replace says yes to a new computer, and returns what it has done. A member that has neither asked
@@ -344,7 +379,7 @@ func (r *Replacer) signLinks(ctx context.Context, p ReplacementPlan) error {
 // changeRights writes all rights of a step in one block, so that no member sees half of it.
 func (r *Replacer) changeRights(ctx context.Context, p ReplacementPlan, by peer.ID) (err error) {
 	ms := r.ms
-	c := Change{Guests: KeepGuests}
+	c := Change{Guests: DropGuests} // only those that the plan names are kept
 	if p.Step == StepClaim {
 		ms.catchUp(ctx)
 		c.Revive = true // the user's own changes
@@ -356,6 +391,10 @@ func (r *Replacer) changeRights(ctx context.Context, p ReplacementPlan, by peer.
 		}
 		if now, err := ms.stepFor(rights.now, p.Old, by); now != p.Step {
 			return cmp.Or[error](err, pinset.Errorf(pinset.KindConflict, "the members have just changed").WithHint("try again"))
+		}
+
+		for _, id := range p.guests {
+			rights.elems = append(rights.elems, rights.now.Confirm(id))
 		}
 		if p.Step == StepClaim {
 			return rights.claim(ms, "")
@@ -371,7 +410,7 @@ func (p *plan) replace(ms *Members, old, by peer.ID, step Step) error {
 	if err := ms.CheckAdmin(by); err != nil {
 		return err
 	}
-	p.elems = a.ConfirmLike(by, old)
+	p.elems = append(p.elems, a.ConfirmLike(by, old)...)
 
 	switch {
 	case step == StepEvict:

@@ -17,6 +17,9 @@ import (
 // RightsHealth reports what threatens the group, or waits for an admin.
 func (ms *Members) RightsHealth() []health.Finding {
 	s := ms.stewardOf()
+	if len(s.Claims) == 1 && ms.isOwnNewComputer(s.Claims[0]) {
+		return []health.Finding{kindReplaced.Found(nil).About("replaced")} // it explains all else
+	}
 	return slices.Concat(ms.checkClaims(s), ms.checkBehind(), ms.checkRefusals(), ms.checkStewardAway(s), ms.checkVoid(), ms.checkGuests(), ms.checkLongGone())
 }
 

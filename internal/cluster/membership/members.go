@@ -94,10 +94,12 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
-	return e.WithHint("a new computer may have replaced it. It keeps its data; to save that, stop pinfold, and run: %s\n"+
-		"If a thief of an admin's key has done this, keep this computer, and see %q or %q. Otherwise, leave the cluster with %q. To join again, start a new member with its own key: %s",
-		pinset.DoGet.With("--all", "--disk", "DIR", "-o", "rescued"), pinset.DoSteward, pinset.DoJoinAgain, pinset.DoLeave, pinset.DoWithDir.With("OTHER", "join"))
+	return e.WithHint("a new computer may have replaced it. To save the files that it has, stop pinfold, and run this with its data directory: %s\nTo leave or return, or if you did not expect this, see %s",
+		pinset.DoGet.With("--all", "--disk", "DIR", "-o", "rescued"), RemovedGuide)
 }
+
+// RemovedGuide is where the user of an evicted peer reads what to do.
+var RemovedGuide = pinset.Document("guide/computer-has-died.md#this-computer-was-removed")
 
 // DroppedError explains to a guest who has lost its place how to get back into the cluster.
 func DroppedError() error {

@@ -39,11 +39,12 @@ func (ev *Log) eventState(ctx context.Context) State {
 	isDeaf := isolated || ev.members.Starting() // this peer then does not know who is offline
 	if a := ev.members.Authority(); a.IsMember(ev.self) {
 		s.Members, s.IsFounder = []Member{}, a.Founding().Founder() == ev.self
+		s.NameOf = ev.members.NameOf
 		for _, m := range a.Members() {
 			if m.Peer != ev.self {
 				_, isOffline := offline[m.Peer]
 				isAway := isOffline && away[m.Peer] && !isDeaf
-				s.Members = append(s.Members, Member{ID: m.Peer, Name: m.Name, Away: isAway, Offline: isOffline || isDeaf, Doubted: ev.members.Doubted()[m.Peer]})
+				s.Members = append(s.Members, Member{ID: m.Peer, Name: ev.members.NameOf(m.Peer), Away: isAway, Offline: isOffline || isDeaf, Doubted: ev.members.Doubted()[m.Peer]})
 			}
 		}
 	}

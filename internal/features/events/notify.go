@@ -205,37 +205,33 @@ func eventEnv(e health.Event) (env []string) {
 // watchMembers reports when members join, leave, come online or go offline. Unlike the
 // history of events, it also reports short absences.
 func (ev *Log) watchMembers(ctx context.Context) error {
-	type member struct {
-		name   string
-		online bool
-	}
-	var before map[peer.ID]member // nil until this peer is a member
+	var before map[peer.ID]bool // whether each member was online; nil until this peer is a member
 	for wait.Sleep(ctx, 2*time.Second) == nil {
 		authority, offline := ev.members.Authority(), ev.members.Offline()
 		if !authority.IsMember(ev.members.ID()) {
 			continue
 		}
 
-		now := map[peer.ID]member{}
+		now := map[peer.ID]bool{}
 		for _, m := range authority.Members() {
 			if m.Peer == ev.members.ID() {
 				continue
 			}
-			now[m.Peer] = member{m.Name, !slices.Contains(offline, m.Peer)}
+			now[m.Peer] = !slices.Contains(offline, m.Peer)
 			was, known := before[m.Peer]
 			switch {
 			case !known && before != nil:
-				ev.cfg.Print(m.Name + " has joined the cluster")
-			case now[m.Peer].online && !was.online:
+				ev.cfg.Print(ev.members.NameOf(m.Peer) + " has joined the cluster")
+			case now[m.Peer] && !was:
 				ev.cfg.Print(m.Name + " is online")
-			case !now[m.Peer].online && was.online:
+			case !now[m.Peer] && was:
 				ev.cfg.Print(m.Name + " is offline")
 			}
 		}
 
-		for id, m := range before {
+		for id := range before {
 			if _, ok := now[id]; !ok {
-				ev.cfg.Print(m.name + " is no longer a member")
+				ev.cfg.Print(ev.members.NameOf(id) + " is no longer a member")
 			}
 		}
 		before = now

@@ -30,6 +30,8 @@ const (
 // State contains what a Recorder compares to find events: which members are offline, and
 // who has which rights.
 type State struct {
+	NameOf func(peer.ID) string // tells a former member from its new computer; may be nil
+
 	Members  []Member       // all other members; nil if this peer is not a member
 	Rights   *Rights        // nil until this peer has the state of the cluster
 	Problems []health.Event // the news about problems
@@ -218,7 +220,7 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 	}
 
 	hasNewRights := s.Rights != nil && !sameAdmins(r.last.Rights, s.Rights)
-	found := slices.Concat(r.last.updateMembers(s.Members), r.last.updateRights(s.Rights), s.Problems)
+	found := slices.Concat(r.last.updateMembers(s.Members, s.NameOf), r.last.updateRights(s.Rights), s.Problems)
 	var errs error
 	for _, e := range found {
 		errs = errors.Join(errs, r.add(ctx, now, e))

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,7 +22,7 @@ type lastMember struct {
 	Away bool   `json:"away"`
 }
 
-func (l *lastState) updateMembers(members []Member) (out []health.Event) {
+func (l *lastState) updateMembers(members []Member, nameOf func(peer.ID) string) (out []health.Event) {
 	if members == nil {
 		return nil
 	}
@@ -39,7 +41,7 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 		case m.Away && !was.Away:
 			e.Code, e.Text = health.EventOffline, m.Name+" is offline"
 			if !m.Doubted { // otherwise a health check says what to do
-				e.Todo = pinset.Advise("no action is needed if they will be back. Otherwise: %s", pinset.DoPeersEvict.With(m.Name))
+				e.Todo = pinset.Advise("no action is needed if they will be back. If their computer has died: %s", pinset.DoInviteReplace.With(m.Name))
 			}
 		case was.Away && !m.Away:
 			e.Code, e.Text = health.EventOnline, m.Name+" is online again"
@@ -52,8 +54,11 @@ func (l *lastState) updateMembers(members []Member) (out []health.Event) {
 	for _, id := range slices.Sorted(maps.Keys(l.Members)) {
 		if _, ok := next[id]; !ok {
 			e := health.Event{Code: health.EventLeft, Severity: health.Info, Name: l.Members[id].Name}
-			e.Text = e.Name + " is no longer a member"
 			_ = e.Peer.UnmarshalText([]byte(id)) // cannot fail, because peer.ID.String returned the text
+			if nameOf != nil {
+				e.Name = nameOf(e.Peer)
+			}
+			e.Text = e.Name + " is no longer a member"
 			out = append(out, e)
 		}
 	}

@@ -32,6 +32,9 @@ type adminNeeds struct {
 	Reports []health.Finding // other warnings about rights
 }
 
+// rightsReports are the codes of adminNeeds.Reports.
+var rightsReports = []string{"steward-awaited", "steward-unconfirmed", "steward-not-accepted", "refused-by-member", "change-void", "decision-missed"}
+
 func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) {
 	has := func(code string) bool {
 		return slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == code })
@@ -49,7 +52,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	}
 
 	n.Reports = slices.DeleteFunc(slices.Clone(v.Findings), func(f health.Finding) bool {
-		return !slices.Contains([]string{"steward-awaited", "steward-unconfirmed", "steward-not-accepted", "refused-by-member", "change-void", "decision-missed"}, f.Code)
+		return !slices.Contains(rightsReports, f.Code)
 	})
 	if has("steward-claim") || has("steward-rival") || has("steward-away") {
 		steward, err := client.Get(r.Context(), s.API, members.GetSteward)

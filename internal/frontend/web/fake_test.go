@@ -439,7 +439,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		lines = append(lines, plan)
 	case "POST /peers/" + testPeer("dead").String() + "/replace", "POST /peers/" + testPeer("attic").String() + "/replace":
-		lines = append(lines, members.ReplacementPlan{Name: "attic", Step: members.Step(r.URL.Query().Get("step"))})
+		lines = append(lines, members.ReplacementPlan{Old: testPeer("dead"), Name: "attic", Step: members.Step(r.URL.Query().Get("step"))})
 	case "GET /steward":
 		lines = append(lines, a.steward)
 	case "POST /rights":

@@ -111,6 +111,7 @@ func (d *overviewData) addProblems(o *overview.Overview) {
 		case f.Code == history.MassRemovalCode:
 			d.AsksAboutRemoval = true
 		case f.Severity == health.Info || f.InOverview || slices.Contains(ownSections, f.Code):
+		case slices.Contains(rightsReports, f.Code):
 		case f.Peer != "":
 			d.Elsewhere = append(d.Elsewhere, f)
 		case f.Severity == health.Note && f.State != health.Pending:
@@ -240,5 +241,5 @@ func ifOffline(all []memberBar, o *overview.Overview) string {
 	case online < o.MembersNeeded:
 		return "Too few members are online to copy everything from " + names(away) + ". If that lasts for days, invite someone."
 	}
-	return "You do not need to do anything about " + names(away) + ". If they stay offline for days, the others replace their copies."
+	return "You do not need to do anything about " + names(away) + ". If they stay offline for days, the others replace their copies. If a computer has died, see its menu under Members."
 }

@@ -53,7 +53,7 @@ func TestFirstStartRestoresASavedKey(t *testing.T) {
 	b.press("Replace my old computer")
 	b.sees("You are in")
 	a.change(func() { // no name is sent, so that the old one comes back
-		if want := (api.Join{Invite: "the invite", Key: "the key", Settings: map[string]string{"give": "20GB"}}); !reflect.DeepEqual(a.joined, want) {
+		if want := (api.Join{Invite: "the invite", Key: "the key", Replaces: true, Settings: map[string]string{"give": "20GB"}}); !reflect.DeepEqual(a.joined, want) {
 			t.Errorf("the page has asked for %+v, want %+v", a.joined, want)
 		}
 	})
