@@ -298,6 +298,7 @@ type Connectivity struct {
 	PortMapping   bool      `json:"port_mapping"`       // whether the router has opened a port for the peer, through UPnP or NAT-PMP
 	HolePunching  string    `json:"hole_punching"`      // result of hole punching through the router: "works", "limited" if the router allows it only to some members (symmetric NAT), "fails", or "" if the peer has not tried
 	Relays        []peer.ID `json:"relays"`             // relays through which others can connect to the peer
+	RelayedBytes  uint64    `json:"relayed_bytes"`      // data that the peer has passed on between other members since its start
 	Port          int       `json:"port"`               // TCP and UDP port of the peer; the user can forward it on the router
 	Members       []Peer    `json:"members"`
 	Todo                    // what the user can do to improve the connection
