@@ -14,10 +14,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Errors that TokenStore returns.
@@ -169,7 +169,7 @@ func (s *TokenStore) add(t Token, secret string, now time.Time) (Token, error) {
 	tokens := maps.Clone(s.tokens)
 	tokens[hash] = stored
 	err := s.replace(tokens, s.revoked)
-	if errors.Is(err, syscall.ENOSPC) && !t.Expires.IsZero() {
+	if pinset.IsOutOfSpace(err) && !t.Expires.IsZero() {
 		s.tokens, err = tokens, nil // keep the token in memory, so that users can still log in to the web page and see that the disk is full
 	}
 	if err != nil {

@@ -188,7 +188,7 @@ func kuboError(e *RPCError) error {
 		kind = pinset.KindConflict
 	case containsAny(e.Message, "invalid path", "invalid cid", "selected encoding not supported", "unrecognized", "pin name is", "expected a file argument", "already has entry by that name"):
 		kind = pinset.KindInvalid
-	case containsAny(e.Message, "no space left on device", "disk quota exceeded"):
+	case containsAny(e.Message, "no space left on device", "disk quota exceeded", "not enough space on the disk"):
 		return pinset.Errorf(pinset.KindUnavailable, "ipfs: %w: %w", pinset.ErrDiskFull, e).
 			WithHint("free disk space on the IPFS node's computer. This removes unpinned data: ipfs repo gc")
 	case containsAny(e.Message, "read-only file system", "permission denied"):

@@ -2,6 +2,8 @@ package pinset
 
 import (
 	"errors"
+	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -16,7 +18,6 @@ var refusals = []struct {
 	{syscall.EACCES, "give the user who runs pinfold access to the files"},
 	{syscall.EPERM, "give the user who runs pinfold access to the files"},
 	{syscall.EROFS, "mount the disk so that pinfold can write to it"},
-	{syscall.ENOSPC, "free some disk space"},
 	{syscall.EDQUOT, "free some disk space, or raise your disk quota"},
 	{syscall.EMFILE, "raise the limit of open files (ulimit -n)"},
 	{syscall.ENOMEM, "give pinfold more memory, or raise its limit (ulimit -v)"},
@@ -33,7 +34,25 @@ func (e *Error) WithOpenHint(format string, args ...any) *Error {
 			return e.WithHint("%s", r.advice)
 		}
 	}
+	for _, errno := range fullDiskErrors(runtime.GOOS) {
+		if shows(e, errno) {
+			return e.WithHint("free some disk space")
+		}
+	}
 	return e.WithHint(format, args...)
+}
+
+// IsOutOfSpace reports whether the system has refused a write because the disk or the user's quota is full.
+func IsOutOfSpace(err error) bool {
+	return slices.ContainsFunc(fullDiskErrors(runtime.GOOS), func(errno syscall.Errno) bool { return errors.Is(err, errno) })
+}
+
+func fullDiskErrors(system string) []syscall.Errno {
+	all := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}
+	if system == "windows" {
+		return append(all, 39, 112, 1295) // ERROR_HANDLE_DISK_FULL, ERROR_DISK_FULL, ERROR_DISK_QUOTA_EXCEEDED
+	}
+	return all
 }
 
 // shows is like errors.Is, but also compares the text, which is all that badger keeps of an error.

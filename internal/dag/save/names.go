@@ -11,10 +11,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // targetDir is a directory that a saver writes to. Disks differ in which names they refuse, and in
@@ -114,7 +115,7 @@ func (f *targetDir) create(stored string, put func(name string) error) (string, 
 	}
 
 	err := try(stored)
-	if err == nil || errors.Is(err, syscall.ENOSPC) {
+	if err == nil || pinset.IsOutOfSpace(err) {
 		return stored, err
 	}
 	if other := otherName(stored); try(other) == nil {

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 	"unicode/utf8"
 
@@ -175,7 +174,7 @@ func (s *saver) fail(e entry, err error) {
 		return
 	}
 	kind := pinset.KindOf(err)
-	if kind == pinset.KindUnavailable || kind == pinset.KindUnauthorised || errors.Is(err, syscall.ENOSPC) {
+	if kind == pinset.KindUnavailable || kind == pinset.KindUnauthorised || pinset.IsOutOfSpace(err) {
 		s.stop(err)
 		return
 	}

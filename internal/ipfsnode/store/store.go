@@ -439,7 +439,7 @@ func DiskError(dir string, err error) error {
 	switch {
 	case IsDiskError(err):
 		return err
-	case isAny(syscall.ENOSPC, syscall.EDQUOT):
+	case pinset.IsOutOfSpace(err):
 		return pinset.Errorf(pinset.KindUnavailable, "%w: %w", pinset.ErrDiskFull, err).
 			WithHint("free some disk space for %s", dir)
 	case isAny(syscall.EROFS, syscall.EIO, fs.ErrPermission):
