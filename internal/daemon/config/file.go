@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -191,6 +192,9 @@ func isReadOnly(path string) bool {
 	}
 
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil && runtime.GOOS == "windows" {
+		return errors.Is(err, os.ErrPermission) // otherwise, another program has locked it for now
+	}
 	return err != nil || f.Close() != nil
 }
 
@@ -198,10 +202,26 @@ func isReadOnly(path string) bool {
 func WriteFile(path string, text []byte) error {
 	target, _ := filepath.EvalSymlinks(path) // a new file has none
 	err := disk.WriteFile(cmp.Or(target, path), text)
+	if errors.Is(err, disk.ErrInUse) {
+		err = overwrite(path, text)
+	}
 	if errors.Is(err, syscall.EBUSY) { // the file is mounted by itself
 		return readOnlyError(path)
 	}
 	return pinset.Wrap(pinset.KindUnavailable, err, "write %s", path)
+}
+
+// overwrite changes a file in place, which Windows allows while an editor has it open. It does not
+// empty the file first, because an empty file is valid, and would reset all settings.
+func overwrite(path string, text []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(text); err == nil {
+		err = f.Truncate(int64(len(text)))
+	}
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 func readOnlyError(path string) error {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -48,10 +49,30 @@ func WriteStream(path string, write func(io.Writer) error) (err error) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if err = os.Rename(f.Name(), path); err != nil {
+	rename := func() error { return os.Rename(f.Name(), path) }
+	if err = retryWhileInUse(runtime.GOOS, rename); err != nil {
 		return err
 	}
 	return SyncDir(dir)
+}
+
+// ErrInUse means that Windows does not replace a file, probably because another program has it open.
+var ErrInUse = errors.New("another program may have the file open")
+
+// retryWhileInUse gives a reader, such as a virus scanner, about a second to close a file.
+func retryWhileInUse(system string, rename func() error) error {
+	const accessDenied, sharingViolation = syscall.Errno(5), syscall.Errno(32)
+	for pause := time.Millisecond; ; pause *= 2 {
+		err := rename()
+		inUse := errors.Is(err, accessDenied) || errors.Is(err, sharingViolation)
+		if system != "windows" || !inUse {
+			return err
+		}
+		if pause > time.Second {
+			return fmt.Errorf("%w: %w", ErrInUse, err)
+		}
+		time.Sleep(pause)
+	}
 }
 
 // SyncDir writes the entries of a directory to disk, so that created and renamed files

@@ -6,7 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestWriteFile(t *testing.T) {
@@ -47,5 +50,31 @@ func TestFree(t *testing.T) {
 	}
 	if _, err := Free(filepath.Join(dir, "missing")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("of a missing directory: %v", err)
+	}
+}
+
+func TestWindowsWaitsForAReader(t *testing.T) {
+	const denied = syscall.Errno(5)
+	for _, tc := range []struct {
+		system string
+		open   time.Duration
+		want   error
+	}{
+		{"windows", 500 * time.Millisecond, nil},
+		{"windows", time.Minute, ErrInUse},
+		{"linux", time.Millisecond, denied},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			err := retryWhileInUse(tc.system, func() error {
+				if time.Since(began) < tc.open {
+					return denied
+				}
+				return nil
+			})
+			if !errors.Is(err, tc.want) {
+				t.Errorf("%s, open for %v: %v, want %v", tc.system, tc.open, err, tc.want)
+			}
+		})
 	}
 }
