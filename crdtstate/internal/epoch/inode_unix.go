@@ -3,14 +3,15 @@
 package epoch
 
 import (
-	"io/fs"
+	"os"
 	"syscall"
 )
 
 // inodeOf returns a file's inode number, by which SeqFile recognises a restored backup.
-func inodeOf(info fs.FileInfo) uint64 {
-	if s, ok := info.Sys().(*syscall.Stat_t); ok {
-		return uint64(s.Ino) // convert Ino, because it has another type on some systems
+func inodeOf(path string) (uint64, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, err
 	}
-	return 0
+	return uint64(info.Sys().(*syscall.Stat_t).Ino), nil // convert Ino, because it has another type on some systems
 }

@@ -1,7 +1,19 @@
 package epoch
 
-import "io/fs"
+import (
+	"os"
+	"syscall"
+)
 
-// inodeOf returns 0, because a FileInfo on Windows has no inode number. So SeqFile does
-// not recognise restored backups there.
-func inodeOf(fs.FileInfo) uint64 { return 0 }
+// inodeOf returns the file index, which is what Windows has in place of an inode number.
+func inodeOf(path string) (uint64, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+
+	var info syscall.ByHandleFileInformation
+	err = syscall.GetFileInformationByHandle(syscall.Handle(f.Fd()), &info)
+	return uint64(info.FileIndexHigh)<<32 | uint64(info.FileIndexLow), err
+}

@@ -39,12 +39,11 @@ func OpenSeqFile(dir string) (f *SeqFile, seq uint64, moved bool, err error) {
 		}
 	}()
 
-	info, err := os.Stat(dir)
+	f.dirInode, err = inodeOf(dir)
 	if err != nil {
 		return f, 0, false, err
 	}
 
-	f.dirInode = inodeOf(info)
 	raw, err := os.ReadFile(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, 0, false, nil
@@ -52,7 +51,8 @@ func OpenSeqFile(dir string) (f *SeqFile, seq uint64, moved bool, err error) {
 	if err != nil {
 		return f, 0, false, err
 	}
-	if info, err = os.Stat(f.path); err != nil {
+	actual, err := inodeOf(f.path)
+	if err != nil {
 		return f, 0, false, err
 	}
 
@@ -60,7 +60,10 @@ func OpenSeqFile(dir string) (f *SeqFile, seq uint64, moved bool, err error) {
 	if n, err := fmt.Sscanf(string(raw), "pinfold mark 1 %d %d %d\n", &inode, &dirInode, &seq); err != nil || n != 3 || len(raw) != seqFileSize {
 		return f, 0, false, nil // a crash has interrupted the first write, so nothing was signed yet
 	}
-	return f, seq, inode != inodeOf(info) || dirInode != f.dirInode, nil
+	if inode == 0 && dirInode == 0 { // earlier versions stored no numbers on Windows
+		return f, seq, false, nil
+	}
+	return f, seq, inode != actual || dirInode != f.dirInode, nil
 }
 
 // Set writes the sequence number to the file without syncing it. A crash does no harm,
@@ -73,11 +76,11 @@ func (f *SeqFile) Set(seq uint64) error {
 		if err != nil {
 			return err
 		}
-		info, err := file.Stat()
+		inode, err := inodeOf(f.path)
 		if err != nil {
 			return errors.Join(err, file.Close())
 		}
-		f.file, f.inode = file, inodeOf(info)
+		f.file, f.inode = file, inode
 	}
 
 	_, err := f.file.WriteAt(fmt.Appendf(nil, seqFileFormat, f.inode, f.dirInode, seq), 0)

@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -51,5 +52,12 @@ func TestSeqFile(t *testing.T) {
 	}
 	if _, seq, moved := open(root); seq != 0 || moved {
 		t.Errorf("cut off: %d, moved %v", seq, moved)
+	}
+
+	if err := os.WriteFile(filepath.Join(root, "mark"), fmt.Appendf(nil, seqFileFormat, 0, 0, 5), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, seq, moved := open(root); seq != 5 || moved {
+		t.Errorf("without inode numbers: %d, moved %v", seq, moved)
 	}
 }
