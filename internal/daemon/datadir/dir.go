@@ -41,6 +41,7 @@ import (
 //	default           the ID of the cluster that commands use without --cluster
 //	up.lock           locked while `pinfold up` runs the peers
 //	service.lock      locked while the system's service is the program that runs them
+//	watcher.lock      on Windows, locked by the process that starts the service again after a failure
 type Dir string
 
 // Path returns the path of a file in the directory.
@@ -119,8 +120,8 @@ func (d Dir) Lock() (*flock.Flock, error) {
 	if err := d.RefuseNewer(); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
-		return nil, d.WriteError("make directory", err)
+	if err := d.create(); err != nil {
+		return nil, err
 	}
 
 	l := d.flock()
@@ -209,7 +210,7 @@ func (d Dir) checkPermissions() error {
 	}
 
 	switch {
-	case runtime.GOOS == "windows":
+	case runtime.GOOS == "windows": // see create
 	case lock.Mode().Perm()&0o077 != 0:
 		return pinset.Invalid("%s is on a file system without permissions and sockets, such as exFAT or FAT", d).
 			WithHint("store only the IPFS data on this disk, and pinfold's keys on another one: %s", pinset.DoConfigSet.With("ipfs.node", "embedded", "ipfs.path", d))

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gofrs/flock"
 
@@ -265,6 +267,21 @@ func (d Dir) LockService() (unlock func(), err error) {
 	return func() { _ = l.Unlock() }, nil
 }
 
+// IsWatched reports whether a process holds the lock of LockWatcher.
+func (d Dir) IsWatched() bool { return isLocked(d.Home().Path("watcher.lock")) }
+
+// LockWatcher makes sure that only one process starts the service again after a failure.
+func (d Dir) LockWatcher(ctx context.Context) (unlock func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // IsWatched takes the lock for a moment
+	defer cancel()
+
+	l := flock.New(d.Home().Path("watcher.lock"))
+	if _, err := l.TryLockContext(ctx, 10*time.Millisecond); err != nil {
+		return nil, d.Home().WriteError("lock", err)
+	}
+	return func() { _ = l.Unlock() }, nil
+}
+
 func isLocked(path string) bool {
 	l := flock.New(path, flock.SetFlag(os.O_RDONLY)) // root must not create the file in a user's directory
 	ok, err := l.TryRLock()
@@ -278,8 +295,8 @@ func (d Dir) LockHome() (unlock func(), err error) {
 	if err := home.CheckUser(); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(string(home), 0o700); err != nil {
-		return nil, home.WriteError("make directory", err)
+	if err := home.create(); err != nil {
+		return nil, err
 	}
 
 	l := flock.New(home.Path("up.lock"))
