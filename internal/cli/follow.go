@@ -151,7 +151,8 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	}
 
 	awaitPlace(c, running)
-	if err := askAboutEarlier(c, running, &r); err != nil {
+	shown, err := askAboutEarlier(c, running, &r)
+	if err != nil {
 		return err
 	}
 
@@ -176,7 +177,10 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		has += "\nit looks again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(pinset.Quote(s.Name)))
 	}
 	if s.Earlier != nil {
-		has += "\nits files are back in " + oneLine(r.Source) + "\n" + earlierOptions(s.Earlier)
+		has += broughtBack(c, s, r.Source)
+		if options := earlierOptions(s.Earlier); options != shown {
+			has += "\n" + options
+		}
 	} else if s.ReadsAll != "" {
 		has += "\n" + wrap(s.ReadsAll, 2)
 	}
@@ -204,18 +208,19 @@ func followAdd(c *cli.Context, running *client.Client) error {
 }
 
 // askAboutEarlier sets r.From, on a terminal, if the request brings back a folder of an earlier computer.
-func askAboutEarlier(c *cli.Context, running *client.Client, r *follow.SourceRequest) error {
+// It returns the options that it has shown.
+func askAboutEarlier(c *cli.Context, running *client.Client, r *follow.SourceRequest) (shown string, err error) {
 	if asker(c) == nil || c.Bool("yes") || r.From.Defined() {
-		return nil
+		return "", nil
 	}
 	sources, err := client.Get(c.Context, running, follow.List)
 	i := slices.IndexFunc(sources, r.Continues)
 	if i < 0 {
-		return err
+		return "", err
 	}
 	e := sources[i].Earlier
 	if e.Waits != "" || len(e.Versions) == 0 { // the peer refuses, or writes nothing
-		return nil
+		return "", nil
 	}
 
 	out := plain{W: c.App.ErrWriter}
@@ -227,14 +232,33 @@ func askAboutEarlier(c *cli.Context, running *client.Client, r *follow.SourceReq
 	for _, v := range e.Versions {
 		if asker(c)(fmt.Sprintf("Bring back %s (%s)?", v.Label(), pinset.FormatSize(v.Size))) {
 			r.From = v.CID
-			return nil
+			return earlierOptions(e), nil
 		}
 	}
-	return pinset.Errorf(pinset.KindRefused, "nothing has changed").WithHint("to follow the folder as a new item, choose another name with --name")
+	return "", pinset.Errorf(pinset.KindRefused, "nothing has changed").WithHint("to follow the folder as a new item, choose another name with --name")
 }
 
 func earlierOptions(e *follow.Earlier) string {
-	return strings.TrimSpace(e.Warning + "\nits options: " + oneLine(cmp.Or(e.Options, "the defaults")))
+	return strings.TrimSpace(e.Warning+"\nits options: "+oneLine(cmp.Or(e.Options, "the defaults"))) +
+		"\npatterns of --ignore do not carry over; if it had any, give them again"
+}
+
+// broughtBack returns the lines that say what a folder has got.
+func broughtBack(c *cli.Context, s follow.Source, path string) string {
+	e := s.Earlier
+	if e.Fetched.IsZero() {
+		return "\nthe cluster had no version to bring back"
+	}
+	text := "\nits files are back in " + oneLine(path) + ", from the version of " + e.Fetched.Local().Format(follow.DateLayout)
+	if len(e.Differing) == 0 {
+		return text
+	}
+
+	text += "\nthese were there already with other content, and were not overwritten:"
+	for _, name := range e.Differing {
+		text += "\n  " + oneLine(name)
+	}
+	return text + "\n" + advise(c, "that version stays until you accept them: %s", pinset.DoFollowSyncForce.With(pinset.Quote(s.Name)))
 }
 
 func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {

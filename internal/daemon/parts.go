@@ -344,6 +344,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), Reserve: d.cfg.Tracker.Reserve,
 		State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Reported: d.status.ReportedCopies, Answer: status.Answers{Reporter: d.status}.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
+		Removed:       d.history.Removed,
 		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
 	})
 	if err != nil {

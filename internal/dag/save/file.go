@@ -17,6 +17,9 @@ import (
 func (s *saver) saveFile(e *entry) error {
 	name, old := e.dir.claim(e.name)
 	if s.leavesAlone(old) {
+		if isRight, _ := s.isSaved(*e, name, old); !isRight { // a file that cannot be compared may differ
+			s.noteDiffering(*e)
+		}
 		return nil
 	}
 	if e.isCAR && old != nil {

@@ -74,6 +74,8 @@ type Result struct {
 	Renamed  []Renamed
 	Inexact  int // number of entries that lack their time or permissions
 	Links    int // number of symbolic links that a bag only lists
+
+	Differing []string // paths of the files with other content that Options.OnlyLacking has kept
 }
 
 // Problem is a file or directory that could not be saved.
@@ -158,6 +160,7 @@ func (s *saver) result(to string) (Result, error) {
 		_ = s.bar.Clear()
 	}
 	s.Result.Path = to
+	slices.Sort(s.Differing)
 	slices.SortFunc(s.Problems, func(a, b Problem) int { return cmp.Compare(a.Path, b.Path) })
 	slices.SortFunc(s.Renamed, func(a, b Renamed) int { return cmp.Compare(a.Path, b.Path) })
 	if err := context.Cause(s.ctx); err != nil {
@@ -293,6 +296,9 @@ func (s *saver) saveLink(e *entry) error {
 	target := string(e.Target)
 	name, st := e.dir.claim(e.name)
 	if s.leavesAlone(st) {
+		if old, _ := e.dir.Readlink(name); old != target {
+			s.noteDiffering(*e)
+		}
 		return nil
 	}
 
@@ -330,9 +336,15 @@ var (
 	errOtherKind = errors.New("another kind of file has this name; move it away")
 )
 
-// leavesAlone reports whether an existing entry stands for a file or link without a comparison. old can be nil.
+// leavesAlone reports whether an existing entry stands for a file or link, whatever it contains. old can be nil.
 func (s *saver) leavesAlone(old fs.FileInfo) bool {
 	return s.OnlyLacking && old != nil && old.Mode().Type()&^fs.ModeSymlink == 0
+}
+
+func (s *saver) noteDiffering(e entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Differing = append(s.Differing, e.path())
 }
 
 // checkReplace returns an error unless an existing entry may be replaced by a file or link.

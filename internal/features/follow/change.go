@@ -55,10 +55,11 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	if err != nil {
 		return Source{}, err
 	}
+	force := r.Force && !s.at.Fetched.Root.Defined() // nobody has seen yet which files differ
 	if r.Once {
-		err = s.pass(ctx, r.Force)
+		err = s.pass(ctx, force)
 	} else {
-		err = s.start(ctx, r.Force)
+		err = s.start(ctx, force)
 	}
 	if err != nil {
 		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
@@ -159,7 +160,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	switch isSame := def.Peer == s.def.Peer && other.at.Path == s.at.Path; {
 	case other.isOthers() && def.Source != s.def.Source: // stopping it would not free the name
 		return taken.WithHint("choose another name with --name")
-	case other.isOthers() && other.abandoned() == "":
+	case other.isOthers() && other.abandoned() == "", other.waitsFor() != "":
 		return taken.WithHint("choose another name with --name\n%s", other.takeOverAdvice())
 	case exists && (def.Source != s.def.Source || !isSame && other.abandoned() == ""):
 		return taken.WithHint("choose another name with --name, or first run: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)))

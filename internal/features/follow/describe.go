@@ -69,6 +69,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		d.Earlier = s.describeEarlier(ctx, pins)
 	}
 
+	d.WaitsFor = s.waitsFor()
 	d.Omitted = s.omitted()
 	d.Renews = s.def.Renews
 	d.OnRequest = s.def.Every == Never
@@ -168,6 +169,10 @@ func (s source) reviveAdvice() pinset.Todo {
 	if s.def.kind() == KindName {
 		return pinset.Advise("%s", remove)
 	}
+	if id := s.waitsFor(); id != "" {
+		return pinset.Advise("ask %s to do that; the list of problems on that computer says how", s.members.NameOf(id))
+	}
+
 	advice := pinset.Advise("run %q on the computer that has the source", s.addAgain())
 	if s.mayContinue() {
 		advice = pinset.Advise("bring its files back, and go on with it: %s", pinset.DoFollowAdd.With("FOLDER", "--name", pinset.Quote(s.name)))
@@ -198,12 +203,12 @@ func (s source) takeOverAdvice() pinset.Todo {
 		first = pinset.Advise("ask an admin to run: %s", stop.Elsewhere())
 	}
 	return pinset.Advise("To take the source over from %s, %s\nIts versions stay. Then add it here, and repeat options such as --ignore or --chunker if it had any: %s",
-		s.members.NameOf(s.def.Peer), first, s.addAgain())
+		s.members.NameOf(cmp.Or(s.waitsFor(), s.def.Peer)), first, s.addAgain())
 }
 
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) []health.Finding {
-	return slices.DeleteFunc(s.findings(ctx), func(f health.Finding) bool { return f.Kind == kindShrunk })
+	return slices.DeleteFunc(s.findings(ctx), func(f health.Finding) bool { return f.Kind == kindShrunk || f.Kind == kindDiffering })
 }
 
 // findings is like problems. It also has the note about a source that has shrunk, which does not change its state.
@@ -251,8 +256,16 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 	if !s.isWatchedHere() {
 		seen.delay = Delay{}
 	}
-	for _, f := range s.currentSurplus(ctx).Findings(s.acceptance(), seen.delay, s.members.Now()) {
-		add(f)
+	note, differs := s.differingNote(ctx)
+	if differs {
+		add(note)
+	}
+	surplus := s.currentSurplus(ctx)
+	isExplained := differs && surplus.shrunk.Files == 1 && !surplus.Marks.IsShort()
+	for _, f := range surplus.Findings(s.acceptance(), seen.delay, s.members.Now()) {
+		if f.Kind != kindShrunk || !isExplained {
+			add(f)
+		}
 	}
 
 	if detail, advice := s.describeOmitted(ctx); detail != "" {

@@ -9,15 +9,20 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,6 +39,10 @@ type Earlier struct {
 
 	Versions []SourceVersion `json:"versions,omitempty"` // those to fetch from, the best first
 	Doubt    string          `json:"doubt,omitempty"`    // why a person must choose the version
+
+	// These are set when the files are back.
+	Fetched   time.Time `json:"fetched,omitzero"`    // date of their version
+	Differing []string  `json:"differing,omitempty"` // files that the folder had already, with other content
 
 	pinset.Todo // ends the wait
 }
@@ -70,6 +79,23 @@ func (s source) isEarlier() (is bool, waits error) {
 func (s source) mayContinue() bool {
 	is, waits := s.isEarlier()
 	return is && waits == nil
+}
+
+// waitsFor returns the new computer of the former member that had the source, unless that is this peer.
+// Otherwise it returns "".
+func (s source) waitsFor() peer.ID {
+	if s.def.Peer == "" || s.members.IsMember(s.def.Peer) {
+		return ""
+	}
+
+	a := s.members.Authority()
+	later := slices.DeleteFunc(membership.Computers(a, s.def.Peer), func(id peer.ID) bool {
+		return !a.IsMember(id) || a.JoinHeight(id) < a.JoinHeight(s.def.Peer)
+	})
+	if len(later) == 0 || slices.Contains(later, s.members.ID()) {
+		return ""
+	}
+	return later[0]
 }
 
 // isByUser reports whether this computer or an earlier one has written the value of a key.
@@ -125,6 +151,9 @@ func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Ear
 	if !s.isByUser(ctx, offered[0].Key()) { // any writer could otherwise put files on this disk unasked
 		e.Doubt = "another member may have made or changed the newest version"
 	}
+	if removed := s.newestRemoved(ctx); removed.Number > offered[0].Number {
+		e.Doubt = "a newer version, of " + removed.Created.Local().Format(DateLayout) + ", was removed, and may still be in the trash"
+	}
 	held := slices.DeleteFunc(slices.Clone(versions[:len(versions)-1]), func(v pinset.Pin) bool { return !IsHeldByGuard(v) })
 	if len(held) > 0 {
 		e.Doubt = "the folder has lost much at once, so the newest version may be damaged"
@@ -135,10 +164,23 @@ func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Ear
 	return e
 }
 
+// newestRemoved returns the newest version whose removal this peer remembers, or the zero pin.
+func (s source) newestRemoved(ctx context.Context) (newest pinset.Pin) {
+	for r, err := range s.cfg.Removed(ctx, history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: s.owner(), Owned: true}}) {
+		if err == nil && !r.Pin.IsPlaceholder() && r.Pin.Number > newest.Number {
+			newest = r.Pin
+		}
+	}
+	return newest
+}
+
 func (e *Earlier) showOptions(d Definition) {
 	e.Keeps = d.retention().String()
 	e.Options = strings.TrimSpace(d.keepOptions() + d.timeOptions() + d.pinOptions() + d.Format.options())
 }
+
+// DateLayout shows the date of a version.
+const DateLayout = "2 Jan 2006, 15:04"
 
 // Label says what one of Earlier.Versions is, for a person who chooses.
 func (v SourceVersion) Label() string {
@@ -148,7 +190,7 @@ func (v SourceVersion) Label() string {
 	} else if v.Held != "" {
 		what = "a version from the time of the loss"
 	}
-	return what + ", of " + v.Created.Local().Format("2 Jan 2006, 15:04")
+	return what + ", of " + v.Created.Local().Format(DateLayout)
 }
 
 // oldOptions returns the definition if the user has written it, and otherwise the defaults.
@@ -209,18 +251,25 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 		return next, e, nil
 	}
 
-	root, err := e.choose(r.From, versions)
+	version, err := e.choose(r.From, versions)
 	if err != nil {
 		return next, nil, err
 	}
-	hasHidden, err := next.fetchLacking(ctx, root)
+	root := version.CID
+	differing, hasHidden, err := next.fetchLacking(ctx, root)
 	if err == nil {
 		err = next.checkNameIsFree(ctx) // hours can have passed
+	}
+	if err == nil && len(differing) > 0 {
+		next.at.Fetched = fetched{root, listFiles(differing)}
+		err = s.holdFetched(ctx, version)
 	}
 	if err != nil {
 		return next, nil, err
 	}
 
+	e.Fetched = version.Created
+	e.Differing = differing
 	next.at.CIDVersion = cmp.Or(next.at.CIDVersion, new(int(root.Version()))) // the IPFS node can have another default
 	next.at.Hidden = next.at.Hidden || hasHidden
 	if next.at.Hidden {
@@ -229,13 +278,50 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	return next, e, nil
 }
 
-// choose returns the version to fetch from. asked can be undefined.
-func (e *Earlier) choose(asked cid.Cid, versions []pinset.Pin) (cid.Cid, error) {
-	if i := slices.IndexFunc(versions, func(v pinset.Pin) bool { return isRoot(v, asked) }); i >= 0 {
-		return versions[i].CID, nil
+// fetched is a version that was brought back into a folder which had some of its files with other content.
+type fetched struct {
+	Root  cid.Cid `json:"root"`
+	Files string  `json:"files"` // names them, for people
+}
+
+func listFiles(names []string) string {
+	const shown = 10
+	var quoted []string
+	for _, name := range names[:min(len(names), shown)] {
+		quoted = append(quoted, strconv.Quote(name))
 	}
+	if len(names) > shown {
+		quoted = append(quoted, strconv.Itoa(len(names)-shown)+" more")
+	}
+	return english.WordSeries(quoted, "and")
+}
+
+// holdFetched keeps a version until the folder has all its files, or a person accepts the loss.
+// The files may just have been edited, so the hold is that of a mark, which raises no alarm.
+func (s source) holdFetched(ctx context.Context, v pinset.Pin) error {
+	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{v}, func(_ int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
+		current.ExpireAt = time.Time{}
+		return withHold(current, HasShrunk), exists && !isHeld(current)
+	})
+}
+
+// differingNote names the files that were not brought back, as long as their version is held.
+func (s source) differingNote(ctx context.Context) (_ health.Finding, ok bool) {
+	if !s.at.Fetched.Root.Defined() {
+		return health.Finding{}, false
+	}
+	v, err := s.cfg.State.Pin(ctx, s.at.Fetched.Root, s.owner())
+	args := health.Args{"source": s.name, "files": s.at.Fetched.Files, "date": v.Created.Local().Format(DateLayout), "cid": v.CID.String()}
+	return kindDiffering.Found(args), err == nil && isHeld(v)
+}
+
+// choose returns the version to fetch from. asked can be undefined.
+func (e *Earlier) choose(asked cid.Cid, versions []pinset.Pin) (pinset.Pin, error) {
 	if !asked.Defined() && e.Doubt == "" {
-		return e.Versions[0].CID, nil
+		asked = e.Versions[0].CID
+	}
+	if i := slices.IndexFunc(versions, func(v pinset.Pin) bool { return isRoot(v, asked) }); i >= 0 {
+		return versions[i], nil
 	}
 
 	why := e.Doubt
@@ -246,42 +332,52 @@ func (e *Earlier) choose(asked cid.Cid, versions []pinset.Pin) (cid.Cid, error) 
 	for _, v := range e.Versions {
 		choices = append(choices, "for "+v.Label()+", add --from "+v.CID.String())
 	}
-	return cid.Undef, pinset.Errorf(pinset.KindConflict, "choose which files to bring back: %s", why).WithHint("%s", strings.Join(choices, "\n"))
+	return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "choose which files to bring back: %s", why).WithHint("%s", strings.Join(choices, "\n"))
 }
 
 // fetchLacking saves the entries of a version that the folder lacks, and fails unless it then has all.
-// It reports whether the version has hidden entries.
-func (s source) fetchLacking(ctx context.Context, root cid.Cid) (hasHidden bool, err error) {
+// It returns the files that the folder has with other content, and whether the version has hidden entries.
+func (s source) fetchLacking(ctx context.Context, root cid.Cid) (differing []string, hasHidden bool, err error) {
 	if _, err := os.Stat(filepath.Dir(s.at.Path)); err != nil {
-		return false, pinset.NotFound("cannot find the folder %s", filepath.Dir(s.at.Path)).WithHint(mountHint)
+		return nil, false, pinset.NotFound("cannot find the folder %s", filepath.Dir(s.at.Path)).WithHint(mountHint)
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	version := &hiddenFinder{Source: save.FromDAG(s.cfg.Reader(ctx, root))}
-	hint := pinset.Advise("try again when the other members are online, or the cause is gone. What has arrived stays\n"+
-		"To go on without the rest, first stop following it, and then follow it under the same name: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)))
 	top, err := version.Stat(ctx, root.String())
 	switch {
 	case errors.Is(err, pinset.ErrMissing):
-		return false, pinset.NotFound("no member that is online has the files of %q", s.name).WithHint("%s", hint)
+		return nil, false, pinset.NotFound("no member that is online has the files of %q", s.name).WithHint("%s", s.retryAdvice(true))
 	case err != nil:
-		return false, err
+		return nil, false, err
 	case !top.Dir:
-		return false, pinset.Invalid("that version is not a folder").WithHint("choose another one with --from")
+		return nil, false, pinset.Invalid("that version is not a folder").WithHint("choose another one with --from")
 	}
 
 	result, err := save.One(ctx, version, root.String(), s.at.Path, save.Options{IntoExisting: true, OnlyLacking: true})
+	for _, path := range result.Differing {
+		differing = append(differing, strings.TrimPrefix(filepath.Clean(path), s.at.Path+string(filepath.Separator)))
+	}
 	if err != nil || len(result.Problems) == 0 {
-		return version.found.Load(), err
+		return differing, version.found.Load(), err
 	}
 
 	first := result.Problems[0]
 	if first.IsLost() {
 		first.Reason = "no member that is online has it"
 	}
-	return false, pinset.Errorf(pinset.KindConflict, "%s did not come back, so the folder is not followed yet; the first is %q: %s",
-		english.Plural(len(result.Problems), "file or folder", "files or folders"), first.Path, first.Reason).WithHint("%s", hint)
+	return nil, false, pinset.Errorf(pinset.KindConflict, "%s did not come back, so the folder is not followed yet; the first is %q: %s",
+		english.Plural(len(result.Problems), "file or folder", "files or folders"), first.Path, first.Reason).WithHint("%s", s.retryAdvice(first.IsLost()))
+}
+
+// retryAdvice says what to do about files that did not come back. isMissing says that no member has sent them.
+func (s source) retryAdvice(isMissing bool) pinset.Todo {
+	if isMissing && len(s.members.Offline()) > 0 {
+		return pinset.Advise("try again when the other members are online. What has arrived stays")
+	}
+	return pinset.Advise("try again when the cause is gone. What has arrived stays\n"+
+		"To go on without the rest, first stop following it, and then follow it under the same name: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)))
 }
 
 // hiddenFinder notes whether a listed name begins with a dot.

@@ -2,9 +2,11 @@ package follow
 
 import (
 	"context"
+	"iter"
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -183,4 +186,57 @@ func TestFolderWithItsMembersNameGoesOn(t *testing.T) {
 		t.Errorf("got the name %q, want %q", got.Name, before.Name)
 	}
 	d.expectFile("a", "his photo")
+}
+
+func TestVersionWithDifferingFilesStaysUntilAccepted(t *testing.T) {
+	d := newDeadLaptop(t)
+	d.write(d.path, "a", "a long phot0")
+	d.write(d.path, "sub/.notes", "who is who")
+	got := memberstest.Value(d.AddSource(d.ctx, SourceRequest{Source: d.path, Keep: 1, Force: true})).Earlier
+	if !slices.Equal(got.Differing, []string{"a"}) || !got.Fetched.Equal(d.version.Created) {
+		t.Errorf("got %+v", got)
+	}
+
+	d.sync("Photos")
+	if found := d.Health(); len(found) != 1 || found[0].Kind != kindDiffering || !isHeld(d.versions()[0]) {
+		t.Errorf("want a hold and one note, got %+v", found)
+	}
+	memberstest.Value(d.SyncSource(d.ctx, SyncQuery{Name: "Photos", Force: true}))
+	if found := d.Health(); len(found) > 0 || isHeld(d.versions()[0]) {
+		t.Errorf("the hold has not ended: %+v", found)
+	}
+}
+
+func TestRemovedNewerVersionNeedsAChoice(t *testing.T) {
+	d := newDeadLaptop(t)
+	d.write(d.oldDir, "b", "a newer photo")
+	newest := d.old.sync("Photos").Versions[0]
+	removed, _, err := d.rig.Peers[2].Cluster.Unpin(d.ctx, pinset.Removal{CID: newest.CID, Owner: d.version.Owner, Force: true})
+	memberstest.Must(t, 0, err)
+	d.cfg.Removed = func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error] { // the rig has no log
+		return func(yield func(history.Removed, error) bool) { yield(history.Removed{Pin: removed}, nil) }
+	}
+	d.expectRefusal("was removed")
+}
+
+func TestSourceBelongsToTheNewComputer(t *testing.T) {
+	r := clustertest.New(t, 4)
+	r.GiveRole(1, identity.RoleWriter)
+	r.GiveRole(3, identity.RoleWriter)
+	newMember(t, r.Peers[1]).add(newFolder(t, "her photo"))
+	admin, writer := newMember(t, r.Peers[0]), newMember(t, r.Peers[3])
+	r.GiveRole(2, identity.RoleWriter)
+	r.Rewrite(2, func(record *identity.Record) { record.Replaces = r.IDs.ID(1) })
+	memberstest.Value(admin.members.Change(admin.ctx, members.Change{Action: members.Evict, Member: r.IDs.ID(1)}))
+
+	if f := admin.Health()[0]; !strings.Contains(f.Detail, "has not brought it back") || strings.Contains(f.Advice, "follow") {
+		t.Fatalf("got %+v", f)
+	}
+	if _, err := writer.AddSource(writer.ctx, SourceRequest{Source: newFolder(t, "his photo"), Name: "Photos"}); err == nil {
+		t.Error("a writer has taken it over")
+	}
+	if writer.RemoveSource(writer.ctx, RemoveQuery{Name: "Photos"}) == nil {
+		t.Error("a writer has stopped it")
+	}
+	memberstest.Must(t, 0, admin.RemoveSource(admin.ctx, RemoveQuery{Name: "Photos"}))
 }

@@ -86,7 +86,8 @@ type Source struct {
 
 	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
 
-	Earlier *Earlier `json:"earlier,omitempty"` // set if adding the folder here brings its files back, and in the answer to that
+	Earlier  *Earlier `json:"earlier,omitempty"`   // set if adding the folder here brings its files back, and in the answer to that
+	WaitsFor peer.ID  `json:"waits_for,omitempty"` // the new computer of another member, which has yet to go on with the source
 
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
 

@@ -35,6 +35,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -67,6 +68,8 @@ type Config struct {
 	Room func(isVersion bool) uint64
 	// Reader reads a DAG from the members; see package fetch.
 	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
+	// Removed yields the pins that can be restored; see package history.
+	Removed func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error]
 	// EndStaleLinks ends the share links that an earlier item with the same key has left; see package gateway.
 	EndStaleLinks func(ctx context.Context, key pinset.ItemKey) error
 }

@@ -281,7 +281,7 @@ type member struct {
 func newMember(t *testing.T, p *clustertest.Peer) member {
 	f := memberstest.Value(New(p.Members, Config{
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
-		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node,
+		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node, Removed: p.History.Removed,
 		Reader:    func(ctx context.Context, _ cid.Cid) ipld.DAGService { return p.Node.Reader(ctx) },
 		Room:      func(bool) uint64 { return 1 << 40 },
 		PlanSplit: func(pinset.Pin, uint64, bool) (bool, error) { return false, nil },

@@ -39,6 +39,7 @@ type location struct {
 	Place pinset.Place  `json:"place,omitempty"` // of the versions, if it is not the usual one
 	Item  pinset.ItemID `json:"item,omitempty"`  // that `pinfold add` had made of the folder before
 
+	Fetched  fetched `json:"fetched,omitzero"`
 	Unpinned cid.Cid `json:"unpinned,omitzero"` // set if the user has removed the source with its pins; the newest of them
 }
 

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -104,10 +105,11 @@ func (s source) isOthers() bool {
 
 // checkMayStop returns an error unless this member may stop the source.
 func (s source) checkMayStop() error {
-	if !s.isOthers() || s.members.Authority().Role(s.members.ID()) == identity.RoleAdmin {
+	isOthers := s.isOthers() || s.waitsFor() != ""
+	if !isOthers || s.members.Authority().Role(s.members.ID()) == identity.RoleAdmin {
 		return nil
 	}
-	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(s.def.Peer)).
+	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(cmp.Or(s.waitsFor(), s.def.Peer))).
 		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)).Elsewhere())
 }
 

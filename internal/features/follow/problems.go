@@ -95,6 +95,13 @@ var (
 	})
 	kindShrunk = kindShrunkCostly.Milder(health.Note, "a source has shrunk, so nothing of it expires")
 
+	kindDiffering = health.Declare(health.Kind{
+		Code: "source-shrunk", Severity: health.Note,
+		Title:  `some files of source "{source}" differ from those of your earlier computer`,
+		Detail: "the folder already had {files}, with other content. The version of {date} stays until you accept that",
+		Cure:   pinset.Advise("to get the earlier files: %s\nIf those in the folder are right: %s", pinset.DoGet.With("{cid}"), pinset.DoFollowSyncForce.With("{source}")),
+	})
+
 	kindsOmitted = map[folder.Reason]*health.Kind{
 		folder.Hidden:  omits(folder.Hidden, "hidden files"),
 		folder.Link:    omits(folder.Link, "the targets of symbolic links"),

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -77,6 +78,9 @@ func newFollowed(t *testing.T, kind string, percent uint64) *followed {
 // restart replaces the watcher by one that knows only what is stored.
 func (f *followed) restart() {
 	follower := memberstest.Value(New(f.peer.Members, Config{
+		Removed: func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error] {
+			return func(func(history.Removed, error) bool) {}
+		},
 		Dir: f.dir, State: f.peer.State, Pins: f.peer.Cluster, Node: f,
 		Status: func(ctx context.Context, k cid.Cid, _ bool) (pinset.Summary, error) { return f.status(ctx, k) }, Reported: f.status,
 		Answer: func(context.Context, cid.Cid, bool) (pinset.Summary, error) {

@@ -56,6 +56,8 @@ func (s source) abandoned() string {
 		return "an isolated cluster looks up no names"
 	case kind == KindName:
 		return ""
+	case s.waitsFor() != "":
+		return s.members.NameOf(s.waitsFor()) + " has not brought it back to the new computer yet"
 	case !s.members.IsMember(s.def.Peer):
 		return "the computer that watched it is not a member"
 	case s.def.StoppedBy != "":

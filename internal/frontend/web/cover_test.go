@@ -147,7 +147,7 @@ func TestDeletedPhotosHaveThumbnails(t *testing.T) {
 func afterDeadLaptop() *archive {
 	a := harbourStreet()
 	a.sources = []follow.Source{{Name: "Photos", Kind: follow.KindFolder, State: follow.StateInactive, Versions: []follow.SourceVersion{{CID: a.items[0].Pin.CID, Created: time.Now()}}}}
-	a.findings = []health.Finding{{Code: "source-inactive", Severity: health.Warning, Title: `source "Photos" is no longer saved`}}
+	a.findings = []health.Finding{{Code: "source-inactive", Subject: "Photos", Severity: health.Warning, Title: `source "Photos" is no longer saved`}}
 	return a
 }
 
@@ -169,6 +169,9 @@ func TestOnlyTheNewComputerIsOfferedToBringFilesBack(t *testing.T) {
 			if _, page := get(path); strings.Contains(page, form) != (row.earlier != nil) {
 				t.Errorf("%s: %s has the wrong offer:\n%s", name, path, page)
 			}
+		}
+		if _, page := get("/"); strings.Contains(page, "is no longer saved") != (row.earlier == nil) {
+			t.Errorf("%s: want either the button or the problem with its command:\n%s", name, page)
 		}
 		if _, page := get(form); !strings.Contains(page, row.says) {
 			t.Errorf("%s: want %q in:\n%s", name, row.says, page)

@@ -26,6 +26,8 @@ type inactiveFolder struct {
 
 	isOwn    bool // whether this browser can go on with it, because it is that of an earlier computer
 	isComing bool // whether its files are being brought back
+
+	allOwn []string // names of all folders with which this browser can go on
 }
 
 // inactiveFolder returns the first such folder that has a version, or nil. It also returns nil after
@@ -52,7 +54,23 @@ func (s *Server) inactiveFolder(ctx context.Context, v *view) *inactiveFolder {
 		return nil
 	}
 	isComing := slices.ContainsFunc(v.FirstPasses, func(p firstPass) bool { return p.Earlier == source.Name && p.Err == nil })
-	return &inactiveFolder{source.Name, item, v.mayBringBack(source), isComing}
+	f := &inactiveFolder{name: source.Name, item: item, isOwn: v.mayBringBack(source), isComing: isComing}
+	for _, other := range sources {
+		if v.mayBringBack(other) {
+			f.allOwn = append(f.allOwn, other.Name)
+		}
+	}
+	return f
+}
+
+// withoutOffered leaves out the folders that this browser can bring back, if the answer offers that.
+// It offers one after the other.
+func (s *Server) withoutOffered(ctx context.Context, v *view, problems []health.Finding) []health.Finding {
+	offered := s.inactiveFolder(ctx, v)
+	if offered == nil || !offered.isOwn || !isReadable(&offered.item) {
+		return problems
+	}
+	return slices.DeleteFunc(problems, func(f health.Finding) bool { return isInactiveSource(f) && slices.Contains(offered.allOwn, f.Subject) })
 }
 
 func isInactiveSource(f health.Finding) bool {

@@ -89,6 +89,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	d.Request = trashRequest(v.Findings)
 	d.Unlisted = v.unlistedData()
 	d.addProblems(o)
+	d.Problems = s.withoutOffered(r.Context(), v, d.Problems)
 	if d.Plots, err = s.plots(r, o, v.Now); err != nil {
 		return "", err
 	}
