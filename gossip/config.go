@@ -32,14 +32,17 @@ type Config struct {
 
 	MDNS    bool // find members on the local network with mDNS
 	PortMap bool // ask the router to forward a port (UPnP or NAT-PMP)
-	Relay   bool // relay connections for other members if this peer is reachable, and use other members as relays
+	Relay   bool // relay connections for other members, and use them as relays
+
+	RefusesToRelay bool // with Relay: only use relays
 
 	Relays       []peer.AddrInfo    // relays without a data limit; see RunRelay
 	RelaySecrets map[peer.ID]string // the secret of each of the Relays
 
-	// Relayed counts data that this peer relays for other members. It returns false if the
+	// Relayed counts data that this peer relays for other members, and waits as its rates demand.
+	// It returns false if the
 	// traffic limits allow no more. If it is nil, there is no limit.
-	Relayed func(bytes uint64) bool
+	Relayed func(ctx context.Context, bytes uint64) bool
 
 	// Public contains nodes of the public IPFS network. Through this network, members
 	// behind routers connect, and members with new addresses find each other. If it is nil,
@@ -75,7 +78,7 @@ func (c Config) withDefaults() Config {
 		c.Clock = time.Now
 	}
 	if c.Relayed == nil {
-		c.Relayed = func(uint64) bool { return true }
+		c.Relayed = func(context.Context, uint64) bool { return true }
 	}
 	if c.NewHost == nil {
 		c.NewHost = newLibp2pHost

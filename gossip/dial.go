@@ -40,11 +40,14 @@ const (
 func (n *Network) dialMembers(ctx context.Context) {
 	for _, p := range n.peers.startDials(time.Now(), n.peersToDial(), n.missingConnections()) {
 		n.spawn(func() {
-			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			limited, cancel := context.WithTimeout(ctx, dialTimeout)
 			defer cancel()
-			err := n.dial(ctx, p)
+			err := n.dial(limited, p)
+			if err != nil && n.gater.Status(p) == memberPeer && n.dialLastResort(ctx, p) {
+				err = nil
+			}
 			if err == nil && n.gater.Status(p) != memberPeer {
-				if err = n.showRecord(ctx, p); err == nil {
+				if err = n.showRecord(limited, p); err == nil {
 					err = errors.New("the dialed member was evicted from the cluster")
 				}
 			}
@@ -199,6 +202,7 @@ func (n *Network) closeRelayed() {
 			})
 		})
 		if !busy {
+			n.host.Peerstore().AddAddr(s.ID, circuitThrough(s.Relay), dialTimeout) // a last resort is then back at once
 			_ = n.host.Network().ClosePeer(s.ID)
 		}
 	}
@@ -347,7 +351,7 @@ func (n *Network) connected() []peer.ID {
 	return out
 }
 
-// relays returns at most num relays: connected members and the relays in the
+// relays returns at most num relays: connected public members and the relays in the
 // configuration. If there are none, it returns public IPFS nodes. A peer that expects strangers
 // leaves out the members, because they refuse strangers; reserveAtMembers still uses them.
 func (n *Network) relays(ctx context.Context, num int) []peer.AddrInfo {
@@ -355,7 +359,7 @@ func (n *Network) relays(ctx context.Context, num int) []peer.AddrInfo {
 		return nil // libp2p calls this function for the first time before New has stored the host
 	}
 	var out []peer.AddrInfo
-	for _, c := range n.relayingMembers() {
+	for _, c := range n.publicMembers() {
 		if n.visited.Load() == 0 || n.public == nil {
 			out = append(out, peer.AddrInfo{ID: c.RemotePeer(), Addrs: n.addrsOf(c.RemotePeer())})
 		}

@@ -25,7 +25,6 @@ import (
 	rcmgr "github.com/libp2p/go-libp2p/p2p/host/resource-manager"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
-	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/libp2p/go-libp2p/p2p/protocol/holepunch"
 	"github.com/libp2p/go-libp2p/p2p/security/noise"
 	tls "github.com/libp2p/go-libp2p/p2p/security/tls"
@@ -68,7 +67,7 @@ func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySou
 	}
 
 	opts = append(opts, transportOptions()...)
-	opts = append(opts, relayOptions(cfg, gater, relays, r)...)
+	opts = append(opts, relayOptions(cfg, relays, r)...)
 	h, err := cfg.NewHost(opts...)
 	if err != nil {
 		return nil, fmt.Errorf("create host: %w", err)
@@ -93,7 +92,7 @@ func dialableAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
 }
 
 // assumeReachability sets what libp2p believes until other nodes have tested it, which takes at
-// least 17 seconds. A private host looks for relays, and a public host acts as one.
+// least 17 seconds. A private host looks for relays, and a public host announces itself as one.
 func assumeReachability(h host.Host, r network.Reachability) error {
 	reachability, err := h.EventBus().Emitter(new(event.EvtLocalReachabilityChanged), eventbus.Stateful)
 	if err != nil {
@@ -167,11 +166,10 @@ func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) {
 // relaySource is a function that returns up to n peers that this peer can use as relays.
 type relaySource func(ctx context.Context, n int) []peer.AddrInfo
 
-func relayOptions(cfg Config, gater *gater, relays relaySource, r *natInfo) []libp2p.Option {
+func relayOptions(cfg Config, relays relaySource, r *natInfo) []libp2p.Option {
 	if !cfg.Relay {
 		return []libp2p.Option{libp2p.DisableRelay()}
 	}
-	limit := relayLimit{gater, cfg.Relayed}
 	source := func(ctx context.Context, num int) <-chan peer.AddrInfo {
 		found := relays(ctx, num)
 		out := make(chan peer.AddrInfo, len(found))
@@ -184,7 +182,6 @@ func relayOptions(cfg Config, gater *gater, relays relaySource, r *natInfo) []li
 
 	return []libp2p.Option{
 		libp2p.EnableRelay(),
-		libp2p.EnableRelayService(relay.WithResources(relayResources()), relay.WithInfiniteLimits(), relay.WithACL(limit), relay.WithMetricsTracer(limit)),
 		libp2p.EnableAutoRelayWithPeerSource(source, autorelay.WithMinCandidates(1), autorelay.WithNumRelays(2),
 			autorelay.WithBootDelay(0), autorelay.WithMinInterval(5*time.Second), autorelay.WithBackoff(2*time.Minute)),
 		libp2p.EnableNATService(),

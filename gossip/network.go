@@ -40,6 +40,7 @@ type Network struct {
 	host    host.Host
 	hasHost atomic.Bool
 	traffic trafficCounter
+	relayed atomic.Uint64 // bytes that this peer has relayed for other members
 	gater   *gater
 	peers   *peerTable
 	public  *publicNetwork // nil if this peer does not use the public IPFS network
@@ -212,7 +213,7 @@ func (n *Network) Run(ctx context.Context) (err error) {
 	loops.Go(func() { n.restoreSubscriptions(ctx, topic) })
 	loops.Go(func() { n.awaitSubscriptions(ctx, topic) })
 	loops.Go(func() { n.watchConnections(ctx, events) })
-	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.watchHosts, n.publishForSecret, n.reserveAtMembers} {
+	for _, loop := range []func(context.Context){n.processInbox, n.maintain, n.findMembers, n.watchHosts, n.publishForSecret, n.reserveAtMembers, n.relayForMembers} {
 		loops.Go(func() { loop(ctx) })
 	}
 

@@ -259,7 +259,9 @@ func (n *Network) KnownAddrs() []peer.AddrInfo {
 	return out
 }
 
-func (n *Network) addrsOf(p peer.ID) []ma.Multiaddr { return n.host.Peerstore().Addrs(p) }
+func (n *Network) addrsOf(p peer.ID) []ma.Multiaddr {
+	return slices.DeleteFunc(n.host.Peerstore().Addrs(p), isBareCircuit)
+}
 
 // storeAddrs stores the addresses in signed peer records. It ignores outdated records,
 // and those of unknown peers unless acceptUnknown is true.

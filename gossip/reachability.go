@@ -23,6 +23,7 @@ import (
 // field Members.
 func (n *Network) Connectivity() pinset.Connectivity {
 	c := pinset.Connectivity{Online: n.hasInternet(), PublicNetwork: n.public != nil, Port: n.port(), HolePunching: n.nat.holePunching()}
+	c.RelayedBytes = n.relayed.Load()
 	c.NoRoute = !c.Online && !hasRoute()
 	if h, ok := n.host.(interface{ Reachability() network.Reachability }); ok {
 		c.Reachable = h.Reachability() == network.ReachabilityPublic

@@ -22,10 +22,10 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
-// Members with a reachable address act as relays: they connect members that cannot reach
+// Members act as relays: they connect members that cannot reach
 // each other directly. Each member makes a relay reservation on all connected relays. To
 // dial another member, it tries these same relays. So members do not have to announce
-// their relays.
+// their relays. For members that are not public, see lastresort.go.
 
 const (
 	reserveInterval = 2 * time.Second  // time between two searches for members that act as relays
@@ -60,17 +60,22 @@ func (n *Network) reserveAtMembers(ctx context.Context) {
 // relayingMembers returns the direct connections to members that act as relays.
 func (n *Network) relayingMembers() []network.Conn {
 	return slices.DeleteFunc(n.host.Network().Conns(), func(c network.Conn) bool {
-		offers, _ := n.host.Peerstore().SupportsProtocols(c.RemotePeer(), proto.ProtoIDv2Hop)
+		offers, _ := n.host.Peerstore().SupportsProtocols(c.RemotePeer(), proto.ProtoIDv2Hop, lastResortProtocol)
 		return len(offers) == 0 || isRelayed(c.RemoteMultiaddr()) || n.gater.Status(c.RemotePeer()) != memberPeer
 	})
 }
 
-// throughMembers returns the addresses at which p can be reached through a connected member, or
+// publicMembers is like relayingMembers, without those that are only a last resort.
+func (n *Network) publicMembers() []network.Conn {
+	return slices.DeleteFunc(n.relayingMembers(), n.isLastResort)
+}
+
+// throughMembers returns the addresses at which p can be reached through a public member, or
 // through a relay in the configuration.
 func (n *Network) throughMembers(p peer.ID) (out []ma.Multiaddr) {
-	for _, c := range n.relayingMembers() {
-		if a, err := ma.NewMultiaddr("/p2p/" + c.RemotePeer().String() + "/p2p-circuit"); err == nil && c.RemotePeer() != p {
-			out = append(out, c.RemoteMultiaddr().Encapsulate(a))
+	for _, c := range n.publicMembers() {
+		if c.RemotePeer() != p {
+			out = append(out, c.RemoteMultiaddr().Encapsulate(circuitThrough(c.RemotePeer())))
 		}
 	}
 
@@ -136,7 +141,9 @@ const relayPause = 10 * time.Second
 
 // AllowConnect reports whether src may connect to dest through this peer.
 func (l relayLimit) AllowConnect(src peer.ID, _ ma.Multiaddr, dest peer.ID) bool {
-	return l.relayed(0) && (l.Status(src) != unknownPeer || l.HasLink(src)) && l.Status(dest) != unknownPeer
+	link, isLink := l.authority().Link(src)
+	isWelcome := l.Status(src) != unknownPeer || isLink && !link.Removed
+	return l.relayed(0) && isWelcome && l.Status(dest) != unknownPeer
 }
 
 // BytesTransferred slows relayed connections down when the traffic limits are exceeded.
@@ -183,7 +190,7 @@ func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.
 func relayResources() relay.Resources {
 	res := relay.DefaultResources()
 	res.Limit = nil
-	res.MaxReservations, res.MaxReservationsPerIP, res.MaxReservationsPerASN = 512, 32, 512
-	res.MaxCircuits, res.BufferSize = 64, 64<<10
+	res.MaxReservations, res.MaxReservationsPerIP, res.MaxReservationsPerASN = 512, maxConnsPerIP, 512
+	res.MaxCircuits, res.BufferSize = identity.MaxMembers, 64<<10
 	return res
 }

@@ -21,6 +21,9 @@ func printNetwork(a *cli.App, n pinset.Connectivity, now time.Time) {
 	if !n.Reachable {
 		facts.Row("Direct connections possible", directConnections(n))
 	}
+	if n.RelayedBytes > 0 {
+		facts.Row("Relayed for other members", pinset.FormatSize(n.RelayedBytes)+" since the start")
+	}
 
 	facts.Flush()
 	if slices.ContainsFunc(n.Members, func(p pinset.Peer) bool { return !p.Self }) {

@@ -219,5 +219,8 @@ func (c *Cluster) Connectivity(ctx context.Context) (pinset.Connectivity, error)
 		out.Members = append(out.Members, p)
 	}
 	out.Todo = members.NetworkAdvice(out)
+	if found := c.members.Unreachable(); len(found) > 0 && out.Advice == "" {
+		out.Todo = found[0].Todo
+	}
 	return out, nil
 }

@@ -84,7 +84,9 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	cfg.Founding, cfg.RendezvousKeys, cfg.Bootstrap = d.founding, d.rendezvousKeys, d.dir.KnownPeers()
 	cfg.Stewards = d.stewards
 	cfg.Secret, cfg.Hosts = d.cfg.SharedSecret(), d.cfg.Hosts()
-	cfg.Relayed = func(bytes uint64) bool { return d.ready.Load() && d.tracker.Relayed(bytes) }
+	cfg.Relayed = func(ctx context.Context, bytes uint64) bool {
+		return d.ready.Load() && d.tracker.Relayed(bytes) && d.fetcher.Blocks().PaceRelayed(ctx, int(bytes)) == nil
+	}
 	cfg.Ticket, _ = os.ReadFile(d.dir.Path(datadir.TicketFile)) // a founder has none
 	if cfg.Record, err = d.joinRecord(); err != nil {
 		return err

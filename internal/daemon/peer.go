@@ -116,7 +116,7 @@ func (o Options) network(cfg config.Config, key identity.Key, public *publicnode
 	out := gossip.Config{
 		Public: public,
 		Key:    key, Listen: config.AddrsIn(at.Listen), Announce: config.AddrsIn(at.Announce), MDNS: at.MDNS,
-		PortMap: at.PortMap, Relay: at.Relay, Heartbeat: at.Heartbeat, Log: o.Logger(), Clock: o.Clock,
+		PortMap: at.PortMap, Relay: at.Relay, RefusesToRelay: !at.RelayForOthers, Heartbeat: at.Heartbeat, Log: o.Logger(), Clock: o.Clock,
 	}
 	out.Relays, out.RelaySecrets, _ = config.ParseRelays(at.Relays) // there is no error, because the configuration was validated
 	if o.Network != nil {

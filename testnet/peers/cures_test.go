@@ -316,3 +316,18 @@ func TestOnlyACommandThroughTheSocketMutesAMassRemoval(t *testing.T) {
 	remove(token, 15, 30)
 	expect("a token removes many more", health.Firing, health.Firing)
 }
+
+func TestAlarmNamesTwoMembersThatCannotConnect(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
+		r.Peers[2].Daemon.Network().Cut(r.Peers[1].ID(t))
+		alarm := healthtest.Await(t, "no-connection", healthOf(t, r.Peers[1].Client))
+		if title := daemontest.Finding(t, r.Peers[1], "no-connection").Title; !strings.HasPrefix(title, "p2 and p3") {
+			t.Errorf("the title %q does not name both", title)
+		}
+
+		r.Peers[2].Daemon.Network().Heal()
+		alarm.AwaitEnd(healthOf(t, r.Peers[1].Client))
+	})
+}

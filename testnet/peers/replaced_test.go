@@ -81,7 +81,8 @@ type relatives struct {
 	t *testing.T
 
 	steward, admin, writer, alice *daemontest.Peer
-	old                           peer.ID // Alice's first computer
+	old                           peer.ID           // Alice's first computer
+	settings                      map[string]string // of the next new computer
 }
 
 // amongRelatives runs a test in which Alice has a role, or is the "steward".
@@ -117,7 +118,7 @@ func (h *relatives) inviteAt(maker *daemontest.Peer) string {
 
 // paste starts a new computer with an invite, and gives all peers the time to act.
 func (h *relatives) paste(invite string) *daemontest.Peer {
-	p := h.Prepare(nil)
+	p := h.Prepare(h.settings)
 	daemontest.Must(daemon.Join(h.t.Context(), p.Options(), invite))
 	h.Start(p)
 	time.Sleep(2 * time.Minute)
@@ -177,6 +178,7 @@ func TestOnlyWhoMayEvictSaysYesToANewComputer(t *testing.T) {
 func TestEverybodySaysYesToTheStewardsNewComputer(t *testing.T) {
 	amongRelatives(t, "steward", func(h *relatives) {
 		h.switchOff(h.alice)
+		h.settings = map[string]string{"name": "p1"} // the old computer will know nothing else about it
 		next := h.paste(h.inviteAt(h.writer))
 		h.expect(h.writer, next, "steward, old evicted")
 		h.expect(h.admin, next, "guest")

@@ -12,12 +12,17 @@ import (
 
 // Two members cannot reach each other, but both can reach a third one.
 func TestMembersRelayConnections(t *testing.T) {
+	t.Run("it is public", func(t *testing.T) { testRelay(t, libp2p.ForceReachabilityPublic()) })
+	t.Run("it is private", func(t *testing.T) { testRelay(t, libp2p.ForceReachabilityPrivate()) })
+}
+
+func testRelay(t *testing.T, hub libp2p.Option) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPeersWith(t, 3, 20*time.Millisecond, func(w *Network, c *Cluster) {
 			w.Connect(3, func(a, b int) bool { return a == 0 || b == 0 })
 			c.HostOptions = func(i int) []libp2p.Option {
 				if i == 0 {
-					return []libp2p.Option{libp2p.ForceReachabilityPublic(), noDialBack}
+					return []libp2p.Option{hub, noDialBack}
 				}
 				return []libp2p.Option{libp2p.ForceReachabilityPrivate(), noDialBack}
 			}

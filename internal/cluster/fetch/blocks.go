@@ -143,6 +143,19 @@ func newLimiter(bytesPerSecond uint64) *rate.Limiter {
 	return rate.NewLimiter(rate.Limit(bytesPerSecond), pinset.MaxSentBlock)
 }
 
+// PaceRelayed waits until the rates for sending and fetching allow this peer to relay a number of bytes.
+// It fails only if ctx ends.
+func (b *Blocks) PaceRelayed(ctx context.Context, bytes int) error {
+	for _, limit := range []*rate.Limiter{b.receive, b.send} {
+		for left := bytes; left > 0 && limit.Limit() != rate.Inf; left -= limit.Burst() {
+			if err := limit.WaitN(ctx, min(left, limit.Burst())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // Get returns the data of a block from this peer's IPFS node, or else from a member. The error
 // is KindNotFound if nobody has sent it. root is the DAG that the caller reads, or cid.Undef.
 // The caller must not change the data.

@@ -18,7 +18,7 @@ import (
 
 // Health returns the problems with members, and with this peer's membership.
 func (ms *Members) Health() []health.Finding {
-	return slices.Concat(ms.checkOffline(), ms.checkDivergence(), ms.checkMembership(), ms.checkClock(), ms.checkAbsence(), ms.checkDraining(), ms.checkStrangers(),
+	return slices.Concat(ms.checkOffline(), ms.Unreachable(), ms.checkDivergence(), ms.checkMembership(), ms.checkClock(), ms.checkAbsence(), ms.checkDraining(), ms.checkStrangers(),
 		ms.RightsHealth(), ms.checkInvites(), ms.checkRendezvousKey(), ms.checkSecret(), ms.checkLateGuests(), ms.checkLinksOfEvicted(), ms.checkVersions())
 }
 
@@ -88,6 +88,20 @@ func (ms *Members) checkOffline() []health.Finding {
 	}
 
 	return []health.Finding{kindMembersOffline.Found(health.Args{"number": len(a.Offline), "all": a.Members, "members": names})}
+}
+
+// Unreachable reports the members that this peer hears through others, and has dialed in vain.
+func (ms *Members) Unreachable() (out []health.Finding) {
+	offline := ms.Offline()
+	states := ms.States()
+	for _, id := range ms.IDs() {
+		if s := states[id]; s.Connected || s.Error == "" || slices.Contains(offline, id) {
+			continue
+		}
+		args := health.Args{"self": ms.NameOf(ms.self), "member": ms.NameOf(id)}
+		out = append(out, kindUnreachable.Found(args).About(id.String()).SeenWith(id))
+	}
+	return out
 }
 
 // ranOnThisComputer reports whether some members have only IP addresses of this computer. Its

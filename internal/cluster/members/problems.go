@@ -44,6 +44,15 @@ var (
 	})
 	kindOnlyNoInternet = kindNoInternet.Milder(health.Info, "the same in a cluster of one member")
 
+	kindUnreachable = health.Declare(health.Kind{
+		Code: "no-connection", Severity: health.Warning, For: health.TenMinutes,
+		HiddenBy: []string{"not-a-member", "refused-by-member"},
+		Title:    "{self} and {member} are both online, but cannot connect, and no member relays between them",
+		Detail:   "neither can get copies from the other",
+		Cure: pinset.Advise("ask a member who reaches both to check network.relay_for_others and their traffic limits. network.relay must be on for all three. For a direct connection, see %s",
+			pinset.Document("guide/ports-and-routers.md")),
+	})
+
 	kindDisagreement = health.Declare(health.Kind{
 		Code: "disagreement", Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Anybody,
 		HiddenBy: []string{"state-disk-full", "state-store", "state-version", "snapshot-lacks-rights", "snapshot-not-signed", NewComputerCode, "not-a-member", "steward-claim", "steward-rival", "steward-awaited", "steward-not-accepted", "refused-by-member"},

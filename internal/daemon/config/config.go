@@ -55,20 +55,21 @@ type Config struct {
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
 		Path      string   `key:"ipfs.path" default:"pinfold's directory" doc:"directory on another disk where the embedded node keeps its data; the disk may be exFAT"`
 		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this computer, not even from Kubo"`
-		SendRate  uint64   `key:"ipfs.send_rate" options:"token" doc:"upload limit of the embedded node, and of the blocks that pinfold sends itself, in bytes per second, such as '2MB'; strangers get at most half of it; '0' means no limit"`
-		FetchRate uint64   `key:"ipfs.fetch_rate" options:"token" doc:"download limit of the embedded node in bytes per second; '0' means no limit"`
+		SendRate  uint64   `key:"ipfs.send_rate" options:"token" doc:"upload limit of the embedded node, and of the blocks that pinfold sends or relays, in bytes per second, such as '2MB'; strangers get at most half of it; '0' means no limit"`
+		FetchRate uint64   `key:"ipfs.fetch_rate" options:"token" doc:"download limit of the embedded node, and of relayed data, in bytes per second; '0' means no limit"`
 	}
 
 	Network struct {
-		Listen    []string      `key:"network.listen" default:"port 9096, TCP and QUIC" doc:"addresses for connections from other members; port 0 selects a free port and keeps it"`
-		Announce  []string      `key:"network.announce" doc:"further addresses of this computer that it cannot find out by itself, such as /dns4/home.example.org/tcp/9096"`
-		Bootstrap []string      `key:"network.bootstrap" default:"those of Kubo" doc:"addresses through which this computer joins the public IPFS network, besides the nodes that it remembers; if the list is empty, this computer dials no stranger, and may not find members behind routers, or data that no member has"`
-		Delegated []string      `key:"network.delegated" doc:"delegated routers: web servers that the embedded node asks who has a file, in addition to the DHT; not used if network.bootstrap is empty"`
-		MDNS      bool          `key:"network.mdns" doc:"find members on the local network"`
-		PortMap   bool          `key:"network.port_map" doc:"ask the router to forward the port"`
-		Relay     bool          `key:"network.relay" doc:"act as a relay for members that cannot reach each other directly, and use other members as relays"`
-		Relays    []string      `key:"network.relays" options:"secret" doc:"addresses that the command 'pinfold relay' has printed; only needed if the members cannot reach each other without that relay"`
-		Heartbeat time.Duration `key:"network.heartbeat" doc:"time between two heartbeats to other members"`
+		Listen         []string      `key:"network.listen" default:"port 9096, TCP and QUIC" doc:"addresses for connections from other members; port 0 selects a free port and keeps it"`
+		Announce       []string      `key:"network.announce" doc:"further addresses of this computer that it cannot find out by itself, such as /dns4/home.example.org/tcp/9096"`
+		Bootstrap      []string      `key:"network.bootstrap" default:"those of Kubo" doc:"addresses through which this computer joins the public IPFS network, besides the nodes that it remembers; if the list is empty, this computer dials no stranger, and may not find members behind routers, or data that no member has"`
+		Delegated      []string      `key:"network.delegated" doc:"delegated routers: web servers that the embedded node asks who has a file, in addition to the DHT; not used if network.bootstrap is empty"`
+		MDNS           bool          `key:"network.mdns" doc:"find members on the local network"`
+		PortMap        bool          `key:"network.port_map" doc:"ask the router to forward the port"`
+		Relay          bool          `key:"network.relay" doc:"act as a relay for members that cannot reach each other directly, and use other members as relays"`
+		RelayForOthers bool          `key:"network.relay_for_others" doc:"with 'false', pass on no data between other members, but still use them as relays"`
+		Relays         []string      `key:"network.relays" options:"secret" doc:"addresses that the command 'pinfold relay' has printed; only needed if the members cannot reach each other without that relay"`
+		Heartbeat      time.Duration `key:"network.heartbeat" doc:"time between two heartbeats to other members"`
 
 		FewConnections bool `key:"network.few_connections" doc:"make the embedded node keep fewer connections to strangers, for a router that fails with many; this is no hard limit, and searches may take longer"`
 	}
@@ -172,6 +173,7 @@ func Defaults() Config {
 
 	c.Network.Delegated = []string{"https://cid.contact"} // Kubo has the same default
 	c.Network.MDNS, c.Network.PortMap, c.Network.Relay = true, true, true
+	c.Network.RelayForOthers = true
 	c.Network.Heartbeat = 30 * time.Second
 	c.API.Listen = "127.0.0.1:9094"
 	c.Gateway.Listen = "127.0.0.1:8081"
