@@ -447,3 +447,18 @@ func TestReportCountsSharedBlocksOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestClaimNeedsAPinOnTheNode(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, p := tightRig(t, 1), newPin(testCID(1))
+		r.sets.pin(p)
+		settle(time.Second)
+		if err := r.node.Unpin(t.Context(), p.CID, pinset.Recursive); err != nil {
+			t.Fatal(err)
+		}
+
+		if held, _ := r.Claim(t.Context(), p.CID, pinset.Recursive); held {
+			t.Error("the data counts as held, although only the ledger has its pin")
+		}
+	})
+}

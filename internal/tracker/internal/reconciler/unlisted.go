@@ -122,7 +122,12 @@ func (im *Importer) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (hel
 			return nil
 		}
 
+		// The node can have lost a pin that the ledger still has. A worker then makes it again.
 		old := g.lease.Entry()
+		if pin, err := im.rc.node.FindPin(call, g.cid, old); err != nil || ledger.DepthOf(pin.Mode) < x {
+			return err
+		}
+
 		old.Apply(retention.Protected{}) // the data is older than its pin
 		err := g.lease.Write(ctx, old)
 		held = err == nil
