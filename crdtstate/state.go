@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -138,7 +139,7 @@ func Open(ctx context.Context, cfg Config) (*State, error) {
 		}
 		cfg.Disk = Disk{
 			EpochDir:      epoch.Dir{Root: cfg.Dir, Store: cfg.Store},
-			FreeSpace:     func() (uint64, error) { return disk.Free(cfg.Dir) },
+			FreeSpace:     func() (uint64, error) { return freeSpace(cfg.Dir) },
 			CheckWritable: func() error { return store.CheckWritable(cfg.Dir, store.OpenSpace) },
 		}
 	}
@@ -166,6 +167,15 @@ func Open(ctx context.Context, cfg Config) (*State, error) {
 	return s, nil
 }
 
+// freeSpace is like disk.Free, but a disk that reports no size has enough.
+func freeSpace(dir string) (uint64, error) {
+	free, err := disk.Free(dir)
+	if errors.Is(err, disk.ErrNoSize) {
+		return math.MaxUint64, nil
+	}
+	return free, err
+}
+
 func (s *State) load() error {
 	free, err := s.cfg.Disk.FreeSpace()
 	if err != nil {
@@ -188,10 +198,10 @@ func (s *State) load() error {
 	if s.epoch, err = s.openEpoch(s.number); err != nil {
 		return err
 	}
-	if err = s.publishAll(); err == nil {
-		err = s.checkRollback()
+	if err := s.publishAll(); err != nil {
+		return s.unreadable(errors.Join(err, s.epoch.Close()))
 	}
-	if err != nil {
+	if err := s.checkRollback(); err != nil {
 		return errors.Join(err, s.epoch.Close())
 	}
 
@@ -303,6 +313,11 @@ func OpenStore(dir string) (ds.Batching, error) {
 	db, err := store.Open(store.Pebble, dir) // pebble opens faster than badger, which first reads all of its tables
 	if err != nil {
 		return nil, err
+	}
+
+	// Damage must show here, where the caller knows the cure, and not in some later read.
+	if err := db.Scan(nil, nil, func(_, _ []byte) error { return nil }); err != nil {
+		return nil, errors.Join(err, db.Close())
 	}
 	return store.NewDatastore(store.WithReserve(db, dir)), nil
 }

@@ -328,3 +328,21 @@ func loadSecret(path string) (any, error) {
 	}
 	return s.Newest(), nil
 }
+
+func TestKeyWithOneWrongLetterIsDamaged(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "key")
+	key, _ := identity.NewKey()
+	if err := key.Save(path); err != nil {
+		t.Fatal(err)
+	}
+
+	text, _ := os.ReadFile(path)
+	if at := len(text) - 70; text[at] == 'A' { // in the private half
+		text[at] = 'B'
+	} else {
+		text[at] = 'A'
+	}
+	if _, err := identity.ParseKey(text); err == nil {
+		t.Error("the key is accepted, although nobody can verify its signatures")
+	}
+}

@@ -90,10 +90,17 @@ func parseKey(path string, text []byte) (Key, error) {
 	}
 
 	private, err := crypto.UnmarshalPrivateKey(raw)
-	if err != nil {
+	if err != nil || !canSign(private) {
 		return Key{}, fmt.Errorf("load key %s: the file is damaged", path)
 	}
 	return KeyFrom(private)
+}
+
+// canSign reports whether the private and the public half of a key fit together.
+func canSign(private crypto.PrivKey) bool {
+	signature, _ := private.Sign(nil) // after an error, it is not valid
+	valid, _ := private.GetPublic().Verify(nil, signature)
+	return valid
 }
 
 // Save writes the key to a file with mode 0600.

@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tracker"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -132,12 +133,12 @@ func (d *Daemon) openNode(ctx context.Context) (err error) {
 	case d.cfg.IPFS.Node == "link":
 		d.node, err = d.openLink(ctx, prefix)
 	default:
-		d.node, err = d.openEmbedded(ctx)
+		d.node, err = d.openEmbedded()
 	}
 	return err
 }
 
-func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
+func (d *Daemon) openEmbedded() (*ipfsNode, error) {
 	cfg, dir := d.cfg, d.opts.Dir
 	isolated, err := d.opts.isIsolated()
 	if err != nil {
@@ -151,7 +152,7 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 
 	var records ds.Batching
 	if nodes != nil {
-		if records, err = d.openStore(dir.Path("ipfs", "dht"), "The embedded IPFS node then announces its files again"); err != nil {
+		if records, err = d.openCache(dir.Path("ipfs", "dht")); err != nil {
 			return nil, err
 		}
 	}
@@ -179,9 +180,9 @@ func (d *Daemon) openEmbedded(ctx context.Context) (*ipfsNode, error) {
 
 	d.closers = append(d.closers, node.Close)
 	n := &ipfsNode{Node: node, NodeKind: config.NodeKinds["embedded"], run: node.Run, health: node.Health, description: "embedded IPFS node in " + cmp.Or(cfg.IPFS.Path, dir.IPFS())}
-	if stat, err := node.RepoStat(ctx); err == nil && stat.Free <= cfg.Tracker.Reserve {
+	if free, err := disk.Free(dir.Blocks(cfg)); err == nil && free <= cfg.Tracker.Reserve {
 		n.notes = append(n.notes, fmt.Sprintf("this computer cannot fetch anything: %s of its disk are free, and pinfold leaves %s free for other programs\n"+
-			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(stat.Free), pinset.FormatSize(cfg.Tracker.Reserve)))
+			"  what to do: free some disk space, or use a directory on another disk: pinfold config set ipfs.path DIR", pinset.FormatSize(free), pinset.FormatSize(cfg.Tracker.Reserve)))
 	}
 	return n, nil
 }
@@ -271,4 +272,19 @@ func (d *Daemon) openStore(dir, consequence string) (ds.Batching, error) {
 			WithOpenHint("check the disk. If the files are damaged, move %s away and start pinfold again. %s", dir, consequence)
 	}
 	return store, err
+}
+
+// openCache opens a database whose content the peer can make again. It sets a damaged one aside.
+func (d *Daemon) openCache(dir string) (ds.Batching, error) {
+	const consequence = "Nothing is lost, because it is only a cache"
+	store, err := d.openStore(dir, consequence)
+	if err == nil || pinset.KindOf(err) == pinset.KindRefused { // the disk is full
+		return store, err
+	}
+	if disk.SetAside(dir) != nil {
+		return nil, err
+	}
+
+	d.log.Warn("a cache is damaged, so pinfold makes a new one", "err", err, "do", "check the disk, and delete "+dir+disk.AsideSuffix)
+	return d.openStore(dir, consequence)
 }

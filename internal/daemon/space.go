@@ -130,7 +130,8 @@ func (o Options) defaultGive(ctx context.Context, cfg config.Config) (give confi
 			return give, nil
 		}
 	} else if free, err = disk.Free(cmp.Or(cfg.IPFS.Path, string(o.Dir))); err != nil {
-		return give, pinset.Wrap(pinset.KindUnavailable, err, "measure free disk space")
+		return give, pinset.Errorf(pinset.KindUnavailable, "measure free disk space: %w", err).
+			WithHint("check that the disk is mounted, or say how much you lend: %s", pinset.DoConfigSetGive.With("500GB"))
 	}
 
 	if shared := o.sharedDisk(ctx, cfg); shared.others > 0 {

@@ -156,7 +156,7 @@ func (n *Node) MFSRoot(ctx context.Context) (cid.Cid, error) {
 
 // mfsRoot returns the root of the MFS, or cid.Undef if the MFS was never changed.
 func (n *Node) mfsRoot() (root cid.Cid, err error) {
-	err = n.pins.db.View(func(tx *bolt.Tx) error {
+	err = n.pins.view(func(tx *bolt.Tx) error {
 		if value := tx.Bucket(stateBucket).Get(mfsKey); value != nil {
 			root, err = cid.Cast(value)
 		}

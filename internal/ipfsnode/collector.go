@@ -31,7 +31,7 @@ func noteUnpin(tx *bolt.Tx) error {
 
 // unpins returns the number of pins that were ever removed, and the time in unpinnedKey, or zero.
 func (p *pins) unpins() (count uint64, since time.Time) {
-	_ = p.db.View(func(tx *bolt.Tx) error { // fails without the key, and after Close
+	_ = p.view(func(tx *bolt.Tx) error { // fails without the key, and after Close
 		state := tx.Bucket(stateBucket)
 		count = state.Sequence()
 		return since.UnmarshalText(state.Get(unpinnedKey))

@@ -88,7 +88,7 @@ func (n *Node) gapsInUnlisted(ctx context.Context) ([]gap, error) {
 }
 
 func (p *pins) knowsGaps(gaps []gap) (known bool) {
-	_ = p.db.View(func(tx *bolt.Tx) error { // fails only after Close
+	_ = p.view(func(tx *bolt.Tx) error { // fails only after Close or damage
 		known = !slices.ContainsFunc(gaps, func(g gap) bool { return tx.Bucket(gapsBucket).Get(g.block.Bytes()) == nil })
 		return nil
 	})

@@ -20,7 +20,7 @@ func (n *Node) Label(_ context.Context, names map[cid.Cid]string) error {
 	n.folder.mu.RLock()
 	defer n.folder.mu.RUnlock()
 	var changed []blockdir.Line
-	err := n.pins.db.View(func(tx *bolt.Tx) error {
+	err := n.pins.view(func(tx *bolt.Tx) error {
 		changed = relabelled(tx, names)
 		return nil
 	})
@@ -83,7 +83,7 @@ func (r pinRecord) line(tx *bolt.Tx) blockdir.Line {
 
 func (p *pins) lineOf(r pinRecord) blockdir.Line {
 	l := blockdir.Line{CID: r.cid, Name: r.name, Mode: r.mode}
-	_ = p.db.View(func(tx *bolt.Tx) error { // fails only after Close
+	_ = p.view(func(tx *bolt.Tx) error { // fails only after Close or damage
 		l = r.line(tx)
 		return nil
 	})

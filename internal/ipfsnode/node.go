@@ -116,7 +116,7 @@ func New(cfg Config) (n *Node, err error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return n, fmt.Errorf("create directory of the IPFS node: %w", err)
 	}
-	if n.pins, err = openPins(cfg.Dir); err != nil {
+	if n.pins, err = n.openOrRebuildPins(); err != nil {
 		return n, pinset.Errorf(pinset.KindUnavailable, "open the list of pins in %s: %w", cfg.Dir, err).WithOpenHint("check the disk")
 	}
 
@@ -202,7 +202,7 @@ func StoppedID(dir, blocks string) peer.ID {
 // CheckFolder returns the error with which the stopped node in dir would refuse to start, if
 // its folder of blocks were at the given path.
 func CheckFolder(dir, blocks string) error {
-	if _, err := os.Stat(filepath.Join(dir, "pins.db")); err != nil || store.Exists(blocks) {
+	if _, err := os.Stat(filepath.Join(dir, pinsFile)); err != nil || store.Exists(blocks) {
 		return nil
 	}
 	p, err := openPins(dir)
@@ -293,7 +293,7 @@ func (n *Node) Sync(context.Context) error { return n.store.Flush() }
 
 func (n *Node) RepoStat(context.Context) (pinset.RepoStat, error) {
 	free, err := n.store.Free()
-	if err != nil {
+	if err != nil && !errors.Is(err, disk.ErrNoSize) { // 0 means that the free space is not known
 		return pinset.RepoStat{}, err
 	}
 	return pinset.RepoStat{Used: n.store.Used(), Overhead: n.store.Overhead(), Max: n.cfg.StorageMax(), Free: free, Inodes: n.store.Inodes(), Exact: true}, nil
@@ -304,7 +304,7 @@ func (n *Node) RepoStat(context.Context) (pinset.RepoStat, error) {
 func loadKey(path string) (crypto.PrivKey, error) {
 	raw, err := os.ReadFile(path)
 	if err == nil {
-		key, err := crypto.UnmarshalPrivateKey(raw)
+		key, err := parseKey(raw)
 		if err != nil {
 			return nil, pinset.Invalid("the key in %s is damaged: %w", path, err).
 				WithHint("move %s away and start pinfold again. It then makes a new key, and keeps the data", path)
@@ -323,4 +323,17 @@ func loadKey(path string) (crypto.PrivKey, error) {
 		return nil, err
 	}
 	return key, disk.WriteFile(path, raw)
+}
+
+func parseKey(raw []byte) (crypto.PrivKey, error) {
+	key, err := crypto.UnmarshalPrivateKey(raw)
+	if err != nil {
+		return nil, err
+	}
+
+	signature, _ := key.Sign(nil) // after an error, it is not valid
+	if valid, _ := key.GetPublic().Verify(nil, signature); !valid {
+		return nil, errors.New("its private and its public half do not fit together")
+	}
+	return key, nil
 }

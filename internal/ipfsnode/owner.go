@@ -115,7 +115,7 @@ var staleKey = []byte("stale")
 // Stale reports whether the block folder has been used without this data directory, for example
 // because the directory comes from a backup. That lasts until ForgetStale, also after a restart.
 func (n *Node) Stale() (stale bool) {
-	_ = n.pins.db.View(func(tx *bolt.Tx) error { // fails only after Close
+	_ = n.pins.view(func(tx *bolt.Tx) error { // fails only after Close or damage
 		stale = tx.Bucket(stateBucket).Get(staleKey) != nil
 		return nil
 	})
@@ -146,7 +146,7 @@ func (n *Node) compareList(isOurs bool) error {
 	}
 	unknown := map[cid.Cid]pinRecord{}
 	var listErr error
-	err := n.pins.db.View(func(tx *bolt.Tx) error {
+	err := n.pins.view(func(tx *bolt.Tx) error {
 		listErr = blockdir.ReadList(n.cfg.Blocks, func(l blockdir.Line) {
 			if l.Removed || isRecorded(tx, l.CID) {
 				delete(unknown, l.CID)
@@ -238,7 +238,7 @@ func (p *pins) lines() iter.Seq2[blockdir.Line, error] {
 
 // folderRecord returns the zero value if the record is missing or damaged.
 func (p *pins) folderRecord() (r folderRecord) {
-	if p.db.View(func(tx *bolt.Tx) error { return json.Unmarshal(tx.Bucket(stateBucket).Get(folderKey), &r) }) != nil {
+	if p.view(func(tx *bolt.Tx) error { return json.Unmarshal(tx.Bucket(stateBucket).Get(folderKey), &r) }) != nil {
 		return folderRecord{}
 	}
 	return r

@@ -35,8 +35,16 @@ var (
 	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, staleKey and unpinnedKey
 )
 
+const pinsFile = "pins.db"
+
+// openPins opens or creates the database. It returns disk.ErrDamaged if a part cannot be read.
 func openPins(dir string) (*pins, error) {
-	db, err := bolt.Open(filepath.Join(dir, "pins.db"), 0o600, &bolt.Options{Timeout: time.Second, FreelistType: bolt.FreelistMapType})
+	path := filepath.Join(dir, pinsFile)
+	var db *bolt.DB
+	err := checkDatabase(path)
+	if err == nil {
+		db, err = bolt.Open(path, 0o600, &bolt.Options{Timeout: time.Second, FreelistType: bolt.FreelistMapType})
+	}
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "another process has locked it").WithHint("stop that process")
 	}
@@ -63,8 +71,11 @@ func openPins(dir string) (*pins, error) {
 // change runs f in a database transaction, and returns when the changes are on disk.
 // Concurrent calls share one write to disk.
 func (p *pins) change(f func(*bolt.Tx) error) error {
-	return store.DiskError(filepath.Dir(p.db.Path()), p.db.Batch(f))
+	return store.DiskError(filepath.Dir(p.db.Path()), p.db.Batch(p.guarded(f)))
 }
+
+// view runs f in a transaction that only reads.
+func (p *pins) view(f func(*bolt.Tx) error) error { return p.db.View(p.guarded(f)) }
 
 // pinRecord is a direct or recursive pin in the database. It is added when all blocks of
 // the pin are on disk.
@@ -98,10 +109,10 @@ func (r pinRecord) encode() []byte {
 func decodePin(key, value []byte) (pinRecord, error) {
 	c, err := cid.Cast(key)
 	if err != nil {
-		return pinRecord{}, fmt.Errorf("read pin %x: %w", key, err)
+		return pinRecord{}, fmt.Errorf("read pin %.64x: %w", key, err)
 	}
 	if len(value) == 0 || value[0] > flagDirect|flagIncomplete {
-		return pinRecord{}, fmt.Errorf("read pin %s: unknown format %x", c, value)
+		return pinRecord{}, fmt.Errorf("read pin %s: unknown format %.64x", c, value)
 	}
 	r := pinRecord{cid: c, name: string(value[1:]), incomplete: value[0]&flagIncomplete != 0}
 	if value[0]&flagDirect != 0 {
@@ -113,7 +124,7 @@ func decodePin(key, value []byte) (pinRecord, error) {
 // get returns the pin of a CID. If there is none, or if the pin has lost blocks, the
 // error is KindNotFound.
 func (p *pins) get(c cid.Cid) (r pinRecord, err error) {
-	err = p.db.View(func(tx *bolt.Tx) error {
+	err = p.view(func(tx *bolt.Tx) error {
 		r, err = findPin(tx, c)
 		return err
 	})
@@ -228,7 +239,7 @@ func (p *pins) allIn(ctx context.Context, bucket []byte) iter.Seq2[pinRecord, er
 // page returns up to 100 pins, and the key at which the next page begins. This key is nil
 // if there are no more pins.
 func (p *pins) page(bucket, first []byte) (page []pinRecord, next []byte, err error) {
-	err = p.db.View(func(tx *bolt.Tx) error {
+	err = p.view(func(tx *bolt.Tx) error {
 		cursor := tx.Bucket(bucket).Cursor()
 		key, value := cursor.Seek(first)
 		for ; key != nil && len(page) < 100; key, value = cursor.Next() {
@@ -258,7 +269,7 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 	if err := checkPinName(opts.Name); err != nil {
 		return err
 	}
-	if err := n.pins.db.View(func(tx *bolt.Tx) error { return checkMode(tx, c, opts.Mode) }); err != nil {
+	if err := n.pins.view(func(tx *bolt.Tx) error { return checkMode(tx, c, opts.Mode) }); err != nil {
 		return err
 	}
 	defer n.noteGarbage(&err)
@@ -386,7 +397,7 @@ func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pin pinset.NodePin, err er
 	if err := ctx.Err(); err != nil {
 		return pinset.NodePin{}, fmt.Errorf("read pin %s: %w", c, err)
 	}
-	err = n.pins.db.View(func(tx *bolt.Tx) error {
+	err = n.pins.view(func(tx *bolt.Tx) error {
 		r, err := readPin(tx, c)
 		pin = r.nodePin()
 		return err

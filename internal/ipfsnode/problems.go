@@ -15,6 +15,13 @@ var (
 		Cure:     pinset.Advise("this ends when pinfold has fetched the block from another member. If nobody has it, stop pinfold, save the files with %q, and then remove the damaged item", pinset.DoGet.With("--all", "--disk", "DIR", "-o", "OUT")),
 	})
 
+	kindPinsRebuilt = health.Declare(health.Kind{
+		Code: "node-database-rebuilt", Severity: health.Warning,
+		Title:  "the database of the IPFS node was damaged, so pinfold has made a new one, and kept all data",
+		Detail: "the damaged file is {file}",
+		Cure:   pinset.Advise("check the disk, and delete the damaged file. Then check all blocks: %s", pinset.DoVerify),
+	})
+
 	kindDamagedBlocks = health.Declare(health.Kind{
 		Code: "damaged-blocks", Severity: health.Note,
 		Title:  "damaged data was found on the disk of the IPFS node; pinfold fetches it again",

@@ -29,7 +29,7 @@ func (p *pins) orderSearch() error {
 }
 
 func (p *pins) mustSearch() (must bool, err error) {
-	err = p.db.View(func(tx *bolt.Tx) error {
+	err = p.view(func(tx *bolt.Tx) error {
 		must = tx.Bucket(stateBucket).Get(searchKey) != nil
 		return nil
 	})
@@ -56,7 +56,7 @@ func (p *pins) addUnlisted(found map[cid.Cid]pinRecord) error {
 func compareKeys(a, b cid.Cid) int { return slices.Compare(a.Bytes(), b.Bytes()) }
 
 func (p *pins) isUnlisted(c cid.Cid) (found bool) {
-	_ = p.db.View(func(tx *bolt.Tx) error { // fails only after Close
+	_ = p.view(func(tx *bolt.Tx) error { // fails only after Close or damage
 		found = tx.Bucket(unlistedBucket).Get(c.Bytes()) != nil
 		return nil
 	})

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -117,7 +118,7 @@ func (n *Node) BlocksOutside(ctx context.Context, chosen func(context.Context, c
 // It does nothing if no damaged blocks were found since the last check.
 func (n *Node) checkPins(ctx context.Context) error {
 	var since []byte
-	err := n.pins.db.View(func(tx *bolt.Tx) error {
+	err := n.pins.view(func(tx *bolt.Tx) error {
 		since = bytes.Clone(tx.Bucket(stateBucket).Get(uncheckedKey))
 		return nil
 	})
@@ -160,8 +161,10 @@ func (n *Node) checkPins(ctx context.Context) error {
 	})
 }
 
-// Health returns findings if the node has found damaged blocks on its disk.
-func (n *Node) Health() []health.Finding { return append(n.damageFindings(), n.blockageFindings()...) }
+// Health returns findings if the node has found damage on its disk.
+func (n *Node) Health() []health.Finding {
+	return slices.Concat(n.damageFindings(), n.blockageFindings(), n.rebuildFindings())
+}
 
 func (n *Node) damageFindings() []health.Finding {
 	n.damage.mu.Lock()

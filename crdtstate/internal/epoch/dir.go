@@ -139,7 +139,8 @@ func (d Dir) Open(n uint64) (store.DB, error) {
 		return nil, fmt.Errorf("read state directory: %w", err)
 	case string(have) != want:
 		return nil, pinset.Invalid("%s has the format %q, but the settings require %q", dir, strings.TrimSpace(string(have)), strings.TrimSpace(want)).
-			WithHint("start pinfold with the version and the setting state.store that the state was made with. To change either, export the list of items and import it again")
+			WithHint("start pinfold with the version and the setting state.store that the state was made with. To change either, export the list of items and import it again. "+
+				"If you have changed neither, %s is damaged, so remove it", path)
 	}
 
 	db, err := store.Open(d.Store, filepath.Join(dir, "store"))

@@ -36,7 +36,8 @@ func badgerOptions() *dsbadger.Options {
 	o.NumMemtables = 2
 	o.NumLevelZeroTables = 2
 	o.LevelOneSize = 64 << 20
-	o.ValueThreshold = 1 << 10 // longer values are only stored in the value log
+	o.ValueThreshold = 1 << 10   // longer values are only stored in the value log
+	o.VerifyValueChecksum = true // otherwise, reading a damaged value can panic
 	o.NumCompactors = 1
 	o.ValueLogFileSize = 128 << 20
 	return &o
@@ -95,6 +96,7 @@ func openBadger(dir string) (DB, error) {
 	if lacksMmap(dir) {
 		return nil, fmt.Errorf("open badger: mmap: %w", syscall.ENODEV)
 	}
+	removeAppleDoubles(dir)
 	listed, err := listedTables(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open badger: %w", err)
@@ -111,6 +113,15 @@ func openBadger(dir string) (DB, error) {
 	b := &badgerDB{store: store, db: store.DB, dir: dir}
 	b.renewSnapshot()
 	return b, nil
+}
+
+// removeAppleDoubles removes the files in which a Mac keeps the attributes of badger's logs on
+// foreign disks. Badger would take them for logs, and refuse to open.
+func removeAppleDoubles(dir string) {
+	names, _ := fs.Glob(os.DirFS(dir), "._*.vlog") // the pattern is valid
+	for _, name := range names {
+		_ = os.Remove(filepath.Join(dir, name)) // badger reports a file that stays
+	}
 }
 
 // lacksMmap reports whether the file system of a directory refuses to map files. Badger would open a

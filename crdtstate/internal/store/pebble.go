@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -98,7 +99,7 @@ func (p *pebbleDB) Scan(from, to []byte, f func(key, value []byte) error) (err e
 	if err != nil {
 		return fmt.Errorf("scan pebble: %w", err)
 	}
-	defer func() { err = errors.Join(err, it.Close()) }()
+	defer func() { err = cmp.Or(err, it.Close()) }() // Close repeats the error of a read
 
 	for it.First(); it.Valid(); it.Next() {
 		if err := f(it.Key(), it.Value()); err != nil {

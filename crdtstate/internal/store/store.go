@@ -95,7 +95,9 @@ func CheckSpace(free uint64) error {
 }
 
 // Open opens the store in a directory, or creates a new one there.
-func Open(kind, dir string) (DB, error) {
+func Open(kind, dir string) (_ DB, err error) {
+	defer disk.CatchDamage(&err)()
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make store directory: %w", err)
 	}

@@ -74,7 +74,7 @@ func ReadFile(path string) (map[string]string, error) {
 		if bad, ok := errors.AsType[toml.ParseError](err); ok && isSecret(bad.LastKey) { // the error would quote it
 			return nil, pinset.Invalid("read %s: line %d: want the secret in quotes", path, bad.Position.Line)
 		}
-		return nil, pinset.Wrap(pinset.KindInvalid, err, "read %s", path)
+		return nil, pinset.Invalid("read %s: %w", path, err).WithOpenHint("correct the file, or restore it from a backup")
 	}
 	delete(raw, "version") // ignore this setting, which pinfold wrote in the past
 	out := map[string]string{}

@@ -37,7 +37,8 @@ func (d Dir) Certificate(cert, key string, hosts []string) (cfg *tls.Config, fin
 
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
-		return nil, "", pinset.Invalid("proxy.certificate %q and proxy.certificate_key %q: %w", cert, key, err)
+		return nil, "", pinset.Invalid("proxy.certificate %q and proxy.certificate_key %q: %w", cert, key, err).
+			WithHint("restore both files. If pinfold has made them, you can also remove both, and it makes new ones")
 	}
 
 	// Do not offer HTTP/2, where parallel requests of a Kubo client would block each other.

@@ -65,8 +65,8 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 	var all []Cluster
 	replaced := "" // IDs of clusters that this peer has left by joining another one
 	for _, e := range entries {
-		if e.IsDir() && !strings.Contains(e.Name(), ".") {
-			c := Cluster{d, identity.ClusterID(e.Name())}
+		if id, err := identity.ParseClusterID(e.Name()); err == nil && e.IsDir() { // a NAS adds folders of its own
+			c := Cluster{d, id}
 			ids, _ := os.ReadFile(c.Path("replaces")) // written by `pinfold join`: IDs of the clusters that this peer left for the new one
 			all, replaced = append(all, c), replaced+string(ids)
 		}
@@ -140,7 +140,7 @@ func (c Cluster) read() (*identity.Founding, *identity.RendezvousKeys, error) {
 
 	f, err := identity.ParseFounding(raw)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read founding record: %w", err)
+		return nil, nil, fmt.Errorf("read founding record %s: %w", c.Path("founding"), err)
 	}
 	if f.ID() != c.ID {
 		return nil, nil, fmt.Errorf("the founding record belongs to another cluster, %s", f.ID())
@@ -216,7 +216,7 @@ func (c Cluster) MayHaveSigned(self peer.ID, f *identity.Founding) bool {
 		return true
 	}
 	entries, err := os.ReadDir(c.Path("state"))
-	begun := err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.IsDir() })
+	begun := err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "epoch-") })
 	return !begun && (self != f.Founder() || len(c.KnownPeers()) > 0)
 }
 

@@ -3,6 +3,7 @@ package datadir
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -22,7 +23,9 @@ func TestReplacedClusterIsSetAside(t *testing.T) {
 		}
 	}
 
-	replace("first", "")
-	replace("second", "first")
-	replace("first", "second")
+	first := "bafyreib" + strings.Repeat("a", 51)
+	second := "bafyreic" + strings.Repeat("a", 51)
+	replace(first, "")
+	replace(second, first)
+	replace(first, second)
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"io"
 	"io/fs"
 	"math/bits"
@@ -16,6 +17,8 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
 // Most dag-pb blocks are file data without links, but their CIDs do not show that. The store
@@ -112,7 +115,7 @@ func hasOnlyData(block []byte) bool {
 // hasRoom reports whether so many more bytes leave enough of the disk free.
 func (s *Store) hasRoom(bytes int64) bool {
 	free, err := s.Free()
-	return err == nil && free >= s.cfg.KeepFree+uint64(bytes)
+	return errors.Is(err, disk.ErrNoSize) || err == nil && free >= s.cfg.KeepFree+uint64(bytes)
 }
 
 // leafTable is the file with the known leaves. It is opened for each use, because the disk can

@@ -89,7 +89,8 @@ func Open(cfg Config) (*Store, error) {
 	}
 	d, err := flatfs.CreateOrOpen(cfg.Dir, flatfs.NextToLast(2), syncEachBlock)
 	if err != nil {
-		return nil, fmt.Errorf("open blocks: %w", err)
+		return nil, pinset.Errorf(pinset.KindUnavailable, "open blocks: %w", DiskError(cfg.Dir, err)).
+			WithOpenHint("check the disk. If %s is damaged, write this line into it: %s", filepath.Join(cfg.Dir, flatfs.SHARDING_FN), flatfs.NextToLast(2).String())
 	}
 
 	s := &Store{cfg: cfg, disk: d, neverPinned: NewBlockSet(), sessions: make(map[*Session]struct{}), deletions: make(chan struct{}, 1)}

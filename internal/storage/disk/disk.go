@@ -92,9 +92,16 @@ func SyncDir(dir string) error {
 	return errors.Join(err, d.Close())
 }
 
+// ErrNoSize means that a file system does not tell its size, as some network and FUSE ones do.
+// Only a write shows whether it is full.
+var ErrNoSize = errors.New("the disk reports no size")
+
 // Free returns how many bytes the current user can still write to the file system of dir.
 func Free(dir string) (uint64, error) {
 	usage, err := vfs.Default.GetDiskUsage(dir)
+	if err == nil && usage.TotalBytes == 0 && usage.AvailBytes == 0 {
+		err = ErrNoSize
+	}
 	if err != nil {
 		return 0, fmt.Errorf("get the free disk space of %s: %w", dir, err)
 	}
