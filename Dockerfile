@@ -19,10 +19,10 @@ COPY --from=build /src/build/pinfold /usr/bin/
 COPY --from=build /src/LICENSE-* /src/build/LICENSES-OF-DEPENDENCIES.txt /usr/share/doc/pinfold/
 
 USER 1000:1000
-ENV PINFOLD_PATH=/data/pinfold
+ENV PINFOLD_PATH=/data/pinfold PINFOLD_CONTAINER=true
 VOLUME /data
 WORKDIR /data
-EXPOSE 9096/tcp 9096/udp 4011/tcp 4011/udp
+EXPOSE 9096/tcp 9096/udp 4011/tcp 4011/udp 8082/tcp
 
 # A peer with warnings is still healthy, because a restart would not help it.
 HEALTHCHECK --interval=30s --timeout=20s --start-period=5m CMD pinfold health --alive || exit 1

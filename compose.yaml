@@ -31,6 +31,7 @@ services:
     ports:
       - 9096:9096/tcp
       - 9096:9096/udp
+      - 8082:8082/tcp # share links; closed until you run `pinfold share open`
       - 127.0.0.1:9094:9094/tcp
     volumes:
       - pinfold:/data

@@ -8,6 +8,7 @@ stringData:
   secret: replace this by the output of openssl rand -hex 32
   # With this seed, each pod can act as any other, even after an eviction.
   key-seed: replace this by another output of openssl rand -hex 32
+  api-password: replace this, too # too short to work
 ---
 apiVersion: v1
 kind: Service
@@ -19,6 +20,9 @@ spec:
   selector: {app: pinfold}
   ports:
     - {name: members, port: 9096}
+    # These are not encrypted. Give them no Ingress, NodePort or LoadBalancer.
+    - {name: api, port: 9094}
+    - {name: proxy, port: 9095}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -37,7 +41,11 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would look like settings
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch}
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: pinfold
           image: registry.example.org/pinfold # build the Dockerfile, and push it to your registry
@@ -48,6 +56,12 @@ spec:
             - {name: PINFOLD_SECRET_FILE, value: /run/secrets/pinfold/secret}
             - {name: PINFOLD_KEY_SEED_FILE, value: /run/secrets/pinfold/key-seed}
             - {name: PINFOLD_GIVE, value: 10GB}
+            - {name: PINFOLD_API_PASSWORD_FILE, value: /run/secrets/pinfold/api-password}
+            - {name: PINFOLD_API_LISTEN, value: "0.0.0.0:9094"}
+            - {name: PINFOLD_API_ALLOW_REMOTE, value: "true"}
+            - {name: PINFOLD_API_URL, value: "http://127.0.0.1:9094"} # for kubectl port-forward; /metrics then needs the password
+            - {name: PINFOLD_PROXY_LISTEN, value: "0.0.0.0:9095"}
+            - {name: PINFOLD_PROXY_ALLOW_REMOTE, value: "true"}
           readinessProbe: # also passes while the peer waits for the others
             exec:
               command: [pinfold, health, --alive]

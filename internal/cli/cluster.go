@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -201,7 +202,7 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 
 // printOnline is the short form of printGreeting, for a computer with several clusters.
 func printOnline(w io.Writer, dir datadir.Dir, g daemon.StartInfo, first, verbose bool) {
-	if first {
+	if first && !config.HasOwnContainer() {
 		fmt.Fprint(w, "Ctrl-C stops all your clusters. `pinfold cluster ls` lists them.\n\n")
 	}
 	fmt.Fprintf(w, "%s is online in cluster %q\n", g.Name, g.ClusterName)

@@ -4,13 +4,17 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // joinFromEnvironment joins the cluster of the invite in the environment, if there is one.
@@ -21,6 +25,40 @@ func joinFromEnvironment(c *cli.Context, options daemon.Options) error {
 	}
 	options.Event = func(text string) { fmt.Fprintln(plain{W: c.App.ErrWriter}, text) }
 	return daemon.JoinOnce(c.Context, options, invite)
+}
+
+// mustIdle reports whether pinfold has left its last cluster in a container. If it ended then, the
+// engine would kill the command `leave`, and restart the container for ever.
+func mustIdle(dir datadir.Dir) bool {
+	return config.HasOwnContainer() && len(dir.LocalClusters()) == 0 && slices.ContainsFunc(dir.PeerDirs(), datadir.Dir.HasLeft)
+}
+
+// upOrIdle is like up, but waits for another cluster while mustIdle reports true.
+func upOrIdle(c *cli.Context) error {
+	dir, err := givenDirectory(c)
+	if err != nil {
+		return err
+	}
+
+	for {
+		err := up(c)
+		if !mustIdle(dir) {
+			return err
+		}
+		if err != nil {
+			printProblem(c.App.ErrWriter, "warning", pinset.Message(err))
+		}
+		fmt.Fprintf(c.App.ErrWriter, "This computer has left its cluster, so you can remove the container.\nTo join a cluster, type in it: %s\n", dir.Do(pinset.DoJoin))
+
+		for mustIdle(dir) {
+			if wait.Sleep(c.Context, time.Second) != nil {
+				return nil
+			}
+		}
+		if err := dir.AwaitEnd(c.Context); err != nil { // `join` may still have the lock
+			return err
+		}
+	}
 }
 
 // printAlive prints the result of a container's health check.

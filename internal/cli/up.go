@@ -37,49 +37,51 @@ func upCommand() *cli.Command {
 			"If you have installed the service, this starts the service and returns.\n\n" +
 			"With --verbose, it also prints its addresses, and those of the APIs and gateway.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
-		Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
-		Action: func(c *cli.Context) error {
-			options, err := foundingOptions(c)
-			if err != nil {
-				return err
-			}
-
-			greeted := false
-			options.Autostart = newAutostart(options.Dir)
-			if !c.Bool("json") {
-				options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), text) }
-			}
-			if err := joinFromEnvironment(c, options); err != nil {
-				return err
-			}
-
-			if s := findService(c.Context, options.Dir); s != nil {
-				if !s.isThisProcess() {
-					return upAsService(c, s, options)
-				}
-
-				unlock, err := becomeService(c.Context, options.Dir) // an administrator has changed the service's command
-				if err != nil {
-					return err
-				}
-				defer unlock()
-			}
-
-			return program.Up(c.Context, options, func(info daemon.StartInfo) {
-				if !onTerminal(c.App.Writer) { // others can read a log, and the link makes them admins
-					info.Web, _, _ = strings.Cut(info.Web, loginPath)
-				}
-				_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
-					if dir := datadir.Dir(info.Directory); len(dir.Clusters()) > 1 {
-						printOnline(c.App.Writer, dir, info, !greeted, c.Bool("verbose"))
-					} else {
-						printGreeting(c.App.Writer, dir, info, c.Bool("verbose"))
-					}
-					greeted = true
-				})
-			})
-		},
+		Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
+		Action: upOrIdle,
 	}
+}
+
+func up(c *cli.Context) error {
+	options, err := foundingOptions(c)
+	if err != nil {
+		return err
+	}
+
+	greeted := false
+	options.Autostart = newAutostart(options.Dir)
+	if !c.Bool("json") {
+		options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), text) }
+	}
+	if err := joinFromEnvironment(c, options); err != nil || mustIdle(options.Dir) {
+		return err
+	}
+
+	if s := findService(c.Context, options.Dir); s != nil {
+		if !s.isThisProcess() {
+			return upAsService(c, s, options)
+		}
+
+		unlock, err := becomeService(c.Context, options.Dir) // an administrator has changed the service's command
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
+
+	return program.Up(c.Context, options, func(info daemon.StartInfo) {
+		if !onTerminal(c.App.Writer) { // others can read a log, and the link makes them admins
+			info.Web, _, _ = strings.Cut(info.Web, loginPath)
+		}
+		_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
+			if dir := datadir.Dir(info.Directory); len(dir.Clusters()) > 1 {
+				printOnline(c.App.Writer, dir, info, !greeted, c.Bool("verbose"))
+			} else {
+				printGreeting(c.App.Writer, dir, info, c.Bool("verbose"))
+			}
+			greeted = true
+		})
+	})
 }
 
 func initCommand() *cli.Command {
@@ -203,6 +205,12 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 	next.Row("  "+dir.Do(pinset.DoAdd, "FILE").String(), "add a file, or a directory with -r")
 	next.Row("  "+dir.Do(pinset.DoInvite).String(), "invite a friend")
 	next.Row("  "+dir.Do(pinset.DoStatus).String(), "show whether everything is all right")
+	if config.HasOwnContainer() {
+		fmt.Fprintln(w, "\nnext, in this container:")
+		next.Flush()
+		return
+	}
+
 	fmt.Fprintln(w, "\nnext, in another terminal:")
 	next.Flush()
 	fmt.Fprintln(w, "\nCtrl-C stops pinfold. Until then, you see here which members come and go.")
@@ -256,7 +264,7 @@ func relayCommand() *cli.Command {
 					_ = printResult(c, map[string]string{"address": addr}, "")
 					return
 				}
-				fmt.Fprintf(c.App.Writer, "The relay is running until you press Ctrl-C.\nType this on each computer that needs it:\n\n  pinfold config set network.relays %s\n", addr)
+				fmt.Fprintf(c.App.Writer, "The relay runs until you stop it.\nType this on each computer that needs it:\n\n  pinfold config set network.relays %s\n", addr)
 			})
 		},
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/status"
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/network/portmap"
@@ -65,6 +66,7 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 		IsLeaf:   d.node.IsLeaf,
 		IsPublic: func(ctx context.Context, k cid.Cid) bool { return d.servesStrangers(ctx) && d.pinned.Has(ctx, k) },
 		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: d.cfg.LocalIP, InContainer: d.cfg.LacksLocalIP(), SharePort: d.sharePortConfig(),
+		HiddenPorts: config.HasOwnContainer() && config.ContainerIP() != "",
 	})
 	if err != nil {
 		return err

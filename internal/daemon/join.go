@@ -170,7 +170,7 @@ func (o Options) RetryJoin(ctx context.Context, join func() error) error {
 			return err
 		}
 		if isFirst && o.Event != nil {
-			o.Event(pinset.Message(err) + "\ntrying again until a member who can let you in is online; Ctrl-C stops")
+			o.Event(pinset.Message(err) + "\ntrying again until a member who can let you in is online, or you stop pinfold")
 		}
 		if wait.Sleep(ctx, backoff.Next()) != nil {
 			return err

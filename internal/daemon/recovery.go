@@ -1,9 +1,9 @@
 package daemon
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"os"
 	"slices"
 	"strings"
 
@@ -66,11 +66,9 @@ func (o Options) joinKey(cfg config.Config) (identity.Key, error) {
 
 // downloadKey returns the contents of the key file, and notes that the user has a copy.
 func (d *Daemon) downloadKey() ([]byte, error) {
-	text, err := os.ReadFile(d.dir.KeyFile())
-	if err != nil {
-		return nil, err
-	}
-	return text, disk.WriteFile(d.dir.KeySavedFile(), nil)
+	var text bytes.Buffer
+	err := d.dir.WriteKey(&text)
+	return text.Bytes(), err
 }
 
 // checkSteward tells the steward how its role can survive this computer. A founder without

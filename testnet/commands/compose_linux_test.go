@@ -69,6 +69,14 @@ func replaceEachContainer(t *testing.T, read func(*testing.T) []*container) {
 		awaitOutput(t, c.Peer, letter, "cat", "letter")
 	}
 	all[0].Expect(testnettest.Command{Args: "policy set grace=2h"}) // it is still the admin
+
+	all[2].Expect(testnettest.Command{Args: "leave --force"})
+	testnettest.Poll(t, time.Minute, "the container idles", func() error {
+		if log, _ := os.ReadFile(all[2].Dir + ".log"); !strings.Contains(string(log), "remove the container") {
+			return errors.New(string(log))
+		}
+		return nil
+	})
 }
 
 // engine gives a peer what a container has: a random host name, an address of its own, the names of the
@@ -113,7 +121,7 @@ func (e *engine) start(c *container) {
 	}
 
 	c.Peer = testnettest.PeerIn(e.t, e.dir+"/"+id)
-	image := []string{"PINFOLD_PATH=" + c.Dir, testnettest.Exe} // as in the Dockerfile
+	image := []string{"PINFOLD_PATH=" + c.Dir, "PINFOLD_CONTAINER=true", testnettest.Exe} // as in the Dockerfile
 	cmd := exec.Command("unshare", slices.Concat([]string{"--net", "--uts", "--mount", "sh", "-ec", script + `exec env -i "$@"`, "sh"}, c.env, image, c.args)...)
 	testnettest.RunInBackground(e.t, cmd, c.Dir+".log")
 	c.process = cmd.Process
@@ -127,7 +135,7 @@ func readComposeFile(t *testing.T) (all []*container) {
 	check(t, yaml.Unmarshal([]byte(read(t, "compose.three.yaml")), &file))
 
 	dotEnv := map[string]string{}
-	for _, name := range []string{"PINFOLD_SECRET", "PEER0_SEED", "PEER1_SEED", "PEER2_SEED"} {
+	for _, name := range []string{"PINFOLD_SECRET", "PINFOLD_API_PASSWORD", "PEER0_SEED", "PEER1_SEED", "PEER2_SEED"} {
 		dotEnv[name] = testnettest.NewSecret()
 	}
 	expand := func(expression string) string {

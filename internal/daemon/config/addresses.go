@@ -46,6 +46,13 @@ const loopback = "127.0.0.1"
 // LacksLocalIP reports whether this program runs in a container, and does not know the computer's address.
 func (c Config) LacksLocalIP() bool { return ContainerIP() != "" && c.LocalIP() == loopback }
 
+// containerVariable is set by the image. A file such as /.dockerenv would not do, because people also
+// work in containers, where pinfold is one program among others.
+const containerVariable = "PINFOLD_CONTAINER"
+
+// HasOwnContainer reports whether pinfold runs in a container that ends and restarts with it.
+func HasOwnContainer() bool { return os.Getenv(containerVariable) == "true" }
+
 // containerNetworks are those in which Docker and Podman put containers. A container with another
 // address shares the computer's network, or has a place of its own in the local one.
 var containerNetworks = []netip.Prefix{netip.MustParsePrefix("172.16.0.0/12"), netip.MustParsePrefix("10.88.0.0/15"), netip.MustParsePrefix("10.0.2.0/24")}

@@ -26,7 +26,7 @@ func FromEnvironment() map[string]string {
 
 // otherVariables are the variables of pinfold that are neither settings nor secrets. A name that ends in an
 // underscore stands for all that begin with it.
-var otherVariables = []string{"PINFOLD_API", "PINFOLD_CLUSTER", "PINFOLD_PATH", "PINFOLD_EVENT_", "PINFOLD_TEST_", "PINFOLD_TESTNET_"}
+var otherVariables = []string{"PINFOLD_API", "PINFOLD_CLUSTER", containerVariable, "PINFOLD_PATH", "PINFOLD_EVENT_", "PINFOLD_TEST_", "PINFOLD_TESTNET_"}
 
 // IgnoredVariables returns a warning for each entry of os.Environ that seems to be meant for
 // pinfold, but has no effect. That is no error, because Kubernetes sets such variables by itself.

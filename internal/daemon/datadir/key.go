@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -47,10 +49,7 @@ func (d Dir) KeySavedFile() string { return d.Path("key-saved") }
 // overwrites another file (KindConflict), and refuses a file in the data directory (KindInvalid).
 // Only a copy on another disk ends the reminder to save the key; elsewhere reports whether it is one.
 func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
-	if !disk.Exists(d.KeyFile()) {
-		return "", false, pinset.NotFound("there is no member in %s", d).WithHint("%s", d.Do(pinset.DoUp))
-	}
-	key, err := d.LoadKey()
+	key, err := d.existingKey()
 	if err != nil {
 		return "", false, err
 	}
@@ -69,10 +68,34 @@ func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if err := key.Save(path); err != nil {
 		return "", false, pinset.Invalid("%w", err).WithHint("choose a folder that exists, and that you can write to")
 	}
-	if !disk.Outlives(path, dir) {
+	if config.HasOwnContainer() || !disk.Outlives(path, dir) { // a container's own files only seem to be on another disk
 		return key.ID(), false, nil
 	}
 	return key.ID(), true, disk.WriteFile(d.KeySavedFile(), nil)
+}
+
+// WriteKey writes the contents of the key file to w, and then ends the reminder to save the key.
+func (d Dir) WriteKey(w io.Writer) error {
+	if _, err := d.existingKey(); err != nil {
+		return err
+	}
+	text, err := os.ReadFile(d.KeyFile())
+	if err != nil {
+		return err
+	}
+
+	if _, err := w.Write(text); err != nil {
+		return err
+	}
+	return disk.WriteFile(d.KeySavedFile(), nil)
+}
+
+// existingKey is like LoadKey, but creates no key.
+func (d Dir) existingKey() (identity.Key, error) {
+	if !disk.Exists(d.KeyFile()) {
+		return identity.Key{}, pinset.NotFound("there is no member in %s", d).WithHint("%s", d.Do(pinset.DoUp))
+	}
+	return d.LoadKey()
 }
 
 // RestoreKey makes a saved key the key of a new peer, and returns the peer's ID. The error has

@@ -84,7 +84,7 @@ type Reach struct {
 type Audience string
 
 const (
-	Nobody   Audience = "nobody"   // the gateway does not run
+	Nobody   Audience = "nobody"   // the gateway does not run, or is hidden in a container
 	Computer Audience = "computer" // only the computer on which it runs
 	Network  Audience = "network"  // the local network
 	Internet Audience = "internet" // everybody, as far as its address tells

@@ -57,6 +57,7 @@ type Config struct {
 	IsPublic func(context.Context, cid.Cid) bool // reports whether this peer keeps a block that strangers may get; see PinnedBlocks
 
 	InContainer bool // whether LocalIP cannot tell that address, because this peer runs in a container
+	HiddenPorts bool // whether even this computer reaches only the ports that the container publishes
 }
 
 // State is the replicated state.

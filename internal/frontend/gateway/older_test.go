@@ -57,3 +57,10 @@ func TestLinkFromAContainerSaysThatItLacksAnAddress(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 }
+
+func TestLinkFromAContainerNamesNoHiddenPort(t *testing.T) {
+	s := newSite(t, func(c *Config) { c.HiddenPorts = true })
+	if r := s.reach(); r.URL != "" || !strings.Contains(r.Advice, "share open") {
+		t.Errorf("got %+v", r)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 
 	"github.com/pinfold/pinfold/internal/network/portmap"
 	"github.com/pinfold/pinfold/pinset"
@@ -37,9 +38,21 @@ func (g *Gateway) reach() Reach {
 	if g.cfg.InContainer && out.Audience == Computer {
 		out.Missing, out.Todo = "pinfold runs in a container, and does not know the address of this computer", adviceForContainer
 	}
+	if g.cfg.HiddenPorts && out.URL != g.cfg.URL {
+		out = out.fromContainer(open != nil)
+	}
 
 	out.Open, out.Public = open != nil || failed != nil, g.public()
 	return out
+}
+
+// fromContainer corrects r for a container. Its gateway is for the owner, so only the share port is published.
+func (r Reach) fromContainer(isOpen bool) Reach {
+	if r.Audience == Computer && !isOpen {
+		return Reach{Audience: Nobody, Who: "nobody can open the share link yet", Missing: "pinfold runs in a container, and its port for share links is closed", Todo: adviceToOpen}
+	}
+	r.Note = strings.TrimSpace(r.Note + " The container must publish the port in the share link, under the same number.")
+	return r
 }
 
 // sharePortReach says who can connect to the share port at an IP address of this computer.
