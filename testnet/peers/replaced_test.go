@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -289,5 +290,35 @@ func TestInviteKeepsNothingThatItsMakerWasNotShown(t *testing.T) {
 		h.expect(h.admin, stranger, "guest")
 		daemontest.NoError(h.t, sayYes(h.t, h.admin, h.old, next))
 		h.expect(h.admin, stranger, "writer, old evicted")
+	})
+}
+
+func TestEachNewComputerInheritsFromTheLastOne(t *testing.T) {
+	amongRelatives(t, "writer", func(h *relatives) {
+		ctx := h.t.Context()
+		letter := h.alice.AddNamed(h.t, "letter", "Dear all")
+		daemontest.Must(client.Call(ctx, h.alice, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: letter.String()})))
+		daemontest.NoError(h.t, h.alice.Daemon.Members().AddMirror(ctx, "p1"))
+
+		first := h.old
+		for _, household := range []string{"attic", "cellar"} {
+			daemontest.Must(h.alice.Set(ctx, map[string]string{"household": household}))
+			time.Sleep(5 * time.Minute)
+			h.switchOff(h.alice)
+			h.alice = h.paste(h.inviteAt(h.admin))
+			h.expect(h.writer, h.alice, "writer, old evicted")
+			h.old = h.alice.ID(h.t)
+
+			record, _ := h.writer.Daemon.State().Authority().Member(h.old)
+			if record.Household != household || len(record.Mirrors) != 1 {
+				h.t.Errorf("household %q and mirrors %v, want %q and one", record.Household, record.Mirrors, household)
+			}
+			if record.Replaces != first {
+				h.t.Error("the record does not name the first computer, so its mirrors lose it")
+			}
+			if links := daemontest.Must(client.Get(ctx, h.writer, gateway.ListShares)).Shares; len(links) != 1 {
+				h.t.Errorf("%d share links, want 1", len(links))
+			}
+		}
 	})
 }
