@@ -54,7 +54,7 @@ func (a *autostart) State(ctx context.Context) api.Autostart {
 }
 
 func (a *autostart) findState(ctx context.Context) api.Autostart {
-	if !slices.Contains([]string{systemd, launchd, windowsService}, platform) {
+	if !slices.Contains([]string{systemd, launchd, windowsLogin}, platform) {
 		return api.Autostart{Text: "This system has no systemd, so pinfold cannot arrange that. Let its service manager run: pinfold up"}
 	}
 
@@ -66,7 +66,7 @@ func (a *autostart) findState(ctx context.Context) api.Autostart {
 		return api.Autostart{Possible: true}
 	case u.ofUser && !lingers(ctx):
 		return api.Autostart{Enabled: true, Text: startsAtLogin + " It stops when you log out, unless an administrator types: loginctl enable-linger " + userName()}
-	case platform == launchd && os.Geteuid() != 0:
+	case platform == windowsLogin, platform == launchd && os.Geteuid() != 0:
 		return api.Autostart{Enabled: true, Text: startsAtLogin}
 	default:
 		return api.Autostart{Enabled: true, Text: startsAtBoot}
@@ -124,13 +124,9 @@ func (a *autostart) install(ctx context.Context) (installedService, error) {
 		}
 	}
 
-	s, err := service.New(nil, a.config)
+	s, err := newInstaller(a.dir, a.config)
 	if err == nil {
 		err = s.Install()
-	}
-	if err != nil && platform == windowsService {
-		return nil, pinset.Errorf(pinset.KindUnavailable, "install the service: %w", err).
-			WithHint("in a terminal with administrator rights, type %q, and then: %s", pinset.DoDown, pinset.DoService.With("install"))
 	}
 	if err != nil {
 		return nil, serviceError("install", err)

@@ -2,9 +2,7 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,9 +18,9 @@ import (
 
 // The service managers, as service.Platform names them.
 const (
-	systemd        = "linux-systemd"
-	launchd        = "darwin-launchd"
-	windowsService = "windows-service"
+	systemd      = "linux-systemd"
+	launchd      = "darwin-launchd"
+	windowsLogin = "windows-service" // pinfold uses no service of Windows; see loginItem
 )
 
 // platform is the service manager of this computer. Tests change it.
@@ -69,18 +67,27 @@ func findService(ctx context.Context, dir datadir.Dir) installedService {
 	case launchd:
 		s, err := service.New(nil, config)
 		if err == nil && fileContains(definitionFile(config.Name, root), plistString(path)) {
-			return nativeService{s, home}
+			return launchdService{s, home}
 		}
-	case windowsService:
-		s, err := service.New(nil, config)
-		if err != nil {
-			return nil
-		}
-		if _, err := s.Status(); err == nil || errors.Is(err, fs.ErrPermission) {
-			return nativeService{s, home}
+	case windowsLogin:
+		if item := (loginItem{home, config}); item.isInstalled() {
+			return item
 		}
 	}
 	return nil
+}
+
+// installer adds a service to the system, and removes it.
+type installer interface {
+	Install() error
+	Uninstall() error
+}
+
+func newInstaller(dir datadir.Dir, config *service.Config) (installer, error) {
+	if platform == windowsLogin {
+		return loginItem{dir, config}, nil
+	}
+	return service.New(nil, config)
 }
 
 func fileContains(path, text string) bool {
@@ -88,40 +95,37 @@ func fileContains(path, text string) bool {
 	return strings.Contains(string(content), text)
 }
 
-// nativeService is a service of launchd or Windows.
-type nativeService struct {
+// launchdService is a service of launchd.
+type launchdService struct {
 	service service.Service
 	dir     datadir.Dir
 }
 
-func (n nativeService) state(context.Context) serviceState {
-	status, _ := n.service.Status() // Windows answers only administrators
+func (n launchdService) state(context.Context) serviceState {
+	status, _ := n.service.Status() // after an error, the lock tells
 	if status == service.StatusRunning || n.dir.IsServiceUp() {
 		return serviceActive
 	}
 	return serviceStopped
 }
 
-func (n nativeService) start(ctx context.Context) error {
+func (n launchdService) start(ctx context.Context) error {
 	if err := n.stop(ctx); err != nil { // launchd does not start a service that is still loaded
 		return err
 	}
 	return serviceError("start", n.service.Start())
 }
 
-func (n nativeService) stop(ctx context.Context) error {
+func (n launchdService) stop(ctx context.Context) error {
 	err := n.service.Stop()
-	if n.state(ctx) != serviceActive { // both managers refuse to stop a service twice
+	if n.state(ctx) != serviceActive { // launchd refuses to stop a service twice
 		return nil
 	}
 	return serviceError("stop", err)
 }
 
-func (n nativeService) isThisProcess() bool {
-	if platform == launchd {
-		return os.Getenv("XPC_SERVICE_NAME") == n.service.String()
-	}
-	return isWindowsService()
+func (n launchdService) isThisProcess() bool {
+	return os.Getenv("XPC_SERVICE_NAME") == n.service.String()
 }
 
 // launchTime is how long a service manager can need to create the process of a service.
@@ -187,10 +191,5 @@ func serviceError(verb string, err error) error {
 	if err == nil {
 		return nil
 	}
-
-	e := pinset.Errorf(pinset.KindUnavailable, "%s the service: %w", verb, err)
-	if platform == windowsService {
-		return e.WithHint("use a terminal with administrator rights")
-	}
-	return e
+	return pinset.Errorf(pinset.KindUnavailable, "%s the service: %w", verb, err)
 }

@@ -51,7 +51,21 @@ func Main() int {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if len(os.Args) == 1 && hasOwnConsole() && onTerminal(s.Out) {
+		return runDoubleClick(ctx, s)
+	}
 	return Run(ctx, os.Args, s)
+}
+
+// runDoubleClick opens the page. The window closes with the program, so it waits after an error.
+func runDoubleClick(ctx context.Context, s Streams) int {
+	fmt.Fprintln(s.Out, "Opening pinfold in your browser…")
+	code := Run(ctx, []string{"pinfold", "web"}, s)
+	if code != 0 {
+		fmt.Fprintln(s.Err, "\nPress Enter to close this window.")
+		_, _ = fmt.Fscanln(s.In) // any answer will do
+	}
+	return code
 }
 
 // Run runs the command in args and returns its exit code.

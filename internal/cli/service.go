@@ -31,7 +31,7 @@ func serviceCommand() *cli.Command {
 			Name: "install", Usage: "start pinfold now and whenever the computer starts",
 			Description: "Saves your options, and the settings in environment variables, in the\n" +
 				"configuration file. The service would not see the environment variables of this\n" +
-				"terminal.\n\nOn Windows, use a terminal with administrator rights.",
+				"terminal.\n\nOn macOS and Windows, it starts when you log in.",
 			Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 			Action: unlessPackaged(installService),
 		}, {
@@ -47,24 +47,28 @@ func serviceCommand() *cli.Command {
 	}
 }
 
-// serviceOf returns the directory of all clusters and its system service. The program can
-// be nil, except to run the service.
-func serviceOf(c *cli.Context, program service.Interface) (datadir.Dir, service.Service, error) {
+// serviceDirectory returns the absolute path of the directory of all clusters.
+func serviceDirectory(c *cli.Context) (datadir.Dir, error) {
 	dir, err := givenDirectory(c)
 	if err != nil {
-		return "", nil, err
+		return "", err
 	}
-
 	path, err := filepath.Abs(string(dir.Home()))
+	return datadir.Dir(path), err
+}
+
+// serviceOf returns the directory of all clusters, and the installer of its service.
+func serviceOf(c *cli.Context) (datadir.Dir, installer, error) {
+	dir, err := serviceDirectory(c)
 	if err != nil {
 		return "", nil, err
 	}
-	if !slices.Contains([]string{launchd, windowsService, systemd}, platform) && program == nil {
+	if !slices.Contains([]string{launchd, windowsLogin, systemd}, platform) {
 		return "", nil, pinset.Errorf(pinset.KindUnavailable, "this system has no systemd").WithHint("let your service manager run: pinfold up")
 	}
 
-	s, err := service.New(program, serviceConfig(datadir.Dir(path), os.Geteuid() == 0))
-	return datadir.Dir(path), s, err
+	s, err := newInstaller(dir, serviceConfig(dir, os.Geteuid() == 0))
+	return dir, s, err
 }
 
 func installService(c *cli.Context) error {
@@ -81,7 +85,7 @@ func installService(c *cli.Context) error {
 		return err
 	}
 
-	dir, s, err := serviceOf(c, nil)
+	dir, s, err := serviceOf(c)
 	if err != nil {
 		return err
 	}
@@ -136,9 +140,9 @@ func checkPermanent(program string) error {
 // also runs while the user is not logged in.
 func whenStarted(ctx context.Context) string {
 	switch {
-	case os.Geteuid() == 0 || platform == windowsService:
+	case os.Geteuid() == 0:
 		return startsAtBoot
-	case platform == launchd:
+	case platform == launchd, platform == windowsLogin:
 		return startsAtLogin
 	case exec.CommandContext(ctx, "loginctl", "enable-linger").Run() == nil:
 		return startsAtBoot
@@ -147,7 +151,7 @@ func whenStarted(ctx context.Context) string {
 }
 
 func uninstallService(c *cli.Context) error {
-	dir, s, err := serviceOf(c, nil)
+	dir, s, err := serviceOf(c)
 	if err != nil {
 		return err
 	}
@@ -172,7 +176,7 @@ type serviceStatus struct {
 }
 
 func printServiceStatus(c *cli.Context) error {
-	dir, _, err := serviceOf(c, nil)
+	dir, _, err := serviceOf(c)
 	if err != nil {
 		return err
 	}
@@ -205,8 +209,12 @@ func printServiceStatus(c *cli.Context) error {
 }
 
 func runService(c *cli.Context) error {
-	run := &serviceRun{ctx: c.Context}
-	dir, s, err := serviceOf(c, run)
+	// An earlier version has installed this service. It has all rights, but any program of the user can change its files.
+	if platform == windowsLogin && !service.Interactive() {
+		return pinset.Invalid("pinfold no longer runs as a service of Windows").WithHint("see %s", pinset.Document("guide/upgrade.md"))
+	}
+
+	dir, err := serviceDirectory(c)
 	if err != nil {
 		return err
 	}
@@ -217,6 +225,11 @@ func runService(c *cli.Context) error {
 	}
 	if err := dir.CheckUser(); err != nil { // before the log is created
 		return err
+	}
+
+	definition := serviceConfig(dir, os.Geteuid() == 0)
+	if os.Getenv(roleVariable) == roleWatcher {
+		return loginItem{dir, definition}.watch(c.Context)
 	}
 
 	installed := findService(c.Context, dir)
@@ -230,7 +243,7 @@ func runService(c *cli.Context) error {
 	c.App.ErrWriter = file
 	events := slog.New(slog.NewTextHandler(file, nil))
 	options := daemon.Options{Dir: dir, Version: Version, Log: rawLogger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
-	run.run = func(ctx context.Context) error {
+	run := func(ctx context.Context) error {
 		if isService {
 			unlock, err := becomeService(ctx, dir)
 			if err != nil {
@@ -248,11 +261,13 @@ func runService(c *cli.Context) error {
 		}
 		return err
 	}
+
+	s, err := service.New(&serviceRun{ctx: c.Context, run: run}, definition)
+	if err != nil {
+		return err
+	}
 	return s.Run()
 }
-
-// isWindowsService reports whether Windows has started this process as a service.
-func isWindowsService() bool { return platform == windowsService && !service.Interactive() }
 
 // serviceRun is the service for the service manager, which calls Start and Stop.
 type serviceRun struct {
@@ -262,7 +277,7 @@ type serviceRun struct {
 	done chan error
 }
 
-func (p *serviceRun) Start(s service.Service) error {
+func (p *serviceRun) Start(service.Service) error {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.stop, p.done = stop, make(chan error, 1)
 	go func() {
@@ -273,12 +288,6 @@ func (p *serviceRun) Start(s service.Service) error {
 
 		switch {
 		case ctx.Err() != nil: // the service manager or the user has stopped the service
-		case err == nil && isWindowsService(): // Windows takes every exit for a failure, unless it has asked for it
-			p.done <- nil
-			if s.Stop() != nil {
-				os.Exit(0)
-			}
-			return
 		case err == nil: // the user has typed `pinfold down`, or the peer has left its cluster
 			os.Exit(0)
 		default: // end the process, so that the service manager starts it again

@@ -2,11 +2,14 @@ package cli
 
 import (
 	"encoding/xml"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
@@ -71,20 +74,42 @@ func TestLaunchdRestartsOnlyAfterAFailure(t *testing.T) {
 	}
 }
 
-// The service runs under another account than the user who has installed it.
-func TestWindowsServiceKnowsItsOwnName(t *testing.T) {
-	usePlatform(t, windowsService)
-	dir := datadir.Dir(filepath.Join(disktest.TempHome(t), ".pinfold"))
-	installed := serviceConfig(dir, false)
-	disktest.TempHome(t)
-	if seen := serviceConfig(dir, false); seen.Name != installed.Name {
-		t.Errorf("the service %s takes itself for %s", installed.Name, seen.Name)
+// Windows does not restart a program that it has started at login.
+func TestWatcherRestartsOnlyAPeerThatHasFailed(t *testing.T) {
+	failure := errors.New("exit status 1")
+	for _, tc := range []struct {
+		name  string
+		lasts time.Duration
+		err   error
+		want  int
+	}{
+		{"stopped with down", time.Hour, nil, 1},
+		{"failed", time.Hour, failure, 2},
+		{"cannot start", time.Second, failure, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			starts := 0
+			_ = restartAfterFailures(t.Context(), func() error {
+				starts++
+				if starts > 1 {
+					return nil
+				}
+				time.Sleep(tc.lasts)
+				return tc.err
+			})
+			if starts != tc.want {
+				t.Errorf("%s: %d starts, want %d", tc.name, starts, tc.want)
+			}
+		})
 	}
+}
 
-	if want := []string{"--dir", string(dir), "service", "run"}; !slices.Equal(installed.Arguments, want) {
-		t.Errorf("Windows passes %q, want %q", installed.Arguments, want)
-	}
-	if action := installed.Option["OnFailure"]; action != "restart" {
-		t.Errorf("after a failure: %v", action)
+func TestDoubleClickKeepsAnErrorOnTheScreen(t *testing.T) {
+	t.Setenv("PINFOLD_PATH", t.TempDir())
+	t.Setenv(clusterEnv, "missing")
+	var out strings.Builder
+	in := strings.NewReader("\n")
+	if code := runDoubleClick(t.Context(), Streams{In: in, Out: &out, Err: &out}); code == 0 || in.Len() > 0 {
+		t.Errorf("exit code %d, with %d keys unread:\n%s", code, in.Len(), &out)
 	}
 }

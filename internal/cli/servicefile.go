@@ -19,17 +19,14 @@ func serviceConfig(dir datadir.Dir, root bool) *service.Config {
 	name := "pinfold"
 	home, _ := os.UserHomeDir() // without one, no directory matches
 	isUsual := string(dir) == filepath.Join(home, ".pinfold")
-	if !isUsual || platform == windowsService { // on Windows, all users share the names, and the service has another home
+	if !isUsual {
 		name = fmt.Sprintf("pinfold-%08x", crc32.ChecksumIEEE([]byte(dir)))
 	}
 
 	c := &service.Config{
 		Name: name, DisplayName: name, Description: "pinfold peer in " + string(dir),
 		Arguments: []string{"--dir", string(dir), "service", "run"},
-		Option: service.KeyValue{
-			"UserService": !root, "SystemdScript": systemdUnit,
-			"OnFailure": "restart", "OnFailureDelayDuration": "10s", // for Windows
-		},
+		Option:    service.KeyValue{"UserService": !root, "SystemdScript": systemdUnit},
 	}
 	if root {
 		c.UserName = "root" // systemd sets HOME only if there is a user name, and pinfold needs HOME to find Kubo

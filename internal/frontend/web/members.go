@@ -197,7 +197,7 @@ type memberDialog struct {
 	Problem *problem
 }
 
-const howToOpenThePage = "Open a terminal (on Windows: PowerShell), type this command, and press Enter:\n\npinfold web"
+const howToOpenThePage = "On Windows, double-click pinfold.exe. On macOS or Linux, open a terminal, type this command, and press Enter:\n\npinfold web"
 
 func inviteMessage(cluster, invite string) string {
 	return "Hi! Would you like to join “" + cluster + `”? It is a cluster in which we keep files together: each of us lends some disk space, and the program pinfold stores copies of everything on several of our computers.
