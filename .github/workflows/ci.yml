@@ -49,4 +49,9 @@ jobs:
         with:
           go-version: "1.26"
           check-latest: true
-      - run: go test ./...
+      - if: runner.os != 'Windows'
+        run: go test ./...
+      - name: Build, and run the tests that pass under Wine
+        if: runner.os == 'Windows'
+        shell: bash
+        run: go build . && go test $(cat packaging/platforms/windows-tests.txt)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 )
 
 // mount gives the directory a read-only config.toml.
@@ -79,11 +80,10 @@ func TestReadOnlyFileRefusesChangesButNotOptions(t *testing.T) {
 }
 
 func TestLinkedFileStaysALink(t *testing.T) {
+	disktest.NeedSymlinks(t)
 	dir, target := Dir(t.TempDir()), filepath.Join(t.TempDir(), "mine.toml")
 	noError(t, os.WriteFile(target, nil, 0o600))
-	if err := os.Symlink(target, dir.Config()); err != nil {
-		t.Skip(err)
-	}
+	noError(t, os.Symlink(target, dir.Config()))
 
 	noError(t, dir.SaveOptions(setting("region", "de")))
 	if file, err := config.ReadFile(target); file["region"] != "de" {

@@ -48,7 +48,13 @@ func NeedSymlinks(t testing.TB) {
 	if runtime.GOOS != "windows" {
 		return
 	}
-	if err := os.Symlink("target", filepath.Join(t.TempDir(), "link")); err != nil {
+
+	link := filepath.Join(t.TempDir(), "link")
+	err := os.Symlink("target", link)
+	if err == nil {
+		_, err = os.Readlink(link) // Wine reports success, but creates nothing
+	}
+	if err != nil {
 		t.Skip("needs symbolic links: ", err)
 	}
 }
