@@ -20,6 +20,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -225,7 +226,7 @@ func parseSource(text, self string) (source string, l location, name string, err
 		rest = path.Clean(rest)
 		return KindMFS, location{Kind: KindMFS, Path: rest}, cmp.Or(strings.Trim(path.Base(rest), "/"), "mfs-"+self), nil
 	case filepath.IsAbs(text):
-		return KindFolder, location{Kind: KindFolder, Path: filepath.Clean(text)}, filepath.Base(text), nil
+		return KindFolder, location{Kind: KindFolder, Path: filepath.Clean(text)}, folder.Name(text), nil
 	}
 	return "", l, "", pinset.Invalid("%q is not a source", text).WithHint("use /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS or list:/ipns/NAME")
 }

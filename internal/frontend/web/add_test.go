@@ -57,6 +57,7 @@ func TestDropFolder(t *testing.T) {
 	a := harbourStreet()
 	b := open(t, a, "/web/items", desktop)
 	b.sees("1 to 12 of 12")
+	b.await("uploadOptions().dates")
 	garden, long := folder(t)
 	b.drop(garden, long)
 	b.sees("Garden in the snow 🌨 bilal-nas is fetching it")
@@ -89,6 +90,8 @@ func TestChooseFiles(t *testing.T) {
 func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 	a := harbourStreet()
 	b := open(t, a, "/web/add", desktop)
+	b.await("uploadOptions().dates")
+	b.await(`isIgnored(parseRules('a', '\u00e9u\u0308'), 'a/e\u0301\u00fc')`)
 	dir := filepath.Join(t.TempDir(), "Work")
 	for path, text := range map[string]string{
 		".env": "", ".git/HEAD": "", ".pinfoldignore": "*.[[:digit:]]\n!keep.*\n/cache/\n", "a.1": "", "keep.1": "", "cache/a": "", "sub/cache/a": "",

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -116,7 +117,7 @@ func (d *followData) list() error {
 	for _, e := range entries {
 		path := filepath.Join(d.Here.Path, e.Name())
 		switch {
-		case strings.HasPrefix(e.Name(), "."):
+		case folder.IsHidden(e):
 		case e.IsDir(), !e.Type().IsRegular() && leadsToFolder(path):
 			d.Inside = append(d.Inside, folderAt(path))
 		default:

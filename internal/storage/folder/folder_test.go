@@ -63,6 +63,7 @@ func reportOf(tree *Tree) string {
 func TestPatternsWorkAsInGit(t *testing.T) {
 	for _, c := range []struct{ patterns, ignored, kept string }{
 		{"*.tmp", "a.tmp x/y/.tmp b.tmp/", "a.tmpx tmp"},
+		{"caf\u00e9\nu\u0308ber", "cafe\u0301 \u00fcber", "cafe Caf\u00e9"},
 		{"/top", "top top/", "x/top"},
 		{"cache/", "cache/ x/cache/", "cache"},
 		{"a/*.c", "a/b.c", "a/x/b.c x/a/b.c"},
@@ -79,7 +80,7 @@ func TestPatternsWorkAsInGit(t *testing.T) {
 		}
 		for paths, want := range map[string]bool{c.ignored: true, c.kept: false} {
 			for p := range strings.FieldsSeq(paths) {
-				if name, isDir := strings.CutSuffix(p, "/"); rs.ignores(name, isDir, false) != want {
+				if name, isDir := strings.CutSuffix(p, "/"); rs.ignores(&entry{path: name}, isDir, false) != want {
 					t.Errorf("%q ignores %s: want %v", c.patterns, p, want)
 				}
 			}

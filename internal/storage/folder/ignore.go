@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,16 +19,21 @@ const IgnoreFile = ".pinfoldignore"
 type rule struct {
 	dir     string // the folder of the file, with a slash at the end; "" for the root
 	pattern *regexp.Regexp
-	include bool // the line begins with !
-	onlyDir bool // the line ends with /
+	anyCase *regexp.Regexp // the pattern for a disk that ignores case
+	include bool           // the line begins with !
+	onlyDir bool           // the line ends with /
 }
 
 type rules []rule
 
-// ignores returns the verdict of the last rule that matches a path, or else the given one.
-func (rs rules) ignores(path string, isDir, verdict bool) bool {
+// ignores returns the verdict of the last rule that matches an entry, or else the given one.
+func (rs rules) ignores(e *entry, isDir, verdict bool) bool {
 	for _, r := range rs {
-		if (isDir || !r.onlyDir) && r.pattern.MatchString(strings.TrimPrefix(path, r.dir)) {
+		pattern := r.pattern
+		if e.ignoresCase {
+			pattern = r.anyCase
+		}
+		if (isDir || !r.onlyDir) && pattern.MatchString(norm.NFC.String(strings.TrimPrefix(e.path, r.dir))) {
 			verdict = !r.include
 		}
 	}
@@ -45,11 +52,11 @@ func parseFlags(patterns []string) (rs rules, err error) {
 // readRules reads the IgnoreFile in a folder. dir is the path of that folder below the root.
 func readRules(onDisk, dir string) (rs rules, err error) {
 	file := filepath.Join(onDisk, IgnoreFile)
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // reading a pipe would wait
+	if info, err := os.Stat(file); err == nil && !ModeOf(info).IsRegular() { // reading a pipe would wait
 		return nil, fmt.Errorf("its %s is not a file", IgnoreFile)
 	}
 
-	text, err := os.ReadFile(file)
+	text, err := readFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("its %s: %s", IgnoreFile, causeOf(err))
 	}
@@ -73,6 +80,7 @@ func (rs rules) add(dir, line string) (rules, error) {
 	}
 
 	r := rule{dir: dir}
+	line = norm.NFC.String(line)
 	line, r.include = strings.CutPrefix(strings.ToValidUTF8(line, "\ufffd"), "!")
 	line, r.onlyDir = strings.CutSuffix(line, "/")
 	if !strings.Contains(line, "/") {
@@ -81,6 +89,9 @@ func (rs rules) add(dir, line string) (rules, error) {
 
 	var err error
 	if r.pattern, err = regexp.Compile("(?s)^" + translate(strings.TrimPrefix(line, "/")) + "$"); err != nil {
+		return rs, err
+	}
+	if r.anyCase, err = regexp.Compile("(?i)" + r.pattern.String()); err != nil {
 		return rs, err
 	}
 	return append(rs, r), nil

@@ -140,7 +140,7 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 	case unreadable:
 		return im.Last(e.path)
 	case e.info.IsDir():
-		return newDirectory(e.info.Mode(), e.info.ModTime(), len(e.entries), func(i int) (string, files.Node, error) {
+		return newDirectory(ModeOf(e.info), e.info.ModTime(), len(e.entries), func(i int) (string, files.Node, error) {
 			node, err := t.open(ctx, e.entries[i], im)
 			return path.Base(e.entries[i].path), node, err
 		}), nil
@@ -178,7 +178,20 @@ type diskFile interface {
 }
 
 func openOnDisk(path string) (diskFile, error) {
+	if info, err := os.Stat(path); err == nil && IsOnlyOnline(info) {
+		return nil, errOnlyOnline
+	}
 	return os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a pipe would wait
+}
+
+// readFile is like os.ReadFile, but downloads nothing.
+func readFile(path string) ([]byte, error) {
+	f, err := openOnDisk(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
 }
 
 var errReplaced = errors.New("it was replaced while the folder was read")
@@ -225,7 +238,7 @@ func tryToRead(ctx context.Context, f io.ReaderAt, whole bool) error {
 // isInFolder reports whether an open file is the regular file at the path of an entry. Whoever can
 // write to the folder can have put a symbolic link to a secret there since the scan.
 func (t *Tree) isInFolder(opened fs.FileInfo, e *entry) bool {
-	if !opened.Mode().IsRegular() {
+	if !ModeOf(opened).IsRegular() {
 		return false
 	}
 	if isSameFile(opened, e.info) {

@@ -31,7 +31,7 @@ func findOwnData(dataDir string) (own ownData) {
 
 	paths := []string{dataDir}
 	for _, e := range entries {
-		if e.Type()&fs.ModeSymlink != 0 || e.Name() == "identity.key" {
+		if e.Type()&(fs.ModeSymlink|fs.ModeIrregular) != 0 || e.Name() == "identity.key" {
 			paths = append(paths, filepath.Join(dataDir, e.Name()))
 		}
 	}
@@ -69,27 +69,33 @@ const (
 // isSavedKey reports whether a file is a copy of a peer's key, under any name. A browser saves it
 // among the downloads, which people follow, and every member could then act as that peer.
 func isSavedKey(path string, info fs.FileInfo) bool {
-	if !info.Mode().IsRegular() || info.Size() < minKeySize || info.Size() > maxKeySize {
+	if !ModeOf(info).IsRegular() || info.Size() < minKeySize || info.Size() > maxKeySize {
 		return false
 	}
-	text, _ := os.ReadFile(path) // a file that cannot be read is not stored either
+	text, _ := readFile(path) // a file that cannot be read is not stored either
 	return bytes.HasPrefix(text, []byte(keyBeginning))
 }
 
 // contains reports whether a path leads to such a file, or into such a directory.
 func (own ownData) contains(path string) bool {
 	path, err := filepath.Abs(path)
-	if err == nil {
-		path, err = filepath.EvalSymlinks(path)
-	}
 	if err != nil {
 		return false // the path cannot be read either
 	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		path = resolved
+	}
 
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
-		if info, err := os.Stat(path); err == nil && own.is(path, info) {
+		if info, err := os.Stat(path); err == nil && (own.is(path, info) || own.isBehindJunction(path)) {
 			return true
 		}
 	}
 	return false
+}
+
+// isBehindJunction reports whether a junction leads to own data. filepath.EvalSymlinks follows none.
+func (own ownData) isBehindJunction(path string) bool {
+	target, err := os.Readlink(path)
+	return err == nil && filepath.IsAbs(target) && own.contains(target)
 }

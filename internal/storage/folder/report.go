@@ -16,7 +16,7 @@ type Reason string
 const (
 	Unreadable Reason = "unreadable" // it keeps its content from the last version, if that has one
 	Changed    Reason = "changed"    // it has changed while it was read, so it can be a mix of old and new
-	Hidden     Reason = "hidden"     // its name begins with a dot
+	Hidden     Reason = "hidden"     // see IsHidden
 	Link       Reason = "link"       // it is stored as a symbolic link, and leads to nothing that is stored with it
 	Special    Reason = "special"    // it is a socket, a pipe or a device
 	Own        Reason = "own"        // it belongs to pinfold or to an IPFS node

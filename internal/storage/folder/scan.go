@@ -6,6 +6,7 @@
 //   - Everything that is left out, or that could not be read properly, is in the result of Report.
 //   - An entry that cannot be read costs only itself, and keeps its content from the last version.
 //   - The data and the keys of pinfold and of IPFS nodes are never read.
+//   - A file that a cloud service has only online is never downloaded. It counts as unreadable.
 //
 // internal/frontend/web/static/choose.js applies the same rules to what a browser uploads.
 package folder
@@ -29,7 +30,7 @@ import (
 
 // Options say which entries of a folder are read.
 type Options struct {
-	Hidden      bool     // include names that begin with a dot
+	Hidden      bool     // include hidden entries; see IsHidden
 	Dereference bool     // read the data behind symbolic links, instead of the links
 	Ignore      []string // patterns with the syntax of .gitignore
 	DataDir     string   // the peer's data directory, or ""
@@ -65,10 +66,11 @@ type entry struct {
 	changed bool   // whether the file has changed while it was read
 
 	leadsInside bool // whether a symbolic link leads to an entry that is stored, too
+	ignoresCase bool // whether the disk does so in this folder, or else in the one above
 }
 
 func (e *entry) isFile() bool {
-	return e.leftOut == "" && e.info != nil && e.info.Mode().IsRegular()
+	return e.leftOut == "" && e.info != nil && ModeOf(e.info).IsRegular()
 }
 
 // Scan lists the file or folder at a path, which can be a symbolic link. If the path exists but
@@ -124,7 +126,7 @@ func (t *Tree) onDisk(at string) string { return filepath.Join(t.path, filepath.
 
 // visit completes an entry whose info is known. parents are the folders above it.
 func (t *Tree) visit(ctx context.Context, e *entry, ignored rules, parents []fs.FileInfo) {
-	switch mode := e.info.Mode(); {
+	switch mode := ModeOf(e.info); {
 	case t.own.is(t.onDisk(e.path), e.info):
 		e.leftOut = Own
 	case mode.IsDir():
@@ -133,6 +135,8 @@ func (t *Tree) visit(ctx context.Context, e *entry, ignored rules, parents []fs.
 		e.target, e.err = os.Readlink(t.onDisk(e.path))
 	case !mode.IsRegular():
 		e.leftOut = Special
+	case IsOnlyOnline(e.info):
+		e.err = errOnlyOnline
 	default:
 		e.info = compact(path.Base(e.path), e.info)
 	}
@@ -199,7 +203,9 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(names, func(d fs.DirEntry) bool { return d.Name() == IgnoreFile }) {
+
+	dir.ignoresCase = ignoresCase(os.DirFS(t.onDisk(dir.path)), names, dir.ignoresCase)
+	if slices.ContainsFunc(names, dir.isIgnoreFile) {
 		more, err := readRules(t.onDisk(dir.path), dir.path)
 		if err != nil { // without the rules, private files could be stored
 			return nil, err
@@ -209,7 +215,7 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 
 	entries := make([]*entry, len(names))
 	for i, d := range names {
-		e := &entry{path: path.Join(dir.path, d.Name())}
+		e := &entry{path: path.Join(dir.path, d.Name()), ignoresCase: dir.ignoresCase}
 		entries[i] = e
 		t.describe(e, d, ignored)
 		stall.Progress(ctx)
@@ -220,21 +226,25 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 	return entries, nil
 }
 
+func (e *entry) isIgnoreFile(d fs.DirEntry) bool {
+	return d.Name() == IgnoreFile || e.ignoresCase && strings.EqualFold(d.Name(), IgnoreFile)
+}
+
 // describe sets the info of an entry, and applies the rules that depend on its name.
 func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
-	isDir, follows := d.IsDir(), t.opts.Dereference && d.Type()&fs.ModeSymlink != 0
+	e.info, e.err = d.Info()
+	hides := isHidden(d.Name(), e.info) && !t.opts.Hidden
+	isDir := d.IsDir()
+	follows := t.opts.Dereference && e.err == nil && ModeOf(e.info)&fs.ModeSymlink != 0
 	if follows {
 		e.info, e.err = os.Stat(t.onDisk(e.path))
 		isDir = e.err == nil && e.info.IsDir()
-	} else {
-		e.info, e.err = d.Info()
 	}
 
-	isHidden := d.Name()[0] == '.' && !t.opts.Hidden
 	switch {
-	case t.flags.ignores(e.path, isDir, ignored.ignores(e.path, isDir, false)), isHidden && d.Name() == IgnoreFile:
+	case t.flags.ignores(e, isDir, ignored.ignores(e, isDir, false)), hides && e.isIgnoreFile(d):
 		e.leftOut = Ignored
-	case isHidden:
+	case hides:
 		e.leftOut = Hidden
 	case follows && t.own.contains(t.onDisk(e.path)):
 		e.leftOut = Own
@@ -279,7 +289,7 @@ func (t *Tree) Listing() []byte {
 		case e.isFile():
 			fmt.Fprintf(sum, "%q %v\n", e.path, t.opts.trusted(stampOf(e.info)))
 		default:
-			fmt.Fprintf(sum, "%q %q %d %d\n", e.path, e.target, e.info.Mode(), e.info.ModTime().UnixNano())
+			fmt.Fprintf(sum, "%q %q %d %d\n", e.path, e.target, ModeOf(e.info), e.info.ModTime().UnixNano())
 		}
 	}
 	return sum.Sum(nil)

@@ -19,7 +19,7 @@ func stampOf(info fs.FileInfo) Stamp {
 		return f.stamp
 	}
 
-	s := Stamp{Size: info.Size(), Mode: info.Mode(), Modified: info.ModTime().UnixNano()}
+	s := Stamp{Size: info.Size(), Mode: ModeOf(info), Modified: info.ModTime().UnixNano()}
 	s.Changed, s.Inode = changeOf(info)
 	return s
 }

@@ -21,7 +21,7 @@ const omissions = {
 function uploadOptions() {
 	const field = (name) => document.getElementById('upload-' + name)
 	return {
-		hidden: field('hidden')?.checked, dates: field('dates')?.checked, split: field('split')?.checked,
+		hidden: field('hidden')?.checked, dates: field('dates')?.checked ?? true, split: field('split')?.checked,
 		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '',
 	}
 }
@@ -111,12 +111,15 @@ function formOf({ files, folders }, withDates) {
 	return body
 }
 
+// A browser cannot ask the disk, so this goes by what is usual on the system.
+const ignoresCase = /Windows|Macintosh|Android/.test(navigator.userAgent)
+
 const isIgnored = (rules, path, isFolder) =>
-	rules.findLast((r) => (isFolder || !r.onlyFolder) && r.pattern.test(path.slice(r.folder.length + 1)))?.include === false
+	rules.findLast((r) => (isFolder || !r.onlyFolder) && r.pattern.test(path.slice(r.folder.length + 1).normalize()))?.include === false
 
 // parseRules reads patterns with the syntax of .gitignore, for the entries below a folder.
 function parseRules(folder, text) {
-	return text.replace(/^\ufeff/, '').split(/\r?\n/).flatMap((line) => {
+	return text.normalize().replace(/^\ufeff/, '').split(/\r?\n/).flatMap((line) => {
 		line = line.replace(/(^|[^\\]) +$/, '$1')
 		if (!line || line[0] === '#') return []
 		const include = line[0] === '!', onlyFolder = line.endsWith('/')
@@ -128,7 +131,7 @@ function parseRules(folder, text) {
 			return name.replace(/\\.|\[[!^]?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|./gsu, translateToken) + (isLast ? '' : '/')
 		})
 		try {
-			return [{ folder, include, onlyFolder, pattern: new RegExp(`^${source.join('')}$`, 'su') }]
+			return [{ folder, include, onlyFolder, pattern: new RegExp(`^${source.join('')}$`, ignoresCase ? 'sui' : 'su') }]
 		} catch {
 			return [] // as in git, an invalid pattern matches nothing
 		}
