@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -206,7 +207,7 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 	}
 
 	names := map[string]bool{}
-	for _, arg := range c.Args().Slice() {
+	for _, arg := range expandWildcards(runtime.GOOS, c.Args().Slice(), opts.Hidden) {
 		in := input{path: arg}
 		if arg != "-" {
 			if in, err = scanInput(c, arg, opts); err != nil {
@@ -238,7 +239,7 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 		return in, err
 	}
 
-	in.name = filepath.Base(in.path)
+	in.name = folder.Name(in.path)
 	in.tree, err = folder.Scan(c.Context, arg, opts)
 	return in, err
 }

@@ -52,6 +52,10 @@ func (ins inputs) printSummary(c *cli.Context) error {
 			stored = append(stored, "the standard input")
 		}
 		fmt.Fprintf(c.App.ErrWriter, "Stored %s.\n", strings.Join(stored, " and "))
+		lacksDates := !c.IsSet("preserve-mtime") && !c.IsSet("to") // with --to, the item decides
+		if lacksDates && c.Bool("recursive") && onTerminal(c.App.ErrWriter) {
+			fmt.Fprintln(c.App.ErrWriter, "The dates of the files were not stored. To store them, add --preserve-mtime.")
+		}
 	}
 
 	names := map[*folder.Tree]string{}

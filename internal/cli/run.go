@@ -19,6 +19,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -83,7 +84,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		}
 	}
 
-	err := a.RunContext(ctx, reorderFlags(a, args))
+	err := a.RunContext(ctx, reorderFlags(a, expandHome(runtime.GOOS, args)))
 	if err == nil {
 		return 0
 	}
