@@ -67,7 +67,7 @@ func (s *saver) copyCAR(to io.Writer, e entry) (int64, error) {
 
 // incompleteCAR returns the name of an entry's CAR file that lacks blocks. No run takes it for the whole file.
 func (e entry) incompleteCAR() string {
-	return Shorten(portable(strings.TrimSuffix(e.name, ".car")), 150) + ".incomplete-" + pathTag(e.from) + ".car"
+	return noDevice(Shorten(portable(strings.TrimSuffix(e.name, ".car")), 150) + ".incomplete-" + pathTag(e.from) + ".car")
 }
 
 // keepIncompleteCAR gives that name to the part file, unless an earlier run has saved more. It returns

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -49,9 +50,13 @@ func (s *saver) saveFile(e *entry) error {
 
 // isSaved reports whether an existing file has the content of an entry. old can be nil.
 func (s *saver) isSaved(e entry, name string, old fs.FileInfo) (bool, error) {
-	if old == nil || !old.Mode().IsRegular() || uint64(old.Size()) != e.Size {
+	if old == nil || !folder.ModeOf(old).IsRegular() || uint64(old.Size()) != e.Size {
 		return false, nil
 	}
+	if folder.IsOnlyOnline(old) { // a comparison would download it
+		return false, nil
+	}
+
 	f, err := e.dir.Open(name)
 	if err != nil {
 		return false, err
@@ -168,7 +173,7 @@ func (e entry) lackingBytes() uint64 {
 func (e entry) openPart() (*os.File, error) {
 	part := e.partName()
 	old, err := e.dir.Lstat(part)
-	if err != nil || !old.Mode().IsRegular() || hasOtherNames(old) {
+	if err != nil || !folder.ModeOf(old).IsRegular() || hasOtherNames(old) {
 		_ = e.dir.Remove(part) // if the name stays, OpenFile fails
 		return e.dir.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, e.perm(0o644)|0o600)
 	}

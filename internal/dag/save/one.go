@@ -22,6 +22,10 @@ func One(ctx context.Context, source Source, from, to string, o Options) (Result
 		}
 	}
 
+	if deviceName.MatchString(to) && !filepath.IsLocal(to) && !o.IsNamed { // the device would seem to exist already
+		to = otherName(to)
+	}
+
 	record := RecordName + "-" + pathTag(from) // the data itself cannot contain this name
 	if exists(to) && !o.IntoExisting && !exists(filepath.Join(to, record)) {
 		return Result{}, pinset.Errorf(pinset.KindConflict, "%s already exists", to).

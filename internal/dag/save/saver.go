@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -338,7 +339,7 @@ var (
 
 // leavesAlone reports whether an existing entry stands for a file or link, whatever it contains. old can be nil.
 func (s *saver) leavesAlone(old fs.FileInfo) bool {
-	return s.OnlyLacking && old != nil && old.Mode().Type()&^fs.ModeSymlink == 0
+	return s.OnlyLacking && old != nil && folder.ModeOf(old).Type()&^fs.ModeSymlink == 0
 }
 
 func (s *saver) noteDiffering(e entry) {
@@ -350,7 +351,7 @@ func (s *saver) noteDiffering(e entry) {
 // checkReplace returns an error unless an existing entry may be replaced by a file or link.
 func (s *saver) checkReplace(e entry, old fs.FileInfo) error {
 	switch {
-	case old.Mode().Type()&^fs.ModeSymlink != 0:
+	case folder.ModeOf(old).Type()&^fs.ModeSymlink != 0:
 		return errOtherKind
 	case e.IsReport && s.ownsTarget:
 	case !s.Overwrite:
