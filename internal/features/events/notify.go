@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"os/user"
 	"runtime"
 	"slices"
@@ -155,15 +154,13 @@ func runCommand(ctx context.Context, cfg Notify, e health.Event) error {
 	if cfg.Command == "" {
 		return errUnset
 	}
-	shell := []string{"sh", "-c"}
 	if runtime.GOOS == "windows" {
 		if err := checkWindowsAccount(user.Current()); err != nil {
 			return err
 		}
-		shell = []string{"cmd", "/C"}
 	}
 
-	cmd := exec.CommandContext(ctx, shell[0], shell[1], cfg.Command)
+	cmd := shellCommand(ctx, cfg.Command)
 	cmd.WaitDelay = time.Second // the command can have started other programs that keep its output open
 	cmd.Env = append(os.Environ(), eventEnv(e)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
