@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,10 +45,14 @@ func newPeer(dir string, i int) *Peer {
 }
 
 func (p *Peer) command(args ...string) *exec.Cmd {
+	cmd := exec.Command(args[0], args[1:]...)
 	if p.internet != nil {
-		return p.internet.Command(p.Name, args...)
+		cmd = p.internet.Command(p.Name, args...)
 	}
-	return exec.Command(args[0], args[1:]...)
+
+	// The user's settings belong to a real peer, and can name its folders.
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(entry string) bool { return strings.HasPrefix(strings.ToUpper(entry), "PINFOLD_") })
+	return cmd
 }
 
 func (p *Peer) startKubo(ctx context.Context, public []string) (api string, err error) {
@@ -106,7 +111,7 @@ func (p *Peer) Start(ctx context.Context) error {
 	}
 
 	cmd := p.command(p.exe, "--dir", p.Dir, "--json", "up")
-	cmd.Env = append(os.Environ(), daemon.ControlEnv+"="+p.controlFile(), "PINFOLD_PEERS=")
+	cmd.Env = append(cmd.Env, daemon.ControlEnv+"="+p.controlFile())
 	cmd.Env = append(cmd.Env, p.env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if p.pinfold, err = startProcess(cmd); err != nil {

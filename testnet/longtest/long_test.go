@@ -105,11 +105,13 @@ func TestLongRun(t *testing.T) {
 
 func newRun(t *testing.T) *run {
 	t.Setenv("PATH", filepath.Dir(kubotest.Binary(t))+string(os.PathListSeparator)+os.Getenv("PATH"))
-	t.Setenv("PINFOLD_TRACKER_KEEP", "0s") // so that the policy's trash alone decides
-	t.Setenv("PINFOLD_IPFS_GC", "true")    // otherwise a Kubo that is full of garbage waits for its owner
+	env := []string{
+		"PINFOLD_TRACKER_KEEP=0s", // so that the policy's trash alone decides
+		"PINFOLD_IPFS_GC=true",    // otherwise a Kubo that is full of garbage waits for its owner
+	}
 	r := &run{t: t, originals: t.TempDir(), done: map[string]int{}, failed: map[string]int{}}
 	r.must(os.MkdirAll(*outDir, 0o755))
-	r.net = testnettest.Start(t, testnet.Options{Peers: len(peers), Kubos: 2, Give: "80MB"})
+	r.net = testnettest.Start(t, testnet.Options{Peers: len(peers), Kubos: 2, Give: "80MB", Env: env})
 	t.Cleanup(func() {
 		for _, p := range r.net.Peers {
 			log, err := os.ReadFile(filepath.Join(p.Dir, "log"))
