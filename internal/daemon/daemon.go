@@ -220,7 +220,7 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 		return nil, err
 	}
 
-	d.settings = &liveSettings{dir: o.Dir, cfg: d.cfg}
+	d.settings = newLiveSettings(o.Dir, d.cfg)
 	if d.key, err = o.loadKey(d.cfg); err != nil {
 		return nil, err
 	}

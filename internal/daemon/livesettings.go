@@ -19,11 +19,20 @@ import (
 type liveSettings struct {
 	dir datadir.Dir // contains the configuration file
 
+	// notify.command is read only at the start, when the owners of the files are checked.
+	command        string
+	ignoresCommand bool
+
 	mu  sync.Mutex
 	cfg config.Config
 
 	nodeSpace uint64 // bytes that this peer lends while give is not set, such as its space in a linked cluster
 	measured  uint64 // size from the last call of updateLinkSpace, rounded
+}
+
+func newLiveSettings(dir datadir.Dir, cfg config.Config) *liveSettings {
+	command := cfg.Notify.Command
+	return &liveSettings{dir: dir, cfg: cfg, command: command, ignoresCommand: command == "" && config.IgnoresCommand(dir.Config())}
 }
 
 func (o *liveSettings) config() config.Config {
@@ -190,16 +199,20 @@ func (a apiDaemon) Resume(context.Context) error {
 	return a.d.settings.saveOption("traffic.paused_until", "")
 }
 
-func (o *liveSettings) Health() []health.Finding {
+func (o *liveSettings) Health() (out []health.Finding) {
+	if o.ignoresCommand {
+		out = append(out, kindCommandIgnored.Found(health.Args{"file": o.dir.Config()}))
+	}
+
 	end := o.trafficLimits().Paused
 	if !end.After(time.Now()) {
-		return nil
+		return out
 	}
 	until := ""
 	if end.Before(forGood) {
 		until = " until " + end.Local().Format("2006-01-02 15:04")
 	}
-	return []health.Finding{kindPaused.Found(health.Args{"until": until})}
+	return append(out, kindPaused.Found(health.Args{"until": until}))
 }
 
 func (a apiDaemon) Queue(ctx context.Context, most int) (pinset.Queue, error) {
@@ -212,5 +225,5 @@ func (a apiDaemon) Queue(ctx context.Context, most int) (pinset.Queue, error) {
 
 func (o *liveSettings) notify() events.Notify {
 	n := o.config().Notify
-	return events.Notify{Webhook: n.Webhook, Command: n.Command, Severity: n.Severity}
+	return events.Notify{Webhook: n.Webhook, Command: o.command, Severity: n.Severity}
 }

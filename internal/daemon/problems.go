@@ -65,6 +65,12 @@ var (
 		Cure:     pinset.Advise("pinfold chooses when Kubo reports free space. To choose yourself: %s", pinset.DoConfigSetGive.With("SIZE")),
 	})
 
+	kindCommandIgnored = health.Declare(health.Kind{
+		Code: "command-ignored", Severity: health.Warning,
+		Title: "notify.command is ignored, because other users can write to config.toml",
+		Cure:  pinset.Advise("check the settings in that file. Then run this, and restart pinfold: %s", pinset.DoOtherProgram.With("chmod", "go-w", "{file}")),
+	})
+
 	kindPaused = health.Declare(health.Kind{
 		Code: "paused", Severity: health.Info,
 		Title:   "fetching is paused{until}",

@@ -64,8 +64,16 @@ func Describe(path string, env map[string]string, cfg Config) ([]api.Setting, er
 }
 
 // ReadFile returns the values in a configuration file by key, as a user would type them. It
-// returns nil if the file does not exist.
+// returns nil if the file does not exist. It can leave out the command; see CommandKey.
 func ReadFile(path string) (map[string]string, error) {
+	values, err := readAll(path)
+	if OthersCanWrite(path) {
+		delete(values, CommandKey)
+	}
+	return values, err
+}
+
+func readAll(path string) (map[string]string, error) {
 	raw := map[string]any{}
 	if _, err := toml.DecodeFile(path, &raw); err != nil {
 		if os.IsNotExist(err) {
@@ -152,6 +160,7 @@ func Edit(path string, defaults, cfg Config, asked api.ConfigChange) ([]byte, er
 	lines := slices.Clone(original)
 	for _, s := range Settings() {
 		_, saved := file[s.Key]
+		saved = saved || s.Key == CommandKey && IgnoresCommand(path)
 		if saved && slices.Contains(asked.Unset, s.Key) {
 			lines = s.remove(lines)
 			continue
@@ -201,7 +210,12 @@ func isReadOnly(path string) bool {
 // WriteFile replaces the configuration file. If that is a symbolic link, it replaces the target.
 func WriteFile(path string, text []byte) error {
 	target, _ := filepath.EvalSymlinks(path) // a new file has none
-	err := disk.WriteFile(cmp.Or(target, path), text)
+	write := disk.WriteFile
+	if IgnoresCommand(path) { // a new file would be private, and its command would run although nobody has checked it
+		write = overwrite
+	}
+
+	err := write(cmp.Or(target, path), text)
 	if errors.Is(err, disk.ErrInUse) {
 		err = overwrite(path, text)
 	}

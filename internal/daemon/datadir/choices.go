@@ -38,6 +38,9 @@ func (d Dir) readChoices() (choices, error) {
 		return nil, pinset.Invalid("%s is damaged", d.Path(choicesFile)).
 			WithHint("restore the file from a backup. Without one, remove it, and check ipfs.public and the other settings before you start pinfold")
 	}
+	if config.OthersCanWrite(d.Path(choicesFile)) {
+		delete(all, config.CommandKey)
+	}
 	return all, nil
 }
 
