@@ -52,8 +52,8 @@ func (ins inputs) printSummary(c *cli.Context) error {
 			stored = append(stored, "the standard input")
 		}
 		fmt.Fprintf(c.App.ErrWriter, "Stored %s.\n", strings.Join(stored, " and "))
-		lacksDates := !c.IsSet("preserve-mtime") && !c.IsSet("to") // with --to, the item decides
-		if lacksDates && c.Bool("recursive") && onTerminal(c.App.ErrWriter) {
+		mayAddFlag := !c.IsSet("preserve-mtime") && !c.IsSet("to")
+		if mayAddFlag && c.Bool("recursive") && onTerminal(c.App.ErrWriter) {
 			fmt.Fprintln(c.App.ErrWriter, "The dates of the files were not stored. To store them, add --preserve-mtime.")
 		}
 	}

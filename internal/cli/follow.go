@@ -196,6 +196,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	case c.Bool("json"):
 	case s.State == follow.StateHeld, s.State == follow.StateShrunk, s.State == follow.StateWaiting:
 		printProblem(c.App.ErrWriter, "warning", s.Detail)
+	case s.Earlier != nil && len(s.Earlier.Differing) > 0: // the text says why a version stays
 	case s.Kept != nil && s.Kept.Advice != "":
 		printProblem(c.App.ErrWriter, "note", s.Kept.Detail)
 	}
