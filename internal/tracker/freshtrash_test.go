@@ -450,7 +450,8 @@ func TestReportCountsSharedBlocksOnce(t *testing.T) {
 
 func TestClaimNeedsAPinOnTheNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, p := tightRig(t, 1), newPin(testCID(1))
+		r := tightRig(t, 10)
+		p := pinAt(r.storeFolder(100, 'a'), "photos", self) // real blocks, which stay without a pin
 		r.sets.pin(p)
 		settle(time.Second)
 		if err := r.node.Unpin(t.Context(), p.CID, pinset.Recursive); err != nil {
