@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestWindowsServiceRunsNoCommand(t *testing.T) {
+func TestLocalSystemRunsNoCommand(t *testing.T) {
 	if checkWindowsAccount(&user.User{Uid: "S-1-5-18"}, nil) == nil {
 		t.Error("LocalSystem runs the command")
 	}

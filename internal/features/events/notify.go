@@ -169,7 +169,7 @@ func runCommand(ctx context.Context, cfg Notify, e health.Event) error {
 	return nil
 }
 
-// localSystem is the ID of the account under which Windows runs the service.
+// localSystem is the ID of the account under which Windows runs services and some scheduled tasks.
 const localSystem = "S-1-5-18"
 
 // checkWindowsAccount refuses to run a command as LocalSystem, or under an unknown account. A user
@@ -179,7 +179,7 @@ func checkWindowsAccount(account *user.User, err error) error {
 		return fmt.Errorf("notify.command: find the account of this program: %w", err)
 	}
 	if account.Uid == localSystem {
-		return errors.New("notify.command: the Windows service runs no commands, because they would have all rights on this computer. Use notify.webhook")
+		return errors.New("notify.command: pinfold runs no commands as LocalSystem, because they would have all rights on this computer. Use notify.webhook")
 	}
 	return nil
 }
