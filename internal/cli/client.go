@@ -63,6 +63,9 @@ func connect(c *cli.Context) (*client.Client, error) {
 			if other := anyPeer(dir); other != nil {
 				return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold does not run in %s", dir).WithHint("to see why: %s", dir.Do(pinset.DoClusterLs))
 			}
+			if mustIdle(dir) {
+				return nil, pinset.Errorf(pinset.KindUnavailable, "this computer has left its cluster").WithHint("remove the container, or join a cluster: %s", dir.Do(pinset.DoJoin))
+			}
 			return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold is not running in %s", dir).WithHint("start it in another terminal: %s", dir.Do(pinset.DoUp))
 		}
 	} else if name := clusterOption(c); name != os.Getenv(clusterEnv) {

@@ -77,6 +77,10 @@ func restoreKey(c *cli.Context) error {
 		return err
 	}
 
+	if current, _, _ := o.Dir.ReadClusters(); len(current) > 0 && o.ClusterName == "" {
+		return printResult(c, map[string]peer.ID{"id": id}, "Your key is restored.\nnext: "+o.Dir.Do(pinset.DoUp).String())
+	}
+
 	const done = "Your key is restored. Never run pinfold on the old computer again.\nnext: ask a member for an invite, and run: %s\nA computer with a shared secret needs no invite: just start it."
 	return printResult(c, map[string]peer.ID{"id": id}, fmt.Sprintf(done, pinset.DoJoin.With().At(program)))
 }

@@ -221,6 +221,9 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	}
 
 	d.settings = newLiveSettings(o.Dir, d.cfg)
+	if d.settings.ignoresCommand {
+		o.Logger().Warn(kindCommandIgnored.Title, "file", o.Dir.Config())
+	}
 	if d.key, err = o.loadKey(d.cfg); err != nil {
 		return nil, err
 	}

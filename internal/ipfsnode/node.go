@@ -307,7 +307,7 @@ func loadKey(path string) (crypto.PrivKey, error) {
 		key, err := parseKey(raw)
 		if err != nil {
 			return nil, pinset.Invalid("the key in %s is damaged: %w", path, err).
-				WithHint("move %s away and start pinfold again. It then makes a new key, and keeps the data", path)
+				WithHint("move %s away and start pinfold again. It then makes a new key, and keeps the data. To accept that key, type the command that this shows: %s", path, pinset.DoHealth)
 		}
 		return key, nil
 	}

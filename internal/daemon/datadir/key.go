@@ -34,7 +34,8 @@ func (d Dir) LoadKey() (identity.Key, error) {
 			away = d.KeyFile() + " and " + d.Path("clusters")
 		}
 		return key, pinset.Invalid("%w", err).
-			WithOpenHint("restore the file from a backup. Without a backup, move %s away and join as a new member", away)
+			WithOpenHint("restore the file from a backup, or with %q. Without a copy, move %s away, and ask a member for an invite that replaces this computer",
+				d.Do(pinset.DoKeyRestore, "FILE"), away)
 	}
 	if key, err = identity.NewKey(); err != nil {
 		return key, err

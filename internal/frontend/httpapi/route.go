@@ -286,7 +286,7 @@ func (c *call) authorise(known bool) error {
 					pinset.DoTokenLs.Elsewhere(), pinset.DoTokenAdd.With("NOTE", "--scope", "read").Elsewhere()))
 	case !given && !public:
 		return pinset.Errorf(pinset.KindUnauthorised, "%s %s needs a token", c.r.Method, c.r.URL.Path).
-			WithHint("pass a token with %q, or in the header Authorization: Bearer TOKEN. There is one in ~/.pinfold/admin.token. To create another: %s",
+			WithHint("pass a token with %q, or in the header Authorization: Bearer TOKEN. There is one in the file admin.token of the data directory. If the API has a password, that works, too. To create another: %s",
 				pinset.DoWithToken.With("TOKEN"), pinset.DoTokenAdd.With("NOTE", "--scope", "read"))
 	case known && !public && !c.grant.Has(scope):
 		return pinset.Forbidden("%s may not %s %s: it needs scope %s, but has only %s", c.grant.Name(), c.route.method, c.route.path, scope, c.grant.ScopeList()).

@@ -51,7 +51,7 @@ func (n *Node) CheckIdentity(ctx context.Context) error {
 	switch {
 	case wrong:
 		n.set(&n.status.Identity, pinset.Errorf(pinset.KindConflict, "the pins are on the IPFS node %s, but %s is running", known, now).
-			WithHint("mount the disk of your IPFS node, and restart the node. If you have changed the setting ipfs.node, change it back. If the node is new and other members have the data, type: %s",
+			WithHint("mount the disk of your IPFS node, and restart the node. If you have changed the setting ipfs.node, change it back. If it has only got a new key, or if it is new and other members have the data, type: %s",
 				pinset.DoConfigSet.With("ipfs.id", now)))
 		return nil
 	case string(known) != now:
