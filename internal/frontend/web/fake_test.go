@@ -836,6 +836,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 	both.Handle("/add", a)
 	both.Handle("/folders/", a)
 	both.Handle("/name-conflicts", a)
+	both.HandleFunc("/health", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }) // a slow upload asks why
 	both.HandleFunc("/axe.js", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "testdata/axe.min.js") })
 	both.HandleFunc("/empty", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin") // like all pages, so that the browser keeps its process
