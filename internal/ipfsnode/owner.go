@@ -74,10 +74,10 @@ func (n *Node) ownFolder() error {
 
 	mark, _ := blockdir.ReadMark(n.cfg.Blocks) // a missing or damaged mark fits no database
 	isOurs := mark.Start != "" && (mark.Start == last.Start || mark.Start == last.Previous)
+	if err := n.compareList(isOurs); err != nil { // also after a clean stop, because damage can make pins vanish without an error
+		return err
+	}
 	if !isOurs || !last.Closed || last.ListSize != blockdir.ListSize(n.cfg.Blocks) {
-		if err := n.compareList(isOurs); err != nil {
-			return err
-		}
 		n.folder.outdated.Store(true)
 	}
 	if err := n.noticeNewBlocks(last); err != nil {
@@ -180,7 +180,7 @@ func (n *Node) CheckMark() error {
 	return nil
 }
 
-// closeFolder records the size of the list, so that the next start need not read it.
+// closeFolder records the size of the list, so that the next start need not replace it.
 func (n *Node) closeFolder() error {
 	f := &n.folder
 	if f.start == "" || f.outdated.Load() {
@@ -188,7 +188,7 @@ func (n *Node) closeFolder() error {
 	}
 	err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: f.start, Closed: true, ListSize: blockdir.ListSize(n.cfg.Blocks), Compact: f.compact, Shards: n.store.Fingerprint()})
 	if store.IsDiskError(err) {
-		return nil // the next start reads the list
+		return nil // the next start replaces the list
 	}
 	return err
 }

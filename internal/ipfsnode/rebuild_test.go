@@ -77,3 +77,18 @@ func TestDamageWhileRunningEndsWithARestart(t *testing.T) {
 	check(t, os.Remove(path+disk.AsideSuffix))
 	alarm.Ended(n.Health())
 }
+
+func TestPinsThatVanishWithoutAnErrorMakeNoGarbage(t *testing.T) {
+	n, dir := nodeWithPins(t)
+	check(t, n.Close())
+	path := filepath.Join(dir, pinsFile)
+	intact, err := os.ReadFile(path)
+	check(t, err)
+	check(t, os.WriteFile(path, bytes.ReplaceAll(intact, pinsBucket, []byte("pinr")), 0o600)) // one bit
+
+	n = nodeOn(t, dir, filepath.Join(dir, "blocks"))
+	defer n.Close()
+	if deleted := collect(t, n); deleted > 0 {
+		t.Errorf("garbage collection deleted %d blocks", deleted)
+	}
+}
