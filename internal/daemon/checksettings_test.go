@@ -112,3 +112,22 @@ func TestOwnChoicesLeaveTheFileAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandStaysIgnoredWhenTheGroupLosesItsRights(t *testing.T) {
+	if !disktest.HasPermissions {
+		t.Skip("needs permissions")
+	}
+	dir := datadir.Dir(disktest.ShortDir(t))
+	err := os.WriteFile(dir.Config(), []byte("notify.command = 'planted'"), 0o600)
+	if err := errors.Join(err, os.Chmod(dir.Config(), 0o664), os.Chmod(string(dir), 0o775)); err != nil {
+		t.Fatal(err)
+	}
+	if !config.OthersCanWrite(dir.Config()) {
+		t.Skip("nobody else can reach the temporary folder")
+	}
+
+	dir.TakeGroupRights()
+	if cfg, err := dir.LoadConfig(nil); err != nil || cfg.Notify.Command != "" {
+		t.Errorf("the command is %q (%v), want none", cfg.Notify.Command, err)
+	}
+}

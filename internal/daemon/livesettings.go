@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tracker"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -201,7 +202,11 @@ func (a apiDaemon) Resume(context.Context) error {
 
 func (o *liveSettings) Health() (out []health.Finding) {
 	if o.ignoresCommand {
-		out = append(out, kindCommandIgnored.Found(health.Args{"file": o.dir.Config()}))
+		f := kindCommandIgnored.Found(health.Args{"file": o.dir.Config()})
+		if mark := config.UncheckedMark(o.dir.Config()); disk.Exists(mark) {
+			f.Todo = pinset.Advise("pinfold has made it private since. Check its settings. Then run this, and restart pinfold: %s", pinset.DoOtherProgram.With("rm", mark))
+		}
+		out = append(out, f)
 	}
 
 	end := o.trafficLimits().Paused

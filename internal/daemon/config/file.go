@@ -67,7 +67,7 @@ func Describe(path string, env map[string]string, cfg Config) ([]api.Setting, er
 // returns nil if the file does not exist. It can leave out the command; see CommandKey.
 func ReadFile(path string) (map[string]string, error) {
 	values, err := readAll(path)
-	if OthersCanWrite(path) {
+	if isUntrusted(path) {
 		delete(values, CommandKey)
 	}
 	return values, err

@@ -194,3 +194,34 @@ func addChoices(d Dir) error {
 	}
 	return nil
 }
+
+// distrustCommands makes sure that a command that others could have written does not run once its file is private.
+func (d Dir) distrustCommands() error {
+	if config.IgnoresCommand(d.Config()) {
+		if err := disk.WriteFile(config.UncheckedMark(d.Config()), nil); err != nil {
+			return err
+		}
+	}
+
+	path := d.Path(choicesFile)
+	if !config.OthersCanWrite(path) {
+		return nil
+	}
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	var all choices
+	if json.Unmarshal(raw, &all) != nil {
+		return nil // readChoices refuses the file
+	}
+	if _, hasCommand := all[config.CommandKey]; !hasCommand {
+		return nil
+	}
+
+	delete(all, config.CommandKey)
+	if raw, err = json.Marshal(all); err != nil {
+		return err
+	}
+	return disk.WriteFile(path, raw)
+}

@@ -164,6 +164,9 @@ func (d Dir) TakeGroupRights() (changed int) {
 	if !isShared || has(string(d), 0o002) || d.checkFormat() != nil {
 		return 0
 	}
+	if d.distrustCommands() != nil {
+		return 0
+	}
 
 	take := func(path string) {
 		info, err := os.Stat(path)
