@@ -94,7 +94,7 @@ func TestEverythingLeftOutIsNamed(t *testing.T) {
 		write(t, dir, file, "")
 	}
 
-	write(t, dir, IgnoreFile, "*.tmp\r\n")
+	write(t, dir, IgnoreFile, "\xff\xfe*\x00.\x00t\x00m\x00p\x00\r\x00\n\x00") // *.tmp, as PowerShell writes it
 	write(t, dir, "sub/"+IgnoreFile, "!keep.tmp\n/c.log")
 	if err := os.Symlink("peer/key", filepath.Join(dir, "link")); err != nil {
 		t.Skip(err)

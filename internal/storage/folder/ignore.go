@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -64,7 +66,11 @@ func readRules(onDisk, dir string) (rs rules, err error) {
 		dir += "/"
 	}
 
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+	// PowerShell writes UTF-16. Without a byte order mark, the bytes stay as they are.
+	if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
+		return nil, fmt.Errorf("its %s: %w", IgnoreFile, err)
+	}
+	for line := range strings.Lines(string(text)) {
 		rs, _ = rs.add(dir, strings.TrimRight(line, "\r\n")) // as in git, an invalid pattern matches nothing
 	}
 	return rs, nil

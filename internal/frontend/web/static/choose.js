@@ -65,7 +65,7 @@ async function choose(roots, options) {
 		}
 		const entries = (await entry.list()).sort((a, b) => a.name < b.name ? -1 : 1), named = new Map(entries.map((e) => [e.name, e]))
 		if (entry.name === 'pinfold-blocks' || ownMarks.some((mark) => mark.every((name) => named.has(name)))) return left.own.push(path)
-		if (named.has(ignoreFile)) rules = rules.concat(parseRules(path, await (await named.get(ignoreFile).file()).text()))
+		if (named.has(ignoreFile)) rules = rules.concat(parseRules(path, await textOf(await named.get(ignoreFile).file())))
 		if (!entries.length) folders.push(path)
 		for (const e of entries) {
 			const below = path + '/' + e.name, isHidden = e.name[0] === '.' && !options.hidden
@@ -116,6 +116,14 @@ const ignoresCase = /Windows|Macintosh|Android/.test(navigator.userAgent)
 
 const isIgnored = (rules, path, isFolder) =>
 	rules.findLast((r) => (isFolder || !r.onlyFolder) && r.pattern.test(path.slice(r.folder.length + 1).normalize()))?.include === false
+
+// textOf is like File.text, but obeys a byte order mark. PowerShell writes UTF-16.
+const textOf = (file) => new Promise((resolve, reject) => {
+	const reader = new FileReader()
+	reader.onload = () => resolve(reader.result)
+	reader.onerror = () => reject(reader.error)
+	reader.readAsText(file)
+})
 
 // parseRules reads patterns with the syntax of .gitignore, for the entries below a folder.
 function parseRules(folder, text) {
