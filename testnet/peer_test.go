@@ -1,13 +1,21 @@
-package testnet
+//go:build secondtier
+
+package testnet_test
 
 import (
-	"slices"
+	"os"
 	"testing"
+
+	"github.com/pinfold/pinfold/testnet"
+	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 func TestPeersIgnoreTheUsersSettings(t *testing.T) {
-	t.Setenv("PINFOLD_IPFS_PATH", "blocks")
-	if slices.Contains(new(Peer).command("pinfold").Environ(), "PINFOLD_IPFS_PATH=blocks") {
-		t.Error("a peer gets the user's folder of blocks")
+	blocks := t.TempDir()
+	t.Setenv("PINFOLD_IPFS_PATH", blocks)
+	testnettest.Start(t, testnet.Options{Peers: 2})
+
+	if entries, err := os.ReadDir(blocks); err != nil || len(entries) > 0 {
+		t.Errorf("the user's folder of blocks has %d entries (%v), want none", len(entries), err)
 	}
 }
