@@ -82,14 +82,15 @@ func (n *Network) joinTopic(ctx context.Context) (topic *pubsub.Topic, leave fun
 }
 
 // meshParams returns parameters for a mesh with few links, because authors send their
-// messages directly to most peers.
+// messages directly to most peers. A member accepts more links than it makes, because those who reach
+// only a hub hear the others through no other link.
 func meshParams(members int) pubsub.GossipSubParams {
 	p := pubsub.DefaultGossipSubParams()
 	p.HistoryGossip = 0
 	if members > fullMeshMembers {
 		p.HistoryGossip = 2
 	}
-	p.D, p.Dlo, p.Dhi, p.Dscore, p.Dout, p.Dlazy = 2, 2, 3, 2, 0, 2
+	p.D, p.Dlo, p.Dhi, p.Dscore, p.Dout, p.Dlazy = 2, 2, 8, 2, 0, 2
 	p.GossipFactor = 0
 	return p
 }

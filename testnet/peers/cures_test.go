@@ -320,14 +320,28 @@ func TestOnlyACommandThroughTheSocketMutesAMassRemoval(t *testing.T) {
 func TestAlarmNamesTwoMembersThatCannotConnect(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 3, nil)
-		r.Peers[2].Daemon.Network().Cut(r.Peers[1].ID(t))
+		r := daemontest.New(t, 5, nil)
+		spokes := r.Peers[1:]
+		for i, p := range spokes {
+			for _, other := range spokes[:i] {
+				p.Daemon.Network().Cut(other.ID(t))
+			}
+		}
+
+		time.Sleep(5 * time.Minute)
+		for i, p := range spokes {
+			if offline := p.Daemon.Members().Offline(); len(offline) > 0 {
+				t.Errorf("spoke %d does not hear %d members through the hub", i, len(offline))
+			}
+		}
 		alarm := healthtest.Await(t, "no-connection", healthOf(t, r.Peers[1].Client))
-		if title := daemontest.Finding(t, r.Peers[1], "no-connection").Title; !strings.HasPrefix(title, "p2 and p3") {
+		if title := daemontest.Finding(t, r.Peers[1], "no-connection").Title; !strings.HasPrefix(title, "p2 and p") {
 			t.Errorf("the title %q does not name both", title)
 		}
 
-		r.Peers[2].Daemon.Network().Heal()
+		for _, p := range spokes {
+			p.Daemon.Network().Heal()
+		}
 		alarm.AwaitEnd(healthOf(t, r.Peers[1].Client))
 	})
 }

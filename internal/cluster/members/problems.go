@@ -49,7 +49,7 @@ var (
 		HiddenBy: []string{"not-a-member", "refused-by-member"},
 		Title:    "{self} and {member} are both online, but cannot connect, and no member relays between them",
 		Detail:   "neither can get copies from the other",
-		Cure: pinset.Advise("ask a member who reaches both to check network.relay_for_others and their traffic limits. network.relay must be on for all three. For a direct connection, see %s",
+		Cure: pinset.Advise("ask a member who reaches both to check network.relay_for_others and their traffic limits. All three need an up-to-date pinfold, with network.relay on. For a direct connection, see %s",
 			pinset.Document("guide/ports-and-routers.md")),
 	})
 
