@@ -12,6 +12,7 @@ require (
 	github.com/dustin/go-humanize v1.0.1
 	github.com/fxamacker/cbor/v2 v2.9.0
 	github.com/gabriel-vasile/mimetype v1.4.15
+	github.com/go-analyze/charts v0.6.4
 	github.com/gofrs/flock v0.12.1
 	github.com/google/btree v1.1.3
 	github.com/google/go-cmp v0.7.0
@@ -59,7 +60,9 @@ require (
 
 require (
 	github.com/felixge/httpsnoop v1.1.0 // indirect
+	github.com/go-analyze/bulk v0.1.6 // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
+	github.com/golang/freetype v0.0.0-20170609003504-e2365dfdc4a0 // indirect
 	github.com/ipfs/go-ipfs-redirects-file v0.1.2 // indirect
 	github.com/ipfs/go-unixfsnode v1.10.6 // indirect
 	github.com/libp2p/go-doh-resolver v0.6.0 // indirect

@@ -11,7 +11,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -20,7 +19,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/api/client"
@@ -32,8 +30,8 @@ import (
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// The benchmarks in this file run up to five peers as separate processes. Except in
-// BenchmarkRealKubos, each peer has a simulated Kubo that answers at once.
+// The benchmarks in this file run up to five peers as separate processes. Each peer has
+// a simulated Kubo that answers at once.
 const benchPeers = 5
 
 var compareWith = flag.String("compare", "", "also run the benchmarks with these `programs`: absolute paths of pinfold or ipfs-cluster-service, separated by commas")
@@ -41,6 +39,8 @@ var compareWith = flag.String("compare", "", "also run the benchmarks with these
 var pinFor = flag.Duration("pinfor", 10*time.Second, "duration for which BenchmarkAccept and BenchmarkWait add pins")
 
 var handoverPins = flag.Int("handover.pins", 100_000, "number of pins in BenchmarkStartAndHandover")
+
+var startOnly = flag.Bool("handover.skip", false, "measure only the start in BenchmarkStartAndHandover")
 
 // BenchmarkAccept measures how many pins per second a peer accepts over the REST API.
 func BenchmarkAccept(b *testing.B) {
@@ -73,7 +73,7 @@ func BenchmarkCopy(b *testing.B) {
 func BenchmarkWait(b *testing.B) {
 	for _, clients := range []int{1, 16} {
 		forEachProgram(b, fmt.Sprint("clients=", clients), func(b *testing.B, c *benchCluster) {
-			if c.isIPFSCluster() {
+			if isIPFSCluster(c.exe) {
 				b.Skip("ipfs-cluster does not wait for copies")
 			}
 			c.grow(b, benchPeers)
@@ -88,6 +88,11 @@ func BenchmarkWait(b *testing.B) {
 func BenchmarkStartAndHandover(b *testing.B) {
 	forEachProgram(b, fmt.Sprint("pins=", *handoverPins), func(b *testing.B, c *benchCluster) {
 		c.foundWith(b, *handoverPins)
+		if *startOnly {
+			c.measureStart(b)
+			return
+		}
+
 		for b.Loop() {
 			if c.peers == 1 { // b.Loop forgets what was reported before it
 				c.measureStart(b)
@@ -107,123 +112,62 @@ func BenchmarkStartAndHandover(b *testing.B) {
 	})
 }
 
-// measureStart restarts the first peer. It reports the processor time and the resident memory after
-// 20 and after 90 seconds.
+// measureStart restarts the first peer. It reports the processor time, the resident memory and
+// its anonymous part after 20 and after 90 seconds.
 func (c *benchCluster) measureStart(b *testing.B) {
 	awaitIdle(b)
-	status := fmt.Sprintf("/proc/%d/status", c.restartFounder(b))
+	pid := c.restartFounder(b)
 
 	began := time.Now()
 	for _, seconds := range []int{20, 90} {
 		<-time.After(time.Duration(seconds)*time.Second - time.Since(began))
 		_, cpu := processorTime()
 		b.ReportMetric(cpu.Seconds(), fmt.Sprintf("cpu-s/start-%ds", seconds))
-		b.ReportMetric(float64(procNumber(status, "VmRSS"))*1024/1e6, fmt.Sprintf("MB/start-%ds", seconds))
+		b.ReportMetric(megabytes(pid, "VmRSS"), fmt.Sprintf("MB/start-%ds", seconds))
+		b.ReportMetric(megabytes(pid, "RssAnon"), fmt.Sprintf("anon-MB/start-%ds", seconds))
 	}
 }
 
-// BenchmarkRealKubos measures how long 1,000 small items from 16 clients take until three real
-// Kubos have pinned them. The clients upload the items, or name CIDs that a fourth Kubo has.
-func BenchmarkRealKubos(b *testing.B) {
-	const items, clients, everywhere = 1000, 16, "replication-min=-1&replication-max=-1"
-	item := func(i int) []byte { return ipfsclienttest.Noise(fmt.Sprint("item ", i), 4000) }
-
-	forEachProgram(b, "add", func(b *testing.B, c *benchCluster) {
-		kubos := c.growOnRealKubos(b)
-		measureUntilPinned(b, kubos, items, func() {
-			inParallel(b, clients, items, func(i int) error { return c.post(c.restURL+"/add?cid-version=1&"+everywhere, item(i)) })
-		})
-	})
-
-	forEachProgram(b, "pin", func(b *testing.B, c *benchCluster) {
-		kubos := c.growOnRealKubos(b)
-		source := kubotest.Start(b)
-		for _, k := range kubos {
-			kubotest.Connect(b, k, source)
-		}
-		inParallel(b, clients, items, func(i int) error { return c.post(rpcURL(source, "block/put"), item(i)) })
-
-		measureUntilPinned(b, kubos, items, func() {
-			inParallel(b, clients, items, func(i int) error {
-				return c.post(fmt.Sprintf("%s/pins/%s?%s", c.restURL, merkledag.NewRawNode(item(i)).Cid(), everywhere), nil)
-			})
-		})
-	})
-}
-
-// growOnRealKubos starts three peers, and returns their Kubos, which are connected.
-func (c *benchCluster) growOnRealKubos(b *testing.B) (kubos []*kubotest.Daemon) {
-	for i := range 3 {
-		k := kubotest.Start(b, kubotest.Set("Internal.Bitswap.BroadcastControl.Enable", false)) // there is no DHT
-		for _, earlier := range kubos {
-			kubotest.Connect(b, k, earlier)
-		}
-		kubos = append(kubos, k)
-		c.kubos[i] = k.API
-	}
-	c.grow(b, len(kubos))
-	return kubos
-}
-
-func rpcURL(k *kubotest.Daemon, command string) string {
-	return "http://127.0.0.1:" + path.Base(k.API) + "/api/v0/" + command
-}
-
-// measureUntilPinned calls send, and reports what it takes until each Kubo has pinned that many raw blocks.
-func measureUntilPinned(b *testing.B, kubos []*kubotest.Daemon, items int, send func()) {
-	awaitIdle(b)
-	began := time.Now()
-	kubosBefore, peersBefore := processorTime()
-	send()
-
-	for _, k := range kubos {
-		for rawPins(b, k) < items {
-			if time.Since(began) > 10*time.Minute {
-				b.Fatalf("a Kubo has only %d of %d items", rawPins(b, k), items)
-			}
-			<-time.After(250 * time.Millisecond) // each listing is work for Kubo
-		}
-	}
-
-	kubosAfter, peersAfter := processorTime()
-	b.ReportMetric(time.Since(began).Seconds(), "s")
-	b.ReportMetric((peersAfter - peersBefore).Seconds(), "cpu-s/peers")
-	b.ReportMetric((kubosAfter - kubosBefore).Seconds(), "cpu-s/kubos")
-}
-
-func rawPins(b *testing.B, k *kubotest.Daemon) int {
-	resp, err := http.Post(rpcURL(k, "pin/ls?type=recursive"), "", nil)
-	must(b, err)
-	defer resp.Body.Close()
-
-	list, err := io.ReadAll(resp.Body)
-	must(b, err)
-	return bytes.Count(list, []byte(`"bafk`))
+// megabytes returns a field of the status of a process.
+func megabytes(pid int, field string) float64 {
+	return float64(procNumber(fmt.Sprintf("/proc/%d/status", pid), field)) * 1024 / 1e6
 }
 
 // benchCluster is a cluster of pinfold or ipfs-cluster peers.
 type benchCluster struct {
-	exe       string
-	kubos     []string                  // multiaddress of each peer's Kubo
-	pinned    [benchPeers]atomic.Uint64 // number of pin/add requests that each Kubo has answered
-	peers     int                       // number of running peers
-	rivals    []*ipfsclustertest.Peer
-	transport http.Transport
-	sent      uint64   // number of pins that clients have requested
-	numbers   sync.Map // maps the text of each requested CID to its argument of ipfsclienttest.CID
+	exe           string
+	kubos         []string                  // multiaddress of each peer's Kubo; empty for embedded nodes
+	pinned        [benchPeers]atomic.Uint64 // number of pin/add requests that each Kubo has answered
+	peers         int                       // number of running peers
+	pids          []int                     // process ID with which each peer first started
+	dirs          []datadir.Dir             // of each pinfold peer
+	rivals        []*ipfsclustertest.Peer
+	rivalSettings map[string]any
+	transport     http.Transport
+	sent          uint64   // number of pins that clients have requested
+	numbers       sync.Map // maps the text of each requested CID to its argument of ipfsclienttest.CID
 
 	// These belong to the first peer.
-	founderDir, restURL, proxyURL, token string
-	founder                              *exec.Cmd
+	restURL, proxyURL, token string
+	founder                  *exec.Cmd
 }
 
-// forEachProgram runs a benchmark with this version of pinfold, and then with each program
-// in the flag -compare.
+func newBenchCluster(b *testing.B, exe string) *benchCluster {
+	c := &benchCluster{exe: exe, transport: http.Transport{MaxIdleConnsPerHost: 64}}
+	b.Cleanup(c.transport.CloseIdleConnections)
+	return c
+}
+
+// programs returns this version of pinfold, and then the programs in the flag -compare.
+func programs() []string {
+	return strings.FieldsFunc(testnettest.Exe+","+*compareWith, func(r rune) bool { return r == ',' })
+}
+
+// forEachProgram runs a benchmark with each program, on simulated Kubos.
 func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluster)) {
-	for _, exe := range strings.FieldsFunc(testnettest.Exe+","+*compareWith, func(r rune) bool { return r == ',' }) {
+	for _, exe := range programs() {
 		b.Run(name+"/"+filepath.Base(exe), func(b *testing.B) {
-			c := &benchCluster{exe: exe, transport: http.Transport{MaxIdleConnsPerHost: 64}}
-			b.Cleanup(c.transport.CloseIdleConnections)
+			c := newBenchCluster(b, exe)
 			world := &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}
 			for peer := range benchPeers {
 				api := ipfsclienttest.KuboAPI(world.Node())
@@ -259,14 +203,14 @@ func (c *benchCluster) serveBlock(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(ipfsclienttest.Data(n.(uint64)))
 }
 
-func (c *benchCluster) isIPFSCluster() bool {
-	return strings.HasPrefix(filepath.Base(c.exe), "ipfs-cluster")
+func isIPFSCluster(exe string) bool {
+	return strings.HasPrefix(filepath.Base(exe), "ipfs-cluster")
 }
 
 // grow starts peers until the cluster has the given number of them.
 func (c *benchCluster) grow(b *testing.B, peers int) {
 	for ; c.peers < peers; c.peers++ {
-		if c.isIPFSCluster() {
+		if isIPFSCluster(c.exe) {
 			c.addIPFSCluster(b)
 		} else {
 			c.addPinfold(b)
@@ -299,7 +243,12 @@ func (c *benchCluster) addIPFSCluster(b *testing.B) {
 	r := ipfsclustertest.NewPeer(b, c.exe)
 	r.Fetches = *rivalFetches
 	r.Configure(b, c.kubos[c.peers])
+	for name, value := range c.rivalSettings {
+		r.Set(b, name, value)
+	}
+
 	r.Start(b, c.rivals)
+	c.pids = append(c.pids, r.Cmd.Process.Pid)
 	c.rivals = append(c.rivals, r)
 	r.AwaitMembers(b, len(c.rivals))
 	c.restURL = "http://127.0.0.1:" + c.rivals[0].REST
@@ -317,13 +266,18 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 	pinfold := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(c.exe, append([]string{"--dir", dir}, args...)...)
 		cmd.Env = append(os.Environ(), fmt.Sprint("PINFOLD_NAME=p", c.peers+1), "PINFOLD_GIVE=1TB",
-			"PINFOLD_IPFS_NODE=kubo", "PINFOLD_IPFS_API="+c.kubos[c.peers], "PINFOLD_API_LISTEN="+rest, "PINFOLD_PROXY_LISTEN="+proxy,
+			"PINFOLD_API_LISTEN="+rest, "PINFOLD_PROXY_LISTEN="+proxy,
 			"PINFOLD_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/0", "PINFOLD_NETWORK_BOOTSTRAP=", "PINFOLD_NETWORK_MDNS=false",
 			"PINFOLD_NETWORK_PORT_MAP=false", "PINFOLD_NETWORK_RELAY=false")
+		if len(c.kubos) > 0 {
+			cmd.Env = append(cmd.Env, "PINFOLD_IPFS_NODE=kubo", "PINFOLD_IPFS_API="+c.kubos[c.peers])
+		} else {
+			cmd.Env = append(cmd.Env, "PINFOLD_IPFS_NODE=embedded", "PINFOLD_IPFS_LISTEN=/ip4/127.0.0.1/tcp/0")
+		}
 		return cmd
 	}
 	if c.peers > 0 {
-		invite, err := exec.Command(c.exe, "--dir", c.founderDir, "invite", "--uses", "0").Output()
+		invite, err := exec.Command(c.exe, "--dir", string(c.dirs[0]), "invite", "--uses", "0").Output()
 		if err != nil {
 			b.Fatalf("invite: %v", err)
 		}
@@ -336,6 +290,9 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 	testnettest.RunInBackground(b, up, filepath.Join(dir, "log"))
 	peer := client.New(datadir.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
+	c.dirs = append(c.dirs, datadir.Dir(dir))
+	c.pids = append(c.pids, up.Process.Pid)
+
 	kubotest.Eventually(b, testnettest.Timeout, "the peer knows all members", func() error {
 		a, err := client.Get(b.Context(), peer, members.GetAgreement)
 		if err == nil && a.Members <= c.peers {
@@ -348,7 +305,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		c.founderDir, c.restURL, c.proxyURL, c.token = dir, "http://"+rest, "http://"+proxy, strings.TrimSpace(string(token))
+		c.restURL, c.proxyURL, c.token = "http://"+rest, "http://"+proxy, strings.TrimSpace(string(token))
 		c.founder = up
 	}
 }
@@ -393,13 +350,20 @@ func inParallel(b *testing.B, clients, count int, send func(i int) error) {
 
 // post sends a request, and uploads file unless it is nil.
 func (c *benchCluster) post(url string, file []byte) error {
-	var form bytes.Buffer
+	_, err := c.request(http.MethodPost, url, file)
+	return err
+}
+
+// request is like post, but takes a method and returns the body of the response.
+func (c *benchCluster) request(method, url string, file []byte) ([]byte, error) {
+	var form io.Reader
 	if file != nil {
-		fmt.Fprintf(&form, "--boundary\r\nContent-Disposition: form-data; name=file; filename=f\r\n\r\n%s\r\n--boundary--\r\n", file)
+		const head = "--boundary\r\nContent-Disposition: form-data; name=file; filename=f\r\n\r\n"
+		form = io.MultiReader(strings.NewReader(head), bytes.NewReader(file), strings.NewReader("\r\n--boundary--\r\n"))
 	}
-	req, err := http.NewRequest(http.MethodPost, url, &form)
+	req, err := http.NewRequest(method, url, form)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	if file != nil {
@@ -408,7 +372,7 @@ func (c *benchCluster) post(url string, file []byte) error {
 	req.Header.Set("Authorization", "Bearer "+c.token)
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
 
@@ -416,7 +380,7 @@ func (c *benchCluster) post(url string, file []byte) error {
 	if late := resp.Trailer.Get("X-Stream-Error"); err == nil && (resp.StatusCode != http.StatusOK || late != "") {
 		err = fmt.Errorf("%s: %s: %s %s", url, resp.Status, body, late)
 	}
-	return err
+	return body, err
 }
 
 // awaitPinned waits until the Kubo of a peer has all pins. The first peer has the number 0.

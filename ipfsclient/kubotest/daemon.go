@@ -214,6 +214,9 @@ func (d *Daemon) Run(args ...string) string {
 	return string(out)
 }
 
+// PID returns the process ID of a daemon that has been started.
+func (d *Daemon) PID() int { return d.cmd.Process.Pid }
+
 // Log returns what the daemon has printed so far.
 func (d *Daemon) Log() string { return d.log.String() }
 
