@@ -87,6 +87,14 @@ func TestQueriesDoNotReadAllPins(t *testing.T) {
 	}
 }
 
+func TestQueryForAKindDoesNotIndexTheNames(t *testing.T) {
+	_, s := source(t, 10, 10)
+	listed(t, s, pinset.PinQuery{Kind: pinset.SplitPins})
+	if n := s.IndexEntries(); n != 0 {
+		t.Errorf("the index has %d entries, want none", n)
+	}
+}
+
 // The index is not used for a name that most pins have.
 func TestCommonNameIsListed(t *testing.T) {
 	c := crdtstatetest.New(t, 1)
