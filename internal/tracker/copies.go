@@ -24,6 +24,9 @@ func (t *Tracker) WholeCopies(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	}
 }
 
+// CIDs yields each CID in the ledger once. They include all copies that this peer holds.
+func (t *Tracker) CIDs(ctx context.Context) iter.Seq2[cid.Cid, error] { return t.account.CIDs(ctx) }
+
 // HasCopy reports whether this peer holds or should hold a CID, and whether WholeCopies yields it.
 func (t *Tracker) HasCopy(ctx context.Context, c cid.Cid) (exists, whole bool, err error) {
 	e, err := t.account.Get(ctx, pinset.V1(c))

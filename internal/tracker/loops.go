@@ -44,6 +44,12 @@ func (t *Tracker) resync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if listing.Matches(t.account.PinSum()) {
+		t.postponeUnlisted(resyncValidity)
+	} else {
+		t.postponeUnlisted(0)
+	}
+
 	for _, guard := range listing.Guards {
 		if err := t.importer.ClearGuard(ctx, guard); err != nil {
 			t.cfg.Log.Debug("cannot clean up after an interrupted take-over, will retry", "pin", guard.Name, "err", err)
@@ -60,6 +66,19 @@ func (t *Tracker) resync(ctx context.Context) error {
 
 	t.scheduler.NoteResync()
 	return nil
+}
+
+const (
+	firstResyncWait = 30 * time.Second // how long the search for unlisted pins waits for the first resync
+	resyncValidity  = 10 * time.Minute // how long a resync that has found no unlisted pin replaces that search
+)
+
+func (t *Tracker) postponeUnlisted(d time.Duration) { t.unlistedDue.Store(new(time.Now().Add(d))) }
+
+// UnlistedPinsAreDue reports whether a background check should call UnlistedPins. It need not while
+// the resyncs, which read the same list, find all of this peer's pins in the ledger.
+func (t *Tracker) UnlistedPinsAreDue() bool {
+	return !t.holders.HasPinset() || !time.Now().Before(*t.unlistedDue.Load()) // no resync runs without the pinset
 }
 
 const probeInterval = 5 * time.Second

@@ -21,10 +21,11 @@ func (it Item) title() string { return cmp.Or(it.Name, it.CID) }
 type lister func(context.Context) ([]pinset.Unlisted, error)
 
 // pausing returns a lister that does not look again for some time after it has found nothing.
-func (list lister) pausing(pause time.Duration) lister {
+// It also lists nothing while isDue returns false.
+func (list lister) pausing(pause time.Duration, isDue func() bool) lister {
 	var until time.Time
 	return func(ctx context.Context) ([]pinset.Unlisted, error) {
-		if time.Now().Before(until) {
+		if time.Now().Before(until) || !isDue() {
 			return nil, nil
 		}
 		found, err := list(ctx)

@@ -35,6 +35,7 @@ type Config struct {
 type entries interface {
 	Get(ctx context.Context, c cid.Cid) (ledger.Entry, error)
 	All(ctx context.Context) iter.Seq2[ledger.Replica, error]
+	CIDs(ctx context.Context) iter.Seq2[cid.Cid, error]
 	Others(ctx context.Context, c cid.Cid) ([]ledger.Entry, error)
 	Sync(ctx context.Context) error
 }

@@ -174,6 +174,11 @@ type Replica struct {
 // during the iteration can be missing.
 func (l *Ledger) All(ctx context.Context) iter.Seq2[Replica, error] { return l.list(ctx, l.replicas) }
 
+// CIDs is like All, but much faster, because it does not decode the entries.
+func (l *Ledger) CIDs(ctx context.Context) iter.Seq2[cid.Cid, error] {
+	return scan(ctx, l.store, l.replicas, readCID)
+}
+
 // AllOthers streams all entries in the ledgers of clusters that this peer has left.
 func (l *Ledger) AllOthers(ctx context.Context) iter.Seq2[Replica, error] {
 	return func(yield func(Replica, error) bool) {
@@ -226,10 +231,16 @@ func (l *Ledger) TakeGarbage(ctx context.Context) error {
 }
 
 func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Replica, error] {
-	return func(yield func(Replica, error) bool) {
-		res, err := l.store.Query(ctx, query.Query{Prefix: items.String(), Orders: []query.Order{query.OrderByKey{}}})
+	return scan(ctx, l.store, items, readReplica)
+}
+
+// scan yields the result of read for each entry below a key.
+func scan[T any](ctx context.Context, store ds.Read, items ds.Key, read func(query.Result) (T, error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		res, err := store.Query(ctx, query.Query{Prefix: items.String(), Orders: []query.Order{query.OrderByKey{}}})
 		if err != nil {
-			yield(Replica{}, fmt.Errorf("list ledger: %w", err))
+			var none T
+			yield(none, fmt.Errorf("list ledger: %w", err))
 			return
 		}
 		defer res.Close()
@@ -239,7 +250,7 @@ func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Replica, erro
 			if !ok {
 				return
 			}
-			it, err := readReplica(r)
+			it, err := read(r)
 			if err != nil {
 				err = fmt.Errorf("list ledger: %w", err)
 			}
@@ -250,19 +261,27 @@ func (l *Ledger) list(ctx context.Context, items ds.Key) iter.Seq2[Replica, erro
 	}
 }
 
-func readReplica(r query.Result) (Replica, error) {
+func readCID(r query.Result) (cid.Cid, error) {
 	if r.Error != nil {
-		return Replica{}, r.Error
+		return cid.Undef, r.Error
 	}
 	c, err := pinset.ParseCID(r.Key[strings.LastIndexByte(r.Key, '/')+1:])
 	if err != nil {
-		return Replica{}, fmt.Errorf("entry %s: %w", r.Key, err)
+		return cid.Undef, fmt.Errorf("entry %s: %w", r.Key, err)
+	}
+	return pinset.V1(c), nil
+}
+
+func readReplica(r query.Result) (Replica, error) {
+	c, err := readCID(r)
+	if err != nil {
+		return Replica{}, err
 	}
 	e, err := decode(r.Value)
 	if err != nil {
 		return Replica{}, fmt.Errorf("entry %s: %w", r.Key, err)
 	}
-	return Replica{CID: pinset.V1(c), Entry: e}, nil
+	return Replica{CID: c, Entry: e}, nil
 }
 
 // Others returns a replica's entries in the ledgers of clusters that this peer has left.

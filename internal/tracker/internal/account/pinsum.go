@@ -1,0 +1,44 @@
+package account
+
+import (
+	"hash/maphash"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+var pinSeed = maphash.MakeSeed()
+
+// PinHash returns the same number for equal pins, until the program ends. Its seed is secret, so
+// nobody can choose two sets of pins with the same sum.
+func PinHash(p pinset.NodePin) uint64 { return maphash.Comparable(pinSeed, p) }
+
+// PinSum lets a resync compare the node's pins with the ledger without reading the ledger.
+type PinSum struct {
+	Hashes  uint64 // sum of PinHash over the pins that pinfold has made on the node, except wrappers
+	Special int    // number of entries that a resync must read even if the node has all those pins
+}
+
+// count adds an entry if n is 1, and subtracts it if n is -1.
+func (s *PinSum) count(k cid.Cid, e ledger.Entry, n int) {
+	if e.State == pinset.StatusUndefined {
+		return
+	}
+	if e.Actual > ledger.Nothing && !e.Wrapped {
+		s.Hashes += uint64(n) * PinHash(pinset.NodePin{CID: e.PinnedCID(k), Mode: e.Actual.Mode(), Name: e.Name})
+	}
+
+	hasOtherPin := e.Wrapped || e.External > ledger.Nothing
+	if hasOtherPin || e.HasGarbage() || e.InTrash() {
+		s.Special += n
+	}
+}
+
+// PinSum returns the present sum.
+func (a *usage) PinSum() PinSum {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.pins
+}
