@@ -85,6 +85,8 @@ type Config struct {
 type Tracker interface {
 	// Local returns the status of this peer's copy of a CID.
 	Local(ctx context.Context, c cid.Cid) (pinset.Local, error)
+	// CIDs yields at least the CIDs of which this peer holds a copy.
+	CIDs(ctx context.Context) iter.Seq2[cid.Cid, error]
 	// Recover makes the tracker look at the node's pin of a CID, and RecoverAll at all pins.
 	Recover(ctx context.Context, c cid.Cid) error
 	RecoverAll(ctx context.Context) error

@@ -59,7 +59,17 @@ func (r *rig) add() {
 	}
 }
 
-type holdsEverything struct{}
+type holdsEverything struct{ *rig }
+
+func (h holdsEverything) CIDs(context.Context) iter.Seq2[cid.Cid, error] {
+	return func(yield func(cid.Cid, error) bool) {
+		for _, c := range append([]cid.Cid{h.root}, h.more...) {
+			if !yield(c, nil) {
+				return
+			}
+		}
+	}
+}
 
 func (holdsEverything) Local(_ context.Context, c cid.Cid) (pinset.Local, error) {
 	return pinset.Local{CID: c, Status: pinset.StatusPinned}, nil
@@ -80,7 +90,7 @@ func (r *rig) open() *repair.Node {
 				}
 			}
 		},
-		Tracker: holdsEverything{},
+		Tracker: holdsEverything{r},
 		Block:   func(context.Context, cid.Cid, cid.Cid) ([]byte, error) { return nil, pinset.NotFound("nobody has it") },
 	}
 	if r.change != nil {
