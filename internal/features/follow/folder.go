@@ -82,6 +82,10 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 		return content{}, err
 	}
 	defer p.last.close()
+	if p.needsMuchMemory() {
+		relax := tightenCollector()
+		defer relax()
+	}
 
 	isMending := p.planMending(ctx)
 	p.tree.Recheck(ctx, p.last.Unreadable)
