@@ -11,6 +11,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -66,6 +67,26 @@ func TestResyncFindsALostPinAlthoughTheCountIsRight(t *testing.T) {
 		r.ownerPins(testCID(9), pinset.Recursive, r.PinName("x"))
 		settle(time.Minute)
 		r.wantPinned(testCID(1), "recursive "+r.PinName("x"))
+	})
+}
+
+func TestResyncFindsALostWrapper(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		r.cfg.ResyncInterval = time.Minute
+		r.start()
+		defer r.stop()
+		c := testCID(1)
+		r.ownerPins(c, pinset.Recursive, ledger.PinPrefix("another-pinfold-").PinName("x"))
+		r.sets.pin(pinAt(c, "x"))
+		settle(time.Second)
+
+		wrapper := ledger.PinPrefix(testMark).Wrapper(c, ledger.WholeDAG)
+		if err := r.node.Unpin(t.Context(), wrapper, pinset.Recursive); err != nil {
+			t.Fatal(err)
+		}
+		settle(time.Minute)
+		r.wantPinned(wrapper, "recursive "+r.PinName("x"))
 	})
 }
 
