@@ -228,6 +228,13 @@ func (ft *Fetcher) connectOrigins(ctx context.Context, k cid.Cid, tried map[stri
 	ft.DialOrigins(ctx, fresh)
 }
 
+// A client names the same origins in each of its pins. So the last maxOrigins that have answered count as
+// connected for originTTL.
+const (
+	maxOrigins = 64
+	originTTL  = time.Second
+)
+
 // DialOrigins connects the IPFS node to nodes that are said to have some data. It ignores failures,
 // because the node can also find the data elsewhere.
 func (ft *Fetcher) DialOrigins(ctx context.Context, addrs []string) {
@@ -237,9 +244,14 @@ func (ft *Fetcher) DialOrigins(ctx context.Context, addrs []string) {
 	g := new(errgroup.Group)
 	g.SetLimit(connectLimit)
 	for _, addr := range addrs {
+		if at, ok := ft.origins.Get(addr); ok && time.Since(at) < originTTL {
+			continue
+		}
 		g.Go(func() error {
 			if err := ft.node.Connect(ctx, addr); err != nil {
 				ft.log.Debug("cannot connect the IPFS node to a node that has the data", "addr", addr, "err", err)
+			} else {
+				ft.origins.Add(addr, time.Now())
 			}
 			return nil
 		})

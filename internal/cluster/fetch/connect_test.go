@@ -79,6 +79,22 @@ func TestConnectHoldersUsesTheOrigins(t *testing.T) {
 	})
 }
 
+func TestPinsWithTheSameOriginShareAConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 1)
+		p := r.Peers[0]
+		origins := []string{r.World.Node().Address()}
+		for want := 1; want <= 2; want++ {
+			p.DialOrigins(t.Context(), origins)
+			p.DialOrigins(t.Context(), origins)
+			if got := p.Node.Calls(ipfsclienttest.OpConnect); got != want {
+				t.Errorf("connections = %d, want %d", got, want)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
 // If all holders are offline, this peer connects its IPFS node to them when they return, even
 // 10 minutes later.
 func TestConnectHoldersRetries(t *testing.T) {
