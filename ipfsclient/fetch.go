@@ -53,7 +53,7 @@ func (c *Client) fetch(ctx context.Context, root cid.Cid, opts pinset.PinOptions
 // the DAG is too large.
 func (c *Client) fetchRoot(ctx context.Context, k cid.Cid, opts pinset.PinOptions) error {
 	data, err := c.block(ctx, k, false)
-	if err != nil || opts.Announced == nil || k.Type() == cid.Raw {
+	if err != nil || !mustAnnounce(k, opts) {
 		return err
 	}
 	links, err := dagwalk.Links(k, data)
@@ -61,6 +61,11 @@ func (c *Client) fetchRoot(ctx context.Context, k cid.Cid, opts pinset.PinOption
 		return err
 	}
 	return dagwalk.NewMeter(k, opts, pinset.Progress{}).Announce(k, uint64(len(data)), links)
+}
+
+// mustAnnounce reports whether the caller needs the size that the root block declares.
+func mustAnnounce(k cid.Cid, opts pinset.PinOptions) bool {
+	return opts.Announced != nil && k.Type() != cid.Raw
 }
 
 // If a node has maxDirect direct pins or more, directPins does not list them.

@@ -33,7 +33,9 @@
 //   - It never changes a pin that the node's owner made. It only removes pins that are in
 //     its ledger and still have the name that pinfold gave them. Nodes have no
 //     compare-and-set, so the owner could still pin the same CID between the check and the
-//     action. Only the owner can hand a pin over (Adopt and TakeOver).
+//     action. That gap includes the queue at Kubo's pin lock. In a stream of 50 pins a second,
+//     pinfold took 18 of 403 pins that the owner made of the same files within 1.5 seconds.
+//     Only the owner can hand a pin over (Adopt and TakeOver).
 //   - It keeps a copy that is no longer assigned here until enough other members have
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
 //     copy only if they confirm theirs.

@@ -12,7 +12,9 @@ import (
 	"strings"
 
 	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -48,17 +50,7 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "bitswap/stat", "swarm/connect":
 		answer(map[string]uint64{}, nil)
 	case "key/sign":
-		_, head, err := r.FormFile("data")
-		if err != nil {
-			answer(nil, err)
-			return
-		}
-		f, err := head.Open()
-		if err != nil {
-			answer(nil, err)
-			return
-		}
-		data, _ := io.ReadAll(f)
+		data := uploaded(r)
 		sig, err := k.node.Sign(r.Context(), []byte(strings.TrimPrefix(string(data), "libp2p-key signed message:")))
 		answer(map[string]string{"Signature": "m" + base64.RawStdEncoding.EncodeToString(sig)}, err)
 	case "pin/ls":
@@ -67,12 +59,38 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var size pinset.Progress
 		err := k.node.Pin(r.Context(), at, pinset.PinOptions{Name: q.Get("name"), Progress: func(p pinset.Progress) { size = p }})
 		answer(map[string]any{"Progress": size.Blocks, "Bytes": size.Bytes, "Pins": []string{at.String()}}, err)
+	case "block/put": // of a list of roots, which its CID contains
+		list, err := cid.V1Builder{Codec: cid.DagProtobuf, MhType: multihash.IDENTITY}.Sum(uploaded(r))
+		answer(map[string]string{"Key": list.String()}, err)
+	case "refs":
+		for _, link := range linksOfList(at) {
+			answer(map[string]string{"Ref": link.CID.String()}, nil)
+		}
 	case "dag/stat", "block/stat":
 		size, err := k.node.DAGSize(r.Context(), at, pinset.Recursive)
 		answer(map[string]uint64{"UniqueBlocks": size.Blocks, "TotalSize": size.Bytes, "Size": size.Bytes}, err)
 	default:
 		answer(nil, errors.New("unknown command"))
 	}
+}
+
+// uploaded returns the file of a request, or nil.
+func uploaded(r *http.Request) []byte {
+	f, _, err := r.FormFile("data")
+	if err != nil {
+		return nil
+	}
+	data, _ := io.ReadAll(f)
+	return data
+}
+
+func linksOfList(list cid.Cid) []pinset.Link {
+	hash, err := multihash.Decode(list.Hash())
+	if err != nil {
+		return nil
+	}
+	links, _ := dagwalk.Links(list, hash.Digest)
+	return links
 }
 
 // list answers pin/ls. Like Kubo, it stops at the first CID that is not pinned.

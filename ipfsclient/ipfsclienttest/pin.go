@@ -18,7 +18,7 @@ const progressInterval = 500 * time.Millisecond
 
 // Pin implements ipfsclient.Pinner. It treats existing pins in the same way as Kubo.
 func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
-	call := Call{Op: OpPin, CID: c, Mode: opts.Mode, Name: opts.Name}
+	call := Call{Op: OpPin, CID: c, Mode: opts.Mode, Name: opts.Name, MayBatch: opts.LeftGarbage != nil}
 	return f.do(ctx, call, func() error {
 		if len(opts.Name) > 255 {
 			return pinset.Invalid("pin %s (fake): name of %d bytes: at most 255", c, len(opts.Name))
