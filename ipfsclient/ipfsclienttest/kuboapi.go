@@ -62,6 +62,11 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "block/put": // of a list of roots, which its CID contains
 		list, err := cid.V1Builder{Codec: cid.DagProtobuf, MhType: multihash.IDENTITY}.Sum(uploaded(r))
 		answer(map[string]string{"Key": list.String()}, err)
+	case "add": // of a marker for the garbage that such lists leave
+		name := r.Header.Get("Content-Type") // its boundary is random
+		marker, err := cid.V1Builder{Codec: cid.Raw, MhType: multihash.IDENTITY}.Sum([]byte(name))
+		_, _ = io.Copy(io.Discard, r.Body)
+		answer(map[string]string{"Name": "marker", "Hash": marker.String(), "Size": "1"}, err)
 	case "refs":
 		for _, link := range linksOfList(at) {
 			answer(map[string]string{"Ref": link.CID.String()}, nil)

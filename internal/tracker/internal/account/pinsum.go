@@ -2,6 +2,7 @@ package account
 
 import (
 	"hash/maphash"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 
@@ -17,9 +18,13 @@ func PinHash(p pinset.NodePin) uint64 { return maphash.Comparable(pinSeed, p) }
 
 // PinSum lets a resync compare the node's pins with the ledger without reading the ledger.
 type PinSum struct {
-	Hashes  uint64 // sum of PinHash over the pins that pinfold has made on the node, except wrappers
-	Special int    // number of entries that a resync must read even if the node has all those pins
+	Hashes  uint64    // sum of PinHash over the pins that pinfold has made on the node, except wrappers
+	Special int       // number of entries that a resync must read even if the node has all those pins
+	Garbage []cid.Cid // entries with nothing but garbage; those beyond maxListedGarbage count as Special
 }
+
+// maxListedGarbage is enough for what the batches of a million pins leave on Kubo.
+const maxListedGarbage = 1024
 
 // count adds an entry if n is 1, and subtracts it if n is -1.
 func (s *PinSum) count(k cid.Cid, e ledger.Entry, n int) {
@@ -30,15 +35,31 @@ func (s *PinSum) count(k cid.Cid, e ledger.Entry, n int) {
 		s.Hashes += uint64(n) * PinHash(pinset.NodePin{CID: e.PinnedCID(k), Mode: e.Actual.Mode(), Name: e.Name})
 	}
 
+	if e.IsGarbage() && e.Held() == ledger.Nothing && s.listGarbage(k, n) {
+		return
+	}
 	hasOtherPin := e.Wrapped || e.External > ledger.Nothing
 	if hasOtherPin || e.HasGarbage() || e.InTrash() {
 		s.Special += n
 	}
 }
 
+// listGarbage is like count for s.Garbage. It reports whether it has changed that list.
+func (s *PinSum) listGarbage(k cid.Cid, n int) bool {
+	before := len(s.Garbage)
+	if n < 0 {
+		s.Garbage = slices.DeleteFunc(s.Garbage, k.Equals)
+	} else if before < maxListedGarbage {
+		s.Garbage = append(s.Garbage, k)
+	}
+	return len(s.Garbage) != before
+}
+
 // PinSum returns the present sum.
 func (a *usage) PinSum() PinSum {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.pins
+	sum := a.pins
+	sum.Garbage = slices.Clone(sum.Garbage)
+	return sum
 }
