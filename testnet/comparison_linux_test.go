@@ -123,7 +123,7 @@ func (c *comparison) chart(b *testing.B) []byte {
 		must(b, p.Child(charts.PainterBoxOption(box)).BarChart(c.panel(row)))
 	}
 	p.Text(caption(), 16, bottom+22, 0, chartFont(9.5))
-	p.Text("ipfs-cluster runs with batching, so a single pin or add waits 1 s. Its newcomer waits up to 10 s for a broadcast.", 16, bottom+40, 0, chartFont(9.5))
+	p.Text("ipfs-cluster uses batching, except for the single pin and add. Its newcomer waits up to 10 s for a broadcast.", 16, bottom+40, 0, chartFont(9.5))
 
 	svg, err := p.Bytes()
 	must(b, err)

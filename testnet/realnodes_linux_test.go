@@ -109,6 +109,7 @@ func (c *realCluster) measureAll() []figure {
 	c.grow(c.b, 2)
 	large := c.secondCopy()
 
+	c.rivalSettings["consensus.crdt.batching.max_batch_size"] = 0 // see oneByOne
 	c.startNodes(3)
 	c.grow(c.b, 3)
 	c.settle()
@@ -176,6 +177,11 @@ func (c *realCluster) secondCopy() float64 {
 
 // oneByOne returns the median of the milliseconds that a single item takes to all nodes.
 func (c *realCluster) oneByOne(items [][]byte, send func([]byte) error) float64 {
+	if len(c.rivals) > 0 { // the first member would hold the item back for a batch, and the third does not
+		defer func(first string) { c.restURL = first }(c.restURL)
+		c.restURL = "http://127.0.0.1:" + c.rivals[2].REST
+	}
+
 	var delays []float64
 	for _, item := range items {
 		<-time.After(300 * time.Millisecond) // the peers finish the item before
