@@ -151,7 +151,8 @@ func TestRootsOfAStreamComeInBatches(t *testing.T) {
 		{"the caller allows no garbage", many, func(_ *streamKubo, o *pinset.PinOptions) { o.LeftGarbage = nil }, 0, pinTime},
 		{"the quota is near", many, func(_ *streamKubo, o *pinset.PinOptions) { o.Reserve = func(uint64) bool { return true } }, 0, pinTime},
 		{"an ipfs-cluster would pin the list", many, func(s *streamKubo, _ *pinset.PinOptions) { s.client.ipfsCluster.Store(true) }, 0, addTime + pinTime},
-		{"the node refuses the batch", many, func(s *streamKubo, _ *pinset.PinOptions) { s.refuses = "refs" }, 2, pinTime},
+		{"an earlier failure is forgotten", many, func(s *streamKubo, _ *pinset.PinOptions) { s.client.stream.failed = time.Now().Add(-batchPause) }, 2, fetchTime + pinTime},
+		{"no batch follows one that has failed", many, func(s *streamKubo, _ *pinset.PinOptions) { s.refuses = "refs" }, 1, pinTime},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
