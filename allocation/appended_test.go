@@ -112,8 +112,15 @@ func TestOffSiteCopy(t *testing.T) {
 
 		tc.item.Place = 1
 		pl := v.Allocate(tc.item)
-		if (pl.Appended == 1) != tc.want || tc.want && (pl.Holders[2] != "small" || pl.Required != 2) {
-			t.Errorf("%s: %+v", name, pl)
+		if isAppended := pl.Appended == 1; isAppended != tc.want {
+			t.Errorf("%s: Appended = %d; want one appended holder: %v", name, pl.Appended, tc.want)
+			continue
+		}
+		if tc.want && pl.Holders[2] != "small" {
+			t.Errorf("%s: Holders = %q, want the small member third", name, pl.Holders)
+		}
+		if tc.want && pl.Required != 2 {
+			t.Errorf("%s: Required = %d, want 2", name, pl.Required)
 		}
 	}
 }

@@ -14,8 +14,14 @@ func TestExplainAgreesWithAllocate(t *testing.T) {
 		var ranked, holders, mirrors []peer.ID
 		binding, seen := 0, map[peer.ID]bool{}
 		for _, r := range v.Explain(it) {
-			if seen[r.Peer] || r.Rule == "" || r.Rank > 0 && r.Rank != len(ranked)+1 {
-				t.Fatalf("row %+v", r)
+			if seen[r.Peer] {
+				t.Fatalf("row %+v repeats a member", r)
+			}
+			if r.Rule == "" {
+				t.Fatalf("row %+v has no rule", r)
+			}
+			if r.Rank > 0 && r.Rank != len(ranked)+1 {
+				t.Fatalf("row %+v: Rank = %d, want %d", r, r.Rank, len(ranked)+1)
 			}
 			seen[r.Peer] = true
 			if r.Rank > 0 {
@@ -67,8 +73,9 @@ func TestExplainSaysWhy(t *testing.T) {
 	got := map[string]int{}
 	for _, r := range v.Explain(it) {
 		got[r.Role+": "+r.Rule]++
-		if (r.Rule == whyCertain || r.Rule == whyNotFirst) && r.Site != "d" && r.Role != Spare {
-			t.Errorf("%+v", r)
+		isRuleOfSite := r.Rule == whyCertain || r.Rule == whyNotFirst
+		if isRuleOfSite && r.Site != "d" && r.Role != Spare {
+			t.Errorf("row %+v: want this rule only in site d, or for a spare", r)
 		}
 	}
 
@@ -79,6 +86,6 @@ func TestExplainSaysWhy(t *testing.T) {
 		"none: lending less than 8 GiB, the minimum for an item of this size":                1,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("rows by role and rule (-want +got):\n%s", diff)
 	}
 }

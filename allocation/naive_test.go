@@ -371,7 +371,8 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 	holds := func(id peer.ID) bool { return slices.Contains(out.Holders, id) }
 	for range members { // each pass follows the chains of mirrors by one more link
 		for _, m := range members {
-			if m.State == Active && naiveFits(m, it, 30) && !holds(m.ID) && (m.Mirror || slices.ContainsFunc(m.Mirrors, holds)) {
+			canTake := m.State == Active && naiveFits(m, it, 30) && !holds(m.ID)
+			if canTake && (m.Mirror || slices.ContainsFunc(m.Mirrors, holds)) {
 				out.Holders = append(out.Holders, m.ID)
 			}
 		}

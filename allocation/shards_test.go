@@ -40,8 +40,17 @@ func TestShardsAreAsFarApartAsPossible(t *testing.T) {
 				onMember[id]++
 				inHome[id[0]]++
 				it := shardItem(stripe, shard)
-				if len(holders) != 6 || onMember[id] > c.perMember || inHome[id[0]] > c.perHome || v.Ranked(it)[0] != id || v.Explain(it)[0].Role != Required {
-					t.Fatalf("%+v: stripe %d is on %q", c, stripe, holders)
+				switch {
+				case len(holders) != 6:
+					t.Fatalf("%+v: stripe %d is on %q, want 6 holders", c, stripe, holders)
+				case onMember[id] > c.perMember:
+					t.Fatalf("%+v: stripe %d is on %q, want at most %d shards on a member", c, stripe, holders, c.perMember)
+				case inHome[id[0]] > c.perHome:
+					t.Fatalf("%+v: stripe %d is on %q, want at most %d shards in a home", c, stripe, holders, c.perHome)
+				case v.Ranked(it)[0] != id:
+					t.Fatalf("%+v: stripe %d, shard %d: Ranked = %q, want %q first", c, stripe, shard, v.Ranked(it), id)
+				case v.Explain(it)[0].Role != Required:
+					t.Fatalf("%+v: stripe %d, shard %d: first role = %s, want %s", c, stripe, shard, v.Explain(it)[0].Role, Required)
 				}
 				for _, m := range v.Members() {
 					if v.Holds(m.ID, it) != (m.ID == id) {

@@ -128,7 +128,9 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 		m := view.Method(i)
 		for in := 1; in < m.Type.NumIn(); in++ {
 			kind := m.Type.In(in)
-			if m.Name != "TemporaryHolders" && m.Name != "Without" && kind != reflect.TypeFor[Item]() && kind != reflect.TypeFor[peer.ID]() && kind.Kind() != reflect.Int {
+			isExempt := m.Name == "TemporaryHolders" || m.Name == "Without"
+			isAllowed := kind == reflect.TypeFor[Item]() || kind == reflect.TypeFor[peer.ID]() || kind.Kind() == reflect.Int
+			if !isExempt && !isAllowed {
 				t.Errorf("%s takes a %v", m.Name, kind)
 			}
 		}

@@ -526,8 +526,20 @@ func (y *year) judge(t testing.TB) {
 	if r.splitMoves+r.outageMoves > 0 || len(y.stand) > 0 {
 		t.Errorf("%d copies moved by the split and %d by outages; %d interim copies are left", r.splitMoves, r.outageMoves, len(y.stand))
 	}
-	if r.outages == 0 || r.interim == 0 || r.evictions == 0 || r.leaves == 0 || r.moved == 0 {
-		t.Errorf("a year in which too little happened: %+v", r)
+	if r.outages == 0 {
+		t.Errorf("the year had no outage: %+v", r)
+	}
+	if r.interim == 0 {
+		t.Errorf("the year had no interim copy: %+v", r)
+	}
+	if r.evictions == 0 {
+		t.Errorf("the year had no eviction: %+v", r)
+	}
+	if r.leaves == 0 {
+		t.Errorf("no member left in the year: %+v", r)
+	}
+	if r.moved == 0 {
+		t.Errorf("no copy moved in the year: %+v", r)
 	}
 }
 

@@ -263,7 +263,7 @@ func TestProblemKeepsKindMessageAndHint(t *testing.T) {
 func TestForeignErrorBodies(t *testing.T) {
 	for _, body := range []string{"<html>Bad Gateway", "", "{}", "405 - Method Not Allowed\n"} {
 		if err := api.DecodeProblem(502, []byte(body)); pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(pinset.HintOf(err), "api.listen") {
-			t.Errorf("%q: %v (%s)", body, err, pinset.HintOf(err))
+			t.Errorf("DecodeProblem(%q) = %v (hint %q), want KindUnavailable and a hint about api.listen", body, err, pinset.HintOf(err))
 		}
 	}
 }

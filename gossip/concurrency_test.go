@@ -53,7 +53,7 @@ func TestConcurrentRequestsToOneMember(t *testing.T) {
 			asking.Go(func() {
 				for got, err := range b.Ask(ctx, a.ID(), []byte("x")) {
 					if err != nil || !bytes.Equal(got, []byte("yes")) {
-						t.Errorf("%q, %v", got, err)
+						t.Errorf("Ask = %q, %v; want yes", got, err)
 					}
 				}
 			})

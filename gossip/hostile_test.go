@@ -45,7 +45,7 @@ func TestGarbageOnEveryProtocol(t *testing.T) {
 			} {
 				s, err := h.NewStream(t.Context(), a.ID(), proto)
 				if err != nil {
-					t.Fatalf("%s: %v", proto, err)
+					t.Fatalf("open a stream for %s: %v", proto, err)
 				}
 				_, _ = s.Write(raw)
 				_ = s.CloseWrite()

@@ -20,8 +20,14 @@ func TestEveryOldSecretGetsItsTurn(t *testing.T) {
 		read := map[identity.RendezvousKey]bool{}
 		for lookup := range max(1, i-2) {
 			old := oldKeys(all, lookup)
-			if len(old) != min(i, oldKeysRead) || slices.Contains(old, all[i]) || i > 0 && !slices.Contains(old, all[i-1]) {
-				t.Errorf("lookup %d with %d old rendezvous keys reads the wrong ones", lookup, i)
+			if want := min(i, oldKeysRead); len(old) != want {
+				t.Errorf("lookup %d with %d old rendezvous keys reads %d, want %d", lookup, i, len(old), want)
+			}
+			if slices.Contains(old, all[i]) {
+				t.Errorf("lookup %d with %d old rendezvous keys takes the current key for an old one", lookup, i)
+			}
+			if i > 0 && !slices.Contains(old, all[i-1]) {
+				t.Errorf("lookup %d with %d old rendezvous keys leaves out the newest of them", lookup, i)
 			}
 			for _, s := range old {
 				read[s] = true

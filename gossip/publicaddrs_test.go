@@ -37,8 +37,14 @@ func TestPublishedAddressesAreForMembersOnly(t *testing.T) {
 	}
 
 	got, seq, err := n.decode(raw)
-	if err != nil || seq != 7 || len(got) != 1 || !bytes.Equal(got[0], addrs[0]) {
-		t.Errorf("%q, sequence number %d, %v", got, seq, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if seq != 7 {
+		t.Errorf("sequence number = %d, want 7", seq)
+	}
+	if len(got) != 1 || !bytes.Equal(got[0], addrs[0]) {
+		t.Errorf("addresses = %q, want only %q", got, addrs[0])
 	}
 
 	other, err := newDailyName(rendezvous, today.Add(24*time.Hour))

@@ -31,11 +31,28 @@ func TestLocalConnectionIsKnown(t *testing.T) {
 	awaitConnected(t, a, c.start(c.keys[1], bootstrap(a)))
 	for _, s := range a.Peers() {
 		if s.Connection != pinset.ConnectionLocal || s.Relay != "" {
-			t.Errorf("%+v", s)
+			t.Errorf("Connection = %v, Relay = %q; want a local connection without a relay", s.Connection, s.Relay)
 		}
 	}
-	if c := a.Connectivity(); !c.Online || c.PublicNetwork || c.Reachable || c.PortMapping || len(c.Relays) > 0 || c.Port == 0 {
-		t.Errorf("%+v", c)
+
+	got := a.Connectivity()
+	if !got.Online {
+		t.Error("Online = false, want true")
+	}
+	if got.PublicNetwork {
+		t.Error("PublicNetwork = true, want false")
+	}
+	if got.Reachable {
+		t.Error("Reachable = true, want false")
+	}
+	if got.PortMapping {
+		t.Error("PortMapping = true, want false")
+	}
+	if len(got.Relays) > 0 {
+		t.Errorf("Relays = %v, want none", got.Relays)
+	}
+	if got.Port == 0 {
+		t.Error("Port = 0, want the port of the peer")
 	}
 }
 

@@ -44,7 +44,7 @@ func TestProxyConnection(t *testing.T) {
 			}
 			got := make([]byte, 5)
 			if _, err := io.ReadFull(c, got); err != nil || string(got) != "hello" {
-				t.Fatalf("%q, %v", got, err)
+				t.Fatalf("read %q, %v; want hello", got, err)
 			}
 		}
 

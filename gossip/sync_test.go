@@ -118,8 +118,14 @@ func TestPeersShowsProgress(t *testing.T) {
 		awaitAgreement(t, a, b)
 		select {
 		case p := <-seen:
-			if p.Blocks < 250 || p.Blocks > 500 || p.Total != 500 || p.Bytes < 250_000 {
-				t.Errorf("progress %+v in the middle of 500 deltas", p)
+			if p.Blocks < 250 || p.Blocks > 500 {
+				t.Errorf("Blocks = %d, want 250 to 500", p.Blocks)
+			}
+			if p.Total != 500 {
+				t.Errorf("Total = %d, want 500", p.Total)
+			}
+			if p.Bytes < 250_000 {
+				t.Errorf("Bytes = %d, want at least 250000", p.Bytes)
 			}
 		default:
 			t.Error("no progress was shown")

@@ -30,11 +30,12 @@ func TestWebPagesAreRefused(t *testing.T) {
 			for _, origin := range pages {
 				for _, referer := range pages {
 					for _, agent := range []string{browser, "curl/8", ""} {
+						hidesPage := agent == browser && origin == "" && referer == ""
 						want := http.StatusForbidden
 						switch ok := func(page string) bool { return page == "" || own[page] }; {
 						case method != "POST":
 							want = http.StatusMethodNotAllowed
-						case ok(origin) && ok(referer) && (agent != browser || origin != "" || referer != ""):
+						case ok(origin) && ok(referer) && !hidesPage:
 							continue // it may, which other tests look at
 						}
 
@@ -92,7 +93,7 @@ func TestForwardedRequestsNeedAToken(t *testing.T) {
 			w := httptest.NewRecorder()
 			handler{s, rules}.ServeHTTP(w, r)
 			if w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "needs a token") {
-				t.Errorf("%s, %+v: %d %s", header, rules, w.Code, w.Body)
+				t.Errorf("%s, %+v: answer = %d %s, want 401 because it needs a token", header, rules, w.Code, w.Body)
 			}
 		}
 	}
@@ -104,7 +105,7 @@ func TestRemoteRequestsNeedAToken(t *testing.T) {
 	w := httptest.NewRecorder()
 	handler{s, httpserver.Rules{Port: "9095", Remote: true}}.ServeHTTP(w, httptest.NewRequest("POST", "http://192.0.2.1:9095/api/v0/version", nil))
 	if w.Code != http.StatusUnauthorized || w.Header().Get("WWW-Authenticate") == "" {
-		t.Errorf("%d %v", w.Code, w.Header())
+		t.Errorf("answer = %d %v, want 401 with WWW-Authenticate", w.Code, w.Header())
 	}
 }
 

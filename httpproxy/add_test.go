@@ -20,7 +20,7 @@ func TestParseLayoutRejectsInvalidOptions(t *testing.T) {
 		var o pinset.AddOptions
 		switch err := parseLayout(opts, &o); {
 		case want == "" && err != nil:
-			t.Errorf("%v: %v", opts, err)
+			t.Errorf("parseLayout(%v): %v, want no error", opts, err)
 		case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
 			t.Errorf("%v: %v, want %q", opts, err, want)
 		}

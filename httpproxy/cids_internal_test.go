@@ -18,7 +18,7 @@ func TestOnlySHA256ConvertsToCIDv0(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := (cidForm{format: "%s", version: "0", base: -1}).apply(k.String()); (err == nil) != tc.ok {
-			t.Errorf("%s: %q, %v", k, got, err)
+			t.Errorf("%s as version 0 = %q, %v; want success: %v", k, got, err, tc.ok)
 		}
 	}
 }

@@ -280,7 +280,7 @@ func slowAdd(l *line, seconds int) error {
 	}
 	code, body, err := answer()
 	if want := fmt.Sprintf(`"Size":"%d"`, seconds<<10); code != 200 || !strings.Contains(body, want) {
-		return fmt.Errorf("%d %s %w", code, body, err)
+		return fmt.Errorf("answer = %d %s, want 200 with %s: %w", code, body, want, err)
 	}
 	return err
 }
@@ -363,7 +363,7 @@ func TestTimeoutsApplyToEachRequest(t *testing.T) {
 		l := d.dial()
 		defer l.Close()
 		if code, body, err := l.call("POST", "version"); code != 200 || err != nil {
-			t.Fatalf("%d %s %v", code, body, err)
+			t.Fatalf("version answers %d %s, %v; want 200", code, body, err)
 		}
 
 		time.Sleep((httpserver.StallTime + httpserver.IdleTimeout) / 2)

@@ -152,7 +152,7 @@ func TestLinkedClusterFindsItsPinsByName(t *testing.T) {
 		w := n.ask(path, nil, "")
 		lines := strings.Count(w.Body.String(), "\n")
 		if lines == 0 || strings.Count(w.Body.String(), `"Name":"pinfold-abc film"`) != lines {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			t.Errorf("%s answers %d %s, want the name of the pin in each line", path, w.Code, w.Body)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestLinkedClusterCanPinOneBlockWithAName(t *testing.T) {
 	n := newNorth()
 	k := below(n.pins[0].CID).String()
 	if w := n.ask("pin/add?recursive=false&name=pinfold-abc+poster&arg="+k, nil, ""); w.Code != http.StatusOK {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("pin/add answers %d %s, want 200", w.Code, w.Body)
 	}
 	w := n.ask("pin/ls?type=direct&names=true&stream=true&arg="+k, nil, "")
 	if want := `{"Cid":"` + k + `","Name":"pinfold-abc poster","Type":"direct"}` + "\n"; w.Body.String() != want {
@@ -177,7 +177,7 @@ func TestLinkedClusterSeesOnlyItsOwnPins(t *testing.T) {
 	n.kubo = `{"Cid":"` + below(n.pins[2].CID).String() + `","Type":"indirect"}` + "\n"
 	for _, path := range []string{"pin/ls", "pin/ls?type=indirect", "pin/ls?type=all&stream=true"} {
 		if w := n.ask(path, nil, ""); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "indirect") || strings.Contains(w.Body.String(), n.pins[2].CID.String()) {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			t.Errorf("%s answers %d %s, want 200 without indirect pins and those of others", path, w.Code, w.Body)
 		}
 	}
 }
@@ -186,7 +186,7 @@ func TestLinkedClusterCannotReadMFS(t *testing.T) {
 	for _, path := range []string{"/", "/secret", "/ipfs/../secret", "/ipfs/..", "/ipfs/a/../../secret", "//secret"} {
 		n := newNorth()
 		if w := n.ask("files/stat?arg="+path, nil, ""); w.Code != http.StatusForbidden || len(n.sent) > 0 {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			t.Errorf("files/stat of %s answers %d %s after %d requests to the node, want 403 after none", path, w.Code, w.Body, len(n.sent))
 		}
 	}
 }
@@ -402,7 +402,7 @@ func TestLinkedClusterCannotDialPrivateAddresses(t *testing.T) {
 	for _, addr := range []string{"/ip4/127.0.0.1/tcp/22", "/ip4/192.168.1.1/tcp/80", "/ip6/::ffff:10.0.0.1/tcp/80", "/ip4/169.254.169.254/tcp/80", "/dns4/example.org/tcp/80", "/unix/run/x"} {
 		n := newNorth()
 		if w := n.ask("swarm/connect?arg="+addr+"/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf", nil, ""); w.Code != http.StatusForbidden || len(n.sent) > 0 {
-			t.Errorf("%s: %d %s", addr, w.Code, w.Body)
+			t.Errorf("swarm/connect to %s answers %d %s after %d requests to the node, want 403 after none", addr, w.Code, w.Body, len(n.sent))
 		}
 	}
 }

@@ -114,6 +114,6 @@ func TestPinLsShowsOnlyOwnPins(t *testing.T) {
 
 	want := map[string]kuborpc.Pin{pins[0].CID.String(): {Type: "recursive"}, below(pins[0].CID).String(): {Type: "indirect"}}
 	if diff := cmp.Diff(want, got.Keys); diff != "" {
-		t.Error(diff)
+		t.Errorf("listed pins (-want +got):\n%s", diff)
 	}
 }

@@ -37,12 +37,12 @@ func FuzzRequest(f *testing.F) {
 		tail, err := c.findCommand()
 		if err != nil {
 			if !errors.Is(err, errNotFound) {
-				t.Fatalf("%q: %v", at, err)
+				t.Fatalf("findCommand for %q: %v, want errNotFound or no error", at, err)
 			}
 			return
 		}
 		if known := s.commands[c.cmd.name] != nil; known == c.cmd.unlisted || !known && c.cmd.scope != pinset.ScopeAdmin {
-			t.Fatalf("%q: %+v", at, c.cmd)
+			t.Fatalf("%q: command = %+v, want a known one, or an unlisted one for admins", at, c.cmd)
 		}
 		if name := strings.TrimSuffix(c.cmd.name, "/"); name != "" && path.Clean("/"+name) != "/"+name {
 			t.Fatalf("%q: goes on as %q", at, c.cmd.name)
@@ -50,8 +50,9 @@ func FuzzRequest(f *testing.F) {
 
 		err = c.parse(tail)
 		var plain *textError
-		if err != nil && (!errors.As(err, &plain) || plain.status != http.StatusBadRequest) && pinset.KindOf(err) != pinset.KindInvalid {
-			t.Fatalf("%q?%q: %v", at, query, err)
+		isBadRequest := errors.As(err, &plain) && plain.status == http.StatusBadRequest
+		if err != nil && !isBadRequest && pinset.KindOf(err) != pinset.KindInvalid {
+			t.Fatalf("parse %q?%q: %v, want status 400, KindInvalid or no error", at, query, err)
 		}
 		if err == nil && !c.cmd.forwarded && len(c.args) < len(c.cmd.args) {
 			t.Fatalf("%q?%q: %d of %d arguments", at, query, len(c.args), len(c.cmd.args))

@@ -99,7 +99,7 @@ func TestFoundingRoundTrip(t *testing.T) {
 		t.Errorf("got %v %v %v", f.ID(), f.Name(), f.Founder())
 	}
 	if diff := cmp.Diff(identity.DefaultPolicy(), identity.NewAuthority(f).Policy(), recordEqual); diff != "" {
-		t.Error(diff)
+		t.Errorf("first policy (-want +got):\n%s", diff)
 	}
 	if err := f.CheckRendezvousKey(c.RendezvousKey); err != nil {
 		t.Error(err)
@@ -165,10 +165,10 @@ func TestRecordRoundTrip(t *testing.T) {
 	for name, r := range map[string]identity.Record{"small": c.Record(1), "full": fullRecord(c)} {
 		got, err := identity.OpenRecord(c.Founding.ID(), c.Seal(1, r))
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("open the %s record: %v", name, err)
 		}
 		if diff := cmp.Diff(r, got, recordEqual); diff != "" {
-			t.Errorf("%s: %s", name, diff)
+			t.Errorf("%s record (-want +got):\n%s", name, diff)
 		}
 	}
 

@@ -48,11 +48,11 @@ func TestInviteChangedByChatPrograms(t *testing.T) {
 	} {
 		got, err := identity.ParseInvite(s)
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: ParseInvite: %v", name, err)
 			continue
 		}
 		if diff := cmp.Diff(want, got, inviteEqual); diff != "" {
-			t.Errorf("%s: %s", name, diff)
+			t.Errorf("%s: invite (-want +got):\n%s", name, diff)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func FuzzParseInvite(f *testing.F) {
 		}
 		again, err := identity.ParseInvite(i.String())
 		if err != nil || !cmp.Equal(i, again, inviteEqual) {
-			t.Fatalf("%q: %v", s, err)
+			t.Fatalf("the invite %q differs after String and ParseInvite: %v", s, err)
 		}
 	})
 }

@@ -332,7 +332,9 @@ func (l *life) checkMerge(old history, id peer.ID, said, firm []wish) {
 	asked := func(role identity.Role) bool {
 		return id != "" && slices.ContainsFunc(firm, func(w wish) bool { return w.role == role })
 	}
-	isLostGuest := id != "" && !l.now.HasPlace(id) && !l.now.IsEvicted(id) && !old.IsConfirmed(id)
+	hasLostPlace := id != "" && !l.now.HasPlace(id) && !l.now.IsEvicted(id)
+	isLostGuest := hasLostPlace && !old.IsConfirmed(id)
+	isUnopposed := len(said) == 1 && len(firm) == 1
 	switch {
 	case isLostGuest:
 	case asked(identity.RoleAdmin) && got.role != identity.RoleAdmin:
@@ -340,7 +342,7 @@ func (l *life) checkMerge(old history, id peer.ID, said, firm []wish) {
 	case asked(identity.RoleAdmin), got.role == identity.RoleAdmin && len(said) > 1:
 	case asked(evicted) && got.role != evicted:
 		l.t.Fatal("(d) an eviction is lost in a split")
-	case len(said) == 1 && len(firm) == 1 && !is(firm[0]) && !l.hadEviction(id):
+	case isUnopposed && !is(firm[0]) && !l.hadEviction(id):
 		l.t.Fatalf("(d) an admin's change is lost in a split: %+v, want %+v", got, firm[0])
 	case len(said) == 0 && !is(was):
 		l.t.Fatalf("(d) a split has changed what nobody has touched: %+v, was %+v", got, was)
@@ -449,7 +451,8 @@ func (l *life) outvote() {
 	h := &l.now
 	absent := l.pick(l.honest(*h), h.IsMember)
 	for _, id := range h.EverMembers() {
-		if id != absent && h.IsMember(id) && h.IsVoter(id) && h.IsMember(absent) {
+		mayVote := id != absent && h.IsMember(id) && h.IsVoter(id)
+		if mayVote && h.IsMember(absent) {
 			l.sign(h, id, must1(h.AbsenceVote(absent, id)))
 		}
 	}

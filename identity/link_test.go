@@ -45,11 +45,21 @@ func TestLinkInvite(t *testing.T) {
 	want := identity.LinkInvite{Cluster: c.Founding.ID(), Name: "north", Key: c.Keys[1], Peers: testInvite(t).Peers}
 	text := want.String()
 	got, err := identity.ParseLinkInvite("> " + strings.ToUpper(text[:90]) + "\n> " + text[90:])
-	if err != nil || got.Key.ID() != want.Key.ID() || got.Cluster != want.Cluster || got.Name != want.Name {
-		t.Fatalf("%+v, %v", got, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if got.Key.ID() != want.Key.ID() {
+		t.Errorf("ID of the key = %v, want %v", got.Key.ID(), want.Key.ID())
+	}
+	if got.Cluster != want.Cluster {
+		t.Errorf("Cluster = %v, want %v", got.Cluster, want.Cluster)
+	}
+	if got.Name != want.Name {
+		t.Errorf("Name = %q, want %q", got.Name, want.Name)
 	}
 	if diff := cmp.Diff(want.Peers, got.Peers, inviteEqual); diff != "" {
-		t.Error(diff)
+		t.Errorf("Peers (-want +got):\n%s", diff)
 	}
 	if _, err := identity.ParseLinkInvite(testInvite(t).String()); !errors.Is(err, identity.ErrNotLinkInvite) {
 		t.Errorf("invite for a member: %v", err)

@@ -18,7 +18,7 @@ func TestWeakSecretsAreRefused(t *testing.T) {
 	} {
 		secret, err := identity.ParseSecret(text)
 		if (err == nil) != valid {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("ParseSecret(%q): %v; want success: %v", text, err, valid)
 		}
 		if printed := fmt.Sprintf("%v %#v %x", secret, secret, secret); valid && printed != "[secret] [secret] [secret]" {
 			t.Errorf("a secret prints as %s", printed)

@@ -44,7 +44,7 @@ func TestTokens(t *testing.T) {
 	for name, s := range map[string]*identity.TokenStore{"same": s, "opened again": openTokens(t, path)} {
 		got, err := s.Authorise(text, now)
 		if diff := cmp.Diff(made, got); diff != "" || err != nil {
-			t.Errorf("%s: %v %s", name, err, diff)
+			t.Errorf("%s: Authorise: %v (-want +got):\n%s", name, err, diff)
 		}
 		if _, err := s.Authorise(text, now.Add(time.Hour)); !errors.Is(err, identity.ErrTokenExpired) {
 			t.Errorf("%s: after its time: %v", name, err)
@@ -55,7 +55,7 @@ func TestTokens(t *testing.T) {
 
 		for _, bad := range []string{"", "x", text + "x", strings.ToUpper(text), made.ID} {
 			if _, err := s.Authorise(bad, now); !errors.Is(err, identity.ErrTokenUnknown) {
-				t.Errorf("%s: %q: %v", name, bad, err)
+				t.Errorf("%s: Authorise(%q): %v, want ErrTokenUnknown", name, bad, err)
 			}
 		}
 
@@ -76,7 +76,7 @@ func TestRevokedTokens(t *testing.T) {
 
 	for name, s := range map[string]*identity.TokenStore{"same": s, "opened again": openTokens(t, path)} {
 		if _, err := s.Authorise(text, now); !errors.Is(err, identity.ErrTokenRevoked) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Authorise: %v, want ErrTokenRevoked", name, err)
 		}
 	}
 
@@ -150,7 +150,7 @@ func TestImportKuboSecrets(t *testing.T) {
 	} {
 		made, err := s.Import(read, tc.secret, now)
 		if err != nil {
-			t.Errorf("%s: %v", tc.secret, err)
+			t.Errorf("Import(%q): %v", tc.secret, err)
 			continue
 		}
 		if got, err := openTokens(t, path).Authorise(tc.text, now); err != nil || got.ID != made.ID {

@@ -111,7 +111,7 @@ func TestNothingIsListening(t *testing.T) {
 		}
 		err = doPin(t.Context(), c)
 		if !errors.Is(err, ErrNotRunning) || pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(pinset.HintOf(err), "ipfs daemon") {
-			t.Errorf("%s: %v (%s)", api, err, pinset.HintOf(err))
+			t.Errorf("pin at %s: %v (hint %q), want ErrNotRunning, KindUnavailable and a hint about ipfs daemon", api, err, pinset.HintOf(err))
 		}
 		if err := doAdd(t.Context(), c); !errors.Is(err, ErrNotRunning) {
 			t.Errorf("add at %s: %v", api, err)

@@ -282,8 +282,18 @@ func TestKuboIsDetected(t *testing.T) {
 func TestKuboRepoStat(t *testing.T) {
 	d := kubotest.Start(t, kubotest.Set("Datastore.StorageMax", "77GB"))
 	stat, err := client(t, d).RepoStat(t.Context())
-	if err != nil || stat.Max != 77e9 || stat.Used == 0 || stat.Free == 0 {
-		t.Errorf("%+v, %v", stat, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if stat.Max != 77e9 {
+		t.Errorf("Max = %d, want 77e9", stat.Max)
+	}
+	if stat.Used == 0 {
+		t.Error("Used = 0, want more")
+	}
+	if stat.Free == 0 {
+		t.Error("Free = 0, want more")
 	}
 	if _, err := os.Stat(d.Repo); err != nil {
 		t.Fatal(err)

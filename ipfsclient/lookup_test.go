@@ -112,7 +112,7 @@ func TestConcurrentLookupsShareRequests(t *testing.T) {
 		p.pin("direct", ks[30])
 		want := append(slices.Repeat([]string{"recursive"}, 30), append([]string{"direct"}, make([]string, 9)...)...)
 		if diff := cmp.Diff(want, modesOf(t, c, ks)); diff != "" {
-			t.Error(diff)
+			t.Errorf("modes (-want +got):\n%s", diff)
 		}
 		if p.requests["direct"] > 6 { // separate lookups would take 10 requests
 			t.Errorf("calls: %v", p.requests)

@@ -90,7 +90,7 @@ func TestPinAddedNoticesMissingBlocks(t *testing.T) {
 
 				err := c.PinAdded(t.Context(), testCID, "ours", pinset.Base{})
 				if fails := tc.name == "blocks are missing"; (err != nil) != fails || fails && !strings.Contains(err.Error(), "incomplete") {
-					t.Errorf("%v", err)
+					t.Errorf("PinAdded: %v; want an error about incomplete data: %v", err, fails)
 				}
 			})
 		})

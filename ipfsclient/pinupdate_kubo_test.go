@@ -54,7 +54,7 @@ func received(t *testing.T, d *kubotest.Daemon) uint64 {
 	var m struct{ BlocksReceived uint64 }
 	text := d.Run("bitswap", "stat", "--enc=json")
 	if err := json.NewDecoder(strings.NewReader(text)).Decode(&m); err != nil {
-		t.Fatalf("%s: %v", text, err)
+		t.Fatalf("decode %q: %v", text, err)
 	}
 	return m.BlocksReceived
 }

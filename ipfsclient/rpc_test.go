@@ -303,6 +303,6 @@ func TestSocketWithoutPermission(t *testing.T) {
 	}
 	denied := &net.OpError{Op: "dial", Net: "unix", Err: os.NewSyscallError("connect", syscall.EACCES)} // the test may run as root, who is never denied
 	if err := c.transportError(t.Context(), "id", denied); !errors.Is(err, ErrUnauthorized) || !strings.Contains(pinset.HintOf(err), "socket") {
-		t.Errorf("%v (%s)", err, pinset.HintOf(err))
+		t.Errorf("error = %v (hint %q), want ErrUnauthorized and a hint about the socket", err, pinset.HintOf(err))
 	}
 }

@@ -48,8 +48,13 @@ func TestOnlyARemovalDisablesTheService(t *testing.T) {
 		script := exec.Command("sh", "preremove.sh", argument)
 		script.Env = []string{"PATH=" + bin}
 		out, err := script.CombinedOutput()
-		if err != nil || bytes.Contains(out, []byte("disable")) != removal || !removal && len(out) > 0 {
+		switch {
+		case err != nil:
 			t.Errorf("preremove.sh %s: %v\n%s", argument, err, out)
+		case removal && !bytes.Contains(out, []byte("disable")):
+			t.Errorf("preremove.sh %s prints %q, want it to disable the service", argument, out)
+		case !removal && len(out) > 0:
+			t.Errorf("preremove.sh %s prints %q, want nothing", argument, out)
 		}
 	}
 }

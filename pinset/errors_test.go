@@ -32,8 +32,20 @@ func TestErrorfKeepsItsCauses(t *testing.T) {
 			}
 		}
 
-		if tc.err.Error() != tc.text || wrapped.Error() != "outer: "+tc.text || KindOf(tc.err) != KindConflict || KindOf(wrapped) != KindUnavailable || HintOf(wrapped) != "do" {
-			t.Errorf("%s: %q, %q, %v, hint %q", name, tc.err, wrapped, KindOf(wrapped), HintOf(wrapped))
+		if got := tc.err.Error(); got != tc.text {
+			t.Errorf("%s: text = %q, want %q", name, got, tc.text)
+		}
+		if want := "outer: " + tc.text; wrapped.Error() != want {
+			t.Errorf("%s: wrapped text = %q, want %q", name, wrapped, want)
+		}
+		if got := KindOf(tc.err); got != KindConflict {
+			t.Errorf("%s: kind = %v, want %v", name, got, KindConflict)
+		}
+		if got := KindOf(wrapped); got != KindUnavailable {
+			t.Errorf("%s: wrapped kind = %v, want %v", name, got, KindUnavailable)
+		}
+		if got := HintOf(wrapped); got != "do" {
+			t.Errorf(`%s: hint = %q, want "do"`, name, got)
 		}
 	}
 }

@@ -38,8 +38,17 @@ func TestWhichPinsFormAnItem(t *testing.T) {
 	pins := []pinset.Pin{second, unfinished, first, sameName, ofToken, ofRule}
 
 	items := pinset.GroupItems(pins)
-	if it := items[0]; len(items) != 3 || len(it.Versions) != 2 || len(it.Unfinished) != 1 || it.Name != "Renamed" {
-		t.Fatalf("items: %+v", items)
+	if len(items) != 3 {
+		t.Fatalf("items = %+v, want 3", items)
+	}
+	if got := items[0].Versions; len(got) != 2 {
+		t.Errorf("Versions = %+v, want 2", got)
+	}
+	if got := items[0].Unfinished; len(got) != 1 {
+		t.Errorf("Unfinished = %+v, want one", got)
+	}
+	if items[0].Name != "Renamed" {
+		t.Errorf("Name = %q, want Renamed", items[0].Name)
 	}
 
 	streamed := 0

@@ -30,7 +30,7 @@ func TestQuerySelectsPins(t *testing.T) {
 		"not before":      {PinQuery{Before: at}, false},
 	} {
 		if got := tc.q.Match(&p); got != tc.want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: Match = %v, want %v", name, got, tc.want)
 		}
 	}
 }
@@ -47,14 +47,20 @@ func TestCursorRoundTripAndOrder(t *testing.T) {
 			at[i] = CursorAt(o, &pins[i])
 			back, err := ParseCursor(at[i].String())
 			if err != nil || back != at[i] {
-				t.Fatalf("%v: %+v, %v", at[i], back, err)
+				t.Fatalf("ParseCursor(%v) = %+v, %v; want the same cursor", at[i], back, err)
 			}
 		}
 
 		slices.SortFunc(at, Cursor.Compare)
 		for i := 1; i < len(at); i++ {
-			if o == ByName && at[i].Name < at[i-1].Name || o == ByDate && at[i].Created > at[i-1].Created || at[i].Compare(at[i-1]) <= 0 {
-				t.Errorf("%v: %+v after %+v", o, at[i], at[i-1])
+			if o == ByName && at[i].Name < at[i-1].Name {
+				t.Errorf("the name %q comes after %q, want it before", at[i].Name, at[i-1].Name)
+			}
+			if o == ByDate && at[i].Created > at[i-1].Created {
+				t.Errorf("the date %v comes after %v, want the newest first", at[i].Created, at[i-1].Created)
+			}
+			if got := at[i].Compare(at[i-1]); got <= 0 {
+				t.Errorf("%v: Compare(%+v, %+v) = %d, want more than 0", o, at[i], at[i-1], got)
 			}
 		}
 
@@ -68,7 +74,7 @@ func TestCursorRoundTripAndOrder(t *testing.T) {
 	}
 	for _, text := range []string{"x", "!", "oWFrYA", CursorAt(ByCID, &pins[0]).String() + "AA", Cursor{Order: 9, Key: pins[0].Key()}.String()} {
 		if _, err := ParseCursor(text); KindOf(err) != KindInvalid {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("ParseCursor(%q): %v, want KindInvalid", text, err)
 		}
 	}
 

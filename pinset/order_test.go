@@ -64,7 +64,7 @@ func TestParseCID(t *testing.T) {
 	for range 2000 {
 		c := someCIDs(t, rnd)
 		if got, err := ParseCID(c.String()); err != nil || got != c {
-			t.Fatalf("%s: %s, %v", c, got, err)
+			t.Fatalf("ParseCID(%s) = %s, %v; want the same CID", c, got, err)
 		}
 	}
 

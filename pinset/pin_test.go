@@ -59,12 +59,12 @@ func TestPinEncodingRoundTrip(t *testing.T) {
 	} {
 		b, err := p.Encode()
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("%s: Encode: %v", name, err)
 		}
 
 		got, err := Check(p.Key(), b)
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("%s: Check: %v", name, err)
 		}
 		if diff := cmp.Diff(p, got, pinEqual); diff != "" {
 			t.Errorf("%s: Check: %s", name, diff)
@@ -193,7 +193,7 @@ func TestSizes(t *testing.T) {
 func TestStatusNamesRoundTrip(t *testing.T) {
 	for s := StatusUndefined; s <= StatusClusterError; s++ {
 		if got, err := ParseStatus(s.String()); err != nil || got != s {
-			t.Errorf("%v: %v %v", s, got, err)
+			t.Errorf("ParseStatus(%v) = %v, %v; want the same status", s, got, err)
 		}
 	}
 }

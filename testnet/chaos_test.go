@@ -116,7 +116,7 @@ func (c *chaos) addFiles() {
 			}
 			var i int
 			if _, err := fmt.Sscan(a.Path, &i); err != nil || !a.CID.Defined() {
-				c.t.Fatalf("%+v: %v", a, err)
+				c.t.Fatalf("added %+v, want a CID and a number as its path: %v", a, err)
 			}
 			c.cids[i] = a.CID
 		}

@@ -46,7 +46,7 @@ func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
 			offer(t, source, d)
 		}
 		if err := d.HandIn(ctx, authorAt(n.Peers[len(samples)%len(n.Peers)], steward)); err != nil {
-			t.Fatalf("%s: %v", d.Name, err)
+			t.Fatalf("hand in %s: %v", d.Name, err)
 		}
 		samples = append(samples, d)
 		return d

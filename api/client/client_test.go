@@ -57,9 +57,15 @@ func TestDaemonStopsDuringResponse(t *testing.T) {
 				"ignore": c.RemovePeer(t.Context(), "bob"),
 				"lines":  firstError(t, c),
 			} {
-				if pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(err.Error(), "disconnected in the middle") ||
-					strings.Contains(err.Error(), "->") || !strings.Contains(pinset.HintOf(err), "pinfold health") {
-					t.Errorf("%s: %v (hint %q)", name, err, pinset.HintOf(err))
+				switch {
+				case pinset.KindOf(err) != pinset.KindUnavailable:
+					t.Errorf("%s: error = %v, want KindUnavailable", name, err)
+				case !strings.Contains(err.Error(), "disconnected in the middle"):
+					t.Errorf("%s: error = %v, want it to say that the peer disconnected in the middle", name, err)
+				case strings.Contains(err.Error(), "->"):
+					t.Errorf("%s: error = %v, want no socket addresses in it", name, err)
+				case !strings.Contains(pinset.HintOf(err), "pinfold health"):
+					t.Errorf("%s: hint = %q, want pinfold health in it", name, pinset.HintOf(err))
 				}
 			}
 		})

@@ -73,7 +73,8 @@ func TestOtherModulesCanNameAllTypes(t *testing.T) {
 	seen := map[reflect.Type]bool{reflect.TypeFor[api.Finding](): true, reflect.TypeFor[api.Severity](): true}
 	var check func(reflect.Type, string)
 	check = func(ty reflect.Type, path string) {
-		if seen[ty] || ty.PkgPath() != "" && !strings.Contains(ty.PkgPath(), "/pinfold/") && ty.PkgPath() != "iter" {
+		isForeign := ty.PkgPath() != "" && !strings.Contains(ty.PkgPath(), "/pinfold/") && ty.PkgPath() != "iter"
+		if seen[ty] || isForeign {
 			return
 		}
 		seen[ty] = true

@@ -100,8 +100,10 @@ func (f *Fake) fetch(ctx context.Context, call Call, opts pinset.PinOptions) (pi
 		if err != nil {
 			return pinned{}, err
 		}
-		if opts.Reserve != nil && !opts.Reserve(got.Bytes) ||
-			c.Equals(call.CID) && opts.Announced != nil && !opts.Announced(dagwalk.DeclaredSize(uint64(len(n.RawData())), links)) {
+		if opts.Reserve != nil && !opts.Reserve(got.Bytes) {
+			return pinned{}, noRoom(call)
+		}
+		if c.Equals(call.CID) && opts.Announced != nil && !opts.Announced(dagwalk.DeclaredSize(uint64(len(n.RawData())), links)) {
 			return pinned{}, noRoom(call)
 		}
 		if call.Mode == pinset.Recursive {

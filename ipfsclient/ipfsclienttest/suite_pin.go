@@ -278,17 +278,17 @@ func suiteFetchEmpty(t *testing.T, s suite) {
 		name := tc.name
 		there := add(t, s.Other, tc.dir(), pinset.AddOptions{CIDVersion: 1}, "there").CID
 		if err := s.Node.Pin(within(t, testTimeout/2), there, pinset.PinOptions{Name: name, Reserve: tc.room}); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Pin: %v", name, err)
 			continue
 		}
 		if got, err := s.Node.DAGSize(within(t, testTimeout), there, pinset.Recursive); err != nil || got.Blocks == 0 {
-			t.Errorf("%s: %+v, %v", name, got, err)
+			t.Errorf("%s: DAGSize = %+v, %v; want some blocks", name, got, err)
 		}
 
 		unpin(t, s.Node, there, pinset.Recursive)
 		for _, err := range s.Node.GC(within(t, testTimeout)) {
 			if err != nil {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: GC: %v", name, err)
 			}
 		}
 	}

@@ -200,8 +200,12 @@ func suiteList(t *testing.T, s suite) {
 
 	root := add(t, s.Node, Trees()[7].Make(), pinset.AddOptions{}, "").CID
 	for name, l := range list(t, s.Node, root.String()) {
-		if wantDir := name == "a" || name == "again"; l.Dir != wantDir || !wantDir && l.Size != 5000 {
-			t.Errorf("listed %+v, want the directories \"a\" and \"again\", and the file \"z\" with 5000 bytes", l)
+		wantDir := name == "a" || name == "again"
+		if l.Dir != wantDir {
+			t.Errorf("%s: Dir = %v, want %v", name, l.Dir, wantDir)
+		}
+		if !wantDir && l.Size != 5000 {
+			t.Errorf("%s: Size = %d, want 5000", name, l.Size)
 		}
 	}
 
@@ -251,8 +255,18 @@ func suiteIdentity(t *testing.T, s suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a.Peer == b.Peer || a.Peer.Validate() != nil || len(a.Addresses) == 0 || a.Agent == "" {
-		t.Errorf("identities %+v and %+v", a, b)
+
+	if a.Peer == b.Peer {
+		t.Errorf("both nodes have the peer ID %s", a.Peer)
+	}
+	if err := a.Peer.Validate(); err != nil {
+		t.Errorf("the peer ID is invalid: %v", err)
+	}
+	if len(a.Addresses) == 0 {
+		t.Errorf("the identity %+v has no addresses", a)
+	}
+	if a.Agent == "" {
+		t.Errorf("the identity %+v has no agent", a)
 	}
 
 	again, err := s.Node.Identity(within(t, testTimeout))

@@ -126,7 +126,9 @@ func (w *World) find(n *Fake, c cid.Cid) (blocks.Block, <-chan struct{}) {
 	changed := w.changed
 	var reach []*Fake
 	for id, other := range w.nodes {
-		if other != n && slices.Contains(w.apart, n) == slices.Contains(w.apart, other) && (w.Open || w.links[link(n.id, id)]) {
+		isOnSameSide := slices.Contains(w.apart, n) == slices.Contains(w.apart, other)
+		isLinked := w.Open || w.links[link(n.id, id)]
+		if other != n && isOnSameSide && isLinked {
 			reach = append(reach, other)
 		}
 	}

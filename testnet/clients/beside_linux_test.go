@@ -234,7 +234,7 @@ func (b sides) do(what string, f func(*side) any) {
 	b.t.Helper()
 	result, err := b.compare(f)
 	if err != nil {
-		b.t.Errorf("%s: %v", what, err)
+		b.t.Errorf("compare %s: %v", what, err)
 	}
 	b.t.Logf("%s: %s", what, result)
 }

@@ -102,7 +102,7 @@ func (sh *shell) run(t *testing.T, line string) string {
 	cmd.Env = append(os.Environ(), "IPFS_PATH="+filepath.Join(sh.dir, "none"), "IPFS_TELEMETRY=off")
 	err := cmd.Run()
 	if cmd.ProcessState == nil || ctx.Err() != nil {
-		t.Fatalf("%s: %v", line, err)
+		t.Fatalf("%s did not run to its end: %v", line, err)
 	}
 
 	out, message := stdout.String(), stderr.String()

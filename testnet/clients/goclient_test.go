@@ -19,7 +19,7 @@ func TestKubosGoClient(t *testing.T) {
 	run := func(t *testing.T, api string) string {
 		out, err := exec.CommandContext(t.Context(), program, api).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the Go client fails: %v\n%s", err, out)
 		}
 		return string(out)
 	}

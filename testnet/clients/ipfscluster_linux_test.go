@@ -218,7 +218,7 @@ func (r ipfsCluster) awaitStatus(t *testing.T, k cid.Cid, want string) {
 	t.Helper()
 	kubotest.Eventually(t, 30*time.Second, "ipfs-cluster reports that "+k.String()+" is "+want, func() error {
 		if got, err := r.status(t, k); got != want {
-			return fmt.Errorf("%s: %w", got, err)
+			return fmt.Errorf("status = %s: %w", got, err)
 		}
 		return nil
 	})

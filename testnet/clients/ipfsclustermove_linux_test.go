@@ -178,7 +178,7 @@ func (m *move) sh(i int, command string) string {
 	m.Helper()
 	out, err := m.run(i, command)
 	if err != nil {
-		m.Fatalf("%s: %v\n%s", command, err, out)
+		m.Fatalf("%s fails: %v\n%s", command, err, out)
 	}
 	return out
 }
@@ -376,11 +376,11 @@ func (m *move) awaitCopies() {
 				s, err := p.Client.Status(m.Context(), cid.MustParse(k), false)
 				for _, h := range s.Holdings {
 					if h.Status != pinset.StatusPinned && h.Status != pinset.StatusRemote {
-						return fmt.Errorf("%+v", h)
+						return fmt.Errorf("holding = %+v, want it pinned or remote", h)
 					}
 				}
 				if err == nil && !s.Stored() {
-					return fmt.Errorf("%+v", s)
+					return fmt.Errorf("status = %+v, want it stored", s)
 				}
 				return err
 			})

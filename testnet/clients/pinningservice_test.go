@@ -82,7 +82,7 @@ func (a account) await(id, status string) (found psaAnswer) {
 		all := a.do("GET /pins?limit=100&"+anyStatus, "", 200).Results
 		i := slices.IndexFunc(all, func(r psaAnswer) bool { return r.RequestID == id && r.Status == status })
 		if i < 0 {
-			return fmt.Errorf("%+v", all)
+			return fmt.Errorf("requests = %+v, want %s with the status %s", all, id, status)
 		}
 		found = all[i]
 		return nil
@@ -108,7 +108,7 @@ func rawCID(text string) string {
 func (p *restPeer) addRaw(t *testing.T, text string) string {
 	t.Helper()
 	if status, body := p.call(t, "POST /add?cid-version=1&raw-leaves=true", text); status != 200 {
-		t.Fatal(body)
+		t.Fatalf("POST /add answers %d %s, want 200", status, body)
 	}
 	return rawCID(text)
 }
@@ -171,7 +171,7 @@ func TestPinRemote(t *testing.T) {
 			root := strings.TrimSpace(k.Run("files", "stat", "--hash", "/"))
 			kubotest.Eventually(t, testTimeout, "the policy has pinned MFS", func() error {
 				if got := a.do("GET /pins?name=mfs", "", 200); got.Count != 1 || got.Results[0].Pin.CID != root {
-					return fmt.Errorf("%+v", got)
+					return fmt.Errorf("pins = %+v, want only %s", got, root)
 				}
 				return nil
 			})
@@ -196,7 +196,7 @@ func TestOriginsAndDelegates(t *testing.T) {
 	file := kuboFile(t, origin, "at the origin")
 	early := a.pin("", file, "without origins")
 	if status, body := p.call(t, "POST /pins/"+file+"?origins="+origin.Addresses()[0], ""); status != 200 { // only a member can name a loopback address
-		t.Fatal(body)
+		t.Fatalf("POST /pins answers %d %s, want 200", status, body)
 	}
 
 	a.await(early, "pinned")
@@ -263,7 +263,7 @@ func TestReplaceAndQuota(t *testing.T) {
 		a.do("DELETE /pins/"+a.pin("", data, "request"), "", 202)
 		left := a.do("GET /pins?"+anyStatus, "", 200)
 		if left.Count != 1 || left.Results[0].Pin.Name != "plain" || !p.hasPin(t, "mixed", data) {
-			t.Fatalf("%+v", left)
+			t.Fatalf("pins = %+v, want only the one named plain, and the cluster to keep it", left)
 		}
 		a.do("DELETE /pins/"+left.Results[0].RequestID, "", 202)
 		p.awaitNoPin(t, "mixed", data)
@@ -276,7 +276,7 @@ func TestReplaceAndQuota(t *testing.T) {
 			last = a.do("POST /pins", body, 202).RequestID
 		}
 		if got := a.do("POST /pins", body, 409); got.Error.Reason != "INSUFFICIENT_FUNDS" {
-			t.Errorf("%+v", got)
+			t.Errorf("answer = %+v, want the reason INSUFFICIENT_FUNDS", got)
 		}
 		a.do("DELETE /pins/"+last, "", 202)
 		a.do("POST /pins", body, 202)
@@ -313,13 +313,13 @@ func TestReplaceAndQuota(t *testing.T) {
 		p.addRaw(t, y)
 		p.awaitNoPin(t, "limited", rawCID(y)) // although the client does not ask
 		if got := a.await(late, "failed"); !strings.Contains(got.Info["status_details"], "quota") {
-			t.Errorf("%+v", got)
+			t.Errorf("answer = %+v, want status_details about the quota", got)
 		}
 
 		full := p.account(t, api.PinningToken("full", 600))
 		full.await(full.pin("", rawCID(x), "x"), "pinned")
 		if got := full.do("POST /pins", fmt.Sprintf(`{"cid":%q}`, rawCID("more")), 409); got.Error.Reason != "INSUFFICIENT_FUNDS" {
-			t.Errorf("%+v", got)
+			t.Errorf("answer = %+v, want the reason INSUFFICIENT_FUNDS", got)
 		}
 
 		a.await(a.pin(first, p.addRaw(t, z), "z in place of x"), "pinned")
@@ -363,7 +363,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 	for _, query := range []string{"limit=0", "limit=1001", "status=done", "match=like", "cid=x", "before=today", "after=1", "meta=x", "colour=red"} {
 		filter, _, _ := strings.Cut(query, "=")
 		if got := a.do("GET /pins?"+query, "", 400).Error; !strings.Contains(got.Details, filter) {
-			t.Errorf("%s: %+v", query, got)
+			t.Errorf("%s: error = %+v, want details that name the filter", query, got)
 		}
 	}
 
@@ -372,7 +372,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 		`"origins":[` + strings.Repeat(origin+",", 20) + origin + `]`,
 		`"meta":{"a":"` + strings.Repeat("m", 20000) + `"}`, `"colour":"red"`} {
 		if got := a.do("POST /pins", fmt.Sprintf(`{"cid":%q,%s}`, data, field), 400).Error; !strings.Contains(got.Details, strings.Split(field, `"`)[1]) {
-			t.Errorf("%.50s: %+v", field, got)
+			t.Errorf("%.50s: error = %+v, want details that name the field", field, got)
 		}
 	}
 

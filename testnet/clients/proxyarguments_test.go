@@ -24,7 +24,7 @@ func bring(t *testing.T, p *peer, text string) string {
 	_, rest, _ := strings.Cut(r.body, `"Key":"`)
 	k, _, ok := strings.Cut(rest, `"`)
 	if !ok || r.trailer != "" {
-		t.Fatalf("%d %s %s", r.status, r.body, r.trailer)
+		t.Fatalf("block/put answers %d %s %s, want a key and no error", r.status, r.body, r.trailer)
 	}
 	return k
 }
@@ -39,7 +39,7 @@ func TestAllArgumentsAndOptionsAreUsed(t *testing.T) {
 
 		for _, k := range []string{a, b} {
 			if r := ask(t, p.api, request{path: "pin/ls?names=true&type=recursive&arg=" + k}); r.status != 200 || !strings.Contains(r.body, `"Name":"both"`) {
-				t.Errorf("%s: %d %s", k, r.status, r.body)
+				t.Errorf("pin/ls of %s answers %d %s, want 200 with the name \"both\"", k, r.status, r.body)
 			}
 		}
 
@@ -60,7 +60,7 @@ func TestAllArgumentsAndOptionsAreUsed(t *testing.T) {
 		for _, options := range []string{"only-hash=true&progress=false", "stream-channels=true&w=false&n=true"} { // java-ipfs-http-client sends short names
 			r := ask(t, p.api, request{path: "add?" + options, files: []file{{"f", "only its hash", false}}})
 			if r.status != 200 || strings.Count(r.body, "\n") != 1 || strings.Contains(r.body, "Message") {
-				t.Errorf("%s: %d %s", options, r.status, r.body)
+				t.Errorf("add?%s answers %d %s, want 200 with one line and no error", options, r.status, r.body)
 			}
 		}
 
@@ -84,7 +84,7 @@ func TestWebPagesCannotUnpin(t *testing.T) {
 	p := startPeer(t, nil)
 	k := bring(t, p, "kept")
 	if r := ask(t, p.api, request{path: "pin/add?arg=" + k}); r.status != 200 {
-		t.Fatal(r.body)
+		t.Fatalf("pin/add answers %d %s, want 200", r.status, r.body)
 	}
 
 	for _, path := range []string{"pin/rm?arg=" + k, "repo/gc", "pin/update?arg=" + k + "&arg=" + emptied} {
@@ -115,7 +115,7 @@ func TestTimeoutOption(t *testing.T) {
 			for _, q := range []string{"pin/add?arg=" + world, "pin/add?progress=true&arg=" + world} {
 				q += "&timeout=" + limit.String()
 				if r := ask(t, p.api, request{path: q}); r.status == 200 && r.trailer == "" || !strings.Contains(r.body+r.trailer, "context deadline exceeded") {
-					t.Errorf("%s: %d %q %q", q, r.status, r.body, r.trailer)
+					t.Errorf("%s answers %d %q %q, want an error about the deadline", q, r.status, r.body, r.trailer)
 				}
 			}
 		}
@@ -146,17 +146,36 @@ func TestPinningAgainChangesOnlyTheName(t *testing.T) {
 	put(full)
 	for _, name := range []string{"second", ""} {
 		if r := ask(t, p.api, request{path: "pin/add?arg=" + k.String() + "&name=" + name}); r.status != 200 {
-			t.Fatal(r.body)
+			t.Fatalf("pin/add answers %d %s, want 200", r.status, r.body)
 		}
 		got := statusOf(t, p, k.String()).Pins[0]
-		if got.Name != name || got.Metadata["a"] != "b" || got.Replication != full.Replication || !got.ExpireAt.Equal(full.ExpireAt) {
-			t.Errorf("pinned here as %q: %+v", name, got)
+		if got.Name != name {
+			t.Errorf("Name = %q, want %q", got.Name, name)
+		}
+		if got.Metadata["a"] != "b" {
+			t.Errorf("pinned here as %q: Metadata = %v, want a=b", name, got.Metadata)
+		}
+		if got.Replication != full.Replication {
+			t.Errorf("pinned here as %q: Replication = %v, want %v", name, got.Replication, full.Replication)
+		}
+		if !got.ExpireAt.Equal(full.ExpireAt) {
+			t.Errorf("pinned here as %q: ExpireAt = %v, want %v", name, got.ExpireAt, full.ExpireAt)
 		}
 	}
 
 	put(pinset.Pin{Name: "third"})
-	if got := statusOf(t, p, k.String()).Pins[0]; got.Name != "third" || len(got.Metadata) > 0 || got.Replication != (pinset.Replication{}) || !got.ExpireAt.IsZero() {
-		t.Errorf("pinned by the REST API: %+v", got)
+	got := statusOf(t, p, k.String()).Pins[0]
+	if got.Name != "third" {
+		t.Errorf("pinned by the REST API: Name = %q, want third", got.Name)
+	}
+	if len(got.Metadata) > 0 {
+		t.Errorf("pinned by the REST API: Metadata = %v, want none", got.Metadata)
+	}
+	if got.Replication != (pinset.Replication{}) {
+		t.Errorf("pinned by the REST API: Replication = %v, want the default", got.Replication)
+	}
+	if !got.ExpireAt.IsZero() {
+		t.Errorf("pinned by the REST API: ExpireAt = %v, want none", got.ExpireAt)
 	}
 }
 
@@ -177,8 +196,11 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 			{path: "repo/gc?silent=perhaps"}, {path: "pin/ls?type=bogus"}, {path: "pin/nothing?arg=" + kept}, {path: "pin/rm/../nothing?arg=" + kept},
 		} {
 			r := ask(t, p.api, q)
-			if r.status < 400 && r.trailer == "" && !strings.Contains(r.body, `"PinErrorMsg":"`) || (r.status == 404) != strings.Contains(q.path, "/nothing?") {
-				t.Errorf("%s: %d %s", q.path, r.status, r.body)
+			if r.status < 400 && r.trailer == "" && !strings.Contains(r.body, `"PinErrorMsg":"`) {
+				t.Errorf("%s answers %d %s, want an error", q.path, r.status, r.body)
+			}
+			if isUnknown := strings.Contains(q.path, "/nothing?"); (r.status == 404) != isUnknown {
+				t.Errorf("%s answers %d %s; want 404: %v", q.path, r.status, r.body, isUnknown)
 			}
 			mustHold(t, p, kept)
 		}

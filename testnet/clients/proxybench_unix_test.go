@@ -125,7 +125,7 @@ func addOnce(b *testing.B, base string, size int64, seed uint64) (time.Duration,
 	firsts := float64(sent.Load()) / float64(size)
 	raw, err := io.ReadAll(lines)
 	if err != nil || !strings.Contains(string(raw), `"Hash"`) {
-		b.Fatalf("%v %s", err, resp.Trailer)
+		b.Fatalf("add ends with %v and the trailer %s, want a hash", err, resp.Trailer)
 	}
 
 	unix.Sync()
@@ -249,7 +249,7 @@ func BenchmarkPinLs(b *testing.B) {
 			all = append(all, file{fmt.Sprint("f", at+i), fmt.Sprint("pin ", at+i), false})
 		}
 		if r := ask(b, p.api, request{path: "add?silent=true", files: all}); r.status != 200 || r.trailer != "" {
-			b.Fatal(r.status, r.trailer)
+			b.Fatalf("add answers %d %s, want 200 and no error", r.status, r.trailer)
 		}
 	}
 

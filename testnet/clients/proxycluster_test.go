@@ -51,7 +51,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 	_, rest, _ := strings.Cut(added.body, `"Hash":"`)
 	k, _, ok := strings.Cut(rest, `"`)
 	if !ok || added.trailer != "" {
-		t.Fatalf("%d %s %s", added.status, added.body, added.trailer)
+		t.Fatalf("add answers %d %s %s, want a hash and no error", added.status, added.body, added.trailer)
 	}
 	if r := ask(t, peers[0].api, request{path: "pin/ls?arg=" + k}); r.status != 200 {
 		t.Errorf("after add: %s", r.body)
@@ -69,7 +69,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 	held := 0
 	for _, p := range peers {
 		if r := ask(t, p.api, request{path: "repo/gc"}); r.status != 200 {
-			t.Fatal(r.body)
+			t.Fatalf("repo/gc answers %d %s, want 200", r.status, r.body)
 		}
 		s, err := client.New(p.dir.Socket(), "").Self(t.Context())
 		if err != nil {
@@ -92,7 +92,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 	for _, p := range peers {
 		for _, path := range []string{"pin/ls?arg=" + world, "pin/ls?type=recursive"} {
 			if r := ask(t, p.api, request{path: path}); r.status == 200 && strings.Contains(r.body, world) {
-				t.Errorf("%s: %s", path, r.body)
+				t.Errorf("%s answers %s, want it not to list %s", path, r.body, world)
 			}
 		}
 	}

@@ -56,7 +56,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 				kubo.Run("add", "-r", "--pin-name=mine", source)
 			}
 			if out, code := good.pinfold("add", "-r", "--name", "d", source); code != 0 {
-				t.Fatal(out)
+				t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 			}
 
 			repaired := func(what string) {
@@ -155,7 +155,7 @@ func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 	}
 	kubo.Run("add", "-r", "--nocopy", "--cid-version=1", source)
 	if out, code := good.pinfold("add", "-r", "--cid-version", "1", "--name", "d", source); code != 0 {
-		t.Fatal(out)
+		t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 	}
 
 	counts := func() error {
@@ -192,14 +192,14 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 
 	out, code := peers[0].pinfold("add", "-r", "-Q", "--name", "d", "--replication", "1", "--on", "holder", source)
 	if code != 0 {
-		t.Fatal(out)
+		t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 	}
 
 	root, to := strings.Fields(out)[0], filepath.Join(t.TempDir(), "all")
 	kubotest.Eventually(t, testTimeout, "get --all saves the item", func() error {
 		out, _ := peers[1].pinfold("get", "--all", "-o", to)
 		if got, _ := os.ReadFile(to + "/d/a"); string(got) != text {
-			return fmt.Errorf("%q: %s", got, out)
+			return fmt.Errorf("get wrote %q, want %q: %s", got, text, out)
 		}
 		return nil
 	})
@@ -211,7 +211,7 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 
 	for _, path := range []string{"cat?arg=/ipns/" + name + "/a", "cat?arg=" + root + "/a", "get?arg=" + root, "dag/export?arg=" + root, "block/get?arg=" + root + "/a"} {
 		if r := ask(t, peers[1].api, request{path: path}); !strings.Contains(r.body, text) {
-			t.Errorf("%s: %d %q", path, r.status, r.body)
+			t.Errorf("%s answers %d %q, want the text of the file", path, r.status, r.body)
 		}
 	}
 

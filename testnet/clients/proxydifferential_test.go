@@ -176,7 +176,9 @@ func (tc comparison) diff(want, got answer) string {
 		return ""
 	}
 	if want.status >= 400 || want.trailer != "" { // the text of an error can differ
-		if got.status < 400 && got.trailer == "" || got.status == 404 && want.status != 404 {
+		succeeds := got.status < 400 && got.trailer == ""
+		lacksCommand := got.status == 404 && want.status != 404
+		if succeeds || lacksCommand {
 			return "status"
 		}
 		if want.status >= 400 && want.status != got.status {

@@ -136,7 +136,7 @@ func pinned(t *testing.T, p *peer, text string) string {
 	t.Helper()
 	k := bring(t, p, text)
 	if r := ask(t, p.api, request{path: "pin/add?arg=" + k}); r.status != http.StatusOK {
-		t.Fatal(r.body)
+		t.Fatalf("pin/add answers %d %s, want 200", r.status, r.body)
 	}
 	return k
 }

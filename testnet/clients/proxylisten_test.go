@@ -22,7 +22,7 @@ import (
 func TestTLS(t *testing.T) {
 	p := startPeer(t, nil, "proxy.tls=true")
 	if !strings.HasPrefix(p.api, "https://") {
-		t.Fatal(p.api)
+		t.Fatalf("address = %s, want one with https", p.api)
 	}
 
 	raw, err := os.ReadFile(filepath.Join(string(p.dir), "proxy.crt"))
@@ -48,7 +48,7 @@ func TestTLS(t *testing.T) {
 
 	r.Body.Close()
 	if r.StatusCode != 200 || r.ProtoMajor != 1 {
-		t.Errorf("%d %s", r.StatusCode, r.Proto)
+		t.Errorf("answer = %d over %s, want 200 over HTTP/1", r.StatusCode, r.Proto)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestPortInUse(t *testing.T) {
 		"name": "p1", "give": "1GB", "network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.port_map": "false", "network.relay": "false",
 		"gateway.listen": "", "api.listen": "", "proxy.listen": l.Addr().String(), "ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"}})
 	if err == nil || !strings.Contains(err.Error(), l.Addr().String()) || !strings.Contains(err.Error(), "proxy.listen") {
-		t.Errorf("%v", err)
+		t.Errorf("error = %v, want one that names proxy.listen and %s", err, l.Addr())
 	}
 }
 

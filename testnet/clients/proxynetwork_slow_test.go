@@ -60,7 +60,7 @@ func TestSwarmPeersLikeKubo(t *testing.T) {
 	p := startPeer(t, nil)
 	for _, at := range []string{urlOf(t, ref), p.api} {
 		if r := ask(t, at, request{path: "swarm/connect?arg=" + other.Addresses()[0]}); r.status != 200 {
-			t.Fatal(r.body)
+			t.Fatalf("swarm/connect answers %d %s, want 200", r.status, r.body)
 		}
 	}
 

@@ -19,7 +19,7 @@ func TestEmbeddedNodeFindsMembers(t *testing.T) {
 	for _, p := range peers {
 		var m struct{ ID string }
 		if r := ask(t, p.api, request{path: "id"}); json.Unmarshal([]byte(r.body), &m) != nil || m.ID == "" {
-			t.Fatal(r.body)
+			t.Fatalf("id answers %s, want JSON with an ID", r.body)
 		}
 		ids = append(ids, m.ID)
 	}
@@ -60,7 +60,7 @@ func found(t *testing.T, body string) (out []node) {
 	for d := json.NewDecoder(strings.NewReader(body)); d.More(); {
 		var m struct{ Responses []node }
 		if err := d.Decode(&m); err != nil {
-			t.Fatalf("%v: %s", err, body)
+			t.Fatalf("decode %q: %v", body, err)
 		}
 		out = append(out, m.Responses...)
 	}

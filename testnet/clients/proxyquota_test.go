@@ -42,7 +42,7 @@ func TestUploadsToKuboRespectTheLentSpace(t *testing.T) {
 		}
 		r := ask(t, p.api, request{path: path, files: blocks})
 		if !strings.Contains(r.body+r.trailer, "lent to pinfold") {
-			t.Errorf("%s: %d %s %s", path, r.status, cut(r.body), r.trailer)
+			t.Errorf("%s answers %d %s %s, want an error about the lent space", path, r.status, cut(r.body), r.trailer)
 		}
 	}
 

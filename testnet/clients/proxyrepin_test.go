@@ -74,7 +74,7 @@ func (k keeping) answer(q request) string {
 	k.t.Helper()
 	r := ask(k.t, k.p.api, q)
 	if r.status != 200 || r.trailer != "" {
-		k.t.Fatalf("%s: %d %s %s", q.path, r.status, r.body, r.trailer)
+		k.t.Fatalf("%s answers %d %s %s, want 200 and no error", q.path, r.status, r.body, r.trailer)
 	}
 	return r.body
 }
@@ -86,7 +86,7 @@ func (k keeping) root(q request, key string) cid.Cid {
 	text, _, _ := strings.Cut(after, `"`)
 	c, err := cid.Decode(text)
 	if err != nil {
-		k.t.Fatalf("%s: %q: %v", q.path, text, err)
+		k.t.Fatalf("%s answers with %q, want a CID: %v", q.path, text, err)
 	}
 	return c
 }
@@ -101,15 +101,27 @@ func (k keeping) stays(row keptRow) {
 		k.t.Fatal(err)
 	}
 	if body := k.answer(row.again); strings.Contains(strings.ReplaceAll(body, `"PinErrorMsg":""`, ""), "PinErrorMsg") {
-		k.t.Errorf("%s: %s", row.what, body)
+		k.t.Errorf("%s: answer = %s, want no PinErrorMsg", row.what, body)
 	}
 
 	got, _, err := rest.PinOf(k.t.Context(), row.cid, "")
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	if got.Name != row.name || got.Replication != want.Replication || got.Priority != want.Priority ||
-		!got.ExpireAt.Equal(want.ExpireAt) || got.Metadata["a"] != "b" {
-		k.t.Errorf("%s:\n got %+v\nwant %+v with the name %q", row.what, got, want, row.name)
+
+	if got.Name != row.name {
+		k.t.Errorf("%s: Name = %q, want %q", row.what, got.Name, row.name)
+	}
+	if got.Replication != want.Replication {
+		k.t.Errorf("%s: Replication = %v, want %v", row.what, got.Replication, want.Replication)
+	}
+	if got.Priority != want.Priority {
+		k.t.Errorf("%s: Priority = %v, want %v", row.what, got.Priority, want.Priority)
+	}
+	if !got.ExpireAt.Equal(want.ExpireAt) {
+		k.t.Errorf("%s: ExpireAt = %v, want %v", row.what, got.ExpireAt, want.ExpireAt)
+	}
+	if got.Metadata["a"] != "b" {
+		k.t.Errorf("%s: Metadata = %v, want a=b", row.what, got.Metadata)
 	}
 }

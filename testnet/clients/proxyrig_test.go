@@ -167,7 +167,7 @@ func ask(t testing.TB, base string, q request) answer {
 	start := time.Now()
 	resp, err := client.Do(r)
 	if err != nil {
-		t.Fatalf("%s %s: %v", method, at, err)
+		t.Fatalf("%s %s gets no answer: %v", method, at, err)
 	}
 	defer resp.Body.Close()
 

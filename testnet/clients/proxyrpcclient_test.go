@@ -79,7 +79,7 @@ func TestKuboRPCClient(t *testing.T) {
 		cmd.Dir = dir
 		out, err := cmd.CombinedOutput()
 		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the JavaScript client fails: %v\n%s", err, out)
 		}
 		return strings.Split(strings.TrimSpace(string(out)), "\n")
 	}

@@ -130,7 +130,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 		want, _ := os.ReadFile(filepath.Join(source, name))
 		kubotest.Eventually(t, testTimeout, "the member on Kubo reads "+name, func() error {
 			if got, _ := b.pinfold("cat", "films/"+name); got != string(want) {
-				return fmt.Errorf("%.100q", got)
+				return fmt.Errorf("cat prints %.100q, want the content of the file", got)
 			}
 			return nil
 		})

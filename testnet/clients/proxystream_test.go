@@ -147,7 +147,7 @@ func TestTruncatedFormIsAnError(t *testing.T) {
 		body := fmt.Sprintf(partHead, 1) + "some text"
 		r := ask(t, p.api, request{path: "add", body: strings.NewReader(body), header: map[string]string{"Content-Type": "multipart/form-data; boundary=b"}})
 		if r.status == 200 && r.trailer == "" {
-			t.Errorf("%d %q", r.status, r.body)
+			t.Errorf("add answers %d %q, want an error", r.status, r.body)
 		}
 		if r := ask(t, p.api, request{path: "pin/ls?type=recursive"}); r.body != "{}\n" {
 			t.Errorf("pinned: %s", r.body)
@@ -172,7 +172,7 @@ func TestConcurrentSlowAdds(t *testing.T) {
 				body, err = io.ReadAll(r.Body)
 				r.Body.Close()
 				if err == nil && !strings.Contains(string(body), `"Hash"`) {
-					err = fmt.Errorf("%d %s %s", r.StatusCode, body, r.Trailer)
+					err = fmt.Errorf("add answers %d %s %s, want a hash", r.StatusCode, body, r.Trailer)
 				}
 			}
 			failed <- err
@@ -184,11 +184,11 @@ func TestConcurrentSlowAdds(t *testing.T) {
 
 	for i := range 20 {
 		if r := ask(t, p.api, request{path: "pin/ls?type=recursive"}); r.status != 200 {
-			t.Fatal(r.body)
+			t.Fatalf("pin/ls answers %d %s, want 200", r.status, r.body)
 		}
 		r := ask(t, p.api, request{path: "add", files: []file{{"beside", fmt.Sprint("beside them ", i), false}}})
 		if r.status != 200 || !strings.Contains(r.body, `"Hash"`) {
-			t.Fatalf("%d %s %s", r.status, r.body, r.trailer)
+			t.Fatalf("add answers %d %s %s, want 200 with a hash", r.status, r.body, r.trailer)
 		}
 
 		select {

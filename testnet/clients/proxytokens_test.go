@@ -101,7 +101,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 		t.Errorf("a token of an hour: %d %s", r.status, r.body)
 	}
 	if all, err := rest.Tokens(ctx); err != nil || strings.Contains(fmt.Sprint(all), soon) || len(all) != 5 {
-		t.Errorf("%v, %v", all, err)
+		t.Errorf("Tokens = %v, %v; want 5, without their secrets", all, err)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 				ask(t, p.api, request{path: "add?pin=true", files: tree()})
 			}
 			if r := ask(t, p.api, q); r.status != 200 || r.trailer != "" {
-				t.Fatalf("%s: %d %s %s", path, r.status, r.body, r.trailer)
+				t.Fatalf("%s answers %d %s %s, want 200 and no error", path, r.status, r.body, r.trailer)
 			}
 		}
 
@@ -148,8 +148,11 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 			{"pin/update?arg=" + own + "&arg=" + childOfD, nil},
 			{"pin/rm?arg=" + hello, nil},
 		} {
-			if r := news(tc.path, tc.files...); r.status == 200 && r.trailer == "" || !strings.Contains(r.body+r.trailer, "may only change items") && !strings.Contains(r.body, "not possible with") {
-				t.Errorf("%s: %d %s %s", tc.path, r.status, r.body, r.trailer)
+			r := news(tc.path, tc.files...)
+			succeeds := r.status == 200 && r.trailer == ""
+			saysWhy := strings.Contains(r.body+r.trailer, "may only change items") || strings.Contains(r.body, "not possible with")
+			if succeeds || !saysWhy {
+				t.Errorf("%s answers %d %s %s, want a refusal that names the limit of the token", tc.path, r.status, r.body, r.trailer)
 			}
 		}
 
@@ -197,7 +200,7 @@ func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 		} {
 			r := ask(t, p.api, request{path: tc.path, files: []file{tc.file}, header: map[string]string{"Authorization": "Bearer " + made.Text}})
 			if said := strings.Contains(r.body+r.trailer, "may only change items whose name starts with"); said != tc.pins || !tc.pins && r.status != 200 {
-				t.Errorf("%s: %d %s %s", tc.path, r.status, r.body, r.trailer)
+				t.Errorf("%s answers %d %s %s; want a refusal because of the name: %v", tc.path, r.status, r.body, r.trailer, tc.pins)
 			}
 		}
 
@@ -208,7 +211,7 @@ func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 
 		mustHold(t, p, want...)
 		if r := ask(t, p.api, request{path: "pin/add?name=mine&arg=" + rootOfCar}); r.status != 200 {
-			t.Fatalf("%d %s", r.status, r.body)
+			t.Fatalf("pin/add answers %d %s, want 200", r.status, r.body)
 		}
 	}
 

@@ -85,7 +85,7 @@ func mustGetCopies(t *testing.T, p *peer, k string, copies int) {
 	ask(t, p.api, request{path: "pin/add?pinfold-wait=accepted&arg=" + k})
 	kubotest.Eventually(t, testTimeout, "the copies that there can be", func() error {
 		if s := statusOf(t, p, k); s.Copies != copies {
-			return fmt.Errorf("%+v", s)
+			return fmt.Errorf("copies = %d, want %d: %+v", s.Copies, copies, s)
 		}
 		return nil
 	})

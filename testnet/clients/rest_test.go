@@ -135,7 +135,7 @@ func (p *restPeer) expect(t *testing.T, request, file string, status int, shape 
 		var v any
 		check(t, d.Decode(&v))
 		for _, difference := range differences("", v, shape) {
-			t.Errorf("%s: %s", request, difference)
+			t.Errorf("the answer to %s has the wrong shape: %s", request, difference)
 		}
 		last, _ = v.(map[string]any)
 	}

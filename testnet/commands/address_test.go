@@ -95,7 +95,7 @@ func TestAnyDataGoesInAndComesOut(t *testing.T) {
 		body, _ := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusOK || !strings.Contains(string(body), row.want) {
-			t.Errorf("%s %s: %d %q", row.method, row.path, resp.StatusCode, body)
+			t.Errorf("%s %s answers %d %q, want 200 with %q", row.method, row.path, resp.StatusCode, body, row.want)
 		}
 	}
 

@@ -61,7 +61,7 @@ func TestRESTAddsCARFiles(t *testing.T) {
 		r.Header.Set("Content-Type", "multipart/form-data; boundary="+form.Boundary())
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
-			t.Fatalf("%s: %v", tc.name, err)
+			t.Fatalf("%s: POST /add: %v", tc.name, err)
 		}
 
 		body, _ = io.ReadAll(resp.Body)

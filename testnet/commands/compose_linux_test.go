@@ -90,7 +90,7 @@ type engine struct {
 
 func newEngine(t *testing.T) *engine {
 	if out, err := exec.Command("ip", "link", "add", "containers", "up", "type", "bridge").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("add the bridge: %v: %s", err, out)
 	}
 	return &engine{t: t, dir: disktest.ShortDir(t), addrs: map[string]string{}}
 }

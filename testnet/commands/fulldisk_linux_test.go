@@ -65,7 +65,7 @@ func becomesWell(t *testing.T, p testnettest.Peer) {
 	t.Helper()
 	kubotest.Eventually(t, testnettest.Timeout, "no problems", func() error {
 		if code, out, problem := p.Run("health"); code != 0 && !strings.Contains(problem, "you have the only copy") {
-			return fmt.Errorf("%s", out)
+			return fmt.Errorf("health exits with %d, want 0:\n%s", code, out)
 		}
 		return nil
 	})
@@ -198,7 +198,7 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	p := testnettest.StartPeerIn(t, dir, bob.Invite(), map[string]string{"tracker.reserve": "0B", "give": "100MB"})
 	kubotest.Eventually(t, testnettest.Timeout, "both know each other", func() error {
 		if _, out, _ := bob.Run("peers"); !strings.Contains(out, "2 members") {
-			return fmt.Errorf("%s", out)
+			return fmt.Errorf("want 2 members in:\n%s", out)
 		}
 		return nil
 	})
@@ -212,14 +212,14 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	diskFull := regexp.MustCompile(`the disk (of the IPFS node )?is (nearly )?full`)
 	kubotest.Eventually(t, testnettest.Timeout, "it says why it is not pinned", func() error {
 		if _, out, _ := p.Run("status", theirs); !diskFull.MatchString(testnettest.Unwrap(out)) {
-			return fmt.Errorf("%s", out)
+			return fmt.Errorf("want the full disk in:\n%s", out)
 		}
 		return nil
 	})
 
 	kubotest.Eventually(t, testnettest.Timeout, "health says so too", func() error { // health counts only pins that the ledger has written to disk
 		if code, out, _ := p.Run("health"); code != 7 || !diskFull.MatchString(testnettest.Unwrap(out)) || !strings.Contains(testnettest.Unwrap(out), "free some disk space") {
-			return fmt.Errorf("%d %s", code, out)
+			return fmt.Errorf("health exits with %d, want 7 with the full disk and its cure:\n%s", code, out)
 		}
 		return nil
 	})
@@ -227,7 +227,7 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	free()
 	kubotest.Eventually(t, testnettest.Timeout, "it is pinned", func() error {
 		if _, out, _ := p.Run("status", theirs); strings.Count(out, "  pinned  ") != 2 {
-			return fmt.Errorf("%s", out)
+			return fmt.Errorf("want two pinned copies in:\n%s", out)
 		}
 		return nil
 	})

@@ -44,7 +44,7 @@ func (b browser) plays(address string) {
 		return err
 	})
 	if state != "plays" {
-		b.t.Errorf("%s: %s", address, state)
+		b.t.Errorf("%s: the state of the player is %q, want it to play", address, state)
 	}
 }
 

@@ -51,7 +51,7 @@ func (b browser) run(script string) (string, error) {
 func (b browser) check(what, script string) {
 	b.t.Helper()
 	if problem, err := b.run(script + "\nreturn ''"); problem != "" || err != nil {
-		b.t.Fatalf("%s: %s %v", what, problem, err)
+		b.t.Fatalf("%s: the script returns %q, %v; want nothing", what, problem, err)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestListsTellOfItemsWithoutACopyOnline(t *testing.T) {
 		}
 		testnettest.Poll(t, testnettest.Timeout, "the members have space", func() error {
 			if code, _, errs := ann.Run("add", option, file); code != 0 {
-				return fmt.Errorf("%s", errs)
+				return fmt.Errorf("add exits with %d, want 0: %s", code, errs)
 			}
 			return nil
 		})

@@ -39,13 +39,20 @@ func TestTokenCommands(t *testing.T) {
 
 	code, text, errs := run("token", "add", "cron", "--scope", "read,pin", "--owner", "alice", "--prefix", "a/", "--expire-in", "48h")
 	if code != 0 || !strings.HasPrefix(text, "pinfold-token-") || strings.Count(text, "\n") != 1 {
-		t.Fatalf("%d %q %q", code, text, errs)
+		t.Fatalf("token add exits with %d and prints %q %q, want 0 and one line with the token", code, text, errs)
 	}
 
 	code, out, errs := run("token", "add", "by hand", "--scope", "read", "--secret", "bearer:0123456789abcdef01234567", "--json")
 	var made api.MadeToken
-	if err := json.Unmarshal([]byte(out), &made); err != nil || code != 0 || made.ID == "" || made.Text != "" {
-		t.Errorf("%d %q %q", code, out, errs)
+	switch err := json.Unmarshal([]byte(out), &made); {
+	case code != 0:
+		t.Errorf("token add --secret exits with %d, want 0: %q %q", code, out, errs)
+	case err != nil:
+		t.Errorf("decode %q: %v", out, err)
+	case made.ID == "":
+		t.Errorf("the token has no ID: %s", out)
+	case made.Text != "":
+		t.Errorf("Text = %q, want none for a given secret", made.Text)
 	}
 	if code, _, errs := run("token", "add", "again", "--scope", "read", "--secret", "0123456789abcdef01234567"); code != 4 || !strings.Contains(errs, "token rm") {
 		t.Errorf("the same secret: %d %q", code, errs)

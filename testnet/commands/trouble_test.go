@@ -57,7 +57,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL, "ipfs.auth": tc.auth})
 			kubotest.Eventually(t, testnettest.Timeout, "health", func() error {
 				if _, out, _ := p.Run("health"); !strings.Contains(out, "ipfs-offline") {
-					return fmt.Errorf("%s", out)
+					return fmt.Errorf("want ipfs-offline in:\n%s", out)
 				}
 				return nil
 			})
@@ -70,7 +70,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 
 			kubotest.Eventually(t, testnettest.Timeout, "this peer has heard of the pin", func() error {
 				if _, out, _ := p.Run("queue"); !strings.Contains(out, "1 waiting") {
-					return fmt.Errorf("%s", out)
+					return fmt.Errorf("want 1 waiting in:\n%s", out)
 				}
 				return nil
 			})
@@ -158,7 +158,7 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 	open.Store(true)
 	kubotest.Eventually(t, testnettest.Timeout, "it is pinned", func() error {
 		if _, out, _ := p.Run("status", "bafkqabtimvwgy3yk"); !strings.Contains(out, "  pinned  ") {
-			return fmt.Errorf("%s", out)
+			return fmt.Errorf("want a pinned copy in:\n%s", out)
 		}
 		return nil
 	})

@@ -112,7 +112,8 @@ func (d *Data) addVersion(contents map[string][]byte) cid.Cid {
 	d.Items = append(d.Items, root.CID)
 	d.sort(root.CID, "", false)
 	for _, path := range slices.Sorted(maps.Keys(contents)) {
-		isDead := d.Holes && (path == "a/3" || path == "film" || strings.HasPrefix(path, "c/"))
+		canBeHole := path == "a/3" || path == "film" || strings.HasPrefix(path, "c/")
+		isDead := d.Holes && canBeHole
 		d.Files = append(d.Files, File{Address: root.CID.String() + "/" + path, Content: contents[path], Dead: isDead})
 	}
 	return root.CID

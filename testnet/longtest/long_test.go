@@ -132,7 +132,7 @@ func newRun(t *testing.T) *run {
 func (r *run) must(err error) {
 	r.t.Helper()
 	if err != nil {
-		r.t.Errorf("%s: %v", r.clock(), err)
+		r.t.Errorf("%s: unexpected error: %v", r.clock(), err)
 	}
 }
 

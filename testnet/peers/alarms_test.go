@@ -214,8 +214,11 @@ func (l *life) look(p *person) {
 
 	h := daemontest.Must(p.Verdict(l.t.Context()))
 	hasProblem := slices.ContainsFunc(h.Entries, func(f health.Finding) bool { return f.State != "" })
-	if l.isHealthy && !h.OK || hasProblem && h.Verdict == pinset.VerdictOK {
-		l.t.Fatalf("day %d: the verdict of %s is %s with %+v", l.day, p.name, h.Verdict, h.Entries)
+	if l.isHealthy && !h.OK {
+		l.t.Fatalf("day %d: the verdict of %s is %s with %+v, want a healthy one", l.day, p.name, h.Verdict, h.Entries)
+	}
+	if hasProblem && h.Verdict == pinset.VerdictOK {
+		l.t.Fatalf("day %d: the verdict of %s is %s despite the problems %+v", l.day, p.name, h.Verdict, h.Entries)
 	}
 }
 

@@ -48,7 +48,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			}
 			for _, m := range a.Members {
 				if m.Held != 1 || m.Promised != 1 || !m.Online {
-					return fmt.Errorf("%+v", m)
+					return fmt.Errorf("member = %+v, want it online, with 1 pin promised and held", m)
 				}
 			}
 			return nil
@@ -57,23 +57,36 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		short := func() (n int, err error) {
 			for s, err := range client.Summaries(client.Stream(t.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
 				if err != nil || s.CID != root || s.Short != 1 {
-					return n, fmt.Errorf("%+v, %w", s, err)
+					return n, fmt.Errorf("deficit = %+v, want %s short of 1 copy: %w", s, root, err)
 				}
 				n++
 			}
 			return n, nil
 		}
-		if n, err := short(); a.Broken != 0 || len(a.Members) != 2 || n != 0 || err != nil {
-			t.Fatalf("all is well: %+v, %d short, %v", a, n, err)
+		if n, err := short(); n != 0 || err != nil {
+			t.Fatalf("%d pins are short of copies, %v; want none", n, err)
+		}
+		if a.Broken != 0 {
+			t.Fatalf("Broken = %d, want 0: %+v", a.Broken, a)
+		}
+		if len(a.Members) != 2 {
+			t.Fatalf("Members = %+v, want 2", a.Members)
 		}
 
 		challenged := func(what string, met bool, broken int) {
 			kubotest.Eventually(t, daemontest.Timeout, what, func() error { // a busy peer may answer late
 				a, err := client.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
-				if err == nil && (len(a.Tests) != 1 || a.Tests[0].Met != met || a.Broken != broken) {
-					err = fmt.Errorf("%+v", a)
+				switch {
+				case err != nil:
+					return err
+				case len(a.Tests) != 1:
+					return fmt.Errorf("tests = %+v, want one", a.Tests)
+				case a.Tests[0].Met != met:
+					return fmt.Errorf("test = %+v, want Met to be %v", a.Tests[0], met)
+				case a.Broken != broken:
+					return fmt.Errorf("broken = %v, want %v", a.Broken, broken)
 				}
-				return err
+				return nil
 			})
 		}
 
@@ -82,15 +95,21 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		kubotest.Eventually(t, daemontest.Timeout, "a receipt", func() (err error) {
 			doc, err = client.Call(t.Context(), r.Peers[1], audit.GetReceipt, api.ByCID{CID: root})
 			if err == nil && len(doc.Claims.Holders) != 2 {
-				err = fmt.Errorf("%+v", doc.Claims)
+				err = fmt.Errorf("claims = %+v, want 2 holders", doc.Claims)
 			}
 			return err
 		})
 
 		strange, member := datadir.Dir(t.TempDir()), r.Peers[0].Dir
 		for _, d := range []datadir.Dir{strange, member} {
-			if got, err := daemon.VerifyReceipt(t.Context(), d, doc, r.Peers[0].ID(t)); err != nil || !got.Valid || len(got.Claims.Holders) != 2 || got.Claims.Members != 2 {
-				t.Errorf("verified at %s: %+v, %v", d, got, err)
+			got, err := daemon.VerifyReceipt(t.Context(), d, doc, r.Peers[0].ID(t))
+			switch {
+			case err != nil || !got.Valid:
+				t.Errorf("verified at %s: %+v, %v; want a valid receipt", d, got, err)
+			case len(got.Claims.Holders) != 2:
+				t.Errorf("verified at %s: Holders = %+v, want 2", d, got.Claims.Holders)
+			case got.Claims.Members != 2:
+				t.Errorf("verified at %s: Members = %d, want 2", d, got.Claims.Members)
 			}
 		}
 

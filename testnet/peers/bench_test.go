@@ -77,7 +77,7 @@ func pinWithIPFS(b *testing.B, p *daemontest.Peer, clients, from, to int) {
 				body, err := io.ReadAll(resp.Body)
 				resp.Body.Close()
 				if err != nil || !strings.Contains(string(body), `"Pins"`) {
-					b.Errorf("%s %s %v", resp.Status, body, err)
+					b.Errorf("answer = %s %s, %v; want a list of pins", resp.Status, body, err)
 					return
 				}
 			}

@@ -125,7 +125,7 @@ func joinMillion(b *testing.B, path string, at *process) {
 	kubotest.Eventually(b, time.Hour, "the new peer has all pins", func() error {
 		a, err := client.Get(b.Context(), fresh, members.GetAgreement)
 		if err == nil && int(a.Count) != *millionPins {
-			err = fmt.Errorf("%d", a.Count)
+			err = fmt.Errorf("count = %d, want %d", a.Count, *millionPins)
 		}
 		return err
 	})

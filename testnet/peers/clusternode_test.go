@@ -30,7 +30,7 @@ func awaitFindingCode(t *testing.T, p *daemontest.Peer, code string) {
 	kubotest.Eventually(t, time.Minute, "health reports "+code, func() error {
 		_, all, err := p.Health(t.Context())
 		if err == nil && !slices.ContainsFunc(all, func(f api.Finding) bool { return f.Code == code }) {
-			err = fmt.Errorf("%+v", all)
+			err = fmt.Errorf("findings = %+v, want %s", all, code)
 		}
 		return err
 	})

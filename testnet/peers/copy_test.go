@@ -65,10 +65,10 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 		kubotest.Eventually(t, 30*time.Second, "both members have the version, with the same size", func() error {
 			s, err := p.Status(t.Context(), root, false)
 			if err != nil || len(s.Holdings) != 2 {
-				return fmt.Errorf("%+v, %w", s, err)
+				return fmt.Errorf("status = %+v, want 2 holdings: %w", s, err)
 			}
 			if a, b := s.Holdings[0], s.Holdings[1]; a.Status != pinset.StatusPinned || b.Status != pinset.StatusPinned || a.Size != b.Size {
-				return fmt.Errorf("%+v", s.Holdings)
+				return fmt.Errorf("holdings = %+v, want both pinned, with the same size", s.Holdings)
 			}
 			return nil
 		})
@@ -96,7 +96,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 
 	kubotest.Eventually(t, 30*time.Second, "the version that does not fit is refused", func() error {
 		if l, err := embedded.Daemon.Tracker().Local(t.Context(), large); err != nil || l.Status != pinset.StatusRefused {
-			return fmt.Errorf("%+v, %w", l, err)
+			return fmt.Errorf("copy = %+v, want it refused: %w", l, err)
 		}
 		return nil
 	})

@@ -280,7 +280,7 @@ func TestOnlyACommandThroughTheSocketMutesAMassRemoval(t *testing.T) {
 		var out strings.Builder
 		streams := cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out}
 		if cli.Run(cli.WithClient(t.Context(), c), append([]string{"pinfold", "--api", "peer"}, args...), streams) != 0 {
-			t.Fatalf("%s: %s", args, &out)
+			t.Fatalf("the command %s fails: %s", args, &out)
 		}
 	}
 	remove := func(c *client.Client, from, to int) {

@@ -124,13 +124,13 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 		kubotest.Eventually(t, daemontest.Timeout, d.what+": they agree, and all is well", func() error {
 			a, err := client.Get(t.Context(), bob, members.GetAgreement)
 			if err == nil && a.Agree != 2 {
-				err = fmt.Errorf("%+v", a)
+				err = fmt.Errorf("agreement = %+v, want 2 that agree", a)
 			}
 
 			_, h, bad := bob.Health(t.Context())
 			for _, e := range h {
 				if strings.HasPrefix(e.Code, "state-") {
-					return fmt.Errorf("%+v", e)
+					return fmt.Errorf("unexpected finding %+v", e)
 				}
 			}
 
@@ -197,7 +197,7 @@ func (d damaged) find(t *testing.T, root string) string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(root, d.path))
 	if err != nil || len(found) != 1 {
-		t.Fatal(d.path, found, err)
+		t.Fatalf("%s matches %q, %v; want one path", d.path, found, err)
 	}
 	if strings.HasSuffix(d.path, "/") {
 		return found[0]

@@ -40,7 +40,7 @@ func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 		disk.FailDisk()
 		time.Sleep(time.Minute)
 		if !bob.WaitsToWarnOf(t, "disk-away") || !alice.WaitsToWarnOf(t, "member-disk-away") {
-			t.Error(alice.Warnings(t), bob.Warnings(t))
+			t.Errorf("want alice to wait with member-disk-away, and bob with disk-away; their warnings are %v and %v", alice.Warnings(t), bob.Warnings(t))
 		}
 
 		r.HeldBy(root, alice.ID(t))

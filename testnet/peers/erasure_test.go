@@ -123,13 +123,19 @@ func (c *coded) awaitCopies(n int) {
 	kubotest.Eventually(c.T, daemontest.Timeout, fmt.Sprintf("the split pin survives the loss of %d members", n-1), func() error {
 		time.Sleep(time.Second)
 		s, err := c.Peers[0].Status(c.T.Context(), c.root, false)
-		if err == nil && s.Split == nil && s.Copies == n {
+		switch {
+		case err != nil:
+			return err
+		case s.Split == nil && s.Copies == n:
 			return nil
+		case s.Split == nil:
+			return fmt.Errorf("copies of the whole pin = %d, want %d", s.Copies, n)
+		case s.Split.Copies != n:
+			return fmt.Errorf("copies = %d, want %d: %+v", s.Split.Copies, n, s.Split)
+		case slices.ContainsFunc(s.Split.Members, func(m pinset.SplitShare) bool { return m.Missing > 0 }):
+			return fmt.Errorf("a member lacks some of its share: %+v", s.Split)
 		}
-		if err == nil && (s.Split == nil || s.Split.Copies != n || slices.ContainsFunc(s.Split.Members, func(m pinset.SplitShare) bool { return m.Missing > 0 })) {
-			err = fmt.Errorf("%+v", s.Split)
-		}
-		return err
+		return nil
 	})
 }
 
@@ -325,7 +331,7 @@ func TestBlockThatAllHaveLostMakesTheSplitPinLost(t *testing.T) {
 				for range 100 {
 					time.Sleep(3 * time.Second)
 					if o, err := client.Get(t.Context(), c.Peers[0].Client, overview.Get); err != nil || o.State != pinset.StateLost {
-						t.Fatalf("%+v, %v", o, err)
+						t.Fatalf("overview = %+v, %v; want the state lost", o, err)
 					}
 				}
 			})

@@ -200,7 +200,7 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 		kubotest.Eventually(t, time.Minute, "both members may sign again, and are in good health", func() error {
 			for _, p := range r.Peers {
 				if _, found, err := p.Health(t.Context()); err != nil || slices.ContainsFunc(found, func(f health.Finding) bool { return f.Severity == health.Error || f.State == health.Pending }) {
-					return fmt.Errorf("%+v, %v", found, err)
+					return fmt.Errorf("findings = %+v, %v; want no error and nothing pending", found, err)
 				}
 			}
 			return nil

@@ -236,11 +236,11 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	kubotest.Eventually(t, time.Minute, "both members have reported all copies", func() (err error) {
 		for _, root := range roots {
 			if s, err := bob.Status(ctx, root, false); err != nil || s.Copies < 2 {
-				return fmt.Errorf("%+v, %v", s, err)
+				return fmt.Errorf("status = %+v, %v; want at least 2 copies", s, err)
 			}
 		}
 		if facts.Receipt, err = client.Call(ctx, bob, audit.GetReceipt, api.ByCID{CID: roots[0]}); err == nil && len(facts.Receipt.Claims.Holders) < 2 {
-			err = fmt.Errorf("%+v", facts.Receipt.Claims)
+			err = fmt.Errorf("claims = %+v, want at least 2 holders", facts.Receipt.Claims)
 		}
 		return err
 	})

@@ -147,7 +147,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 			for name, p := range map[string]*daemontest.Peer{"holder": holder, "other": other} {
 				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
 					if it, err := client.Call(b.Context(), p, overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
-						return fmt.Errorf("%+v, %w", it, err)
+						return fmt.Errorf("item = %+v, want a holder: %w", it, err)
 					}
 					return nil
 				})

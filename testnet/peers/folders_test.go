@@ -62,7 +62,7 @@ func awaitCopy(t testing.TB, p *daemontest.Peer, k cid.Cid) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "the peer holds the version", func() error {
 		if l, err := p.Daemon.Tracker().Local(t.Context(), k); err != nil || l.Status != pinset.StatusPinned {
-			return fmt.Errorf("%+v, %w", l, err)
+			return fmt.Errorf("copy = %+v, want it pinned: %w", l, err)
 		}
 		return nil
 	})
@@ -149,7 +149,7 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		apart := versions[3]
 		merged, err := client.Call(t.Context(), b, cluster.MergeVersion, cluster.MergeQuery{CID: apart.Pin.CID})
 		if !apart.Conflict || err != nil {
-			t.Fatalf("%+v, %v", apart, err)
+			t.Fatalf("merge %+v: %v; want a version in conflict, and no error", apart, err)
 		}
 		if slices.ContainsFunc(awaitVersions(t, a, first, 6), func(v cluster.Version) bool { return v.Conflict }) {
 			t.Error("a version is still apart")

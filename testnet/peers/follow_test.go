@@ -128,7 +128,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 
 	kubotest.Eventually(t, 20*time.Second, "health shows no problems", func() error {
 		if found := append(alice.Warnings(t), bob.Warnings(t)...); len(found) > 0 {
-			return fmt.Errorf("%+v", found)
+			return fmt.Errorf("warnings = %+v, want none", found)
 		}
 		return nil
 	})
@@ -186,7 +186,11 @@ func TestFollowFolder(t *testing.T) {
 		writeOldFile(t, file(0), "ransom note")
 		syncSource(t, p, name)
 		awaitSource(t, p, name, "the last good version is held", func(s follow.Source) bool {
-			return s.State == follow.StateHeld && len(s.Versions) == 3 && s.Versions[1].Held != "" && s.Versions[1].Expires.IsZero()
+			if s.State != follow.StateHeld || len(s.Versions) != 3 {
+				return false
+			}
+			lastGood := s.Versions[1]
+			return lastGood.Held != "" && lastGood.Expires.IsZero()
 		})
 		if !p.WarnsOf(t, "source-held") || p.WaitsToWarnOf(t, "source-failed") {
 			t.Errorf("health shows %+v", p.Warnings(t))

@@ -125,7 +125,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 			kubotest.Eventually(t, daemontest.Timeout, "health changes", func() error {
 				_, findings, err := alice.Health(t.Context())
 				if err == nil && strings.Contains(fmt.Sprint(findings), "an invite for 1: carol, dave") != want {
-					err = fmt.Errorf("%v", findings)
+					err = fmt.Errorf("findings = %v; want one about the invite of carol and dave: %v", findings, want)
 				}
 				return err
 			})

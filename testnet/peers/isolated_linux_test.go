@@ -182,7 +182,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 			return err
 		}
 		if published.Error != "" || !slices.Contains(n.requestsFor(cid.MustParse(published.CID)), "ADD_PROVIDER") {
-			return fmt.Errorf("%+v", published)
+			return fmt.Errorf("published = %+v, want no error, and an ADD_PROVIDER for its CID", published)
 		}
 		return nil
 	})
@@ -199,7 +199,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	has := func(p *daemontest.Peer) error {
 		s, err := p.Status(t.Context(), item, false)
 		if err == nil && s.Copies == 0 {
-			err = fmt.Errorf("%+v", s.Holdings)
+			err = fmt.Errorf("holdings = %+v, want a copy", s.Holdings)
 		}
 		return err
 	}

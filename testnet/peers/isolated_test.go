@@ -60,7 +60,7 @@ func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
 			"name": source("/ipns/example.org"), "list": source("list:/ipns/example.org"), "node": source("node:/ip4/192.0.2.7/tcp/5001"),
 		} {
 			if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(err.Error(), "isolated") {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: error = %v, want KindConflict because the cluster is isolated", name, err)
 			}
 		}
 

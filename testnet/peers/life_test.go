@@ -1,6 +1,7 @@
 package peers_test
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -59,7 +60,9 @@ func TestLiveSettingsReachOthers(t *testing.T) {
 		}
 
 		now := func(m pinset.Peer) bool {
-			return m.Lent == 2e12 && m.Region == "fr" && m.Household == "attic" && slices.Equal(m.Tags, []string{"eu", "ssd"})
+			hasMoved := m.Region == "fr" && m.Household == "attic"
+			hasTags := slices.Equal(m.Tags, []string{"eu", "ssd"})
+			return m.Lent == 2e12 && hasMoved && hasTags
 		}
 		eventuallyAt(t, r.Peers[0], p, "the other peer sees the new settings", now)
 		r.End(p)
@@ -266,8 +269,22 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 			return slices.Equal(m.SharesIPFS, []peer.ID{r.Peers[1].ID(t)})
 		})
 		sum, err := client.Get(t.Context(), r.Peers[0], cluster.GetCapacity)
-		if err != nil || sum.Members != 3 || sum.Lent>>20 != 2*(uint64(1e12)>>20) || len(sum.Shared) != 1 || sum.Usable[1].Bytes>>20 != uint64(1e12)>>20 {
-			t.Errorf("capacity %+v, %v", sum, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		const nodeMiB = uint64(1e12) >> 20
+		if sum.Members != 3 {
+			t.Errorf("Members = %d, want 3", sum.Members)
+		}
+		if got := sum.Lent >> 20; got != 2*nodeMiB {
+			t.Errorf("Lent = %d MiB, want %d", got, 2*nodeMiB)
+		}
+		if len(sum.Shared) != 1 {
+			t.Errorf("Shared = %+v, want one node", sum.Shared)
+		}
+		if got := sum.Usable[1].Bytes >> 20; got != nodeMiB {
+			t.Errorf("Usable[1] = %d MiB, want %d", got, nodeMiB)
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, "its own health reports it, too", func() error {
@@ -331,10 +348,17 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 
 		kubotest.Eventually(t, daemontest.Timeout, "the member with the tag holds the pin", func() error {
 			s, err := r.Peers[0].Status(t.Context(), pin.CID, false)
-			if err == nil && (s.Copies != 1 || s.Short != 0 || s.Reason != "" || !holdsPin(t, r.Peers[1], 1)) {
-				err = fmt.Errorf("%d copies, short of %d because %q", s.Copies, s.Short, s.Reason)
+			switch {
+			case err != nil:
+				return err
+			case s.Copies != 1:
+				return fmt.Errorf("copies = %d, want 1", s.Copies)
+			case s.Short != 0 || s.Reason != "":
+				return fmt.Errorf("short of %d because %q, want 0 and no reason", s.Short, s.Reason)
+			case !holdsPin(t, r.Peers[1], 1):
+				return errors.New("the member with the tag lacks the pin")
 			}
-			return err
+			return nil
 		})
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], daemontest.PinNumber(2), "seen:2"); err != nil {
 			t.Errorf("waiting for both: %v", err)
@@ -358,10 +382,17 @@ func TestMoreCopiesThanMembers(t *testing.T) {
 		status := func(copies, short int, reason string) func() error {
 			return func() error {
 				s, err := r.Peers[0].Status(t.Context(), pin.CID, false)
-				if err == nil && (s.Copies != copies || s.Short != short || s.Reason != reason) {
-					err = fmt.Errorf("%d copies, short of %d because %q", s.Copies, s.Short, s.Reason)
+				switch {
+				case err != nil:
+					return err
+				case s.Copies != copies:
+					return fmt.Errorf("copies = %v, want %v", s.Copies, copies)
+				case s.Short != short:
+					return fmt.Errorf("short = %v, want %v", s.Short, short)
+				case s.Reason != reason:
+					return fmt.Errorf("reason = %q, want %q", s.Reason, reason)
 				}
-				return err
+				return nil
 			}
 		}
 

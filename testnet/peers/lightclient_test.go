@@ -88,7 +88,7 @@ func (c *lightClient) answer() error {
 		return err
 	}
 	if !bytes.HasPrefix(status, []byte("HTTP/1.1 200 ")) {
-		return fmt.Errorf("%s: %s", status, c.body)
+		return fmt.Errorf("answer = %s: %s, want 200", status, c.body)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func awaitStored(t testing.TB, p *daemontest.Peer, i int) {
 	kubotest.Eventually(t, daemontest.Timeout, fmt.Sprintf("pin number %d has its copies", i), func() error {
 		s, err := p.Status(t.Context(), daemontest.SimulatedCID(i), false)
 		if err == nil && !s.Stored() {
-			err = fmt.Errorf("%+v", s.Holdings)
+			err = fmt.Errorf("holdings = %+v, want the pin stored", s.Holdings)
 		}
 		return err
 	})
@@ -53,8 +53,22 @@ func TestPinThroughThreeLevels(t *testing.T) {
 
 		awaitStored(t, above, 1)
 		s, err := base.Peers[0].Status(t.Context(), p.CID, false)
-		if err != nil || s.Copies != 2 || len(s.Pins) != 1 || s.Pins[0].Owner != "middle-p1" || s.Pins[0].Name != p.Name || s.Pins[0].Metadata["album"] != "summer" {
-			t.Errorf("at the bottom: %+v, %v", s, err)
+		if err != nil || len(s.Pins) != 1 {
+			t.Fatalf("at the bottom: %+v, %v; want one pin", s, err)
+		}
+
+		if s.Copies != 2 {
+			t.Errorf("at the bottom: Copies = %d, want 2", s.Copies)
+		}
+		got := s.Pins[0]
+		if got.Owner != "middle-p1" {
+			t.Errorf("at the bottom: Owner = %q, want middle-p1", got.Owner)
+		}
+		if got.Name != p.Name {
+			t.Errorf("at the bottom: Name = %q, want %q", got.Name, p.Name)
+		}
+		if got.Metadata["album"] != "summer" {
+			t.Errorf("at the bottom: Metadata = %v, want album=summer", got.Metadata)
 		}
 	})
 }
@@ -113,10 +127,17 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 				pinVia(t, c.above, 2)
 				kubotest.Eventually(t, daemontest.Timeout, "the peer above shows the reason", func() error {
 					s, err := c.above.Status(t.Context(), daemontest.SimulatedCID(2), false)
-					if err == nil && (s.Copies > 0 || s.Holdings[0].Status != tc.status || !regexp.MustCompile(tc.reason).MatchString(s.Holdings[0].Error)) {
-						err = fmt.Errorf("%+v", s.Holdings)
+					switch {
+					case err != nil:
+						return err
+					case s.Copies > 0:
+						return fmt.Errorf("copies = %d, want 0", s.Copies)
+					case s.Holdings[0].Status != tc.status:
+						return fmt.Errorf("holding = %+v, want the status %v", s.Holdings[0], tc.status)
+					case !regexp.MustCompile(tc.reason).MatchString(s.Holdings[0].Error):
+						return fmt.Errorf("reason = %q, want it to match %q", s.Holdings[0].Error, tc.reason)
 					}
-					return err
+					return nil
 				})
 				if tc.repair != nil {
 					tc.repair(t, c)
@@ -201,7 +222,7 @@ func TestOtherMemberStoresWhatClusterBelowRefuses(t *testing.T) {
 		kubotest.Eventually(t, daemontest.Timeout, "the second pin exceeds the quota", func() error {
 			s, err := above.Status(t.Context(), daemontest.SimulatedCID(2), false)
 			if err == nil && (s.Holdings[0].Status != pinset.StatusRefused || !strings.Contains(s.Holdings[0].Error, "cluster base: the quota of 1 GB for top is used up (remove something")) {
-				err = fmt.Errorf("%+v", s.Holdings)
+				err = fmt.Errorf("holdings = %+v, want a refusal because of the quota", s.Holdings)
 			}
 			return err
 		})

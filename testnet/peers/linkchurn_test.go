@@ -158,7 +158,7 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 				for s, err := range r.Peers[0].StatusAll(t.Context(), nil, nil) {
 					if err != nil || !s.Stored() {
 						time.Sleep(20 * time.Second) // virtual time costs nothing, but each comparison does
-						return fmt.Errorf("%s: %+v, %w", s.CID, s.Holdings, err)
+						return fmt.Errorf("%s: holdings = %+v, want the pin stored: %w", s.CID, s.Holdings, err)
 					}
 					owners[s.CID] += len(s.Pins)
 				}

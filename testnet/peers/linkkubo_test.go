@@ -144,8 +144,15 @@ func (l *kuboLevels) details(t *testing.T) {
 	for _, r := range []*daemontest.Rig{l.mid, l.base} {
 		owner := map[*daemontest.Rig]string{l.mid: "top-p1", l.base: "middle-p1"}[r]
 		p, _, err := r.Peers[0].PinOf(t.Context(), film, owner)
-		if err != nil || p.Name != "summer film" || p.Metadata["year"] != "1999" || p.Metadata["expires"] != expires.Format(time.RFC3339) {
-			t.Errorf("cluster %s: %+v, %v", r.Name, p, err)
+		switch {
+		case err != nil:
+			t.Errorf("cluster %s: %v", r.Name, err)
+		case p.Name != "summer film":
+			t.Errorf("cluster %s: Name = %q, want summer film", r.Name, p.Name)
+		case p.Metadata["year"] != "1999":
+			t.Errorf("cluster %s: Metadata = %v, want year=1999", r.Name, p.Metadata)
+		case p.Metadata["expires"] != expires.Format(time.RFC3339):
+			t.Errorf("cluster %s: Metadata = %v, want expires=%s", r.Name, p.Metadata, expires.Format(time.RFC3339))
 		}
 		if p, _, err := r.Peers[0].PinOf(t.Context(), poster, owner); err != nil || p.Name != "poster" || p.Mode != pinset.Direct {
 			t.Errorf("cluster %s: %+v, %v", r.Name, p, err)
@@ -193,7 +200,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 	kubotest.Eventually(t, time.Minute, "all members know of the removal", func() error {
 		for _, p := range l.base.Peers {
 			if s, err := p.Status(t.Context(), shared, true); err != nil || len(s.Pins) > 0 {
-				return fmt.Errorf("%+v, %w", s, err)
+				return fmt.Errorf("status = %+v, want no pins: %w", s, err)
 			}
 		}
 		return nil
@@ -215,7 +222,7 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 		defer r.Body.Close()
 		var body bytes.Buffer
 		if _, err := body.ReadFrom(r.Body); err != nil || r.StatusCode != http.StatusOK {
-			t.Errorf("%s: %s %s %v", command, r.Status, &body, err)
+			t.Errorf("%s answers %s %s, %v; want 200", command, r.Status, &body, err)
 		}
 		return body.String()
 	}
@@ -245,7 +252,7 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 	kubotest.Eventually(t, time.Minute, "both are unpinned without an error", func() error {
 		for _, k := range []cid.Cid{a, b} {
 			if s, err := l.above.Status(t.Context(), k, true); err != nil || len(s.Holdings) != 1 || s.Holdings[0].Status != pinset.StatusUnpinned {
-				return fmt.Errorf("%+v, %w", s, err)
+				return fmt.Errorf("status = %+v, want one unpinned holding: %w", s, err)
 			}
 		}
 		return nil
@@ -260,8 +267,18 @@ func (l *kuboLevels) missingData(t *testing.T) {
 	const want = "cluster middle: 0 of 1 copies: p1: cluster base: 0 of 2 copies: "
 	kubotest.Eventually(t, time.Minute, "the reason arrives on top", func() error {
 		s, err := l.above.Status(t.Context(), k, false)
-		if err != nil || s.Copies > 0 || len(s.Holdings) != 1 || !strings.Contains(s.Holdings[0].Error, want) || !strings.Contains(s.Holdings[0].Error, "no provider found") {
-			return fmt.Errorf("%+v, %w", s, err)
+		switch {
+		case err != nil:
+			return err
+		case s.Copies > 0:
+			return fmt.Errorf("copies = %d, want 0", s.Copies)
+		case len(s.Holdings) != 1:
+			return fmt.Errorf("holdings = %+v, want one", s.Holdings)
+		}
+		for _, part := range []string{want, "no provider found"} {
+			if !strings.Contains(s.Holdings[0].Error, part) {
+				return fmt.Errorf("reason = %q, want %q in it", s.Holdings[0].Error, part)
+			}
 		}
 		return nil
 	})
@@ -284,7 +301,7 @@ func (l *kuboLevels) lostData(t *testing.T) {
 				met = met || c.CID == k.String() && c.Met
 			}
 			if met != want {
-				return fmt.Errorf("%+v", a.Tests)
+				return fmt.Errorf("met = %v, want %v: %+v", met, want, a.Tests)
 			}
 			return nil
 		})

@@ -83,8 +83,8 @@ func TestListFromAddToRestore(t *testing.T) {
 		a, b := r.Peers[0], r.Peers[1]
 
 		total := add(t, a, "1", fmt.Sprintf("%s one\n%[1]s\noops\n%s gone\n%s\n", one, dead, huge))
-		if total.Summary() != "3 addresses added, 1 was there already, 1 left out" {
-			t.Errorf("%+v", total)
+		if want := "3 addresses added, 1 was there already, 1 left out"; total.Summary() != want {
+			t.Errorf("Summary = %q, want %q", total.Summary(), want)
 		}
 		r.AwaitPins(3)
 		add(t, b, "", two.String())
@@ -240,8 +240,14 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 		for _, row := range collect(t, client.Stream(t.Context(), a, lists.Show, lists.ShowQuery{ByName: art})) {
 			cids[strings.TrimPrefix(row.Address, "ipfs://"+root+"/")] = row.CID
 		}
-		if len(cids) != 4 || cids["1.png"] == "" || cids["1.png"] != cids["same.png"] || cids["none.png"] != "" {
-			t.Errorf("the report has %v", cids)
+		if len(cids) != 4 {
+			t.Errorf("the report has %v, want 4 rows", cids)
+		}
+		if cids["1.png"] == "" || cids["1.png"] != cids["same.png"] {
+			t.Errorf("the report has %v, want one CID for 1.png and same.png", cids)
+		}
+		if cids["none.png"] != "" {
+			t.Errorf("the report has %v, want no CID for none.png", cids)
 		}
 		if removed := collect(t, client.Stream(t.Context(), a, history.ListRemoved, history.Query{})); len(removed) > 0 {
 			t.Errorf("replaced lookups count as removed: %+v", removed)

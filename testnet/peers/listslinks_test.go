@@ -110,7 +110,7 @@ func TestReadingTriesAPathLiterallyAndThenAsAURL(t *testing.T) {
 
 		for i, name := range []string{"W#5", "W#top", "a%20b"} {
 			if l, err := p.Stat(t.Context(), root+"/"+name); err != nil || int(l.Size) != i+1 {
-				t.Errorf("%s: %+v, %v", name, l, err)
+				t.Errorf("Stat(%q) = %+v, %v; want the size %d", name, l, err, i+1)
 			}
 		}
 	})

@@ -24,7 +24,7 @@ func TestLostStateUnpinsNothing(t *testing.T) {
 		r.End(alice)
 		states, err := filepath.Glob(filepath.Join(string(bob.Dir), "clusters", "*", "state"))
 		if err != nil || len(states) != 1 {
-			t.Fatal(states, err)
+			t.Fatalf("state folders = %q, %v; want one", states, err)
 		}
 		if err := os.RemoveAll(states[0]); err != nil {
 			t.Fatal(err)

@@ -64,7 +64,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 		}
 		for _, e := range h {
 			if e.Code == "state-fork" || e.Code == "not-a-member" {
-				t.Errorf("%s: %+v", x.Dir, e)
+				t.Errorf("%s has the unexpected finding %+v", x.Dir, e)
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		if joined, err := p.Join(t.Context(), r.Invite(), map[string]string{"name": "robert", "give": "5GB", "region": "fr"}); err != nil || joined.Known {
-			t.Fatal(joined, err)
+			t.Fatalf("Join = %+v, %v; want a cluster that is not known yet", joined, err)
 		}
 		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
@@ -54,8 +54,21 @@ func TestJoinOnRunningDaemonReplacesEmptyCluster(t *testing.T) {
 		r.Start(p)
 		daemontest.AwaitMembers(t, r.Peers[0], 2)
 		now, err := p.Self(t.Context())
-		if err != nil || now.Name != "robert" || now.Lent != 5e9 || now.Region != "fr" || now.ClusterID == old.ClusterID {
-			t.Errorf("after joining: %+v, %v", now, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if now.Name != "robert" {
+			t.Errorf("after joining: Name = %q, want robert", now.Name)
+		}
+		if now.Lent != 5e9 {
+			t.Errorf("after joining: Lent = %d, want 5e9", now.Lent)
+		}
+		if now.Region != "fr" {
+			t.Errorf("after joining: Region = %q, want fr", now.Region)
+		}
+		if now.ClusterID == old.ClusterID {
+			t.Errorf("after joining: ClusterID is still %s", now.ClusterID)
 		}
 
 		aside, err := filepath.Glob(filepath.Join(string(p.Dir), "clusters", old.ClusterID+".*"))
@@ -96,8 +109,13 @@ func TestJoinKeepsClusterThatHasPins(t *testing.T) {
 
 		own := p.Dir.Clusters()[0]
 		added := func(when string, joined api.Joined, err error, clusters int) {
-			if all := p.Dir.Clusters(); err != nil || !joined.Added || len(all) != clusters || !reflect.DeepEqual(all[0], own) {
-				t.Errorf("%s: %+v, %v, and the clusters are %+v; want a further one", when, joined, err, all)
+			switch all := p.Dir.Clusters(); {
+			case err != nil || !joined.Added:
+				t.Errorf("%s: Join = %+v, %v; want a further cluster", when, joined, err)
+			case len(all) != clusters:
+				t.Errorf("%s: clusters = %+v, want %d", when, all, clusters)
+			case !reflect.DeepEqual(all[0], own):
+				t.Errorf("%s: first cluster = %+v, want %+v", when, all[0], own)
 			}
 		}
 
@@ -148,7 +166,7 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 			return i.String()
 		}
 		if joined, err := p.Join(t.Context(), moved(1234), nil); err != nil || !joined.Known || !strings.Contains(book(), "/tcp/1234") {
-			t.Fatal(joined, err)
+			t.Fatalf("Join = %+v, %v; want a known cluster, and port 1234 in the address book", joined, err)
 		}
 		if err := <-p.Done; !errors.Is(err, daemon.ErrRestart) {
 			t.Fatalf("the daemon ended with %v, want ErrRestart", err)
@@ -156,7 +174,7 @@ func TestInviteToOwnClusterUpdatesAddresses(t *testing.T) {
 
 		joined, err := daemon.Join(t.Context(), p.Options(), moved(4321))
 		if err != nil || !joined.Known {
-			t.Fatalf("%+v, %v", joined, err)
+			t.Fatalf("Join = %+v, %v; want a known cluster", joined, err)
 		}
 		if now := book(); !strings.Contains(now, "/tcp/4321") {
 			t.Errorf("addresses %s", now)
@@ -295,10 +313,10 @@ func awaitReport(t *testing.T, at *daemontest.Peer, id peer.ID) {
 		}
 		i := slices.IndexFunc(a.Members, func(m audit.AuditedPeer) bool { return m.Peer == id })
 		if i < 0 || a.Members[i].Promised == 0 {
-			return fmt.Errorf("%+v", a.Members)
+			return fmt.Errorf("members = %+v, want a promise from %s", a.Members, id)
 		}
 		if c := a.Members[i].Contradictions; len(c) > 0 {
-			t.Fatalf("%+v", c)
+			t.Fatalf("Contradictions = %+v, want none", c)
 		}
 		return nil
 	})

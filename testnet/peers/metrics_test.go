@@ -113,6 +113,6 @@ func TestMonitoringPage(t *testing.T) {
 func TestAlertRules(t *testing.T) {
 	promtool := tiertest.Program(t, "promtool")
 	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("promtool fails: %v\n%s", err, out)
 	}
 }

@@ -120,7 +120,7 @@ func TestMirrorGetsAllPartsOfWhatAMemberAddsAgain(t *testing.T) {
 					return fmt.Errorf("no split pin: %v", err)
 				}
 				if len(s.Split.Members) != want || slices.ContainsFunc(s.Split.Members, func(m pinset.SplitShare) bool { return m.Held < s.Split.Bytes }) {
-					return fmt.Errorf("%+v", s.Split)
+					return fmt.Errorf("split = %+v, want %d members that hold all bytes", s.Split, want)
 				}
 				return nil
 			})

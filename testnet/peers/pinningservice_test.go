@@ -32,7 +32,7 @@ func call(t *testing.T, p *daemontest.Peer, request, body string) (out answer) {
 	defer resp.Body.Close()
 	raw := daemontest.Must(io.ReadAll(resp.Body))
 	if resp.StatusCode >= 300 || len(raw) > 0 && json.Unmarshal(raw, &out) != nil {
-		t.Fatalf("%s: %d %s", request, resp.StatusCode, raw)
+		t.Fatalf("%s answers %d %s, want success with JSON or no body", request, resp.StatusCode, raw)
 	}
 	return out
 }

@@ -45,9 +45,19 @@ func TestPlanComesTrue(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := unequal(t, 60)
 		o, err := client.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
-		if err != nil || o.Pins != 60 || o.Moved.Copies == 0 || o.Moved.Bytes == 0 || o.Short.After != 0 {
-			t.Fatalf("%+v, %v", o, err)
+		if err != nil {
+			t.Fatal(err)
 		}
+		if o.Pins != 60 {
+			t.Fatalf("Pins = %d, want 60", o.Pins)
+		}
+		if o.Moved.Copies == 0 || o.Moved.Bytes == 0 {
+			t.Fatalf("Moved = %+v, want some copies and bytes", o.Moved)
+		}
+		if o.Short.After != 0 {
+			t.Fatalf("Short.After = %d, want 0", o.Short.After)
+		}
+
 		if _, err := r.Peers[3].Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +100,7 @@ func TestExplainAndBalance(t *testing.T) {
 		r := unequal(t, 40)
 		e, err := client.Call(t.Context(), r.Peers[1], plan.Explain, api.ByCID{CID: daemontest.SimulatedCID(7)})
 		if err != nil || len(e.Pins) != 1 {
-			t.Fatalf("%+v, %v", e, err)
+			t.Fatalf("Explain = %+v, %v; want one pin", e, err)
 		}
 
 		_, holders, err := r.Peers[0].PinOf(t.Context(), daemontest.SimulatedCID(7), "")
@@ -99,14 +109,27 @@ func TestExplainAndBalance(t *testing.T) {
 		}
 
 		for i, m := range e.Pins[0].Members {
-			if is := slices.Contains(holders, m.Peer); is != (i < len(holders)) || is && (m.Role != "required" && m.Role != "extra") {
-				t.Errorf("row %d is %+v, the holders are %v", i, m, holders)
+			isHolder := slices.Contains(holders, m.Peer)
+			if isHolder != (i < len(holders)) {
+				t.Errorf("row %d is %+v, want the holders %v first", i, m, holders)
+			}
+			if isHolder && m.Role != "required" && m.Role != "extra" {
+				t.Errorf("row %d: Role = %q, want required or extra for a holder", i, m.Role)
 			}
 		}
 
 		b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
-		if err != nil || len(b.Members) != 4 || b.Pins != 40 || b.Spread.Mean <= 0 || b.Spread.Most < b.Spread.Mean {
-			t.Errorf("%+v, %v", b, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(b.Members) != 4 {
+			t.Errorf("Members = %+v, want 4", b.Members)
+		}
+		if b.Pins != 40 {
+			t.Errorf("Pins = %d, want 40", b.Pins)
+		}
+		if b.Spread.Mean <= 0 || b.Spread.Most < b.Spread.Mean {
+			t.Errorf("Spread = %+v, want 0 < Mean <= Most", b.Spread)
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, "the members use what is assigned to them", func() error {

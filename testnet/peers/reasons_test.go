@@ -269,7 +269,7 @@ func (s *reasonScene) try(p *daemontest.Peer, args ...string) (output string, co
 func (s *reasonScene) run(p *daemontest.Peer, args ...string) string {
 	out, code := s.try(p, args...)
 	if code != 0 {
-		s.t.Fatalf("%s: %s", args, out)
+		s.t.Fatalf("the command %s fails: %s", args, out)
 	}
 	return out
 }

@@ -63,7 +63,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 				}
 				n++
 				if g.By != self.ID || g.At.IsZero() || !g.RestorableUntil.After(g.At) {
-					t.Fatalf("%+v", g)
+					t.Fatalf("removal = %+v, want one by %s, with a time, that can be restored until later", g, self.ID)
 				}
 			}
 
@@ -286,8 +286,10 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 
 			kubotest.Eventually(t, daemontest.Timeout, "the others are members of one cluster", func() error {
 				for _, p := range r.Peers {
-					if a, err := client.Get(t.Context(), p, members.GetAgreement); p != rival && (err != nil || a.Members != n-1 || a.Agree != n-1) {
-						return fmt.Errorf("%s: %+v, %v", p.Dir, a, err)
+					a, err := client.Get(t.Context(), p, members.GetAgreement)
+					allAgree := err == nil && a.Members == n-1 && a.Agree == n-1
+					if p != rival && !allAgree {
+						return fmt.Errorf("%s: agreement = %+v, %v; want %d members that all agree", p.Dir, a, err, n-1)
 					}
 				}
 				return nil
@@ -315,7 +317,7 @@ func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 	t.Helper()
 	kubotest.Eventually(t, daemontest.Timeout, "the peer obeys the steward", func() error {
 		if s, err := client.Get(t.Context(), p, members.GetSteward); err != nil || s.ID != want.ID(t) {
-			return fmt.Errorf("%+v, %v", s, err)
+			return fmt.Errorf("steward = %+v, %v; want the peer in %s", s, err, want.Dir)
 		}
 		return nil
 	})

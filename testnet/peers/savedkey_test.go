@@ -87,10 +87,17 @@ func TestPageRestoresASavedKey(t *testing.T) {
 			restored := client.New(daemontest.Must(o.Dir.Select("choir")).Socket(), "")
 			kubotest.Eventually(t, time.Minute, "the new computer is the old member", func() error {
 				got, err := restored.Self(t.Context())
-				if err == nil && (got.ID != want.ID || got.Name != want.Name || got.Role != want.Role) {
-					err = fmt.Errorf("it is %s %s with the role %s", got.ID, got.Name, got.Role)
+				switch {
+				case err != nil:
+					return err
+				case got.ID != want.ID:
+					return fmt.Errorf("ID = %v, want %v", got.ID, want.ID)
+				case got.Name != want.Name:
+					return fmt.Errorf("name = %q, want %q", got.Name, want.Name)
+				case got.Role != want.Role:
+					return fmt.Errorf("role = %v, want %v", got.Role, want.Role)
 				}
-				return err
+				return nil
 			})
 			if isInUse && daemontest.Must(own.Self(t.Context())).ID != before {
 				t.Error("the first cluster has lost its key")

@@ -82,7 +82,7 @@ func (s *sharedKubo) pin(cluster int, it *sharedItem, upload bool) error {
 	kubotest.Eventually(s.t, time.Minute, "the item is pinned", func() error {
 		status, err := p.Status(ctx, it.cid, true)
 		if err == nil && !slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned }) {
-			err = fmt.Errorf("%+v", status.Holdings)
+			err = fmt.Errorf("holdings = %+v, want a pinned one", status.Holdings)
 		}
 		return err
 	})
@@ -200,7 +200,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 	kubotest.Eventually(t, time.Minute, "the first member needs to keep nothing", func() error {
 		result, err := first.Peers[0].PreviewLeave(t.Context())
 		if err == nil && result.Needed.Copies > 0 {
-			err = fmt.Errorf("%+v", result)
+			err = fmt.Errorf("preview = %+v, want no needed copies", result)
 		}
 		return err
 	})

@@ -124,7 +124,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 			return nil
 		})
 		if short.Short != 1 {
-			t.Errorf("%+v", short)
+			t.Errorf("Short = %d, want 1: %+v", short.Short, short)
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, "the list of pins with too few copies shows it, too", func() error {
@@ -145,7 +145,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		kubotest.Eventually(t, daemontest.Timeout, "with more space, the pin is held", func() error {
 			s, err := alice.Status(t.Context(), short.CID, false)
 			if err == nil && s.Copies != 1 {
-				err = fmt.Errorf("%+v", s)
+				err = fmt.Errorf("copies = %d, want 1: %+v", s.Copies, s)
 			}
 			return err
 		})

@@ -59,13 +59,29 @@ func TestExportAndImport(t *testing.T) {
 		}
 
 		part := lines[:len(lines)/2] // ends in the middle of a line
-		if got := fresh.ImportState(t, part, pinset.ImportOptions{}); got.Bad != 1 && got.Bad != 2 || got.Signed || got.Added == 0 {
-			t.Errorf("half of it: %+v", got)
+		half := fresh.ImportState(t, part, pinset.ImportOptions{})
+		if half.Bad != 1 && half.Bad != 2 {
+			t.Errorf("half of it: Bad = %d, want 1 or 2", half.Bad)
+		}
+		if half.Signed {
+			t.Error("half of it: Signed = true, want false")
+		}
+		if half.Added == 0 {
+			t.Error("half of it: Added = 0, want more")
 		}
 
 		got := fresh.ImportState(t, lines, pinset.ImportOptions{})
-		if got.Added+got.Same != pins || got.Same == 0 || got.Added == 0 || got.Bad != 0 || !got.Signed || got.Member {
-			t.Errorf("the rest: %+v", got)
+		if got.Added+got.Same != pins || got.Same == 0 || got.Added == 0 {
+			t.Errorf("the rest: Added = %d, Same = %d; want some of each, and %d together", got.Added, got.Same, pins)
+		}
+		if got.Bad != 0 {
+			t.Errorf("the rest: Bad = %d, want 0", got.Bad)
+		}
+		if !got.Signed {
+			t.Error("the rest: Signed = false, want true")
+		}
+		if got.Member {
+			t.Error("the rest: Member = true, want false")
 		}
 
 		want.DryRun, want.Added, want.Same = false, 0, pins
@@ -112,8 +128,11 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	want := pinset.Import{Lines: 6, Added: 4, Expired: 1, Dropped: 1, Bad: 1, Source: "ipfs-cluster"}
 	bad := got.BadLines
 	got.BadLines = nil
-	if diff := cmp.Diff(want, got); diff != "" || len(bad) != 1 || bad[0].Line != 5 || !strings.Contains(bad[0].Error, "clusterdag-pin") {
-		t.Errorf("(-want +got)\n%s\n%+v", diff, bad)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("import (-want +got):\n%s", diff)
+	}
+	if len(bad) != 1 || bad[0].Line != 5 || !strings.Contains(bad[0].Error, "clusterdag-pin") {
+		t.Errorf("BadLines = %+v, want only line 5, because it is a clusterdag-pin", bad)
 	}
 
 	var have []string

@@ -64,14 +64,14 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		}
 		for g, err := range client.Stream(t.Context(), admin, history.ListRemoved, history.Query{}) {
 			if err != nil || len(g.Holders) != 3 || time.Until(g.DataUntil) < 6*24*time.Hour {
-				t.Fatalf("%+v, %v", g, err)
+				t.Fatalf("removal = %+v, %v; want 3 holders that keep the data for at least 6 days", g, err)
 			}
 		}
 
 		alarm := healthtest.Await(t, "mass-removal", healthOf(t, admin.Client))
 		mass, err := client.Get(t.Context(), admin, history.ListMassRemovals)
 		if err != nil || len(mass) != 1 {
-			t.Fatalf("%+v, %v", mass, err)
+			t.Fatalf("mass removals = %+v, %v; want one", mass, err)
 		}
 
 		for range client.Stream(t.Context(), admin, history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
@@ -235,8 +235,15 @@ func TestWeakeningPinsCanBeUndone(t *testing.T) {
 				}
 
 				f := daemontest.Finding(t, admin, history.MassRemovalCode)
-				if n := r.NodePins(); n != 3*pins || f == nil || !strings.Contains(f.Title, tc.title) || !strings.Contains(f.Advice, self.ID.String()) {
-					t.Fatalf("%d copies are left; %+v", n, f)
+				switch n := r.NodePins(); {
+				case n != 3*pins:
+					t.Fatalf("%d copies are left, want %d", n, 3*pins)
+				case f == nil:
+					t.Fatal("the admin has no finding about the mass removal")
+				case !strings.Contains(f.Title, tc.title):
+					t.Fatalf("Title = %q, want %q in it", f.Title, tc.title)
+				case !strings.Contains(f.Advice, self.ID.String()):
+					t.Fatalf("Advice = %q, want %s in it", f.Advice, self.ID)
 				}
 
 				back := restoreBy(t, admin, self.ID)

@@ -237,7 +237,7 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 			kubotest.Eventually(t, daemontest.Timeout, "the parts have their copies", func() error {
 				s, err := a.Peers[0].Status(t.Context(), root, false)
 				if err == nil && (s.Split == nil || s.Split.Copies < 2) {
-					err = fmt.Errorf("%+v", s.Split)
+					err = fmt.Errorf("split = %+v, want at least 2 copies", s.Split)
 				}
 				return err
 			})
@@ -318,7 +318,7 @@ func TestVolunteerGetsANewItemFourDaysAfterTheStewardHasDied(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			s, err := v.Status(t.Context(), daemontest.SimulatedCID(1), true)
 			if err == nil && s.Copies == 0 {
-				err = fmt.Errorf("%+v", archiveAt(t, v))
+				err = fmt.Errorf("the volunteer has no copy: %+v", archiveAt(t, v))
 			}
 			return err
 		})

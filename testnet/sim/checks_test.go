@@ -31,8 +31,9 @@ func (p *simulation) finish(ctx context.Context) error {
 
 	members := 0
 	for _, o := range p.peers {
-		if o.Removed || (o.Bootstrap == nil && o.Number > 0 && !o.Running()) {
-			continue // removed, or never joined
+		neverJoined := o.Bootstrap == nil && o.Number > 0 && !o.Running()
+		if o.Removed || neverJoined {
+			continue
 		}
 		members++
 		if err := p.restart(ctx, o); err != nil {

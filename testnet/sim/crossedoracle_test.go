@@ -221,10 +221,13 @@ func (x *crossing) wrongCounts() (tooHigh, tooLow string) {
 			has, lacks := truth.copies(existing), x.lacks && k == x.data.Root
 			cannotSearch := x.areFull && said.copiesOfRest >= crossedCopies
 			text := fmt.Sprintf("count: the %s of %s says %+v; what exists has %d copies, and holes: %v", where, c, said, has, lacks)
+			hidesHoles := lacks && (said.copies > 0 || said.safe)
+			isExcused := lacks && (said.partial || cannotSearch)
+			isWronglySafe := said.safe && has < crossedCopies
 			switch {
-			case max(said.copies, said.copiesOfRest) > has, lacks && (said.copies > 0 || said.safe), said.safe && has < crossedCopies:
+			case max(said.copies, said.copiesOfRest) > has, hidesHoles, isWronglySafe:
 				tooHigh = text
-			case !said.safe && !(lacks && (said.partial || cannotSearch)):
+			case !said.safe && !isExcused:
 				tooLow = text
 			}
 		}

@@ -66,7 +66,8 @@ type truth struct {
 // firstDate returns when the first item will go, without the older versions.
 func (t truth) firstDate() (first time.Time) {
 	for _, it := range t.items {
-		if !it.isOlder && !it.until.IsZero() && (first.IsZero() || it.until.Before(first)) {
+		goesSooner := !it.until.IsZero() && (first.IsZero() || it.until.Before(first))
+		if !it.isOlder && goesSooner {
 			first = it.until
 		}
 	}
@@ -114,7 +115,10 @@ func (x *crossing) truthFor(c *computer) truth {
 		isDropped = isDropped || s.isDropped
 	}
 
-	mustAct := x.cannotSave != nil && (c == x.cannotSave || c == x.steward() && !x.diskIsFull)
+	mustAct := false
+	if x.cannotSave != nil {
+		mustAct = c == x.cannotSave || c == x.steward() && !x.diskIsFull
+	}
 	isPending := x.diskIsFull && c == x.steward() // its owner has a day to mend it
 	isInDanger := states["lost"] > 0 || states["no_copy_online"] > 0 && x.isLong
 	t.lacksSource = x.data.Way.Name == "followed" && x.wanted != nil && !slices.Contains(slices.Concat(x.living, x.asleep), x.author)
@@ -122,7 +126,8 @@ func (x *crossing) truthFor(c *computer) truth {
 	t.verdicts = verdictsFor(states, isInDanger, mustAct || t.lacksSource, isPending, hasNote)
 	t.isSpaceShort = x.isSpaceShort
 	t.mustNotify = mustAct || isInDanger
-	t.mayNotify = t.mustNotify || states["short_of_copies"] > 0 || x.isAlarming || t.lacksSource
+	hasLesserTrouble := states["short_of_copies"] > 0 || x.isAlarming || t.lacksSource
+	t.mayNotify = t.mustNotify || hasLesserTrouble
 	return t
 }
 

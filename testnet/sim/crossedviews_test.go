@@ -447,7 +447,8 @@ func (in *inspection) checkOverview(o shownOverview, listed []shownItem) {
 
 	first := in.truth.firstDate()
 	for _, it := range listed { // the truth does not know the published list, which ends soon after publishing has stopped
-		if it.Pin.Name == "published state" && !it.Until.IsZero() && (first.IsZero() || it.Until.Before(first)) {
+		goesSooner := !it.Until.IsZero() && (first.IsZero() || it.Until.Before(first))
+		if it.Pin.Name == "published state" && goesSooner {
 			first = it.Until
 		}
 	}
@@ -479,8 +480,11 @@ func (in *inspection) checkHealth(h shownHealth, verdict string) {
 
 	for path, succeeds := range map[string]bool{"/health?strict=true": isHealthy, "/health?ready=true": in.truth.canWork} {
 		status, _ := in.c.get(path)
-		if succeeds && status/100 != 2 || !succeeds && status != http.StatusServiceUnavailable {
-			in.complain(path, "answers %d with the verdict %q", status, verdict)
+		if succeeds && status/100 != 2 {
+			in.complain(path, "answers %d with the verdict %q, want success", status, verdict)
+		}
+		if !succeeds && status != http.StatusServiceUnavailable {
+			in.complain(path, "answers %d with the verdict %q, want 503", status, verdict)
 		}
 	}
 }
@@ -491,7 +495,8 @@ func (in *inspection) checkPage(o shownOverview) {
 	p := in.c.page()
 	isEmptied := o.Title == "The cluster is empty" && p.heading == "All items were removed" // the page offers to undo that
 	namesSource := o.Title == "A source needs your attention"                               // the page says which
-	if p.verdict != o.Verdict || o.Title == "" || !strings.Contains(p.heading, o.Title) && !isEmptied && !namesSource {
+	headingFits := strings.Contains(p.heading, o.Title) || isEmptied || namesSource
+	if p.verdict != o.Verdict || o.Title == "" || !headingFits {
 		in.complain("the page", "says %q with the verdict %q, but /overview says %q with %q", p.heading, p.verdict, o.Title, o.Verdict)
 	}
 
@@ -503,7 +508,8 @@ func (in *inspection) checkPage(o shownOverview) {
 	for _, state := range statesWorstFirst {
 		isNamed := strings.Contains(p.heading, " "+strings.ReplaceAll(state, "_", " "))
 		isAboutTheRest := state == "safe" && o.Verdict == "noted" // as in "all that has arrived is safe"
-		if isNamed && o.Counts[state] == 0 && o.State != state && !isAboutTheRest {
+		occurs := o.Counts[state] != 0 || o.State == state
+		if isNamed && !occurs && !isAboutTheRest {
 			in.complain("the page", "says %q, but /overview counts %v", p.heading, o.Counts)
 		}
 	}

@@ -295,7 +295,9 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 	for _, c := range w.computers[:len(w.members)] {
 		needed, spare := c.used()+c.incomplete(all), ""
 		for _, f := range w.order { // the peer can also count pins from before a restore, and what is left of lost copies
-			if c.unknown[f.cid] && c.node.Holds(f.cid) || c.lost[f.cid] && !c.node.Holds(f.cid) {
+			isFromBefore := c.unknown[f.cid] && c.node.Holds(f.cid)
+			isStillLost := c.lost[f.cid] && !c.node.Holds(f.cid)
+			if isFromBefore || isStillLost {
 				needed += f.size
 			}
 		}
@@ -309,7 +311,8 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 
 		for _, s := range all {
 			f, n := w.files[s.CID], copies[s.CID]
-			if n > 0 && n < s.Want.Min && !c.node.Holds(s.CID) && needed+f.size <= c.lent {
+			isShort := n > 0 && n < s.Want.Min
+			if isShort && !c.node.Holds(s.CID) && needed+f.size <= c.lent {
 				short = append(short, fmt.Sprintf("%s (%d bytes) has %d of %d copies, but %s needs only %d of its %d bytes; %s", f.name, f.size, n, s.Want.Min, c, needed, c.lent, describe(s)+spare))
 			}
 		}

@@ -154,7 +154,8 @@ func (c *computer) checkRemnants(before map[string]uint64) {
 	after, keepers := c.keptBlocks(), c.w.keepers()
 	for _, h := range c.w.holey {
 		for hash := range h.blocks {
-			if h.pinned && before[hash] > 0 && after[hash] == 0 && keepers[hash] < holeyCopies {
+			isGivenUp := before[hash] > 0 && after[hash] == 0
+			if h.pinned && isGivenUp && keepers[hash] < holeyCopies {
 				c.w.fail("remnant: %s gives up a block of %s that only %d others keep", c, h.name, keepers[hash])
 				break
 			}

@@ -67,7 +67,10 @@ func (w *world) copiesOf(f *file, orLost bool) int {
 	for _, m := range w.members {
 		has := map[string]bool{}
 		for _, other := range w.order {
-			if (other.part || other.splitPin != nil) && (orLost && m.lost[other.cid] || w.holds(m, other)) {
+			if !other.part && other.splitPin == nil {
+				continue
+			}
+			if orLost && m.lost[other.cid] || w.holds(m, other) {
 				for hash := range other.blocks {
 					has[hash] = true
 				}
@@ -104,10 +107,11 @@ func (c *computer) checkReplacedByParts(f *file, p pinset.Pin) {
 // its copies. After a removal, a member can have deleted parts before c hears of it. w.mu must be held.
 func (c *computer) checkReadable(s pinset.Summary) {
 	f := c.w.files[pinset.V1(s.CID)]
+	claimsCopies := s.Copies != 0 && s.Short <= 0
 	switch {
 	case f == nil && s.Copies > 0:
 		c.w.fail("count: %s counts %d copies of an unfinished add", c, s.Copies)
-	case f == nil || s.Copies == 0 || s.Short > 0 || c.w.leftTheTrash(f):
+	case f == nil || !claimsCopies || c.w.leftTheTrash(f):
 	case c.w.copiesOf(f, true) == 0:
 		c.w.fail("readable: %s counts %d copies of %s, but no member has one of its blocks", c, s.Copies, f.name)
 	}
@@ -136,7 +140,11 @@ func (w *world) lostSplitPins(all []pinset.Summary) (lost []string) {
 	defer w.mu.Unlock()
 	for _, s := range all {
 		f := w.files[pinset.V1(s.CID)]
-		if f != nil && f.splitPin != nil && f.splitPin.acknowledged && !f.splitPin.damaged && !w.leftTheTrash(f) && w.copiesOf(f, false) == 0 {
+		if f == nil || f.splitPin == nil {
+			continue
+		}
+		mustExist := f.splitPin.acknowledged && !f.splitPin.damaged && !w.leftTheTrash(f)
+		if mustExist && w.copiesOf(f, false) == 0 {
 			lost = append(lost, fmt.Sprintf("%s is pinned, but no member has one of its blocks; %s", f.name, describe(s)))
 		}
 	}
@@ -150,7 +158,8 @@ func (w *world) expectSafe(f *file) {
 	for _, c := range w.computers {
 		for c.api != nil {
 			s, err := c.api.Status(w.t.Context(), f.cid, false)
-			if err == nil && s.Split != nil && s.Split.Complete && s.Split.Short == 0 {
+			isComplete := err == nil && s.Split != nil && s.Split.Complete
+			if isComplete && s.Split.Short == 0 {
 				w.mu.Lock()
 				if n := w.copiesOf(f, false); n < plainCopies(s.Pins[0]) {
 					w.fail("readable: %s says that %s has its copies, but a block of it has %d", c, f.name, n)

@@ -303,7 +303,7 @@ func (c *computer) shutDown() {
 	}
 	c.api.Close()
 	if err := c.stop(); err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, daemon.ErrRestart) {
-		c.w.t.Errorf("%s: %v", c, err)
+		c.w.t.Errorf("stop %s: %v", c, err)
 	}
 
 	c.node.Stop()

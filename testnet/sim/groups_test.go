@@ -196,7 +196,7 @@ func (w *world) awaitMembers(at []*computer) {
 	w.await(func() error {
 		for _, c := range at {
 			if a, err := client.Get(w.t.Context(), c.api, members.GetAgreement); err != nil || a.Members != len(at) || a.Agree != len(at) {
-				return fmt.Errorf("%s: %+v, %v", c, a, err)
+				return fmt.Errorf("%s: agreement = %+v, %v; want %d members that all agree", c, a, err, len(at))
 			}
 		}
 		return nil

@@ -101,7 +101,10 @@ func (o *oracle) check(have map[string]bool) error {
 		}
 	}
 	for key := range o.writes {
-		if v := o.verdict(key); (v == pinned && !have[key]) || (v == gone && have[key]) {
+		v := o.verdict(key)
+		isLost := v == pinned && !have[key]
+		isBack := v == gone && have[key]
+		if isLost || isBack {
 			return fmt.Errorf("%s must be %s, but exists: %v; %s", key, v, have[key], o.writesOf(key))
 		}
 	}

@@ -61,7 +61,8 @@ func (n *Network) latencyOf(p *simnet.Packet) time.Duration {
 	defer n.mu.Unlock()
 	l := link{hostNumber(p.From), hostNumber(p.To)}
 	fault := n.faults[l]
-	if n.cut[l] || n.isolated[l.from] || n.isolated[l.to] || n.random.IntN(100) < fault.Loss {
+	isCut := n.cut[l] || n.isolated[l.from] || n.isolated[l.to]
+	if isCut || n.random.IntN(100) < fault.Loss {
 		return dropped
 	}
 	return n.latency + fault.Delay

@@ -11,6 +11,13 @@ type element struct {
 	value    []byte
 }
 
+func (e element) beats(other element) bool {
+	if e.priority != other.priority {
+		return e.priority > other.priority
+	}
+	return bytes.Compare(e.value, other.value) > 0
+}
+
 // replay computes the values of all keys from the deltas, independently of go-ds-crdt. An
 // element counts unless a tombstone names it. Of several elements, the one with the highest
 // priority wins, and then the one with the greatest value.
@@ -34,7 +41,7 @@ func (h history) replay() map[string][]byte {
 	for key, elements := range live {
 		var best *element
 		for id, e := range elements {
-			if !dead[key+" "+id] && (best == nil || e.priority > best.priority || (e.priority == best.priority && bytes.Compare(e.value, best.value) > 0)) {
+			if !dead[key+" "+id] && (best == nil || e.beats(*best)) {
 				best = &e
 			}
 		}

@@ -168,7 +168,8 @@ func stores(g generator, s Scenario) []string {
 	}
 
 	for _, step := range s.Steps {
-		again := step.Do == Crash || step.Do == CrashDuringWrites || (step.Do == Join && goes[step.Sponsor])
+		crashes := step.Do == Crash || step.Do == CrashDuringWrites
+		again := crashes || (step.Do == Join && goes[step.Sponsor])
 		if again && out[step.Peer] == "memory" {
 			out[step.Peer] = []string{"badger", "pebble"}[g.IntN(2)]
 		}
@@ -187,6 +188,7 @@ func (g generator) step(up []bool, joined, keys int) Step {
 	running, down := filter(up[:joined], true), filter(up[:joined], false)
 	down = slices.DeleteFunc(down, func(i int) bool { return i == g.out })
 	s.Peer = running[g.IntN(len(running))]
+	mayGo := g.out < 0 && s.Peer > 0 && len(running) > 3
 	switch n := g.IntN(110); {
 	case n < 30:
 		s.Do = Pin
@@ -209,7 +211,7 @@ func (g generator) step(up []bool, joined, keys int) Step {
 	case n < 98 && len(down) > 0:
 		s.Do, s.Peer = Restart, down[g.IntN(len(down))]
 		up[s.Peer] = true
-	case n < 101 && g.out < 0 && s.Peer > 0 && len(running) > 3:
+	case n < 101 && mayGo:
 		s.Do = []Action{Remove, Leave, RemoveButKeepRunning}[g.IntN(3)]
 		if !up[0] {
 			s.Do = Leave

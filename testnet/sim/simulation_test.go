@@ -140,7 +140,10 @@ func (p *simulation) do(ctx context.Context, s Step) error {
 // removalKnown reports whether another peer knows that o was removed.
 func (p *simulation) removalKnown(o *Peer) bool {
 	return slices.ContainsFunc(p.peers, func(other *Peer) bool {
-		return other != o && other.Running() && other.State.Authority().EverMember(o.Key.ID()) && !other.State.Authority().IsMember(o.Key.ID())
+		if other == o || !other.Running() {
+			return false
+		}
+		return other.State.Authority().EverMember(o.Key.ID()) && !other.State.Authority().IsMember(o.Key.ID())
 	})
 }
 

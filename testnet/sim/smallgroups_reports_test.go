@@ -70,8 +70,13 @@ func TestOnlyTheStewardSignsReports(t *testing.T) {
 				if got, err := audit.Verify(forged, nil, steward.id); err != nil || len(got.Faults) == 0 {
 					w.t.Errorf("an auditor finds no fault in the founder's report: %v", err)
 				}
-				if got, err := audit.Verify(forged, nil, ""); err != nil || got.Valid || got.ValidIfSteward == nil || got.ValidIfSteward.ID != founder.id {
-					w.t.Errorf("an auditor who does not know the steward: %+v, %v", got, err)
+				switch got, err := audit.Verify(forged, nil, ""); {
+				case err != nil:
+					w.t.Errorf("an auditor who does not know the steward: %v", err)
+				case got.Valid:
+					w.t.Error("an auditor who does not know the steward finds the founder's report valid")
+				case got.ValidIfSteward == nil || got.ValidIfSteward.ID != founder.id:
+					w.t.Errorf("ValidIfSteward = %+v, want the founder %s", got.ValidIfSteward, founder.id)
 				}
 			})
 		})

@@ -164,7 +164,7 @@ func (p Peer) Invite() string {
 	p.t.Helper()
 	var made struct{ Invite string }
 	if _, out, errs := p.Run("--json", "invite", "--uses", "0", "--expire-in", "0"); json.Unmarshal([]byte(out), &made) != nil {
-		p.t.Fatalf("%s%s", out, errs)
+		p.t.Fatalf("invite prints no JSON: %s%s", out, errs)
 	}
 	return made.Invite
 }

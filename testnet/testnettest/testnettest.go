@@ -146,7 +146,7 @@ func AwaitStored(t *testing.T, p *testnet.Peer, k cid.Cid) {
 	kubotest.Eventually(t, 30*time.Second, "pinfold has a copy of "+k.String(), func() error {
 		s, err := p.Client.Status(t.Context(), k, false)
 		if err == nil && !s.Stored() {
-			err = fmt.Errorf("%+v", s.Holdings)
+			err = fmt.Errorf("holdings = %+v, want the pin stored", s.Holdings)
 		}
 		return err
 	})

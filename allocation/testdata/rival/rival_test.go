@@ -71,7 +71,7 @@ func turns(b *testing.B, n int) {
 		c := api.NewCid(cid.NewCidV1(cid.Raw, hash("pin", at)))
 		began := time.Now()
 		if all, err := rival.Allocate(context.Background(), c, nil, metrics, nil); err != nil || len(all) != n {
-			b.Fatal(len(all), err)
+			b.Fatalf("Allocate returns %d peers, %v; want %d", len(all), err, n)
 		}
 
 		theirs += time.Since(began)

@@ -31,11 +31,23 @@ func TestRoundTrip(t *testing.T) {
 	} {
 		got, err := open()
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("%s the block: %v", name, err)
 		}
-		if got.CID != b.CID || got.Envelope != b.Envelope || got.Delta.Priority != 9 || len(got.Parents) != 1 ||
-			!bytes.Equal(got.Delta.Elements[0].Value, []byte("v")) {
-			t.Errorf("%s: %+v, want %+v", name, got, b)
+
+		if got.CID != b.CID {
+			t.Errorf("%s: CID = %v, want %v", name, got.CID, b.CID)
+		}
+		if got.Envelope != b.Envelope {
+			t.Errorf("%s: Envelope = %+v, want %+v", name, got.Envelope, b.Envelope)
+		}
+		if got.Delta.Priority != 9 {
+			t.Errorf("%s: Priority = %d, want 9", name, got.Delta.Priority)
+		}
+		if len(got.Parents) != 1 {
+			t.Errorf("%s: Parents = %v, want one", name, got.Parents)
+		}
+		if value := got.Delta.Elements[0].Value; !bytes.Equal(value, []byte("v")) {
+			t.Errorf("%s: Value = %q, want v", name, value)
 		}
 	}
 

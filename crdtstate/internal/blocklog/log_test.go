@@ -140,9 +140,19 @@ func TestLogSurvivesReopening(t *testing.T) {
 			t.Fatalf("block %d is at %d, %v", i, pos, err)
 		}
 		m, err := again.Meta(uint64(i))
-		if err != nil || m.CID != b.CID || m.Height != b.Delta.Priority || m.Seq != b.Seq || len(m.Parents) != len(b.Parents) {
-			t.Fatalf("meta %+v, %v", m, err)
+		switch {
+		case err != nil:
+			t.Fatalf("Meta(%d): %v", i, err)
+		case m.CID != b.CID:
+			t.Fatalf("block %d: CID = %v, want %v", i, m.CID, b.CID)
+		case m.Height != b.Delta.Priority:
+			t.Fatalf("block %d: Height = %v, want %v", i, m.Height, b.Delta.Priority)
+		case m.Seq != b.Seq:
+			t.Fatalf("block %d: Seq = %v, want %v", i, m.Seq, b.Seq)
+		case len(m.Parents) != len(b.Parents):
+			t.Fatalf("block %d has %d parents, want %d", i, len(m.Parents), len(b.Parents))
 		}
+
 		raw, err := again.Raw(uint64(i))
 		if err != nil || string(raw) != string(b.Raw) {
 			t.Fatalf("block %d: %v", i, err)

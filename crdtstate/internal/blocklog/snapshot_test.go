@@ -73,10 +73,19 @@ func checkMetas(t *testing.T, db store.DB, want []Meta) {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(w.CID.String(), m.CID.String()); diff != "" {
-			t.Fatal(diff)
+			t.Fatalf("block %d: CID (-want +got):\n%s", pos, diff)
 		}
-		if m.Height != w.Height || m.Seq != w.Seq || m.Set != w.Set || m.Author != w.Author || len(m.Parents) != 0 {
-			t.Fatalf("block %d: %+v, want %+v", pos, m, w)
+		switch {
+		case m.Height != w.Height:
+			t.Fatalf("block %d: Height = %v, want %v", pos, m.Height, w.Height)
+		case m.Seq != w.Seq:
+			t.Fatalf("block %d: Seq = %v, want %v", pos, m.Seq, w.Seq)
+		case m.Set != w.Set:
+			t.Fatalf("block %d: Set = %v, want %v", pos, m.Set, w.Set)
+		case m.Author != w.Author:
+			t.Fatalf("block %d: Author = %v, want %v", pos, m.Author, w.Author)
+		case len(m.Parents) != 0:
+			t.Fatalf("block %d: Parents = %v, want none", pos, m.Parents)
 		}
 		if got, err := r.Position(w.CID); got != int64(pos) || err != nil {
 			t.Fatalf("block %d is at %d, %v", pos, got, err)

@@ -204,9 +204,21 @@ func TestAcksOfTwoEpochsAreKept(t *testing.T) {
 			b.AddAck(a)
 		}
 
-		if len(b.All()) != 2 || !acknowledged(&b, 2, 3) || !acknowledged(&b, 3, 5) || acknowledged(&b, 2, 2) || acknowledged(&b, 1, 1) || len(b.Conflicts()) != 0 {
-			t.Fatalf("order %d: %d records", n, len(b.All()))
+		switch {
+		case len(b.All()) != 2:
+			t.Fatalf("order %d: %d records, want 2", n, len(b.All()))
+		case !acknowledged(&b, 2, 3):
+			t.Fatalf("order %d: the newest acknowledgement of epoch 2 is lost", n)
+		case !acknowledged(&b, 3, 5):
+			t.Fatalf("order %d: the newest acknowledgement of epoch 3 is lost", n)
+		case acknowledged(&b, 2, 2):
+			t.Fatalf("order %d: the older acknowledgement of epoch 2 is kept", n)
+		case acknowledged(&b, 1, 1):
+			t.Fatalf("order %d: the acknowledgement of epoch 1 is kept", n)
+		case len(b.Conflicts()) != 0:
+			t.Fatalf("order %d: %d conflicts, want none", n, len(b.Conflicts()))
 		}
+
 		if again := b.Clone(); again.AddAck(acks[1]) || again.AddAck(acks[2]) || again.AddAck(acks[0]) {
 			t.Fatalf("order %d: known or older records change something", n)
 		}
@@ -235,7 +247,7 @@ func TestSetsSurviveTheirEncoding(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(sets, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("unpacked sets (-want +got):\n%s", diff)
 	}
 }
 

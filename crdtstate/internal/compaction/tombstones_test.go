@@ -48,8 +48,13 @@ func TestTombstonesAreFound(t *testing.T) {
 			found, got := false, Tombstone{}
 			err := FindTombstones(buckets[Bucket(h, g.Bits)], h, func(t Tombstone) bool { got, found = t, true; return false })
 			s, there := want[ShortHash(h)]
-			if err != nil || found != there || found && got != s {
-				t.Fatalf("%d tombstones: block %d: %+v, %v, %v, want %+v, %v", n, i, got, found, err, s, there)
+			switch {
+			case err != nil:
+				t.Fatalf("%d tombstones: block %d: %v", n, i, err)
+			case found != there:
+				t.Fatalf("%d tombstones: block %d: found = %v, want %v", n, i, found, there)
+			case found && got != s:
+				t.Fatalf("%d tombstones: block %d: tombstone = %+v, want %+v", n, i, got, s)
 			}
 		}
 
@@ -86,8 +91,12 @@ func TestTombstoneLimits(t *testing.T) {
 		if short == 0 || short == ^uint64(0) {
 			count = 3
 		}
-		if len(got) != count || short != 0 && got[0] != 5 || short == 0 && got[0] != 4 {
-			t.Errorf("%x: %v", short, got)
+		first := uint32(5)
+		if short == 0 {
+			first = 4
+		}
+		if len(got) != count || got[0] != first {
+			t.Errorf("%x: heights = %v, want %d of them, beginning with %d", short, got, count, first)
 		}
 	}
 }

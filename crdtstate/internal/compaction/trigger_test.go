@@ -18,7 +18,7 @@ func TestLongHistory(t *testing.T) {
 		{"all removed", 400, 200_000, 0, true},
 	} {
 		if got := IsLong(row.blocks, row.changes, row.pins); got != row.want {
-			t.Errorf("%+v: %v", row, got)
+			t.Errorf("%+v: IsLong = %v, want %v", row, got, row.want)
 		}
 	}
 }

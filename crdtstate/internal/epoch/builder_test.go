@@ -141,8 +141,13 @@ func TestAdmitBlockOnDroppedParent(t *testing.T) {
 	next := b.compact([]cid.Cid{b.old.Heads()[0].CID})
 
 	height, set, found, err := next.Reader().Tombstone(dead.CID)
-	if !found || err != nil || height != dead.Delta.Priority || len(set) != 1 {
-		t.Errorf("tombstone of a dropped block: %d, %v, %v, %v", height, set, found, err)
+	switch {
+	case !found || err != nil:
+		t.Errorf("the tombstone of a dropped block is not found: %v", err)
+	case height != dead.Delta.Priority:
+		t.Errorf("tombstone of a dropped block: height = %d, want %d", height, dead.Delta.Priority)
+	case len(set) != 1:
+		t.Errorf("tombstone of a dropped block: set = %v, want one element", set)
 	}
 	if _, _, found, err := next.Reader().Tombstone(beside.CID); found || err != nil {
 		t.Errorf("tombstone of a kept block: %v, %v", found, err)

@@ -43,7 +43,7 @@ func TestStoreKeysKeepOrder(t *testing.T) {
 	for _, k := range keys {
 		b, err := StoreKey(k)
 		if err != nil {
-			t.Fatal(k, err)
+			t.Fatalf("StoreKey(%q): %v", k, err)
 		}
 
 		of, owner, _ := strings.Cut(k[3:], "/")
@@ -66,7 +66,7 @@ func TestOtherStoreKeys(t *testing.T) {
 	for _, k := range []string{"/s/" + s, "/m/12D3KooW", "/c/policy", "/f/x"} {
 		b, err := StoreKey(k)
 		if err != nil {
-			t.Fatal(k, err)
+			t.Fatalf("StoreKey(%q): %v", k, err)
 		}
 		if back, err := ParseStoreKey(b); err != nil || back != k {
 			t.Errorf("ParseStoreKey(StoreKey(%s)) = %s, %v", k, back, err)

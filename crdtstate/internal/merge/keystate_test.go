@@ -25,7 +25,7 @@ func TestBuilderContinuesKeyStates(t *testing.T) {
 		var batch store.Batch
 		b.Write(&batch)
 		if err := db.Apply(&batch, false); err != nil || len(b.keys) != 0 {
-			t.Fatal(err, len(b.keys))
+			t.Fatalf("Apply: %v; %d keys are left, want none", err, len(b.keys))
 		}
 	}
 

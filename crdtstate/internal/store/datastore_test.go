@@ -72,7 +72,7 @@ func TestDatastoreReadsFilesOfLibrary(t *testing.T) {
 	d := NewDatastore(db)
 	defer d.Close()
 	if v, err := d.Get(t.Context(), ds.NewKey("/a/b")); err != nil || string(v) != "c" {
-		t.Errorf("%q, %v", v, err)
+		t.Errorf("Get = %q, %v; want c", v, err)
 	}
 }
 

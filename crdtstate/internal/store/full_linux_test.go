@@ -48,7 +48,7 @@ func TestCloseOnFullDisk(t *testing.T) {
 			defer db.Close()
 
 			if v, err := db.Get([]byte("k")); err != nil || string(v) != "v" {
-				t.Errorf("%q, %v", v, err)
+				t.Errorf("Get = %q, %v; want v", v, err)
 			}
 		})
 	}

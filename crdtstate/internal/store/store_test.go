@@ -92,8 +92,11 @@ func compare(t *testing.T, db DB, rng *rand.Rand, want map[string][]byte) {
 		k := randomKey(rng)
 		v, err := db.Get(k)
 		w, ok := want[string(k)]
-		if ok && (err != nil || !bytes.Equal(v, w)) || !ok && !errors.Is(err, ErrNotFound) {
-			t.Fatalf("get %q: %d bytes, %v; want %d bytes, %v", k, len(v), err, len(w), ok)
+		if ok && (err != nil || !bytes.Equal(v, w)) {
+			t.Fatalf("get %q: %d bytes, %v; want the %d bytes that were stored", k, len(v), err, len(w))
+		}
+		if !ok && !errors.Is(err, ErrNotFound) {
+			t.Fatalf("get %q: %d bytes, %v; want ErrNotFound", k, len(v), err)
 		}
 	}
 

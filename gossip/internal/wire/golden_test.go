@@ -31,10 +31,10 @@ func TestGoldenMessages(t *testing.T) {
 	} {
 		b, err := cbor.Marshal(v)
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("encode %s: %v", name, err)
 		}
 		if err := cbor.Check(b); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("check the encoding of %s: %v", name, err)
 		}
 
 		path := filepath.Join("testdata", name+".hex")

@@ -251,7 +251,7 @@ func FuzzUnpack(f *testing.F) {
 			t.Fatal(err)
 		}
 		if back, err := p.Unpack(again); err != nil || !cmp.Equal(m, back, cmpopts.EquateEmpty()) {
-			t.Fatalf("%v: %s", err, cmp.Diff(m, back))
+			t.Fatalf("Unpack after Pack: %v (-want +got):\n%s", err, cmp.Diff(m, back))
 		}
 	})
 }
